@@ -1,6 +1,6 @@
-import type { KeptView } from "../contract/volume-data.ts";
+import type { KeptView, OperationView } from "../contract/volume-data.ts";
 import { keptInWords, volumesInWords } from "../lib/data-words.ts";
-import { fault } from "../lib/errors.ts";
+import { fault, faultOf } from "../lib/errors.ts";
 import type { CommandContext } from "./context.ts";
 import { note } from "./output/output.ts";
 import { bytes } from "./output/stats-table.ts";
@@ -20,6 +20,33 @@ function keyOf({ name, slot, node, generation }: KeptView): string {
   return `${node} ${generation} ${slot} ${name}`;
 }
 
+/** Waits for a copy or backup that is in the way. Other operations change what the rows mean. */
+async function prune(context: CommandContext, kept: readonly object[]): Promise<void> {
+  const { client } = context;
+  let busy: unknown;
+  await follow(
+    context,
+    "`orch volume ls` shows what is left. Repeat the command later.",
+    async () => {
+      const all =
+        busy === undefined
+          ? []
+          : await client.get<readonly OperationView[]>("/v1/volume-operations");
+      const open = all.find(({ id, finishedAt }) => id === busy && finishedAt === null);
+      if (open !== undefined) return [{ key: open.subject, text: `waiting for its ${open.kind}` }];
+      try {
+        await client.write("POST", "/v1/volume-data/prune", { kept });
+        return [];
+      } catch (error) {
+        const { operation, kind } = faultOf(error).details;
+        if (kind !== "copy" && kind !== "backup") return faultOf(error);
+        busy = operation;
+        return [{ key: "kept data", text: "in use" }];
+      }
+    },
+  );
+}
+
 /** Deletes kept data, and waits for the nodes that are up. Throws OrchError if one cannot. */
 export async function deleteKept(
   context: CommandContext,
@@ -34,9 +61,7 @@ export async function deleteKept(
     generation,
   }));
   for (let at = 0; at < all.length; at += ROWS_PER_WRITE)
-    await client.write("POST", "/v1/volume-data/prune", {
-      kept: all.slice(at, at + ROWS_PER_WRITE),
-    });
+    await prune(context, all.slice(at, at + ROWS_PER_WRITE));
   const keys = new Set(rows.map(keyOf));
   const goesOn = "The nodes go on with it. `orch volume ls` shows what is left.";
   let left: readonly KeptView[] = [];

@@ -62,7 +62,7 @@ export function verdictOf(task: TaskFacts, clock: Clock): Verdict {
     if (reason === null || reason.code === "claims") return "starting";
     if (task.rescue?.isPassing ?? reason.code === "data-held") return "starting";
     if (reason.code === "data-outdated") return reason.code;
-    return reason.code.startsWith("data-") ? "data-unavailable" : "no-node";
+    return task.rescue || reason.code.startsWith("data-") ? "data-unavailable" : "no-node";
   }
   if (pause === "restart") return attempts >= LOOPING_ATTEMPTS ? "keeps-failing" : "unproven";
   if (state !== "running")

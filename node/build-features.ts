@@ -35,6 +35,7 @@ import { TaskMeter } from "./features/streams/task-meter.ts";
 import { taskPorts } from "./features/streams/task-ports.ts";
 import { dataOrders } from "./features/volumes/data-orders.ts";
 import { nodeVolumes } from "./features/volumes/node-volumes.ts";
+import { volumeSizes } from "./features/volumes/sizes.ts";
 import { Upgrader } from "./host/upgrade/upgrader.ts";
 import { Repositories } from "./features/backups/repositories.ts";
 import { ensureProgram } from "./host/programs/ensure.ts";
@@ -72,6 +73,10 @@ export function buildFeatures(parts: FeatureParts): Features {
     onSurvey: (report) => loop.deliver({ kind: "ingress-surveyed", report }),
   });
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
+  const withSizes = volumeSizes(peers, {
+    folder: runtimeFolder(settings.dataDir),
+    docker: () => engines.dockerAddress ?? null,
+  });
   const images = imageFeatures(parts, artifacts);
   const repositories = new Repositories(peers, {
     ...parts,
@@ -106,10 +111,11 @@ export function buildFeatures(parts: FeatureParts): Features {
       lookAtPaths: pathLooks(peers),
       listenersOf,
       volumes: nodeVolumes(peers, engines),
+      withSizes,
       askProgram: nodePrograms(peers),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
-    clusterMetrics: clusterMetrics(peers, loop, ingress),
+    clusterMetrics: clusterMetrics(peers, loop, ingress, withSizes),
     ingress,
     local: () => loop.node.local(),
     counters: () => ({

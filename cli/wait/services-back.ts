@@ -10,7 +10,12 @@ import { commandsOf } from "../output/command-line.ts";
 import { readJob } from "./job.ts";
 import { follow } from "./operations.ts";
 
-const NOT_RUNNING: ReadonlySet<string> = new Set([...TROUBLES, "starting", "service-ended"]);
+const NOT_RUNNING: ReadonlySet<string> = new Set([
+  ...TROUBLES,
+  "starting",
+  "updating",
+  "service-ended",
+]);
 const FINAL: ReadonlySet<string> = new Set(["task-failed", "service-ended"]);
 /** A database may replay its log for minutes, and its clients may fail until it is up. */
 const PATIENCE_MS = { problem: 30_000, start: 600_000 } as const;
@@ -39,6 +44,11 @@ export async function waitForServices(
         .filter(
           ({ subject, code, severity }) =>
             services.has(subject.name) && NOT_RUNNING.has(code) && severity !== "info",
+        )
+        // A service in an update has no condition `starting`.
+        .filter(
+          ({ code, subject }) =>
+            code !== "updating" || !tasks.some((task) => serves(task, subject.name)),
         )
         .filter((each) => !isOfOtherReplica(each, tasks, operations));
       running = [...services].filter((name) => tasks.some((task) => serves(task, name)));

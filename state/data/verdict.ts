@@ -261,5 +261,6 @@ export function inProgress({ id, request, volumes: [first] }: DataOperation): Fa
   const hint = `Wait for its end, or run \`orch volume cancel ${first?.name}\`.`;
   return fault("conflict", `${first?.name} is being ${PARTICIPLES[request.kind]}`, hint, {
     operation: id,
+    kind: request.kind,
   });
 }

@@ -24,6 +24,16 @@ export const EVERYTHING: readonly string[] = [
   "listJobs",
   "listVolumes",
   "surveyVolumes",
+  "getVolumeData",
+  "listVolumeOperations",
+  // These go through all operations on data.
+  "moveVolume",
+  "copyVolume",
+  "recoverVolume",
+  "cancelVolumeOperation",
+  // These need kept data, which a cluster at the bench's feature level cannot have.
+  "planRecovery",
+  "pruneVolumeData",
   // It looks for the volume in every job.
   "removeVolume",
   "listConfigs",

@@ -10,8 +10,9 @@ import { ApiServer } from "../fixtures/api-server.ts";
 import { orch } from "../fixtures/api.ts";
 import { every } from "../fixtures/calendar.ts";
 import { idOf, serviceSpec } from "../fixtures/cluster.ts";
+import { database, DataScene, FULL } from "../fixtures/data-scenes.ts";
 import { VOLUME } from "../fixtures/maintenance.ts";
-import { NEVER, Scene } from "../fixtures/scenes.ts";
+import { NEVER, type Scene } from "../fixtures/scenes.ts";
 import { read } from "../fixtures/sources.ts";
 
 // Causes each condition that has a remedy in a simulated cluster, and runs the command that
@@ -38,7 +39,10 @@ function breakUpdate(scene: Scene, changes: Partial<ServiceSpec>) {
   scene.deploy(web({ ...changes, command: ["exit", "1"] }));
 }
 
-const CAUSES: Record<string, (scene: Scene, deploy: (V: string) => Promise<unknown>) => unknown> = {
+const CAUSES: Record<
+  string,
+  (scene: DataScene, deploy: (V: string) => Promise<unknown>) => unknown
+> = {
   "mass-failure-hold": (scene) => lose(scene, web(), "c", "d", "e"),
   "node-down": (scene) => lose(scene, web(), "b"),
   "node-closed": (scene) => {
@@ -55,6 +59,23 @@ const CAUSES: Record<string, (scene: Scene, deploy: (V: string) => Promise<unkno
     scene.kill(
       present(scene.tasks.findLast(({ node }) => node !== idOf("a"))?.node, "it runs").slice(3),
     );
+  },
+  "data-outdated": (scene) => {
+    scene.startOnB(database(), web()).move("c");
+    for (const name of "ade")
+      scene.write({ kind: "node-availability", node: idOf(name), availability: "cordoned" });
+    scene.lose("c");
+    scene.write({ kind: "volume-forget", volume: "j_files", slot: 1 });
+  },
+  "data-returned": (scene) => {
+    scene.startOnB(database()).lose("b");
+    scene.write({ kind: "volume-forget", volume: "j_files", slot: 1 });
+    scene.world.pass(5_000);
+    scene.revive("b");
+  },
+  "copy-late": (scene) => {
+    scene.reports.set("capture", { result: { failure: FULL } });
+    scene.startOnB(database({ copies: 1 }));
   },
   "service-ended": (scene) => endOnce(scene, "exit 0", {}),
   "step-failed": async (scene, deploy) => {
@@ -81,7 +102,7 @@ test("the manual has every code, and each of its remedies has a test", () => {
 test.each(Object.entries(CAUSES))(
   "the remedy of %s ends it, and harms no task",
   async (code, cause) => {
-    const scene = new Scene("bcde");
+    const scene = new DataScene("bcde");
     const server = await ApiServer.of(scene.world, scene.a);
     const ticks = setInterval(() => server.pass(100), 50);
     onTestFinished(() => {
@@ -94,6 +115,7 @@ test.each(Object.entries(CAUSES))(
     await cause(scene, (V) => orch([...host, "run"], { COMPOSE_FILE, V }));
     server.pass(15_000);
     scene.commands.clear();
+    scene.reports.clear();
     const codes = () => scene.conditions().map((each): string => each.code);
     expect(codes()).toContain(code);
     const { remedy, severity } = present(scene.conditions()[codes().indexOf(code)], "it is there");
@@ -104,7 +126,8 @@ test.each(Object.entries(CAUSES))(
     const status = await orch([...host, "status"], {});
     expect(status.code).toBe(severity === "info" ? 0 : 1);
     const [printed = ""] = status.stdout.split(`  ${remedy?.purpose}: orch `)[1]?.split("\n") ?? [];
-    const done = await orch(printed.split(" "), { COMPOSE_FILE, V: "2" });
+    const yes = remedy?.arguments[1] === "prune" ? ["--yes"] : [];
+    const done = await orch([...printed.split(" "), ...yes], { COMPOSE_FILE, V: "2" });
     expect({ printed, ...done }).toEqual({ printed, ...done, code: 0 });
     server.pass(15_000);
     expect(codes()).not.toContain(code);

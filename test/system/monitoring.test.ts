@@ -140,9 +140,11 @@ test("the metrics follow the conventions, and have all that the example asks for
   expect(promtool(["check", "metrics"], text)).toBe("ok");
   const named = `${example("alerts.yml")}${example("dashboard.json")}`.match(/orch_\w+/g) ?? [];
   expect(named).not.toEqual([]);
-  // This cluster has no problem now, and no ingress. survey.test.ts has the series of the ingress.
+  // This cluster has no problem, ingress or copies. The tests of those have their series.
   const expected = named.map((name) =>
-    /^orch_(route_|certificate_|proxy_|condition)/.test(name) ? `\n# TYPE ${name} ` : `\n${name}{`,
+    /^orch_(route_|certificate_|proxy_|volume_|condition)/.test(name)
+      ? `\n# TYPE ${name} `
+      : `\n${name}{`,
   );
   expect(expected.filter((start) => !text.includes(start))).toEqual([]);
   const { panels } = z

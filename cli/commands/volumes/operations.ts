@@ -39,7 +39,17 @@ export async function volumeMove(
       `--with needs an absolute path, not "${relative}"`,
       "A job's relative folders move without it.",
     );
-  const { name, slot, shortName, nodeName } = await readReplica(client, text, flags.slot);
+  const { name, slot, shortName, nodeName, nodeStatus } = await readReplica(
+    client,
+    text,
+    flags.slot,
+  );
+  if (nodeStatus === "down" || nodeStatus === "removed") {
+    const hint = `Bring the node back, or start from a copy with \`orch volume recover ${shortName} --slot ${slot}\`.`;
+    throw new OrchError(
+      fault("unreachable", `${shortName} is on ${nodeName}, which is ${nodeStatus}`, hint),
+    );
+  }
   const { index } = await client.write<StartView>("POST", pathOf("volumes", name, "/move"), {
     slot,
     node,

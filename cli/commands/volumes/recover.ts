@@ -47,16 +47,16 @@ function* planLines(plan: RecoveryView, dateMs: number): Iterable<string> {
   yield lossText(plan);
   if (lacking.length > 0)
     yield `Warning: it has nothing of ${volumesInWords(lacking)}, which will ${from.node === owner.node ? "not change" : "start empty"}.`;
-  for (const each of plan.newer)
+  for (const each of plan.newer.filter(({ kind }) => !plan.despiteOwner || kind !== "copy"))
     yield `Warning: ${keptInWords(each, dateMs)} is newer${each.nodeStatus === "down" ? ", but its node is down" : ""}.`;
   if (plan.mayStillRun)
     yield `Warning: if ${owner.nodeName} is only cut off, the services may still run and take writes there. Switch it off first if you can.`;
-  yield `What ${owner.nodeName} has is kept, but never merged.`;
+  yield `The data on ${owner.nodeName} is not deleted, but orch never merges it.`;
 }
 
 function lossText({ owner, from: { at, kind }, lostUntil, despiteOwner }: RecoveryView): string {
   if (at === null || (despiteOwner && kind !== "copy"))
-    return `It replaces the data on ${owner.nodeName}, so the services lose all writes that only that has.`;
+    return `It replaces the data on ${owner.nodeName}, and the services lose what was written only there.`;
   const loss = `All writes after ${at.slice(0, 19).replace("T", " ")} UTC are lost`;
   if (lostUntil === null) return `${loss}.`;
   return `${loss}: the last ${spanInWords(Date.parse(lostUntil) - Date.parse(at))} before ${owner.nodeName} went down.`;

@@ -43,7 +43,10 @@ export function volumeFacts(state: ClusterState, job: Job, timeMs: Millis): read
   return recordsOfJob(state, job).flatMap((record) => {
     const past = operationsOn(state, [record]);
     const takeover = past.findLast(isTakeover);
-    const moving = takeover && isOpen(takeover) ? takeover : undefined;
+    const moving =
+      takeover && isOpen(takeover) && takeover.targets.every((id) => isReady(state, id))
+        ? takeover
+        : undefined;
     const returned = keptOf(state, record).find(
       ({ kind, isMoved, isPartial, node }) =>
         kind === "left" && !isMoved && !isPartial && isReady(state, node),

@@ -12,11 +12,12 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { type Dataset, datasetOf } from "../../../state/data/dataset.ts";
 import { isKept, keptInPlace, keptOf } from "../../../state/data/kept.ts";
 import { awaited } from "../../../state/data/orders.ts";
-import { protectionOf } from "../../../state/data/protection.ts";
+import { isTied, protectionOf } from "../../../state/data/protection.ts";
 import { isOpen, isTakeover, operationsOn } from "../../../state/data/records.ts";
 import { isAvailable, isReady } from "../../../state/data/verdict.ts";
 import type { Task } from "../../../state/tasks/task.ts";
-import type { VolumeRecord } from "../../../state/tasks/volume.ts";
+import { usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
+import { recordsOfJob } from "./data-facts.ts";
 import { placeOf, volumeWords } from "./data-names.ts";
 import { awaitedRecord } from "./forget.ts";
 import { clockTime } from "./reason.ts";
@@ -73,7 +74,11 @@ export function rescueOf(
       ? { text: "", remedy, isPassing: false }
       : PASSING;
   }
-  const record = awaitedRecord(state, task);
+  // An at-most-one task first waits for its predecessor, and after that for its data.
+  const job = message.code === "replacement-delay" ? state.jobs.get(task.job) : undefined;
+  const record = job
+    ? recordsOfJob(state, job).find((each) => usesData(task, each) && isTied(state, each))
+    : awaitedRecord(state, task);
   if (record === undefined || isAvailable(state, record)) return undefined;
   const last = operationsOn(state, [record]).findLast(isTakeover);
   if (last && isOpen(last) && awaited(last).every((node) => isReady(state, node))) {

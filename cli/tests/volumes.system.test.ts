@@ -1,0 +1,192 @@
+import { once } from "node:events";
+import { expect, onTestFinished, test } from "vitest";
+import { ApiServer } from "../../test/fixtures/api-server.ts";
+import { orch, startOrch } from "../../test/fixtures/api.ts";
+import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
+import { database, DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
+import { dockerRequest } from "../../test/fixtures/docker-api.ts";
+import { VOLUME } from "../../test/fixtures/maintenance.ts";
+import { NEVER } from "../../test/fixtures/scenes.ts";
+
+const FOLDER = {
+  kind: "bind",
+  source: "/srv/up",
+  target: "/up",
+  readOnly: false,
+  shared: false,
+} as const;
+const HALF = { progress: { doneBytes: 2 << 20, totalBytes: 4 << 20, leftMs: 90_000 } };
+const SOON = { timeout: 30_000 };
+
+async function serve(scene: DataScene, name = "a") {
+  const server = await ApiServer.of(scene.world, scene.machine(name));
+  server.backend.featureLevel = 3;
+  const ticks = setInterval(() => server.pass(300), 50);
+  const stop = () => {
+    clearInterval(ticks);
+    return server.stop();
+  };
+  onTestFinished(stop);
+  const ORCH_HOST = `unix://${server.folder}/orch.sock`;
+  /** Returns all that the command prints. */
+  const run = async (line: string, code = 0) => {
+    const done = await orch(line.split(" "), { ORCH_HOST });
+    expect(done).toEqual({ ...done, code });
+    return done.stdout + done.stderr;
+  };
+  return { server, stop, run, ORCH_HOST };
+}
+
+function start(line: string, ORCH_HOST: string) {
+  const child = startOrch(line.split(" "), { ORCH_HOST });
+  let said = "";
+  child.stderr?.on("data", (piece) => (said += String(piece)));
+  onTestFinished(() => void child.kill());
+  return { child, said: () => said, ended: once(child, "close") };
+}
+
+test("a move names all that goes along, and its old data stays until it is pruned", async () => {
+  const web = serviceSpec("web", { volumes: [VOLUME, { ...FOLDER, relative: "up" }] });
+  const scene = new DataScene().startOnB(database(), web);
+  const { run } = await serve(scene);
+  expect(await run("volume move j_file c", 1)).toContain("j_files");
+  expect(await run("volume move j_files z", 1)).toContain('no node "z"');
+  expect(await run("volume move j:up/ c")).toMatch(
+    /j:.\/up and j_files.*stays on b.*again: j.db and j.web/s,
+  );
+  expect(scene.places).toBe("cc");
+  expect(await run("volume move j_files c")).toContain("already on c");
+  expect(await run("volume ls")).toMatch(
+    /j_files +1 +c +ready.*4.00 MiB.*j_files +1 +b +ready +left/s,
+  );
+  expect(await run("volume prune", 64)).toMatch(/j:.\/up: .*only forgets it/);
+  expect(await run("volume prune --node c --json")).toBe("[]\n");
+  expect(await run("volume prune -y")).not.toContain("Warning");
+  expect(scene.a.node.replica.state.keptData.size).toBe(0);
+});
+
+test("a move fails if the data does not arrive, or if its service does not start", async () => {
+  const scene = new DataScene().startOnB(database(undefined, NEVER));
+  const { run } = await serve(scene);
+  scene.reports.set("fetch", { result: { failure: FULL } });
+  expect(await run("volume move j_files c", 1)).toMatch(/stays on b.*disk is full/s);
+  scene.reports.clear();
+  scene.commands.set("db", "exit 1");
+  expect(await run("volume move j_files c", 1)).toContain("The data is in place, but j.db is down");
+});
+
+test("a move outlasts Ctrl-C, and its command outlasts the manager that it talks to", async () => {
+  const scene = new DataScene("bc", true).startOnB(database());
+  const [a, c] = [await serve(scene), await serve(scene, "c")];
+  scene.reports.set("fetch", HALF);
+  const first = start("volume move j_files c", a.ORCH_HOST);
+  await expect.poll(first.said, SOON).toContain("1m left (2.00 MiB / 4.00 MiB)");
+  first.child.kill("SIGINT");
+  await first.ended;
+  expect(first.said()).toContain("goes on");
+  expect(await a.run("volume ls")).toMatch(/move +j_files .*copying to c/);
+  expect(await a.run("volume cancel j_files")).toContain("was cancelled");
+  const second = start("volume move j_files c", `${a.ORCH_HOST},${c.ORCH_HOST}`);
+  await expect.poll(second.said, SOON).toContain("1m left");
+  await a.stop();
+  scene.lose("a");
+  scene.reports.clear();
+  expect([await second.ended, scene.places]).toEqual([[0, null], "c"]);
+});
+
+test("a recovery says what is lost, and the data of the returned owner can be taken", async () => {
+  const scene = new DataScene().startOnB(database({ copies: 2 }));
+  const { run, server } = await serve(scene);
+  expect(await run("volume recover j_files -y", 1)).toContain("needs no recovery");
+  expect(await run("volume ls")).toMatch(/4.00 MiB +a \d+\w, c \d+\w +120ms/);
+  expect(await server.backend.clusterMetrics(5_000)).toContain(
+    'orch_volume_copies{job_name="j",volume="j_files",replica="1"} 2',
+  );
+  scene.lose("b");
+  expect(await run("status", 1)).toContain(": orch volume recover j_files");
+  expect(await run("volume move j_files c", 69)).toContain("orch volume recover");
+  expect(await run("volume recover j_files", 64)).toMatch(/copy on a .* old.*are lost.*cut off/s);
+  expect(scene.places).toBe("");
+  expect(JSON.parse(await run("volume recover j_files -y --json"))).toMatchObject([
+    { phase: "done" },
+  ]);
+  expect(scene.places).toBe("a");
+  scene.revive("b");
+  expect(await run("volume prune", 64)).toContain("may have writes that the volume lacks");
+  expect(await run("volume recover j_files --from b -y", 1)).toContain("--generation in-place");
+  await run("volume recover j_files --from b --generation in-place -y");
+  expect(scene.places).toBe("b");
+});
+
+test("the only copy is named before it is pruned, and when its node goes", async () => {
+  const scene = new DataScene("bcd").startOnB(database(undefined, { volumes: [VOLUME, FOLDER] }));
+  scene.write({ kind: "node-availability", node: idOf("a"), availability: "draining" });
+  const { run } = await serve(scene);
+  expect(await run("volume copy j_files")).toContain("Copied j_files to c");
+  scene.lose("b");
+  expect(await run("volume prune", 64)).toContain("the only data");
+  expect(await run("volume recover j_files", 64)).toContain("j:/srv/up, which will start empty");
+  expect(await run("node rm b")).toContain("orch volume recover");
+  expect(await run("node rm c --force")).toContain("the last copy of j_files");
+});
+
+test("a prune waits for a copy, and takes what no setting wants any more", async () => {
+  const scene = new DataScene().startOnB(database({ copies: 1, everyMs: 10_000 }));
+  scene.reports.set("capture", {});
+  scene.world.pass(15_000);
+  const { run, ORCH_HOST } = await serve(scene);
+  expect(await run("volume prune -y -q")).toBe("");
+  scene.deploy(database());
+  const prune = start("volume prune -y", ORCH_HOST);
+  await expect.poll(prune.said, SOON).toMatch(/the capture on b.*waiting for its copy/s);
+  await run("volume cancel j_files");
+  expect(await prune.ended).toEqual([0, null]);
+  expect(await run("volume ls --kept --json")).toBe("[]\n");
+});
+
+test("a drain with data succeeds only if all data has moved", async () => {
+  const scene = new DataScene().startOnB(database(), serviceSpec("web", { volumes: [FOLDER] }));
+  const { run } = await serve(scene);
+  expect(await run("node drain b", 1)).toContain("orch node drain b --with-data");
+  expect(await run("node drain b --with-data", 1)).toContain("--with /srv/up");
+  expect(await run("volume move j:/srv/up c --detach")).toContain("goes on");
+  expect(await run("node drain b --with-data")).toContain("b is empty");
+  expect(scene.places).toMatch(/^[ac]c$/);
+});
+
+test.each(["orch", "docker"])(
+  "%s deletes a volume with its copies, through the log",
+  async (api) => {
+    const scene = new DataScene().startOnB(database({ copies: 2 }));
+    scene.move("a");
+    const { run, server } = await serve(scene);
+    const [{ backend }, { state }] = [server, scene.a.node.replica];
+    const listed = [{ name: "j_files", stack: "j", device: null }];
+    backend.inspector.volumes.list = async (nodes) =>
+      new Map(nodes.map(({ id, name }) => [id, name === "c" ? [] : listed]));
+    const docker = async () => {
+      const { status } = await dockerRequest(
+        { state, now: scene.world.now },
+        "DELETE /volumes/j_files",
+        null,
+        {
+          backend: { featureLevel: 3, request: (...asked) => backend.request(...asked) },
+          engine: (method) => ({ status: method === "GET" ? 200 : 500, body: [] }),
+        },
+      );
+      return String(status);
+    };
+    const copies = () => [...state.keptData.values()].filter(({ kind }) => kind === "copy");
+    await run("down j -y");
+    scene.reports.set("remove", { result: { failure: { ...FULL, code: "conflict" } } });
+    expect(await (api === "orch" ? run("volume rm j_files -y", 1) : docker())).toMatch(
+      /^409$|is full/,
+    );
+    expect(copies()).toHaveLength(2);
+    scene.reports.clear();
+    expect(await (api === "orch" ? run("down j -v -y") : docker())).toMatch(
+      /^204$|Deleted j_files: the copy/,
+    );
+    await expect.poll(() => [state.volumes.size, copies()], SOON).toEqual([0, []]);
+  },
+);
