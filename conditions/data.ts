@@ -161,6 +161,7 @@ export function* lateBackup(title: string, backup: BackupFacts, clock: Clock): I
       whyLate(backup),
       atMs === null ? "There is none yet" : `The newest one is ${clock.ageOf(atMs)} old`,
     ),
+    remedy: advice("Back up now", "backup", "run", target),
     diagnosis: advice("See the backups", "backup", "ls"),
   };
 }

@@ -77,6 +77,14 @@ const CAUSES: Record<
     scene.reports.set("capture", { result: { failure: FULL } });
     scene.startOnB(database({ copies: 1 }));
   },
+  "backup-late": (scene) => {
+    const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+    scene.startOnB(database()).reports.set("upload", { result: { failure: FULL } });
+    scene.write({
+      kind: "backup-target-put",
+      target: { name: "far", repository: "/far", everyMs: 1e7, keep },
+    });
+  },
   "service-ended": (scene) => endOnce(scene, "exit 0", {}),
   "step-failed": async (scene, deploy) => {
     await deploy("1");
