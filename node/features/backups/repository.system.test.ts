@@ -28,6 +28,10 @@ const FILL = String.raw`mkdir inner; echo 1 >inner/file; touch -d @5 inner/file;
   chown 7:8 . twin; chmod 750 .; setfattr -n user.note -v kept twin`;
 const DESCRIBE = String.raw`find . -printf '%p %y %m %U:%G %n %T@ %l\n' | sort
   getfattr -d twin; cksum twin sparse; find . -name sparse -printf '%b\n'`;
+const LEAVE_LOCK = `mkfifo input
+  RESTIC_PASSWORD=p restic backup --no-cache --repo repository --stdin <>input &
+  until ls repository/locks | grep -qxE '[0-9a-f]{64}'; do kill -0 $!; sleep 0.1; done
+  kill -9 $!; wait`;
 
 let [folder, program] = ["", ""];
 let access: Access;
@@ -115,7 +119,7 @@ describe.each([
     expect(sealOf(incomingFolder(placeOn("b")))).toBeNull();
   });
 
-  test("an incomplete snapshot does not count, and is pruned with the expired one", async () => {
+  test("an incomplete snapshot does not count, and is pruned despite a stale lock", async () => {
     await sh(captured(), "chmod 755 .; echo 3 >locked; chmod 0 locked");
     wrapRestic("setpriv --bounding-set=-dac_override,-dac_read_search");
     await expect(upload(3)).rejects.toThrow("locked");
@@ -123,6 +127,7 @@ describe.each([
       snapshots: [{ dateMs: 2 }, {}],
       remains: [{}],
     });
+    await sh(folder, LEAVE_LOCK);
     await keepUp(access, { target: TARGET, dateMs: Date.now() }, () => {});
     expect(await listSnapshots(access)).toMatchObject({ snapshots: [{ dateMs: 2 }], remains: [] });
   });

@@ -1,0 +1,67 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
+import { RealCluster } from "../fixtures/real-cluster.ts";
+import { need } from "../needs/need.ts";
+
+/* Two clusters without engines, and repositories in folders. The drill `offsite` has data. */
+
+let clusters: readonly RealCluster[] = [];
+const [OLD, NEW] = [0, 1];
+
+function path(name: string): string {
+  return join(present(clusters[OLD], "it runs").folder, name);
+}
+
+/** Returns stdout and stderr. Throws them if the command fails. */
+async function orch(cluster: number, line: string): Promise<string> {
+  const node = present(clusters[cluster]?.nodes[0], "it runs");
+  const { code, stdout, stderr } = await node.orch(...line.split(" "));
+  if (code !== 0) throw new Error(stdout + stderr);
+  return stdout + stderr;
+}
+
+function repository(name: string): string {
+  return `${path(name)} --password-file ${path("password")}`;
+}
+
+beforeAll(async () => {
+  need("restic", "setpriv");
+  clusters = await Promise.all([OLD, NEW].map(() => RealCluster.start({ nodes: 1 })));
+  writeFileSync(path("password"), "hush\n");
+  writeFileSync(path("job.yaml"), "name: idle\nservices: {nap: {command: sleep 600}}");
+});
+
+afterAll(() => Promise.all(clusters.map((cluster) => cluster.stop())));
+
+test("a target keeps as many backups as it should, and hides its secret", async () => {
+  await orch(OLD, `run ${path("job.yaml")}`);
+  await orch(
+    OLD,
+    `backup add far ${repository("far")} --every never --keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0`,
+  );
+  await orch(OLD, "backup run");
+  await expect(orch(OLD, `backup add twin ${repository("far/")}`)).rejects.toThrow(
+    "already exists",
+  );
+  await orch(OLD, `backup add near ${repository("near")} --every never`);
+  await orch(OLD, `secret set token ${path("password")}`);
+  await orch(OLD, "backup run far");
+  expect((await orch(OLD, "backup ls far")).match(/the state, with 1 job/g)).toHaveLength(1);
+  expect(await orch(OLD, "secret ls --quiet")).toBe("token\n");
+  await expect(orch(OLD, "secret rm backup:far")).rejects.toThrow("orch backup rm");
+});
+
+test("a cluster that has backed up its empty state still restores the real one", async () => {
+  expect(await orch(NEW, `backup add far ${repository("far")} --every never`)).toContain(
+    "also has backups",
+  );
+  await orch(NEW, "backup run");
+  expect(await orch(NEW, `cluster restore --from ${repository("far")}`)).toMatch(
+    /restored secret token[^]*Job idle is running/,
+  );
+  await orch(NEW, "backup rm far");
+  await orch(NEW, "backup run");
+  expect(await orch(NEW, "backup ls")).toMatch(/^NAME.*\nnear +never +\w+ ago.*\n$/);
+});
