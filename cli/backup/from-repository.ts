@@ -97,7 +97,7 @@ function requireAllData(data: RestorationView["data"], isDry: boolean): void {
   const lacking = data.flatMap((each) => each.lacking);
   if (lacking.length === 0) return;
   const message = `The backup has no data of ${namesOf(lacking)}, so the services that need it ${isDry ? "would wait" : "wait"}`;
-  const hint = `${isDry ? "After the restore, copy" : "Copy"} such data to a node yourself, or do without it. In both cases, run \`orch volume forget NAME --slot N\`, and then the restore again. Until then a new cluster makes no backups.`;
+  const hint = `${isDry ? "After the restore, copy" : "Copy"} such data to each node that may run them, or do without it. In both cases, run \`orch volume forget NAME --slot N\`, and then the restore again. Until then a new cluster makes no backups.`;
   throw new OrchError(fault("conflict", message, hint, { lacking }));
 }
 
