@@ -8,6 +8,7 @@ import { FrameInbox } from "./frame-inbox.ts";
 import { BadFrameError, FrameStream, StreamLostError } from "./frame-stream.ts";
 import type { Limits } from "./network-limits.ts";
 import { BULK_FRAME, BULK_PROTOCOL, CHANNEL_PROTOCOL } from "./protocols.ts";
+import { noteSpent } from "./spent-buffers.ts";
 
 /**
  * Answers one request of a peer, on a bulk stream or on a channel. Never rejects. `closing` aborts
@@ -46,6 +47,7 @@ export async function serveBulk(
       for (let at = 0; at < chunk.byteLength; at += limits.bulkChunkBytes) {
         const piece = chunk.subarray(at, at + limits.bulkChunkBytes);
         counters.bytesOut += piece.byteLength;
+        noteSpent(piece.byteLength);
         await frames.write(BULK_FRAME.chunk, piece);
       }
     }
@@ -150,6 +152,7 @@ async function* readStream(
       if (type !== BULK_FRAME.chunk) throw new BadFrameError(`an unexpected frame of type ${type}`);
       if (!hasBegun && input !== null) void sendAll(input, frames, counters);
       hasBegun = true;
+      noteSpent(payload.byteLength);
       yield payload;
     }
   } catch (error) {

@@ -71,9 +71,10 @@ export async function makePlan(
   };
   // Lists only save time, and data must be able to leave a disk that has no room for them.
   const listing = listChanges().catch(() => null);
-  const bytes = await treeBytes(path, signal).finally(() => listing);
+  const measuring = treeBytes(path, signal);
+  await Promise.allSettled([listing, measuring]);
   signal.throwIfAborted();
-  return { kind, bytes, mark, changes: await listing };
+  return { kind, bytes: await measuring, mark, changes: await listing };
 }
 
 async function changedNames(

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { readFileText } from "../../../../io/files.ts";
 import { sendSignal } from "../../../../io/signals.ts";
 import { listingOf } from "../../../../runtime/data/changes.ts";
@@ -55,9 +55,12 @@ function sh(cwd: string, script: string): string {
   return execFileSync("sh", ["-ec", script], { cwd, encoding: "latin1" });
 }
 
+function sorted(filter: string): string {
+  return `find . ${filter} -print0 | LC_ALL=C sort -z | xargs -0`;
+}
+
 /** All that a copy must keep. Each name is followed by the first name of its inode. */
 function contentOf(path: string): string {
-  const sorted = (test: string): string => `find . ${test} -print0 | LC_ALL=C sort -z | xargs -0`;
   return sh(
     path,
     `${sorted("")} stat -c '%N %F %a %u %g %y'; ${sorted("")} getfattr -hdm-
@@ -97,6 +100,8 @@ async function transfer(
   } finally {
     over.abort();
     await serving;
+    expect(readdirSync(join(folder, "outside"))).toEqual(["secret"]);
+    expect(rsyncs()).toEqual([]);
   }
 }
 
@@ -108,14 +113,15 @@ async function capture(generation: string): Promise<void> {
 
 /** A file that was written just before a mark counts as changed after it. */
 async function settle(): Promise<void> {
-  const young = (): string => sh(folder, `find ${from.live} -newerct '2.1 seconds ago'`);
-  await expect.poll(young, { timeout: 10_000, interval: 200 }).toBe("");
+  const young = `find ${from.live} -newerct '2.1 seconds ago'`;
+  await expect.poll(() => sh(folder, young), { timeout: 10_000, interval: 200 }).toBe("");
 }
 
 function rsyncs(): number[] {
-  const isOurs = (pid: string): boolean =>
-    new RegExp(`^rsync.*${folder}`, "su").test(readFileText(`/proc/${pid}/cmdline`) ?? "");
-  return readdirSync("/proc").filter(isOurs).map(Number);
+  const ours = new RegExp(`^rsync.*${folder}`, "su");
+  return readdirSync("/proc")
+    .filter((pid) => ours.test(readFileText(`/proc/${pid}/cmdline`) ?? ""))
+    .map(Number);
 }
 
 beforeAll(() => {
@@ -143,11 +149,6 @@ beforeEach(async () => {
   source = new DataSource(host, () => "one");
   fetcher = newFetcher();
   sh(from.live, FILL.replaceAll("../..", folder));
-});
-
-afterEach(() => {
-  expect(readdirSync(join(folder, "outside"))).toEqual(["secret"]);
-  expect(rsyncs()).toEqual([]);
 });
 
 test.for([
