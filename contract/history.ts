@@ -6,6 +6,7 @@ import { problemSchema, shape } from "./common.ts";
 import { jobParams, NAME_SCHEMA, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 import { submissionParams, submissionSchema } from "./submission.ts";
+import { dataWarningsSchema } from "./jobs.ts";
 
 const text = z.string();
 
@@ -63,6 +64,7 @@ export const previewSchema = z.object({
     )
     .describe("The first 1,000 steps"),
   counts: z.record(action, z.int()).describe("Includes the steps that were left out"),
+  dataWarnings: dataWarningsSchema,
 });
 
 export const planSchema = shape("Plan", {

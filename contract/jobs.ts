@@ -15,6 +15,25 @@ import { specInputSchema, submissionParams, submissionSchema } from "./submissio
 
 const plainTime = z.iso.datetime();
 
+const dataWarningSchema = z.object({
+  code: z.enum([
+    "replicas-apart",
+    "anonymous-data",
+    "no-recovery",
+    "few-machines",
+    "no-backup-target",
+  ]),
+  service: z.string().nullable(),
+  message: z.string(),
+  hint: z.string(),
+});
+export interface DataWarning extends DataOf<typeof dataWarningSchema> {}
+
+export const dataWarningsSchema = z
+  .array(dataWarningSchema)
+  .exactOptional()
+  .describe("Where the job's data is less safe than it may seem; absent in lists");
+
 export const rolloutViewSchema = z
   .object({
     kind: z.enum(["update", "rollback"]),
@@ -111,6 +130,7 @@ export const jobSchema = shape("Job", {
     .describe("Set if the job is a one-off command; names the service that it runs like"),
   deployment: deploymentSchema.exactOptional().describe("The last one since feature level 3"),
   conditions: z.array(conditionSchema).exactOptional().describe("Older managers send none"),
+  dataWarnings: dataWarningsSchema,
   createdAt: time,
   updatedAt: time,
 });

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
 import { MAX_REPLICAS } from "../state/schemas/service.ts";
 import { shape, time } from "./common.ts";
-import { NAME_SCHEMA, nodeParams } from "./input.ts";
+import { NAME_SCHEMA, nodeParams, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 
 /** Where the data of one slot is. */
@@ -46,6 +46,13 @@ export const volumeSurveySchema = shape("VolumeSurvey", {
 });
 export interface VolumeSurveyView extends DataOf<typeof volumeSurveySchema> {}
 
+export const outlookSchema = shape("ForgetOutlook", {
+  foundOn: z.array(z.string()).describe("The nodes whose volume of this name attracts the service"),
+  staysOn: z.array(z.string()).describe("The nodes on which the service would get old data again"),
+  copiesOn: z.array(z.string()).describe("The nodes that keep a copy of the forgotten data"),
+});
+export interface ForgetOutlook extends DataOf<typeof outlookSchema> {}
+
 export const volumeParams = z.strictObject({
   name: z.string().min(1).max(5_000).describe("The volume's name, as in the list"),
 });
@@ -62,15 +69,36 @@ export const VOLUME_ROUTES = {
     params: volumeParams,
     answer: listOf(volumeSchema),
   }),
+  planForget: read({
+    path: "/v1/volumes/{name}/forget",
+    summary: "Says with which data the service would start if the volume were forgotten",
+    params: volumeParams,
+    query: READ_QUERY.extend({
+      slot: z
+        .string()
+        .regex(/^[1-9]\d{0,8}$/, "expected the number of a replica")
+        .transform(Number)
+        .optional(),
+    }),
+    answer: one(outlookSchema),
+    faults: ["no-manager", "too-old"],
+  }),
   forgetVolume: write({
     method: "POST",
     path: "/v1/volumes/{name}/forget",
     summary: "Forgets where data is, so that its service can start elsewhere without it",
     params: volumeParams,
     body: z
-      .strictObject({ slot: z.int().min(1).nullish().describe("Forget only this replica's data") })
+      .strictObject({
+        slot: z.int().min(1).nullish().describe("Forget only this replica's data"),
+        use: NAME_SCHEMA.optional().describe("The node whose volume of this name takes its place"),
+        ignoreFound: z
+          .boolean()
+          .optional()
+          .describe("Use no volume of this name that other nodes have"),
+      })
       .nullish(),
-    faults: ["not-found", "conflict"],
+    faults: ["not-found", "conflict", "too-old"],
   }),
   surveyVolumes: read({
     path: "/v1/engine-volumes",

@@ -153,7 +153,12 @@ export class PassCache {
 
 /** A node's volumes change with each new one, and matter only to a task that needs a node. */
 export function isAlike(a: NodeRecord | undefined, b: NodeRecord | undefined): boolean {
-  const ignored = { volumes: null, ignoredVolumes: null, modifiedIndex: null };
+  const ignored = {
+    volumes: null,
+    ignoredVolumes: null,
+    outdatedVolumes: null,
+    modifiedIndex: null,
+  };
   return a === b || same({ ...a, ...ignored }, { ...b, ...ignored });
 }
 

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { VolumeForgetFlags } from "../commands/volumes/volume.ts";
+import type { VolumeForgetFlags } from "../commands/volumes/forget.ts";
 import type { VolumeRmFlags } from "../commands/volumes/volume-rm.ts";
 import type { MoveFlags, OperationFlags } from "../commands/volumes/operations.ts";
 import type { PruneFlags } from "../commands/volumes/prune.ts";
@@ -61,11 +61,13 @@ export function addVolume(program: Command): void {
     });
   volume
     .command("forget")
-    .description("give up data: its service can then start on any node, without the data")
+    .description("give up data, so that its service can start on another node")
     .argument("<name>")
     .option("--slot <n>", "forget only the data of this replica")
+    .option("--use <node>", "use the volume of this name on that node instead, even if it is old")
+    .option("--ignore-found", "use no volume of this name that was found on another node")
     .action(async (name: string, flags: VolumeForgetFlags, command: Command) => {
-      const { volumeForget } = await import("../commands/volumes/volume.ts");
+      const { volumeForget } = await import("../commands/volumes/forget.ts");
       await withContext(command, (context) => volumeForget(context, name, flags));
     });
 }

@@ -15,7 +15,7 @@ export function hasProtection(mount: Tree): boolean {
   return orch !== null && PROTECTION_KEYS.some((key) => valueAt(orch, key) !== null);
 }
 
-/** Gives the `x-orch.data` of an included file to its services, because its top level is dropped. */
+/** Gives an included file's `x-orch.data` to its services, because its top level is dropped. */
 export function withDataInServices(file: Tree): Tree {
   const top = valueAt(file, "x-orch");
   const data = top && valueAt(top, "data");

@@ -8,7 +8,6 @@ import {
   valueAt,
   withEntries,
   type ListTree,
-  type MapEntry,
   type MapTree,
   type ScalarTree,
   type Tree,

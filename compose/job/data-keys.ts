@@ -128,7 +128,7 @@ function readDurationMs(
 function parseBandwidth(text: string): Parsed<number> {
   const hint = 'Write the bytes per second with a unit, from 1K to 1T, such as "40M".';
   // In a rate, a small b usually means bits.
-  if (/b\/s$/.test(text)) return bad(`${quote(text)} may mean bits or bytes`, hint);
+  if (text.endsWith("b/s")) return bad(`${quote(text)} may mean bits or bytes`, hint);
   const size = parseSizeBytes(text.replace(/\/s$/, ""));
   if (size.kind === "bad") return bad(`${quote(text)} is not a bandwidth`, hint);
   const bytes = Number(size.value);

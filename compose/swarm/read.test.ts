@@ -14,6 +14,7 @@ import { examineSpec, type ReadService, readSpec } from "./read.ts";
 import type { References } from "./references.ts";
 import { showSpec, withDefaults } from "./show.ts";
 import { valueAt, withValue } from "./table.ts";
+import { spelledSpec } from "./spelling.ts";
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -276,4 +277,20 @@ test("a job does all its work, with at most MaxConcurrent tasks at a time", () =
     return slots.join();
   });
   expect(running).toEqual(["1,2", "1,3", "3,4", "3"]);
+});
+
+test("copies and sharing follow a volume to another target, and go with its mount", () => {
+  const spec = webOf(
+    "image: a\nx-orch: {data: {copies: 1}}\nvolumes: [{type: volume, source: data, target: /a, x-orch: {copies: 2, replicas: share}}]",
+  );
+  const withMounts = (mounts: readonly object[]): ServiceSpec => {
+    const body = bodyWith({ "C.Mounts": mounts, "C.Image": "b" }, spelledSpec("shop", spec));
+    return readSpec(THINGS, body, { job: "shop", spec, minor: 47 }).service;
+  };
+  const wide = { target: null, copies: 1 };
+  expect(withMounts([{ Type: "volume", Source: "shop_data", Target: "/b" }])).toMatchObject({
+    volumes: [{ replicas: "share" }],
+    protection: [wide, { target: "/b", copies: 2 }],
+  });
+  expect(withMounts([]).protection).toEqual([wide]);
 });

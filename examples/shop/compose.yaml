@@ -1,6 +1,10 @@
 # A small shop. README.md says how to run it.
 name: shop
 
+# Both other servers keep a copy of all data.
+x-orch:
+  data: { copies: 2, every: 15m }
+
 x-app: &app
   build: app
   restart: unless-stopped
@@ -22,7 +26,7 @@ services:
     deploy: { replicas: 2 }
     x-orch: { domain: "${DOMAIN:?Set DOMAIN in .env}" }
 
-  # A volume lies on one machine, so one task serves all uploads.
+  # A volume lies on one machine, so the uploads have a service of their own.
   uploads:
     <<: [*app, *http]
     command: gunicorn uploads:app
@@ -65,6 +69,8 @@ services:
 volumes:
   db:
   uploads:
+    # If the service is scaled, all its replicas see the same files.
+    x-orch: { replicas: share }
 
 secrets:
   db_password: { environment: DB_PASSWORD }

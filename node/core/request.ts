@@ -79,6 +79,14 @@ export type Query =
     }
   /** Asks which jobs mount which named volumes. */
   | { readonly kind: "volume-users" }
+  /** Asks what follows if data is given up. `use` names the node whose volume takes its place. */
+  | {
+      readonly kind: "volume-forget-plan";
+      readonly volume: string;
+      readonly slot: number | null;
+      readonly use: string | null;
+      readonly ignoreFound: boolean;
+    }
   | { readonly kind: "services" }
   /** Asks for one network, or for the list of all if `network` is null. */
   | { readonly kind: "networks"; readonly network: string | null }

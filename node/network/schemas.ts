@@ -88,6 +88,16 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   since(3, z.object({ kind: z.literal("present-builds"), spec: jobSpecSchema })),
   since(2, z.object({ kind: z.literal("present-spec"), job: text })),
   since(2, z.object({ kind: z.literal("volume-users") })),
+  since(
+    3,
+    z.object({
+      kind: z.literal("volume-forget-plan"),
+      volume: text,
+      slot: count.nullable(),
+      use: text.nullable(),
+      ignoreFound: z.boolean(),
+    }),
+  ),
   since(3, z.object({ kind: z.literal("volume-data"), volume: text.nullable() })),
   since(3, z.object({ kind: z.literal("data-operations"), index: count.nullable() })),
   since(

@@ -338,6 +338,9 @@ describe("a field", () => {
         fc.pre(path.join() !== "tasks" && path.at(-1) !== "contents");
         // The fields of a later feature level are optional.
         fc.pre(
+          !/\.(?:anonymous|hadAnonymous|usedAnonymous)$|command\.ignoreFound$/.test(path.join(".")),
+        );
+        fc.pre(
           !/(?:upsert\.\d+\.(?:startsOnce|probe)|\.(?:listens|isCheck)|command\.(?:replaces|guessed))$/.test(
             path.join("."),
           ),

@@ -236,10 +236,14 @@ test("the VOLUME of an image outlives a task, but a new job of the same name get
       spec(`touch /kept/${i}; echo /kept/*; ${FOREVER}`, { ...keys, volumesSinceMs }, task),
     );
     seen.push((await bench.firstLine(task)).text);
-    expect(await bench.status(task)).toMatchObject({ hasVolumes: true });
+    expect(await bench.status(task)).toMatchObject({ hasVolumes: true, anonymous: ["/kept"] });
     await bench.does({ kind: "remove", task });
   }
   expect(seen).toEqual(["/kept/0", "/kept/0 /kept/1", "/kept/2"]);
+  const copied = { ...keys, usedAnonymous: ["/kept"] };
+  await expect(
+    bench.runs(spec(FOREVER, { ...copied, volumesSinceMs: nowMs + 2 })),
+  ).rejects.toThrow();
 
   // Only the path that another container provides is left out.
   const other = await client.createContainer({
@@ -250,7 +254,7 @@ test("the VOLUME of an image outlives a task, but a new job of the same name get
   onTestFinished(() => other.remove({ v: true }));
   const options = { volumesFrom: [`container:${other.id}:ro`] };
   const script = `touch /fast/x 2>&-; echo /kept/* /fast/*; ${FOREVER}`;
-  await bench.runs(spec(script, { ...keys, options, volumesSinceMs: nowMs }));
+  await bench.runs(spec(script, { ...copied, options, volumesSinceMs: nowMs }));
   expect((await bench.firstLine(TASK)).text).toBe("/kept/0 /kept/1 /fast/*");
 });
 

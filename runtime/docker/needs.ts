@@ -6,6 +6,7 @@ import { engineVolumeName } from "../../state/tasks/volume.ts";
 import type { ContainerSpec, EngineStorage } from "../engine.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, isPodman, statusOf, withTimeout } from "./client.ts";
+import { anonymousVolumeName } from "./mounts.ts";
 
 /** Prepares an engine for a container, and checks what the engine would not check itself. */
 
@@ -85,6 +86,18 @@ export async function requireNeeds(client: Docker, spec: ContainerSpec): Promise
   for (const name of spec.usedVolumes) {
     if (!(await hasVolume(client, name))) throw new OrchError(dataMissing(name, spec));
   }
+  await requireAnonymous(client, spec);
+}
+
+/** One volume is enough, because recovered data lacks those that a later version has added. */
+async function requireAnonymous(client: Docker, spec: ContainerSpec): Promise<void> {
+  const { usedAnonymous = [], slot, job, service, task } = spec;
+  if (usedAnonymous.length === 0) return;
+  for (const target of usedAnonymous)
+    if (await hasVolume(client, anonymousVolumeName(spec, target))) return;
+  const message = `The anonymous volume of ${slot} is no longer on this node`;
+  const hint = `Run \`orch volume recover ${job}.${service} --from NODE\`, or \`orch volume forget\` to start empty.`;
+  throw new OrchError(fault("engine-refused", message, hint, { task }));
 }
 
 /**

@@ -10,11 +10,12 @@ import { containerPartSchema } from "../../state/schemas/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isSuccessor, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { dueSeeds } from "../../state/tasks/seeds.ts";
-import { newMounts } from "../../state/tasks/volume.ts";
+import { anonymousName, newMounts, volumeKey } from "../../state/tasks/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "../../state/tasks/templates.ts";
 import { swarmIdentity } from "../../state/tasks/swarm-identity.ts";
 import { ownerOf } from "../../state/services/owner.ts";
+import { settingOf } from "../../state/data/protection.ts";
 
 /**
  * Whether the worker needs the assignment of this task. It also needs those of ended tasks, because
@@ -76,6 +77,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       ...(record === undefined
         ? {}
         : { volumesSinceMs: task.volumesSinceMs ?? record.volumesSinceMs }),
+      ...usedAnonymous(task, state),
       address: task.address ?? undefined,
       newMounts: newMounts(task, (key) => volumes.get(key)),
       ...(seeds?.[0] && { seeds }),
@@ -95,6 +97,22 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     ...(task.volumesSinceMs !== undefined && { hadAnonymous: true }),
     ...probeOf(task, state),
   };
+}
+
+/** Without this, the next copy of an empty volume would replace the good ones. */
+function usedAnonymous(
+  task: Task,
+  { volumes, jobs }: Known,
+): Pick<Assignment["container"], "usedAnonymous"> {
+  if ((task.volumesSinceMs ?? task.anonymous) === undefined || task.isCheck) return {};
+  const record = volumes.get(volumeKey(anonymousName(task.job, task.service), task.slot));
+  const service = jobs.get(task.job)?.spec.services.find(({ name }) => name === task.service);
+  if (!service || !record?.anonymous || !record.isUsed || record.node !== task.node) return {};
+  const { targets } = record.anonymous;
+  const hasCopies = targets.some(
+    (target) => settingOf({ service, mount: undefined, target })?.copies,
+  );
+  return hasCopies ? { usedAnonymous: targets } : {};
 }
 
 /** A task on trial is probed until it has passed, and the task that it replaces once. */

@@ -95,6 +95,11 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
   );
 }
 
+export function staysWithAnonymous(tables: Tables, slot: Slot): boolean {
+  const record = recordOf(tables, slot);
+  return record !== undefined && isTied(tables.data, record);
+}
+
 export function setTied(tables: Tables, record: VolumeRecord, tied: boolean, change: Change): void {
   const { anonymous } = record;
   if (anonymous === undefined || anonymous.isTied === tied) return;

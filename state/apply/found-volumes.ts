@@ -2,7 +2,11 @@ import type { NodeId } from "../ids.ts";
 import type { NodeFacts, NodeRecord } from "../nodes/node-record.ts";
 import { MAX_NODE_VOLUMES } from "../schemas/node.ts";
 import type { Change, Tables } from "../tables/tables.ts";
-import { engineKey } from "../tasks/volume.ts";
+import { engineKey, type VolumeRecord } from "../tasks/volume.ts";
+import { partsOf } from "../data/dataset.ts";
+import { foundElsewhere } from "../data/found.ts";
+import { IN_PLACE } from "../data/records.ts";
+import { keptRow } from "./kept-data.ts";
 
 /**
  * How long a node may take to report a volume that its engine has made for a task. A volume that
@@ -22,6 +26,24 @@ export function ignoreVolume(tables: Tables, id: NodeId, name: string, change: C
   }
 }
 
+/** Called when a task has ended that used the volume. A user may make a fresh copy only later. */
+export function outdateFound(tables: Tables, name: string): void {
+  if (tables.cluster.featureLevel < 3) return;
+  for (const node of foundElsewhere(tables.data, name)) {
+    const { outdatedVolumes = [] } = node;
+    if (!outdatedVolumes.includes(name))
+      tables.nodes.put({ ...node, outdatedVolumes: [...outdatedVolumes, name] });
+  }
+}
+
+/** Keeps tasks from the other volumes with the record's name. Their age is not known. */
+export function setFoundAside(tables: Tables, record: VolumeRecord): void {
+  const content = { kind: "left", generation: IN_PLACE, atMs: 0, bytes: null } as const;
+  for (const { id } of foundElsewhere(tables.data, record.name))
+    for (const volume of partsOf(tables.data, [record]))
+      tables.keptData.put(keptRow(tables, volume, id, content));
+}
+
 /**
  * Returns what the cluster knows about a node's volumes after the node has sent new facts. A node
  * whose engine does not answer still has its volumes.
@@ -30,15 +52,17 @@ export function knownVolumes(
   old: NodeRecord | undefined,
   facts: NodeFacts,
   { timeMs }: Change,
-): Pick<NodeRecord, "volumes" | "ignoredVolumes"> {
+): Pick<NodeRecord, "volumes" | "ignoredVolumes" | "outdatedVolumes"> {
   const volumes = facts.volumes ?? old?.volumes;
   const ignoredVolumes = (old?.ignoredVolumes ?? []).filter(({ name, sinceMs }) =>
     old?.volumes?.includes(name) === true
       ? volumes?.includes(name) === true
       : timeMs - sinceMs < REPORT_MS,
   );
+  const outdatedVolumes = (old?.outdatedVolumes ?? []).filter((name) => volumes?.includes(name));
   return {
     ...(volumes === undefined ? {} : { volumes }),
     ...(ignoredVolumes.length === 0 ? {} : { ignoredVolumes }),
+    ...(outdatedVolumes.length > 0 && { outdatedVolumes }),
   };
 }

@@ -1,4 +1,4 @@
-import { volumesOn } from "./anonymous-volumes.ts";
+import { staysWithAnonymous, volumesOn } from "./anonymous-volumes.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { isFromNodeRange, portKey } from "../jobs/allocation.ts";
 import { checkSpec } from "../tasks/check-task.ts";
@@ -255,7 +255,11 @@ export function markMoving(
   tables.putTask({ ...next, modifiedIndex: change.index }, change, reason ?? "stays on its node");
   const isFirstMark = moving === null && reason?.code === "moves";
   const left = isFirstMark && tables.cluster.featureLevel >= 2 ? anonymousData(task) : null;
-  if (left !== null && dataMounts(task.job, task.spec).length === 0)
+  if (
+    left !== null &&
+    !staysWithAnonymous(tables, task) &&
+    dataMounts(task.job, task.spec).length === 0
+  )
     tables.putTask({ ...next, modifiedIndex: change.index }, change, `moves without ${left}`);
   return true;
 }

@@ -26,7 +26,7 @@ import {
   type VolumeRecord,
   volumeKey,
 } from "../tasks/volume.ts";
-import { ignoreVolume } from "./found-volumes.ts";
+import { ignoreVolume, outdateFound, setFoundAside } from "./found-volumes.ts";
 import { ownerOf } from "../services/owner.ts";
 
 /**
@@ -148,8 +148,10 @@ export function updateData(tables: Tables, task: Task, change: Change): void {
   // A task that waits for its dependencies cannot start without the manager.
   const mayHaveStarted = isLost && task.released !== null;
   if (!hasStarted && !isTerminal(task.state)) return;
+  const hasLeft = hasStarted && isTerminal(task.state);
   for (const mount of dataMounts(task.job, task.spec)) {
     const record = tables.volumes.rows.get(volumeKey(mount.name, dataSlot(mount, task.slot)));
+    if (hasLeft && !mount.isPath && record?.node === task.node) outdateFound(tables, mount.name);
     if (record === undefined || record.isUsed || record.node !== task.node) continue;
     if (hasStarted || (mayHaveStarted && record.cause === "found")) {
       tables.putVolume({ ...record, isUsed: true, modifiedIndex: change.index }, change, null);
@@ -173,7 +175,7 @@ export function updateData(tables: Tables, task: Task, change: Change): void {
  */
 export function applyVolumeForget(
   tables: Tables,
-  { volume, slot }: CommandOf<"volume-forget">,
+  { volume, slot, ignoreFound }: CommandOf<"volume-forget">,
   change: Change,
 ): Outcome {
   const named = tables.volumes.rows.where(nameOfVolume, volume);
@@ -202,6 +204,7 @@ export function applyVolumeForget(
     const hint = slotHint(tables, named, records.length > 1) ?? stopHint(task);
     return refused(fault("conflict", message, hint, { volume, task: task.id }));
   }
+  if (ignoreFound && records[0]) setFoundAside(tables, records[0]);
   for (const record of records) {
     const message = `the volume ${record.name} of slot ${record.slot} on ${record.nodeName} was forgotten`;
     tables.removeVolume(record, change, message);

@@ -1,6 +1,5 @@
-import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
+import type { ServiceSpec, VolumeSpec } from "../spec.ts";
 import { dataMounts } from "../tasks/volume.ts";
-import { dataGroups } from "./groups.ts";
 import { isCopyable } from "./protection.ts";
 
 /* Says whether the replicas of a service use the same data. */
@@ -20,7 +19,7 @@ export function hasNamePerSlot(mount: VolumeSpec): boolean {
 
 /** Returns the mounts in which each replica writes its own data, although no file says so. */
 export function splitUnasked(
-  job: JobSpec,
+  job: string,
   service: ServiceSpec,
 ): readonly Extract<VolumeSpec, { kind: "named" | "bind" }>[] {
   if (service.replicas < 2) return [];
@@ -29,8 +28,7 @@ export function splitUnasked(
     .filter((mount) => {
       if (mount.readOnly || mount.replicas !== undefined || hasNamePerSlot(mount)) return false;
       // Only the driver of such a volume knows what the nodes have in common.
-      return isCopyable(mount) && dataMounts(job.name, { ...service, volumes: [mount] }).length > 0;
+      return isCopyable(mount) && dataMounts(job, { ...service, volumes: [mount] }).length > 0;
     });
-  if (open.length === 0 || isTogether(service)) return [];
-  return dataGroups(job).get(service.name)?.isOnOneNode === true ? [] : open;
+  return isTogether(service) ? [] : open;
 }

@@ -267,7 +267,13 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     node: text.brand<"node">(),
   }),
   /** Forgets where the data of one slot of a volume is, or of all its slots if `slot` is null. */
-  z.object({ kind: z.literal("volume-forget"), volume: text, slot: slotNumber.nullable() }),
+  z.object({
+    kind: z.literal("volume-forget"),
+    /** If set, the volumes of this name that were found on other nodes become outdated data. */
+    ignoreFound: since(3, z.literal(true).optional()),
+    volume: text,
+    slot: slotNumber.nullable(),
+  }),
   /** Forgets one slot's data if it is still expected on `node`, whose engine has removed it. */
   z.object({ kind: z.literal("volume-gone"), volume: text, slot: slotNumber, node: nodeIdSchema }),
   ...dataUserCommands,

@@ -169,6 +169,8 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
    * them, or because they were created for a task that never started.
    */
   ignoredVolumes: z.array(z.object({ name: z.string(), sinceMs: countSchema })).optional(),
+  /** The engine's volumes that lay here unused while a task used their name on another node. */
+  outdatedVolumes: since(3, z.array(z.string()).optional()),
   /** The node's part of the overlay. Absent if it has never carried the overlay. */
   subnet: subnetSchema.optional(),
   joinedAtMs: countSchema,

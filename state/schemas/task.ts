@@ -247,6 +247,8 @@ export const containerSchema = containerPartSchema.extend({
   usedVolumes: z.array(z.string()),
   /** Keeps anonymous volumes apart from those of an earlier service. Absent if it was removed. */
   volumesSinceMs: countSchema.optional(),
+  /** The targets of the anonymous volumes that have copies, and so must not begin empty. */
+  usedAnonymous: anonymousSchema,
   /** The targets of the mounts whose folder on the machine is created if it is missing. */
   newMounts: z.array(mountTargetSchema),
   /** The paths that get their first content if they are missing. */

@@ -16,6 +16,7 @@ import { parseVersion } from "./job-history.ts";
 import { taskVerb } from "./task.ts";
 import { fullName } from "../../full-name.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
+import { noteDataWarnings } from "../../output/data-warnings.ts";
 
 /** The default timeout, as for `orch run`. */
 const WAIT_MS = 300_000;
@@ -134,6 +135,8 @@ async function change(
     note(`Job ${name}: version ${version} ${cause}.`);
   } else if (progress) note(`Job ${name} has not changed, and stays at version ${version}.`);
   const now = await client.get<JobView>(pathOf("jobs", name));
+  if (progress && verb === "/scale")
+    noteDataWarnings(now.dataWarnings?.filter(({ code }) => code === "replicas-apart"));
   const isStopped = now.status === "stopped";
   const options = {
     name,

@@ -5,6 +5,7 @@ import { submitPlan } from "../../submit/submission.ts";
 import { requireName } from "../../target.ts";
 import { printDiff } from "./job-history.ts";
 import { chosenSubmission, imageFlags, type RunFlags } from "./run.ts";
+import { noteDataWarnings } from "../../output/data-warnings.ts";
 
 const HAS_CHANGES = 2;
 const MAX_ROWS = 50;
@@ -22,6 +23,7 @@ export async function plan(
     json || quiet,
     imageFlags(flags),
   );
+  if (!json && !quiet) noteDataWarnings(view.dataWarnings);
   if (view.changed) process.exitCode = HAS_CHANGES;
   if (json) printJson(view);
   else if (quiet) print(view.name);

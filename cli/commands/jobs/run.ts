@@ -19,6 +19,7 @@ import { type JobSnapshot, waitForJob } from "../../wait/job.ts";
 import { PortWatch } from "../../wait/port-watch.ts";
 import { usageError } from "../../errors.ts";
 import { recordEnvFiles } from "../../submit/env-files.ts";
+import { noteDataWarnings } from "../../output/data-warnings.ts";
 
 export interface RunFlags {
   readonly name?: string;
@@ -66,6 +67,9 @@ export async function run(
   if (!silent && !written.changed)
     note(`Job ${name} has not changed, and stays at version ${written.version}.`);
   if (!silent) for (const line of await versionNotes(client, written)) note(line);
+  // The job was submitted, so a failure of this read must not fail the command.
+  const early = silent ? null : await client.get<JobView>(pathOf("jobs", name)).catch(() => null);
+  noteDataWarnings(early?.dataWarnings);
   if (!flags.wait || flags.detach === true) {
     if (json) printJson(await client.get<JobView>(pathOf("jobs", name)));
     else if (quiet) print(name);
@@ -83,6 +87,8 @@ export async function run(
     progress: !silent,
     signal: null,
   });
+  // The volumes that an image declares are known only now.
+  if (!silent) noteDataWarnings(job.dataWarnings, early?.dataWarnings);
   if (json) printJson(job);
   else if (quiet) print(name);
   else await report(context.client, written.changed, { job, tasks }, startedMs);

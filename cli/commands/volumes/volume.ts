@@ -1,4 +1,3 @@
-import type { WriteView } from "../../../contract/common.ts";
 import type { VolumeDataView } from "../../../contract/volume-data.ts";
 import type { VolumeView } from "../../../contract/volumes.ts";
 import { pathOf } from "../../client/client.ts";
@@ -6,10 +5,6 @@ import type { CommandContext } from "../../context.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { printKept, printOperations, printVolumes } from "../../output/volumes.ts";
 import { findData, noteworthy, readData, readSlot } from "../../volume-data.ts";
-
-export interface VolumeForgetFlags {
-  readonly slot?: string;
-}
 
 /** `orch volume ls` */
 export async function volumeLs({ client, json, quiet }: CommandContext): Promise<void> {
@@ -50,22 +45,4 @@ function withKept({ volumes, kept }: VolumeDataView): readonly VolumeView[] {
 export async function volumeInspect({ client }: CommandContext, name: string): Promise<void> {
   const data = await findData(client, name, true);
   printJson(data?.volumes.length ? withKept(data) : await client.get(pathOf("volumes", name)));
-}
-
-/** `orch volume forget NAME` */
-export async function volumeForget(
-  { client, json, quiet }: CommandContext,
-  text: string,
-  flags: VolumeForgetFlags,
-): Promise<void> {
-  const slot = readSlot(flags.slot);
-  // A volume that a node has, but no task has used, can be forgotten without a record.
-  const name = (await findData(client, text).catch(() => null))?.volumes[0]?.name ?? text;
-  const written = await client.write<WriteView>("POST", pathOf("volumes", name, "/forget"), {
-    slot,
-  });
-  if (json) return printJson(written);
-  if (quiet) return print(name);
-  const user = slot === null ? "Its service" : `Replica ${slot}`;
-  note(`The volume ${name} was forgotten. ${user} can start on any node now, without this data.`);
 }

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { VOLUME_ROUTES, volumeSchema } from "../../../contract/volumes.ts";
+import { outlookSchema, VOLUME_ROUTES, volumeSchema } from "../../../contract/volumes.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { nodeId } from "../../../state/ids.ts";
 import { type NamedNode, namedNodesSchema } from "../../network/peers/request.ts";
@@ -8,15 +8,33 @@ import { type Cluster, handlersOf, json, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { obstacleOf } from "../../../contract/volume-obstacle.ts";
 import { deleteThroughLog, deleteVolumes } from "../volume-deletion.ts";
+import { userCommandSchema } from "../../../state/schemas/command.ts";
+
+const forgetPlanSchema = z.object({ command: userCommandSchema, outlook: outlookSchema });
 
 export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
   listVolumes: reads(() => ({ kind: "volumes", volume: null })),
   getVolume: reads(({ params: { name } }) => ({ kind: "volumes", volume: name })),
-  forgetVolume: writes(({ params, body }) => ({
-    kind: "volume-forget",
-    volume: params.name,
-    slot: body?.slot ?? null,
-  })),
+  forgetVolume: async ({ cluster, params: { name: volume }, body, key }, { backend }) => {
+    const { slot = null, use = null, ignoreFound = false } = body ?? {};
+    const query = { kind: "volume-forget-plan", volume, slot, use, ignoreFound } as const;
+    const { command } =
+      backend.featureLevel < 3 && use === null && !ignoreFound
+        ? { command: { kind: "volume-forget", volume, slot } as const }
+        : forgetPlanSchema.parse((await cluster.read(query)).body);
+    const done = await cluster.write(command, key);
+    return json(done.body, { ...done.headers, "idempotency-key": key });
+  },
+  planForget: async ({ cluster, params: { name: volume }, query: { slot = null } }) => {
+    const { body, headers } = await cluster.read({
+      kind: "volume-forget-plan",
+      volume,
+      slot,
+      use: null,
+      ignoreFound: true,
+    });
+    return json(forgetPlanSchema.parse(body).outlook, headers);
+  },
   surveyVolumes: async ({ cluster }) => {
     const { body, headers } = await cluster.read({ kind: "nodes" });
     return json(surveyOf(await findingsOn(cluster, namedNodesSchema.parse(body))), headers);

@@ -1,12 +1,12 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Task } from "../../../state/tasks/task.ts";
-import { volumeKey, type VolumeRecord } from "../../../state/tasks/volume.ts";
+import { dataMounts, isSharedByReplicas, volumeKey, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { mayBeLost } from "./reason.ts";
 
 /** Returns the record of the data for which a pending task waits. */
 export function awaitedRecord(
   state: ClusterState,
-  { state: taskState, message, slot }: Task,
+  { state: taskState, message, slot: own, job, spec }: Task,
 ): VolumeRecord | undefined {
   if (taskState !== "pending" || typeof message === "string") return undefined;
   if (
@@ -16,6 +16,8 @@ export function awaitedRecord(
   )
     return undefined;
   const { volume, nodeName } = message;
+  const shared = dataMounts(job, { ...spec, volumes: spec.volumes.filter(isSharedByReplicas) });
+  const slot = shared.some(({ name }) => name === volume) ? 1 : own;
   // A slot without a record uses the first replica's data, or a volume that was found on a node.
   const record =
     state.volumes.get(volumeKey(volume, slot)) ?? state.volumes.get(volumeKey(volume, 1));

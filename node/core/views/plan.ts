@@ -11,6 +11,7 @@ import type { PlanStepView } from "../../../contract/history.ts";
 import { pathWarnings } from "./host-paths.ts";
 import type { QueryResult, ViewContext } from "./answer.ts";
 import { messageText } from "./reason.ts";
+import { dataWarnings } from "./data-warnings.ts";
 
 const MAX_STEPS = 1_000;
 /** What can hurt comes first, because a long list is cut. */
@@ -44,6 +45,7 @@ export function answerPlan(
     changed: outcome.changed,
     steps: ORDER.flatMap(of).slice(0, MAX_STEPS),
     counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
+    ...(job && dataWarnings(state, job.spec)),
     ...(command.paths && job && { pathWarnings: pathWarnings(state, result.state, job.name) }),
   };
   return { kind: "ok", body };

@@ -35,6 +35,8 @@ import { whyNotView } from "./why-not.ts";
 import { slotOf, whyView } from "./why.ts";
 import { volumeUsers } from "./volume-users.ts";
 import { listBackupTargets } from "./backup-targets.ts";
+import { dataWarnings } from "./data-warnings.ts";
+import { forgetPlan } from "./forget-plan.ts";
 
 /** Answers a query from this node's state. Lists are sorted by name, and tasks by slot and age. */
 export function answerQuery(
@@ -74,6 +76,7 @@ export function answerQuery(
     case "volumes":
     case "volume-users":
     case "volume-data":
+    case "volume-forget-plan":
     case "data-operations":
     case "recovery-plan":
     case "backup-targets":
@@ -131,6 +134,8 @@ function answerForData(
       return ok(volumeUsers(state));
     case "backup-targets":
       return ok(listBackupTargets(state));
+    case "volume-forget-plan":
+      return forgetPlan(state, query);
     case "volume-data":
       return volumeData(state, query.volume, context);
     case "data-operations":
@@ -152,6 +157,7 @@ function showJobs(
   const view = (job: Job): JobView => ({
     ...(query.kind === "job-spec" ? jobSpecView : jobView)(state, job, timeMs),
     conditions: conditions.ofJob(job.name, timeMs),
+    ...(query.kind !== "jobs" && dataWarnings(state, job.spec)),
   });
   if (query.kind === "jobs") return ok(inOrder(state.jobs.values()).map(view));
   const job = state.jobs.get(query.job);

@@ -30,6 +30,7 @@ import { apparentSpec, isStopped, type Scene, sceneOf } from "./scene.ts";
 import { endpointPorts } from "./service-shape.ts";
 import { admitJob } from "../../submit/admission.ts";
 import { enginesWarning } from "../../submit/engines-warning.ts";
+import { splitWarnings } from "../../../core/views/data-warnings.ts";
 
 /** A request as the state understands it. */
 interface Draft {
@@ -60,7 +61,8 @@ const CREATION: Question<Draft> = {
   schema: draftSchema,
   answer: ({ state }, _, body) => {
     const scene = sceneOf(state);
-    const { job, service, warnings } = readSpec(scene.references, body, null);
+    const { job, service, warnings: remarks } = readSpec(scene.references, body, null);
+    const warnings = [...remarks, ...splitTexts(job, service, state.featureLevel)];
     const name = swarmServiceName(job, service);
     requireOwnPorts(scene, service, null);
     if (
@@ -104,7 +106,11 @@ const UPDATE: Question<Draft> = {
       asked.forceUpdate === old.spec.forceUpdate;
     const staysStopped = needsForce || (apparent !== old.spec && asked.replicas === 0);
     const reminder = `${old.name} stays stopped. \`docker service update --force ${old.name}\` starts it.`;
-    const warnings = needsForce ? [...remarks, reminder] : remarks;
+    const known = splitTexts(job, old.spec, state.featureLevel);
+    const splits = splitTexts(job, asked, state.featureLevel).filter(
+      (each) => !known.includes(each),
+    );
+    const warnings = [...remarks, ...splits, ...(needsForce ? [reminder] : [])];
     const service = staysStopped ? { ...asked, replicas: old.spec.replicas } : asked;
     if (!staysStopped) requireOwnPorts(scene, service, old);
     const hasNewTasks = !hasSameTasks(asSubmitted(old.spec), asSubmitted(service));
@@ -112,6 +118,11 @@ const UPDATE: Question<Draft> = {
     return [{ job, service, warnings, ifNetworks, ifIndex, hasNewTasks, staysStopped }];
   },
 };
+
+function splitTexts(job: string, service: ServiceSpec, featureLevel: number): readonly string[] {
+  const warnings = splitWarnings({ name: job, services: [service] }, service, featureLevel);
+  return warnings.map(({ message, hint }) => `${message}. ${hint}`);
+}
 
 const identitySchema = z.object({ job: z.string(), service: z.string(), createdVersion: z.int() });
 

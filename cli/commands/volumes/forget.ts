@@ -1,0 +1,70 @@
+import type { WriteView } from "../../../contract/common.ts";
+import type { ForgetOutlook } from "../../../contract/volumes.ts";
+import { someInWords } from "../../../lib/words.ts";
+import { pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { usageError } from "../../errors.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { readSlot } from "../../volume-data.ts";
+import { orchWith, ownCommand } from "../../output/command-line.ts";
+
+export interface VolumeForgetFlags {
+  readonly slot?: string;
+  readonly use?: string;
+  readonly ignoreFound?: true;
+}
+
+/** `orch volume forget NAME` */
+export async function volumeForget(
+  { client, json, quiet }: CommandContext,
+  name: string,
+  flags: VolumeForgetFlags,
+): Promise<void> {
+  const { use, ignoreFound } = flags;
+  if (use !== undefined && ignoreFound)
+    throw usageError("--use does not work with --ignore-found", "Choose one of them.");
+  const slot = readSlot(flags.slot);
+  // An older cluster cannot answer this. The write reports all other failures.
+  const ahead = await client
+    .get<ForgetOutlook>(pathOf("volumes", name, slot === null ? "/forget" : `/forget?slot=${slot}`))
+    .catch(() => undefined);
+  const outlook = ahead && ignoreFound ? { ...ahead, foundOn: [] } : ahead;
+  const written = await client.write<WriteView>("POST", pathOf("volumes", name, "/forget"), {
+    slot,
+    use,
+    ignoreFound,
+  });
+  if (json) return printJson(written);
+  if (quiet) return print(name);
+  if (use !== undefined) return note(`The volume ${name} is now the one on ${use}.`);
+  for (const line of forgetLines(name, slot, outlook)) note(line);
+}
+
+/** Says with which data the service starts. A cluster before feature level 3 has no `outlook`. */
+function* forgetLines(
+  name: string,
+  slot: number | null,
+  outlook: ForgetOutlook | undefined,
+): Iterable<string> {
+  const done = `The volume ${name} was forgotten. ${slot === null ? "Its service" : `Replica ${slot}`}`;
+  if (outlook === undefined)
+    return yield `${done} starts empty, unless a node has data of this name, which may be old. \`orch volume ls\` then shows its node.`;
+  const { foundOn, staysOn, copiesOn } = outlook;
+  if (foundOn.length > 1)
+    yield `${done} uses one of the volumes of this name that were found on ${someInWords(foundOn)}. \`orch ps\` says if you must choose.`;
+  else if (foundOn.length === 1)
+    yield `${done} starts with the volume of this name that was found on ${foundOn[0]}, if it can run there.`;
+  else if (staysOn.length > 0)
+    yield `${done} gets the old data again if it starts on ${someInWords(staysOn)}. On other nodes it starts without this data.`;
+  else yield `${done} starts without this data.`;
+  if (copiesOn[0] === undefined) return;
+  const words = [
+    "volume",
+    "recover",
+    name,
+    ...(slot === null ? [] : ["--slot", String(slot)]),
+    "--from",
+    copiesOn[0],
+  ];
+  yield `Copies stay on ${someInWords(copiesOn)}. To use one, run \`${orchWith(ownCommand())(...words)}\` when the service has started.`;
+}
