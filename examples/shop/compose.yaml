@@ -1,9 +1,9 @@
 # A small shop. README.md says how to run it.
 name: shop
 
-# Both other servers keep a copy of all data.
+# Another server keeps a copy of all data.
 x-orch:
-  data: { copies: 2, every: 15m }
+  data: { copies: 1, every: 15m }
 
 x-app: &app
   build: app

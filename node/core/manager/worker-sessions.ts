@@ -12,6 +12,7 @@ import { type Drained, OverlayFeed } from "../overlay/feed.ts";
 import { SentTasks, type Source } from "../sent-tasks.ts";
 import { MEMBERS_MS, MEMBERS_PER_TURN, UPDATE_LOST_MAX_MS, UPDATE_LOST_MS } from "../timing.ts";
 import { type CurrentMembers, MemberSection, type SentMembers } from "./member-section.ts";
+import { anonymousName, volumeKey } from "../../../state/tasks/volume.ts";
 
 interface WorkerSession {
   readonly session: number;
@@ -47,7 +48,7 @@ interface WorkerSession {
   dirty: boolean;
   readonly members: SentMembers;
   /** The tasks that the worker reports as running or unseen, unless it was told to remove them. */
-  readonly running: Map<TaskId, Pick<TaskReport, "healthy" | "pause">>;
+  readonly running: Map<TaskId, Pick<TaskReport, "healthy" | "pause" | "attempts">>;
   /** Those of them that were reported since the last update, and have no assignment. */
   readonly strays: Set<TaskId>;
   /**
@@ -144,10 +145,10 @@ export class SessionTable {
 
   reported(node: NodeId, reports: readonly TaskReport[]): void {
     const { running, strays, sent } = this.#sessions.get(node) ?? {};
-    for (const { task, state, pause, healthy } of reports) {
+    for (const { task, state, pause, healthy, attempts } of reports) {
       if (sent?.has(task) === false) strays?.add(task);
       if (state === "running" && (pause === null || pause === "unseen"))
-        running?.set(task, { healthy, pause });
+        running?.set(task, { healthy, pause, attempts });
       else running?.delete(task);
     }
   }
@@ -163,9 +164,12 @@ export class SessionTable {
    * replacement has a node.
    */
   stillRunning(node: NodeId, state: ClusterState): readonly TaskId[] {
-    const mayStay = ({ id, job, service, slot }: Task): boolean => {
+    const mayStay = ({ id, job, service, slot, attempts }: Task): boolean => {
       const report = this.#sessions.get(node)?.running.get(id);
       if (report === undefined) return false;
+      // After a reboot, the task would bring back anonymous volumes that its slot has given up.
+      const home = state.volumes.get(volumeKey(anonymousName(job, service), slot))?.node ?? node;
+      if (home !== node && (report.attempts > attempts || report.pause === "unseen")) return false;
       const rivals = state.tasksOfSlot(job, service, slot).filter(isLive);
       if (report.pause === "unseen") return rivals.every((rival) => rival.node === null);
       return report.healthy !== false || !rivals.some(isUp);

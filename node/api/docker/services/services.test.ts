@@ -407,3 +407,12 @@ test("a stack leaves a service of its own name alone, also after a restore", asy
   expect(stack).toHaveLength(2);
   expect(await get(cluster, "/services")).toMatchObject([{ Spec: { Name: "web" } }]);
 });
+
+test("a client is warned once when replicas begin to split a volume", async () => {
+  const volume = { kind: "named", name: "v", target: "/v", readOnly: false } as const;
+  const cluster = running({ volumes: [{ ...volume, driver: null, shared: false }] });
+  expect((await update(cluster, scale(2))).body.Warnings).toEqual([
+    expect.stringMatching(/replicas: share.*replicas: own/),
+  ]);
+  expect((await update(cluster, scale(3))).body.Warnings).toBeNull();
+});
