@@ -294,7 +294,7 @@ function jobWrites(round: Round): void {
   round.add("stopJob, startJob");
   round.add("removeJob", { query: { force: "true" } });
   const volume = `${job}_data`;
-  round.add("forgetVolume", { id: volume });
+  round.add("planForget, forgetVolume", { id: volume });
   round.add("adoptVolume", { id: "a", body: { volume, slot: 1, job } });
   round.add("DELETE /volumes/{id}", { id: volume });
   const huge = serviceSpec("web", { reservations: { cpuMilli: 0, memoryMib: 2e6, diskMib: 0 } });
