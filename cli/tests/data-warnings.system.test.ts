@@ -4,6 +4,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { orch } from "../../test/fixtures/orch-process.ts";
+import { ordersOf } from "../../state/data/orders.ts";
 
 /* What the commands say about data, with the real API of three nodes in memory. */
 
@@ -124,8 +125,7 @@ test.for([true, false])("an outdated volume is used only on request: %s", async 
 function obeyOrders(): void {
   for (let round = 0; round < 10; round++) {
     for (const machine of server.world.machines.values())
-      for (const { id, operation } of machine.others.findLast((each) => each.kind === "data-orders")
-        ?.orders ?? [])
+      for (const { id, operation } of ordersOf(server.machine.node.replica.state, machine.id))
         machine.deliver({
           kind: "data-report",
           report: { order: id, result: { generation: operation } },
