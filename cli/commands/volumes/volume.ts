@@ -4,7 +4,7 @@ import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { printKept, printOperations, printVolumes } from "../../output/volumes.ts";
-import { findData, noteworthy, readData, readSlot } from "../../volume-data.ts";
+import { findData, noteworthy, readData } from "../../volume-data.ts";
 
 /** `orch volume ls` */
 export async function volumeLs({ client, json, quiet }: CommandContext): Promise<void> {

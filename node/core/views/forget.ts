@@ -1,6 +1,11 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Task } from "../../../state/tasks/task.ts";
-import { dataMounts, isSharedByReplicas, volumeKey, type VolumeRecord } from "../../../state/tasks/volume.ts";
+import {
+  dataMounts,
+  isSharedByReplicas,
+  volumeKey,
+  type VolumeRecord,
+} from "../../../state/tasks/volume.ts";
 import { mayBeLost } from "./reason.ts";
 
 /** Returns the record of the data for which a pending task waits. */

@@ -147,16 +147,6 @@ function answerForData(
   }
 }
 
-function showNode(
-  state: ClusterState,
-  query: Extract<Query, { kind: "node" | "drain" }>,
-  context: QueryContext,
-): QueryResult {
-  const node = state.findNode(query.node);
-  if (node === undefined) return noSuchNode(state, query.node);
-  return ok(query.kind === "node" ? nodeView(state, node, context) : drainView(state, node));
-}
-
 function showJobs(
   state: ClusterState,
   query: Extract<Query, { kind: "jobs" | "job" | "job-spec" }>,
