@@ -42,7 +42,7 @@ test.each(["ext4", "xfs"] as const)(
   "a capture on %s follows changes that keep size and mtime",
   async (type) => {
     const { root, host, place } = dataDisk(type);
-    shell(root, `mkdir live; cd live; ${ODD_FILES}; echo old > ../file`);
+    shell(root, `mkdir live; cd live; ${ODD_FILES}; ln hard twin; echo old > ../file`);
     const [folder, file] = [await place("live"), await place("file")];
     await untilSettled(file.live);
     const take = (operation: string): Promise<unknown> =>
@@ -63,7 +63,16 @@ test.each(["ext4", "xfs"] as const)(
     expect(await take("b")).toMatchObject({ generation: "b" });
     expect(describeTree(copyOf(folder))).toBe(describeTree(folder.live));
     expect(readFileSync(copyOf(file), "utf8")).toBe("new\n");
-    const changed = ["hard", "new\nline", "one/f", "owned", "two/f", "two/hard", "\u00FF\u00FE"];
+    const changed = [
+      "hard",
+      "new\nline",
+      "one/f",
+      "owned",
+      "twin",
+      "two/f",
+      "two/hard",
+      "\u00FF\u00FE",
+    ];
     expect(namesIn(await changedSinceGeneration(folder, "a", WORK.signal))).toEqual(changed);
     expect(namesIn(await changedSinceMark(folder, "m", WORK.signal))).toEqual(changed);
     expect(namesIn(await changedSinceGeneration(file, "a", WORK.signal))).toEqual([""]);
