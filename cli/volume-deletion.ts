@@ -5,7 +5,6 @@ import { listInWords } from "../lib/words.ts";
 import { type Client, pathOf } from "./client/client.ts";
 import { confirms, requireTerminal } from "./confirm.ts";
 import type { CommandContext } from "./context.ts";
-import { withTemplate } from "../state/tasks/volume.ts";
 import { deleteKept, keptLine } from "./kept-data.ts";
 import { findData } from "./volume-data.ts";
 import { note, print, printJson } from "./output/output.ts";
@@ -49,7 +48,7 @@ async function keptWith(
 function isDataOf({ name, isAnonymous }: EngineVolumeView, row: KeptView): boolean {
   return isAnonymous
     ? name.startsWith(`${row.shortName}.${row.slot}_`)
-    : name === withTemplate(row.name, "Task.Slot", String(row.slot));
+    : name === row.name.replaceAll(/\{\{ *\.Task\.Slot *\}\}/g, String(row.slot));
 }
 
 /** Deletes the kept data, except that of a volume which has failed to go or still has an owner. */

@@ -6,8 +6,8 @@ const UNITS = [
 
 export function duration(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1_000));
-  const [unit, size] = UNITS.find(([, each, least]) => seconds >= each * least) ?? ["s", 1];
-  return `${Math.floor(seconds / size)} ${unit}`;
+  const [unit, unitS] = UNITS.find(([, each, least]) => seconds >= each * least) ?? ["s", 1];
+  return `${Math.floor(seconds / unitS)} ${unit}`;
 }
 
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });

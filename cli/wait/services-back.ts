@@ -21,7 +21,7 @@ const FINAL: ReadonlySet<string> = new Set(["task-failed", "service-ended"]);
 const PATIENCE_MS = { problem: 30_000, start: 600_000 } as const;
 
 /**
- * Waits until the services of finished moves, recoveries or restores run again. Returns their names,
+ * Waits until the services of ended moves, recoveries or restores run again. Returns their names,
  * without those that are stopped. Throws OrchError `cannot-place` if one does not start.
  */
 export async function waitForServices(

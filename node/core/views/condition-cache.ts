@@ -22,7 +22,7 @@ import { jobFacts } from "./job-facts.ts";
 import { nodeView } from "./node.ts";
 
 /**
- * Keeps the conditions of a state. It judges a job again only if the job, its tasks, its data, their
+ * Keeps the conditions of a state. It judges a job again only if the job, its tasks or data, their
  * nodes or its routes have changed, or if a rule has named a time. Except for `since`, the cache
  * never changes a result.
  */

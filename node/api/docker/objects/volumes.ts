@@ -106,8 +106,8 @@ async function remove(
 }
 
 /**
- * Deletes the volume of these records through the log, and answers as the engine would. Returns null
- * if there is no such volume. A prune is left to the engine, which alone knows what it would choose.
+ * Deletes the records' volume through the log, and answers as the engine would. Returns null
+ * if there is no such volume. A prune is left to the engine, which alone knows what to choose.
  */
 async function removeRecorded(
   call: DockerCall,
