@@ -9,7 +9,7 @@ import { deploy, detailsOf, folderOf, move, orch, prune, secondsOf, STEP_S } fro
 const JOB = "db";
 const CONTAINER = "$(docker ps -q --filter volume=db_data)";
 /** The size of an empty database with its log, and what each step of pgbench's scale adds. */
-const SIZE_MB = { empty: 100, step: 15.7 } as const;
+const SIZE_MB = { empty: 40, step: 15.7 } as const;
 const COPIES = 3;
 
 /** A Postgres on the cluster, under pgbench. */

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { generationSchema } from "../../../../state/schemas/data-order.ts";
 import { countSchema } from "../../../../state/schemas/ids.ts";
+import { abilitiesSchema } from "./request.ts";
 
 /** The first byte of each message from the source. The last message has the answer, as JSON. */
 export const TAGS = { working: 0, rsync: 1, answer: 2 } as const;
@@ -14,6 +15,7 @@ const amountSchema = z.object({ files: countSchema, bytes: countSchema });
 export const planSchema = z.object({
   kind: z.enum(["folder", "file"]),
   bytes: countSchema,
+  abilities: abilitiesSchema,
   /** What a later plan may give as `since`. */
   mark: generationSchema,
   /** What the passes of these names will send. Null if any file may have changed. */

@@ -2,7 +2,7 @@ import { requireInstallable } from "../../../../runtime/data/checks.ts";
 import { type Place, placesOf } from "../../../../runtime/data/places.ts";
 import { keepingReserve } from "../../../../runtime/data/room.ts";
 import { incomingFolder, sealIncoming, unfinishedFolder } from "../../../../runtime/data/store.ts";
-import { removeTree, runTool } from "../../../../runtime/data/tools.ts";
+import { removeTree } from "../../../../runtime/data/tools.ts";
 import { requireUnused } from "../../../../runtime/data/users.ts";
 import type { DataHost, Work } from "../../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../../state/data/records.ts";
@@ -11,6 +11,7 @@ import { planGeneration } from "./generation.ts";
 import { planFinal, planPrecopy, type Precopy } from "./incoming.ts";
 import { Meter } from "./meter.ts";
 import { Reader, type ReaderParts } from "./reader.ts";
+import { ownAbilities } from "./rsync-process.ts";
 
 export const STALL_MS = 60_000;
 /** Live data is read again until a round is this short, or hardly shorter than the one before. */
@@ -38,12 +39,10 @@ export class Fetcher {
     const { from, generation } = order;
     const places = await placesOf(this.#parts.host, order.parts);
     if (from !== "capture") await this.#requireFree(places);
-    const negotiates = !/version 3\.[01]\./u.test(
-      await runTool(["rsync", "--version"], work.signal),
-    );
+    const abilities = await ownAbilities(work.signal);
     const meter = new Meter(work.progress);
     const read = (signal: AbortSignal): Promise<Sizes> => {
-      const parts = { ...this.#parts, order, meter, negotiates, signal };
+      const parts = { ...this.#parts, order, meter, abilities, signal };
       const readers = places.map((place) => new Reader(parts, place));
       if (from === "live") return this.#precopy(parts, readers);
       if (from === "stopped") return this.#final(parts, readers);

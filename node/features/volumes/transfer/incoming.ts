@@ -84,7 +84,8 @@ async function readAll(reader: Reader, { kind, bytes }: Plan, path: string): Pro
 
 /** Returns whether all changed files are known to have arrived. */
 async function update(reader: Reader, plan: Plan, path: string, known: Precopy): Promise<boolean> {
-  const large = known.hasHardLinks ? [] : ["--inplace"];
+  // With --fuzzy, a renamed file need not travel. Postgres renames its old logs when it stops.
+  const large = ["--fuzzy", ...(known.hasHardLinks ? [] : ["--inplace"])];
   const isComplete = await readChanges(reader, plan, path, { changed: [], large });
   await reader.read(
     { pass: "tree", kind: plan.kind, path },

@@ -19,6 +19,7 @@ import {
 import { runTool, treeBytes } from "../../../../runtime/data/tools.ts";
 import type { OrderOf } from "../../../../state/data/records.ts";
 import type { Plan } from "./answers.ts";
+import { ownAbilities } from "./rsync-process.ts";
 
 const LARGE_BYTES = 4 << 20;
 /** A file that occupies less than this share of its length counts as sparse. */
@@ -57,6 +58,7 @@ export async function makePlan(
   const { from, place, lists } = offer;
   const { path, kind } = await offeredData(offer);
   const mark = from === "capture" ? requireCapture(place) : randomUUID();
+  const abilities = await ownAbilities(signal);
   const listChanges = async (): Promise<Plan["changes"]> => {
     const names = await changedNames(offer, since, mark, signal);
     if (names === null) return null;
@@ -74,7 +76,7 @@ export async function makePlan(
   const measuring = treeBytes(path, signal);
   await Promise.allSettled([listing, measuring]);
   signal.throwIfAborted();
-  return { kind, bytes: await measuring, mark, changes: await listing };
+  return { kind, abilities, bytes: await measuring, mark, changes: await listing };
 }
 
 async function changedNames(

@@ -8,7 +8,7 @@ import type { OrderOf } from "../../../../state/data/records.ts";
 import type { OpenPeerChannel } from "../../../network/peers/request.ts";
 import { type Exit, exitSchema, type Plan, planSchema, TAGS } from "./answers.ts";
 import type { Meter } from "./meter.ts";
-import type { Bytes, DataCall, Step } from "./request.ts";
+import type { Abilities, Bytes, DataCall, Step } from "./request.ts";
 import { startRsync } from "./rsync-process.ts";
 import { readerCommand, type Reading } from "./rsync-words.ts";
 
@@ -20,7 +20,7 @@ export interface ReaderParts {
   readonly order: OrderOf<"fetch">;
   readonly open: OpenPeerChannel<DataCall>;
   readonly meter: Meter;
-  readonly negotiates: boolean;
+  readonly abilities: Abilities;
   /** A transfer fails if neither end does anything for this long. */
   readonly stallMs: number;
   readonly signal: AbortSignal;
@@ -38,6 +38,7 @@ export class Reader {
   readonly place: Place;
   readonly signal: AbortSignal;
   readonly #parts: ReaderParts;
+  #shared: Abilities = { negotiates: false, hasZstd: false };
 
   constructor(parts: ReaderParts, place: Place) {
     this.#parts = parts;
@@ -46,7 +47,13 @@ export class Reader {
   }
 
   async plan(since: string | null): Promise<Plan> {
-    return planSchema.parse(await this.#call({ kind: "plan", since }));
+    const plan = planSchema.parse(await this.#call({ kind: "plan", since }));
+    const [own, theirs] = [this.#parts.abilities, plan.abilities];
+    this.#shared = {
+      negotiates: own.negotiates && theirs.negotiates,
+      hasZstd: own.hasZstd && theirs.hasZstd,
+    };
+    return plan;
   }
 
   async confirm(): Promise<void> {
@@ -58,7 +65,7 @@ export class Reader {
    * live file. For other data, that is an error.
    */
   async read(reading: Reading, flags: readonly string[], bytes: number): Promise<boolean> {
-    const { order, meter, negotiates, signal } = this.#parts;
+    const { order, meter, signal } = this.#parts;
     const goodExits = order.from === "live" ? LIVE_EXITS : [0];
     const check = (exit: Exit, end: string): Exit => {
       if (goodExits.includes(exit.code ?? -1) && !isFull(exit)) return exit;
@@ -66,7 +73,7 @@ export class Reader {
     };
     const stop = new AbortController();
     const rsync = await startRsync(
-      readerCommand(reading, flags),
+      readerCommand(reading, flags, this.#shared),
       AbortSignal.any([signal, stop.signal]),
     );
     const [socket, count] = [rsync.child.stdio[4], meter.pass(bytes)];
@@ -86,7 +93,7 @@ export class Reader {
       const step = {
         kind: "read",
         pass: reading.pass,
-        negotiates,
+        abilities: this.#shared,
         bytesPerSecond: order.bytesPerSecond || null,
       } as const;
       const theirs = exitSchema.parse(await this.#call(step, end, stop));

@@ -2,6 +2,14 @@ import { z } from "zod";
 import { generationSchema } from "../../../../state/schemas/data-order.ts";
 import { since } from "../../../../state/schemas/levels.ts";
 
+/** What an rsync can do beyond version 3.1.3. A pass uses what both ends can. */
+export const abilitiesSchema = z.object({
+  /** It can agree on a faster checksum. */
+  negotiates: z.boolean(),
+  hasZstd: z.boolean(),
+});
+export type Abilities = z.infer<typeof abilitiesSchema>;
+
 const stepSchema = z.discriminatedUnion("kind", [
   /** Finds what has changed `since` the mark of an earlier plan, or since a generation. */
   z.object({ kind: z.literal("plan"), since: generationSchema.nullable() }),
@@ -9,8 +17,7 @@ const stepSchema = z.discriminatedUnion("kind", [
   z.object({
     kind: z.literal("read"),
     pass: z.enum(["tree", "all", "compare", "changed", "large"]),
-    /** Whether the reader's rsync can agree on a faster checksum, as versions from 3.2 on do. */
-    negotiates: z.boolean(),
+    abilities: abilitiesSchema,
     bytesPerSecond: z.int().min(1).nullable(),
   }),
   /** Fails if something has begun to write to stopped data. */

@@ -3,8 +3,10 @@ import { addAbortListener, once } from "node:events";
 import { readFileText } from "../../../../io/files.ts";
 import { spawnTied } from "../../../../io/tied.ts";
 import type { Command } from "../../../../runtime/daemon/launch.ts";
+import { runTool } from "../../../../runtime/data/tools.ts";
 import { PROGRAM_PATH } from "../../overlay/command.ts";
 import type { Exit } from "./answers.ts";
+import type { Abilities } from "./request.ts";
 
 const COMPLAINT_CHARACTERS = 4_000;
 
@@ -15,6 +17,11 @@ export interface RsyncProcess {
   /** Whether it has read or computed since the last call. It may do so for long without a word. */
   readonly hasWorked: () => boolean;
   readonly kill: () => Promise<Exit>;
+}
+
+export async function ownAbilities(signal: AbortSignal): Promise<Abilities> {
+  const about = await runTool(["rsync", "--version"], signal);
+  return { negotiates: about.includes("Checksum list:"), hasZstd: /\bzstd\b/u.test(about) };
 }
 
 /** Starts one end of a transfer. It is killed when `signal` aborts. */

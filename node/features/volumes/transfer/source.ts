@@ -103,12 +103,12 @@ export class DataSource {
 
 async function* send(
   offer: Offer,
-  { pass, negotiates, bytesPerSecond }: Extract<Step, { kind: "read" }>,
+  { pass, abilities, bytesPerSecond }: Extract<Step, { kind: "read" }>,
   input: Bytes,
   { signal, programs }: Served,
 ): AsyncGenerator<Uint8Array, object> {
   const reading = { ...(await offeredData(offer)), pass };
-  const command = senderCommand(reading, join(offer.lists, pass), negotiates);
+  const command = senderCommand(reading, join(offer.lists, pass), abilities);
   const rsync = await startRsync(
     offer.from === "capture" ? command : await confined(offer.place, command),
     signal,

@@ -217,6 +217,14 @@ test("data that was left on the target need not travel, and stays as it is", asy
   expect(contentOf(to.live)).toBe(left);
 });
 
+test("a large file that is renamed before the last round does not travel again", async () => {
+  await transfer("live");
+  sh(from.live, "mv large recycled");
+  await transfer("stopped");
+  expect(sentBytes).toBeLessThan(500_000);
+  expect(contentOf(dataIn(incomingFolder(to)))).toBe(contentOf(from.live));
+});
+
 test("a single file is copied and moved", async () => {
   const write = (text: string): string => sh(folder, `printf ${text} >one/db; touch -d @5 one/db`);
   rmSync(from.live, { recursive: true });
