@@ -31,7 +31,10 @@ export async function confirmsDeletion(
   return confirms(job === null ? `Delete ${count}?` : `Remove job ${job} and delete ${count}?`);
 }
 
-/** Returns the copies and the old data of the volumes. What is in an engine is among `volumes`. */
+/**
+ * Returns the copies and the old data of the volumes. The row of a named volume that was left in an
+ * engine goes with that volume, but a row of anonymous ones may stand for several.
+ */
 async function keptWith(
   client: Client,
   volumes: readonly EngineVolumeView[],
@@ -39,7 +42,8 @@ async function keptWith(
   const kept = volumes.length === 0 ? [] : ((await findData(client))?.kept ?? []);
   return kept.filter(
     (row) =>
-      (row.kind === "copy" || row.kind === "aside") &&
+      (row.kind === "copy" || row.kind === "aside" || row.name.endsWith(":anonymous")) &&
+      row.kind !== "work" &&
       !row.isBeingDeleted &&
       volumes.some((each) => isDataOf(each, row)),
   );
