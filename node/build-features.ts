@@ -87,7 +87,7 @@ export function buildFeatures(parts: FeatureParts): Features {
   });
   return {
     ...images,
-    takeOrders: dataOrders({ ...parts, ...images, artifacts, repositories }),
+    takeOrders: dataOrders({ ...parts, ...images, ensureProgram, repositories }),
     askRepository: (task, signal) => repositories.ask(task, signal),
     get featureLevel() {
       return loop.node.featureLevel;

@@ -2,6 +2,8 @@ import { join } from "node:path";
 import { resumeLeftPaused } from "../../../runtime/data/capture/pause-notes.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
 import type { DataOrder } from "../../../state/data/records.ts";
+import type { Inbox, LocalNode } from "../../local-node.ts";
+import type { Peers } from "../../network/peers/peers.ts";
 import { DoneOrders } from "./done-orders.ts";
 import type { HandlerParts, Performer } from "./handlers.ts";
 import { OrderRunner } from "./runner.ts";
@@ -9,8 +11,14 @@ import { DATA } from "./transfer/request.ts";
 
 const DONE_FILE = "done-orders.json";
 
+interface OrderParts extends HandlerParts {
+  readonly loop: LocalNode & Inbox;
+  readonly peers: Peers;
+  readonly log: (line: string) => void;
+}
+
 /** Returns the function that takes this node's orders. Their code is loaded with the first one. */
-export function dataOrders(parts: HandlerParts): (orders: readonly DataOrder[]) => void {
+export function dataOrders(parts: OrderParts): (orders: readonly DataOrder[]) => void {
   const { settings, loop, log } = parts;
   void resumeLeftPaused(runtimeFolder(settings.dataDir));
   let performer: Promise<Performer> | undefined;

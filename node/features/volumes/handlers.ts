@@ -4,20 +4,18 @@ import { drop, remove } from "../../../runtime/data/drop.ts";
 import { install } from "../../../runtime/data/install.ts";
 import { stage } from "../../../runtime/data/stage.ts";
 import type { DataHost, Work } from "../../../runtime/data/work.ts";
-import { runtimeFolder } from "../../../runtime/engines.ts";
+import { type Engines, runtimeFolder } from "../../../runtime/engines.ts";
 import type { DataOrder, DataResult, OrderOf } from "../../../state/data/records.ts";
-import type { FeatureParts } from "../../build-features.ts";
-import type { Supplies } from "../../event-loop.ts";
-import { ensureProgram } from "../../host/programs/ensure.ts";
-import type { Artifacts } from "../artifacts/artifacts.ts";
 import type { RunnerParts } from "./runner.ts";
 import type { Repositories } from "../backups/repositories.ts";
 import { Fetcher, type FetcherParts, STALL_MS } from "./transfer/fetcher.ts";
-import { provideServices } from "./transfer/services.ts";
+import { provideServices, type ServiceParts } from "./transfer/services.ts";
 import { DataSource } from "./transfer/source.ts";
 
-export interface HandlerParts extends FeatureParts, Pick<Supplies, "supply" | "folders"> {
-  readonly artifacts: Artifacts;
+export interface HandlerParts extends ServiceParts {
+  readonly settings: { readonly dataDir: string };
+  readonly engines: Partial<Pick<Engines, "images" | "dockerAddress">>;
+  readonly ensureProgram: (program: Program, signal: AbortSignal) => Promise<void>;
   readonly repositories: Pick<Repositories, "perform">;
 }
 
@@ -69,7 +67,11 @@ export function performer(parts: HandlerParts, open: FetcherParts["open"]): Perf
     folder: runtimeFolder(parts.settings.dataDir),
     docker: () => parts.engines.dockerAddress ?? null,
   };
-  const source = new DataSource(host, () => parts.loop.node.local().name);
+  const source = new DataSource(
+    host,
+    () => parts.loop.node.local().name,
+    (signal) => parts.ensureProgram("rsync", signal),
+  );
   const handlers = handlersOf(parts, host, source, open);
   const handle = <Each extends Kind>(
     kind: Each,
@@ -78,7 +80,7 @@ export function performer(parts: HandlerParts, open: FetcherParts["open"]): Perf
   ): Promise<DataResult> => handlers[kind](order, work);
   const perform: Performer["perform"] = async (order, work) => {
     const program = NEEDS[order.kind];
-    if (program !== undefined) await ensureProgram(program, work.signal);
+    if (program !== undefined) await parts.ensureProgram(program, work.signal);
     return handle(order.kind, order, work);
   };
   return { perform, source };

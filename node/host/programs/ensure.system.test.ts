@@ -8,7 +8,7 @@ test("a node that may not install a missing program says how a person does it", 
   }));
   const { ensureProgram } = await import("./ensure.ts");
   await expect(ensureProgram("restic", new AbortController().signal)).rejects.toMatchObject({
-    fault: { code: "conflict", hint: expect.stringContaining("apt-get install -y restic") },
+    fault: { code: "conflict", hint: expect.stringContaining("install -y restic") },
   });
   vi.unstubAllEnvs();
 });

@@ -20,7 +20,7 @@ export class Meter {
     this.#tell();
   }
 
-  /** Returns a function that takes how far a pass is. rsync counts holes, so it may exceed `bytes`. */
+  /** Returns what takes the progress of a pass. rsync counts holes, which `bytes` omits. */
   pass(bytes: number): (doneBytes: number) => void {
     const beforeBytes = this.#doneBytes;
     return (doneBytes) => {

@@ -1,15 +1,24 @@
 import { fault, OrchError } from "../../../../lib/errors.ts";
-import type { PullContext } from "../../../../runtime/engine.ts";
+import type { ImageSupply, PullContext } from "../../../../runtime/engine.ts";
+import type { Engines } from "../../../../runtime/engines.ts";
 import type { OrderOf } from "../../../../state/data/records.ts";
-import type { FeatureParts } from "../../../build-features.ts";
-import type { Supplies } from "../../../event-loop.ts";
-import { readJob } from "../../../local-node.ts";
+import { type LocalNode, readJob } from "../../../local-node.ts";
+import type { Folders } from "../../artifacts/folders.ts";
+import type { Vault } from "../../secrets/vault.ts";
 
 const READ_MS = 15_000;
 
+export interface ServiceParts {
+  readonly loop: LocalNode;
+  readonly engines: Partial<Pick<Engines, "images">>;
+  readonly vault: Pick<Vault, "login">;
+  readonly supply: ImageSupply;
+  readonly folders: Pick<Folders, "provide">;
+}
+
 /** Gets images and folders as a task would, so that the services can start at once on this node. */
 export async function provideServices(
-  { loop, engines, vault, supply, folders }: FeatureParts & Pick<Supplies, "supply" | "folders">,
+  { loop, engines, vault, supply, folders }: ServiceParts,
   services: OrderOf<"fetch">["services"],
   signal: AbortSignal,
 ): Promise<void> {

@@ -9,7 +9,6 @@ import { confined } from "../../../../runtime/data/rsync.ts";
 import { requireUnused } from "../../../../runtime/data/users.ts";
 import type { DataHost, Work } from "../../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../../state/data/records.ts";
-import { ensureProgram } from "../../../host/programs/ensure.ts";
 import type { Call } from "../../../network/peers/request.ts";
 import { failureOf } from "../runner.ts";
 import { tagged } from "./answers.ts";
@@ -39,11 +38,17 @@ interface Served {
 export class DataSource {
   readonly #host: DataHost;
   readonly #nodeName: () => string;
+  readonly #ensureRsync: (signal: AbortSignal) => Promise<void>;
   readonly #served = new Map<string, Served>();
 
-  constructor(host: DataHost, nodeName: () => string) {
+  constructor(
+    host: DataHost,
+    nodeName: () => string,
+    ensureRsync: (signal: AbortSignal) => Promise<void>,
+  ) {
     this.#host = host;
     this.#nodeName = nodeName;
+    this.#ensureRsync = ensureRsync;
   }
 
   /** Lasts until the order is withdrawn. Its errors go to the readers. */
@@ -90,7 +95,7 @@ export class DataSource {
     const examine = async (): Promise<object> => {
       if (offer.from === "stopped") await requireUnused(this.#host, [offer.place], "write");
       if (step.kind !== "plan") return {};
-      await ensureProgram("rsync", signal);
+      await this.#ensureRsync(signal);
       // An earlier move may have failed, and left its marks.
       if (offer.from === "live" && step.since === null) await forgetMarks(offer.place);
       return makePlan(offer, step.since, signal);

@@ -146,7 +146,11 @@ beforeEach(async () => {
   sh(folder, "find one two -mindepth 1 -delete; mkdir one/db; sync -f one two");
   from = await placeOf(host, { kind: "path", id: "db", path: join(folder, "one/db") });
   to = await placeOf(host, { kind: "path", id: "db", path: join(folder, "two/db") });
-  source = new DataSource(host, () => "one");
+  source = new DataSource(
+    host,
+    () => "one",
+    () => Promise.resolve(),
+  );
   fetcher = newFetcher();
   sh(from.live, FILL.replaceAll("../..", folder));
 });
