@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { Prng } from "../../lib/prng.ts";
 import { applyChange, type Membership, EMPTY_MEMBERSHIP } from "../membership.ts";
 import { autopilot } from "./autopilot.ts";
-import { domainLoad, pickSpread, type FailureDomain } from "./failure-domains.ts";
+import { domainLoad, pickSpread, type FailureDomain } from "../../lib/failure-domains.ts";
 import { EXCHANGE_INTERVAL_MS, LEADER_SETTLE_MS, STABLE_MS, STANDBYS } from "./limits.ts";
 import {
   type Candidate,

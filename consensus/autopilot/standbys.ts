@@ -6,7 +6,7 @@ import {
   domainLoad,
   firstPerDomain,
   pickSpread,
-} from "./failure-domains.ts";
+} from "../../lib/failure-domains.ts";
 import { STANDBYS } from "./limits.ts";
 import {
   awayMs,

@@ -2,7 +2,7 @@ import { assert } from "../../lib/assert.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { type ConfChange, type ConfChangeSingle, type Membership, isVoter } from "../membership.ts";
 import type { RaftId } from "../message.ts";
-import type { FailureDomain } from "./failure-domains.ts";
+import type { FailureDomain } from "../../lib/failure-domains.ts";
 import {
   EXCHANGE_INTERVAL_MS,
   GONE_AFTER_MS,

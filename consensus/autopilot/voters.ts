@@ -5,7 +5,7 @@ import {
   domainLoad,
   type Exchange,
   pickSpread,
-} from "./failure-domains.ts";
+} from "../../lib/failure-domains.ts";
 import { STANDBYS } from "./limits.ts";
 import {
   byAge,

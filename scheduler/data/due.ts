@@ -15,7 +15,7 @@ import {
 import { isAvailable } from "../../state/data/verdict.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { isEmptying } from "../../state/nodes/node-record.ts";
-import { nameOfVolume } from "../../state/tables/indexes.ts";
+import { nameOfVolume } from "../../state/indexes.ts";
 import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { automaticPoints } from "./recovery.ts";
 import { otherMachines } from "./targets.ts";

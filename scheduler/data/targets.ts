@@ -1,4 +1,4 @@
-import { pickSpread } from "../../consensus/autopilot/failure-domains.ts";
+import { pickSpread } from "../../lib/failure-domains.ts";
 import { sum } from "../../lib/collections.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
@@ -8,7 +8,7 @@ import { isOpen, operationsOn } from "../../state/data/records.ts";
 import { DROP_MS, dropsSince } from "../../state/data/verdict.ts";
 import { isEmptying, type NodeRecord } from "../../state/nodes/node-record.ts";
 import { isBatch } from "../../state/services/slots.ts";
-import { nodeOfVolume } from "../../state/tables/indexes.ts";
+import { nodeOfVolume } from "../../state/indexes.ts";
 import type { Exclusion } from "../../state/tasks/reason.ts";
 import { isLive } from "../../state/tasks/task.ts";
 import { engineKey, type VolumeRecord } from "../../state/tasks/volume.ts";
@@ -35,8 +35,8 @@ export function suits({ services }: Dataset, node: NodeRecord): boolean {
 }
 
 /**
- * Returns up to `count` nodes for copies, spread over failure domains. A node that could not run the
- * services, or whose last copy has failed, is used only if no other is left.
+ * Returns up to `count` nodes for copies, spread over failure domains. A node that could not run
+ * the services, or whose last copy has failed, is used only if no other is left.
  */
 export function chooseHolders(
   state: ClusterState,

@@ -2,7 +2,7 @@ import { isHeld, mayBegin } from "../../state/data/verdict.ts";
 import { isTied } from "../../state/data/protection.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { nameOfVolume } from "../../state/tables/indexes.ts";
+import { nameOfVolume } from "../../state/indexes.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import type { Reason } from "../../state/tasks/reason.ts";

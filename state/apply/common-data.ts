@@ -1,7 +1,7 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
-import { nameOfVolume } from "../tables/indexes.ts";
+import { nameOfVolume } from "../indexes.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { dataMounts, isSharedByReplicas, volumeKey } from "../tasks/volume.ts";
 import { outdateForgotten } from "./kept-data.ts";

@@ -26,7 +26,7 @@ import { recordsOf } from "../data/orders.ts";
 import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
-import { nameOfVolume, nodeOfVolume } from "../tables/indexes.ts";
+import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { filledVolumeName, volumeKey, type VolumeRecord } from "../tasks/volume.ts";
 import { setTied } from "./anonymous-volumes.ts";

@@ -2,7 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { nodePorts, portKey } from "../jobs/allocation.ts";
 import { hasDriver, neededDriver } from "../tasks/engine.ts";
 import { same } from "../equal.ts";
-import { jobOfVolume, portsOfJob } from "../tables/indexes.ts";
+import { jobOfVolume, portsOfJob } from "../indexes.ts";
 import type { Job } from "../jobs/job.ts";
 import { carries, ingressHost } from "../overlay/membership.ts";
 import { isIngress, mayJoinOverlay, networkKey, networksOf } from "../overlay/networks.ts";

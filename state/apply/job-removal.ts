@@ -1,4 +1,4 @@
-import { jobOfVolume } from "../tables/indexes.ts";
+import { jobOfVolume } from "../indexes.ts";
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";

@@ -1,4 +1,4 @@
-import { nameOfVolume } from "../tables/indexes.ts";
+import { nameOfVolume } from "../indexes.ts";
 import { inProgress } from "../data/verdict.ts";
 import type { CommandOf } from "../command.ts";
 import { partsOf } from "../data/dataset.ts";
@@ -58,7 +58,9 @@ export function drop(tables: Tables, row: KeptData, { index, timeMs }: Change): 
     tables.keptData.put({ ...row, dropped: { index, atMs: timeMs } });
 }
 
-/** Has the node delete the volume's capture and incoming data, or a generation that is not known. */
+/**
+ * Has the node delete the volume's capture and incoming data, or a generation that is not known.
+ */
 export function dropWork(
   tables: Tables,
   volume: VolumeParts,

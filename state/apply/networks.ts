@@ -2,7 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
-import { networksOfJob } from "../tables/indexes.ts";
+import { networksOfJob } from "../indexes.ts";
 import { CHANGED, type Outcome, refused } from "../outcome.ts";
 import { networkKey, networkKeys, networksOf } from "../overlay/networks.ts";
 import type { JobSpec, NetworkSpec, ServiceSpec } from "../spec.ts";

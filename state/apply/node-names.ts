@@ -3,7 +3,7 @@ import type { CommandOf } from "../command.ts";
 import type { NodeId } from "../ids.ts";
 import { edited } from "../tasks/maintenance.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
-import { nodeOfVolume } from "../tables/indexes.ts";
+import { nodeOfVolume } from "../indexes.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 

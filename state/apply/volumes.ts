@@ -7,7 +7,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { type NodeId, nodeId } from "../ids.ts";
-import { dataOfTask, nameOfVolume, nodeOfVolume } from "../tables/indexes.ts";
+import { dataOfTask, nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";

@@ -1,7 +1,7 @@
 import type { Job } from "../jobs/job.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { STACK_LABEL } from "../swarm/names.ts";
-import { dataOfTask, nameOfVolume } from "../tables/indexes.ts";
+import { dataOfTask, nameOfVolume } from "../indexes.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { anonymousName, dataMounts, type VolumeRecord, withTemplate } from "../tasks/volume.ts";
 import { dataGroups } from "./groups.ts";
@@ -13,7 +13,9 @@ export interface Dataset {
   /** Sorted by name and slot. */
   readonly records: readonly VolumeRecord[];
   readonly services: readonly { readonly job: Job; readonly service: ServiceSpec }[];
-  /** The tasks of these services on that node, and all others that mount the data. None has ended. */
+  /**
+   * The tasks of these services on that node, and all others that mount the data. None has ended.
+   */
   readonly tasks: readonly Task[];
 }
 

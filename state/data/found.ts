@@ -1,5 +1,5 @@
 import type { NodeRecord } from "../nodes/node-record.ts";
-import { nameOfVolume } from "../tables/indexes.ts";
+import { nameOfVolume } from "../indexes.ts";
 import { engineKey, holdsVolume } from "../tasks/volume.ts";
 import { hasOutdated } from "./kept.ts";
 import type { DataState } from "./records.ts";

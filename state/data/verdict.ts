@@ -2,7 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeId } from "../ids.ts";
 import { isBatch } from "../services/slots.ts";
-import { nameOfVolume } from "../tables/indexes.ts";
+import { nameOfVolume } from "../indexes.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import type { Task } from "../tasks/task.ts";
 import { lacksVolume, type VolumeRecord } from "../tasks/volume.ts";

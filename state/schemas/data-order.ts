@@ -48,7 +48,9 @@ const order = z.object({ id: text, operation: generationSchema, parts: z.array(p
 /** `live`: containers may write meanwhile. `stopped`: none may run, and nothing may be missed. */
 const from = z.enum(["live", "stopped", "capture"]);
 
-/** An order may come again after a restart, and is withdrawn when the manager no longer needs it. */
+/**
+ * An order may come again after a restart, and is withdrawn when the manager no longer needs it.
+ */
 export const dataOrderSchema = z.discriminatedUnion("kind", [
   /**
    * Brings the capture of all parts to one moment. Its generation is `operation`, or that of the
@@ -70,8 +72,8 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
   /** Copies a generation to the incoming data. Null means what was left in the parts' places. */
   order.extend({ kind: z.literal("stage"), generation: generationSchema.nullable() }),
   /**
-   * Puts the incoming data in place, and empties the places of `cleared`. What was there becomes the
-   * generation `aside`. The node tries until it succeeds, and never does it twice.
+   * Puts the incoming data in place, and empties the places of `cleared`. What was there becomes
+   * the generation `aside`. The node tries until it succeeds, and never does it twice.
    */
   order.extend({
     kind: z.literal("install"),
@@ -89,7 +91,9 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
   }),
   /** Deletes a volume of the engine. The node never does it twice. */
   order.extend({ kind: z.literal("remove"), name: text }),
-  /** Backs up the capture, which is from the date `dateMs`. Without volumes, it backs up the state. */
+  /**
+   * Backs up the capture, which is from the date `dateMs`. Without volumes, it backs up the state.
+   */
   order.extend({
     kind: z.literal("upload"),
     target: backupTargetSchema,

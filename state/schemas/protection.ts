@@ -22,7 +22,9 @@ export const protectionSchema = z.strictObject({
   maxPauseMs: z.int().min(MIN_PAUSE_MS).max(MAX_PAUSE_MS).optional(),
   /** The bandwidth of each copy. Moves are not limited. */
   bytesPerSecond: z.int().min(MIN_BYTES_PER_SECOND).optional(),
-  /** Recovers without a user, `afterMs` after the owner went down, from a copy that is not older. */
+  /**
+   * Recovers without a user, `afterMs` after the owner went down, from a copy that is not older.
+   */
   recover: z.strictObject({ afterMs: countSchema, maxAgeMs: countSchema }).optional(),
   /** The only backup target that gets the data. True means all of them, and false none. */
   backup: z.union([z.boolean(), backupTargetNameSchema]).optional(),

@@ -81,7 +81,9 @@ export const reportCodeSchema = z.enum([
 /** Absent if the message is empty, is the manager's, or was reported before level 3. */
 const codeSchema = since(3, z.enum([...reportCodeSchema.options, "other"]).optional());
 
-/** Where the container has anonymous volumes, sorted. Empty if it is known to have none any more. */
+/**
+ * Where the container has anonymous volumes, sorted. Empty if it is known to have none any more.
+ */
 const anonymousSchema = since(3, z.array(z.string().max(4096)).max(100).optional());
 
 /** A port of a task that was placed on a node, so its host port is known. */

@@ -139,7 +139,9 @@ export class Ledger implements DiskWorld {
     }
   }
 
-  /** Returns data on a disk that the cluster does not know, so that nobody could find or delete it. */
+  /**
+   * Returns data on a disk that the cluster does not know, so that nobody could find or delete it.
+   */
   unknownData(): string | null {
     const rows = [...this.state.keptData.values()];
     const known = new Set(

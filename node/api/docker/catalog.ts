@@ -4,7 +4,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { type Config, configKey } from "../../../state/services/config.ts";
 import type { ConfigKind } from "../../../state/config-content.ts";
 import type { IndexOf, Rows } from "../../../state/collections/indexed-map.ts";
-import { networksOfJob } from "../../../state/tables/indexes.ts";
+import { networksOfJob } from "../../../state/indexes.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { isReservedName } from "../../../state/names.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";

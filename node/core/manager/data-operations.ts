@@ -17,7 +17,9 @@ const LOOK_MS_PER_VOLUME = 10;
 /** A scheduled request that was refused would be refused again. */
 const REFUSED_MS = 60_000;
 
-/** Proposes the steps of operations on data, the results of their orders, and scheduled requests. */
+/**
+ * Proposes the steps of operations on data, the results of their orders, and scheduled requests.
+ */
 export class DataOperations implements ManagerPart {
   readonly #context: ManagerContext;
   readonly #proposals: Proposals;

@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
-import { portsOfJob } from "../../../state/tables/indexes.ts";
+import { portsOfJob } from "../../../state/indexes.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
 import { type Changed, Directory } from "../../../state/overlay/directory.ts";
 import { internalKeys } from "../../../state/overlay/networks.ts";

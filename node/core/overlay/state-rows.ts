@@ -2,7 +2,7 @@ import { fillTemplates } from "../../../state/tasks/templates.ts";
 import { portKey } from "../../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { isUnknown } from "../../../state/tasks/engine.ts";
-import { portsOfJob } from "../../../state/tables/indexes.ts";
+import { portsOfJob } from "../../../state/indexes.ts";
 import { type Job, mayStillServe } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";

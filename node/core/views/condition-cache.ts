@@ -15,7 +15,7 @@ import type { IngressReport } from "../effect.ts";
 import { inOrder, type QueryContext } from "./answer.ts";
 import { clusterView } from "./cluster.ts";
 import { nodeOfKept } from "../../../state/data/kept.ts";
-import { nodeOfVolume } from "../../../state/tables/indexes.ts";
+import { nodeOfVolume } from "../../../state/indexes.ts";
 import { clusterDataConditions, recordsOfJob } from "./data-facts.ts";
 import { dateOf } from "./date.ts";
 import { jobFacts } from "./job-facts.ts";

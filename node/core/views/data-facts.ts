@@ -27,7 +27,7 @@ import {
 import { isReady } from "../../../state/data/verdict.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import { nameOfVolume } from "../../../state/tables/indexes.ts";
+import { nameOfVolume } from "../../../state/indexes.ts";
 import { allDataNames, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { momentOf, namesOf, volumeWords } from "./data-names.ts";
 import { type DataContext, operationView, progressOn } from "./data-operations.ts";

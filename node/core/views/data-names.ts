@@ -5,7 +5,7 @@ import { nameOfKept } from "../../../state/data/kept.ts";
 import { pathOf, usesOf } from "../../../state/data/protection.ts";
 import { type KeptData, keyOf } from "../../../state/data/records.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { nameOfVolume } from "../../../state/tables/indexes.ts";
+import { nameOfVolume } from "../../../state/indexes.ts";
 import { dataHome, isInHome } from "../../../state/tasks/volume.ts";
 import { dateOf } from "./date.ts";
 

@@ -6,7 +6,7 @@ import { foundElsewhere } from "../../../state/data/found.ts";
 import { copiesOf, hasOutdated } from "../../../state/data/kept.ts";
 import { replicaOn } from "../../../state/data/verdict.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import { nameOfVolume } from "../../../state/tables/indexes.ts";
+import { nameOfVolume } from "../../../state/indexes.ts";
 import { holdsVolume, lacksVolume, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import type { Query, UserCommand } from "../request.ts";
 import { noSuchNode, ok, type QueryResult } from "./answer.ts";

@@ -5,7 +5,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { constraintsOf, holds } from "../../../state/services/constraint.ts";
 import { foundPathsOf, searchedMounts } from "../../../state/jobs/host-paths.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { nameOfVolume } from "../../../state/tables/indexes.ts";
+import { nameOfVolume } from "../../../state/indexes.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/job.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";

@@ -3,7 +3,7 @@ import { didYouMean } from "../../../lib/suggest.ts";
 import { nodePorts } from "../../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { taskId } from "../../../state/ids.ts";
-import { networksOfJob } from "../../../state/tables/indexes.ts";
+import { networksOfJob } from "../../../state/indexes.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import {

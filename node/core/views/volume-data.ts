@@ -20,7 +20,7 @@ import {
   WORK,
 } from "../../../state/data/records.ts";
 import { isAvailable } from "../../../state/data/verdict.ts";
-import { nameOfVolume } from "../../../state/tables/indexes.ts";
+import { nameOfVolume } from "../../../state/indexes.ts";
 import type { VolumeRecord } from "../../../state/tasks/volume.ts";
 import { ok, type QueryResult } from "./answer.ts";
 import { fullNameOf, momentOf, namesOf } from "./data-names.ts";

@@ -2,7 +2,7 @@ import { isTied } from "../../../state/data/protection.ts";
 import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { dataOfTask, nameOfVolume } from "../../../state/tables/indexes.ts";
+import { dataOfTask, nameOfVolume } from "../../../state/indexes.ts";
 import { isTerminal } from "../../../state/tasks/task.ts";
 import { lacksVolume, usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { dateOf } from "./date.ts";

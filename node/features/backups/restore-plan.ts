@@ -5,7 +5,7 @@ import { datasetOf, datasetsOf } from "../../../state/data/dataset.ts";
 import { usesOf } from "../../../state/data/protection.ts";
 import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
 import { isReady } from "../../../state/data/verdict.ts";
-import { nodeOfVolume } from "../../../state/tables/indexes.ts";
+import { nodeOfVolume } from "../../../state/indexes.ts";
 import { lacksVolume, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import {
   clustersHint,

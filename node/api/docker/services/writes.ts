@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { faultOf } from "../../../../lib/errors.ts";
 import { portKey } from "../../../../state/jobs/allocation.ts";
-import { portsOfJob } from "../../../../state/tables/indexes.ts";
+import { portsOfJob } from "../../../../state/indexes.ts";
 import { networkKeys } from "../../../../state/overlay/networks.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
 import { hasSameTasks } from "../../../../state/services/service-change.ts";

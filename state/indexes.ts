@@ -1,10 +1,10 @@
-import { portKey } from "../jobs/allocation.ts";
-import type { Job } from "../jobs/job.ts";
-import { ingressHost } from "../overlay/membership.ts";
-import { networkKeys } from "../overlay/networks.ts";
-import type { JobSpec } from "../spec.ts";
-import { isTerminal, type Task } from "../tasks/task.ts";
-import { anonymousName, dataMounts, type VolumeRecord } from "../tasks/volume.ts";
+import { portKey } from "./jobs/allocation.ts";
+import type { Job } from "./jobs/job.ts";
+import { ingressHost } from "./overlay/membership.ts";
+import { networkKeys } from "./overlay/networks.ts";
+import type { JobSpec } from "./spec.ts";
+import { isTerminal, type Task } from "./tasks/task.ts";
+import { anonymousName, dataMounts, type VolumeRecord } from "./tasks/volume.ts";
 
 /* The indexes that several parts of orch share. See `IndexOf`. */
 
