@@ -80,6 +80,17 @@ test.each([false, true])(
   },
 );
 
+test("a repeated install does not clear the folder around the data that it has installed", async () => {
+  const { host, place } = dataDisk();
+  const [outer, inner] = [await place("outer"), await place("outer/db")];
+  await generationWith(inner, "mkdir data; echo new > data/f");
+  await stage(host, stageOrder(inner), WORK);
+  const order = { ...installOrder(inner), cleared: [outer.part] };
+  await install(host, order);
+  await install(host, order);
+  expect(existsSync(join(inner.live, "f"))).toBe(true);
+});
+
 test("drops work on a full disk, and leave nothing", async () => {
   const { root, host, place } = dataDisk();
   shell(root, "mkdir live outside; echo kept > outside/f; ln -s ../outside live/link");

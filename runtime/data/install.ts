@@ -38,7 +38,8 @@ export async function install(host: DataHost, order: OrderOf<"install">): Promis
     if (await exists(dataIn(incomingFolder(place)))) toFill.push(place);
   }
   const asideOf = (place: Place): string => dataIn(generationFolder(place, order.aside));
-  for (const place of cleared)
+  // All clearing precedes the first part, which may lie inside a cleared folder.
+  for (const place of toFill.length < places.length ? [] : cleared)
     if (!(await exists(asideOf(place))) && !(await isEmpty(place.live))) toClear.push(place);
   const changing = [...toFill, ...toClear];
   for (const place of changing) await requireReplaceable(host, place);

@@ -11,6 +11,8 @@ import {
   isOpen,
   operationsOn,
   operationsWith,
+  repositoryOf,
+  takesTurn,
 } from "../../state/data/records.ts";
 import { isAvailable } from "../../state/data/verdict.ts";
 import type { Job } from "../../state/jobs/job.ts";
@@ -32,7 +34,7 @@ type Due = CommandOf<"data-request" | "backup-round">;
 export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
   for (const [record, dataset] of datasetsOf(state, copiedRecords(state))) {
     const past = operationsOn(state, dataset.records);
-    if (past.some(isOpen)) continue;
+    if (past.some(takesTurn)) continue;
     const request = (isAvailable(state, record) ? dueCopy : dueRecovery)(
       state,
       record,
@@ -139,7 +141,7 @@ function* dueBackups(
   now: Millis,
 ): Iterable<Due> {
   const past = operationsWith(state, target);
-  if (everyMs === null || past.some(isOpen)) return;
+  if (everyMs === null || state.dataOperations.hasAny(repositoryOf, target)) return;
   if (roundAtMs === null || now >= roundAtMs + everyMs)
     return yield { kind: "backup-round", target, isScheduled: true };
   const savedAt = ({ backups }: VolumeRecord): Millis =>

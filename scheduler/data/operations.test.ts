@@ -337,3 +337,132 @@ test("a round backs up the data before the state, and tries a failure again", ()
   expect(cluster.state.backupTargets.get("t")?.savedAtMs).toBe(cluster.now);
   expect([...dueRequests(cluster.state, cluster.now + 3_600_000)]).toEqual([]);
 });
+
+const HOME = "/var/lib/orch-data/j";
+const folder = (path: string): VolumeSpec => ({
+  kind: "bind",
+  source: `${HOME}/${path}`,
+  relative: `./${path}`,
+  target: `/${path}`,
+  ...MOUNT,
+});
+const NESTED = [
+  ["data", "data/db"],
+  ["data/db", "data"],
+];
+
+/** The service has changed its mount, so the record of the old one is left over on `a`. */
+function remounted(old: string, now: string): DataCluster {
+  const cluster = new DataCluster(db({ volumes: [named("db"), folder(old)] }));
+  cluster.put("j", db({ volumes: [named("db"), folder(now)] }));
+  cluster.run();
+  return cluster;
+}
+
+test.each(NESTED)("pruning the folder %s does not delete the live folder %s", (old, now) => {
+  const [cluster, volume] = [remounted(old, now), { volume: `j:${HOME}/${old}`, slot: 1 }];
+  cluster.apply({ kind: "volume-forget", ...volume });
+  const kept = [{ ...volume, node: idOf("a"), generation: IN_PLACE }];
+  expect(cluster.apply({ kind: "data-prune", kept })).toMatchObject({
+    fault: { code: "conflict" },
+  });
+  expect(ordersOf(cluster.state, idOf("a"))).toEqual([]);
+});
+
+test.each(NESTED)("moving the folder %s does not replace the live folder %s", (old, now) => {
+  const cluster = remounted(old, now);
+  cluster.move("b");
+  cluster.run();
+  expect(
+    cluster.ask({ kind: "move", volume: `j:${HOME}/${old}`, slot: 1, node: idOf("b"), paths: [] }),
+  ).toMatchObject({ fault: { code: "conflict" } });
+});
+
+test("a move does not replace the folder of another job", () => {
+  const path: VolumeSpec = { kind: "bind", source: "/srv/x", target: "/x", ...MOUNT };
+  const cluster = new DataCluster(db({ volumes: [named("db"), path] }));
+  cluster.apply({ kind: "volume-adopt", volume: "k:/srv/x", slot: 1, job: "k", node: idOf("b") });
+  expect(cluster.move("b", ["/srv/x"])).toMatchObject({ fault: { code: "conflict" } });
+});
+
+test("a reinstalled machine inherits no order to delete what is now its live data", () => {
+  const cluster = new DataCluster(db());
+  cluster.move("b");
+  cluster.run();
+  cluster.liveness("a", "down");
+  cluster.apply({ kind: "data-prune", kept: [{ ...DB, node: idOf("a"), generation: IN_PLACE }] });
+  cluster.admitWith("again", { featureLevel: 3, engineId: "engine-a" });
+  cluster.move("again");
+  cluster.run();
+  cluster.apply({ kind: "node-remove", node: idOf("a"), force: true });
+  expect([cluster.places, ordersOf(cluster.state, idOf("again"))]).toEqual([["again"], []]);
+});
+
+test("a half-installed volume stays incomplete if a recovery lacks it, or if it is forgotten", () => {
+  const cluster = new DataCluster(
+    db({ volumes: [named("db"), named("files")], protection: [{ target: "/db", copies: 1 }] }),
+  );
+  cluster.wait(10_000);
+  const { generation } = cluster.last;
+  cluster.move("b");
+  cluster.run("install");
+  cluster.recover("b", generation);
+  cluster.run();
+  expect(cluster.places).toEqual(["data-held"]);
+  cluster.apply({ kind: "volume-forget", volume: "j_files", slot: 1 });
+  cluster.run();
+  expect(cluster.places).toEqual(["data-outdated"]);
+});
+
+test("an install on a dead node holds up no other move from its source", () => {
+  const cluster = new DataCluster(db(), serviceSpec("two", { volumes: [named("two")] }));
+  cluster.move("b");
+  cluster.run("install");
+  cluster.liveness("b", "down");
+  cluster.ask({ kind: "move", volume: "j_two", slot: 1, node: idOf("c"), paths: [] });
+  cluster.run();
+  expect(cluster.task("j", "two", 1).node).toBe(idOf("c"));
+});
+
+test("a restore that waits for a dead node holds up no backup", () => {
+  const cluster = new DataCluster(db());
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  cluster.apply({
+    kind: "backup-target-put",
+    target: { name: "t", repository: "/t", everyMs: 60_000, keep },
+  });
+  const from = { target: "t", snapshot: "s", dateMs: 0 };
+  cluster.ask({ kind: "restore", ...DB, others: [], node: null, ...from });
+  cluster.run("install");
+  cluster.liveness("a", "down");
+  cluster.wait(60_000);
+  expect(cluster.state.backupTargets.get("t")?.savedAtMs).toBe(cluster.now);
+});
+
+test("a copy does not wait for a backup that is still queued", () => {
+  const cluster = new DataCluster(serviceSpec("big", { volumes: [named("big")] }), copied(1));
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  cluster.apply({
+    kind: "backup-target-put",
+    target: { name: "t", repository: "/t", everyMs: null, keep },
+  });
+  cluster.apply({ kind: "backup-round", target: "t", isScheduled: false });
+  cluster.now += 10_000;
+  for (const command of dueRequests(cluster.state, cluster.now)) cluster.apply(command);
+  cluster.run("capture");
+  expect(cluster.last).toMatchObject({ request: { kind: "copy" }, phase: "capture" });
+  cluster.run();
+  expect(openOperations(cluster.state)).toEqual([]);
+});
+
+test("a recovered cluster does not go back to a copy before the owner has joined again", () => {
+  const recover = { afterMs: 600_000, maxAgeMs: 3_600_000 };
+  const cluster = new DataCluster(
+    db({ partition: "at-most-one", protection: [{ target: null, copies: 1, recover }] }),
+  );
+  cluster.wait(10_000);
+  cluster.apply({ kind: "cluster-recover", clusterId: "new", joinSecret: "new", node: idOf("b") });
+  cluster.wait(1_000);
+  cluster.admitWith("again", { featureLevel: 3, engineId: "engine-a" });
+  expect(cluster.state.volumes.get("j_db.1")?.nodeName).toBe("again");
+});

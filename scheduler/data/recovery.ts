@@ -51,13 +51,15 @@ export function recoveryPoints(state: ClusterState, dataset: Dataset): readonly 
 export function automaticStart(
   state: ClusterState,
   dataset: Dataset,
-): Millis | "unset" | "owner-up" | "partial" | "unfenced" | "stopped" {
+): Millis | "unset" | "owner-up" | "removed" | "partial" | "unfenced" | "stopped" {
   const { records, services } = dataset;
   const used = records.filter(({ isUsed }) => isUsed);
   const [[first], { recover }] = [used, protectionOf(state, records)];
   if (first === undefined || recover === undefined) return "unset";
   if (used.some((each) => protectionOf(state, [each]).recover === undefined)) return "unset";
   if (isReady(state, first.node)) return "owner-up";
+  // `orch cluster recover` removes healthy nodes, which then join again with the newest data.
+  if (!state.nodes.has(first.node)) return "removed";
   if (used.some(({ isPartial }) => isPartial)) return "partial";
   // Only a lease ends a writer on a node that is merely cut off.
   const writers = services.filter(

@@ -10,9 +10,9 @@ import {
   isOpen,
   isTakeover,
   openOperations,
-  operationsWith,
+  repositoryOf,
 } from "../../state/data/records.ts";
-import { isReady, replicaOn, verdictOn } from "../../state/data/verdict.ts";
+import { folderOn, isReady, replicaOn, verdictOn } from "../../state/data/verdict.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Exclusion } from "../../state/tasks/reason.ts";
 import type { VolumeRecord } from "../../state/tasks/volume.ts";
@@ -60,20 +60,34 @@ export function nextStep(context: StepContext, operation: DataOperation): Step {
   return { ...step, targets, failure: verdict.kind === "fail" ? verdict.failure : null };
 }
 
+/** A round queues an operation for each dataset, so this must not read the whole queue for each. */
 function isCrowded(state: ClusterState, operation: DataOperation): boolean {
   const { request, source } = operation;
-  if ("target" in request) {
-    // A backup of the state prunes the repository, for which restic needs it alone.
-    const open = operationsWith(state, request.target).filter(isOpen);
-    const before = open.slice(0, open.indexOf(operation));
-    if (source === null ? before.length > 0 : before.some((each) => each.source === null))
-      return true;
-  }
-  const alike = (each: DataOperation): boolean =>
-    each.phase !== "queued" && each.source === source && each.request.kind === request.kind;
-  return (
-    source !== null && openOperations(state, source).filter(alike).length >= AT_ONCE[request.kind]
+  // An install waits for a dead node without a limit.
+  const alike = state.dataOperations
+    .where(laneOfActive, `${request.kind} ${source}`)
+    .filter(
+      ({ phase, targets }) => phase !== "install" || targets.every((node) => isReady(state, node)),
+    );
+  if (source !== null && alike.length >= AT_ONCE[request.kind]) return true;
+  if (!("target" in request)) return false;
+  // A backup of the state prunes the repository, for which restic needs it alone.
+  const rivals = state.dataOperations.where(
+    source === null ? repositoryOf : prunedBy,
+    request.target,
   );
+  return source === null
+    ? rivals[0]?.id !== operation.id
+    : rivals.some(({ index }) => index < operation.index);
+}
+
+function laneOfActive(operation: DataOperation): readonly string[] {
+  const { phase, request, source } = operation;
+  return isOpen(operation) && phase !== "queued" ? [`${request.kind} ${source}`] : [];
+}
+
+function prunedBy(operation: DataOperation): readonly string[] {
+  return operation.source === null ? repositoryOf(operation) : [];
 }
 
 function targetsOf(context: StepContext, operation: DataOperation): readonly NodeId[] | Fault {
@@ -96,7 +110,9 @@ function targetsOf(context: StepContext, operation: DataOperation): readonly Nod
     ? ownersInOrder(state, record).map(({ id }) => id)
     : [chosen]) {
     const refusal =
-      replicaOn(state, records, node) ?? refusalOn(context, pool, operation, record, node);
+      replicaOn(state, records, node) ??
+      folderOn(state, operation, node) ??
+      refusalOn(context, pool, operation, record, node);
     if (refusal === null) return [node];
     faults.push(refusal);
   }

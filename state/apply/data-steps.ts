@@ -199,7 +199,7 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
       for (const row of copiesOf(tables.data, record)) drop(tables, row, change);
       if (record.pauseMs !== undefined) dropWork(tables, volume, record.node, change);
       tables.removeVolume(record, change, null);
-    } else {
+    } else if (volume.isCovered || record.node !== operation.source) {
       const [generation, bytes] = [asideOf(operation), bytesOf(volume, result)];
       const found = keptRow(tables, volume, record.node, { kind: "aside", generation, atMs: 0 });
       const row = tables.keptData.rows.get(keptKey(found)) ?? found;

@@ -1,8 +1,9 @@
-import { nameOfVolume } from "../indexes.ts";
+import { fault } from "../../lib/errors.ts";
+import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import { inProgress } from "../data/verdict.ts";
 import type { CommandOf } from "../command.ts";
 import { partsOf } from "../data/dataset.ts";
-import { nameOfKept, nodeOfKept } from "../data/kept.ts";
+import { liveAround, nameOfKept, nodeOfKept } from "../data/kept.ts";
 import { pathOf } from "../data/protection.ts";
 import {
   IN_PLACE,
@@ -90,6 +91,13 @@ export function applyDataPrune(
   }));
   const busy = operationsOn(tables.data, wanted).find(isOpen);
   if (busy !== undefined) return refused(inProgress(busy));
+  for (const row of tables.keptData.rows.inOrder(new Set(wanted.map(keptKey)))) {
+    const live = isUsersFolder(row) ? undefined : liveAround(tables.data, row);
+    if (live === undefined) continue;
+    const message = `${row.name} on ${row.nodeName} has files in common with the volume ${live.name}`;
+    const hint = "Move that volume to another node first, or prune other volumes by name.";
+    return refused(fault("conflict", message, hint));
+  }
   const before = tables.keptData.changes;
   for (const each of wanted) {
     const [row, record] = [
@@ -125,7 +133,8 @@ export function noteForgotten(tables: Tables, record: VolumeRecord, change: Chan
   for (const volume of partsOf(tables.data, [record])) {
     tables.keptData.put(
       keptRow(tables, volume, record.node, {
-        kind: "forgotten",
+        kind: record.isPartial ? "left" : "forgotten",
+        ...(record.isPartial && { isPartial: true }),
         generation: IN_PLACE,
         atMs,
         nodeName,
@@ -153,6 +162,10 @@ export function inheritKept(
   for (const row of tables.keptData.rows.where(nodeOfKept, removed)) {
     if (row.engineId !== engineId) continue;
     tables.keptData.remove(keptKey(row));
-    tables.keptData.put({ ...row, node: id, nodeName: name });
+    const own = { ...row, node: id, nodeName: name };
+    if (!tables.keptData.rows.has(keptKey(own)) && !liveAround(tables.data, own))
+      tables.keptData.put(own);
   }
+  // Data may have come to the machine since it has joined again.
+  for (const record of tables.volumes.rows.where(nodeOfVolume, id)) tables.clearPlace(record, id);
 }

@@ -1,4 +1,5 @@
 import type { NodeId } from "../ids.ts";
+import { nodeOfVolume } from "../indexes.ts";
 import { lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
 import {
   type DataState,
@@ -65,10 +66,24 @@ export function keptInPlace(
     );
 }
 
+/** Whether these are the names of two folders, of which one contains the other. */
+export function areNested(a: string, b: string): boolean {
+  return a.startsWith(`${b}/`) || b.startsWith(`${a}/`);
+}
+
+/** Returns a record whose files would be deleted with the kept folder. */
+export function liveAround(state: DataState, row: KeptData): VolumeRecord | undefined {
+  if (row.generation !== IN_PLACE || !row.name.includes("/")) return undefined;
+  return state.volumes.where(nodeOfVolume, row.node).find(({ name }) => areNested(name, row.name));
+}
+
 /** Whether the node has an order to delete what is in the volume's place. */
 export function isBeingDeleted(state: DataState, volume: VolumeId, node: NodeId): boolean {
   return (
     keptInPlace(state, volume, node).some(({ dropped }) => dropped !== undefined) ||
+    state.keptData
+      .where(nodeOfDropped, node)
+      .some((row) => row.generation === IN_PLACE && areNested(row.name, volume.name)) ||
     openOperations(state, node).some(
       ({ request }) => request.kind === "delete" && request.name === volume.name,
     )

@@ -87,6 +87,11 @@ export function isOpen({ phase }: DataOperation): boolean {
   return phase !== "done" && phase !== "failed" && phase !== "cancelled";
 }
 
+/** A queued backup lets a copy go first, because its turn in a round may be hours away. */
+export function takesTurn(operation: DataOperation): boolean {
+  return isOpen(operation) && (operation.phase !== "queued" || operation.request.kind !== "backup");
+}
+
 /** Whether the operation gives its volumes another owner, or other content. */
 export function isTakeover({ request: { kind } }: Pick<DataOperation, "request">): boolean {
   return kind === "move" || kind === "recover" || kind === "restore";
@@ -120,6 +125,12 @@ export function operationsWith(state: DataState, target: string): readonly DataO
 
 function targetOfOperation({ request }: DataOperation): readonly string[] {
   return "target" in request ? [request.target] : [];
+}
+
+/** The target whose repository the operation uses or waits for. A restore only downloads. */
+export function repositoryOf({ request, phase }: DataOperation): readonly string[] {
+  const isNeeded = ["queued", "capture", "upload", "download"].includes(phase);
+  return isNeeded && "target" in request ? [request.target] : [];
 }
 
 export const PARTICIPLES = {

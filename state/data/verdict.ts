@@ -2,24 +2,25 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeId } from "../ids.ts";
 import { isBatch } from "../services/slots.ts";
-import { nameOfVolume } from "../indexes.ts";
+import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import type { Task } from "../tasks/task.ts";
 import { lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf } from "./dataset.ts";
-import { hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
+import { areNested, hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
 import { awaited, recordsOf } from "./orders.ts";
+import { isHostFolder, pathOf, usesOf } from "./protection.ts";
 import {
   openOperations,
   PARTICIPLES,
   type DataOperation,
   type DataRequest,
   type DataState,
-  isOpen,
   isTakeover,
   keyOf,
   operationsOn,
   type Phase,
+  takesTurn,
   type VolumeId,
 } from "./records.ts";
 
@@ -156,7 +157,28 @@ export function obstacleOf(state: DataState, operation: DataOperation): Fault | 
         : "Move the data to that node first, with `orch volume move`.",
     );
   }
-  return replicaOn(state, records, target);
+  return replicaOn(state, records, target) ?? folderOn(state, operation, target);
+}
+
+/** Returns a fault if an install on the node would replace files of another record. */
+export function folderOn(state: DataState, operation: DataOperation, node: NodeId): Fault | null {
+  const covered = new Set(operation.volumes.filter(({ isCovered }) => isCovered).map(keyOf));
+  for (const record of recordsOf(state, operation)) {
+    const path = pathOf(record);
+    if (path === null || (!covered.has(keyOf(record)) && isHostFolder(state, record))) continue;
+    // Another job that mounts a folder further up, such as a monitor, does not own these files.
+    const other = state.volumes
+      .where(nodeOfVolume, node)
+      .find((each) =>
+        each.job === record.job
+          ? areNested(each.name, record.name) && usesOf(state, each).length > 0
+          : `${pathOf(each)}/`.startsWith(`${path}/`),
+      );
+    if (other === undefined) continue;
+    const message = `On ${other.nodeName}, ${path} has files of the volume ${other.name}`;
+    return fault("conflict", message, "Choose another node.");
+  }
+  return null;
 }
 
 /** Returns a fault if the node has the data of another replica under one of these names. */
@@ -189,7 +211,7 @@ export function dropsSince(
 
 function waitForTurn(state: DataState, operation: DataOperation, now: Millis): Verdict | null {
   const { id, source, targets, volumes, request } = operation;
-  const first = operationsOn(state, volumes).find(isOpen);
+  const first = operationsOn(state, volumes).find(takesTurn);
   if (first !== undefined && first.id !== id)
     return { kind: "wait", reason: `the ${first.request.kind} of the same data` };
   const needsSource = source !== null && (request.kind === "copy" || request.kind === "backup");

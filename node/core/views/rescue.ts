@@ -138,6 +138,7 @@ function sourceOf(
 const REFUSALS = {
   unset: "`x-orch.recover` is not set for all data of these services",
   "owner-up": "the node is up",
+  removed: "the node was removed, and its machine may join again",
   partial: "an earlier operation has not ended",
   unfenced: "a service that writes lacks `partition: at-most-one`",
   stopped: "the services are stopped",
