@@ -45,8 +45,14 @@ export function datasetOf(state: DataState, first: VolumeRecord): Dataset {
       addDataOf(task.job, task.spec);
     }
   }
-  for (const task of state.tasksOfNode(first.node))
-    if (!isTerminal(task.state) && services.has(`${task.job}.${task.service}`)) tasks.add(task);
+  for (const name of new Set(Array.from(services.values(), ({ job }) => job.name)))
+    for (const task of state.tasksOfJob(name))
+      if (
+        task.node === first.node &&
+        !isTerminal(task.state) &&
+        services.has(`${task.job}.${task.service}`)
+      )
+        tasks.add(task);
   return {
     records: [...records].toSorted((a, b) =>
       a.name === b.name ? a.slot - b.slot : a.name < b.name ? -1 : 1,

@@ -44,7 +44,7 @@ export interface DataState {
   readonly keptData: Rows<string, KeptData>;
   readonly backupTargets: Rows<string, BackupTarget>;
   readonly dateOffsetMs: number;
-  tasksOfNode(node: NodeId): readonly Task[];
+  tasksOfJob(job: string): readonly Task[];
 }
 
 export const DATA_OPERATIONS: TableDescriptor<string, DataOperation> = {

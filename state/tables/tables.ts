@@ -159,7 +159,7 @@ export class Tables {
       keptData: this.keptData.rows,
       backupTargets: this.backupTargets.rows,
       dateOffsetMs: this.cluster.dateOffsetMs,
-      tasksOfNode: (node) => this.tasks.ofNode(node),
+      tasksOfJob: (job) => this.tasks.ofJob(job),
     };
   }
 

@@ -1,3 +1,4 @@
+import { answerOrders } from "../fixtures/data-scenes.ts";
 import { assert } from "../../lib/assert.ts";
 import type { Backend } from "../../node/api/backend.ts";
 import type { Route } from "../../node/api/call.ts";
@@ -27,7 +28,7 @@ export interface Sample {
 const ROOMY = {
   resources: { cpuMilli: 1e6, memoryMib: 1e6, diskMib: 1e6 },
   overlay: OVERLAY_ON,
-  featureLevel: 2,
+  featureLevel: 3,
 };
 
 /** A job with one of everything. `number` makes its port unique. */
@@ -63,6 +64,7 @@ export class Bench {
     this.#world.until("a manager", () => a.node.isManager);
     this.#world.pass(2000);
     this.#machine = a;
+    answerOrders(a);
     this.#backend = memoryBackend(new MemoryNode(this.#world, a), a);
     const commands = Array.from({ length: others }, (_, i) => fillingOf(100 + i)).flat();
     for (const [i, command] of commands.entries()) a.write(command, `filling-${i}`);
@@ -76,7 +78,7 @@ export class Bench {
   }
 
   addNode(name: string): void {
-    this.#world.join(name, this.#machine, { ...ROOMY, mayVote: false });
+    answerOrders(this.#world.join(name, this.#machine, { ...ROOMY, mayVote: false }));
     this.#world.pass(2000);
   }
 

@@ -1,3 +1,4 @@
+import { keptOf } from "../../state/data/kept.ts";
 import { present } from "../../lib/assert.ts";
 import { configEntries, nodeEntries, serviceEntries } from "../../node/api/docker/catalog.ts";
 import { seal } from "../../runtime/local/sealing.ts";
@@ -26,14 +27,6 @@ export const EVERYTHING: readonly string[] = [
   "surveyVolumes",
   "getVolumeData",
   "listVolumeOperations",
-  // These go through all operations on data.
-  "moveVolume",
-  "copyVolume",
-  "recoverVolume",
-  "cancelVolumeOperation",
-  // These need kept data, which a cluster at the bench's feature level cannot have.
-  "planRecovery",
-  "pruneVolumeData",
   // It looks for the volume in every job.
   "removeVolume",
   "listConfigs",
@@ -152,7 +145,8 @@ class Round {
 /** Requests that each concern one thing, in an order in which all of them succeed. */
 export function storyOf(stage: Stage, number: number): readonly Step[] {
   const round = new Round(stage, number);
-  for (const part of [files, jobReads, dockerReads, dockerWrites, jobWrites, nodes]) part(round);
+  for (const part of [files, jobReads, dockerReads, dockerWrites, jobWrites, data, nodes])
+    part(round);
   return round.steps;
 }
 
@@ -301,6 +295,27 @@ function jobWrites(round: Round): void {
   const spec = jobSpec(`waits${number}`, huge);
   round.add("restoreJob", { id: spec.name, body: { spec, stopped: [], version: 1 } }, "too large");
   round.add("removeJob", { id: spec.name, query: { force: "true" } }, "too large");
+}
+
+const FREE = "{services: {db: {image: redis, volumes: [data:/data]}}, volumes: {data: {}}}";
+
+function data(round: Round): void {
+  const [{ state }, job] = [round, `data${round.number}`];
+  const id = `${job}_data`;
+  const kept = () => present(keptOf(state, { name: id, slot: 1 })[0], "a node keeps the data");
+  round.add("putJob", { id: job, body: { compose: FREE } }, "movable");
+  round.add("copyVolume", { id });
+  round.add("planRecovery", () => ({ id, query: { from: kept().nodeName } }));
+  round.add("recoverVolume", () => ({
+    id,
+    body: { node: kept().nodeName, generation: kept().generation, despiteOwner: true },
+  }));
+  round.add("moveVolume", () => ({ id, body: { node: kept().nodeName } }));
+  round.add("cancelVolumeOperation", { id: "over" });
+  round.add("pruneVolumeData", () => ({
+    body: { kept: [{ volume: id, node: kept().node, generation: kept().generation }] },
+  }));
+  round.add("removeJob", { id: job, query: { force: "true" } }, "movable");
 }
 
 function nodes(round: Round): void {
