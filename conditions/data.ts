@@ -40,6 +40,8 @@ export interface VolumeFacts {
   readonly takeover: OperationView | undefined;
   /** Data of a former owner that is up again, which no move has left. */
   readonly returned: MomentView | undefined;
+  /** A step that has completed after the moment to which the data has gone back. */
+  readonly undoneStep: string | undefined;
 }
 
 /** What a task that waits for its data can expect. */
@@ -72,7 +74,7 @@ export function volumeDrafts(volumes: readonly VolumeFacts[], clock: Clock): rea
 }
 
 function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
-  const { title, words, copies, backups, takeover, returned } = volume;
+  const { title, words, copies, backups, takeover, returned, undoneStep } = volume;
   if (takeover !== undefined)
     return yield {
       code: "data-moving",
@@ -81,6 +83,14 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       cause: `It is ${takeover.message}`,
       since: takeover.createdAt,
       diagnosis: SEE_VOLUMES,
+    };
+  if (undoneStep !== undefined)
+    yield {
+      code: "step-undone",
+      severity: "warning",
+      summary: `${title} is from before the last run of ${undoneStep}`,
+      cause: "The services may need what that step has changed in the data",
+      remedy: advice("Run the step again", "restart", undoneStep),
     };
   if (copies !== null) yield* lateCopy(volume, copies, clock);
   for (const backup of backups) yield* lateBackup(title, backup, clock);

@@ -23,6 +23,7 @@ export const CONDITION_CODES = [
   "data-moving",
   "data-stuck",
   "data-returned",
+  "step-undone",
   "copy-late",
   "backup-late",
   "no-node",

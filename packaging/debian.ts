@@ -31,8 +31,7 @@ Section: admin
 Priority: optional
 Depends: libc6 (>= 2.28), libgcc-s1, libstdc++6, conntrack, iproute2, iptables, kmod, nftables, wireguard-tools
 Recommends: ca-certificates, rsync
-Suggests: restic
-Suggests: docker.io | docker-ce | podman, haproxy, wireguard-go
+Suggests: docker.io | docker-ce | podman, haproxy, restic, wireguard-go
 Description: container orchestrator with no special machines
  orch runs Compose files on a cluster of machines. Every node runs the same
  program. This package brings its own Node.js.

@@ -1,3 +1,4 @@
+import { note } from "../output/output.ts";
 import { isProblem } from "../../conditions/condition.ts";
 import { SETTLE_MS } from "../../conditions/deployment.ts";
 import { TROUBLES } from "../../conditions/tasks.ts";
@@ -33,14 +34,15 @@ export async function waitForServices(
   const beganMs = performance.now();
   let [hopeAtMs, unwellAtMs] = [beganMs, beganMs];
   let running: readonly string[] = [];
+  let conditions: readonly Condition[] = [];
   await follow(
     context,
     "The data is in place. `orch status` shows whether its services run.",
     async () => {
       const seen = await Promise.all(jobs.map((job) => readJob(context.client, job)));
       const tasks = seen.flatMap(([, each]) => each);
-      const open = seen
-        .flatMap(([job]) => job.conditions ?? [])
+      conditions = seen.flatMap(([job]) => job.conditions ?? []);
+      const open = conditions
         .filter(
           ({ subject, code, severity }) =>
             services.has(subject.name) && NOT_RUNNING.has(code) && severity !== "info",
@@ -66,6 +68,8 @@ export async function waitForServices(
         : open.map(({ subject, cause }) => ({ key: subject.name, text: cause || "starting" }));
     },
   );
+  for (const each of conditions.filter(({ code }) => code === "step-undone"))
+    note(`Warning: ${each.summary}. ${each.cause} ${hintOf(each)}`);
   return running;
 }
 
@@ -89,8 +93,13 @@ function isOfOtherReplica(
   );
 }
 
+function hintOf(condition: Condition): string {
+  return commandsOf(condition)
+    .map(({ purpose, command }) => `${purpose}: \`${command}\`.`)
+    .join(" ");
+}
+
 function notRunning(condition: Condition): Fault {
-  const hints = commandsOf(condition).map(({ purpose, command }) => `${purpose}: \`${command}\`.`);
   const message = `The data is in place, but ${condition.summary}\n${condition.cause}`;
-  return fault("cannot-place", message, hints.join(" "), { condition });
+  return fault("cannot-place", message, hintOf(condition), { condition });
 }

@@ -62,7 +62,9 @@ describe("the assignments that a worker gets", () => {
     const { spec } = worker.cluster.task("web", "front", 1);
     const container = present(worker.change()?.upsert[0], "a task was placed").container;
     expect(Object.keys(container).toSorted()).toEqual(
-      Object.keys(containerSchema.omit({ isCheck: true, seeds: true }).shape).toSorted(),
+      Object.keys(
+        containerSchema.omit({ isCheck: true, seeds: true, usedAnonymous: true }).shape,
+      ).toSorted(),
     );
     expect(container.command).toBe(spec.command);
     expect(container.volumes).toBe(spec.volumes);

@@ -466,3 +466,26 @@ test("a recovered cluster does not go back to a copy before the owner has joined
   cluster.admitWith("again", { featureLevel: 3, engineId: "engine-a" });
   expect(cluster.state.volumes.get("j_db.1")?.nodeName).toBe("again");
 });
+
+test("no replica begins on outdated data of a machine that has joined as a new node", () => {
+  const cluster = new DataCluster(db());
+  cluster.move("b");
+  cluster.run();
+  cluster.liveness("a", "down");
+  cluster.admitWith("again", { featureLevel: 3, engineId: "engine-a", volumes: ["j_db"] });
+  cluster.put("j", db({ replicas: 3 }));
+  cluster.run();
+  expect(cluster.places).toEqual(["b", "c", "data-outdated"]);
+});
+
+test.each([
+  ["/srv/db", 0],
+  ["/var/lib/orch-data/j/db", 1],
+])("the prune of a volume that binds %s gives %d orders", (device, orders) => {
+  const driver = { name: "local", options: { o: "bind", device } };
+  const cluster = new DataCluster(db({ volumes: [Object.assign(named("db"), { driver })] }));
+  cluster.move("b");
+  cluster.run();
+  cluster.apply({ kind: "data-prune", kept: [{ ...DB, node: idOf("a"), generation: IN_PLACE }] });
+  expect([cluster.kept, ordersOf(cluster.state, idOf("a")).length]).toEqual([[], orders]);
+});

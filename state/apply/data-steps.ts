@@ -167,7 +167,7 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
     };
     const content = volume.isCovered
       ? ({ isUsed: true, isPartial: true } as const)
-      : ({ isUsed: false, cause: "lost" } as const);
+      : ({ isUsed: false, cause: "lost", createdAtMs: operation.createdAtMs } as const);
     tables.putVolume(
       { ...(tables.volumes.rows.get(keyOf(record)) ?? record), ...owner, ...content },
       change,
@@ -252,17 +252,7 @@ export function endOperation(
     change,
   );
   cleanUp(tables, operation, end === null, change);
-  const subject = subjectOf(operation);
-  for (const old of tables.dataOperations.rows.values()) {
-    const keptMs =
-      old.id === operation.id || subjectOf(old) !== subject
-        ? LAST_MS
-        : old.isScheduled
-          ? 0
-          : FOLLOWED_MS;
-    if (!isOpen(old) && change.timeMs - old.phaseAtMs >= keptMs)
-      tables.dataOperations.remove(old.id);
-  }
+  forgetEnded(tables, operation, change);
   const {
     request,
     volumes: [first],
@@ -276,8 +266,29 @@ export function endOperation(
   change.events.push({ ...blank(change, "job"), job: first.job, node: operation.source, message });
 }
 
-function subjectOf({ request, volumes: [first] }: DataOperation): string {
-  return `${request.kind} ${"target" in request ? request.target : ""} ${first ? keyOf(first) : ""}`;
+function forgetEnded(
+  { dataOperations: table }: Tables,
+  newest: DataOperation,
+  { timeMs }: Change,
+): void {
+  for (const old of table.rows.where(subjectOf, ...subjectOf(newest)))
+    if (
+      old.id !== newest.id &&
+      !isOpen(old) &&
+      (old.isScheduled || timeMs >= old.phaseAtMs + FOLLOWED_MS)
+    )
+      table.remove(old.id);
+  // The oldest come first, so this ends soon.
+  for (const old of table.rows.values()) {
+    if (timeMs < old.createdAtMs + LAST_MS) return;
+    if (!isOpen(old) && timeMs >= old.phaseAtMs + LAST_MS) table.remove(old.id);
+  }
+}
+
+function subjectOf({ request, volumes: [first] }: DataOperation): readonly string[] {
+  return [
+    `${request.kind} ${"target" in request ? request.target : ""} ${first ? keyOf(first) : ""}`,
+  ];
 }
 
 function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, change: Change): void {

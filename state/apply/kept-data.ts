@@ -47,8 +47,12 @@ export function keptRow(
   };
 }
 
-export function isUsersFolder(row: Pick<KeptData, "job" | "name">): boolean {
-  return pathOf(row) !== null && !isInHome(row.job, row.name);
+/** Whether the data is in a folder or a storage of the user, which orch never empties. */
+export function isUsersFolder(row: Pick<KeptData, "job" | "name"> & Partial<VolumeParts>): boolean {
+  if (pathOf(row) !== null) return !isInHome(row.job, row.name);
+  const [part] = row.parts ?? [];
+  if (part?.kind !== "volume" || part.driver === null) return false;
+  return !isInHome(row.job, `${row.job}:${part.driver.options["device"]}`);
 }
 
 /** Has the node delete the data. A folder that the user has made is only forgotten. */

@@ -21,7 +21,7 @@ export function applyVolumeAdopt(
   const node = tables.nodes.rows.get(id);
   if (node === undefined) return noSuchNode(id);
   const old = tables.volumes.rows.get(volumeKey(volume, slot));
-  if (old?.node === id && old.isUsed) return UNCHANGED;
+  if (old?.node === id && old.isUsed && !old.isPartial) return UNCHANGED;
   const busy = old === undefined ? null : busyFault(tables, old);
   if (busy !== null) return refused(busy);
   if (old?.anonymous !== undefined || isBeingDeleted(tables.data, { name: volume, slot }, id))

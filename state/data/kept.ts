@@ -94,5 +94,15 @@ export function isBeingDeleted(state: DataState, volume: VolumeId, node: NodeId)
 export function hasOutdated(state: DataState, volume: VolumeId, node: NodeId): boolean {
   if (state.keptData.size + state.dataOperations.size === 0) return false;
   const isLeft = (row: KeptData): boolean => row.kind === "left" && isKept(state, row);
-  return keptInPlace(state, volume, node).some(isLeft) || isBeingDeleted(state, volume, node);
+  if (keptInPlace(state, volume, node).some(isLeft) || isBeingDeleted(state, volume, node))
+    return true;
+  // A machine that has joined again gets the rows of its old node only when that is removed.
+  const { engineId = null, volumes } = state.nodes.get(node) ?? {};
+  const isOfOldNode = (row: KeptData): boolean =>
+    row.engineId === engineId && state.nodes.get(row.node)?.liveness === "down" && isLeft(row);
+  return (
+    engineId !== null &&
+    state.keptData.where(nameOfKept, volume.name).some(isOfOldNode) &&
+    (volume.name.includes("/") || volumes?.includes(volume.name) === true)
+  );
 }

@@ -106,7 +106,9 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
     ...order,
     kind: "upload",
     target,
-    volumes,
+    volumes: volumes.map((each) =>
+      Object.assign({ sinceMs: state.volumes.get(keyOf(each))?.createdAtMs }, each),
+    ),
     dateMs: operation.dataAtMs + state.dateOffsetMs,
   };
 }

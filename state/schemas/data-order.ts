@@ -97,7 +97,8 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
   order.extend({
     kind: z.literal("upload"),
     target: backupTargetSchema,
-    volumes: z.array(volumePartsSchema),
+    /** `sinceMs` changes when a volume begins anew. */
+    volumes: z.array(volumePartsSchema.extend({ sinceMs: countSchema.optional() })),
     dateMs: z.int(),
   }),
   /** Reads a snapshot into the incoming data. */

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { keptOf } from "../../state/data/kept.ts";
 import { CONDITION_CODES } from "../../contract/conditions.ts";
 import { INGRESS_CODES } from "../../contract/ingress.ts";
 import { present } from "../../lib/assert.ts";
@@ -72,6 +73,34 @@ const CAUSES: Record<
     scene.write({ kind: "volume-forget", volume: "j_files", slot: 1 });
     scene.world.pass(5_000);
     scene.revive("b");
+  },
+  "step-undone": (scene) => {
+    const db = database({ copies: 1 });
+    const dependsOn = [
+      { service: "migrate", condition: "completed", isRequired: true, restarts: false },
+    ] as const;
+    scene
+      .startOnB(db)
+      .deploy(
+        db,
+        serviceSpec("migrate", { ...NEVER, command: ["exit", "0"] }),
+        serviceSpec("web", { dependsOn }),
+      );
+    for (const { node, generation } of keptOf(scene.a.node.replica.state, {
+      name: "j_files",
+      slot: 1,
+    })) {
+      const request = {
+        kind: "recover",
+        volume: "j_files",
+        slot: 1,
+        node,
+        generation,
+        despiteOwner: true,
+      } as const;
+      scene.write({ kind: "data-request", request, isScheduled: false });
+    }
+    scene.world.pass(10_000);
   },
   "copy-late": (scene) => {
     scene.reports.set("capture", { result: { failure: FULL } });

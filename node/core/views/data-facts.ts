@@ -1,3 +1,4 @@
+import { isStep } from "../../../state/jobs/steps.ts";
 import { about, Clock } from "../../../conditions/condition.ts";
 import {
   type BackupFacts,
@@ -63,16 +64,36 @@ export function volumeFacts(state: ClusterState, job: Job, timeMs: Millis): read
       );
       return backupFacts(state, target, atMs, tries, sinceMs);
     });
-    if (!copies && backups.length === 0 && !moving && !returned) return [];
+    const undoneStep = undoneStepOf(state, job, past);
+    if (!copies && backups.length === 0 && !moving && !returned && !undoneStep) return [];
     return {
       title: volumesInWords([namesOf(state, record)]),
       words: volumeWords(state, record),
       copies,
       backups,
+      undoneStep,
       takeover: moving && operationView(state, moving, { manager: null, timeMs }),
       returned: returned && momentOf(state, returned),
     };
   });
+}
+
+/** A user who changes the job afterwards may have gone back to code that fits the data. */
+function undoneStepOf(
+  state: ClusterState,
+  job: Job,
+  past: readonly DataOperation[],
+): string | undefined {
+  const rescue = past.findLast(
+    (each) => each.phase === "done" && isTakeover(each) && each.request.kind !== "move",
+  );
+  if (rescue === undefined || rescue.phaseAtMs < job.updatedAtMs) return undefined;
+  const step = job.spec.services.find(({ name }) => {
+    const last = state.tasksOfSlot(job.name, name, 1).at(-1);
+    const endMs = last?.state === "complete" ? (last.finishedAtMs ?? 0) : 0;
+    return endMs > rescue.dataAtMs && endMs < rescue.createdAtMs && isStep(job.spec, name);
+  });
+  return step && `${job.name}.${step.name}`;
 }
 
 function outcomeOf(tries: readonly DataOperation[]): Pick<Schedule, "isBusy" | "failure"> {

@@ -1,7 +1,7 @@
 import type { KeptView, VolumeDetails } from "../../../contract/volume-data.ts";
 import { isUsersFolder } from "../../../state/apply/kept-data.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { copiesOf, isKept, keptOf, nameOfKept } from "../../../state/data/kept.ts";
+import { liveAround, copiesOf, isKept, keptOf, nameOfKept } from "../../../state/data/kept.ts";
 import { dropOrder } from "../../../state/data/orders.ts";
 import { partsOf } from "../../../state/data/dataset.ts";
 import {
@@ -95,7 +95,9 @@ function keptView(state: ClusterState, row: KeptData, context: DataContext): Kep
     ...namesOf(state, row),
     ...momentOf(state, row),
     bytes: row.bytes,
-    isWanted: record !== undefined && isWanted(state, row, record),
+    isWanted:
+      liveAround(state, row) !== undefined ||
+      (record !== undefined && isWanted(state, row, record)),
     isBeingDeleted: row.dropped !== undefined,
     trouble: progress?.trouble ?? null,
     staysOnDisk: !state.nodes.has(row.node) || (row.generation === IN_PLACE && isUsersFolder(row)),

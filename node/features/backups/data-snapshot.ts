@@ -62,7 +62,7 @@ export async function uploadData(
       hasHoles,
     });
   }
-  const ids = volumes.map(({ name, slot }) => ({ name, slot }));
+  const ids = volumes.map(({ name, slot, sinceMs }) => ({ name, slot, sinceMs }));
   await saveSnapshot(
     access,
     { ...lineageOf(target), dateMs, jobs: null, volumes: ids, parts },

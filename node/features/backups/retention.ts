@@ -7,6 +7,7 @@ import type { Snapshot } from "./snapshots.ts";
  * to another.
  */
 
+const EARLIER_LIVES = 3;
 const DAY_MS = 86_400_000;
 /** In UTC. Weeks begin on Monday, and the year 1970 began on a Thursday. */
 const PERIODS = [
@@ -41,6 +42,9 @@ export function expired(
   for (const group of Map.groupBy(pairs, ({ volume }) => keyOf(volume)).values()) {
     const series = group.map(({ snapshot }) => snapshot);
     for (const each of keptOf(series)) kept.add(each);
+    // Backups of a volume that has begun anew must not push out the last one of its lost data.
+    const lives = [...Map.groupBy(group, ({ volume }) => volume.sinceMs).values()];
+    for (const [newest] of lives.slice(0, 1 + EARLIER_LIVES)) kept.add(newest?.snapshot);
     for (const state of states) kept.add(series.find(({ dateMs }) => dateMs <= state.dateMs));
   }
   return own.filter((each) => !kept.has(each));

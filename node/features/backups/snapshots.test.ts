@@ -76,3 +76,12 @@ test("the user must choose if the old cluster has lived on after a trial restore
   expect(chooseState(all, { cluster: "ol" }).id).toBe("old 12");
   expect(ids(historyOf(all, heir))).toEqual(["heir 13", "old 9"]);
 });
+
+test("a volume that has started empty keeps the last snapshot of its lost data", () => {
+  const all = [4, 3, 2, 1].map((day) =>
+    Object.assign(made("a", day, []), {
+      volumes: [{ name: "db", slot: 1, sinceMs: day > 2 ? 2 : 1 }],
+    }),
+  );
+  expect(expired(all, "a", ONE)).toEqual([all[1], all[3]]);
+});

@@ -24,7 +24,7 @@ export const aboutSchema = lineageSchema.extend({
   dateMs: z.int().min(0),
   /** Null unless it has the cluster's state. */
   jobs: z.int().nullable(),
-  volumes: z.array(z.object({ name: z.string(), slot: z.int() })),
+  volumes: z.array(z.object({ name: z.string(), slot: z.int(), sinceMs: z.int().optional() })),
   parts: z.array(savedPartSchema),
   bytes: z.number(),
 });
