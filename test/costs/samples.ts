@@ -145,7 +145,7 @@ class Round {
 /** Requests that each concern one thing, in an order in which all of them succeed. */
 export function storyOf(stage: Stage, number: number): readonly Step[] {
   const round = new Round(stage, number);
-  for (const part of [files, jobReads, dockerReads, dockerWrites, jobWrites, data, nodes])
+  for (const part of [files, jobReads, dockerReads, dockerWrites, jobWrites, movedData, nodes])
     part(round);
   return round.steps;
 }
@@ -299,7 +299,7 @@ function jobWrites(round: Round): void {
 
 const FREE = "{services: {db: {image: redis, volumes: [data:/data]}}, volumes: {data: {}}}";
 
-function data(round: Round): void {
+function movedData(round: Round): void {
   const [{ state }, job] = [round, `data${round.number}`];
   const id = `${job}_data`;
   const kept = () => present(keptOf(state, { name: id, slot: 1 })[0], "a node keeps the data");
