@@ -67,10 +67,10 @@ export async function run(
   if (!silent && !written.changed)
     note(`Job ${name} has not changed, and stays at version ${written.version}.`);
   if (!silent) for (const line of await versionNotes(client, written)) note(line);
-  // The job was submitted, so a failure of this read must not fail the command.
-  const early = silent ? null : await client.get<JobView>(pathOf("jobs", name)).catch(() => null);
-  noteDataWarnings(early?.dataWarnings);
   if (!flags.wait || flags.detach === true) {
+    // The job was submitted, so a failure of this read must not fail the command.
+    const early = silent ? null : await client.get<JobView>(pathOf("jobs", name)).catch(() => null);
+    noteDataWarnings(early?.dataWarnings);
     if (json) printJson(await client.get<JobView>(pathOf("jobs", name)));
     else if (quiet) print(name);
     else if (written.changed) note(`Job ${name} was submitted as version ${written.version}.`);
@@ -88,7 +88,7 @@ export async function run(
     signal: null,
   });
   // The volumes that an image declares are known only now.
-  if (!silent) noteDataWarnings(job.dataWarnings, early?.dataWarnings);
+  if (!silent) noteDataWarnings(job.dataWarnings);
   if (json) printJson(job);
   else if (quiet) print(name);
   else await report(context.client, written.changed, { job, tasks }, startedMs);

@@ -6,6 +6,8 @@ import * as fc from "fast-check";
 import { Client, Pool } from "undici";
 import { z } from "zod";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
+import { database, DataScene } from "../../../test/fixtures/data-scenes.ts";
 import { withOldFields } from "../../../lib/old-names.ts";
 import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../../lib/errors.ts";
 import { type Answer, shapeOf } from "../../../contract/route.ts";
@@ -204,6 +206,7 @@ test("every answer matches its schema in the document", async () => {
     deleteRegistry: { path: "/v1/registries/r.io" },
     getConfig: { path: "/v1/configs/app" },
     getVolume: { path: "/v1/volumes/data_files" },
+    planForget: { path: "/v1/volumes/data_files/forget" },
     forgetVolume: { path: "/v1/volumes/data_files/forget" },
     putConfig: { path: "/v1/configs/app", body: "x", headers: OCTETS },
     deleteConfig: { path: "/v1/configs/app" },
@@ -221,17 +224,80 @@ test("every answer matches its schema in the document", async () => {
   await call("PUT", "/v1/jobs/data", { compose: WITH_DATA });
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");
-  for (const route of ROUTES.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
+  const rest = ROUTES.filter(
+    (route) => !(route.id in DATA_EXAMPLES) && !NEED_A_REPOSITORY.has(route.id),
+  );
+  for (const route of rest.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
     const named = route.path.replace(/(nodes|why-not).{\w+}/, "$1/a").replace("{name}", "shop");
-    const { path, body, headers } = paths[route.id] ?? { path: named.replace("{id}", id) };
-    const reply = await call(route.method, path, body, headers);
-    const { code } = reply.status === 200 ? {} : faultSchema.parse(reply.body);
-    expect([route.id, code]).toEqual([route.id, NEED_A_MACHINE[route.id]]);
-    expect(reply.headers["cache-control"]).toBe("no-store");
-    const answer = code === undefined ? route.answer : { kind: "text" as const };
-    expect(declared(answer, reply)).toEqual(said(answer, reply));
+    await expectDeclared(route, paths[route.id] ?? { path: named.replace("{id}", id) });
   }
+  expect(rest.map((route) => route.id)).toEqual(expect.arrayContaining(Object.keys(paths)));
 });
+
+/** The bodies, in an order in which the requests succeed. */
+const DATA_EXAMPLES: Record<string, unknown> = {
+  copyVolume: {},
+  moveVolume: { node: "c" },
+  planRecovery: undefined,
+  recoverVolume: { node: "b", generation: "in-place", despiteOwner: true },
+  runBackup: {},
+  restoreVolume: {
+    slot: 1,
+    target: "t",
+    snapshot: "0".repeat(64),
+    at: "2020-01-01T00:00:00Z",
+    others: [],
+  },
+  getVolumeData: undefined,
+  listVolumeOperations: undefined,
+  cancelVolumeOperation: undefined,
+  pruneVolumeData: { kept: [] },
+  listBackupTargets: undefined,
+  removeBackupTarget: undefined,
+};
+/** test/system/backups.test.ts and the drill `offsite` call these. */
+const NEED_A_REPOSITORY = new Set([
+  "addBackupTarget",
+  "listSnapshots",
+  "planVolumeRestore",
+  "restoreCluster",
+]);
+
+test("every answer about data matches its schema in the document", async () => {
+  const scene = new DataScene().startOnB(database({ copies: 1 }));
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  scene.write({
+    kind: "backup-target-put",
+    target: { name: "t", repository: "/t", everyMs: null, keep },
+  });
+  await server.stop();
+  server = await ApiServer.of(scene.world, scene.a);
+  for (const [id, body] of Object.entries(DATA_EXAMPLES)) {
+    const route = present(
+      ROUTES.find((each) => each.id === id),
+      "it is a route",
+    );
+    const path = route.path.replace("volumes/{name}", "volumes/j_files").replace(/{\w+}/, "t");
+    await expectDeclared(route, {
+      path: id === "planRecovery" ? `${path}?from=b&generation=in-place` : path,
+      body,
+    });
+    server.pass(10_000);
+  }
+  expect(scene.places).toBe("b");
+});
+
+async function expectDeclared(
+  route: (typeof ROUTES)[number],
+  { path, body, headers }: Example,
+): Promise<void> {
+  const reply = await call(route.method, path, body, headers);
+  const { code } = reply.status === 200 ? {} : faultSchema.parse(reply.body);
+  expect([route.id, code]).toEqual([route.id, NEED_A_MACHINE[route.id]]);
+  expect(reply.headers["cache-control"]).toBe("no-store");
+  const answer = code === undefined ? route.answer : { kind: "text" as const };
+  expect(declared(answer, reply)).toEqual(said(answer, reply));
+}
 
 /** Returns the answer without the fields that its schema does not declare. */
 function declared(answer: Answer, reply: Reply): unknown {
