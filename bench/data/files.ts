@@ -7,11 +7,12 @@ import { whileWaiting } from "../../io/waits.ts";
 import { assert, present } from "../../lib/assert.ts";
 import { RSYNC_FLAGS } from "../../runtime/data/rsync.ts";
 import type { Phase } from "../../state/data/records.ts";
+import { detailsOf, folderOf } from "../../test/fixtures/databases/volumes.ts";
 import { IMAGE } from "../../test/fixtures/machine-image.ts";
 import type { Lab } from "../../test/fixtures/servers/lab.ts";
 import { NODE_SOCKET } from "../../test/fixtures/servers/server.ts";
 import { say } from "../runtime/machine.ts";
-import { deploy, detailsOf, folderOf, move, orch, secondsOf, STEP_S, watched } from "./site.ts";
+import { deploy, move, orch, secondsOf, STEP_S, watched } from "./site.ts";
 
 const IDLE = { image: IMAGE, command: ["sleep", "3600"], stop_signal: "SIGKILL" };
 const FOLDER_FILES = 1_000;

@@ -1,13 +1,14 @@
 import { assert } from "../../lib/assert.ts";
+import { inPostgres, PGDATA } from "../../test/fixtures/databases/postgres.ts";
+import { containerOf, detailsOf, folderOf } from "../../test/fixtures/databases/volumes.ts";
 import { until } from "../../test/fixtures/node-process.ts";
 import type { Lab } from "../../test/fixtures/servers/lab.ts";
 import type { Server } from "../../test/fixtures/servers/server.ts";
 import { importShopImages } from "../../test/fixtures/shop/images.ts";
 import { say } from "../runtime/machine.ts";
-import { deploy, detailsOf, folderOf, move, orch, prune, secondsOf, STEP_S } from "./site.ts";
+import { deploy, move, orch, prune, secondsOf, STEP_S } from "./site.ts";
 
 const JOB = "db";
-const CONTAINER = "$(docker ps -q --filter volume=db_data)";
 /** The size of an empty database with its log, and what each step of pgbench's scale adds. */
 const SIZE_MB = { empty: 40, step: 15.7 } as const;
 const COPIES = 3;
@@ -33,7 +34,7 @@ export class Postgres {
         environment: { POSTGRES_PASSWORD_FILE: "/etc/hostname" },
         stop_grace_period: "60s",
       };
-      await deploy(this.#lab, JOB, service, "/var/lib/postgresql/data");
+      await deploy(this.#lab, JOB, service, PGDATA);
       await this.#ready();
       // Without these, the filling would write everything twice, and leave a large log.
       for (const setting of ["max_wal_size = 80", "wal_level = minimal", "max_wal_senders = 0"])
@@ -92,7 +93,7 @@ export class Postgres {
       await this.#sql("select extract(epoch from max(mtime)) from pgbench_history"),
     );
     const line = await this.#home.sh(
-      `docker logs -t ${CONTAINER} 2>&1 | grep 'ready to accept' | tail -1`,
+      `docker logs -t ${containerOf(JOB)} 2>&1 | grep 'ready to accept' | tail -1`,
     );
     const downtimeS = Date.parse(line.split(" ")[0] ?? "") / 1000 - lastS;
     assert(downtimeS > 0, "Postgres has started after the last transaction");
@@ -139,6 +140,6 @@ export class Postgres {
   }
 
   #exec(command: string): Promise<string> {
-    return this.#home.sh(`docker exec -u postgres ${CONTAINER} ${command}`, "", STEP_S);
+    return inPostgres(this.#home, JOB, command, STEP_S);
   }
 }

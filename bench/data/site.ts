@@ -1,7 +1,5 @@
 import { join } from "node:path";
 import type { LocalView } from "../../contract/local.ts";
-import type { VolumeDataView, VolumeDetails } from "../../contract/volume-data.ts";
-import { present } from "../../lib/assert.ts";
 import type { Lab } from "../../test/fixtures/servers/lab.ts";
 import { installOrch, packCheckout } from "../../test/fixtures/servers/orch.ts";
 import type { Server } from "../../test/fixtures/servers/server.ts";
@@ -55,15 +53,6 @@ export function move(lab: Lab, job: string, to: Server): Promise<string> {
 /** Deletes the older data, which would spare the next transfer most of its work. */
 export function prune(lab: Lab): Promise<string> {
   return orch(lab, "volume prune --yes");
-}
-
-export async function detailsOf(lab: Lab, job: string): Promise<VolumeDetails> {
-  const { volumes } = await lab.server(1).get<VolumeDataView>(`/v1/volume-data?volume=${job}_data`);
-  return present(volumes[0], "the job has a volume");
-}
-
-export function folderOf(job: string): string {
-  return `/var/lib/docker/volumes/${job}_data/_data`;
 }
 
 export async function secondsOf(work: () => Promise<unknown>): Promise<number> {

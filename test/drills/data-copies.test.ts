@@ -109,7 +109,7 @@ test.for(COPIES)("copy %i of each has all that was confirmed before it", SLOW, a
     BANKS.map(async (bank) => {
       const before = await busy(bank, await ownerOf(lab, bank.job));
       await laptop.sh(`orch volume copy ${bank.job}_data`);
-      expect(await auditCopy(bank, before), bank.job).toEqual(SOUND);
+      expect([bank.job, await auditCopy(bank, before)]).toEqual([bank.job, SOUND]);
       const pauseMs = (await detailsOf(lab, bank.job)).pauseMs ?? 0;
       expect(pauseMs).toBeGreaterThan(0);
       sound.push({ bank, pauseMs, count: before.count });

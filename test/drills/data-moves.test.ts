@@ -97,8 +97,9 @@ async function moveAgain({ roles }: HeldMove): Promise<void> {
 async function deployMeanwhile(move: HeldMove): Promise<void> {
   const release = (await move.operation()).id;
   const releaseMove = async (): Promise<void> => {
-    const job = async (): Promise<string> => JSON.stringify(await ask(lab, `/v1/jobs/${LEDGER}`));
-    await expect.poll(job, SOON).toContain(`release-${release}`);
+    await expect
+      .poll(async () => JSON.stringify(await ask(lab, `/v1/jobs/${LEDGER}`)), SOON)
+      .toContain(`release-${release}`);
     await move.release();
   };
   await Promise.all([
@@ -180,7 +181,8 @@ for (const round of MOVES) {
     await lead(roles.manager);
     const hit = await move.operation();
     expect(hit.phase).toBe(trial.phase);
-    await trial.strike(move).finally(() => move.release());
+    await trial.strike(move);
+    await move.release();
 
     const [{ code, stderr }, { phase, failure }] = [await move.ended, await move.outcome()];
     const owner = phase === "done" ? roles.target : roles.source;
@@ -192,7 +194,8 @@ for (const round of MOVES) {
       `Move ${round}, ${roles.source.name} to ${roles.target.name}: ${trial.fault} hit ${hit.phase}; ${phase}, exit ${code}; ${lost.length} of ${ledger.confirmed.length} lost${failure ? ` (${failure.message})` : ""}`,
     );
     expect(lost).toEqual([]);
-    expect(code, stderr).toBe(trial.killsCommand ? 137 : Number(phase !== "done"));
+    if (code !== 0 && failure === null) say(stderr);
+    expect(code).toBe(trial.killsCommand ? 137 : Number(phase !== "done"));
     expect(phase).toBeOneOf(trial.ends ? [trial.ends] : ["done", "failed"]);
     expect((await ownerOf(lab, LEDGER)).name).toBe(owner.name);
     for (const other of servers.filter((each) => each !== owner))
