@@ -125,7 +125,9 @@ export function requireDone(all: readonly OperationView[], ...further: readonly 
       `${titleOf(each)} ${each.failure ? `has failed: ${each.failure.message}` : "was cancelled"}`,
   );
   const hints = new Set(operations.flatMap(({ failure }) => failure?.hint || []));
-  const code = operations[0]?.failure?.code ?? "conflict";
+  const cause = operations[0]?.failure?.code ?? "conflict";
+  // Other exit codes would say that the command has not reached the cluster, or may yet succeed.
+  const code = cause === "bug" || ERRORS[cause].exit === 1 ? cause : "conflict";
   throw new OrchError(
     fault(code, lines.join("\n"), [...hints, ...further].join(" "), { operations }),
   );
