@@ -1,7 +1,7 @@
 import { hostname } from "node:os";
 import type Docker from "dockerode";
 import { z } from "zod";
-import { OrchError } from "../../lib/errors.ts";
+import { messageOf, OrchError } from "../../lib/errors.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, connect, statusOf, unavailable, withTimeout } from "./client.ts";
 import { CLUSTER_LABEL } from "./spec.ts";
@@ -22,6 +22,8 @@ export interface MountingContainer {
     readonly isWritable: boolean;
   }[];
 }
+
+const NOT_FROZEN = /unable to freeze/u;
 
 const infoSchema = z.object({ Name: z.string(), DockerRootDir: z.string() });
 
@@ -91,14 +93,26 @@ export class DataEngine {
     }));
   }
 
-  /** Returns false if the container has ended, or somebody else has paused it. */
-  async pause(id: string): Promise<boolean> {
-    const call = (): Promise<boolean> =>
-      this.#client
-        .getContainer(id)
-        .pause()
-        .then(() => true);
-    return (await this.#call("pause a container", call, [404, 409])) !== null;
+  /**
+   * Returns false if the container has ended, or somebody else has paused it. runc soon gives up on
+   * a process that waits for the disk, so this tries again until `limit` aborts.
+   */
+  async pause(id: string, limit: AbortSignal): Promise<boolean> {
+    const container = this.#client.getContainer(id);
+    const call = async (): Promise<"paused" | "busy"> => {
+      try {
+        await container.pause();
+        return "paused";
+      } catch (error) {
+        if (NOT_FROZEN.test(messageOf(error))) return "busy";
+        throw error;
+      }
+    };
+    for (;;) {
+      const answer = await this.#call("pause a container", call, [404, 409]);
+      if (answer !== "busy") return answer !== null;
+      limit.throwIfAborted();
+    }
   }
 
   /** Does nothing if the container is not paused. */

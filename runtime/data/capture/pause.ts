@@ -81,7 +81,9 @@ async function pauseAll(
   const listener = addAbortListener(limit, () => {
     void Promise.allSettled(paused.map((id) => engine.resume(id)));
   });
-  const calls = ids.map(async (id) => ((await engine.pause(id)) ? paused : refused).push(id));
+  const calls = ids.map(async (id) =>
+    ((await engine.pause(id, limit)) ? paused : refused).push(id),
+  );
   await Promise.allSettled(calls);
   listener[Symbol.dispose]();
   if (refused.length > 0)
