@@ -244,7 +244,8 @@ export function endOperation(
   end: Fault | "cancelled" | null,
   change: Change,
 ): void {
-  const failure = end === "cancelled" ? null : end;
+  const failure =
+    end === "cancelled" || end === null ? null : withSourceName(tables, operation, end);
   putPhase(
     tables,
     { ...operation, failure },
@@ -264,6 +265,13 @@ export function endOperation(
   const outcome = `${end === null ? "" : "not "}${PARTICIPLES[request.kind]}${nodes.length > 0 ? ` to ${nodes.join(" and ")}` : ""}`;
   const message = `the volume ${first.name} of slot ${first.slot} was ${outcome}${failure ? `: ${failure.message}` : ""}`;
   change.events.push({ ...blank(change, "job"), job: first.job, node: operation.source, message });
+}
+
+/** The network knows the other end of a transfer only by its id. */
+function withSourceName(tables: Tables, { source }: DataOperation, failure: Fault): Fault {
+  const node = source === null ? undefined : tables.nodes.rows.get(source);
+  if (node === undefined || failure.details["node"] !== source) return failure;
+  return { ...failure, message: failure.message.replaceAll(node.id, node.name) };
 }
 
 function forgetEnded(

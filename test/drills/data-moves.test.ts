@@ -196,6 +196,7 @@ for (const round of MOVES) {
     expect(lost).toEqual([]);
     if (code !== 0 && failure === null) say(stderr);
     expect(code).toBe(trial.killsCommand ? 137 : Number(phase !== "done"));
+    expect(stderr).not.toContain(hit.source?.node);
     expect(phase).toBeOneOf(trial.ends ? [trial.ends] : ["done", "failed"]);
     expect((await ownerOf(lab, LEDGER)).name).toBe(owner.name);
     for (const other of servers.filter((each) => each !== owner))
