@@ -16,7 +16,7 @@ import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 
 /*
  * A busy Postgres moves, and each move meets a fault. DATA_MOVES=20 takes the first twenty faults,
- * and 30 takes all. Then the shop's server is drained, and the next one dies. The tests run in order.
+ * and 30 takes all. Then the shop's server is drained, and another dies. The tests run in order.
  */
 
 const MOVES = rounds("DATA_MOVES", 2);
