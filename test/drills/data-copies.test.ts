@@ -1,3 +1,5 @@
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import type { TaskView } from "../../contract/tasks.ts";
 import {
@@ -55,9 +57,10 @@ async function audit(
   folder: string,
   before: Confirmed,
 ): Promise<Findings> {
-  const here = `/var/audit-${bank.job}`;
-  await laptop.sh(`rm -rf ${here}; mkdir ${here}
-    ssh ${server.name} 'tar -c -C ${folder} .' | tar -x --numeric-owner -C ${here}`);
+  const here = `/dev/shm/audit-${bank.job}`;
+  await laptop.sh(`rm -rf ${here}`);
+  const source = server.path(await server.sh(`ls -d ${folder}`));
+  await promisify(execFile)("cp", ["-a", source, laptop.path(here)]);
   return bank.audit(laptop, here, before);
 }
 
