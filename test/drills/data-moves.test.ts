@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import type { JobView } from "../../contract/jobs.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { VolumeDataView } from "../../contract/volume-data.ts";
@@ -94,19 +95,18 @@ async function moveAgain({ roles }: HeldMove): Promise<void> {
   expect(second).toMatchObject({ code: 1, stderr: expect.stringContaining("is being moved") });
 }
 
+async function ledgerVersion(): Promise<number> {
+  return (await ask<JobView>(lab, `/v1/jobs/${LEDGER}`)).version;
+}
+
 async function deployMeanwhile(move: HeldMove): Promise<void> {
-  const release = (await move.operation()).id;
-  const releaseMove = async (): Promise<void> => {
-    await expect
-      .poll(async () => JSON.stringify(await ask(lab, `/v1/jobs/${LEDGER}`)), SOON)
-      .toContain(`release-${release}`);
+  const next = (await ledgerVersion()) + 1;
+  const goOn = async (): Promise<void> => {
+    await expect.poll(ledgerVersion, SOON).toBe(next);
     await move.release();
   };
-  await Promise.all([
-    ledger.deploy({ environment: { RELEASE: `release-${release}` } }),
-    releaseMove(),
-  ]);
-  expect(await inPostgres(move.roles.target, LEDGER, "printenv RELEASE")).toContain(release);
+  await Promise.all([ledger.deploy({ environment: { RELEASE: `r${next}` } }), goOn()]);
+  expect(await inPostgres(move.roles.target, LEDGER, "printenv RELEASE")).toBe(`r${next}`);
 }
 
 /** Each role in each phase. Both kinds of death take turns. */
