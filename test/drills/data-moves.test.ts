@@ -194,7 +194,7 @@ for (const round of MOVES) {
       `Move ${round}, ${roles.source.name} to ${roles.target.name}: ${trial.fault} hit ${hit.phase}; ${phase}, exit ${code}; ${lost.length} of ${ledger.confirmed.length} lost${failure ? ` (${failure.message})` : ""}`,
     );
     expect(lost).toEqual([]);
-    if (code !== 0 && failure === null) say(stderr);
+    if (code !== 0 && failure === null && !trial.killsCommand) say(stderr);
     expect(code).toBe(trial.killsCommand ? 137 : Number(phase !== "done"));
     expect(stderr).not.toContain(hit.source?.node);
     expect(phase).toBeOneOf(trial.ends ? [trial.ends] : ["done", "failed"]);
@@ -216,7 +216,8 @@ async function volumesOn({ name }: Server): Promise<readonly string[]> {
 
 test("a drain with data empties the server of the shop's database", SLOW, async () => {
   await statusIs("ready", ...servers);
-  await operator.sh(`echo "x-orch: {data: {copies: 1, every: 24h, max_pause: 1m}}" >>compose.yaml
+  // No scheduled copy may save the order that a later test expects to lose.
+  await operator.sh(`sed -i "s/every: 15m/every: 24h, max_pause: 1m/" compose.yaml
     orch ingress enable --install --internal-ca; orch run; orch cert ca >/root/root.crt`);
   const server = await operator.serverOf("db");
   const volumes = await volumesOn(server);
