@@ -45,15 +45,19 @@ export async function readReplicas(
   slotText: string | undefined,
 ): Promise<readonly [VolumeDetails, ...VolumeDetails[]]> {
   const slot = readSlot(slotText);
-  const { volumes } = await readData(client, name);
+  const { volumes, kept } = await readData(client, name);
   const [first, ...others] = volumes.filter((each) => slot === null || each.slot === slot);
   if (first !== undefined) return [first, ...others];
   if (volumes.length > 0)
     throw new OrchError(fault("not-found", `${name} has no replica ${slot}`, slotHint(volumes)));
+  if (kept.every(({ isBeingDeleted, kind }) => isBeingDeleted || kind === "work"))
+    throw new OrchError(
+      fault("not-found", `No node has data of ${name}`, "`orch volume ls` shows the volumes.", {
+        volume: name,
+      }),
+    );
   const hint = `Run its job first. Then \`orch volume recover ${name} --from NODE\` brings kept data back.`;
-  throw new OrchError(
-    fault("not-found", `No service uses ${name}, so it has only kept data`, hint),
-  );
+  throw new OrchError(fault("not-found", `No service uses ${name}`, hint, { volume: name }));
 }
 
 /** Like `readReplicas`, but throws OrchError `usage` if the user has to choose one. */

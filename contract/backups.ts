@@ -58,6 +58,7 @@ export const restorationInputSchema = choiceSchema.extend({
 export interface RestorationInput extends DataOf<typeof restorationInputSchema> {}
 
 const volume = z.object({ volume: text, slot });
+const shown = volume.extend({ shortName: text });
 const uncovered = z.array(z.object({ name: text, reason: text }));
 
 const targetSchema = shape("BackupTarget", {
@@ -77,7 +78,7 @@ const snapshotSchema = shape("BackupSnapshot", {
   cluster: text,
   at: time,
   jobs: count.nullable().describe("Null unless it has the cluster's state"),
-  volumes: z.array(volume),
+  volumes: z.array(shown),
   bytes: count,
 });
 export interface SnapshotView extends DataOf<typeof snapshotSchema> {}
@@ -90,8 +91,8 @@ export interface AddedTargetView extends DataOf<typeof addedSchema> {}
 
 const dataPlanSchema = shape("DataRestorePlan", {
   snapshot: snapshotSchema.nullable(),
-  volumes: z.array(volume).describe("What is taken from the snapshot"),
-  lacking: z.array(volume).describe("What the same services need, and the snapshot does not have"),
+  volumes: z.array(shown).describe("What is taken from the snapshot"),
+  lacking: z.array(shown).describe("What the same services need, and the snapshot does not have"),
 });
 export interface DataPlanView extends DataOf<typeof dataPlanSchema> {}
 
@@ -99,6 +100,11 @@ const volumePlanSchema = dataPlanSchema.extend({
   snapshot: snapshotSchema,
   target: text,
   services: z.array(text),
+  earlier: z
+    .array(snapshotSchema)
+    .describe(
+      "The last snapshots before the volume began anew. If there are any, the user must choose",
+    ),
 });
 export interface VolumePlanView extends DataOf<typeof volumePlanSchema> {}
 

@@ -1,6 +1,7 @@
 import { Readable } from "node:stream";
 import type { RestorationInput, RestorationView } from "../../contract/backups.ts";
 import type { JobView } from "../../contract/jobs.ts";
+import { volumesInWords } from "../../lib/data-words.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { pathOf } from "../client/client.ts";
@@ -13,14 +14,7 @@ import { followOperations, requireDone } from "../wait/operations.ts";
 import { type CredentialFlags, readCredentials } from "./credentials.ts";
 import { readBackup } from "./file.ts";
 import { reportItems, requireRestored, restoreItems } from "./items.ts";
-import {
-  type ChoiceFlags,
-  choiceOf,
-  namesOf,
-  readTargets,
-  resultOf,
-  timeAndAge,
-} from "./repository.ts";
+import { type ChoiceFlags, choiceOf, readTargets, resultOf, timeAndAge } from "./repository.ts";
 
 export interface RepositoryFlags extends CredentialFlags, ChoiceFlags {
   readonly dryRun?: boolean;
@@ -68,7 +62,7 @@ export async function restoreFromRepository(
   for (const { snapshot, volumes, lacking } of data)
     if (snapshot !== null && lacking.length === 0)
       list?.(
-        `${isDry ? "would restore" : "restoring"} ${namesOf(volumes)} as of ${timeAndAge(snapshot, client.dateMs)}`,
+        `${isDry ? "would restore" : "restoring"} ${volumesInWords(volumes)} as of ${timeAndAge(snapshot, client.dateMs)}`,
       );
   requireDone(await followOperations(context, ...operations));
   requireRestored(outcomes);
@@ -79,7 +73,10 @@ export async function restoreFromRepository(
   await requireRunning(
     context,
     outcomes.flatMap(({ kind, name }) => (kind === "job" ? name : [])),
-  );
+  ).finally(() => {
+    for (const { name, reason } of json ? [] : plan.uncovered)
+      note(`Warning: the data of ${name} was not restored, because ${reason}.`);
+  });
 }
 
 async function requireProxies(
@@ -96,7 +93,7 @@ async function requireProxies(
 function requireAllData(data: RestorationView["data"], isDry: boolean): void {
   const lacking = data.flatMap((each) => each.lacking);
   if (lacking.length === 0) return;
-  const message = `The backup has no data of ${namesOf(lacking)}, so the services that need it ${isDry ? "would wait" : "wait"}`;
+  const message = `The backup has no data of ${volumesInWords(lacking)}, so the services that need it ${isDry ? "would wait" : "wait"}`;
   const hint = `${isDry ? "After the restore, copy" : "Copy"} such data to each node that may run them, or do without it. In both cases, run \`orch volume forget NAME --slot N\`, and then the restore again. Until then a new cluster makes no backups.`;
   throw new OrchError(fault("conflict", message, hint, { lacking }));
 }

@@ -5,7 +5,6 @@ import type {
   SnapshotView,
 } from "../../contract/backups.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { listInWords } from "../../lib/words.ts";
 import { parseAnswer } from "../boundary.ts";
 import type { Client } from "../client/client.ts";
 import { parseFault } from "../client/faults.ts";
@@ -85,10 +84,4 @@ export function timeOf({ at }: SnapshotView): string {
 
 export function timeAndAge(snapshot: SnapshotView, dateMs: number): string {
   return `${timeOf(snapshot)} (${formatAge(dateMs - Date.parse(snapshot.at))} ago)`;
-}
-
-export function namesOf(volumes: SnapshotView["volumes"]): string {
-  return listInWords(
-    volumes.map(({ volume, slot }) => (slot === 1 ? volume : `${volume} of replica ${slot}`)),
-  );
 }

@@ -56,10 +56,17 @@ export function addNode(program: Command): void {
     .description("move the tasks of a running node to other nodes, and remove the node")
     .argument("[node]", "name or id (default: this machine's node)")
     .option("--no-wait", "do not wait until the node has left")
-    .action(async (name: string | undefined, flags: { wait: boolean }, command: Command) => {
-      const { nodeLeave } = await import("../commands/cluster/node-leave.ts");
-      await withContext(command, (context) => nodeLeave(context, name ?? null, flags.wait));
-    });
+    .option("-y, --yes", "do not ask if data stays on the node; orch asks only on a terminal")
+    .action(
+      async (
+        name: string | undefined,
+        flags: { wait: boolean; yes?: boolean },
+        command: Command,
+      ) => {
+        const { nodeLeave } = await import("../commands/cluster/node-leave.ts");
+        await withContext(command, (context) => nodeLeave(context, name ?? null, flags));
+      },
+    );
   node
     .command("rm")
     .description("remove a node that is gone for good")

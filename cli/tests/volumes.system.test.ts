@@ -1,12 +1,15 @@
 import { once } from "node:events";
 import { expect, onTestFinished, test } from "vitest";
+import { keyOf } from "../../state/data/records.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
-import { orch, startOrch } from "../../test/fixtures/api.ts";
+import { finished, ORCH, orch, sendJson, startOrch, TestApi } from "../../test/fixtures/api.ts";
 import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { database, DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
 import { dockerRequest } from "../../test/fixtures/docker-api.ts";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
+import { spawnOrch } from "../../test/fixtures/orch-process.ts";
 import { NEVER } from "../../test/fixtures/scenes.ts";
+import { need } from "../../test/needs/need.ts";
 
 const FOLDER = {
   kind: "bind",
@@ -190,3 +193,45 @@ test.each(["orch", "docker"])(
     await expect.poll(() => [state.volumes.size, copies()], SOON).toEqual([0, []]);
   },
 );
+
+test("a recovery names only what it replaces, and ends with the command that undoes it", async () => {
+  const scene = new DataScene().startOnB(database({ copies: 1 }, { volumes: [VOLUME, FOLDER] }));
+  const { run } = await serve(scene);
+  const undo = (said: string) => run(`${/To undo this: orch (.*)\n$/.exec(said)?.[1]} -y`);
+  scene.reports.set("install", { result: { bytes: { [keyOf({ name: "j_files", slot: 1 })]: 1 } } });
+  await undo(await run("volume recover j_files --from a -y"));
+  expect(scene.places).toBe("b");
+  const { generation } =
+    [...scene.a.node.replica.state.keptData.values()].find(
+      ({ kind, nodeName }) => kind === "aside" && nodeName === "b",
+    ) ?? {};
+  const said = await run(`volume recover j_files --from b --generation ${generation} -y`);
+  expect(said).toMatch(/The data of j_files is now on b.\nThe old data stays on b\./);
+  await undo(said);
+});
+
+test("a node with data leaves only after a question, if there is a terminal", async () => {
+  need("script");
+  const { run, ORCH_HOST } = await serve(new DataScene().startOnB(database()));
+  const words = ["-qec", `${ORCH} node leave b`, "/dev/null"];
+  const child = spawnOrch(words, { ORCH_HOST }, "pipe", "script");
+  child.stdout?.on("data", (piece) => String(piece).includes("[y/N]") && child.stdin?.write("n\n"));
+  expect((await finished(child)).stdout).toMatch(/j_files.*--with-data.*Nothing was changed/s);
+  expect(await run("node leave b --no-wait")).toContain("is leaving");
+});
+
+test.each([
+  [[], /No node has data of v.*run its job, and then this command/s],
+  [[{ name: "v", slot: 1 }], /--at T2 +the new data, 0 B.*--at T1 +earlier data, 9 B/s],
+])("a restore of a deleted volume says what to do, with the records %j", async (volumes, said) => {
+  const result = { snapshot: { at: "T2", bytes: 0 }, earlier: [{ at: "T1", bytes: 9 }] };
+  const api = await TestApi.start({
+    "GET /v1/volume-data": sendJson({ volumes, kept: [{ isBeingDeleted: true }] }),
+    "POST /v1/volumes/v/restore-plan": sendJson({ result }),
+  });
+  onTestFinished(() => api.stop());
+  expect(await orch(["volume", "restore", "v", "-y"], { ORCH_HOST: api.host })).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(said),
+  });
+});

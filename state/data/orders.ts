@@ -42,7 +42,7 @@ export function orderId({ id, phase }: DataOperation): string {
 }
 
 /** The generation of the data that an install finds in its way. */
-export function asideOf({ id }: DataOperation): string {
+export function asideOf({ id }: Pick<DataOperation, "id">): string {
   return `${id}-aside`;
 }
 

@@ -30,7 +30,14 @@ beforeAll(async () => {
   need("restic", "setpriv");
   clusters = await Promise.all([OLD, NEW].map(() => RealCluster.start({ nodes: 1 })));
   writeFileSync(path("password"), "hush\n");
-  writeFileSync(path("job.yaml"), "name: idle\nservices: {nap: {command: sleep 600}}");
+  writeFileSync(
+    path("job.yaml"),
+    `name: idle
+services:
+  nap: {command: sleep 600}
+  off: {image: none, scale: 0, volumes: ["nfs:/nfs"]}
+volumes: {nfs: {x-orch: {shared: true}}}`,
+  );
 });
 
 afterAll(() => Promise.all(clusters.map((cluster) => cluster.stop())));
@@ -59,9 +66,11 @@ test("a cluster that has backed up its empty state still restores the real one",
   );
   await orch(NEW, "backup run");
   expect(await orch(NEW, `cluster restore --from ${repository("far")}`)).toMatch(
-    /restored secret token[^]*Job idle is running/,
+    /restored secret token[^]*Job idle is running.*\n.*idle_nfs was not restored.*\n$/,
   );
   await orch(NEW, "backup rm far");
   await orch(NEW, "backup run");
-  expect(await orch(NEW, "backup ls")).toMatch(/^NAME.*\nnear +never +\w+ ago.*\n$/);
+  expect(await orch(NEW, "backup ls")).toMatch(
+    /^NAME.*\nnear +never +\w+ ago.*\nidle_nfs is not.*\n$/,
+  );
 });

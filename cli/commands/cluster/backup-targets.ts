@@ -1,10 +1,11 @@
 import type { AddedTargetView, BackupTargetView, SnapshotView } from "../../../contract/backups.ts";
 import type { WriteView } from "../../../contract/common.ts";
 import { present } from "../../../lib/assert.ts";
+import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { counted, someInWords } from "../../../lib/words.ts";
 import { type CredentialFlags, readCredentials } from "../../backup/credentials.ts";
-import { namesOf, parseSpanMs, readTargets, resultOf, timeOf } from "../../backup/repository.ts";
+import { parseSpanMs, readTargets, resultOf, timeOf } from "../../backup/repository.ts";
 import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
@@ -144,7 +145,9 @@ export async function snapshotLs(context: CommandContext, name: string): Promise
     timeOf(each),
     each.cluster.slice(0, 12),
     bytes(each.bytes),
-    each.jobs === null ? namesOf(each.volumes) : `the state, with ${counted(each.jobs, "job")}`,
+    each.jobs === null
+      ? volumesInWords(each.volumes)
+      : `the state, with ${counted(each.jobs, "job")}`,
   ]);
   printTable(["ID", "TIME", "CLUSTER", "SIZE", "CONTENT"], rows);
 }

@@ -7,6 +7,7 @@ import type { NodeView } from "../../../contract/nodes.ts";
 import type { VolumeView } from "../../../contract/volumes.ts";
 import { ChangeWatch } from "../../wait/change-watch.ts";
 import { type Client, pathOf } from "../../client/client.ts";
+import { canAsk, confirms } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { noteLeftBehind } from "../../output/left-behind.ts";
@@ -41,7 +42,7 @@ interface Departure {
 export async function nodeLeave(
   context: CommandContext,
   name: string | null,
-  wait: boolean,
+  { wait, yes }: { readonly wait: boolean; readonly yes?: boolean },
 ): Promise<void> {
   const { client, json, quiet } = context;
   if (name === null && client.endpoint.ssh !== undefined) {
@@ -50,6 +51,8 @@ export async function nodeLeave(
   }
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
   const node = await client.get<NodeView>(pathOf("nodes", wanted));
+  if (yes !== true && !json && !quiet && canAsk() && !(await mayLeaveData(client, node)))
+    return note("Nothing was changed.");
   const data = await dataNotes(client, node);
   const members = (await client.find<readonly NodeView[]>("/v1/nodes")) ?? [];
   const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
@@ -79,6 +82,15 @@ export async function nodeLeave(
   if (json) return printJson({ id: node.id, name: node.name, left: true });
   if (quiet) return print(node.id);
   note(`Node ${node.name} has left the cluster.`);
+}
+
+/** Asks if the node has data that could still move. */
+async function mayLeaveData(client: Client, { id, name }: NodeView): Promise<boolean> {
+  const own = dataOn(await findData(client), id).filter(({ nodeStatus }) => nodeStatus === "ready");
+  if (own.length === 0) return true;
+  note(`The data of ${volumesInWords(own)} would stay on ${name}, out of reach of its services.`);
+  note(`\`orch node drain ${name} --with-data\` moves it first.`);
+  return confirms("Leave without moving it?");
 }
 
 /**

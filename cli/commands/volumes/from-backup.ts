@@ -1,18 +1,15 @@
 import type { VolumePlanView } from "../../../contract/backups.ts";
 import type { WriteView } from "../../../contract/common.ts";
 import { present } from "../../../lib/assert.ts";
+import { volumesInWords } from "../../../lib/data-words.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
-import {
-  type ChoiceFlags,
-  choiceOf,
-  namesOf,
-  resultOf,
-  timeAndAge,
-} from "../../backup/repository.ts";
+import { type ChoiceFlags, choiceOf, resultOf, timeAndAge } from "../../backup/repository.ts";
 import { pathOf } from "../../client/client.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { note } from "../../output/output.ts";
+import { bytes } from "../../output/stats-table.ts";
 import { readReplica } from "../../volume-data.ts";
 import { finishTakeover, type OperationFlags } from "./operations.ts";
 
@@ -29,23 +26,28 @@ export async function volumeRestore(
   flags: VolumeRestoreFlags,
 ): Promise<void> {
   const { client, json, quiet } = context;
-  const { name, slot, nodeName, nodeStatus } = await readReplica(client, text, flags.slot);
+  const { name, slot, nodeName, nodeStatus } = await readReplica(client, text, flags.slot).catch(
+    explainMissing,
+  );
   const choice = { ...choiceOf(flags, client.dateMs), slot, target: flags.from };
   const plan = await resultOf<VolumePlanView>(
     context,
     client.askLines(pathOf("volumes", name, "/restore-plan"), choice),
   );
+  requireOneChoice(text, plan);
   const { target, snapshot, volumes, lacking, services } = plan;
   const asks = flags.yes !== true;
   if (asks && json) requireTerminal({ plan });
   if (asks || !(json || quiet)) {
     note(
-      `This returns ${namesOf(volumes)} to ${timeAndAge(snapshot, client.dateMs)}, from the backup in ${target}.`,
+      `This returns ${volumesInWords(volumes)} to ${timeAndAge(snapshot, client.dateMs)}, from the backup in ${target}.`,
     );
     if (services.length > 0)
       note(`${listInWords(services)} will stop, and start without the later writes.`);
     if (lacking.length > 0)
-      note(`Warning: the backup has nothing of ${namesOf(lacking)}, which will start empty.`);
+      note(
+        `Warning: the backup has nothing of ${volumesInWords(lacking)}, which will start empty.`,
+      );
     if (nodeStatus === "down")
       note(`Warning: if ${nodeName} is only cut off, the services may still take writes there.`);
     note(`The present data on ${nodeName} is set aside, and not deleted.`);
@@ -57,7 +59,7 @@ export async function volumeRestore(
     target,
     snapshot: snapshot.id,
     at: snapshot.at,
-    others: volumes,
+    others: volumes.map((each) => ({ volume: each.volume, slot: each.slot })),
     node: flags.node,
   };
   const { version } = await client.write<WriteView>(
@@ -66,4 +68,22 @@ export async function volumeRestore(
     body,
   );
   await finishTakeover(context, present(version, "a restore is an operation"), flags);
+}
+
+function explainMissing(error: unknown): never {
+  const reason = faultOf(error);
+  if (reason.code !== "not-found" || !("volume" in reason.details)) throw error;
+  const hint = `${reason.hint} To restore a deleted volume, run its job, and then this command again.`;
+  throw new OrchError({ ...reason, hint: hint.trim() });
+}
+
+function requireOneChoice(name: string, plan: VolumePlanView): void {
+  if (plan.earlier.length === 0) return;
+  const lines = [plan.snapshot, ...plan.earlier].map(
+    (each, index) =>
+      `  --at ${each.at}  ${index === 0 ? "the new data" : "earlier data"}, ${bytes(each.bytes)}`,
+  );
+  const message = `${name} has recently started empty, so its newest backup may lack the data that you want`;
+  const hint = "Nothing was changed. Repeat the command with one of these flags.";
+  throw new OrchError(fault("conflict", [message, ...lines].join("\n"), hint, { plan }));
 }

@@ -1,9 +1,11 @@
-import type { OperationView, StartView } from "../../../contract/volume-data.ts";
+import type { KeptView, OperationView, StartView } from "../../../contract/volume-data.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
+import { asideOf } from "../../../state/data/orders.ts";
 import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
+import { orchWith, ownCommand } from "../../output/command-line.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { bytes } from "../../output/stats-table.ts";
 import { readData, readReplica, readReplicas } from "../../volume-data.ts";
@@ -72,23 +74,35 @@ export async function finishTakeover(
 ): Promise<void> {
   if (detach === true) return report(context, await readOperations(context, [index]), [GOES_ON]);
   const operations = await followOperations(context, index);
-  await tellPlaces(context, operations);
+  const undoing = await tellPlaces(context, operations);
   requireDone(operations);
-  const running = await waitForServices(context, operations);
-  report(
-    context,
-    operations,
-    running.length === 0 ? [] : [`Running again: ${listInWords(running)}.`],
-  );
+  try {
+    const running = await waitForServices(context, operations);
+    report(
+      context,
+      operations,
+      running.length === 0 ? [] : [`Running again: ${listInWords(running)}.`],
+    );
+  } finally {
+    for (const line of undoing) tell(context, line);
+  }
 }
 
-/** Says where the data of ended operations is now, and where the old data stays. */
+function undoLine(row: KeptView, hasReplicas: boolean): string {
+  const { shortName, slot, nodeName, nodeStatus, generation } = row;
+  const words = [shortName, ...(hasReplicas ? ["--slot", String(slot)] : []), "--from", nodeName];
+  const command = orchWith(ownCommand())("volume", "recover", ...words, "--generation", generation);
+  return `To undo this${nodeStatus === "ready" ? "" : ` when ${nodeName} is back`}: ${command}`;
+}
+
+/** Says where the data of ended operations and their old data are. Returns how to undo them. */
 export async function tellPlaces(
   context: CommandContext,
   operations: readonly OperationView[],
-): Promise<void> {
+): Promise<readonly string[]> {
+  const undoing: string[] = [];
   const { volumes, kept } = await readData(context.client);
-  for (const { subject, phase, source, targets, volumes: own } of operations) {
+  for (const { id, kind, subject, phase, source, targets, volumes: own } of operations) {
     const isOwn = (row: { readonly name: string; readonly slot: number }): boolean =>
       own.some(({ name, slot }) => name === row.name && slot === row.slot);
     const record = volumes.find(isOwn);
@@ -99,8 +113,16 @@ export async function tellPlaces(
     }
     tell(context, `The data of ${subject} is now on ${targets[0]?.nodeName}.`);
     const old = kept.filter(
-      (row) => isOwn(row) && !row.isBeingDeleted && (row.kind === "left" || row.kind === "aside"),
+      (row) =>
+        isOwn(row) &&
+        !row.isBeingDeleted &&
+        (row.kind === "left" ? row.node === source?.node : row.generation === asideOf({ id })),
     );
+    const replaced = old.find(({ node }) => node === source?.node);
+    if (replaced !== undefined && kind !== "move")
+      undoing.push(
+        undoLine(replaced, volumes.filter(({ name }) => name === replaced.name).length > 1),
+      );
     const nodes = listInWords([...new Set(old.map(({ nodeName }) => nodeName))]);
     if (old.length > 0)
       tell(
@@ -108,6 +130,7 @@ export async function tellPlaces(
         `The old data stays on ${nodes}. \`orch volume prune\` lists it, and asks before it deletes.`,
       );
   }
+  return undoing;
 }
 
 /** `orch volume copy VOLUME` */

@@ -2,6 +2,7 @@ import type { BackupTargetView } from "../../../contract/backups.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { uncoveredBy } from "../../../state/data/coverage.ts";
 import { wantsBackup } from "../../../state/data/protection.ts";
+import { shortNameFor } from "./data-names.ts";
 import { dateOrNull } from "./date.ts";
 
 export function listBackupTargets(state: ClusterState): readonly BackupTargetView[] {
@@ -21,7 +22,10 @@ export function listBackupTargets(state: ClusterState): readonly BackupTargetVie
       isRestoring: Boolean(row.restoring),
       savedAt: dateOrNull(row.savedAtMs, state),
       volumes,
-      uncovered: uncoveredBy(state, name),
+      uncovered: uncoveredBy(state, name).map((each) => ({
+        name: shortNameFor(state, each.name),
+        reason: each.reason,
+      })),
     };
   });
 }

@@ -29,6 +29,11 @@ function shortNameOf(state: ClusterState, volume: Named): string {
   return isInHome(job, name) ? `${job}:.${path.slice(dataHome(job).length)}` : name;
 }
 
+/** For data that may have no record. The name of a path begins with its job. */
+export function shortNameFor(state: ClusterState, name: string, slot: number = 1): string {
+  return shortNameOf(state, { name, slot, job: name.replace(/:\/.*/s, "") });
+}
+
 function withDot(path: string): string {
   return (/^(?:\.{0,2}|~)(?:\/|$)/.test(path) ? path : `./${path}`).replace(/\/$/, "");
 }

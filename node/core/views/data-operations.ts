@@ -44,6 +44,7 @@ export function operationView(
     Object.assign(namesOf(state, each), { isCovered: each.isCovered }),
   );
   const targets = operation.targets.map((node) => placeOf(state, node));
+  const changed = volumes.filter(({ isCovered }) => isCovered || targets[0]?.node !== source);
   const backupTarget = "target" in request ? request.target : null;
   const waitsFor = isOpen(operation) ? waitOf(state, operation, context) : null;
   const reports = awaited(operation).flatMap(
@@ -56,7 +57,7 @@ export function operationView(
     kind: request.kind,
     isScheduled,
     subject:
-      request.kind === "delete" ? request.name : volumesInWords(volumes) || "the cluster's state",
+      request.kind === "delete" ? request.name : volumesInWords(changed) || "the cluster's state",
     volumes,
     services: record === undefined ? [] : serviceNames(datasetOf(state, record)),
     source: source === null ? null : placeOf(state, source),

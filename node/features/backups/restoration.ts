@@ -94,7 +94,7 @@ export async function restoreCluster(
   }
   const unheld = saved.lacking.map((name) => ({ name, reason: "no node had it" }));
   return {
-    snapshot: snapshotView(snapshot),
+    snapshot: snapshotView(saved.state, snapshot),
     atMs,
     key: saved.key,
     records,

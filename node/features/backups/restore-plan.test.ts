@@ -5,7 +5,7 @@ import { idOf, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.t
 import { normalRepository } from "./address.ts";
 import { requireNoOwnData } from "./restore-checks.ts";
 import { isLost, planVolume, recordNamed, savedRecords } from "./restore-plan.ts";
-import type { Snapshot } from "./snapshots.ts";
+import { type Snapshot, volumeViews } from "./snapshots.ts";
 
 const LINEAGE = { cluster: "c", ancestors: [] };
 const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
@@ -54,6 +54,7 @@ test("a volume is restored alone, unless its owner is gone", () => {
   const source = {
     target: present(state.backupTargets.get("far"), "it was added"),
     all: [SNAPSHOT],
+    nowMs: 0,
   };
   const plan = () => planVolume(state, recordNamed(state, "shop_db", 1), source, { slot: 1 });
   expect(plan()).toMatchObject({ volumes: [{ volume: "shop_db" }], lacking: [] });
@@ -110,4 +111,31 @@ test.each([
   "s3:https://id:key@host/bucket",
 ])("%s is no repository", (text) => {
   expect(() => normalRepository(text)).toThrow("The repository");
+});
+
+function lifeOf(sinceMs: number, id: string, cluster = "c"): Snapshot {
+  return { ...SNAPSHOT, id, cluster, volumes: [{ name: "shop_db", slot: 1, sinceMs }] };
+}
+
+test("the user chooses if the volume has recently begun anew in this cluster", () => {
+  const { state } = shopOn("a");
+  const lineage = { cluster: "c", ancestors: [{ cluster: "old", untilMs: 9 }] };
+  const target = { ...present(state.backupTargets.get("far"), "it was added"), lineage };
+  const all = [lifeOf(5, "empty"), lifeOf(2, "full"), lifeOf(2, "older"), lifeOf(1, "x", "old")];
+  const earlier = (nowMs: number, atMs?: number) =>
+    planVolume(
+      state,
+      recordNamed(state, "shop_db", 1),
+      { target, all, nowMs },
+      { slot: 1, atMs },
+    ).earlier.map(({ id }) => id);
+  expect([earlier(9), earlier(9, 9), earlier(8 * 86_400_000)]).toEqual([["full"], [], []]);
+});
+
+test.each([
+  ["notes.queue:anonymous", "notes.queue"],
+  ["notes:/var/lib/orch-data/notes/uploads", "notes:./uploads"],
+  ["notes:/srv/x", "notes:/srv/x"],
+])("%s is shown as %s, also without a record", (name, shortName) => {
+  expect(volumeViews(founded().state, [{ name, slot: 1 }])).toMatchObject([{ shortName }]);
 });

@@ -21,12 +21,21 @@ import {
 
 /* Decides which data a restore takes from which snapshot. */
 
-function planOf(records: readonly VolumeRecord[], snapshot: Snapshot | undefined): DataPlanView {
+const RECENT_MS = 7 * 86_400_000;
+
+function planOf(
+  state: ClusterState,
+  records: readonly VolumeRecord[],
+  snapshot: Snapshot | undefined,
+): DataPlanView {
   const saved = records.filter((each) => snapshot !== undefined && hasVolume(snapshot, each));
   return {
-    snapshot: snapshot === undefined ? null : snapshotView(snapshot),
-    volumes: volumeViews(saved),
-    lacking: volumeViews(records.filter((each) => !saved.includes(each))),
+    snapshot: snapshot === undefined ? null : snapshotView(state, snapshot),
+    volumes: volumeViews(state, saved),
+    lacking: volumeViews(
+      state,
+      records.filter((each) => !saved.includes(each)),
+    ),
   };
 }
 
@@ -50,11 +59,30 @@ export function usualTarget(state: ClusterState, { name, backups = [] }: VolumeR
   throw new OrchError(fault("not-found", `The cluster knows of no backup of ${name}`, hint));
 }
 
+/** Returns the last snapshot before each recent time that the volume began anew. */
+function beforeNewBeginning(
+  own: readonly Snapshot[],
+  record: VolumeRecord,
+  nowMs: number,
+): readonly Snapshot[] {
+  const starts = own.map(
+    ({ volumes }) => volumes.find((each) => keyOf(each) === keyOf(record))?.sinceMs,
+  );
+  return own.filter((_, index) => {
+    const nextMs = starts[index - 1];
+    return nextMs !== undefined && nextMs !== starts[index] && nowMs - nextMs < RECENT_MS;
+  });
+}
+
 /** Without their owner, the services can start only if all their data goes to another node. */
 export function planVolume(
   state: ClusterState,
   record: VolumeRecord,
-  { target, all }: { readonly target: BackupTarget; readonly all: readonly Snapshot[] },
+  {
+    target,
+    all,
+    nowMs,
+  }: { readonly nowMs: number; readonly target: BackupTarget; readonly all: readonly Snapshot[] },
   { cluster, atMs = Infinity }: VolumeChoice,
 ): VolumePlanView {
   const having = all.filter((each) => hasVolume(each, record));
@@ -73,9 +101,12 @@ export function planVolume(
       each.isPartial ||
       (each.isUsed && !isReady(state, record.node)),
   );
+  const own = history.filter((each) => each.cluster === lineageOf(target).cluster);
+  const earlier = atMs === Infinity ? beforeNewBeginning(own, record, nowMs) : [];
   return {
-    ...planOf(needed, snapshot),
-    snapshot: snapshotView(snapshot),
+    ...planOf(state, needed, snapshot),
+    snapshot: snapshotView(state, snapshot),
+    earlier: earlier.map((each) => snapshotView(state, each)),
     target: target.name,
     services: services.map(({ job, service }) => `${job.name}.${service.name}`),
   };
@@ -125,6 +156,7 @@ export function planDatasets(
   return [...datasetsOf(state, lost)].map(([, dataset]) => {
     const records = dataset.records.filter((each) => wanted.has(each));
     return planOf(
+      state,
       records,
       history.find((snapshot) => records.some((each) => hasVolume(snapshot, each))),
     );

@@ -3,9 +3,11 @@ import type { SnapshotChoice, SnapshotView } from "../../../contract/backups.ts"
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { isoTime } from "../../../lib/time.ts";
 import { listInWords } from "../../../lib/words.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
 import type { BackupTarget, VolumeId } from "../../../state/data/records.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
 import { lineageSchema } from "../../../state/schemas/protection.ts";
+import { shortNameFor } from "../../core/views/data-names.ts";
 
 /* What a snapshot says about itself, and which one counts. Lists have the newest first. */
 
@@ -121,17 +123,20 @@ export function noSnapshot(what: string, later: readonly Snapshot[], hint: strin
   );
 }
 
-export function snapshotView({
-  id,
-  cluster,
-  dateMs,
-  jobs,
-  volumes,
-  bytes,
-}: Snapshot): SnapshotView {
-  return { id, cluster, at: isoTime(dateMs), jobs, volumes: volumeViews(volumes), bytes };
+export function snapshotView(
+  state: ClusterState,
+  { id, cluster, dateMs, jobs, volumes, bytes }: Snapshot,
+): SnapshotView {
+  return { id, cluster, at: isoTime(dateMs), jobs, volumes: volumeViews(state, volumes), bytes };
 }
 
-export function volumeViews(volumes: readonly VolumeId[]): SnapshotView["volumes"] {
-  return volumes.map(({ name, slot }) => ({ volume: name, slot }));
+export function volumeViews(
+  state: ClusterState,
+  volumes: readonly VolumeId[],
+): SnapshotView["volumes"] {
+  return volumes.map(({ name, slot }) => ({
+    volume: name,
+    slot,
+    shortName: shortNameFor(state, name, slot),
+  }));
 }

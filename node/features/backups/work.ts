@@ -61,7 +61,9 @@ export class RepositoryWork {
       const state = await presentState(context);
       if (task.kind === "add") return addTarget(context, task.name, task.input);
       if (task.kind === "snapshots")
-        return (await snapshotsOf(context, targetNamed(state, task.name))).map(snapshotView);
+        return (await snapshotsOf(context, targetNamed(state, task.name))).map((each) =>
+          snapshotView(state, each),
+        );
       if (task.kind === "cluster") {
         const step = this.#restored.then(() => restoreCluster(context, task.input));
         this.#restored = step.then(
@@ -76,7 +78,7 @@ export class RepositoryWork {
       return planVolume(
         state,
         recordNamed(state, task.name, record.slot),
-        { target, all },
+        { target, all, nowMs: Date.now() - state.dateOffsetMs },
         task.input,
       );
     });
