@@ -195,12 +195,15 @@ test.each(["orch", "docker"])(
 );
 
 test("a recovery names only what it replaces, and ends with the command that undoes it", async () => {
-  const scene = new DataScene().startOnB(database({ copies: 1 }, { volumes: [VOLUME, FOLDER] }));
+  const scene = new DataScene().startOnB(database({ copies: 1 }));
   const { run } = await serve(scene);
   const undo = (said: string) => run(`${/To undo this: orch (.*)\n$/.exec(said)?.[1]} -y`);
   scene.reports.set("install", { result: { bytes: { [keyOf({ name: "j_files", slot: 1 })]: 1 } } });
   await undo(await run("volume recover j_files --from a -y"));
   expect(scene.places).toBe("b");
+  const volumes = [VOLUME, { ...VOLUME, name: "other", target: "/other" }];
+  scene.deploy(database({ copies: 1 }, { volumes }));
+  scene.world.pass(10_000);
   const { generation } =
     [...scene.a.node.replica.state.keptData.values()].find(
       ({ kind, nodeName }) => kind === "aside" && nodeName === "b",
