@@ -40,6 +40,10 @@ export interface VolumeFacts {
   readonly takeover: OperationView | undefined;
   /** Data of a former owner that is up again, which no move has left. */
   readonly returned: MomentView | undefined;
+  /** Set if its node is up but lacks it, and a copy or a backup exists. */
+  readonly missing: (Omit<Rescue, "isPassing"> & { readonly nodeName: string }) | undefined;
+  /** The last copy from before somebody made its folder anew. */
+  readonly replaced: MomentView | undefined;
   /** A step that has completed after the moment to which the data has gone back. */
   readonly undoneStep: string | undefined;
 }
@@ -56,21 +60,42 @@ export interface Rescue {
 const SLACK_MS = 60_000;
 const SEE_VOLUMES: Advice = advice("See the volumes", "volume", "ls");
 
-/** A job has each code once, so its first volume stands for the others. */
+/** A job has each code once, so the other volumes get only their summaries. */
 export function volumeDrafts(volumes: readonly VolumeFacts[], clock: Clock): readonly Draft[] {
-  const found = volumes.flatMap((each) =>
-    Array.from(ofVolume(each, clock), (draft) => ({ draft, title: each.title })),
-  );
-  return [...Map.groupBy(found, ({ draft }) => draft.code).values()].flatMap(([first, ...rest]) => {
+  const found = volumes.flatMap((each) => Array.from(ofVolume(each, clock)));
+  return [...Map.groupBy(found, ({ code }) => code).values()].flatMap(([first, ...rest]) => {
     if (first === undefined) return [];
     const others = new Set(
-      rest.flatMap(({ draft, title }) =>
-        draft.summary === first.draft.summary || title === first.title ? [] : title,
-      ),
+      rest.flatMap(({ summary }) => (summary === first.summary ? [] : `"${summary}"`)),
     );
-    const more = others.size === 0 ? null : `This also concerns ${someInWords([...others])}`;
-    return Object.assign(first.draft, { cause: sentences(first.draft.cause, more) });
+    const more =
+      others.size === 0
+        ? null
+        : `Separately, and explained once this is over: ${someInWords([...others])}`;
+    return Object.assign(first, { cause: sentences(first.cause, more) });
   });
+}
+
+function* ofLoss({ title, words, missing, replaced }: VolumeFacts): Iterable<Draft> {
+  if (missing !== undefined)
+    yield {
+      code: "data-missing",
+      severity: "critical",
+      summary: `${title} is no longer on ${missing.nodeName}`,
+      cause: missing.text,
+      remedy: missing.remedy,
+      diagnosis: SEE_VOLUMES,
+    };
+  if (replaced === undefined) return;
+  const { nodeName, generation } = replaced;
+  const from = ["--from", nodeName, "--generation", generation];
+  yield {
+    code: "data-replaced",
+    severity: "warning",
+    summary: `${title} was made anew, and may have lost its data`,
+    cause: `The last copy from before that is set aside on ${nodeName}. If nobody needs it, run \`orch volume prune ${words[0]}\``,
+    remedy: advice("Go back to that copy", "volume", "recover", ...words, ...from),
+  };
 }
 
 function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
@@ -92,6 +117,8 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       cause: "The services may need what that step has changed in the data",
       remedy: advice("Run the step again", "restart", undoneStep),
     };
+  yield* ofLoss(volume);
+  if (volume.missing !== undefined) return;
   if (copies !== null) yield* lateCopy(volume, copies, clock);
   for (const backup of backups) yield* lateBackup(title, backup, clock);
   if (returned === undefined) return;

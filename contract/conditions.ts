@@ -23,6 +23,8 @@ export const CONDITION_CODES = [
   "data-moving",
   "data-stuck",
   "data-returned",
+  "data-missing",
+  "data-replaced",
   "step-undone",
   "copy-late",
   "backup-late",

@@ -1,3 +1,4 @@
+import { isRescued } from "../state/data/verdict.ts";
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { PlanAction } from "../state/command.ts";
@@ -344,7 +345,9 @@ class Pass {
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const placer = this.#usePlacer().for(job, service, slots.values());
     const { failedNodes: failed } = diff;
-    for (const request of diff.placements) {
+    for (const asked of diff.placements) {
+      const isCured = asked.previous !== null && isRescued(this.#state, asked.previous);
+      const request = isCured ? { ...asked, rejections: 0, retryAtMs: 0 } : asked;
       if (this.#actions.length >= this.#budget) {
         // Another pass is needed to find out whether any of the remaining tasks fits on a node.
         this.#full = true;

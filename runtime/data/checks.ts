@@ -24,7 +24,7 @@ export async function requireSource(place: Place): Promise<DataKind> {
   if (kind !== null) return kind;
   const message = `The data of ${place.name} is missing: ${place.live} does not exist`;
   const hint = "Check that its disk is mounted. `orch volume ls` shows its copies.";
-  throw new OrchError(fault("not-found", message, hint));
+  throw new OrchError(fault("not-found", message, hint, { missingPart: place.part.id }));
 }
 
 /**

@@ -13,11 +13,11 @@ const LOOK_MS = 100;
 export async function requireRoom(place: Place, bytes: number): Promise<void> {
   await makeFolder(place, place.store);
   const { bavail, blocks, bsize } = await statfs(place.store);
-  const neededBytes =
-    Math.max(0, bytes) + Math.min(RESERVE.maxBytes, RESERVE.share * blocks * bsize);
-  if (bavail * bsize >= neededBytes) return;
-  const [freeMib, neededMib] = [Math.floor((bavail * bsize) / MIB), Math.ceil(neededBytes / MIB)];
-  const message = `The disk has no room for a copy of ${place.name}: ${freeMib} MiB are free, but it needs ${neededMib} MiB, including a reserve`;
+  const reserveBytes = Math.min(RESERVE.maxBytes, RESERVE.share * blocks * bsize);
+  if (bavail * bsize >= Math.max(0, bytes) + reserveBytes) return;
+  const [freeMib, reserveMib] = [Math.floor((bavail * bsize) / MIB), Math.ceil(reserveBytes / MIB)];
+  const more = bytes > 0 ? `, and the data needs ${Math.ceil(bytes / MIB)} MiB more` : "";
+  const message = `The disk has no room for a copy of ${place.name}: ${freeMib} MiB are free, but ${reserveMib} MiB must stay free as a reserve${more}`;
   const hint = `Free some space on the disk of ${place.store}.`;
   throw new OrchError(fault("too-large", message, hint));
 }

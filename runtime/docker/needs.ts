@@ -96,8 +96,8 @@ async function requireAnonymous(client: Docker, spec: ContainerSpec): Promise<vo
   for (const target of usedAnonymous)
     if (await hasVolume(client, anonymousVolumeName(spec, target))) return;
   const message = `The anonymous volume of ${slot} is no longer on this node`;
-  const hint = `Run \`orch volume recover ${job}.${service} --from NODE\`, or \`orch volume forget\` to start empty.`;
-  throw new OrchError(fault("engine-refused", message, hint, { task }));
+  const hint = `Run \`orch volume recover ${job}.${service}\` to start from a copy, or \`orch volume forget\` to start empty.`;
+  throw new OrchError(fault("engine-refused", message, hint, { task, isAnonymousMissing: true }));
 }
 
 /**

@@ -296,14 +296,15 @@ export function refusal(what: string, text: string, task: TaskId): Fault {
       { task, port: Number(port) },
     );
   }
+  const isPathMissing = /bind source path does not exist/u.test(text);
   return fault(
     "engine-refused",
     `${what}: ${text}`,
-    /bind source path does not exist/u.test(text)
-      ? "Create the path on that node. Configs and secrets are only there if the engine runs on the node's own machine."
+    isPathMissing
+      ? "Create the path on that node, or bring it back if it had data. Configs and secrets are only there if the engine runs on the node's own machine."
       : (lostChainsHint(text) ??
           "Correct the command, volumes or ports of the service, then run the job again."),
-    { task },
+    { task, ...(isPathMissing && { isPathMissing }) },
   );
 }
 

@@ -48,6 +48,8 @@ export interface MemoryMachine {
   listener: ((status: ContainerStatus, owner: Owner) => void) | null;
   /** The number of engines created for this machine. Only the newest one sends answers. */
   generation: number;
+  /** While this is set, no container starts. */
+  refusal?: Fault;
 }
 
 export interface MemoryContainer {
@@ -303,6 +305,7 @@ export class MemoryEngine implements Engine {
   /** Returns why the container cannot start, or null if it can. */
   #refusal(container: MemoryContainer): Fault | null {
     const { spec } = container;
+    if (this.#machine.refusal) return this.#machine.refusal;
     if (argvOf(spec)[0] === "missing") {
       return fault(
         "engine-refused",

@@ -11,7 +11,15 @@ function refuse(bench: WorkerBench, ...reason: Parameters<typeof fault>): void {
 }
 
 const KILLED = { exitCode: 137, message: "out of memory", isOutOfMemory: true } as const;
-const CAUSES: Record<ReportCode, (bench: WorkerBench) => unknown> = {
+/** Older nodes have no message for these. */
+const NEW_DETAILS = {
+  "path-missing": { isPathMissing: true },
+  "anonymous-missing": { isAnonymousMissing: true },
+} as const;
+const CAUSES: Record<
+  Exclude<ReportCode, keyof typeof NEW_DETAILS>,
+  (bench: WorkerBench) => unknown
+> = {
   pulling: (bench) => bench.list().assign(assignment()).worker.pulling(task, "1 MiB", bench.now),
   restarted: (bench) => bench.running().exits(1).restarted(),
   "not-healthy-yet": (bench) => bench.running().seen("running", { health: "starting" }),
@@ -34,6 +42,12 @@ describe.each(Object.entries(CAUSES))("the code %s", (code, cause) => {
     const old = { ...withoutCode(bench.report), image: "web", usedVolumes: ["job_data"] };
     expect(reportCode(old)).toBe(code);
   });
+});
+
+test.each(Object.entries(NEW_DETAILS))("the code %s is reported", (code, details) => {
+  const bench = new WorkerBench();
+  refuse(bench, "engine-refused", "Gone", "", details);
+  expect(reportCode(bench.report)).toBe(code);
 });
 
 test("a program's output that looks like an old message gets no code", () => {

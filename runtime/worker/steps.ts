@@ -248,6 +248,8 @@ function attemptRefused(task: WorkerTask, reason: Fault, now: Millis): void {
 
 function refusalCode({ code, details }: Fault): ReportCode | "other" {
   if (code === "image-missing" || "image" in details) return "image-missing";
+  if ("isPathMissing" in details) return "path-missing";
+  if ("isAnonymousMissing" in details) return "anonymous-missing";
   return "volume" in details ? "volume-missing" : "other";
 }
 

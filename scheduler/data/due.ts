@@ -14,7 +14,7 @@ import {
   repositoryOf,
   takesTurn,
 } from "../../state/data/records.ts";
-import { isAvailable } from "../../state/data/verdict.ts";
+import { mayCapture } from "../../state/data/verdict.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { isEmptying } from "../../state/nodes/node-record.ts";
 import { nameOfVolume } from "../../state/indexes.ts";
@@ -35,7 +35,7 @@ export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
   for (const [record, dataset] of datasetsOf(state, copiedRecords(state))) {
     const past = operationsOn(state, dataset.records);
     if (past.some(takesTurn)) continue;
-    const request = (isAvailable(state, record) ? dueCopy : dueRecovery)(
+    const request = (mayCapture(state, record) ? dueCopy : dueRecovery)(
       state,
       record,
       dataset,
@@ -149,7 +149,7 @@ function* dueBackups(
   const records = [...state.volumes.values()];
   const behind = records.filter(
     (each) =>
-      savedAt(each) < roundAtMs && isAvailable(state, each) && wantsBackup(state, each, target),
+      savedAt(each) < roundAtMs && mayCapture(state, each) && wantsBackup(state, each, target),
   );
   const isRested = (last: DataOperation | undefined): boolean =>
     last === undefined || last.phase === "done" || now >= last.phaseAtMs + RETRY_MS;

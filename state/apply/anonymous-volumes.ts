@@ -6,6 +6,7 @@ import { isEmptying } from "../nodes/node-record.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import type { Task } from "../tasks/task.ts";
 import { anonymousName, volumeKey, type VolumeRecord } from "../tasks/volume.ts";
+import { dropCapture } from "./kept-data.ts";
 import { newRecord } from "./volumes.ts";
 
 /*
@@ -72,6 +73,7 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
     operationsOn(tables.data, [old]).some((each) => isOpen(each) && isTakeover(each))
   )
     return;
+  if (targets.length === 0 && old) dropCapture(tables, old, change);
   if (targets.length === 0) return old && tables.removeVolume(old, change, null);
   const sinceMs =
     task.volumesSinceMs ?? tables.serviceRecords.of(job, service)?.volumesSinceMs ?? 0;
@@ -85,6 +87,8 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
     isTied: old?.anonymous?.isTied === true && isEmptying(node),
   };
   if (isSame && old.isUsed && same(old.anonymous, anonymous)) return;
+  const stored = tables.volumes.rows.get(volumeKey(anonymousName(job, service), slot));
+  if (stored && !isSame) dropCapture(tables, stored, change);
   const record = isSame
     ? old
     : newRecord({ name: anonymousName(job, service), slot, job }, node, change);

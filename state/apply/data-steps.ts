@@ -27,6 +27,7 @@ import { setTied } from "./anonymous-volumes.ts";
 import { ignoreVolume } from "./found-volumes.ts";
 import { stopTask } from "./jobs.ts";
 import { drop, dropWork, keptRow } from "./kept-data.ts";
+import { followFolders, forgetLoss, setMissing } from "./lost-data.ts";
 
 /** An ended operation stays for the client that follows it, and longer if it is the last one. */
 const FOLLOWED_MS = 3_600_000;
@@ -47,6 +48,10 @@ export function applyDataResult(
   const operation = openOperations(tables.data, node).find((each) => orderId(each) === order);
   if (operation === undefined || !awaited(operation).includes(node)) return UNCHANGED;
   tables.dataOperations.put({ ...operation, results: [...operation.results, { ...result, node }] });
+  const missing = result.failure?.details["missingPart"];
+  for (const [{ parts }, record] of withRecords(tables, operation))
+    if (operation.phase === "capture" && parts.some(({ id }) => id === missing))
+      setMissing(tables, record, true);
   return CHANGED;
 }
 
@@ -115,7 +120,8 @@ function measure(tables: Tables, operation: DataOperation, change: Change): void
     const bytes = bytesOf(volume, result);
     const pause = result?.pauseMs === undefined ? {} : { pauseMs: result.pauseMs };
     const capture = operation.phase === "capture" && ({ hasCapture: true } as const);
-    if (bytes !== null) tables.putVolume({ ...record, bytes, ...pause, ...capture }, change, null);
+    const seen = capture && result ? followFolders(tables, record, volume, result, change) : record;
+    if (bytes !== null) tables.putVolume({ ...seen, bytes, ...pause, ...capture }, change, null);
   }
 }
 
@@ -154,7 +160,9 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
         generation: asideOf(operation),
       });
     if (!isSameNode) {
-      tables.keptData.put(left);
+      // A missing folder may be on a disk that comes back.
+      const isGone = record.isMissing && record.anonymous?.targets.length === 1;
+      if (!isGone) tables.keptData.put(left);
       dropWork(tables, volume, record.node, change);
       if (volume.parts[0]?.kind === "volume")
         ignoreVolume(tables, record.node, record.name, change);
@@ -168,8 +176,9 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
     const content = volume.isCovered
       ? ({ isUsed: true, isPartial: true } as const)
       : ({ isUsed: false, cause: "lost", createdAtMs: operation.createdAtMs } as const);
+    const latest = tables.volumes.rows.get(keyOf(record)) ?? record;
     tables.putVolume(
-      { ...(tables.volumes.rows.get(keyOf(record)) ?? record), ...owner, ...content },
+      { ...forgetLoss(tables, latest, operation.request.kind !== "move"), ...owner, ...content },
       change,
       null,
     );
@@ -306,8 +315,10 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
     tables.backupTargets.rows.size > 0 || protectionOf(tables.data, records).copies > 0;
   const isAbandoned = !isDone && isTakeover(operation) && phase !== "install";
   for (const volume of volumes) {
-    if (request.kind === "copy" && source !== null && phase !== "queued" && !isRepeated)
-      dropWork(tables, volume, source, change);
+    const isOrphan = tables.volumes.rows.get(keyOf(volume))?.node !== source;
+    const isSpare =
+      request.kind === "copy" ? isOrphan || !isRepeated : request.kind === "backup" && isOrphan;
+    if (isSpare && source !== null && phase !== "queued") dropWork(tables, volume, source, change);
     for (const node of targets) {
       if (isAbandoned) dropWork(tables, volume, node, change);
       if (phase === "send") dropWork(tables, volume, node, change, generation);

@@ -4,6 +4,7 @@ import type { CommandOf } from "../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { applyJobStop } from "./jobs.ts";
+import { dropCapture } from "./kept-data.ts";
 import { missingJob } from "../jobs/missing-job.ts";
 
 /**
@@ -45,6 +46,9 @@ export function finishRemoval(tables: Tables, name: string, change: Change): voi
   if (job?.removing === true && tables.tasks.services(name).size === 0) {
     tables.removeJob(job, change);
     for (const record of tables.volumes.rows.where(jobOfVolume, name))
-      if (record.anonymous !== undefined) tables.removeVolume(record, change, null);
+      if (record.anonymous !== undefined) {
+        dropCapture(tables, record, change);
+        tables.removeVolume(record, change, null);
+      }
   }
 }

@@ -82,6 +82,12 @@ export function dropWork(
   if (hasCapture) tables.volumes.put(rest);
 }
 
+/** Called when a record goes or moves on, after which nothing would list its capture. */
+export function dropCapture(tables: Tables, record: VolumeRecord, change: Change): void {
+  for (const volume of record.hasCapture ? partsOf(tables.data, [record]) : [])
+    dropWork(tables, volume, record.node, change);
+}
+
 export function applyDataPrune(
   tables: Tables,
   { kept }: CommandOf<"data-prune">,
@@ -119,6 +125,7 @@ export function applyDataPrune(
 
 /** Called when a user gives up a record. Its data stays on the node. */
 export function noteForgotten(tables: Tables, record: VolumeRecord, change: Change): void {
+  dropCapture(tables, record, change);
   if (
     tables.cluster.featureLevel < 3 ||
     !record.isUsed ||

@@ -1,4 +1,5 @@
 import { followAnonymous } from "./anonymous-volumes.ts";
+import { followMissing } from "./lost-data.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { plain } from "../../lib/plain.ts";
 import type { CommandOf } from "../command.ts";
@@ -33,6 +34,7 @@ export function applyReports(
     tables.putTask(next, change, eventMessage(task, next));
     if (next.spec.volumes.length > 0) updateData(tables, next, change);
     followAnonymous(tables, next, change);
+    followMissing(tables, task, next);
     changed = true;
   }
   return changed;

@@ -2,7 +2,7 @@ import { isOpen, isTakeover, keptKey, operationsOn } from "../data/records.ts";
 import { inProgress, isHeld, mayBegin } from "../data/verdict.ts";
 import { isTied } from "../data/protection.ts";
 import { nodeOfKept } from "../data/kept.ts";
-import { inheritKept, noteForgotten, outdateForgotten } from "./kept-data.ts";
+import { dropCapture, inheritKept, noteForgotten, outdateForgotten } from "./kept-data.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
@@ -122,7 +122,7 @@ export function restoreData(
   change: Change,
 ): void {
   const names = allDataNames(job);
-  for (const { backups: _backups, pauseMs: _pauseMs, ...old } of records) {
+  for (const { backups: _backups, pauseMs: _pauseMs, folders: _folders, ...old } of records) {
     if (!names.has(old.name) || tables.volumes.rows.has(volumeKey(old.name, old.slot))) continue;
     const record = { ...old, createdAtMs: change.timeMs, modifiedIndex: change.index };
     const alike = [...tables.nodes.rows.values()].filter(
@@ -253,6 +253,7 @@ export function applyVolumeGone(
   const record = tables.volumes.rows.get(volumeKey(volume, slot));
   if (record?.node !== node || userOf(tables, record) !== undefined) return UNCHANGED;
   const message = `the volume ${volume} of slot ${slot} on ${record.nodeName} was removed`;
+  dropCapture(tables, record, change);
   tables.removeVolume(record, change, message);
   return CHANGED;
 }

@@ -5,7 +5,7 @@ import { isBatch } from "../services/slots.ts";
 import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import type { Task } from "../tasks/task.ts";
-import { lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
+import { lacksVolume, recordsOfTask, type VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf } from "./dataset.ts";
 import { areNested, hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
 import { awaited, recordsOf } from "./orders.ts";
@@ -65,9 +65,27 @@ export function isReady(state: DataState, node: NodeId): boolean {
 
 /** Whether a task could start with the record's data now. */
 export function isAvailable(state: DataState, record: VolumeRecord): boolean {
+  return record.isMissing !== true && mayCapture(state, record);
+}
+
+/** Data that was reported as missing is tried too, because that notices its return. */
+export function mayCapture(state: DataState, record: VolumeRecord): boolean {
   const node = state.nodes.get(record.node);
   if (node?.liveness !== "ready" || node.engineLostAtMs !== null) return false;
   return record.isPartial !== true && !(record.isUsed && lacksVolume(node, record.name));
+}
+
+/** Whether the task was refused for data that an operation has since put in place. */
+export function isRescued(state: DataState, task: Task): boolean {
+  if (!["volume-missing", "path-missing", "anonymous-missing"].includes(task.code ?? ""))
+    return false;
+  return operationsOn(
+    state,
+    recordsOfTask((key) => state.volumes.get(key), task),
+  ).some(
+    (each) =>
+      isTakeover(each) && each.phase === "done" && each.phaseAtMs > (task.finishedAtMs ?? Infinity),
+  );
 }
 
 /** For a queued operation, `targets` are those that the manager has chosen, if any. */

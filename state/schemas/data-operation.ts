@@ -95,6 +95,8 @@ export const keptDataSchema = volumePartsSchema.extend({
   isPartial: z.literal(true).optional(),
   /** Set if a move has left it, so the volume has all its writes. */
   isMoved: z.literal(true).optional(),
+  /** Set if it was the last copy before somebody made the folder of `volume` anew. */
+  remade: z.object({ volume: text, index: countSchema }).optional(),
   /** Set while the node has yet to delete it. */
   dropped: z.object({ index: countSchema, atMs: countSchema }).optional(),
 });

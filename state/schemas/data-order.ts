@@ -106,6 +106,8 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
 ]);
 
 export const dataResultSchema = z.object({
+  /** What tells the top folder of each captured part from a new one in the same place. */
+  folders: z.record(z.string(), z.string()).optional(),
   /** Absent if the order was carried out, and all that it wrote is on the disk. */
   failure: faultSchema.optional(),
   generation: generationSchema.optional(),

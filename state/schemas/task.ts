@@ -76,6 +76,9 @@ export const reportCodeSchema = z.enum([
   "image-missing",
   // The node lacks a volume that is external, or that had data.
   "volume-missing",
+  // The node lacks a mounted path, or the anonymous volumes that had data.
+  "path-missing",
+  "anonymous-missing",
 ]);
 
 /** Absent if the message is empty, is the manager's, or was reported before level 3. */

@@ -53,6 +53,10 @@ export const volumeRecordSchema = z.object({
   ),
   /** Set from a change of owner until the node has put the data in place. */
   isPartial: since(3, z.literal(true).optional()),
+  /** Set from a report that the node lacks the data, until a task or a capture finds some. */
+  isMissing: since(3, z.literal(true).optional()),
+  /** The `folders` of the last capture, unless an install came after it. */
+  folders: since(3, z.record(z.string(), z.string()).optional()),
   /** The size when it was last copied, and the pause of its last capture. */
   bytes: since(3, countSchema.optional()),
   pauseMs: since(3, countSchema.optional()),

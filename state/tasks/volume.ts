@@ -266,6 +266,15 @@ export function recordOf<Found>(
   );
 }
 
+/** Returns the records of all data of a task's slot. */
+export function recordsOfTask(
+  find: (key: string) => VolumeRecord | undefined,
+  { job, spec, slot }: Task,
+): readonly VolumeRecord[] {
+  const mounted = dataMounts(job, spec).flatMap((mount) => recordOf(find, mount, slot) ?? []);
+  return mounted.concat(find(volumeKey(anonymousName(job, spec.name), slot)) ?? []);
+}
+
 /** Returns the names of all data that the services of a job use. */
 export function dataNames({ name: job, services }: JobSpec): ReadonlySet<string> {
   return new Set(services.flatMap((service) => dataMounts(job, service).map(({ name }) => name)));

@@ -2,6 +2,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { keptOf } from "../../state/data/kept.ts";
+import type { DataResult } from "../../state/data/records.ts";
 import { CONDITION_CODES } from "../../contract/conditions.ts";
 import { INGRESS_CODES } from "../../contract/ingress.ts";
 import { present } from "../../lib/assert.ts";
@@ -40,6 +41,18 @@ function breakUpdate(scene: Scene, changes: Partial<ServiceSpec>) {
   scene.deploy(web({ ...changes, command: ["exit", "1"] }));
 }
 
+/** The database is stopped, because a recovery would restart it. */
+function copyWith(scene: DataScene, result: DataResult) {
+  scene.write({ kind: "job-stop", job: "j", service: "db" });
+  scene.reports.set("capture", { result });
+  scene.write({
+    kind: "data-request",
+    request: { kind: "copy", volume: "j_files", slot: 1 },
+    isScheduled: false,
+  });
+  scene.world.pass(10_000);
+}
+
 const CAUSES: Record<
   string,
   (scene: DataScene, deploy: (V: string) => Promise<unknown>) => unknown
@@ -67,6 +80,15 @@ const CAUSES: Record<
       scene.write({ kind: "node-availability", node: idOf(name), availability: "cordoned" });
     scene.lose("c");
     scene.write({ kind: "volume-forget", volume: "j_files", slot: 1 });
+  },
+  "data-missing": (scene) => {
+    const failure = { ...FULL, details: { missingPart: "j_files.1" } };
+    copyWith(scene.startOnB(database({ copies: 1 }), web()), { failure });
+  },
+  "data-replaced": (scene) => {
+    scene.startOnB(database({ copies: 1 }), web());
+    for (const inode of "12")
+      copyWith(scene, { bytes: { "j_files.1": 1 }, folders: { "j_files.1": inode } });
   },
   "data-returned": (scene) => {
     scene.startOnB(database()).lose("b");
@@ -163,7 +185,7 @@ test.each(Object.entries(CAUSES))(
     const status = await orch([...host, "status"], {});
     expect(status.code).toBe(severity === "info" ? 0 : 1);
     const [printed = ""] = status.stdout.split(`  ${remedy?.purpose}: orch `)[1]?.split("\n") ?? [];
-    const yes = remedy?.arguments[1] === "prune" ? ["--yes"] : [];
+    const yes = ["prune", "recover"].includes(remedy?.arguments[1] ?? "") ? ["--yes"] : [];
     const done = await orch([...printed.split(" "), ...yes], { COMPOSE_FILE, V: "2" });
     expect({ printed, ...done }).toEqual({ printed, ...done, code: 0 });
     server.pass(15_000);

@@ -30,8 +30,9 @@ import type { Job } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { nameOfVolume } from "../../../state/indexes.ts";
 import { allDataNames, type VolumeRecord } from "../../../state/tasks/volume.ts";
-import { momentOf, namesOf, volumeWords } from "./data-names.ts";
+import { momentOf, namesOf, placeOf, volumeWords } from "./data-names.ts";
 import { type DataContext, operationView, progressOn } from "./data-operations.ts";
+import { sourceOf } from "./rescue.ts";
 
 /* Collects what the state knows for the rules of conditions/data.ts. */
 
@@ -39,7 +40,12 @@ export function recordsOfJob({ volumes }: ClusterState, { spec }: Job): readonly
   return volumes.size === 0 ? [] : volumes.where(nameOfVolume, ...allDataNames(spec));
 }
 
-export function volumeFacts(state: ClusterState, job: Job, timeMs: Millis): readonly VolumeFacts[] {
+export function volumeFacts(
+  state: ClusterState,
+  job: Job,
+  timeMs: Millis,
+  clock: Clock,
+): readonly VolumeFacts[] {
   const hasSettings = job.spec.services.some(({ protection }) => protection !== undefined);
   return recordsOfJob(state, job).flatMap((record) => {
     const past = operationsOn(state, [record]);
@@ -65,13 +71,18 @@ export function volumeFacts(state: ClusterState, job: Job, timeMs: Millis): read
       return backupFacts(state, target, atMs, tries, sinceMs);
     });
     const undoneStep = undoneStepOf(state, job, past);
-    if (!copies && backups.length === 0 && !moving && !returned && !undoneStep) return [];
+    const source = isDue && record.isMissing ? sourceOf(state, record, timeMs, clock) : null;
+    const replaced = keptOf(state, record).findLast(({ remade }) => remade?.volume === record.name);
+    if (![copies, backups[0], moving, returned, undoneStep, source, replaced].some(Boolean))
+      return [];
     return {
       title: volumesInWords([namesOf(state, record)]),
       words: volumeWords(state, record),
       copies,
       backups,
       undoneStep,
+      missing: source ? { ...source, ...placeOf(state, record.node) } : undefined,
+      replaced: replaced && momentOf(state, replaced),
       takeover: moving && operationView(state, moving, { manager: null, timeMs }),
       returned: returned && momentOf(state, returned),
     };
@@ -118,7 +129,9 @@ function copyFacts(
     sinceMs: sinceMs + state.dateOffsetMs,
     timesMs: copies.map(({ atMs }) => atMs + state.dateOffsetMs),
     machines: () => otherMachines(state, record).length,
-    ...outcomeOf(past.filter(({ request }) => request.kind === "copy")),
+    ...outcomeOf(
+      past.filter(({ request, source }) => request.kind === "copy" && source === record.node),
+    ),
   };
 }
 

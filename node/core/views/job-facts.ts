@@ -1,3 +1,4 @@
+import { isRescued } from "../../../state/data/verdict.ts";
 import { Clock } from "../../../conditions/condition.ts";
 import type { JobFacts } from "../../../conditions/jobs.ts";
 import { closedPort, type TaskFacts } from "../../../conditions/tasks.ts";
@@ -49,7 +50,9 @@ export function jobFacts(
     for (const task of all) {
       if (isTerminal(task.state)) {
         if (service && wanted?.has(task.slot) && slots.get(task.slot)?.at(-1) === task)
-          add(task, { isReplaced: isReplaced(state, job, service, task) });
+          add(task, {
+            isReplaced: isReplaced(state, job, service, task) || isRescued(state, task),
+          });
         continue;
       }
       const port = closedPort(task, [], task.listens === undefined ? [] : task.listens, opened);
@@ -77,7 +80,7 @@ export function jobFacts(
       ? delicate(state, job, steps)
       : [],
     failedSteps,
-    volumes: volumeFacts(state, job, timeMs),
+    volumes: volumeFacts(state, job, timeMs, clock),
   };
 }
 

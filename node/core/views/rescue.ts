@@ -16,8 +16,7 @@ import { isTied, protectionOf } from "../../../state/data/protection.ts";
 import { isOpen, isTakeover, operationsOn } from "../../../state/data/records.ts";
 import { isAvailable, isReady } from "../../../state/data/verdict.ts";
 import type { Task } from "../../../state/tasks/task.ts";
-import { usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
-import { recordsOfJob } from "./data-facts.ts";
+import { recordsOfTask, usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { placeOf, volumeWords } from "./data-names.ts";
 import { awaitedRecord } from "./forget.ts";
 import { clockTime } from "./reason.ts";
@@ -77,7 +76,9 @@ export function rescueOf(
   // An at-most-one task first waits for its predecessor, and after that for its data.
   const job = message.code === "replacement-delay" ? state.jobs.get(task.job) : undefined;
   const record = job
-    ? recordsOfJob(state, job).find((each) => usesData(task, each) && isTied(state, each))
+    ? recordsOfTask((key) => state.volumes.get(key), task).find(
+        (each) => usesData(task, each) && isTied(state, each),
+      )
     : awaitedRecord(state, task);
   if (record === undefined || isAvailable(state, record)) return undefined;
   const last = operationsOn(state, [record]).findLast(isTakeover);
@@ -99,7 +100,7 @@ export function rescueOf(
   return { text, remedy: source?.remedy ?? null, isPassing: false };
 }
 
-function sourceOf(
+export function sourceOf(
   state: ClusterState,
   record: VolumeRecord,
   now: Millis,

@@ -6,6 +6,7 @@ import { isUp, type Task } from "../../../state/tasks/task.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { outcomeText } from "./one-start.ts";
 import { forgetArguments } from "./forget.ts";
+import { isRescued } from "../../../state/data/verdict.ts";
 import { rescueHint } from "./rescue.ts";
 import type { AdvisedMessage } from "./reason.ts";
 
@@ -20,6 +21,7 @@ export function taskMessage(state: ClusterState, task: Task): AdvisedMessage {
   if (task.preempted !== undefined && task.state !== "complete")
     return { code: "preempted", by: task.preempted.by };
   if (hasEndedService(state, task)) return endedText(task);
+  if (isRescued(state, task)) return "its data was missing, and is in place again";
   const claim = claimOf(task);
   if (claim !== undefined) {
     const nodeName = state.nodes.get(claim.node)?.name ?? claim.node;
@@ -38,7 +40,10 @@ export function taskMessage(state: ClusterState, task: Task): AdvisedMessage {
   const now = image === null ? "creates its files" : `gets the image ${image}`;
   const before = task.previous === null ? undefined : state.tasks.get(task.previous);
   const isRetry = before?.state === "rejected" || before?.state === "failed";
-  const failure = isRetry && typeof before.message === "string" ? before.message : "";
+  const failure =
+    isRetry && !isRescued(state, before) && typeof before.message === "string"
+      ? before.message
+      : "";
   return failure === "" ? now : `${now}; the last attempt failed: ${failure}`;
 }
 

@@ -33,7 +33,11 @@ export function noSuchVolume(state: ClusterState, volume: string): QueryResult {
     each.name,
     namesOf(state, each).shortName,
   ]);
-  const hint = didYouMean(volume, new Set(names), "orch volume ls");
+  // A Compose file has the name without its job.
+  const whole = names.findLast((name) =>
+    ["_", ".", ":", ":./"].some((mark) => name.endsWith(mark + volume)),
+  );
+  const hint = didYouMean(whole ?? volume, new Set(names), "orch volume ls");
   const message = `The cluster has no record of a volume "${volume}"`;
   return { kind: "refused", fault: fault("not-found", message, hint, { volume }) };
 }
@@ -52,7 +56,8 @@ export function volumeView(state: ClusterState, record: VolumeRecord): VolumeVie
     slot,
     job,
     ...placeOf(state, record.node, record.nodeName),
-    isMissing: record.isUsed && node !== undefined && lacksVolume(node, name),
+    isMissing:
+      record.isMissing === true || (record.isUsed && node !== undefined && lacksVolume(node, name)),
     isUsed: record.isUsed,
     tasks: tasks.map(({ id }) => id),
     createdAt: dateOf(createdAtMs, state),

@@ -38,13 +38,18 @@ export async function capture(
   child.stdin.on("error", () => {}).write(`${JSON.stringify(request)}\n`);
   const listener = addAbortListener(signal, () => child.stdin.end());
   let overdue: NodeJS.Timeout | undefined;
+  const late = new AbortController();
+  const giveUp = (): void => {
+    late.abort();
+    killGroup();
+  };
   let result: DataResult | undefined;
   try {
     for await (const line of createInterface(child.stdout)) {
       const news = captureNewsSchema.parse(JSON.parse(line));
       clearTimeout(overdue);
       if ("result" in news) result = news.result;
-      else if (news.isPaused) overdue = setTimeout(killGroup, order.maxPauseMs + OVERDUE_MS);
+      else if (news.isPaused) overdue = setTimeout(giveUp, order.maxPauseMs + OVERDUE_MS);
     }
   } finally {
     clearTimeout(overdue);
@@ -56,6 +61,12 @@ export async function capture(
   signal.throwIfAborted();
   if (result?.failure !== undefined) throw new OrchError(result.failure);
   if (result !== undefined) return result;
-  const message = `The process of the capture hung or was ended (${child.signalCode ?? child.exitCode})`;
+  if (late.signal.aborted) {
+    const message =
+      "The containers were not paused and resumed in time, so the capture was given up";
+    const hint = "That node's engine may have restarted, or the machine is overloaded. Try again.";
+    throw new OrchError(fault("unknown", message, hint));
+  }
+  const message = `The process of the capture was ended (${child.signalCode ?? child.exitCode})`;
   throw new OrchError(fault("unknown", message, "Check that node's memory, disk and engine."));
 }

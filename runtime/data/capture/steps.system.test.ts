@@ -98,6 +98,18 @@ m = mmap.mmap(os.open("live/f", os.O_RDWR), 0); m[0] = 1; print(flush=True); inp
   expect(namesIn(await changedSinceMark(live, "m", WORK.signal))).toEqual(["f"]);
 });
 
+test("a capture tells a changed folder from a missing one, and from one made anew", async () => {
+  const { root, host, place } = dataDisk();
+  const after = async (operation: string, script: string): Promise<unknown> => {
+    shell(root, script);
+    return (await capture(host, captureOrder(operation, await place("live")), WORK)).folders;
+  };
+  const first = await after("a", "mkdir live");
+  expect(await after("b", "touch live/f")).toEqual(first);
+  await expect(after("c", "rm -r live")).rejects.toHaveProperty("fault.details.missingPart");
+  expect(await after("d", "mkdir live")).not.toEqual(first);
+});
+
 test("all files are compared after a reboot, a jump of the clock or a failure", async () => {
   const { root, host, place } = dataDisk();
   shell(root, "mkdir live; echo good > live/f");

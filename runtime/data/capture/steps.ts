@@ -1,3 +1,4 @@
+import { stat } from "node:fs/promises";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { DataResult } from "../../../state/data/records.ts";
 import { requireSource } from "../checks.ts";
@@ -39,7 +40,13 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
     parts,
     async (part) => [part.place.part.id, await part.bytes(signal)] as const,
   );
-  return { ...taken, bytes: Object.fromEntries(sizes) };
+  const folders: Record<string, string> = {};
+  for (const { live, part } of places) {
+    const top = await stat(live, { bigint: true });
+    // Inodes are reused at once. A single file is made anew whenever an editor saves it.
+    if (top.isDirectory()) folders[part.id] = `${top.ino} ${top.birthtimeNs}`;
+  }
+  return { ...taken, bytes: Object.fromEntries(sizes), folders };
 }
 
 async function update(
