@@ -263,7 +263,7 @@ test("the shop waits for a dead server, and the status names the copy", SLOW, as
   visitors.servers = servers.filter(({ isOn }) => isOn);
 
   const { volumes } = await ask<VolumeDataView>(lab, "/v1/volume-data?volume=shop_db");
-  const copy = `copy is on ${volumes[0]?.copies[0]?.nodeName} and is \\d[\\w ]+ old`;
+  const copy = `copy is on ${volumes[0]?.copies[0]?.nodeName} and is (less than )?\\d+ minutes old`;
   let status = "";
   const read = async (): Promise<string> => (status = (await laptop.attempt("orch status")).stdout);
   await expect
