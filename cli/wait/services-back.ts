@@ -20,6 +20,8 @@ const NOT_RUNNING: ReadonlySet<string> = new Set([
 const FINAL: ReadonlySet<string> = new Set(["task-failed", "service-ended"]);
 /** A database may replay its log for minutes, and its clients may fail until it is up. */
 const PATIENCE_MS = { problem: 30_000, start: 600_000 } as const;
+/** A node that has often failed installs data, but counts as down for up to this long. */
+const DAMPED_MS = 60_000;
 
 /**
  * Waits until the services of ended moves, recoveries or restores run again. Returns their names,
@@ -32,7 +34,10 @@ export async function waitForServices(
   const services = new Set(operations.flatMap((each) => each.services));
   const jobs = [...new Set([...services].map((name) => name.split(".")[0] ?? name))];
   const beganMs = performance.now();
-  let [hopeAtMs, unwellAtMs] = [beganMs, beganMs];
+  const isDamped = operations.some(
+    ({ phase, targets }) => phase === "done" && targets[0]?.nodeStatus === "down",
+  );
+  let [hopeAtMs, unwellAtMs] = [beganMs + (isDamped ? DAMPED_MS : 0), beganMs];
   let running: readonly string[] = [];
   let conditions: readonly Condition[] = [];
   await follow(
@@ -60,7 +65,7 @@ export async function waitForServices(
         return isSettled ? [] : running.map((key) => ({ key, text: "checking that it stays up" }));
       }
       unwellAtMs = nowMs;
-      if (open.some((each) => !isProblem(each))) hopeAtMs = nowMs;
+      if (open.some((each) => !isProblem(each))) hopeAtMs = Math.max(hopeAtMs, nowMs);
       const isLate = nowMs > Math.min(hopeAtMs + PATIENCE_MS.problem, beganMs + PATIENCE_MS.start);
       const lost = open.find(({ code }) => isLate || FINAL.has(code));
       return lost
