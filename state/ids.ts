@@ -35,3 +35,8 @@ export function taskId(text: string): TaskId {
 export function slotName(job: string, service: string, slot: number): SlotName {
   return `${job}.${service}.${slot}` as SlotName;
 }
+
+/** The generation of the data that the install of an operation finds in its way. */
+export function asideOf(operation: { readonly id: string }): string {
+  return `${operation.id}-aside`;
+}

@@ -2,7 +2,7 @@ import { sum } from "../../lib/collections.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { copiesOf, keptInPlace, nodeOfDropped } from "../data/kept.ts";
-import { asideOf, awaited, dropOrder, orderId, recordsOf } from "../data/orders.ts";
+import { awaited, dropOrder, orderId, recordsOf } from "../data/orders.ts";
 import { protectionOf } from "../data/protection.ts";
 import {
   PARTICIPLES,
@@ -18,7 +18,7 @@ import {
   type VolumeParts,
 } from "../data/records.ts";
 import { awayFault, isReady, nextPhase, tasksOf, verdictOn } from "../data/verdict.ts";
-import type { NodeId } from "../ids.ts";
+import { asideOf, type NodeId } from "../ids.ts";
 import { isEmptying } from "../nodes/node-record.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../outcome.ts";
 import { blank, type Change, type Tables } from "../tables/tables.ts";

@@ -1,4 +1,4 @@
-import type { NodeId } from "../ids.ts";
+import { asideOf, type NodeId } from "../ids.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf } from "./dataset.ts";
 import { nodeOfDropped } from "./kept.ts";
@@ -39,11 +39,6 @@ export function dropOrder(row: KeptData): DataOrder {
 
 export function orderId({ id, phase }: DataOperation): string {
   return `${id} ${phase}`;
-}
-
-/** The generation of the data that an install finds in its way. */
-export function asideOf({ id }: Pick<DataOperation, "id">): string {
-  return `${id}-aside`;
 }
 
 /** Returns the nodes for whose results the present phase still waits. */

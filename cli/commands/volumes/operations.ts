@@ -1,7 +1,7 @@
 import type { KeptView, OperationView, StartView } from "../../../contract/volume-data.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
-import { asideOf } from "../../../state/data/orders.ts";
+import { asideOf } from "../../../state/ids.ts";
 import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
