@@ -6,6 +6,7 @@ import { isBatch } from "../state/services/slots.ts";
 import type { Clock } from "./condition.ts";
 import { problemText } from "./ingress.ts";
 import {
+  hasQuit,
   isQueued,
   type JobFacts,
   type Judged,
@@ -54,6 +55,13 @@ export function judge(
   // The task of a renamed service stays until one with the new name has passed its trial.
   const hasStrays = own.some(({ service, finishedAt }) => !services.has(service) && !finishedAt);
   if (isRolling(job) || !isComplete || hasStrays || tasks.length > 0) return "in-progress";
+  // A program without a port may have been meant to end, as one that only sets something up.
+  const ended = own.find(
+    ({ state, service, ports }) =>
+      state === "complete" && ports.length > 0 && hasQuit(job, services.get(service)),
+  );
+  if (ended !== undefined)
+    return { code: "service-ended", cause: taskText(ended, "done"), task: ended.id };
   const routes = wantedRoutes(facts);
   // A program that has opened no port at all may only be slow.
   const broken = routes.find(
@@ -109,14 +117,15 @@ function firstHopeless(
   if (hasRollout && tasks.some(isNews)) return undefined;
   return tasks.find((task) => {
     const service = services.get(task.service);
+    // The task of a removed service only has to stop, which it cannot while nobody sees it.
+    if (service === undefined && task.verdict !== "task-unknown") return false;
     // A rollout judges its own tasks, and may mend older ones.
-    if (service === undefined || service.rollout?.state === "running") return false;
+    if (service?.rollout?.state === "running") return false;
     if (hasRollout && task.version < firstVersion && !task.mustComplete) return false;
     if (failedSteps?.has(task.service) === true && isTrouble(task.verdict)) return true;
     const calmMs = moving.size === Number(moving.has(task.service)) ? lastMs : Infinity;
-    return clock.isPast(
-      hopelessAt(task, isBatch(service), { startedMs: parseIsoTime(startedAt), calmMs }),
-    );
+    const isWork = service !== undefined && isBatch(service);
+    return clock.isPast(hopelessAt(task, isWork, { startedMs: parseIsoTime(startedAt), calmMs }));
   });
 }
 

@@ -26,6 +26,10 @@ export interface JobFacts {
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
+  /** The flags of the last `orch run` that has made a version. */
+  readonly flags?: readonly string[] | undefined;
+  /** Whether the present version is marked as failed. */
+  readonly hasFailed?: boolean;
   /** The steps and services with data that `orch rollback` changes. Null without a target. */
   readonly delicate?: readonly string[] | null;
   /** The steps that have failed or wait for such a one, with their versions; 0 if optional. */
@@ -60,7 +64,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
   });
   const ofJob = [
     ...ofRollback(facts, clock),
-    ...routeConditions(job.name, wantedRoutes(facts)),
+    ...ofRoutes(facts),
     ...volumeDrafts(facts.volumes ?? [], clock),
   ];
   return worstFirst([...ofServices, ...about("job", job.name, ofJob)]);
@@ -72,15 +76,37 @@ export function wantedRoutes({ job, routes }: JobFacts): readonly DomainView[] {
   return routes.filter(({ service }) => !idle.has(service));
 }
 
+/** An earlier version mends neither a proxy nor a firewall, but it may answer its route. */
+function* ofRoutes(facts: JobFacts): Iterable<Draft> {
+  for (const draft of routeConditions(facts.job.name, wantedRoutes(facts))) {
+    const isOwn = draft.severity === "critical" && draft.code.startsWith("route-");
+    yield isOwn && facts.hasFailed ? { ...draft, ...wayBack(facts, draft.cause) } : draft;
+  }
+}
+
+/** Advises `orch rollback` only if that runs no old database or migration. */
+function wayBack({ job, delicate = [] }: JobFacts, cause: string): Pick<Draft, "cause" | "remedy"> {
+  if (delicate === null) return { cause };
+  if (delicate.length === 0) return { cause, remedy: advice("Go back", "rollback", job.name) };
+  const risk = `\`orch rollback\` would run the old ${listInWords(delicate)} on the present data`;
+  return { cause: sentences(cause, risk) };
+}
+
 function logsOf(target: string): Advice {
   return advice("Read its output", "logs", "--tail", "50", target);
 }
 
+/** A folder may hold several jobs, so a plain `orch run` could deploy another one. */
+function runAgain({ flags }: JobFacts): Advice | null {
+  return flags ? advice("Try again, in the folder of the job", "run", ...flags) : null;
+}
+
 function* ofTasks(
-  { job, failedSteps }: JobFacts,
+  facts: JobFacts,
   service: ServiceView,
   tasks: readonly Judged[],
 ): Iterable<Draft> {
+  const { job, failedSteps } = facts;
   const name = `${job.name}.${service.name}`;
   const { desired, healthy, complete, ended = 0, rollout, message: cause } = service;
   const [worst] = tasks;
@@ -95,15 +121,13 @@ function* ofTasks(
     worst.verdict !== "starting"
   ) {
     // Services that are down because of it have their own conditions.
-    const again = failedSteps.get(service.name) !== 0 && {
-      remedy: advice("Try again, in the folder of the job", "run"),
-    };
+    const again = failedSteps.get(service.name) !== 0 && { remedy: runAgain(facts) };
     yield { code: "step-failed", severity: "warning", summary, ...explain(worst), ...again };
   } else if (
     worst !== undefined &&
     isTrouble(worst.verdict) &&
     working < desired &&
-    !isQueued(worst)
+    !(isBatch(service) && isQueued(worst))
   )
     yield { code: worst.verdict, severity, summary, ...explain(worst) };
   // Such a task runs most of the time.
@@ -117,9 +141,9 @@ function* ofTasks(
   else if (ended > 0) {
     const remedy = ended < desired ? null : advice("Run it again", "restart", name);
     const shared = { code: "service-ended", cause, remedy, diagnosis: logsOf(name) } as const;
-    yield service.runsOnce === true || job.status === "complete"
-      ? { ...shared, severity: "info", summary: `${name} has ended` }
-      : { ...shared, severity, summary };
+    yield hasQuit(job, service)
+      ? { ...shared, severity, summary }
+      : { ...shared, severity: "info", summary: `${name} has ended` };
   } else if (service.lacksNodes === true) {
     const [diagnosis, none] = [advice("See the nodes", "node", "ls"), `${name} runs on no node`];
     yield { code: "no-node", severity: "warning", summary: none, cause, diagnosis };
@@ -135,9 +159,14 @@ function* ofTasks(
   }
 }
 
-/** Whether the task is work that waits for room, which other work may free. */
-export function isQueued({ mustComplete, reason }: TaskFacts): boolean {
-  if (mustComplete !== true || reason?.code !== "no-node-fits") return false;
+/** Whether a task has exited with 0, although nothing says that its service runs only once. */
+export function hasQuit(job: JobView, service: ServiceView | undefined): boolean {
+  return Boolean(service?.ended) && service?.runsOnce !== true && job.status !== "complete";
+}
+
+/** Whether the task waits for room, which other work may free. */
+export function isQueued({ isTooLarge, reason }: TaskFacts): boolean {
+  if (isTooLarge === true || reason?.code !== "no-node-fits") return false;
   const taken = ["resource", "free-device", "host-port", "port-range", "claimed", "max-replicas"];
   return reason.excluded.some(({ filter }) => taken.includes(filter));
 }
@@ -192,23 +221,15 @@ function culprit(job: JobView, { name, rollout }: ServiceView): Pick<Draft, "tas
   return { task, diagnosis: task === null ? attempts : logsOf(task) };
 }
 
-function* ofRollout({ job, delicate = [] }: JobFacts, service: ServiceView): Iterable<Draft> {
+function* ofRollout(facts: JobFacts, service: ServiceView): Iterable<Draft> {
+  const { job } = facts;
   if (service.rollout === undefined) return;
   const { kind, state, message, failure, version } = service.rollout;
   const [name, cause] = [`${job.name}.${service.name}`, sentences(failure, message)];
   if (state === "paused") {
     const summary = `The ${kind} of ${name} has failed, and is paused`;
-    const remedy =
-      kind === "update" && delicate?.length === 0 ? advice("Go back", "rollback", job.name) : null;
-    const risk =
-      delicate?.[0] &&
-      `\`orch rollback\` would run the old ${listInWords(delicate)} on the present data`;
-    const texts = {
-      summary,
-      cause: sentences(cause, risk ?? null),
-      remedy,
-      ...culprit(job, service),
-    };
+    const back = kind === "update" ? wayBack(facts, cause) : { cause };
+    const texts = { summary, ...back, ...culprit(job, service) };
     yield { code: "update-paused", severity: "critical", ...texts };
   } else if (state === "running") {
     const summary = `${name} gets version ${version}`;

@@ -14,6 +14,10 @@ export interface TaskFacts extends TaskView {
   readonly isReplaced?: boolean;
   /** How many tasks of its slot were rejected in a row before it. */
   readonly rejections?: number;
+  /** Set if it reserves more than any ready node has in all. */
+  readonly isTooLarge?: boolean;
+  /** How many of its attempts came before its last long run. */
+  readonly forgivenAttempts?: number | undefined;
   /** See `closedPort`. */
   readonly closedPort?: number | undefined;
   /** The arguments of the command that gives up the data for which it waits. */
@@ -43,6 +47,11 @@ export const LOOPING_ATTEMPTS = 3;
 /** A task that has failed counts as well again when it has run for this long. */
 export const STEADY_MS = 30_000;
 
+/** Whether the task was started often enough since its last long run to count as a loop. */
+export function hasLooped(task: Pick<TaskFacts, "attempts" | "forgivenAttempts">): boolean {
+  return task.attempts - (task.forgivenAttempts ?? 0) >= LOOPING_ATTEMPTS;
+}
+
 export function isTrouble(verdict: Verdict): verdict is Trouble {
   return TROUBLES.some((each) => each === verdict);
 }
@@ -53,7 +62,7 @@ export function startOf({ startedAt, createdAt }: TaskView): number {
 
 /** The one rule for how a task is. */
 export function verdictOf(task: TaskFacts, clock: Clock): Verdict {
-  const { state, reason, pause, attempts } = task;
+  const { state, reason, pause } = task;
   if (state === "unknown") return "task-unknown";
   if (isTerminal(state)) return endVerdict(task);
   if (task.desired === "stopped") return "stopping";
@@ -64,9 +73,9 @@ export function verdictOf(task: TaskFacts, clock: Clock): Verdict {
     if (reason.code === "data-outdated") return reason.code;
     return task.rescue || reason.code.startsWith("data-") ? "data-unavailable" : "no-node";
   }
-  if (pause === "restart") return attempts >= LOOPING_ATTEMPTS ? "keeps-failing" : "unproven";
+  if (pause === "restart") return hasLooped(task) ? "keeps-failing" : "unproven";
   if (state !== "running")
-    return (task.rejections ?? 0) > 0 || attempts >= LOOPING_ATTEMPTS ? "cannot-start" : "starting";
+    return (task.rejections ?? 0) > 0 || hasLooped(task) ? "cannot-start" : "starting";
   return pause === null ? runVerdict(task, clock) : "starting";
 }
 
@@ -85,7 +94,7 @@ function runVerdict(task: TaskFacts, clock: Clock): Verdict {
   // Reboots add to the attempts too, but they leave no exit code.
   if (attempts > 1 && (exitCode !== null || code === "restarted")) {
     const startMs = startOf(task);
-    const isLoop = attempts >= LOOPING_ATTEMPTS && code === "restarted";
+    const isLoop = hasLooped(task) && code === "restarted";
     // It must outlast its earlier runs by half.
     const proofMs = isLoop ? Infinity : 1.5 * (startMs - parseIsoTime(createdAt));
     if (!clock.isPast(startMs + Math.min(proofMs, STEADY_MS)))

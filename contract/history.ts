@@ -27,6 +27,7 @@ export const versionSchema = shape("Version", {
     .describe("What the names of the first 20 images stood for, where that is known"),
   commit: commitSchema.optional().describe("The git commit of its code, as the client claimed"),
   sender: text.optional().describe("Who sent it, as the client claimed"),
+  flags: z.array(text).optional().describe("How `orch run` chose the job, as the client claimed"),
   createdAt: z.iso.datetime(),
 });
 export interface VersionView extends DataOf<typeof versionSchema> {}

@@ -4,7 +4,7 @@ import { fault, type Fault, orNull } from "../lib/errors.ts";
 import type { Moment } from "../lib/moment.ts";
 import type { Commit } from "../state/jobs/job-history.ts";
 import { MAX_SENDER_LENGTH } from "../state/names.ts";
-import { commitSchema, senderSchema } from "../state/schemas/stamp.ts";
+import { commitSchema, flagsSchema, senderSchema } from "../state/schemas/stamp.ts";
 import { problemAt } from "./common.ts";
 
 /** The parsers and schemas for the parts of requests that several routes share. */
@@ -83,6 +83,10 @@ export function parseVersion(text: string): number | null {
 function parseCommit(text: string): Commit | null {
   const hash = text.replace(/-dirty$/, "");
   return commitSchema.safeParse({ hash, isDirty: hash !== text }).data ?? null;
+}
+
+function parseFlags(text: string): readonly string[] | null {
+  return orNull(() => flagsSchema.parse(JSON.parse(decodeURIComponent(text))));
 }
 
 function parseSender(text: string): string | null {
@@ -207,6 +211,9 @@ export const HEADERS = {
   )
     .optional()
     .describe("Who sends the change, for the job's history; percent-encoded"),
+  "orch-flags": parsed(parseFlags, "a percent-encoded JSON list of flags that choose a job")
+    .optional()
+    .describe("How `orch run` chose the job, for advice that repeats the command"),
   "last-event-id": parsed(parseEventId, "the id of an event of this stream")
     .optional()
     .describe("The id of the last event that the client received; takes precedence over since"),

@@ -130,3 +130,5 @@ export function isLine(text: string): boolean {
 
 /** The longest text that says who sent a version of a job. */
 export const MAX_SENDER_LENGTH = 128;
+/** The most characters of all flags that a version of a job remembers. */
+export const MAX_FLAGS_LENGTH = 500;

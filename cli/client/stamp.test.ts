@@ -21,3 +21,12 @@ test("the sender is the person behind sudo or behind a run of CI", () => {
   expect(ownSender({ GITHUB_ACTOR: "ann", GITHUB_RUN_ID: "7" })).toBe("ann (CI run 7)");
   expect(ownSender({ GITLAB_USER_LOGIN: "ann", CI_JOB_ID: "7" })).toBe("ann (CI job 7)");
 });
+
+test.for([["--name=a\n"], ["--only=web", `--file=${"a".repeat(500)}`]])(
+  "flags that a node would refuse are left out together (%#)",
+  (flags) => expect(stampHeaders({ flags })).toEqual({}),
+);
+
+test.for(['["--host=x"]', '"--name=a"', "[1]", "%"])("a node refuses the flags %s", (header) =>
+  expect(HEADERS["orch-flags"].safeParse(header).success).toBe(false),
+);

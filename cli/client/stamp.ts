@@ -1,8 +1,8 @@
 import { hostname, userInfo } from "node:os";
 import { orNull } from "../../lib/errors.ts";
-import { plain } from "../../lib/plain.ts";
+import { isPlain, plain } from "../../lib/plain.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";
-import { MAX_SENDER_LENGTH } from "../../state/names.ts";
+import { MAX_FLAGS_LENGTH, MAX_SENDER_LENGTH } from "../../state/names.ts";
 
 /** Who runs this command: `user@host`, or in CI the person who caused the run. */
 export function ownSender(environment: NodeJS.ProcessEnv = process.env): string {
@@ -18,9 +18,17 @@ function userName(): string {
 }
 
 /** A stamp travels in headers, because older nodes refuse a body with an unknown field. */
-export function stampHeaders({ commit, sender = "" }: Stamp): Readonly<Record<string, string>> {
+export function stampHeaders({
+  commit,
+  sender = "",
+  flags,
+}: Stamp): Readonly<Record<string, string>> {
   const name = plain(sender).slice(0, MAX_SENDER_LENGTH).toWellFormed();
+  // Some of the flags would choose another job, so they go together or not at all.
+  const all = flags?.join("");
+  const fits = all !== undefined && all.length <= MAX_FLAGS_LENGTH && isPlain(all);
   return {
+    ...(fits && { "orch-flags": encodeURIComponent(JSON.stringify(flags)) }),
     ...(commit && { "orch-commit": `${commit.hash}${commit.isDirty ? "-dirty" : ""}` }),
     ...(name !== "" && { "orch-sender": encodeURIComponent(name) }),
   };

@@ -1,10 +1,9 @@
 import { wantedRoutes } from "../../conditions/jobs.ts";
-import type { JobDiffView } from "../../contract/history.ts";
 import type { DomainView } from "../../contract/ingress.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
-import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
+import { commandsOf } from "../output/command-line.ts";
 import { note, print } from "../output/output.ts";
 import { poll } from "../wait/poll.ts";
 import { noteProxies } from "./proxy-note.ts";
@@ -48,7 +47,7 @@ export async function requireRoutes(context: CommandContext, job: JobView): Prom
   ];
   const others = routes.filter((route) => !failed.includes(route));
   if (!json && !quiet) await printRoutes(context, routes, others);
-  if (failed.length > 0 || job.deployment?.failure) throw await notServed(client, job, failed);
+  if (failed.length > 0 || job.deployment?.failure) throw notServed(client, job, failed);
 }
 
 function routesOf(job: string, all: readonly DomainView[]): readonly DomainView[] {
@@ -68,23 +67,23 @@ async function printRoutes(
   await noteProxies(client, routes);
 }
 
-async function notServed(
-  client: Context["client"],
-  { name, version, deployment }: JobView,
+function notServed(
+  { dateMs }: Context["client"],
+  { name, version, deployment, conditions }: JobView,
   routes: readonly DomainView[],
-): Promise<OrchError> {
-  const diff = await client.get<JobDiffView>(pathOf("jobs", name, "/diff")).catch(() => null);
+): OrchError {
   const what = routes.length <= 1 ? "an address is" : `${routes.length} addresses are`;
   const lines = [
     `Job ${name} runs, but ${what} not served`,
-    ...routeProblems(routes, client.dateMs).map((line) => `  ${line}`),
+    ...routeProblems(routes, dateMs).map((line) => `  ${line}`),
     ...(routes.length === 0 ? [`  ${deployment?.failure?.cause}`] : []),
   ];
-  // An earlier version mends neither a proxy nor a firewall.
-  const isOwn = routes.some(({ problem }) => problem?.code?.startsWith("route-") !== false);
-  const hint =
-    typeof diff?.from === "number" && isOwn
-      ? `The job stays at version ${version}. \`orch rollback ${name}\` returns it to an earlier one.`
-      : "The job keeps running. `orch status` shows all problems, also those of other proxies.";
+  const condition = conditions?.find(({ code }) => code === deployment?.failure?.routeCode);
+  const [remedy] = condition === undefined ? [] : commandsOf({ ...condition, diagnosis: null });
+  const next =
+    remedy === undefined
+      ? "`orch status` shows all problems, also those of other proxies."
+      : `${remedy.purpose}: \`${remedy.command}\`.`;
+  const hint = `The job keeps running in version ${version}. ${next}`;
   return new OrchError(fault("cannot-place", lines.join("\n"), hint, { job: name, routes }));
 }

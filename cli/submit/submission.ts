@@ -59,6 +59,8 @@ export interface ComposeSubmission {
   readonly builds: readonly Build[];
   /** The services to deploy. Without it, the whole job is deployed. */
   readonly only?: readonly string[];
+  /** The flags that have chosen the job. See `flagsSchema`. */
+  readonly flags?: readonly string[];
 }
 
 /** Which Compose files to read, and how. */
@@ -236,7 +238,7 @@ export async function submit(
 ): Promise<JobPutView> {
   // The user may go on working while the images are built.
   const commit = given.origin?.kind === "file" ? commitOf(dirname(given.origin.path)) : null;
-  const stamp = { ...(commit && { commit }), sender: ownSender() };
+  const stamp = { ...(commit && { commit }), sender: ownSender(), flags: given.flags };
   const { submission, tell } = await prepareFolders(client, given, { quiet, sends: true });
   const { path, body } = requestOf(submission);
   const images = await prepareImages(

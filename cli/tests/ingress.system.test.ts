@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
+import { about, advice } from "../../conditions/condition.ts";
 import type { CertificateView, DomainView, ProxyView } from "../../contract/ingress.ts";
 import {
   type ApiHandler,
@@ -221,6 +222,26 @@ test("`ingress enable` puts the settings back if the new ones stop all proxies",
 const RUN = ["run", "--name", "hello", "--image", "a", "--domain", SERVED.domain];
 const WAITING = { ...SERVED, state: "waiting" } as const;
 
+const GO_BACK = {
+  deployment: {
+    version: 1,
+    firstVersion: 1,
+    outcome: "failed",
+    startedAt: "2026-01-31T12:00:00.000Z",
+    finishedAt: "2026-01-31T12:00:09.000Z",
+    failure: { code: "not-served", routeCode: "route-port-closed", cause: "c", task: null },
+  },
+  conditions: about("job", "hello", [
+    {
+      code: "route-port-closed",
+      severity: "critical",
+      summary: "s",
+      cause: "c",
+      remedy: advice("Go back", "rollback", "hello"),
+    },
+  ]),
+} as const;
+
 function startJob(routes: ApiHandler, more: Record<string, ApiHandler> = {}): Promise<TestApi> {
   return TestApi.start({
     "GET /v1/jobs/hello": sendJson(jobView()),
@@ -245,10 +266,11 @@ test("`run` waits for a route, and it and `domain ls` name proxies that do not s
 });
 
 test.each([
-  [FAILED, 1, "not served", /runs, but an address.*Correct its DNS.*orch rollback hello/s],
-  [WAITING, null, "not served yet", /runs, but an address.*certificate.*keeps running/s],
-])("`run` fails if an address is not served (%#)", async (route, from, mark, words) => {
-  api = await startJob(sendJson([route]), { "GET /v1/jobs/hello/diff": sendJson({ from }) });
+  [FAILED, GO_BACK, "not served", /runs, but an address.*Correct its DNS.*orch rollback hello/s],
+  [FAILED, {}, "not served", /runs, but an address.*Correct its DNS.*`orch status` shows/s],
+  [WAITING, {}, "not served yet", /runs, but an address.*certificate.*keeps running/s],
+])("`run` fails if an address is not served (%#)", async (route, job, mark, words) => {
+  api = await startJob(sendJson([route]), { "GET /v1/jobs/hello": sendJson(jobView(job)) });
   expect(await run(...RUN, "--timeout", "1s")).toEqual({
     code: 1,
     stdout: `https://shop.example.com  hello.web, ${mark}\n`,

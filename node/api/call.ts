@@ -253,8 +253,12 @@ function headersOf(
       ),
     );
   }
-  const { "orch-commit": commit, "orch-sender": sender } = parsed;
-  const stamp = { ...(commit && { commit }), ...(sender !== undefined && { sender }) };
+  const { "orch-commit": commit, "orch-sender": sender, "orch-flags": flags } = parsed;
+  const stamp = {
+    ...(commit && { commit }),
+    ...(sender !== undefined && { sender }),
+    ...(flags && { flags }),
+  };
   return {
     stamp: Object.keys(stamp).length === 0 ? null : stamp,
     timeoutMs: parsed["orch-timeout"] ?? null,

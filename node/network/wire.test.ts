@@ -346,9 +346,7 @@ describe("a field", () => {
           ),
         );
         fc.pre(!/(?:command\.login|\.holders|[pP]in\.content)$/.test(path.join(".")));
-        fc.pre(
-          !/(?:reports\.\d+\.code|origin\.envFiles|command\.stamp(?:\.\w+)?)$/.test(path.join(".")),
-        );
+        fc.pre(!/(?:reports\.\d+\.code|command\.stamp(?:\.\w+)?)$/.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OBJECTS.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OVERLAY.test(path.join(".")));

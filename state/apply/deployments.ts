@@ -56,9 +56,10 @@ export function endDeployment(
   if (open?.index !== index || open.end !== null) return UNCHANGED;
   if (tables.jobs.rows.get(job)?.modifiedIndex !== jobIndex) return UNCHANGED;
   // No rollout notices a program that does not answer its route, and no rollback may choose it.
+  // If it was only slow, a later success takes the mark back.
   const isNew = tables.history.of(job).at(-1)?.createdAtMs === open.startedAtMs;
-  if (isNew && failure?.routeCode?.startsWith("route-") === true)
-    tables.history.fail(job, open.version, open.version);
+  if (failure === null || (isNew && failure.routeCode?.startsWith("route-") === true))
+    tables.history.mark(job, open.version, open.version, failure !== null);
   const result = failure === null ? "succeeded" : `failed: ${failure.cause}`;
   const message = `the deployment of version ${open.version} has ${result}`;
   tables.putDeployment(job, { ...open, end: { atMs: change.timeMs, failure } }, change, message);

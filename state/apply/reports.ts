@@ -7,6 +7,7 @@ import type { TaskMessage } from "../tasks/reason.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import {
   isTerminal,
+  isUp,
   MAX_MESSAGE_CHARACTERS,
   type Task,
   type TaskReport,
@@ -14,6 +15,9 @@ import {
 } from "../tasks/task.ts";
 import { updateData } from "./volumes.ts";
 import { reportCode, withoutCode } from "../tasks/report-code.ts";
+
+/** A task that has been well for this long is in no crash loop. */
+const LONG_RUN_MS = 600_000;
 
 /**
  * Stores what a worker reports about its own tasks. Reports that are out of date are skipped: those
@@ -29,8 +33,10 @@ export function applyReports(
   for (const report of command.reports) {
     const task = tables.tasks.all.get(report.task);
     if (task === undefined || task.node !== command.node || !fits(task, report)) continue;
-    const next = merge(task, report, change);
-    if (isEqual(task, next)) continue;
+    const merged = merge(task, report, change);
+    if (isEqual(task, merged)) continue;
+    const forgives = tables.cluster.featureLevel >= 3 && hasRunLong(task, change.timeMs);
+    const next = forgives ? { ...merged, forgivenAttempts: task.attempts - 1 } : merged;
     tables.putTask(next, change, eventMessage(task, next));
     if (next.spec.volumes.length > 0) updateData(tables, next, change);
     followAnonymous(tables, next, change);
@@ -43,6 +49,12 @@ export function applyReports(
 function fits(task: Task, report: TaskReport): boolean {
   if (report.state === task.state) return !isTerminal(task.state);
   return TRANSITIONS[task.state].includes(report.state);
+}
+
+/** Whether a task that has started again has now been well for long. */
+function hasRunLong(task: Task, nowMs: Millis): boolean {
+  const isWell = isUp(task) && task.pause === null;
+  return task.attempts > 1 && isWell && nowMs - (task.startedAtMs ?? nowMs) >= LONG_RUN_MS;
 }
 
 function merge(task: Task, report: TaskReport, change: Change): Task {

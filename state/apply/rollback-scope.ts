@@ -38,14 +38,16 @@ export function rollbackScope(
   const images = new Map(isJoint ? services.map((each) => [each, imageIds(job, each)]) : []);
   // A database may have converted its files, and its helpers often run its image.
   const needed = reachedFrom(job.spec, cause, (each) => each.dependsOn.map((on) => on.service));
+  const sharesImage = (a: ServiceSpec, b: ServiceSpec): boolean =>
+    images.get(a)?.some((id) => images.get(b)?.includes(id)) === true;
   const isOwnCode = (service: ServiceSpec): boolean =>
-    stepsOf(service).length > 0 ||
+    services.some((step) => stepsOf(service).includes(step.name) && sharesImage(service, step)) ||
     job.builds?.some((each) => each.service === service.name) === true;
   const mayBeDatabase = (service: ServiceSpec): boolean =>
     writesData(service) && (needed.has(service.name) || !isOwnCode(service));
   const follows = (service: ServiceSpec, leader: ServiceSpec): boolean =>
     [service, leader].every(hasDefaultAction) &&
-    images.get(service)?.some((id) => images.get(leader)?.includes(id)) === true &&
+    sharesImage(service, leader) &&
     !mayBeDatabase(service) &&
     changedTogether(tables, job, [service.name, leader.name], version);
   const leaders = new Set([cause, ...services.filter(({ name }) => scope.has(name))]);

@@ -70,7 +70,7 @@ export function rollBack(
   const equal = tables.history.of(job.name).findLast((each) => same(each.services, spec.services));
   const stamp = tables.history.stampFrom(job.name, equal?.version ?? from.version);
   // An update that the failed one took over has never served either.
-  if (isJoint) tables.history.fail(job.name, from.version + 1, job.version);
+  if (isJoint) tables.history.mark(job.name, from.version + 1, job.version, true);
   const marked = isJoint ? withRecords(job, started, failure.version, names) : started;
   tables.putJob(marked, change, null, message, stamp);
   return true;

@@ -153,14 +153,14 @@ export class JobHistory {
     this.#table.put({ job, versions: this.of(job), deployment });
   }
 
-  /** Marks the versions from `first` to `last` as failed. */
-  fail(job: string, first: number, last: number): void {
-    const fails = ({ version, hasFailed }: JobVersion): boolean =>
-      !hasFailed && version >= first && version <= last;
-    if (!this.of(job).some(fails)) return;
+  /** Records whether the versions from `first` to `last` have failed. */
+  mark(job: string, first: number, last: number, hasFailed: boolean): void {
+    const changes = (each: JobVersion): boolean =>
+      each.hasFailed !== hasFailed && each.version >= first && each.version <= last;
+    if (!this.of(job).some(changes)) return;
     this.#put(
       job,
-      this.of(job).map((each) => (fails(each) ? { ...each, hasFailed: true } : each)),
+      this.of(job).map((each) => (changes(each) ? { ...each, hasFailed } : each)),
     );
   }
 

@@ -130,8 +130,6 @@ export const originSchema = z.discriminatedUnion("kind", [
     host: z.string().max(255),
     /** The absolute path of the file, with the real path of its folder. */
     path: z.string().min(1).max(4_096),
-    /** The files of --env-file, relative to that folder. */
-    envFiles: since(3, z.array(z.string().max(4_096)).max(100).optional()),
   }),
   /** The job has no file, only an image. */
   z.strictObject({ kind: z.literal("image") }),

@@ -199,6 +199,8 @@ export const taskSchema = z.object({
   anonymous: anonymousSchema,
   /** It names the anonymous volumes. If it is absent, that of the service's record does. */
   volumesSinceMs: since(3, countSchema.optional()),
+  /** How many attempts came before its last long run. They count as no crash loop. */
+  forgivenAttempts: since(3, countSchema.optional()),
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 

@@ -261,7 +261,7 @@ export class Tables {
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
     if (this.history.record(job, cause, stamp).some(hasFiles)) this.#mayHaveUnused = true;
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
-      this.history.fail(job.name, first, last);
+      this.history.mark(job.name, first, last, true);
     this.jobChanges.add(job.name);
     for (const news of socketNews(old?.spec, job.spec))
       change.events.push({ ...blank(change, "job"), ...news });

@@ -21,7 +21,8 @@ import { read } from "../fixtures/sources.ts";
 // `orch status` prints. The drill `ingress` does so for the remedies of the ingress.
 
 const web = (changes: Partial<ServiceSpec> = {}) => serviceSpec("web", { replicas: 5, ...changes });
-const FILE = `name: j
+// The file names another job, so the advice must repeat --name.
+const FILE = `name: production
 services:
   migrate: { image: app, restart: "no", command: exit 0, environment: [V] }
   web: { image: app, depends_on: { migrate: { condition: service_completed_successfully } } }`;
@@ -163,6 +164,7 @@ test.each(Object.entries(CAUSES))(
   async (code, cause) => {
     const scene = new DataScene("bcde");
     const server = await ApiServer.of(scene.world, scene.a);
+    server.backend.featureLevel = 3;
     const ticks = setInterval(() => server.pass(100), 50);
     onTestFinished(() => {
       clearInterval(ticks);
@@ -171,7 +173,7 @@ test.each(Object.entries(CAUSES))(
     const COMPOSE_FILE = join(server.folder, "compose.yaml");
     writeFileSync(COMPOSE_FILE, FILE);
     const host = ["--host", `unix://${server.folder}/orch.sock`];
-    await cause(scene, (V) => orch([...host, "run"], { COMPOSE_FILE, V }));
+    await cause(scene, (V) => orch([...host, "run", "--name", "j"], { COMPOSE_FILE, V }));
     server.pass(15_000);
     scene.commands.clear();
     scene.reports.clear();

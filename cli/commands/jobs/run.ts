@@ -18,7 +18,7 @@ import { bySlot } from "../../output/views.ts";
 import { type JobSnapshot, waitForJob } from "../../wait/job.ts";
 import { PortWatch } from "../../wait/port-watch.ts";
 import { usageError } from "../../errors.ts";
-import { recordEnvFiles } from "../../submit/env-files.ts";
+import { withFlags } from "../../submit/choice.ts";
 import { noteDataWarnings } from "../../output/data-warnings.ts";
 
 export interface RunFlags {
@@ -137,7 +137,7 @@ export async function chosenSubmission(
   words: readonly string[],
   flags: RunFlags,
 ): Promise<ComposeSubmission> {
-  const submission = await recordEnvFiles(client, await submissionOf(words, flags), flags);
+  const submission = await submissionOf(client, words, flags);
   if (flags.only === undefined) return submission;
   const { featureLevel } = (await client.get<ClusterView>("/v1/cluster")).log;
   if (featureLevel >= 3) return { ...submission, only: flags.only };
@@ -147,6 +147,7 @@ export async function chosenSubmission(
 }
 
 async function submissionOf(
+  client: Client,
   operands: readonly string[],
   flags: RunFlags,
 ): Promise<ComposeSubmission> {
@@ -181,12 +182,14 @@ async function submissionOf(
   const named = flags.file ?? [];
   if (extra !== undefined || (words.length > 0 && named.length > 0))
     throw usage("To merge several files, put -f before each of them");
-  return readSubmission({
-    files: [...words, ...named],
+  const files = [...words, ...named];
+  const submission = await readSubmission({
+    files,
     name: flags.name ?? null,
     profiles: flags.profile ?? [],
     envFiles: flags.envFile ?? [],
   });
+  return withFlags(client, submission, { ...flags, file: files });
 }
 
 function fileOnlyFlag(flags: RunFlags): string | null {

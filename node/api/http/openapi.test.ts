@@ -112,6 +112,7 @@ test("a write documents its headers, and an open route needs no token", () => {
     "if-match",
     "orch-commit",
     "orch-sender",
+    "orch-flags",
   ]);
   expect(put?.requestBody?.required).toBe(true);
   expect(Object.keys(put?.responses ?? {})).toEqual([

@@ -1,8 +1,10 @@
 import { expect, test } from "vitest";
 import { VOLUME } from "../../../test/fixtures/maintenance.ts";
+import type { DomainView, IngressProblem } from "../../../contract/ingress.ts";
 import { present } from "../../../lib/assert.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
+import { isUp } from "../../../state/tasks/task.ts";
 import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { awaits } from "../../../test/fixtures/release-cluster.ts";
 import { NEVER, Scene } from "../../../test/fixtures/scenes.ts";
@@ -13,14 +15,37 @@ const web = (changes: Partial<ServiceSpec> = {}) => serviceSpec("web", changes);
 const step = (command: string) => serviceSpec("migrate", { ...NEVER, command: command.split(" ") });
 const db = (image: string) => serviceSpec("db", { image, volumes: [VOLUME] });
 const CRASH = { command: ["exit", "1"] };
+const reserves = (memoryMib: number) => ({ reservations: { cpuMilli: 1, memoryMib, diskMib: 0 } });
+const on = (value: string) => ({
+  constraints: [{ attribute: "node.name", operator: "==", value }] as const,
+});
+const ROUTED = { routes: [{ domain: "shop.example.com", path: "/", port: 80 }] };
 const SCALE = { kind: "job-scale", job: "j", ifVersion: null, replicas: { web: 2 } } as const;
+
+function survey(scene: Scene, state: DomainView["state"], code?: IngressProblem["code"]) {
+  const problem = code ? { code, message: "m", hint: "" } : null;
+  const routes = [domainView({ job: "j", state, problem })];
+  const report = { index: scene.a.node.replica.state.lastIndex, proxies: [], routes };
+  scene.a.deliver({ kind: "ingress-surveyed", report });
+}
+
+/** Deploys a web with a route, which answers or not, and returns the outcome. */
+function deployRouted(scene: Scene, image: string, dbImage: string, answers: boolean) {
+  scene.write({ kind: "config-put", name: INGRESS_SETTINGS, data: "", ifVersion: null });
+  scene.write(jobPut("j", db(dbImage), web({ image, ...ROUTED })));
+  scene.world.pass(40_000);
+  if (answers) survey(scene, "serving");
+  else survey(scene, "failing", "route-port-closed");
+  return scene.outcome();
+}
 
 test.each([
   ["keeps-failing", web(CRASH), 17],
   ["task-failed", web({ ...CRASH, ...NEVER }), 1],
   ["task-failed", web({ ...CRASH, ...NEVER, type: "batch" }), 1],
   ["cannot-start", web({ image: "missing" }), 9],
-  ["no-node", web({ reservations: { cpuMilli: 1, memoryMib: 1e6, diskMib: 0 } }), 16],
+  ["no-node", web(reserves(1e6)), 16],
+  ["no-node", web({ ...reserves(1e6), ...NEVER, type: "batch" }), 16],
 ])(
   "a first deployment fails with %s, and its condition says the same",
   (code, service, seconds) => {
@@ -126,19 +151,12 @@ test.each([
   "only a survey that has seen the tasks counts: %s, %s",
   (state, code, outcome, hasFailed) => {
     const scene = new Scene();
-    const survey = () => {
-      const routes = [domainView({ job: "j", state, problem: { code, message: "m", hint: "" } })];
-      const report = { index: scene.a.node.replica.state.lastIndex, proxies: [], routes };
-      scene.a.deliver({ kind: "ingress-surveyed", report });
-    };
     scene.write({ kind: "config-put", name: INGRESS_SETTINGS, data: "", ifVersion: null });
-    survey();
-    scene.write(
-      jobPut("j", web({ routes: [{ domain: "shop.example.com", path: "/", port: 80 }] })),
-    );
+    survey(scene, state, code);
+    scene.write(jobPut("j", web(ROUTED)));
     scene.world.pass(10_000);
     expect(scene.deployment.outcome).toBe("in-progress");
-    survey();
+    survey(scene, state, code);
     expect(scene.outcome()).toBe(outcome);
     expect(scene.a.node.replica.state.versionsOf("j")).toMatchObject([{ hasFailed }]);
   },
@@ -226,4 +244,87 @@ test.each(["rollback", "pause"])("neither a %s nor its advice downgrades a datab
   const { cause, remedy } = present(scene.conditions()[0], "the update has failed");
   expect(cause).toMatch(/stays in db|the old db/);
   expect(remedy?.arguments).not.toEqual(["rollback", "j"]);
+});
+
+test.each([
+  ["pg:16", ["rollback", "j"]],
+  ["pg:17", undefined],
+])("after pg:16, a release with %s that does not answer gets the advice %j", (image, remedy) => {
+  const scene = new Scene();
+  deployRouted(scene, "v1", "pg:16", true);
+  expect(deployRouted(scene, "v2", image, false)).toBe("not-served");
+  expect(scene.conditions().map((each) => each.remedy?.arguments)).toEqual([remedy]);
+});
+
+test("a version that was only slow is a good one again after a success", () => {
+  const scene = new Scene();
+  deployRouted(scene, "v1", "pg:16", true);
+  deployRouted(scene, "v2", "pg:17", false);
+  expect(deployRouted(scene, "v2", "pg:17", true)).toBe("succeeded");
+  deployRouted(scene, "v3", "pg:17", true);
+  scene.write({ kind: "job-rollback", job: "j", to: null, ifVersion: null });
+  scene.world.pass(40_000);
+  expect(scene.tasks.filter(isUp).map(({ spec }) => spec.image)).toEqual(["pg:17", "v2"]);
+});
+
+test("a database that awaits a step of another image does not go back with its helper", () => {
+  const scene = new Scene();
+  const deploy = (image: string, changes = {}) =>
+    scene.deploy(
+      step("exit 0"),
+      { ...db(image), ...awaits("migrate") },
+      web({ image, ...changes }),
+    );
+  expect([deploy("pg:16"), deploy("pg:17", CRASH)]).toEqual(["succeeded", "update-rolled-back"]);
+  scene.world.pass(40_000);
+  expect(scene.tasks.findLast(({ service }) => service === "db")?.spec.image).toBe("pg:17");
+});
+
+test.each([
+  ["a step", { type: "service" }, "failed", ["no-node"]],
+  ["batch work", { type: "batch" }, "in-progress", []],
+] as const)("outcome and problems agree on %s that waits for room", (_, type, outcome, codes) => {
+  const scene = new Scene();
+  scene.write(jobPut("other", web(reserves(7_000))));
+  scene.world.pass(1_000);
+  const work = { ...step("exit 0"), ...reserves(2_000), ...type };
+  scene.write(jobPut("j", work, web(awaits("migrate"))));
+  scene.world.pass(60_000);
+  expect([scene.deployment.outcome, scene.problems]).toEqual([outcome, codes]);
+});
+
+test("nobody waits for ever for a removed service whose task cannot stop", () => {
+  const scene = new Scene("b");
+  scene.deploy(web(on("a")), serviceSpec("old", { ...on("b"), partition: "at-most-one" }));
+  const machine = present(scene.world.machines.get(idOf("b")), "it has joined");
+  machine.isEngineHung = true;
+  machine.deliver({ kind: "new-facts", facts: { drivers: ["process"] } });
+  scene.world.pass(2_000);
+  scene.write(jobPut("j", web(on("a"))));
+  scene.world.pass(70_000);
+  expect(scene.deployment.failure?.code).toBe("task-unknown");
+});
+
+test.each([
+  ["service-ended", [{ container: 80, host: null, protocol: "tcp" }]],
+  ["succeeded", []],
+] as const)("the outcome is %s if a service with the ports %j exits with 0", (outcome, ports) => {
+  const restart = { ...NEVER.restart, condition: "on-failure" } as const;
+  const quits = web({ restart, ports, command: ["exit", "0"] });
+  expect(new Scene().deploy(quits, db("pg:16"))).toBe(outcome);
+});
+
+test.each([
+  [20_000, true],
+  [700_000, false],
+])("a task that ends every %i ms is in a crash loop: %s", (runMs, isLoop) => {
+  const scene = new Scene();
+  scene.deploy(web());
+  const seen = Array.from({ length: 4 }, () => {
+    scene.world.pass(runMs);
+    scene.a.crashTask(present(scene.tasks[0], "it runs").id);
+    scene.world.pass(1_000);
+    return scene.problems;
+  });
+  expect(seen.flat().includes("keeps-failing")).toBe(isLoop);
 });

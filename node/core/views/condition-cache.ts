@@ -40,6 +40,8 @@ export class ConditionCache {
   readonly #wakeAtMs: Map<string, Millis> = new Map();
   /** The jobs whose conditions may change with any node or any data. */
   readonly #followsData: Set<string> = new Set();
+  /** The jobs whose conditions depend on the sizes of all nodes. */
+  readonly #waitsForRoom: Set<string> = new Set();
   #seenData = { changes: "", targets: "" };
   #seen = { jobChanges: -Infinity, nodeChanges: -1 };
   #nodes: ReadonlyMap<NodeId, NodeRecord> = new Map();
@@ -82,6 +84,7 @@ export class ConditionCache {
     if (before === node) return;
     for (const { job } of state.keptData.where(nodeOfKept, id)) this.#changed.add(job);
     if (isAlike(before, node)) return;
+    for (const job of this.#waitsForRoom) this.#changed.add(job);
     for (const { job } of [...state.tasksOfNode(id), ...state.volumes.where(nodeOfVolume, id)])
       this.#changed.add(job);
   }
@@ -104,14 +107,16 @@ export class ConditionCache {
   ofJob(name: string, timeMs: Millis): readonly Condition[] {
     const [state, before] = [this.#state, this.#ofJobs.get(name) ?? []];
     if (!this.#changed.delete(name)) return before;
-    for (const map of [this.#ofJobs, this.#wakeAtMs, this.judgements, this.#followsData])
-      map.delete(name);
+    for (const map of [this.#ofJobs, this.#wakeAtMs, this.judgements]) map.delete(name);
+    for (const set of [this.#followsData, this.#waitsForRoom]) set.delete(name);
     const job = state.jobs.get(name);
     if (job === undefined) return [];
     const clock = new Clock(timeMs + state.dateOffsetMs);
     const facts = { ...jobFacts(state, job, timeMs, clock), routes: this.#routes.get(name) ?? [] };
     const conditions = this.#dated(jobConditions(facts, clock), before, timeMs);
     if (conditions.length > 0) this.#ofJobs.set(name, conditions);
+    if (facts.tasks.some((task) => task.mustComplete && task.state === "pending"))
+      this.#waitsForRoom.add(name);
     // A change of data counts only as a change of the job that has first used it.
     if (recordsOfJob(state, job).some((each) => conditions.length > 0 || each.job !== name))
       this.#followsData.add(name);

@@ -11,6 +11,7 @@ import { hasFailedStep, serviceVersion, type Job, retryVersion } from "../../../
 import { isOutdated, openRollout } from "../../../state/jobs/rollout.ts";
 import { stepsOf, isBehindFailedStep } from "../../../state/jobs/steps.ts";
 import { writesData } from "../../../state/jobs/update-order.ts";
+import { constraintsOf, holds } from "../../../state/services/constraint.ts";
 import { isBatch } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
@@ -43,8 +44,12 @@ export function jobFacts(
     const opened = new Set(
       all.flatMap((task) => (isOutdated(job, task) ? [] : (task.listens ?? []))),
     );
-    const add = (task: Task, more: Partial<TaskFacts>): unknown =>
-      tasks.push({ ...taskView(state, task), mustComplete, rejections: task.rejections, ...more });
+    const isQueue = service !== undefined && isBatch(service) && all.some(isPending);
+    const own = { mustComplete, isTooLarge: isQueue && !fitsEmptyNode(state, service) };
+    const add = (task: Task, more: Partial<TaskFacts>): void => {
+      const { rejections, forgivenAttempts } = task;
+      tasks.push({ ...taskView(state, task), ...own, rejections, forgivenAttempts, ...more });
+    };
     // Views are costly, so the youngest of the tasks that plainly work stands for all of them.
     let plain: Task | undefined;
     for (const task of all) {
@@ -68,6 +73,9 @@ export function jobFacts(
     if (plain !== undefined) add(plain, {});
   }
   const failedSteps = failedStepsOf(job, steps, tasks);
+  const versions = state.versionsOf(job.name);
+  const hasFailed = versions.at(-1)?.hasFailed === true;
+  const isPaused = job.rollouts?.some((each) => each.state === "paused") === true;
   return {
     job: jobView(state, job, timeMs),
     tasks: tasks.map((task) => {
@@ -75,13 +83,30 @@ export function jobFacts(
       if (reason?.code !== "waits-for" || !failedSteps.get(reason.service)) return task;
       return { ...task, reason: { ...reason, trouble: reason.trouble || "it has failed" } };
     }),
-    rollback: automaticRollback(state.versionsOf(job.name)),
-    delicate: job.rollouts?.some((each) => each.state === "paused")
-      ? delicate(state, job, steps)
-      : [],
+    rollback: automaticRollback(versions),
+    flags: versions.findLast(({ stamp }) => stamp?.flags)?.stamp?.flags,
+    hasFailed,
+    delicate: hasFailed || isPaused ? delicate(state, job, steps) : [],
     failedSteps,
     volumes: volumeFacts(state, job, timeMs, clock),
   };
+}
+
+function isPending({ state }: Task): boolean {
+  return state === "pending";
+}
+
+function fitsEmptyNode({ nodes }: ClusterState, service: ServiceSpec): boolean {
+  const { cpuMilli, memoryMib, diskMib } = service.reservations;
+  const constraints = constraintsOf(service);
+  return [...nodes.values()].some(
+    (node) =>
+      node.liveness === "ready" &&
+      node.resources.cpuMilli >= cpuMilli &&
+      node.resources.memoryMib >= memoryMib &&
+      node.resources.diskMib >= diskMib &&
+      constraints.every((each) => holds(each, node)),
+  );
 }
 
 /** An optional step gets the version 0, because it fails no deployment. */

@@ -1,5 +1,5 @@
 import { reportCode } from "../../../state/tasks/report-code.ts";
-import { LOOPING_ATTEMPTS, STEADY_MS } from "../../../conditions/tasks.ts";
+import { hasLooped, STEADY_MS } from "../../../conditions/tasks.ts";
 import type { JobSpecView, JobView, ServiceView } from "../../../contract/jobs.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { listInWords } from "../../../lib/words.ts";
@@ -128,12 +128,12 @@ function deploymentField(state: ClusterState, job: Job): Pick<JobView, "deployme
   return { deployment: { version, firstVersion, outcome, ...times, failure: end && end.failure } };
 }
 
-function keepsFailing({ attempts, startedAtMs }: Task, timeMs: Millis): boolean {
-  return attempts >= LOOPING_ATTEMPTS && timeMs - (startedAtMs ?? 0) < STEADY_MS;
+function keepsFailing(task: Task, timeMs: Millis): boolean {
+  return hasLooped(task) && timeMs - (task.startedAtMs ?? 0) < STEADY_MS;
 }
 
 function isLooping(task: Task | undefined): boolean {
-  return task?.pause === "restart" && task.attempts >= LOOPING_ATTEMPTS && task.exitCode !== 0;
+  return task?.pause === "restart" && hasLooped(task) && task.exitCode !== 0;
 }
 
 function statusOf(
