@@ -1,8 +1,10 @@
-import { expect, test } from "vitest";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
 import { releaseFolder } from "../fixtures/releases.ts";
 import { releases } from "../releases/recorded.ts";
 import { recordedSurface } from "../releases/surface-list.ts";
-import { CHECKOUT, tour } from "../releases/surface-tour.ts";
+import { CHECKOUT, Lab, tour } from "../releases/surface-tour.ts";
 
 /** The commands of the released builds and of this one, against each other's nodes. */
 
@@ -62,5 +64,36 @@ test.each(releases().filter((commit) => commit !== FIRST))(
     const builds = { cliBuild: CHECKOUT, nodeBuild: await releaseFolder(commit) };
     const { failures } = await tour({ ...builds, commands: commandsOf(commit), json: false });
     expect(failures).toEqual({});
+  },
+);
+
+test.for(["CLI", "nodes"])(
+  "deployments end rightly with the %s of 75d1a11",
+  { timeout: TOUR_MS },
+  async (older) => {
+    const [release, lab] = [await releaseFolder("75d1a11"), new Lab()];
+    onTestFinished(() => lab.close());
+    await lab.startCluster(older === "nodes" ? release : CHECKOUT);
+    const deploy = async (name: string, script: string): Promise<number | null> => {
+      const web = { command: ["sh", "-c", script], stop_grace_period: "1s" };
+      writeFileSync(join(lab.folder, "compose.yaml"), JSON.stringify({ name, services: { web } }));
+      const words = ["run", "--env-file", "variables"];
+      return (await lab.run(older === "CLI" ? release : CHECKOUT, words)).code;
+    };
+    const status = async (): Promise<unknown> => {
+      const { code, stdout } = await lab.run(CHECKOUT, ["status", "--quiet"]);
+      return [code, ...(stdout.match(/^\S+/gm) ?? [])];
+    };
+    writeFileSync(join(lab.folder, "variables"), "STAGE=live");
+    expect([await deploy("shop", "exec sleep 300"), await status()]).toEqual([0, [0]]);
+    expect([await deploy("shop", "exit 1"), await status()]).toEqual([
+      1,
+      [1, "update-rolled-back"],
+    ]);
+    expect([await deploy("shop", "exec sleep 301"), await status()]).toEqual([0, [0]]);
+    expect([await deploy("other", "exit 1"), await status()]).toEqual([1, [1, "keeps-failing"]]);
+    // A released CLI checks the backup, so it must be able to read what this one has stored.
+    await lab.run(CHECKOUT, ["run", "--env-file", "variables", "--no-wait"]);
+    expect(await lab.run(release, ["cluster", "backup", "file"])).toMatchObject({ code: 0 });
   },
 );

@@ -235,7 +235,7 @@ function metricsIn(metrics: string): Surface {
 }
 
 /** A folder with the nodes and files of one tour. */
-class Lab {
+export class Lab {
   readonly folder = mkdtempSync(join(tmpdir(), "orch-tour-"));
   readonly #nodes: ChildProcessWithoutNullStreams[] = [];
 
