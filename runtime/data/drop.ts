@@ -1,11 +1,13 @@
 import { rename, rm, rmdir } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { readFileText, syncFolder } from "../../io/files.ts";
-import type { DataResult, OrderOf } from "../../state/data/records.ts";
+import type { DataResult, OrderOf, Part } from "../../state/data/records.ts";
+import { STACK_LABEL } from "../../state/swarm/names.ts";
+import { dataHome } from "../../state/tasks/volume.ts";
 import { forgetMarks } from "./changes.ts";
 import { requireExpendable } from "./checks.ts";
 import { engineOf } from "./engine.ts";
-import { mountPoints, withoutLinks } from "./paths.ts";
+import { isWithin, mountPoints, withoutLinks } from "./paths.ts";
 import { withPinned } from "./pinned.ts";
 import { type Place, placesOf, possiblePlaces } from "./places.ts";
 import {
@@ -80,13 +82,24 @@ async function dropLeft(host: DataHost, place: Place, signal: AbortSignal): Prom
   else {
     const engine = await engineOf(host);
     const declared = part.kind === "volume" ? part.driver : null;
-    const isBound = "device" in (((await engine.volume(name))?.driver ?? declared)?.options ?? {});
+    const device = ((await engine.volume(name))?.driver ?? declared)?.options["device"];
     await engine.releaseVolume(name);
-    if (isBound) await deleteLive(host, place, signal);
+    if (device !== undefined && mayEmpty(part, device)) await deleteLive(host, place, signal);
     // If the job does not name the bound folder, only the volume says where the store is.
-    if (!isBound || declared !== null) await engine.removeVolume(name);
+    if (device === undefined || declared !== null) await engine.removeVolume(name);
   }
   await rm(installerNote(place), { force: true });
+}
+
+/**
+ * Whether a drop may empty the folder that the engine's volume binds. The manager has judged only
+ * the folder that the order names, and knows none once the job is gone.
+ */
+export function mayEmpty(part: Part, device: string): boolean {
+  if (part.kind !== "volume") return false;
+  if (device === part.driver?.options["device"]) return true;
+  const job = part.labels[STACK_LABEL];
+  return job !== undefined && isWithin(resolve(device), dataHome(job));
 }
 
 /** A mount point, or the folder that a volume binds, is only emptied. */

@@ -489,3 +489,21 @@ test.each([
   cluster.apply({ kind: "data-prune", kept: [{ ...DB, node: idOf("a"), generation: IN_PLACE }] });
   expect([cluster.kept, ordersOf(cluster.state, idOf("a")).length]).toEqual([[], orders]);
 });
+
+test.each([
+  ["moved", true, 0],
+  ["forgotten", true, 0],
+  ["moved", false, 1],
+  ["forgotten", false, 1],
+])("the prune of a %s volume that is external (%s) gives %d orders", (how, isExternal, orders) => {
+  const external = isExternal && ({ engineName: "pg", isExternal } as const);
+  const volume = isExternal ? "pg" : "j_db";
+  const cluster = new DataCluster(db({ volumes: [Object.assign(named("db"), external)] }));
+  if (how === "moved") cluster.ask({ kind: "move", volume, slot: 1, node: idOf("b"), paths: [] });
+  else cluster.apply({ kind: "job-remove", job: "j", force: true });
+  cluster.run();
+  if (how === "forgotten") cluster.apply({ kind: "volume-forget", volume, slot: 1 });
+  const kept = [{ volume, slot: 1, node: idOf("a"), generation: IN_PLACE }];
+  expect(cluster.apply({ kind: "data-prune", kept })).toMatchObject({ changed: true });
+  expect(ordersOf(cluster.state, idOf("a"))).toHaveLength(orders);
+});

@@ -19,6 +19,7 @@ import {
 import type { NodeId } from "../ids.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
+import { STACK_LABEL } from "../swarm/names.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isInHome, type VolumeRecord } from "../tasks/volume.ts";
 
@@ -51,7 +52,10 @@ export function keptRow(
 export function isUsersFolder(row: Pick<KeptData, "job" | "name"> & Partial<VolumeParts>): boolean {
   if (pathOf(row) !== null) return !isInHome(row.job, row.name);
   const [part] = row.parts ?? [];
-  if (part?.kind !== "volume" || part.driver === null) return false;
+  if (part?.kind !== "volume") return false;
+  // No job has created an external volume, so it has no such label.
+  if (!(STACK_LABEL in part.labels)) return true;
+  if (part.driver === null) return false;
   return !isInHome(row.job, `${row.job}:${part.driver.options["device"]}`);
 }
 
