@@ -29,6 +29,8 @@ export interface CopyFacts extends Schedule {
   readonly timesMs: readonly Millis[];
   /** Counts the machines that could take a copy. */
   readonly machines: () => number;
+  /** Whether there are copies, and each is on a node with the data of another replica. */
+  readonly isBesideReplicas: boolean;
 }
 
 export interface VolumeFacts {
@@ -163,7 +165,18 @@ function* lateCopy(
 ): Iterable<Draft> {
   const { wanted, timesMs, everyMs } = copies;
   const oldestMs = timesMs[wanted - 1] ?? null;
-  if (!isLate(oldestMs, copies, clock)) return;
+  if (!isLate(oldestMs, copies, clock)) {
+    if (copies.isBesideReplicas)
+      yield {
+        code: "copy-late",
+        severity: "warning",
+        summary: `The copies of ${title} cannot be recovered where they are`,
+        cause:
+          "Each of their nodes has the data of another replica. The next copy goes to a node without one, so add a node if there is none",
+        diagnosis: SEE_VOLUMES,
+      };
+    return;
+  }
   const [[newestMs], machines] = [timesMs, copies.machines()];
   const few = machines === 0 ? "No other machine" : `Only ${counted(machines, "other machine")}`;
   yield {

@@ -507,3 +507,37 @@ test.each([
   expect(cluster.apply({ kind: "data-prune", kept })).toMatchObject({ changed: true });
   expect(ordersOf(cluster.state, idOf("a"))).toHaveLength(orders);
 });
+
+/** Replica 1 has its own data on `a`, and replica 2 on `b`. */
+function apart(): DataCluster {
+  const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
+  const service = db({
+    partition: "at-most-one",
+    protection: [{ target: null, copies: 1, everyMs: 60_000, recover }],
+  });
+  const cluster = new DataCluster(service);
+  cluster.put("j", { ...service, replicas: 2 });
+  cluster.settle();
+  return cluster;
+}
+
+test("the copy of a replica goes to a node where it can be recovered", () => {
+  const cluster = apart();
+  cluster.wait(10_000);
+  expect([cluster.places, cluster.kept]).toEqual([
+    ["a", "b"],
+    ["copy c", "copy c"],
+  ]);
+  cluster.liveness("a", "down");
+  cluster.wait(70_000);
+  expect(cluster.task("j", "db", 1).node).toBe(idOf("c"));
+});
+
+test("no recovery is tried on a node with another replica", () => {
+  const cluster = apart();
+  cluster.liveness("c", "down");
+  cluster.wait(10_000);
+  expect(cluster.kept).toEqual(["copy a", "copy b"]);
+  cluster.liveness("a", "down");
+  expect([...dueRequests(cluster.state, cluster.now + 70_000)]).toEqual([]);
+});

@@ -36,7 +36,7 @@ export function recoveryPoints(state: ClusterState, dataset: Dataset): readonly 
         member?.liveness === "ready" &&
         member.engineLostAtMs === null &&
         !isEmptying(member) &&
-        suits(dataset, member);
+        suits(state, dataset, member);
       return { node, generation, kind, atMs, lacks, isUsable };
     }),
   );

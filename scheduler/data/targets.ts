@@ -5,7 +5,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { Dataset } from "../../state/data/dataset.ts";
 import { copiesOf, nodeOfKept } from "../../state/data/kept.ts";
 import { isOpen, operationsOn } from "../../state/data/records.ts";
-import { DROP_MS, dropsSince } from "../../state/data/verdict.ts";
+import { DROP_MS, dropsSince, replicaOn } from "../../state/data/verdict.ts";
 import { isEmptying, type NodeRecord } from "../../state/nodes/node-record.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import { nodeOfVolume } from "../../state/indexes.ts";
@@ -30,8 +30,16 @@ export function otherMachines(state: ClusterState, record: VolumeRecord): readon
   });
 }
 
-export function suits({ services }: Dataset, node: NodeRecord): boolean {
-  return services.every(({ service }) => isEligible(node, service));
+/** Whether the services could start on the node with a copy of the data. */
+export function suits(
+  state: ClusterState,
+  { services, records }: Dataset,
+  node: NodeRecord,
+): boolean {
+  return (
+    services.every(({ service }) => isEligible(node, service)) &&
+    replicaOn(state, records, node.id) === null
+  );
 }
 
 /**
@@ -55,7 +63,9 @@ export function chooseHolders(
   const hasFailed = ({ id, diskPressure }: NodeRecord): boolean =>
     diskPressure !== null ||
     last?.results.some(({ node, failure }) => node === id && failure) === true;
-  const tiers = Map.groupBy(nodes, (node) => (hasFailed(node) ? 2 : suits(dataset, node) ? 0 : 1));
+  const tiers = Map.groupBy(nodes, (node) =>
+    hasFailed(node) ? 2 : suits(state, dataset, node) ? 0 : 1,
+  );
   const rated = (node: NodeRecord): Rated => {
     const load = holders.has(node.id) ? -1 : state.keptData.where(nodeOfKept, node.id).length;
     return { node, datacenter: node.datacenter, zone: node.labels["zone"] ?? "", load };

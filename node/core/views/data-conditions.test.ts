@@ -124,3 +124,13 @@ test("a deletion that fails is a warning", () => {
   scene.move("c");
   expect(find(scene, "data-stuck")).toMatchObject({ severity: "warning", subject: { name: "b" } });
 });
+
+test("copies that only the nodes of other replicas can take are a warning", () => {
+  const scene = new DataScene().startOnB(database({ copies: 1 }));
+  scene.deploy(database({ copies: 1 }, { replicas: 3 }));
+  scene.world.pass(30_000);
+  expect(find(scene, "copy-late")).toMatchObject({
+    summary: expect.stringContaining("cannot be recovered"),
+    remedy: null,
+  });
+});

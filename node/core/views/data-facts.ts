@@ -25,7 +25,7 @@ import {
   operationsOn,
   operationsWith,
 } from "../../../state/data/records.ts";
-import { isReady } from "../../../state/data/verdict.ts";
+import { isReady, replicaOn } from "../../../state/data/verdict.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { nameOfVolume } from "../../../state/indexes.ts";
@@ -129,6 +129,8 @@ function copyFacts(
     sinceMs: sinceMs + state.dateOffsetMs,
     timesMs: copies.map(({ atMs }) => atMs + state.dateOffsetMs),
     machines: () => otherMachines(state, record).length,
+    isBesideReplicas:
+      copies.length > 0 && copies.every(({ node }) => replicaOn(state, [record], node) !== null),
     ...outcomeOf(
       past.filter(({ request, source }) => request.kind === "copy" && source === record.node),
     ),

@@ -94,7 +94,8 @@ function choose(
   // A former owner soon gets a new copy too, so the newest is often not what the user means.
   if (from !== null && meant.length > 1)
     return refuse("conflict", `${from} has several versions of ${name}`, pick);
-  const hint = "Bring the node back, end its drain, or change the constraints of the services.";
+  const hint =
+    "Bring the node back, end its drain, move another replica's data away from it, or change the constraints of the services.";
   return (
     meant.find(({ isUsable }) => isUsable) ??
     refuse("conflict", `The services of ${name} cannot run where the data is`, hint)
