@@ -20,17 +20,20 @@ export interface Dataset {
 }
 
 export function datasetOf(state: DataState, first: VolumeRecord): Dataset {
+  // All slots of a name have the same users, so each name is visited once.
+  const names = new Set([first.name]);
   const records = new Set([first]);
   const services = new Map<string, Dataset["services"][number]>();
   const tasks = new Set<Task>();
-  const add = (names: readonly string[]): void => {
-    for (const record of state.volumes.where(nameOfVolume, ...names))
-      if (record.node === first.node) records.add(record);
+  const addDataOf = (job: string, service: ServiceSpec): void => {
+    names.add(anonymousName(job, service.name));
+    for (const { name } of dataMounts(job, service)) names.add(name);
   };
-  const addDataOf = (job: string, service: ServiceSpec): void =>
-    add([anonymousName(job, service.name), ...dataMounts(job, service).map(({ name }) => name)]);
-  for (const record of records) {
-    add([record.name]);
+  for (const name of names) {
+    const here = state.volumes.where(nameOfVolume, name).filter(({ node }) => node === first.node);
+    for (const each of here) records.add(each);
+    const record = name === first.name ? first : here[0];
+    if (record === undefined) continue;
     for (const { job, service: user } of usesOf(state, record)) {
       if (services.has(`${job.name}.${user.name}`) || user.oneOff !== undefined) continue;
       for (const service of dataGroups(job.spec).get(user.name)?.services ?? [user]) {

@@ -6,7 +6,7 @@ import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import type { Task } from "../tasks/task.ts";
 import { lacksVolume, recordsOfTask, type VolumeRecord } from "../tasks/volume.ts";
-import { datasetOf } from "./dataset.ts";
+import { datasetOf, datasetsOf } from "./dataset.ts";
 import { areNested, hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
 import { awaited, recordsOf } from "./orders.ts";
 import { isHostFolder, pathOf, usesOf } from "./protection.ts";
@@ -207,7 +207,7 @@ export function replicaOn(
 ): Fault | null {
   const names = records.flatMap(({ name, anonymous }) => (anonymous ? [] : name));
   const other = state.volumes
-    .where(nameOfVolume, ...names)
+    .where(nameOfVolume, ...new Set(names))
     .find((each) => each.node === node && !records.includes(each));
   if (other === undefined) return null;
   const message = `Node ${other.nodeName} has the volume ${other.name} of replica ${other.slot}`;
@@ -248,9 +248,8 @@ function waitForTurn(state: DataState, operation: DataOperation, now: Millis): V
 
 /** Returns the tasks that use the operation's volumes where they are now. */
 export function tasksOf(state: DataState, operation: DataOperation): readonly Task[] {
-  return [
-    ...new Set(recordsOf(state, operation).flatMap((record) => datasetOf(state, record).tasks)),
-  ];
+  const datasets = [...datasetsOf(state, recordsOf(state, operation))];
+  return [...new Set(datasets.flatMap(([, { tasks }]) => tasks))];
 }
 
 /** A stop would interrupt a migration, or count as the failure of an update. */

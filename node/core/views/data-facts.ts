@@ -31,7 +31,7 @@ import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { nameOfVolume } from "../../../state/indexes.ts";
 import { allDataNames, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { momentOf, namesOf, placeOf, volumeWords } from "./data-names.ts";
-import { type DataContext, operationView, progressOn } from "./data-operations.ts";
+import { type DataContext, operationViews, progressOn } from "./data-operations.ts";
 import { sourceOf } from "./rescue.ts";
 
 /* Collects what the state knows for the rules of conditions/data.ts. */
@@ -47,6 +47,7 @@ export function volumeFacts(
   clock: Clock,
 ): readonly VolumeFacts[] {
   const hasSettings = job.spec.services.some(({ protection }) => protection !== undefined);
+  const viewOf = operationViews(state, { manager: null, timeMs });
   return recordsOfJob(state, job).flatMap((record) => {
     const past = operationsOn(state, [record]);
     const takeover = past.findLast(isTakeover);
@@ -83,7 +84,7 @@ export function volumeFacts(
       undoneStep,
       missing: source ? { ...source, ...placeOf(state, record.node) } : undefined,
       replaced: replaced && momentOf(state, replaced),
-      takeover: moving && operationView(state, moving, { manager: null, timeMs }),
+      takeover: moving && viewOf(moving),
       returned: returned && momentOf(state, returned),
     };
   });

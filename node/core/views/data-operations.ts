@@ -33,7 +33,20 @@ export function listOperations(
   return chosen.map((each) => operationView(state, each, context));
 }
 
-export function operationView(
+/** Returns a function that builds each view once, because all volumes of an operation show it. */
+export function operationViews(
+  state: ClusterState,
+  context: DataContext,
+): (operation: DataOperation) => OperationView {
+  const views = new Map<string, OperationView>();
+  return (operation) => {
+    const view = views.get(operation.id) ?? operationView(state, operation, context);
+    views.set(operation.id, view);
+    return view;
+  };
+}
+
+function operationView(
   state: ClusterState,
   operation: DataOperation,
   context: DataContext,

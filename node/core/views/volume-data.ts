@@ -24,7 +24,7 @@ import { nameOfVolume } from "../../../state/indexes.ts";
 import type { VolumeRecord } from "../../../state/tasks/volume.ts";
 import { ok, type QueryResult } from "./answer.ts";
 import { fullNameOf, momentOf, namesOf } from "./data-names.ts";
-import { type DataContext, operationView, progressOn } from "./data-operations.ts";
+import { type DataContext, operationViews, progressOn } from "./data-operations.ts";
 import { dateOrNull } from "./date.ts";
 import { byNameAndSlot, noSuchVolume, volumeView } from "./volumes.ts";
 
@@ -46,16 +46,21 @@ export function volumeData(
     .filter((each) => isAvailable(state, each) && !isHostFolder(state, each))
     .filter((each) => each.bytes === undefined || !wantsCopies(state, each))
     .flatMap((each) => partsOf(state, [each]));
+  const viewOf = operationViews(state, context);
   return ok({
     unmeasured: Object.fromEntries(unmeasured.map((each) => [keyOf(each), each.parts])),
-    volumes: records.toSorted(byNameAndSlot).map((each) => detailsOf(state, each, context)),
+    volumes: records.toSorted(byNameAndSlot).map((each) => detailsOf(state, each, viewOf)),
     kept: [...rows, ...records.flatMap(captureOf)]
       .toSorted((a, b) => byNameAndSlot(a, b) || b.atMs - a.atMs)
       .map((row) => keptView(state, row, context)),
   });
 }
 
-function detailsOf(state: ClusterState, record: VolumeRecord, context: DataContext): VolumeDetails {
+function detailsOf(
+  state: ClusterState,
+  record: VolumeRecord,
+  viewOf: ReturnType<typeof operationViews>,
+): VolumeDetails {
   const { copies, everyMs } = protectionOf(state, [record]);
   const past = operationsOn(state, [record]);
   const shown = past.some(isOpen) ? past.filter(isOpen) : past.slice(-1);
@@ -77,7 +82,7 @@ function detailsOf(state: ClusterState, record: VolumeRecord, context: DataConte
         ? { target, at: dateOrNull(atMs, state) }
         : [];
     }),
-    operations: shown.map((each) => operationView(state, each, context)),
+    operations: shown.map((each) => viewOf(each)),
   };
 }
 
