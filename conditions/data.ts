@@ -101,9 +101,9 @@ function* ofLoss({ title, words, missing, replaced }: VolumeFacts): Iterable<Dra
 }
 
 function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
-  const { title, words, copies, backups, takeover, returned, undoneStep } = volume;
-  if (takeover !== undefined)
-    return yield {
+  const { title, words, takeover, returned, undoneStep } = volume;
+  if (takeover !== undefined) {
+    yield {
       code: "data-moving",
       severity: "progress",
       summary: `The ${OPERATION_NOUNS[takeover.kind]} of ${takeover.subject} is under way`,
@@ -111,6 +111,8 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       since: takeover.createdAt,
       diagnosis: SEE_VOLUMES,
     };
+    return yield* ofSchedules(volume, clock);
+  }
   if (undoneStep !== undefined)
     yield {
       code: "step-undone",
@@ -120,10 +122,8 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       remedy: advice("Run the step again", "restart", undoneStep),
     };
   yield* ofLoss(volume);
-  if (volume.missing !== undefined) return;
-  if (copies !== null) yield* lateCopy(volume, copies, clock);
-  for (const backup of backups) yield* lateBackup(title, backup, clock);
-  if (returned === undefined) return;
+  yield* ofSchedules(volume, clock);
+  if (volume.missing !== undefined || returned === undefined) return;
   const { nodeName, generation } = returned;
   yield {
     code: "data-returned",
@@ -139,6 +139,19 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       nodeName,
     ),
   };
+}
+
+function* ofSchedules(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
+  const { title, copies, backups, takeover, missing } = volume;
+  if (missing !== undefined) return;
+  const late = [
+    ...(copies === null ? [] : lateCopy(volume, copies, clock)),
+    ...backups.flatMap((backup) => Array.from(lateBackup(title, backup, clock))),
+  ];
+  if (takeover === undefined) return yield* late;
+  // The usual remedies would be refused now.
+  const why = `The ${OPERATION_NOUNS[takeover.kind]} of the data may hold up the next one`;
+  for (const draft of late) yield { ...draft, cause: sentences(draft.cause, why), remedy: null };
 }
 
 /** Without a failure, the work may take as long as its interval. */

@@ -101,7 +101,7 @@ function dueCopy(
   if (now < record.createdAtMs + REST_MS || records.some(({ isPartial }) => isPartial)) return null;
   if (
     !mayTry(
-      past.findLast(({ request }) => request.kind !== "backup"),
+      past.findLast((each) => each.request.kind !== "backup" && !isOpen(each)),
       Math.min(everyMs, RETRY_MS),
       now,
     )

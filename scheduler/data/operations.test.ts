@@ -31,6 +31,8 @@ const copied = (copies: number) => db({ protection: [{ target: null, copies, eve
 /** The job `j` begins on the node `a`. Nodes carry out their orders at once. */
 class DataCluster extends TestCluster {
   readonly full = new Set<string>();
+  /** These nodes never end an order. */
+  readonly silent = new Set<string>();
 
   constructor(...services: readonly ServiceSpec[]) {
     super();
@@ -69,7 +71,9 @@ class DataCluster extends TestCluster {
       if (openOperations(state).some(({ phase }) => phase === until)) return;
       this.settle();
       for (const { id: node, name, liveness } of state.nodes.values())
-        for (const { id: order, kind } of liveness === "ready" ? ordersOf(state, node) : [])
+        for (const { id: order, kind } of liveness === "ready" && !this.silent.has(name)
+          ? ordersOf(state, node)
+          : [])
           this.apply({
             kind: "data-result",
             node,
@@ -540,4 +544,25 @@ test("no recovery is tried on a node with another replica", () => {
   expect(cluster.kept).toEqual(["copy a", "copy b"]);
   cluster.liveness("a", "down");
   expect([...dueRequests(cluster.state, cluster.now + 70_000)]).toEqual([]);
+});
+
+test.each(["a batch task", "an earlier move"])("copies go on while a move waits for %s", (what) => {
+  const restart = { ...db().restart, condition: "none" } as const;
+  const other =
+    what === "a batch task"
+      ? serviceSpec("import", { type: "batch", volumes: [named("db")], restart })
+      : serviceSpec("two", { volumes: [named("two")] });
+  const cluster = new DataCluster(copied(1), other);
+  cluster.admitWith("slow", { featureLevel: 3 });
+  cluster.silent.add("slow");
+  cluster.ask({ kind: "move", volume: "j_two", slot: 1, node: idOf("slow"), paths: [] });
+  cluster.move("b");
+  const { id } = cluster.last;
+  for (let i = 0; i < 3; i++) cluster.wait(60_000);
+  expect(cluster.state.dataOperations.get(id)?.phase).toBe("queued");
+  expect([...cluster.state.keptData.values()]).toMatchObject([{ kind: "copy", atMs: cluster.now }]);
+  cluster.silent.clear();
+  if (what === "a batch task") cluster.report(cluster.task("j", "import", 1), "complete");
+  cluster.run();
+  expect(cluster.task("j", "db", 1).node).toBe(idOf("b"));
 });

@@ -20,6 +20,7 @@ import {
   type KeptData,
   operationsOn,
   openOperations,
+  takesTurn,
 } from "../data/records.ts";
 import { inProgress, obstacleOf } from "../data/verdict.ts";
 import { recordsOf } from "../data/orders.ts";
@@ -216,6 +217,7 @@ function refusalOf(state: DataState, operation: DataOperation): Fault | null {
   const busy = operationsOn(state, volumes).find((each) => {
     // Only other data can end an install that never succeeds.
     if (!isOpen(each) || (isRescue && each.phase === "install")) return false;
+    if (request.kind === "copy" && !takesTurn(each)) return false;
     return isTakeover(each) || each.request.kind === "delete";
   });
   if (busy !== undefined) return inProgress(busy);

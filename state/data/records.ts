@@ -87,9 +87,10 @@ export function isOpen({ phase }: DataOperation): boolean {
   return phase !== "done" && phase !== "failed" && phase !== "cancelled";
 }
 
-/** A queued backup lets a copy go first, because its turn in a round may be hours away. */
+/** A queued backup or move lets a copy go first, because its turn may be hours away. */
 export function takesTurn(operation: DataOperation): boolean {
-  return isOpen(operation) && (operation.phase !== "queued" || operation.request.kind !== "backup");
+  const { phase, request } = operation;
+  return isOpen(operation) && !(phase === "queued" && ["backup", "move"].includes(request.kind));
 }
 
 /** Whether the operation gives its volumes another owner, or other content. */

@@ -134,3 +134,15 @@ test("copies that only the nodes of other replicas can take are a warning", () =
     remedy: null,
   });
 });
+
+test("a move that takes long does not hide late copies and backups", () => {
+  const scene = new DataScene().startOnB(database({ copies: 1, everyMs: 20_000 }));
+  scene.write({ kind: "backup-target-put", target: TARGET });
+  scene.world.pass(10_000);
+  scene.reports.set("fetch", {});
+  scene.move("c");
+  scene.world.pass(110_000);
+  expect(find(scene, "data-moving")).toBeDefined();
+  expect(find(scene, "backup-late")).toBeDefined();
+  expect(find(scene, "copy-late")).toMatchObject({ remedy: null });
+});
