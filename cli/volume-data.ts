@@ -103,6 +103,9 @@ export function noteworthy({ volumes, kept }: VolumeDataView): {
   };
 }
 
+/** Returns the data that a drain with data would take from the node. */
 export function dataOn(data: VolumeDataView | null, node: string): readonly VolumeDetails[] {
-  return data?.volumes.filter((each) => each.node === node && each.isUsed) ?? [];
+  return (
+    data?.volumes.filter((each) => each.node === node && each.isUsed && !each.isAbandoned) ?? []
+  );
 }

@@ -238,3 +238,12 @@ test.each([
     stderr: expect.stringMatching(said),
   });
 });
+
+test("a drain with data leaves a folder that no service mounts any more", async () => {
+  const scene = new DataScene().startOnB(database(undefined, { volumes: [VOLUME, FOLDER] }));
+  scene.deploy(database());
+  scene.world.pass(10_000);
+  const { run } = await serve(scene);
+  expect(await run("node drain b --with-data")).toContain("b is empty");
+  expect(await run("node drain b")).not.toContain("--with-data");
+});

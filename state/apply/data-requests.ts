@@ -4,8 +4,8 @@ import type { CommandOf } from "../command.ts";
 import { datasetOf, datasetsOf, partsOf } from "../data/dataset.ts";
 import { keptOf } from "../data/kept.ts";
 import {
-  usesOf,
   dataOfJob,
+  isAbandoned,
   isHostFolder,
   pathOf,
   wantsBackup,
@@ -275,11 +275,9 @@ export function queueOrFail(
 /** Queues a move for all data of a node that is not on its way yet. */
 export function evacuate(tables: Tables, node: NodeId, change: Change): void {
   const state = tables.data;
-  const isUnmounted = (record: VolumeRecord): boolean =>
-    isHostFolder(state, record) && usesOf(state, record).length === 0;
   const used = state.volumes
     .where(nodeOfVolume, node)
-    .filter((each) => each.isUsed && !isUnmounted(each));
+    .filter((each) => each.isUsed && !isAbandoned(state, each));
   for (const [record, { records }] of datasetsOf(state, used)) {
     if (operationsOn(state, records).some((each) => isOpen(each) && isTakeover(each))) continue;
     const request = {

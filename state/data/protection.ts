@@ -102,6 +102,11 @@ export function isHostFolder(state: DataState, record: VolumeRecord): boolean {
   return settingsOf(state, record).length === 0;
 }
 
+/** Whether it is such a path, and no service mounts it any more. A drain does not move it. */
+export function isAbandoned(state: DataState, record: VolumeRecord): boolean {
+  return isHostFolder(state, record) && usesOf(state, record).length === 0;
+}
+
 /** Returns the strictest of all settings for these records, which are captured together. */
 export function protectionOf(state: DataState, records: readonly VolumeRecord[]): Protection {
   return strictest(records.flatMap((record) => settingsOf(state, record)));

@@ -5,6 +5,7 @@ import { liveAround, copiesOf, isKept, keptOf, nameOfKept } from "../../../state
 import { dropOrder } from "../../../state/data/orders.ts";
 import { partsOf } from "../../../state/data/dataset.ts";
 import {
+  isAbandoned,
   isHostFolder,
   isTied,
   protectionOf,
@@ -68,6 +69,7 @@ function detailsOf(
     ...volumeView(state, record),
     ...namesOf(state, record),
     isTied: isTied(state, record),
+    isAbandoned: isAbandoned(state, record),
     isPartial: record.isPartial === true,
     bytes: record.bytes ?? null,
     pauseMs: record.pauseMs ?? null,
