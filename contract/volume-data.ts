@@ -101,6 +101,11 @@ const recoverySchema = shape("RecoveryPlan", {
   lostUntil: time.nullable().describe("When the owner went down"),
   from: moment,
   volumes: operationSchema.shape.volumes,
+  untouched: z
+    .array(
+      names.extend({ left: moment.nullable().describe("What the node is known to have there") }),
+    )
+    .describe("Paths of the machine that start with the new owner's own files, and not empty"),
   services: operationSchema.shape.services,
   newer: z.array(moment).describe("Newer data that is not used"),
 });

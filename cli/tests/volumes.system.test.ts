@@ -128,7 +128,9 @@ test("the only copy is named before it is pruned, and when its node goes", async
   expect(await run("volume copy j_files")).toContain("Copied j_files to c");
   scene.lose("b");
   expect(await run("volume prune", 64)).toContain("the only data");
-  expect(await run("volume recover j_files", 64)).toContain("j:/srv/up, which will start empty");
+  expect(await run("volume recover j_files", 64)).toMatch(
+    /nothing of j:.srv.up.*files that c has there, if any/,
+  );
   expect(await run("node rm b")).toContain("orch volume recover");
   expect(await run("node rm c --force")).toContain("the last copy of j_files");
 });
@@ -246,4 +248,22 @@ test("a drain with data leaves a folder that no service mounts any more", async 
   const { run } = await serve(scene);
   expect(await run("node drain b --with-data")).toContain("b is empty");
   expect(await run("node drain b")).not.toContain("--with-data");
+});
+
+test("a recovery says which folders start empty, and which with outdated files", async () => {
+  const volumes = [VOLUME, FOLDER, { ...VOLUME, name: "cache", target: "/cache" }];
+  const protection = [{ target: VOLUME.target, copies: 2, everyMs: 10_000 }];
+  const scene = new DataScene().startOnB(database(undefined, { volumes, protection }));
+  const { run } = await serve(scene);
+  await run("volume move j_files c --with /srv/up");
+  // A copy that the move has refused is asked for again after a minute.
+  scene.world.pass(90_000);
+  scene.lose("c");
+  const { generation } =
+    [...scene.a.node.replica.state.keptData.values()].find(
+      ({ kind, nodeName }) => kind === "copy" && nodeName === "b",
+    ) ?? {};
+  const said = await run(`volume recover j_files --from b --generation ${generation}`, 64);
+  expect(said).toContain("nothing of j_cache, which will start empty");
+  expect(said).toMatch(/nothing of j:.srv.up.*the data that was left on b \(\d+ \w+ old\)/);
 });

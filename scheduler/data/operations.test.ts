@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { fault } from "../../lib/errors.ts";
-import { ordersOf } from "../../state/data/orders.ts";
+import { orderId, ordersOf } from "../../state/data/orders.ts";
 import {
   type DataRequest,
   IN_PLACE,
@@ -565,4 +565,27 @@ test.each(["a batch task", "an earlier move"])("copies go on while a move waits 
   if (what === "a batch task") cluster.report(cluster.task("j", "import", 1), "complete");
   cluster.run();
   expect(cluster.task("j", "db", 1).node).toBe(idOf("b"));
+});
+
+test("no automatic recovery starts with the files that its target has in a folder", () => {
+  const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
+  const cluster = new DataCluster(
+    db({
+      partition: "at-most-one",
+      volumes: [named("db"), { kind: "bind", source: "/srv/x", target: "/x", ...MOUNT }],
+      protection: [{ target: null, copies: 2, everyMs: 60_000, recover }],
+    }),
+  );
+  cluster.wait(10_000);
+  cluster.liveness("a", "down");
+  expect([...dueRequests(cluster.state, cluster.now + 70_000)]).toEqual([]);
+  // The next owner dies before a task has used the folder there.
+  cluster.recover("b", cluster.last.generation);
+  cluster.run("install");
+  const { id: operation, phase, targets } = cluster.last;
+  cluster.apply({ kind: "data-result", node: idOf("b"), order: orderId(cluster.last), result: {} });
+  cluster.apply({ kind: "data-step", operation, phase, targets, failure: null });
+  expect(cluster.state.volumes.get("j:/srv/x.1")).toMatchObject({ nodeName: "b", isUsed: false });
+  cluster.liveness("b", "down");
+  expect([...dueRequests(cluster.state, cluster.now + 70_000)]).toEqual([]);
 });

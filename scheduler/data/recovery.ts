@@ -2,7 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Dataset } from "../../state/data/dataset.ts";
 import { copiesOf, keptOf } from "../../state/data/kept.ts";
-import { protectionOf, wantsCopies } from "../../state/data/protection.ts";
+import { isHostFolder, protectionOf, wantsCopies } from "../../state/data/protection.ts";
 import type { KeptData } from "../../state/data/records.ts";
 import { isReady } from "../../state/data/verdict.ts";
 import { replacementDelayMs } from "../../state/nodes/lease.ts";
@@ -12,7 +12,7 @@ import { suits } from "./targets.ts";
 
 /** Kept data on one node, from one moment, with which a dataset's services could start. */
 export interface RecoveryPoint extends Pick<KeptData, "node" | "generation" | "kind" | "atMs"> {
-  /** The records of which it has nothing. They would start empty. */
+  /** The records of which it has nothing. They would start empty, unless they are host folders. */
   readonly lacks: readonly VolumeRecord[];
   /** Whether its node is up, and may run the services. */
   readonly isUsable: boolean;
@@ -57,6 +57,8 @@ export function automaticStart(
   const [[first], { recover }] = [used, protectionOf(state, records)];
   if (first === undefined || recover === undefined) return "unset";
   if (used.some((each) => protectionOf(state, [each]).recover === undefined)) return "unset";
+  // Even if it is unused so far, the services would find the target's own files in it.
+  if (records.some((each) => isHostFolder(state, each))) return "unset";
   if (isReady(state, first.node)) return "owner-up";
   // `orch cluster recover` removes healthy nodes, which then join again with the newest data.
   if (!state.nodes.has(first.node)) return "removed";

@@ -40,13 +40,20 @@ export async function volumeRecover(
 }
 
 function* planLines(plan: RecoveryView, dateMs: number): Iterable<string> {
-  const { owner, from, volumes, services } = plan;
+  const { owner, from, untouched, services } = plan;
+  const volumes = plan.volumes.filter(({ name }) => !untouched.some((each) => each.name === name));
   const lacking = volumes.filter(({ isCovered }) => !isCovered);
   yield `This recovers ${volumesInWords(volumes.filter(({ isCovered }) => isCovered))} from ${keptInWords(from, dateMs)}.`;
   if (services.length > 0) yield `${listInWords(services)} will start with it on ${from.nodeName}.`;
   yield lossText(plan);
   if (lacking.length > 0)
     yield `Warning: it has nothing of ${volumesInWords(lacking)}, which will ${from.node === owner.node ? "not change" : "start empty"}.`;
+  for (const each of untouched) {
+    const files = each.left
+      ? keptInWords(each.left, dateMs)
+      : `the files that ${from.nodeName} has there, if any`;
+    yield `Warning: it has nothing of ${volumesInWords([each])}, so the services will use ${files}.`;
+  }
   for (const each of plan.newer.filter(({ kind }) => !plan.despiteOwner || kind !== "copy"))
     yield `Warning: ${keptInWords(each, dateMs)} is newer${each.nodeStatus === "down" ? ", but its node is down" : ""}.`;
   if (plan.mayStillRun)

@@ -5,6 +5,9 @@ import type { Millis } from "../../../lib/millis.ts";
 import { type RecoveryPoint, recoveryPoints } from "../../../scheduler/data/recovery.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type Dataset, datasetOf } from "../../../state/data/dataset.ts";
+import { keptOf } from "../../../state/data/kept.ts";
+import { isHostFolder } from "../../../state/data/protection.ts";
+import { IN_PLACE } from "../../../state/data/records.ts";
 import { isAvailable, isReady } from "../../../state/data/verdict.ts";
 import { replacementDelayMs } from "../../../state/nodes/lease.ts";
 import { volumeKey, type VolumeRecord } from "../../../state/tasks/volume.ts";
@@ -49,9 +52,25 @@ export function recoveryPlan(state: ClusterState, asked: Asked, now: Millis): Qu
     volumes: dataset.records.map((each) =>
       Object.assign(namesOf(state, each), { isCovered: !point.lacks.includes(each) }),
     ),
+    untouched: untouchedBy(state, dataset, point),
     services: serviceNames(dataset),
     newer: points.filter(({ atMs }) => atMs > point.atMs).map((each) => momentOf(state, each)),
   } satisfies RecoveryView);
+}
+
+/** An install clears no folder of the machine for which it has no data. */
+function untouchedBy(
+  state: ClusterState,
+  { records }: Dataset,
+  { node, generation }: RecoveryPoint,
+): RecoveryView["untouched"] {
+  return records.flatMap((record) => {
+    if (record.node === node || !isHostFolder(state, record)) return [];
+    const there = keptOf(state, record).filter((row) => row.node === node);
+    if (there.some((row) => row.generation === generation && !row.isPartial)) return [];
+    const left = there.find((row) => row.generation === IN_PLACE);
+    return { ...namesOf(state, record), left: left ? momentOf(state, left) : null };
+  });
 }
 
 interface Choices {
