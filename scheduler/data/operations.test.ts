@@ -589,3 +589,23 @@ test("no automatic recovery starts with the files that its target has in a folde
   cluster.liveness("b", "down");
   expect([...dueRequests(cluster.state, cluster.now + 70_000)]).toEqual([]);
 });
+
+test.each([
+  ["had no lease", { partition: "at-least-one" }, "db"],
+  ["had no lease, and another name", { partition: "at-least-one" }, "renamed"],
+  ["may take longer to stop", { partition: "at-most-one", stopGraceMs: 600_000 }, "db"],
+] as const)("a deploy starts no automatic recovery if the lost task %s", (_, before, name) => {
+  const cluster = new DataCluster({ ...copied(1), ...before });
+  cluster.wait(10_000);
+  cluster.liveness("a", "down");
+  cluster.wait(100_000);
+  const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
+  const protection = [{ target: null, copies: 1, recover }];
+  cluster.put("j", db({ name, partition: "at-most-one", protection }));
+  cluster.run();
+  cluster.wait(1_000);
+  const owner = () => cluster.state.volumes.get("j_db.1")?.nodeName;
+  expect(owner()).toBe("a");
+  cluster.wait(700_000);
+  expect(owner()).toBe(before.partition === "at-most-one" ? "b" : "a");
+});

@@ -7,7 +7,8 @@ import type { KeptData } from "../../state/data/records.ts";
 import { isReady } from "../../state/data/verdict.ts";
 import { replacementDelayMs } from "../../state/nodes/lease.ts";
 import { isEmptying } from "../../state/nodes/node-record.ts";
-import { writtenData, type VolumeRecord } from "../../state/tasks/volume.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { usesData, writtenData, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { suits } from "./targets.ts";
 
 /** Kept data on one node, from one moment, with which a dataset's services could start. */
@@ -47,6 +48,31 @@ export function recoveryPoints(state: ClusterState, dataset: Dataset): readonly 
   );
 }
 
+/**
+ * Returns the dataset's services as they are now, and as they were for each task that may still
+ * run with the data. A deploy does not reach a node that is cut off.
+ */
+export function possibleUsers(
+  state: ClusterState,
+  { records, services }: Dataset,
+): Dataset["services"] {
+  const [owner] = state.nodes.inOrder(new Set(records.map(({ node }) => node)));
+  const mayRun = (task: Task): boolean =>
+    task.node === owner?.id &&
+    (!isTerminal(task.state) ||
+      (task.state === "lost" && task.modifiedIndex >= owner.livenessIndex)) &&
+    records.some((record) => usesData(task, record));
+  const jobs = [...new Set(services.map(({ job }) => job))];
+  return services.concat(
+    jobs.flatMap((job) =>
+      state
+        .tasksOfJob(job.name)
+        .filter(mayRun)
+        .map(({ spec }) => ({ job, service: spec })),
+    ),
+  );
+}
+
 /** Returns when the dataset may be recovered without a user, or why it may not. */
 export function automaticStart(
   state: ClusterState,
@@ -64,7 +90,7 @@ export function automaticStart(
   if (!state.nodes.has(first.node)) return "removed";
   if (used.some(({ isPartial }) => isPartial)) return "partial";
   // Only a lease ends a writer on a node that is merely cut off.
-  const writers = services.filter(
+  const writers = possibleUsers(state, dataset).filter(
     ({ job, service: { name, volumes } }) =>
       writtenData({ job: job.name, volumes }).length > 0 ||
       used.some(({ anonymous }) => anonymous?.service === name),

@@ -2,7 +2,11 @@ import type { RecoveryView } from "../../../contract/volume-data.ts";
 import { keptInWords } from "../../../lib/data-words.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Millis } from "../../../lib/millis.ts";
-import { type RecoveryPoint, recoveryPoints } from "../../../scheduler/data/recovery.ts";
+import {
+  possibleUsers,
+  type RecoveryPoint,
+  recoveryPoints,
+} from "../../../scheduler/data/recovery.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type Dataset, datasetOf } from "../../../state/data/dataset.ts";
 import { keptOf } from "../../../state/data/kept.ts";
@@ -39,7 +43,7 @@ export function recoveryPlan(state: ClusterState, asked: Asked, now: Millis): Qu
   if ("code" in point) return { kind: "refused", fault: point };
   const owner = state.nodes.get(record.node);
   const downAtMs = owner?.liveness === "down" ? owner.livenessAtMs : null;
-  const isFenced = dataset.services.every(
+  const isFenced = possibleUsers(state, dataset).every(
     ({ service: { partition, stopGraceMs } }) =>
       partition === "at-most-one" && now >= (downAtMs ?? now) + replacementDelayMs(stopGraceMs),
   );

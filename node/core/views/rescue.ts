@@ -141,7 +141,7 @@ const REFUSALS = {
   "owner-up": "the node is up",
   removed: "the node was removed, and its machine may join again",
   partial: "an earlier operation has not ended",
-  unfenced: "a service that writes lacks `partition: at-most-one`",
+  unfenced: "a service that writes lacks `partition: at-most-one`, or its lost task does",
   stopped: "the services are stopped",
 } as const;
 
