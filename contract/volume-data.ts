@@ -34,6 +34,9 @@ const keptSchema = shape("KeptData", {
   ...moment.shape,
   bytes: count.nullable(),
   isWanted: z.boolean().describe("A setting asks for it, so `orch volume prune` leaves it"),
+  isLastResort: z
+    .boolean()
+    .describe("Its volume may need it for a recovery, so a prune takes it only by name"),
   isBeingDeleted: z.boolean(),
   trouble: faultSchema.nullable().describe("Why the last try to delete it has failed"),
   staysOnDisk: z

@@ -127,7 +127,11 @@ test("the only copy is named before it is pruned, and when its node goes", async
   const { run } = await serve(scene);
   expect(await run("volume copy j_files")).toContain("Copied j_files to c");
   scene.lose("b");
-  expect(await run("volume prune", 64)).toContain("the only data");
+  expect(await run("volume prune j_files", 64)).toContain("the only data");
+  for (const flags of ["", " -q", " --json"])
+    expect(await run(`volume prune -y${flags}`)).toMatch(
+      /Skipped j_files: the copy on c.*only data/,
+    );
   expect(await run("volume recover j_files", 64)).toMatch(
     /nothing of j:.srv.up.*files that c has there, if any/,
   );

@@ -32,11 +32,18 @@ export async function volumePrune(
   // This fails if the name is misspelled.
   if (flags.node !== undefined && there.length === 0)
     await client.get<NodeView>(pathOf("nodes", flags.node));
-  const rows = there.filter(({ isWanted, isBeingDeleted }) => !isWanted && !isBeingDeleted);
+  const unwanted = there.filter(({ isWanted, isBeingDeleted }) => !isWanted && !isBeingDeleted);
+  const rows = unwanted.filter(({ isLastResort }) => !isLastResort || volume !== undefined);
+  for (const row of unwanted)
+    if (row.risk !== null && !rows.includes(row))
+      note(
+        `Skipped ${keptLine(row, client.dateMs)}: ${RISKS[row.risk]}. \`orch volume prune ${row.shortName}\` deletes it.`,
+      );
   const asks = rows.length > 0 && flags.yes !== true;
   if (asks && json) requireTerminal({ kept: rows });
-  if (rows.length === 0) tell(context, "There is no kept data to delete.");
-  else if (asks || !(json || quiet)) {
+  if (rows.length === 0)
+    tell(context, `There is no ${unwanted.length > 0 ? "other " : ""}kept data to delete.`);
+  else if (asks || !(json || quiet) || rows.some(({ isLastResort }) => isLastResort)) {
     note("No service uses this data, and no setting asks for it:");
     for (const row of rows) {
       note(`  ${keptLine(row, client.dateMs)}`);

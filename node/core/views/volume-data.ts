@@ -98,6 +98,7 @@ function captureOf(record: VolumeRecord): readonly KeptData[] {
 function keptView(state: ClusterState, row: KeptData, context: DataContext): KeptView {
   const record = state.volumes.get(keyOf(row));
   const progress = row.dropped && progressOn(context, row.node, dropOrder(row).id);
+  const risk = row.kind === "work" || !isKept(state, row) ? null : riskOf(state, row, record);
   return {
     ...namesOf(state, row),
     ...momentOf(state, row),
@@ -105,10 +106,11 @@ function keptView(state: ClusterState, row: KeptData, context: DataContext): Kep
     isWanted:
       liveAround(state, row) !== undefined ||
       (record !== undefined && isWanted(state, row, record)),
+    isLastResort: record !== undefined && (risk === "only" || risk === "newest"),
     isBeingDeleted: row.dropped !== undefined,
     trouble: progress?.trouble ?? null,
     staysOnDisk: !state.nodes.has(row.node) || (row.generation === IN_PLACE && isUsersFolder(row)),
-    risk: row.kind === "work" || !isKept(state, row) ? null : riskOf(state, row, record),
+    risk,
   };
 }
 
