@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
-import { mayEmpty } from "./drop.ts";
+import { drop, mayEmpty } from "./drop.ts";
 
 const HOME = "/var/lib/orch-data/j";
 const VOLUME = {
@@ -21,3 +21,13 @@ test.each([
   const driver = named === null ? null : { name: "local", options: { o: "bind", device: named } };
   expect(mayEmpty({ ...VOLUME, driver }, device)).toBe(isEmptied);
 });
+
+test.each(["left", "work", "generation"] as const)(
+  "a drop of %s data ends if the node cannot handle its parts",
+  async (what) => {
+    const parts = [{ ...VOLUME, name: "j_{{.Task.ID}}", driver: null }];
+    const order = { kind: "drop", id: "a", operation: "a", parts, what, generation: "a" } as const;
+    const work = { signal: new AbortController().signal, progress: () => {} };
+    expect(await drop({ folder: "/nowhere", docker: () => null }, order, work)).toEqual({});
+  },
+);

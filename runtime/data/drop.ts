@@ -9,7 +9,7 @@ import { requireExpendable } from "./checks.ts";
 import { engineOf } from "./engine.ts";
 import { isWithin, mountPoints, withoutLinks } from "./paths.ts";
 import { withPinned } from "./pinned.ts";
-import { type Place, placesOf, possiblePlaces } from "./places.ts";
+import { type Place, possiblePlaces } from "./places.ts";
 import {
   captureFolder,
   generationFolder,
@@ -29,8 +29,8 @@ export async function drop(
   { parts, what, generation }: OrderOf<"drop">,
   { signal }: Work,
 ): Promise<DataResult> {
-  const places = what === "left" ? await placesOf(host, parts) : await possiblePlaces(host, parts);
-  for (const place of places) {
+  // A drop is tried until it succeeds, and until then no task may use the volume on this node.
+  for (const place of await possiblePlaces(host, parts)) {
     if (what === "generation") await dropGeneration(place, generation, signal);
     else if (what === "left") await dropLeft(host, place, signal);
     else await dropWork(place, signal);
