@@ -271,3 +271,11 @@ test("a recovery says which folders start empty, and which with outdated files",
   expect(said).toContain("nothing of j_cache, which will start empty");
   expect(said).toMatch(/nothing of j:.srv.up.*the data that was left on b \(\d+ \w+ old\)/);
 });
+
+test("scripts get no anonymous volumes that a task would leave behind", async () => {
+  const cache = serviceSpec("cache", { image: "volume:1" });
+  const { run } = await serve(new DataScene().startOnB(database(), cache));
+  expect(await run("volume ls")).toContain("j.cache:anonymous");
+  expect(await run("volume ls -q")).toBe("j_files\n");
+  expect(JSON.parse(await run("volume ls --json"))).toMatchObject([{ name: "j_files" }]);
+});

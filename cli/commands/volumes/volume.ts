@@ -1,4 +1,4 @@
-import type { VolumeDataView } from "../../../contract/volume-data.ts";
+import type { VolumeDataView, VolumeDetails } from "../../../contract/volume-data.ts";
 import type { VolumeView } from "../../../contract/volumes.ts";
 import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
@@ -9,7 +9,9 @@ import { findData, noteworthy, readData } from "../../volume-data.ts";
 /** `orch volume ls` */
 export async function volumeLs({ client, json, quiet }: CommandContext): Promise<void> {
   const data = await findData(client, undefined, json || !quiet);
-  const volumes = data ? withKept(data) : await client.get<readonly VolumeView[]>("/v1/volumes");
+  // Scripts get the rows of /v1/volumes, and may pass their names to other commands.
+  const listed = data && withKept(data).filter(({ isTied }) => isTied || !(json || quiet));
+  const volumes = listed ?? (await client.get<readonly VolumeView[]>("/v1/volumes"));
   if (json) return printJson(volumes);
   if (quiet) return printNames(volumes);
   printVolumes(volumes, client.dateMs);
@@ -36,7 +38,7 @@ function printNames(rows: readonly { readonly name: string }[]): void {
   for (const name of new Set(rows.map((row) => row.name))) print(name);
 }
 
-function withKept({ volumes, kept }: VolumeDataView): readonly VolumeView[] {
+function withKept({ volumes, kept }: VolumeDataView): readonly VolumeDetails[] {
   const rows = Map.groupBy(kept, ({ name, slot }) => `${name} ${slot}`);
   return volumes.map((each) => ({ ...each, kept: rows.get(`${each.name} ${each.slot}`) ?? [] }));
 }
