@@ -279,3 +279,18 @@ test("scripts get no anonymous volumes that a task would leave behind", async ()
   expect(await run("volume ls -q")).toBe("j_files\n");
   expect(JSON.parse(await run("volume ls --json"))).toMatchObject([{ name: "j_files" }]);
 });
+
+test.each(["", " --with-data"])(
+  "a drain%s names the copies that stay on its node",
+  async (flag) => {
+    const scene = new DataScene().startOnB(database({ copies: 1 }));
+    const [holder] = scene.a.node.replica.state.keptData.values();
+    const { run } = await serve(scene);
+    scene.reports.set("fetch", {});
+    const drain = `node drain ${holder?.nodeName}${flag}`;
+    expect(await run(drain)).toContain(`${holder?.nodeName} still has the last copy of j_files`);
+    scene.reports.clear();
+    scene.world.pass(30_000);
+    expect(await run(drain)).not.toContain("j_files");
+  },
+);

@@ -13,7 +13,7 @@ import { dataOn, findData, readData } from "../../volume-data.ts";
 import { followOperations, requireDone } from "../../wait/operations.ts";
 import { waitForServices } from "../../wait/services-back.ts";
 import { tellPlaces } from "../volumes/operations.ts";
-import type { OperationView } from "../../../contract/volume-data.ts";
+import type { OperationView, VolumeDataView } from "../../../contract/volume-data.ts";
 
 export interface DrainFlags {
   readonly force?: true;
@@ -52,7 +52,9 @@ export async function nodeDrain(
     `The drain goes on. ${undo} cancels it.`,
   );
   const verdict = drainVerdict(view);
-  const staying = dataOn(await findData(client), node).filter(({ isTied }) => isTied);
+  const data = await findData(client);
+  if (data !== null && verdict.kind !== "cancelled") noteCopies(data, before);
+  const staying = dataOn(data, node).filter(({ isTied }) => isTied);
   if (staying.length > 0 && verdict.kind !== "cancelled") {
     const message = `The data of ${volumesInWords(staying)} stays on ${name}`;
     const hint = `\`orch node drain ${name} --with-data\` moves it.`;
@@ -68,6 +70,19 @@ export async function nodeDrain(
   if (verdict.kind === "failed") throw notDrained(context, view, verdict.tasks);
   const hint = "`orch events` shows when. Tasks that have moved stay on their new nodes.";
   throw new OrchError(fault("conflict", `The drain of ${name} was cancelled`, hint, { node }));
+}
+
+/** A drain does not wait for new copies, which may take hours or have no other node to go to. */
+function noteCopies({ volumes }: VolumeDataView, { node, name }: DrainView): void {
+  const held = volumes.filter(({ copies }) => copies.some((each) => each.node === node));
+  const last = held.filter(({ copies }) => copies.every((each) => each.node === node));
+  const others = held.filter((each) => !last.includes(each));
+  if (last.length > 0) note(`Warning: ${name} still has the last copy of ${volumesInWords(last)}.`);
+  if (others.length > 0) note(`Warning: ${name} still has a copy of ${volumesInWords(others)}.`);
+  if (held.length > 0)
+    note(
+      "Before you remove it, wait until `orch volume ls` shows the copies on other nodes. Without a setting for copies, run `orch volume copy NAME`.",
+    );
 }
 
 /** Follows the moves of the request `index`, and those that were under way before it. */
