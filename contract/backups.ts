@@ -100,6 +100,7 @@ const volumePlanSchema = dataPlanSchema.extend({
   snapshot: snapshotSchema,
   target: text,
   services: z.array(text),
+  untouched: z.array(shown).describe("Paths of the machine that it lacks, and does not empty"),
   earlier: z
     .array(snapshotSchema)
     .describe(

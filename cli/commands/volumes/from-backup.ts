@@ -35,7 +35,7 @@ export async function volumeRestore(
     client.askLines(pathOf("volumes", name, "/restore-plan"), choice),
   );
   requireOneChoice(text, plan);
-  const { target, snapshot, volumes, lacking, services } = plan;
+  const { target, snapshot, volumes, lacking, untouched, services } = plan;
   const asks = flags.yes !== true;
   if (asks && json) requireTerminal({ plan });
   if (asks || !(json || quiet)) {
@@ -47,6 +47,10 @@ export async function volumeRestore(
     if (lacking.length > 0)
       note(
         `Warning: the backup has nothing of ${volumesInWords(lacking)}, which will start empty.`,
+      );
+    if (untouched.length > 0)
+      note(
+        `Warning: the backup has nothing of ${volumesInWords(untouched)}, so the services will use the files that their node has there, if any.`,
       );
     if (nodeStatus === "down")
       note(`Warning: if ${nodeName} is only cut off, the services may still take writes there.`);

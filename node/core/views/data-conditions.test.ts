@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import type { Condition } from "../../../contract/conditions.ts";
 import { idOf, jobPut } from "../../../test/fixtures/cluster.ts";
 import { database, DataScene, FULL, TROUBLED } from "../../../test/fixtures/data-scenes.ts";
+import { VOLUME } from "../../../test/fixtures/maintenance.ts";
 
 const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
 const TARGET = { name: "far", repository: "/far", everyMs: 20_000, keep: KEEP };
@@ -145,4 +146,17 @@ test("a move that takes long does not hide late copies and backups", () => {
   expect(find(scene, "data-moving")).toBeDefined();
   expect(find(scene, "backup-late")).toBeDefined();
   expect(find(scene, "copy-late")).toMatchObject({ remedy: null });
+});
+
+test.each([
+  [{}, /start empty/],
+  [{ engineName: "j_files", isExternal: true }, /the task starts on them/],
+] as const)("the advice about outdated data says what a prune leaves (%#)", (kind, words) => {
+  const scene = new DataScene();
+  scene.startOnB(database(undefined, { volumes: [Object.assign({ ...VOLUME }, kind)] })).move("c");
+  scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
+  scene.lose("c");
+  scene.write({ kind: "volume-forget", volume: "j_files", slot: 1 });
+  scene.world.pass(5_000);
+  expect(find(scene, "data-outdated")?.remedy?.purpose).toMatch(words);
 });

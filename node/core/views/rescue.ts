@@ -8,6 +8,7 @@ import {
   automaticStart,
   type RecoveryPoint,
 } from "../../../scheduler/data/recovery.ts";
+import { isUsersFolder } from "../../../state/apply/kept-data.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type Dataset, datasetOf } from "../../../state/data/dataset.ts";
 import { isKept, keptInPlace, keptOf } from "../../../state/data/kept.ts";
@@ -61,14 +62,10 @@ export function rescueOf(
     const { volume: name, nodeName } = message;
     const node = state.findNode(nodeName);
     const rows = node === undefined ? [] : keptInPlace(state, { name, slot }, node.id);
-    const remedy = advice(
-      "Delete the outdated data, and start empty",
-      "volume",
-      "prune",
-      name,
-      "--node",
-      nodeName,
-    );
+    const purpose = rows.some(isUsersFolder)
+      ? "orch does not delete these files. Move them away, or the task starts on them. Then run"
+      : "Delete the outdated data, and start empty";
+    const remedy = advice(purpose, "volume", "prune", name, "--node", nodeName);
     return rows.some((row) => isKept(state, row))
       ? { text: "", remedy, isPassing: false }
       : PASSING;

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { dueRequests } from "../../../scheduler/data/due.ts";
+import type { VolumeSpec } from "../../../state/spec.ts";
 import { idOf, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { normalRepository } from "./address.ts";
 import { requireNoOwnData } from "./restore-checks.ts";
@@ -29,7 +30,7 @@ function founded(): TestCluster {
   return cluster;
 }
 
-function shopOn(node: string): TestCluster {
+function shopOn(node: string, ...more: readonly VolumeSpec[]): TestCluster {
   const cluster = founded();
   cluster.admitWith(node, { engineId: node, featureLevel: 3 });
   const mounts = ["db", "log", "tmp"].map(
@@ -43,13 +44,19 @@ function shopOn(node: string): TestCluster {
         driver: null,
       }) as const,
   );
-  cluster.put("shop", serviceSpec("db", { volumes: mounts }));
+  cluster.put("shop", serviceSpec("db", { volumes: [...mounts, ...more] }));
   cluster.settle();
   return cluster;
 }
 
 test("a volume is restored alone, unless its owner is gone", () => {
-  const cluster = shopOn("a");
+  const cluster = shopOn("a", {
+    kind: "bind",
+    source: "/srv/x",
+    target: "/x",
+    readOnly: false,
+    shared: false,
+  });
   const { state } = cluster;
   const source = {
     target: present(state.backupTargets.get("far"), "it was added"),
@@ -62,6 +69,7 @@ test("a volume is restored alone, unless its owner is gone", () => {
   expect(plan()).toMatchObject({
     volumes: [{}, { volume: "shop_log" }],
     lacking: [{ volume: "shop_tmp" }],
+    untouched: [{ volume: "shop:/srv/x" }],
   });
 });
 

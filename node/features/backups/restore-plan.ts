@@ -2,7 +2,7 @@ import type { DataPlanView, VolumeChoice, VolumePlanView } from "../../../contra
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { datasetOf, datasetsOf } from "../../../state/data/dataset.ts";
-import { usesOf } from "../../../state/data/protection.ts";
+import { isHostFolder, usesOf } from "../../../state/data/protection.ts";
 import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
 import { isReady } from "../../../state/data/verdict.ts";
 import { nodeOfVolume } from "../../../state/indexes.ts";
@@ -103,8 +103,13 @@ export function planVolume(
   );
   const own = history.filter((each) => each.cluster === lineageOf(target).cluster);
   const earlier = atMs === Infinity ? beforeNewBeginning(own, record, nowMs) : [];
+  const untouched = needed.filter(
+    (each) => isHostFolder(state, each) && !hasVolume(snapshot, each),
+  );
+  const others = needed.filter((each) => !untouched.includes(each));
   return {
-    ...planOf(state, needed, snapshot),
+    ...planOf(state, others, snapshot),
+    untouched: volumeViews(state, untouched),
     snapshot: snapshotView(state, snapshot),
     earlier: earlier.map((each) => snapshotView(state, each)),
     target: target.name,
