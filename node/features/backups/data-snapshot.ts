@@ -15,7 +15,7 @@ import {
 import { removeTree, runTool, treeBytes } from "../../../runtime/data/tools.ts";
 import type { DataHost, Work } from "../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../state/data/records.ts";
-import { listSnapshots, saveSnapshot } from "./repository.ts";
+import { listSnapshots, requireReadable, saveSnapshot } from "./repository.ts";
 import { type Access, restic } from "./restic.ts";
 import { lineageOf, type SavedPart, type Snapshot } from "./snapshots.ts";
 
@@ -78,7 +78,9 @@ export async function downloadData(
   { snapshot: id, operation }: OrderOf<"download">,
   progress: Work["progress"],
 ): Promise<DataResult> {
-  const snapshot = (await listSnapshots(access)).snapshots.find((each) => each.id === id);
+  const listing = await listSnapshots(access);
+  const snapshot = listing.snapshots.find((each) => each.id === id);
+  if (snapshot === undefined) requireReadable(listing);
   const wanted = places.map((place) => ({ place, saved: savedPart(snapshot, place) }));
   const totalBytes = sum(wanted.map(({ saved }) => saved.bytes));
   const [bytes, beganMs]: [Record<string, number>, number] = [{}, performance.now()];

@@ -10,7 +10,7 @@ import { need } from "../../../test/needs/need.ts";
 import { restic18Program } from "../../../test/needs/newer.ts";
 import { pathOf } from "../../../test/needs/programs.ts";
 import { downloadData, uploadData } from "./data-snapshot.ts";
-import { listSnapshots, openOrCreate } from "./repository.ts";
+import { listSnapshots, openOrCreate, snapshotsToRestore } from "./repository.ts";
 import { type Access, restic } from "./restic.ts";
 import { keepUp } from "./upkeep.ts";
 
@@ -71,6 +71,16 @@ async function download(place: Place): Promise<string> {
   return dataIn(incomingFolder(place));
 }
 
+function prune(): Promise<void> {
+  return keepUp(access, { target: TARGET, dateMs: Date.now() }, () => {});
+}
+
+/** Returns a prefix that gives restic's command to the script. */
+function scriptWith(text: string): string {
+  writeFileSync(join(folder, "script"), `cd ${folder}\n${text}`);
+  return `sh ${folder}/script`;
+}
+
 /** restic never has a network here. */
 function wrapRestic(prefix: string): void {
   const script = `#!/bin/sh\nexec unshare --net ${prefix} ${program} "$@"\n`;
@@ -123,13 +133,43 @@ describe.each([
     await sh(captured(), "chmod 755 .; echo 3 >locked; chmod 0 locked");
     wrapRestic("setpriv --bounding-set=-dac_override,-dac_read_search");
     await expect(upload(3)).rejects.toThrow("locked");
+    wrapRestic("");
+    await upload(4);
     expect(await listSnapshots(access)).toMatchObject({
-      snapshots: [{ dateMs: 2 }, {}],
+      snapshots: [{ dateMs: 4 }, { dateMs: 2 }, {}],
       remains: [{}],
     });
     await sh(folder, LEAVE_LOCK);
-    await keepUp(access, { target: TARGET, dateMs: Date.now() }, () => {});
-    expect(await listSnapshots(access)).toMatchObject({ snapshots: [{ dateMs: 2 }], remains: [] });
+    await prune();
+    expect(await listSnapshots(access)).toMatchObject({ snapshots: [{ dateMs: 4 }], remains: [] });
+  });
+
+  test("no half of a backup is pruned because the other is unreadable or lost", async () => {
+    const { id, receipt } = present((await listSnapshots(access)).snapshots[0], "there is one");
+    for (const file of [id, receipt]) {
+      // Only the listing meets the fault, so restic itself would prune.
+      const script = `[ "$2" = snapshots ] || exec "$@"
+        rm -r cache/*/snapshots; cp repository/snapshots/${file} good; : >repository/snapshots/${file}
+        "$@"; code=$?; cp good repository/snapshots/${file}; exit $code`;
+      wrapRestic(scriptWith(script));
+      await expect(prune()).rejects.toThrow(`Cannot read snapshots/${file}`);
+      wrapRestic("");
+      await sh(folder, `rm repository/snapshots/${file}`);
+      await prune();
+      await sh(folder, `cp good repository/snapshots/${file}`);
+    }
+    expect(await listSnapshots(access)).toMatchObject({ snapshots: [{ id, receipt }] });
+  });
+
+  test("a damaged snapshot is named, and the others are restored only by choice", async () => {
+    const file = `snapshots/${"0".repeat(64)}`;
+    await sh(folder, `seq 100 >repository/${file}`);
+    await expect(upload(5)).rejects.toThrow(`Cannot read ${file}`);
+    const listing = await listSnapshots(access);
+    expect(() => snapshotsToRestore(listing, undefined)).toThrow(`Cannot read ${file}`);
+    expect(snapshotsToRestore(listing, 5)).toMatchObject([{ dateMs: 4 }]);
+    expect(await sh(await download(placeOn("b")), "cat locked")).toBe("3\n");
+    await sh(folder, `rm repository/${file}`);
   });
 
   test("a wrong password, missing keys and an S3 server that is down have their codes", async () => {
@@ -145,9 +185,7 @@ describe.each([
 
   test("damage is reported, and a restic that hangs is given up", async () => {
     await sh(folder, "rm checked-* repository/index/*");
-    await expect(keepUp(access, { target: TARGET, dateMs: Date.now() }, () => {})).rejects.toThrow(
-      "checking and pruning have failed",
-    );
+    await expect(prune()).rejects.toThrow("checking and pruning have failed");
     await sh(folder, "mkfifo never");
     const words = ["cat", "config", `--password-file=${folder}/never`];
     await expect(restic(access, words, { stallMs: 1 })).rejects.toThrow("no progress");

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { pause } from "../../../io/waits.ts";
 import { fault, faultOf, OrchError, orNull } from "../../../lib/errors.ts";
+import { someInWords } from "../../../lib/words.ts";
 import type { Work } from "../../../runtime/data/work.ts";
 import { requireServer } from "./address.ts";
 import { type Access, restic, type ResticOptions } from "./restic.ts";
@@ -20,6 +21,7 @@ const listSchema = z.array(
     id: z.string(),
     hostname: z.string().optional(),
     tags: z.array(z.string()).optional(),
+    paths: z.array(z.string()).nullish(),
   }),
 );
 const reportSchema = z.object({
@@ -51,13 +53,31 @@ export async function openOrCreate(access: Access): Promise<boolean> {
 
 export interface Listing {
   readonly snapshots: readonly Snapshot[];
-  /** Snapshots without a receipt, and receipts without a snapshot. */
+  /**
+   * Snapshots without a receipt, and the reverse, whose paths their cluster has since saved again.
+   * Until then, one that has only lost its receipt may be the last with that data.
+   */
   readonly remains: readonly { readonly id: string; readonly cluster: string | undefined }[];
+  /** The ids of the snapshots that restic could not load. */
+  readonly unreadable: readonly string[];
+}
+
+/** `restic snapshots` skips what it cannot load, and still succeeds. The oldest row comes first. */
+async function readRows(
+  access: Access,
+): Promise<{ all: z.infer<typeof listSchema>; unreadable: readonly string[] }> {
+  const files = await restic(access, ["list", "snapshots", "--no-lock", "--quiet"]);
+  const lines = await restic(access, ["snapshots", "--json", "--no-lock"]);
+  const all = listSchema.parse(JSON.parse(lines.at(-1) ?? "[]") ?? []);
+  const loaded = new Set(all.map(({ id }) => id));
+  return { all, unreadable: files.filter((id) => /^[\da-f]{64}$/u.test(id) && !loaded.has(id)) };
 }
 
 export async function listSnapshots(access: Access): Promise<Listing> {
-  const lines = await restic(access, ["snapshots", "--json", "--no-lock", "--tag", "orch"]);
-  const rows = listSchema.parse(JSON.parse(lines.at(-1) ?? "[]") ?? []);
+  const first = await readRows(access);
+  // A snapshot may just have been forgotten, or one read may have failed.
+  const { all, unreadable } = first.unreadable.length === 0 ? first : await readRows(access);
+  const rows = all.filter(({ tags }) => tags?.includes("orch"));
   // Older versions report only the start of a new snapshot's id.
   const byStart = Map.groupBy(rows, ({ id }) => id.slice(0, 8));
   const paired = new Set<string>();
@@ -75,10 +95,35 @@ export async function listSnapshots(access: Access): Promise<Listing> {
     );
     return about === null ? [] : { ...about, id, receipt };
   });
+  const alike = Map.groupBy(rows, ({ hostname, paths }) => JSON.stringify([hostname, paths]));
+  const older = [...alike.values()].flatMap((series) =>
+    series.slice(0, 1 + series.findLastIndex(({ id }) => paired.has(id))),
+  );
   return {
     snapshots: snapshots.toReversed().toSorted((a, b) => b.dateMs - a.dateMs),
-    remains: rows.flatMap(({ id, hostname }) => (paired.has(id) ? [] : { id, cluster: hostname })),
+    remains: older.flatMap(({ id, hostname }) => (paired.has(id) ? [] : { id, cluster: hostname })),
+    unreadable,
   };
+}
+
+/** Throws OrchError `conflict` if the listing lacks a snapshot. */
+export function requireReadable(
+  { unreadable }: Pick<Listing, "unreadable">,
+  hint: string = "If that lasts, move the damaged files out of the repository.",
+): void {
+  if (unreadable.length === 0) return;
+  const message = `Cannot read ${someInWords(unreadable.map((id) => `snapshots/${id}`))} in the repository`;
+  throw new OrchError(fault("conflict", message, hint, { unreadable }));
+}
+
+/** An unreadable snapshot may be the newest, so only a user who names a time gets another one. */
+export function snapshotsToRestore(
+  listing: Listing,
+  atMs: number | undefined,
+): readonly Snapshot[] {
+  const hint = "It may be the newest backup. Try again, or choose among the others with --at.";
+  if (atMs === undefined) requireReadable(listing, hint);
+  return listing.snapshots;
 }
 
 /**
@@ -103,7 +148,14 @@ export async function saveSnapshot(
     return doneBytes > before.bytes_done || report.files_done > before.files_done;
   };
   const paths = cwd === null ? about.parts.map(({ path }) => path) : ["."];
-  await withLock(access, [...backup, "--", ...paths], { cwd: cwd ?? "/", onLine });
+  try {
+    await withLock(access, [...backup, "--", ...paths], { cwd: cwd ?? "/", onLine });
+  } catch (error) {
+    // A damaged snapshot ends restic's search for the previous one, with only a stack trace.
+    if (faultOf(error).code === "conflict")
+      requireReadable(await listSnapshots(access).catch(() => ({ unreadable: [] })));
+    throw error;
+  }
   if (last.snapshot_id === undefined)
     throw new OrchError(
       fault("conflict", "The program restic has named no snapshot", "Use restic 0.14 or newer."),

@@ -15,7 +15,7 @@ import {
 import type { VolumeRecord } from "../../../state/tasks/volume.ts";
 import { normalRepository } from "./address.ts";
 import { presentState, type TaskContext, write } from "./context.ts";
-import { listSnapshots, openRepository } from "./repository.ts";
+import { listSnapshots, openRepository, snapshotsToRestore } from "./repository.ts";
 import { missingJobs, proxiesOf, requireFit, requireNoOwnData } from "./restore-checks.ts";
 import { isLost, planDatasets, savedRecords } from "./restore-plan.ts";
 import {
@@ -45,7 +45,7 @@ export async function restoreCluster(
   const [{ step, credentials }, repository] = [input, normalRepository(input.repository)];
   const access = await accessTo(context, repository, credentials);
   await openRepository(access);
-  const { snapshots } = await listSnapshots(access);
+  const snapshots = snapshotsToRestore(await listSnapshots(access), input.atMs);
   const state = await presentState(context);
   const own = [...state.backupTargets.values()].find((each) => each.repository === repository);
   const atMs = input.atMs ?? own?.restoring?.atMs ?? snapshots[0]?.dateMs ?? 0;

@@ -11,9 +11,9 @@ import { BACKUP_PREFIX } from "../../../state/names.ts";
 import { backupTargetSchema } from "../../../state/schemas/protection.ts";
 import { isPath, normalRepository } from "./address.ts";
 import { folderOf, presentState, storedCredentials, type TaskContext, write } from "./context.ts";
-import { listSnapshots, openOrCreate, openRepository } from "./repository.ts";
+import { type Listing, listSnapshots, openOrCreate, openRepository } from "./repository.ts";
 import type { Access } from "./restic.ts";
-import { belongsTo, type Snapshot } from "./snapshots.ts";
+import { belongsTo } from "./snapshots.ts";
 
 const USUAL = { everyMs: 86_400_000, keep: { last: 3, daily: 7, weekly: 4, monthly: 6 } } as const;
 const PROBES_AT_ONCE = 16;
@@ -35,13 +35,13 @@ export function targetNamed({ backupTargets }: ClusterState, name: string): Back
   throw new OrchError(fault("not-found", `There is no backup target "${name}"`, hint));
 }
 
-export async function snapshotsOf(
+export async function listingOf(
   context: TaskContext,
   { name, repository }: BackupTarget,
-): Promise<readonly Snapshot[]> {
+): Promise<Listing> {
   const access = await accessTo(context, repository, storedCredentials(context, name));
   await openRepository(access);
-  return (await listSnapshots(access)).snapshots;
+  return listSnapshots(access);
 }
 
 /** Adds a target, or changes its settings and credentials. */

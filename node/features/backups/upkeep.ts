@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { readFileText, replaceFile } from "../../../io/files.ts";
 import { faultOf, OrchError } from "../../../lib/errors.ts";
 import type { OrderOf } from "../../../state/data/records.ts";
-import { listSnapshots, withLock } from "./repository.ts";
+import { listSnapshots, requireReadable, withLock } from "./repository.ts";
 import type { Access } from "./restic.ts";
 import { expired } from "./retention.ts";
 import { lineageOf } from "./snapshots.ts";
@@ -26,7 +26,8 @@ export async function keepUp(
       await withLock(access, ["check", "--read-data-subset=200M"]);
       await replaceFile(note, String(dateMs));
     }
-    const { snapshots, remains } = await listSnapshots(access);
+    const { snapshots, remains, unreadable } = await listSnapshots(access);
+    requireReadable({ unreadable });
     // After the date has jumped back, the snapshots that were made last would seem to be old.
     const past = snapshots.filter((each) => each.dateMs <= dateMs);
     const ids = [

@@ -9,13 +9,13 @@ import type { DataResult, OrderOf } from "../../../state/data/records.ts";
 import { isPath, requireServer } from "./address.ts";
 import { type BackupParts, folderOf, presentState, type TaskContext } from "./context.ts";
 import { downloadData, uploadData } from "./data-snapshot.ts";
-import { openRepository } from "./repository.ts";
+import { openRepository, snapshotsToRestore } from "./repository.ts";
 import type { BackupTask } from "./requests.ts";
 import { restoreCluster } from "./restoration.ts";
 import { recordNamed, planVolume, usualTarget } from "./restore-plan.ts";
 import { snapshotView } from "./snapshots.ts";
 import { uploadState } from "./state-snapshot.ts";
-import { addTarget, snapshotsOf, targetNamed } from "./targets.ts";
+import { addTarget, listingOf, targetNamed } from "./targets.ts";
 import { keepUp } from "./upkeep.ts";
 
 const MAX_CACHE_BYTES = 1 << 30;
@@ -61,7 +61,7 @@ export class RepositoryWork {
       const state = await presentState(context);
       if (task.kind === "add") return addTarget(context, task.name, task.input);
       if (task.kind === "snapshots")
-        return (await snapshotsOf(context, targetNamed(state, task.name))).map((each) =>
+        return (await listingOf(context, targetNamed(state, task.name))).snapshots.map((each) =>
           snapshotView(state, each),
         );
       if (task.kind === "cluster") {
@@ -74,7 +74,7 @@ export class RepositoryWork {
       }
       const record = recordNamed(state, task.name, task.input.slot);
       const target = targetNamed(state, task.input.target ?? usualTarget(state, record));
-      const all = await snapshotsOf(context, target);
+      const all = snapshotsToRestore(await listingOf(context, target), task.input.atMs);
       return planVolume(
         state,
         recordNamed(state, task.name, record.slot),
