@@ -28,8 +28,8 @@ const FILL = String.raw`mkdir inner; echo 1 >inner/file; touch -d @5 inner/file;
   chown 7:8 . twin; chmod 750 .; setfattr -n user.note -v kept twin`;
 const DESCRIBE = String.raw`find . -printf '%p %y %m %U:%G %n %T@ %l\n' | sort
   getfattr -d twin; cksum twin sparse; find . -name sparse -printf '%b\n'`;
-const LEAVE_LOCK = `mkfifo input
-  RESTIC_PASSWORD=p restic backup --no-cache --repo repository --stdin <>input &
+const LEAVE_LOCK = `rm -f input; mkfifo input
+  RESTIC_PASSWORD=p "$1" backup --no-cache --repo repository --stdin <>input &
   until ls repository/locks | grep -qxE '[0-9a-f]{64}'; do kill -0 $!; sleep 0.1; done
   kill -9 $!; wait`;
 
@@ -139,10 +139,33 @@ describe.each([
       snapshots: [{ dateMs: 4 }, { dateMs: 2 }, {}],
       remains: [{}],
     });
-    await sh(folder, LEAVE_LOCK);
+    wrapRestic(scriptWith(LEAVE_LOCK));
+    await restic(access, []);
+    wrapRestic("");
     await prune();
     expect(await listSnapshots(access)).toMatchObject({ snapshots: [{ dateMs: 4 }], remains: [] });
   });
+
+  // The pid of a lock says nothing about another machine, so a dead restic stands for a live one.
+  test.each(["a user", "a node"])(
+    "the fresh lock of %s on another machine with this name stays",
+    async (who) => {
+      if (who === "a node") {
+        wrapRestic(scriptWith(LEAVE_LOCK));
+        const code = `const [file, access] = JSON.parse(process.argv[1]);
+        await (await import(file)).restic({ ...access, signal: new AbortController().signal }, []);`;
+        const given = JSON.stringify([join(import.meta.dirname, "restic.ts"), access]);
+        const boot = `cat /proc/sys/kernel/random/uuid >boot
+        mount --bind boot /proc/sys/kernel/random/boot_id; exec "$@"`;
+        const words = ["--mount", "sh", "-ec", boot, "sh", process.execPath, "-e", code, given];
+        await outputOf("unshare", words, { cwd: folder });
+        wrapRestic("");
+      } else await sh(folder, `${scriptWith(LEAVE_LOCK)} ${program}`);
+      await restic(access, ["unlock"]);
+      expect(await restic(access, ["list", "locks", "--no-lock"])).toHaveLength(1);
+      await restic(access, ["unlock", "--remove-all"]);
+    },
+  );
 
   test("no half of a backup is pruned because the other is unreadable or lost", async () => {
     const { id, receipt } = present((await listSnapshots(access)).snapshots[0], "there is one");

@@ -1,10 +1,14 @@
 import { spawn } from "node:child_process";
+import { hash } from "node:crypto";
 import { once } from "node:events";
-import { mkdir } from "node:fs/promises";
+import { mkdir, readlink } from "node:fs/promises";
+import { hostname } from "node:os";
 import type { Credentials } from "../../../contract/backups.ts";
 import { readFileText } from "../../../io/files.ts";
+import { runProgram } from "../../../io/programs.ts";
 import { type ErrorCode, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { LineDecoder } from "../../../lib/line-buffer.ts";
+import { bootId } from "../../../runtime/local/boot-id.ts";
 import { isPath } from "./address.ts";
 
 /* Runs restic, from 0.14 on. Versions before 0.17 tell their failures apart only by words. */
@@ -39,6 +43,21 @@ const INHERITED = /^(?:PATH|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/iu;
 /** Newer versions would repeat even a refusal for 15 minutes. */
 const CANNOT_OPEN = /(?:Stat\(<config\/\w*>\) returned error[^]*?){2}\n/u;
 
+const RENAME = 'printf %s "$0" >/proc/sys/kernel/hostname && exec "$@"';
+let renaming: Promise<readonly string[]> | undefined;
+
+/**
+ * restic takes a lock for stale at once if it has this host's name, and a pid that does not exist.
+ * Machines may share a name, so these words give restic one that holds only as far as the pids do.
+ * There are none if the node may not make a namespace.
+ */
+async function underOwnName(): Promise<readonly string[]> {
+  const pids = await readlink("/proc/self/ns/pid").catch(() => "");
+  const name = `${hash("sha256", bootId() + pids).slice(0, 12)}-${hostname()}`.slice(0, 64);
+  const words = ["--uts", "sh", "-c", RENAME, name];
+  return (await runProgram("unshare", [...words, "true"])).end === 0 ? ["unshare", ...words] : [];
+}
+
 /** Returns the lines of stdout. Throws the signal's reason, or OrchError unless all went well. */
 export async function restic(
   access: Access,
@@ -47,10 +66,11 @@ export async function restic(
 ): Promise<readonly string[]> {
   const env = { ...environmentOf(access), ...(isBackground && { GOMAXPROCS: "2" }) };
   await mkdir(access.cache, { recursive: true, mode: 0o700 });
+  const command = [...(await (renaming ??= underOwnName())), "restic", ...words];
   access.signal.throwIfAborted();
   const nice = isBackground ? ["nice", "-n10", "ionice", "-t", "-c2", "-n7"] : [];
   // If the node dies, no restic may go on writing where the next one does.
-  const child = spawn("setpriv", ["--pdeathsig", "INT", ...nice, "restic", ...words], { cwd, env });
+  const child = spawn("setpriv", ["--pdeathsig", "INT", ...nice, ...command], { cwd, env });
   const [lines, decoder]: [string[], LineDecoder] = [[], new LineDecoder()];
   const seen = { complaint: "", bytes: 0, atMs: performance.now(), isStalled: false };
   const stop = (): void => {
