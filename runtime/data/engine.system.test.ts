@@ -15,13 +15,21 @@ import { pathOf } from "../../test/needs/programs.ts";
 import { connect } from "../docker/client.ts";
 import type { VolumeDriver } from "../docker/data-engine.ts";
 import { DockerDriver } from "../docker/driver.ts";
-import { CLUSTER_LABEL } from "../docker/spec.ts";
+import { CLUSTER_LABEL, SLOT_LABEL } from "../docker/spec.ts";
 import { capture } from "./capture/client.ts";
 import { resumeLeftPaused } from "./capture/pause-notes.ts";
 import { drop, remove } from "./drop.ts";
 import { install } from "./install.ts";
 import { type Place, placeOf } from "./places.ts";
-import { captureFolder, openIncoming, sealIncoming, sealOf } from "./store.ts";
+import { stage } from "./stage.ts";
+import {
+  captureFolder,
+  generationFolder,
+  makeFolder,
+  openIncoming,
+  sealIncoming,
+  sealOf,
+} from "./store.ts";
 import type { DataHost } from "./work.ts";
 
 const IMAGE = "orch-test/busybox:1";
@@ -50,11 +58,11 @@ function volume(name: string, driver: VolumeDriver | null = null): Promise<Place
   return placeOf(host, { kind: "volume", id: name, name, labels: { owner: "shop" }, driver });
 }
 
-async function start(Binds: string[], script = "sleep 200"): Promise<Docker.Container> {
+async function start(Binds: string[], script = "sleep 200", slot = ""): Promise<Docker.Container> {
   const container = await client.createContainer({
     Image: IMAGE,
     Cmd: ["sh", "-c", script],
-    Labels: { [CLUSTER_LABEL]: "test" },
+    Labels: { [CLUSTER_LABEL]: "test", [SLOT_LABEL]: slot },
     HostConfig: { Binds, NetworkMode: "none" },
   });
   await container.start();
@@ -189,6 +197,22 @@ test.each(["plain", "bound"])(
     expect(existsSync(join(place.live, "f"))).toBe(false);
   },
 );
+
+test.each([
+  ["kept:/a:ro", ""],
+  ["kept:/a", "j.db.other.1"],
+  ["emptied:/a", ""],
+])("a user of %s in the slot %j fails a recovery before it stops a service", async (bind, slot) => {
+  await start(["kept:/a", "emptied:/b"], "sleep 200", "j.db.1");
+  const [kept, emptied] = [await volume("kept"), await volume("emptied")];
+  shell(emptied.live, "touch f");
+  await makeFolder(kept, join(generationFolder(kept, "g"), "data"));
+  const ahead = { cleared: [emptied.part], stopping: ["j.db"] };
+  const order = { ...orderFor("a", kept), ...ahead, kind: "stage", generation: "g" } as const;
+  await stage(host, order, WORK);
+  await start([bind], "sleep 200", slot);
+  await expect(stage(host, order, WORK)).rejects.toThrow("still uses");
+});
 
 test("a volume on other storage is refused, but can be removed", async () => {
   await expect(volume("far", { name: "plugin", options: {} })).rejects.toThrow("driver plugin");

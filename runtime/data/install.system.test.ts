@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import type { OrderOf } from "../../state/data/records.ts";
 import {
+  ALONE,
   dataDisk,
   describeTree,
   ODD_FILES,
@@ -36,7 +37,7 @@ async function generationWith(place: Place, script: string, name = "g"): Promise
 }
 
 function stageOrder(...places: readonly Place[]): OrderOf<"stage"> {
-  return { ...orderFor("a", ...places), kind: "stage", generation: "g" };
+  return { ...orderFor("a", ...places), kind: "stage", generation: "g", ...ALONE };
 }
 
 function installOrder(...places: readonly Place[]): OrderOf<"install"> {
@@ -135,6 +136,17 @@ test("a link in a job's home is not followed, even if it appears late", async ()
   await expect(install(host, installOrder(live))).rejects.toThrow("is a link");
   await drop(host, dropOrder("left", live), WORK);
   expect(readdirSync(join(root, "outside"), { recursive: true })).toEqual(["db", "db/f"]);
+});
+
+test("a place that an install could not clear fails the step before it", async () => {
+  const { root, host, place } = dataDisk();
+  shell(root, "mkdir point other; mount --bind other point");
+  const live = await place("live");
+  await generationWith(live, "mkdir data");
+  const order = { ...stageOrder(live), cleared: [(await place("point")).part] };
+  await stage(host, order, WORK);
+  shell(root, "touch point/f");
+  await expect(stage(host, order, WORK)).rejects.toThrow("is a mount point");
 });
 
 test("mount points and the node's own folders cannot be replaced", async () => {

@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import { readFileText, replaceFile, syncFolder } from "../../io/files.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { DataResult, OrderOf } from "../../state/data/records.ts";
-import { requireReplaceable } from "./checks.ts";
+import { requireInstallable, requireReplaceable } from "./checks.ts";
 import { engineOf } from "./engine.ts";
 import { withPinned } from "./pinned.ts";
 import { type Place, placesOf, possiblePlaces } from "./places.ts";
@@ -59,6 +59,23 @@ export async function install(host: DataHost, order: OrderOf<"install">): Promis
     if (place.part.kind !== "path" && (await exists(asideOf(place))))
       await withPinned(place.live, (live) => mkdir(live, { recursive: true }));
   return describeAside([...places, ...cleared], asideOf);
+}
+
+/**
+ * Throws OrchError if something would hold up the install. The steps before it ask this, because
+ * they can still fail and leave the services running.
+ */
+export async function requireClearWay(
+  host: DataHost,
+  places: readonly Place[],
+  { cleared, stopping }: Pick<OrderOf<"stage">, "cleared" | "stopping">,
+): Promise<void> {
+  for (const place of places) await requireInstallable(host, place);
+  const toClear: Place[] = [];
+  for (const place of await possiblePlaces(host, cleared))
+    if (!(await isEmpty(place.live))) toClear.push(place);
+  for (const place of toClear) await requireReplaceable(host, place);
+  await requireUnused(host, [...places, ...toClear], "any", stopping);
 }
 
 async function describeAside(

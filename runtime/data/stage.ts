@@ -2,7 +2,8 @@ import { randomUUID } from "node:crypto";
 import { rename } from "node:fs/promises";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { DataResult, OrderOf } from "../../state/data/records.ts";
-import { requireInstallable, requireSource } from "./checks.ts";
+import { requireSource } from "./checks.ts";
+import { requireClearWay } from "./install.ts";
 import { type Place, placesOf } from "./places.ts";
 import { cloneCommand, hasReflinks } from "./reflinks.ts";
 import { keepingReserve, requireRoom } from "./room.ts";
@@ -28,8 +29,8 @@ export async function stage(
   const { generation, operation } = order;
   const places = await placesOf(host, order.parts);
   const sources: { place: Place; path: string; bytes: number }[] = [];
+  await requireClearWay(host, places, order);
   for (const place of places) {
-    await requireInstallable(host, place);
     const path = await sourceOf(place, generation);
     sources.push({ place, path, bytes: await treeBytes(path, work.signal) });
   }
@@ -55,6 +56,7 @@ export async function stage(
   await free();
   await keepingReserve(places, work.signal, copyAll, free);
   if (generation === null) await requireUnused(host, places, "write");
+  await requireClearWay(host, places, order);
   for (const place of places) await sealIncoming(place, operation, work.signal);
   return { bytes: Object.fromEntries(sources.map(({ place, bytes }) => [place.part.id, bytes])) };
 }

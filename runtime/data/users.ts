@@ -15,13 +15,18 @@ import type { DataHost } from "./work.ts";
 
 type Access = "write" | "any";
 
-/** Throws OrchError `conflict` while a container or a task has this access to one of the places. */
+/**
+ * Throws OrchError `conflict` while a container or a task has this access to one of the places. The
+ * containers of the services in `stopping` do not count.
+ */
 export async function requireUnused(
   host: DataHost,
   places: readonly Place[],
   access: Access,
+  stopping: readonly string[] = [],
 ): Promise<void> {
-  const [container] = await containersUsing(host, places, access);
+  const users = await containersUsing(host, places, access);
+  const container = users.find(({ service }) => !stopping.includes(service));
   if (container === undefined) return requireNoProcess(host, places, access);
   const message = `The container ${container.name} still uses ${namesOf(places)}`;
   throw new OrchError(fault("conflict", message, "Stop it on that node."));

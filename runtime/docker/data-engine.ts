@@ -4,7 +4,7 @@ import { z } from "zod";
 import { messageOf, OrchError } from "../../lib/errors.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, connect, statusOf, unavailable, withTimeout } from "./client.ts";
-import { CLUSTER_LABEL } from "./spec.ts";
+import { CLUSTER_LABEL, SLOT_LABEL } from "./spec.ts";
 import { dockerVolumes } from "./volume-store.ts";
 
 export interface VolumeDriver {
@@ -15,6 +15,8 @@ export interface VolumeDriver {
 export interface MountingContainer {
   readonly id: string;
   readonly name: string;
+  /** `JOB.SERVICE`, or empty if it is no task. */
+  readonly service: string;
   readonly isPaused: boolean;
   readonly mounts: readonly {
     readonly volume: string | null;
@@ -81,9 +83,10 @@ export class DataEngine {
   /** The containers that run or are paused. */
   async containers(): Promise<readonly MountingContainer[]> {
     const listed = await this.#list({ all: true, filters: { status: ["running", "paused"] } });
-    return listed.map(({ Id, Names, State, Mounts }) => ({
+    return listed.map(({ Id, Names, State, Mounts, Labels }) => ({
       id: Id,
       name: Names[0]?.replace(/^\//u, "") ?? Id,
+      service: Labels?.[SLOT_LABEL]?.replace(/\.[^.]*$/u, "") ?? "",
       isPaused: State === "paused",
       mounts: Mounts.map(({ Name, Source, RW }) => ({
         volume: Name || null,

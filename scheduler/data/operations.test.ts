@@ -428,6 +428,21 @@ test("an install on a dead node holds up no other move from its source", () => {
   expect(cluster.task("j", "two", 1).node).toBe(idOf("c"));
 });
 
+test.each([
+  ["a", { stopping: ["j.db"], cleared: [] }],
+  ["b", { stopping: [], cleared: [{ name: "j_more" }] }],
+])("a download on %s knows what its install will stop and clear", (node, ahead) => {
+  const cluster = new DataCluster(db({ volumes: [named("db"), named("more")] }));
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  const target = { name: "t", repository: "/t", everyMs: null, keep };
+  cluster.apply({ kind: "backup-target-put", target });
+  if (node === "b") cluster.liveness("a", "down");
+  const from = { target: "t", snapshot: "0".repeat(64), dateMs: 1 };
+  cluster.ask({ kind: "restore", ...DB, others: [], node: idOf(node), ...from });
+  cluster.run("download");
+  expect(ordersOf(cluster.state, idOf(node))).toMatchObject([{ kind: "download", ...ahead }]);
+});
+
 test("a restore that waits for a dead node holds up no backup", () => {
   const cluster = new DataCluster(db());
   const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };

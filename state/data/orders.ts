@@ -8,9 +8,11 @@ import {
   type DataOrder,
   type DataState,
   IN_PLACE,
+  isTakeover,
   type KeptData,
   keyOf,
   openOperations,
+  type OrderOf,
   WORK,
 } from "./records.ts";
 
@@ -58,6 +60,26 @@ export function recordsOf(
 
 const READS = { precopy: "live", final: "stopped", send: "capture" } as const;
 
+/** On the owner, an install follows the stop of the dataset. Elsewhere, it clears what it lacks. */
+function aheadOfInstall(
+  state: DataState,
+  operation: DataOperation,
+  node: NodeId,
+): Pick<OrderOf<"stage">, "cleared" | "stopping"> {
+  const records = isTakeover(operation) ? recordsOf(state, operation) : [];
+  if (node === operation.source && records[0] !== undefined) {
+    const { services, tasks } = datasetOf(state, records[0]);
+    const names = [
+      ...services.map(({ job, service }) => `${job.name}.${service.name}`),
+      ...tasks.map(({ job, service }) => `${job}.${service}`),
+    ];
+    return { cleared: [], stopping: [...new Set(names)] };
+  }
+  const own = new Set(records.filter((record) => !isHostFolder(state, record)).map(keyOf));
+  const empty = operation.volumes.filter((each) => !each.isCovered && own.has(keyOf(each)));
+  return { cleared: empty.flatMap(({ parts }) => parts), stopping: [] };
+}
+
 function orderOf(state: DataState, operation: DataOperation, node: NodeId): DataOrder | null {
   const { phase, request, source, targets, generation } = operation;
   const volumes = operation.volumes.filter(({ isCovered }) => isCovered);
@@ -72,31 +94,36 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
   const records = recordsOf(state, operation);
   const { maxPauseMs, bytesPerSecond } = protectionOf(state, records);
   if (phase === "capture") return { ...order, kind: "capture", maxPauseMs };
+  const ahead = aheadOfInstall(state, operation, node);
   if (from !== null && source !== null) {
     const users = from === "live" && records[0] ? datasetOf(state, records[0]).services : [];
     const services = users.map(({ job, service }) => ({ job: job.name, service: service.name }));
     const limit = from === "capture" ? bytesPerSecond : null;
-    return { ...order, kind: "fetch", from, source, generation, bytesPerSecond: limit, services };
-  }
-  if (phase === "stage")
-    return { ...order, kind: "stage", generation: generation === IN_PLACE ? null : generation };
-  if (phase === "install") {
-    const own = new Set(records.filter((record) => !isHostFolder(state, record)).map(keyOf));
-    const empty = operation.volumes.filter(
-      (each) => !each.isCovered && node !== source && own.has(keyOf(each)),
-    );
     return {
       ...order,
-      kind: "install",
-      cleared: empty.flatMap(({ parts }) => parts),
-      aside: asideOf(operation),
+      ...ahead,
+      kind: "fetch",
+      from,
+      source,
+      generation,
+      bytesPerSecond: limit,
+      services,
     };
   }
+  if (phase === "stage")
+    return {
+      ...order,
+      ...ahead,
+      kind: "stage",
+      generation: generation === IN_PLACE ? null : generation,
+    };
+  if (phase === "install")
+    return { ...order, kind: "install", cleared: ahead.cleared, aside: asideOf(operation) };
   if (request.kind === "delete") return { ...order, kind: "remove", name: request.name };
   const target = "target" in request ? state.backupTargets.get(request.target) : undefined;
   if (target === undefined) return null;
   if (request.kind === "restore")
-    return { ...order, kind: "download", target, snapshot: request.snapshot };
+    return { ...order, ...ahead, kind: "download", target, snapshot: request.snapshot };
   return {
     ...order,
     kind: "upload",

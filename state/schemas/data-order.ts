@@ -45,6 +45,12 @@ export const volumePartsSchema = z.object({
 });
 
 const order = z.object({ id: text, operation: generationSchema, parts: z.array(partSchema) });
+/** An order before an install. It fails if that would, because an install has no way back. */
+const beforeInstall = order.extend({
+  cleared: z.array(partSchema),
+  /** The services, as `JOB.SERVICE`, whose tasks on this node stop before the install. */
+  stopping: z.array(text),
+});
 /** `live`: containers may write meanwhile. `stopped`: none may run, and nothing may be missed. */
 const from = z.enum(["live", "stopped", "capture"]);
 
@@ -60,7 +66,7 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
   /** Lets these nodes read the parts. It has no result. */
   order.extend({ kind: z.literal("serve"), from, to: z.array(nodeIdSchema) }),
   /** Reads a capture into `generation`, or the source's own data into the incoming data. */
-  order.extend({
+  beforeInstall.extend({
     kind: z.literal("fetch"),
     from,
     source: nodeIdSchema,
@@ -70,7 +76,7 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     services: z.array(z.object({ job: text, service: text })),
   }),
   /** Copies a generation to the incoming data. Null means what was left in the parts' places. */
-  order.extend({ kind: z.literal("stage"), generation: generationSchema.nullable() }),
+  beforeInstall.extend({ kind: z.literal("stage"), generation: generationSchema.nullable() }),
   /**
    * Puts the incoming data in place, and empties the places of `cleared`. What was there becomes
    * the generation `aside`. The node tries until it succeeds, and never does it twice.
@@ -102,7 +108,7 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     dateMs: z.int(),
   }),
   /** Reads a snapshot into the incoming data. */
-  order.extend({ kind: z.literal("download"), target: backupTargetSchema, snapshot: text }),
+  beforeInstall.extend({ kind: z.literal("download"), target: backupTargetSchema, snapshot: text }),
 ]);
 
 export const dataResultSchema = z.object({

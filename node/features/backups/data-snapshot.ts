@@ -2,7 +2,7 @@ import { realpath, rename } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { sum } from "../../../lib/collections.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { requireInstallable } from "../../../runtime/data/checks.ts";
+import { requireClearWay } from "../../../runtime/data/install.ts";
 import type { Place } from "../../../runtime/data/places.ts";
 import { keepingReserve, requireRoom } from "../../../runtime/data/room.ts";
 import {
@@ -75,7 +75,7 @@ export async function uploadData(
 export async function downloadData(
   access: Access,
   { host, places }: { readonly host: DataHost; readonly places: readonly Place[] },
-  { snapshot: id, operation }: OrderOf<"download">,
+  { snapshot: id, operation, ...ahead }: OrderOf<"download">,
   progress: Work["progress"],
 ): Promise<DataResult> {
   const listing = await listSnapshots(access);
@@ -93,7 +93,7 @@ export async function downloadData(
       leftMs: doneBytes > totalBytes / 100 ? Math.round(leftMs) : null,
     });
   };
-  for (const place of places) await requireInstallable(host, place);
+  await requireClearWay(host, places, ahead);
   for (const { place, saved } of wanted) {
     const incoming = await openIncoming(place);
     await removeTree(incoming, access.signal);
@@ -102,9 +102,10 @@ export async function downloadData(
     const write = (signal: AbortSignal): Promise<void> =>
       restorePart({ ...access, signal }, { ...saved, id }, incoming, onWritten);
     await keepingReserve([place], access.signal, write, () => removeTree(incoming));
-    await sealIncoming(place, operation, access.signal);
     bytes[place.part.id] = await treeBytes(incoming, access.signal);
   }
+  await requireClearWay(host, places, ahead);
+  for (const place of places) await sealIncoming(place, operation, access.signal);
   return { bytes };
 }
 

@@ -6,6 +6,7 @@ import { outputOf } from "../../../io/programs.ts";
 import { present } from "../../../lib/assert.ts";
 import type { Place } from "../../../runtime/data/places.ts";
 import { captureFolder, dataIn, incomingFolder, sealOf } from "../../../runtime/data/store.ts";
+import type { Part } from "../../../state/data/records.ts";
 import { need } from "../../../test/needs/need.ts";
 import { restic18Program } from "../../../test/needs/newer.ts";
 import { pathOf } from "../../../test/needs/programs.ts";
@@ -59,13 +60,13 @@ function upload(dateMs: number): Promise<unknown> {
   );
 }
 
-async function download(place: Place): Promise<string> {
+async function download(place: Place, cleared: readonly Part[] = []): Promise<string> {
   const { id } = present((await listSnapshots(access)).snapshots[0], "there is a snapshot");
   const host = { folder: join(folder, "node"), docker: () => null };
   await downloadData(
     access,
     { host, places: [place] },
-    { ...ORDER, kind: "download", snapshot: id },
+    { ...ORDER, kind: "download", snapshot: id, cleared, stopping: [] },
     () => {},
   );
   return dataIn(incomingFolder(place));
@@ -127,6 +128,12 @@ describe.each([
     expect(await outputOf("cat", [await download(placeOn("b", "/data/inner/file"))])).toBe("2\n");
     await expect(download(placeOn("b", "/data/outside"))).rejects.toThrow("does not have");
     expect(sealOf(incomingFolder(placeOn("b")))).toBeNull();
+  });
+
+  test("a download fails if the install could not follow it", async () => {
+    mkdirSync(join(folder, "node/runtime"), { recursive: true });
+    const cleared = [{ kind: "path", id: "own", path: join(folder, "node") }] as const;
+    await expect(download(placeOn("b"), cleared)).rejects.toThrow("the node itself needs");
   });
 
   test("an incomplete snapshot does not count, and is pruned despite a stale lock", async () => {

@@ -9,7 +9,14 @@ import { OrderRunner } from "./runner.ts";
 
 const DB: Part = { kind: "path", id: "db", path: "/db" };
 const BASE = { operation: "op", parts: [DB] };
-const STAGE: DataOrder = { ...BASE, id: "stage", kind: "stage", generation: null };
+const STAGE: DataOrder = {
+  ...BASE,
+  id: "stage",
+  kind: "stage",
+  generation: null,
+  cleared: [],
+  stopping: [],
+};
 const INSTALL: DataOrder = { ...BASE, id: "install", kind: "install", cleared: [], aside: "a" };
 const DROP: DataOrder = { ...BASE, id: "drop", kind: "drop", what: "generation", generation: "g" };
 const REMOVE: DataOrder = { ...BASE, id: "remove", kind: "remove", name: "db" };

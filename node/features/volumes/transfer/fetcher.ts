@@ -1,9 +1,8 @@
-import { requireInstallable } from "../../../../runtime/data/checks.ts";
+import { requireClearWay } from "../../../../runtime/data/install.ts";
 import { type Place, placesOf } from "../../../../runtime/data/places.ts";
 import { keepingReserve } from "../../../../runtime/data/room.ts";
 import { incomingFolder, sealIncoming, unfinishedFolder } from "../../../../runtime/data/store.ts";
 import { removeTree } from "../../../../runtime/data/tools.ts";
-import { requireUnused } from "../../../../runtime/data/users.ts";
 import type { DataHost, Work } from "../../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../../state/data/records.ts";
 import { receive } from "./arrival.ts";
@@ -38,7 +37,7 @@ export class Fetcher {
   async fetch(order: OrderOf<"fetch">, work: Work): Promise<DataResult> {
     const { from, generation } = order;
     const places = await placesOf(this.#parts.host, order.parts);
-    if (from !== "capture") await this.#requireFree(places);
+    if (from !== "capture") await requireClearWay(this.#parts.host, places, order);
     const abilities = await ownAbilities(work.signal);
     const meter = new Meter(work.progress);
     const read = (signal: AbortSignal): Promise<Sizes> => {
@@ -61,12 +60,6 @@ export class Fetcher {
       if (from === "capture") await free();
       throw error;
     }
-  }
-
-  /** After the change of owner, nothing may be in the way of the install. */
-  async #requireFree(places: readonly Place[]): Promise<void> {
-    for (const place of places) await requireInstallable(this.#parts.host, place);
-    await requireUnused(this.#parts.host, places, "any");
   }
 
   async #precopy(

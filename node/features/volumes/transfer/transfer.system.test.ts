@@ -94,7 +94,7 @@ async function transfer(
   const usual = { source: ONE, generation: "g1", bytesPerSecond: null, services: [] };
   try {
     return await fetcher.fetch(
-      { ...order, ...usual, kind: "fetch", parts: [to.part], ...more },
+      { ...order, ...usual, cleared: [], stopping: [], kind: "fetch", parts: [to.part], ...more },
       { signal, progress },
     );
   } finally {
