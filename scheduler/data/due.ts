@@ -3,6 +3,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { CommandOf } from "../../state/command.ts";
 import { type Dataset, datasetsOf } from "../../state/data/dataset.ts";
 import { copiesOf } from "../../state/data/kept.ts";
+import { recordsOf } from "../../state/data/orders.ts";
 import { protectionOf, wantsBackup, wantsCopies } from "../../state/data/protection.ts";
 import {
   type BackupTarget,
@@ -80,6 +81,23 @@ function mayTry(last: DataOperation | undefined, retryMs: number, now: Millis): 
   );
 }
 
+/**
+ * Whether to put off a capture that has needed too long a pause, because the next one will probably
+ * freeze the services in vain too. The wait is as long as it was overdue, so it doubles.
+ */
+function backsOff(
+  state: ClusterState,
+  last: DataOperation | undefined,
+  { dueMs, everyMs }: { readonly dueMs: Millis; readonly everyMs: number },
+  now: Millis,
+): boolean {
+  if (last?.failure?.details["maxPauseMs"] === undefined) return false;
+  return (
+    last.failure.details["maxPauseMs"] === protectionOf(state, recordsOf(state, last)).maxPauseMs &&
+    now < last.phaseAtMs + Math.min(everyMs, last.phaseAtMs - dueMs)
+  );
+}
+
 function dueCopy(
   state: ClusterState,
   record: VolumeRecord,
@@ -99,13 +117,10 @@ function dueCopy(
   const fresh = Math.min(...records.map(freshOf));
   if (fresh >= copies || fresh >= otherMachines(state, record).length) return null;
   if (now < record.createdAtMs + REST_MS || records.some(({ isPartial }) => isPartial)) return null;
-  if (
-    !mayTry(
-      past.findLast((each) => each.request.kind !== "backup" && !isOpen(each)),
-      Math.min(everyMs, RETRY_MS),
-      now,
-    )
-  )
+  const last = past.findLast((each) => each.request.kind !== "backup" && !isOpen(each));
+  if (!mayTry(last, Math.min(everyMs, RETRY_MS), now)) return null;
+  const times = copiesOf(state, record).map(({ atMs }) => atMs + everyMs);
+  if (backsOff(state, last, { dueMs: Math.max(record.createdAtMs, ...times), everyMs }, now))
     return null;
   return { kind: "copy", volume: record.name, slot: record.slot };
 }
@@ -137,7 +152,7 @@ function dueRecovery(
 /** Between two rounds, new data gets its first backup, and failures are tried again. */
 function* dueBackups(
   state: ClusterState,
-  { name: target, everyMs, roundAtMs, savedAtMs }: BackupTarget,
+  { name: target, everyMs, roundAtMs, savedAtMs, createdAtMs }: BackupTarget,
   now: Millis,
 ): Iterable<Due> {
   const past = operationsWith(state, target);
@@ -155,10 +170,14 @@ function* dueBackups(
     last === undefined || last.phase === "done" || now >= last.phaseAtMs + RETRY_MS;
   for (const [record, dataset] of datasetsOf(state, behind)) {
     const own = operationsOn(state, dataset.records);
+    const last = own.findLast((each) => past.includes(each));
+    const firstMs = Math.max(record.createdAtMs, createdAtMs);
+    const dueMs = savedAt(record) < 0 ? firstMs : Math.min(roundAtMs, savedAt(record) + everyMs);
     if (
       !own.some(isOpen) &&
       now >= record.createdAtMs + REST_MS &&
-      isRested(own.findLast((each) => past.includes(each)))
+      isRested(last) &&
+      !backsOff(state, last, { dueMs, everyMs }, now)
     )
       yield scheduled({ kind: "backup", volume: record.name, slot: record.slot, target });
   }

@@ -15,7 +15,6 @@ import { dueRequests } from "./due.ts";
 import { nextStep } from "./steps.ts";
 
 const DB = { volume: "j_db", slot: 1 };
-const FULL = { failure: fault("data-unwritable", "The disk is full", "") };
 const MOUNT = { readOnly: false, shared: false };
 const named = (name: string): VolumeSpec => ({
   kind: "named",
@@ -33,6 +32,8 @@ class DataCluster extends TestCluster {
   readonly full = new Set<string>();
   /** These nodes never end an order. */
   readonly silent = new Set<string>();
+  /** What the nodes in `full` report. */
+  failure = fault("data-unwritable", "The disk is full", "");
 
   constructor(...services: readonly ServiceSpec[]) {
     super();
@@ -79,7 +80,7 @@ class DataCluster extends TestCluster {
             node,
             order,
             result: this.full.has(name)
-              ? FULL
+              ? { failure: this.failure }
               : kind === "capture"
                 ? { bytes: { "j_db.1": 1 } }
                 : {},
@@ -341,6 +342,30 @@ test("a round backs up the data before the state, and tries a failure again", ()
   expect(cluster.state.backupTargets.get("t")?.savedAtMs).toBe(cluster.now);
   expect([...dueRequests(cluster.state, cluster.now + 3_600_000)]).toEqual([]);
 });
+
+test.each(["copy", "backup"])(
+  "a %s that needs too long a pause is tried ever more rarely",
+  (kind) => {
+    const setting = { target: null, copies: kind === "copy" ? 1 : 0, everyMs: 7_200_000 };
+    const cluster = new DataCluster(db({ protection: [setting] }));
+    const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+    const target = { name: "t", repository: "/t", everyMs: setting.everyMs, keep };
+    if (kind === "backup") cluster.apply({ kind: "backup-target-put", target });
+    cluster.failure = fault("conflict", "The pause is too long", "", { maxPauseMs: 5_000 });
+    cluster.full.add("a");
+    const triesIn = (minutes: number): number =>
+      Array.from({ length: minutes }).filter(() => {
+        cluster.wait(60_000);
+        return [...cluster.state.dataOperations.values()].some(
+          ({ request, createdAtMs }) => request.kind === kind && createdAtMs === cluster.now,
+        );
+      }).length;
+    expect(triesIn(130)).toBeOneOf([6, 7]);
+    expect(triesIn(240)).toBe(2);
+    cluster.put("j", db({ protection: [{ ...setting, maxPauseMs: 9_000 }] }));
+    expect(triesIn(6)).toBeGreaterThan(0);
+  },
+);
 
 const HOME = "/var/lib/orch-data/j";
 const folder = (path: string): VolumeSpec => ({
