@@ -27,6 +27,8 @@ export interface CopyFacts extends Schedule {
   readonly wanted: number;
   /** The moments of the copies on other nodes that are up, the newest first. */
   readonly timesMs: readonly Millis[];
+  /** The target of a backup that uses the capture, so that no copy can begin. */
+  readonly waitsFor: string | null;
   /** Counts the machines that could take a copy. */
   readonly machines: () => number;
   /** Whether there are copies, and each is on a node with the data of another replica. */
@@ -176,7 +178,7 @@ function* lateCopy(
   copies: CopyFacts,
   clock: Clock,
 ): Iterable<Draft> {
-  const { wanted, timesMs, everyMs } = copies;
+  const { wanted, timesMs, everyMs, waitsFor } = copies;
   const oldestMs = timesMs[wanted - 1] ?? null;
   if (!isLate(oldestMs, copies, clock)) {
     if (copies.isBesideReplicas)
@@ -203,12 +205,15 @@ function* lateCopy(
       machines < wanted
         ? `${few} can take a copy. Add a node or bring one back, or lower \`copies\``
         : null,
-      whyLate(copies),
+      waitsFor === null ? whyLate(copies) : `The next one waits for the backup to ${waitsFor}`,
       newestMs === undefined
         ? "No node that is up has a copy"
         : `The newest copy is ${clock.ageOf(newestMs)} old, and one is due every ${spanInWords(everyMs)}`,
     ),
-    remedy: machines < wanted ? null : advice("Copy it now", "volume", "copy", ...words),
+    remedy:
+      machines < wanted || waitsFor !== null
+        ? null
+        : advice("Copy it now", "volume", "copy", ...words),
     diagnosis: SEE_VOLUMES,
   };
 }

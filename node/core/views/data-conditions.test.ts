@@ -83,6 +83,20 @@ test.each([
   expect(scene.problems).toEqual([]);
 });
 
+test("a copy that waits for a long upload becomes late, and says so", () => {
+  const scene = new DataScene().startOnB(database({ copies: 1, everyMs: 20_000 }));
+  scene.reports.set("upload", {});
+  scene.write({ kind: "backup-target-put", target: { ...TARGET, everyMs: 86_400_000 } });
+  scene.world.pass(110_000);
+  expect(find(scene, "copy-late")).toMatchObject({
+    cause: expect.stringContaining("waits for the backup to far"),
+    remedy: null,
+  });
+  scene.reports.clear();
+  scene.world.pass(30_000);
+  expect(scene.problems).toEqual([]);
+});
+
 test("copies that no machine can take are missing, and have no remedy", () => {
   const scene = new DataScene().startOnB(database({ copies: 2 }));
   scene.world.pass(70_000);

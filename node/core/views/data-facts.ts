@@ -24,6 +24,7 @@ import {
   openOperations,
   operationsOn,
   operationsWith,
+  takesTurn,
 } from "../../../state/data/records.ts";
 import { isReady, replicaOn } from "../../../state/data/verdict.ts";
 import type { Job } from "../../../state/jobs/job.ts";
@@ -121,6 +122,7 @@ function copyFacts(
 ): CopyFacts | null {
   const { copies: wanted, everyMs } = protectionOf(state, [record]);
   if (wanted === 0) return null;
+  const first = past.find(takesTurn)?.request;
   const copies = copiesOf(state, record).filter(
     ({ node }) => node !== record.node && isReady(state, node),
   );
@@ -129,6 +131,7 @@ function copyFacts(
     everyMs,
     sinceMs: sinceMs + state.dateOffsetMs,
     timesMs: copies.map(({ atMs }) => atMs + state.dateOffsetMs),
+    waitsFor: first?.kind === "backup" ? first.target : null,
     machines: () => otherMachines(state, record).length,
     isBesideReplicas:
       copies.length > 0 && copies.every(({ node }) => replicaOn(state, [record], node) !== null),
