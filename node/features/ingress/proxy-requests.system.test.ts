@@ -294,6 +294,10 @@ test("no request fails when the configuration of 75d1a11 is replaced, or comes b
   );
   const change = async (next: Proxy): Promise<void> => {
     const [post, { pid }] = [await keptConnection(), await new Admin(folder).info()];
+    // This request has chosen its backend before the change, and connects after it.
+    const headers = { host: "shop.test", expect: "100-continue", "content-length": 1 };
+    const slow = request({ createConnection: () => connectTls(TLS), method: "POST", headers });
+    await once(slow, "continue");
     const changed = new AbortController();
     const load = VERSIONS.map(async (version) => {
       const seen = new Set<string>();
@@ -306,6 +310,8 @@ test("no request fails when the configuration of 75d1a11 is replaced, or comes b
     await supply(proxy).finally(() => changed.abort());
     expect((await new Admin(folder).info()).pid).not.toBe(pid);
     expect(await post("/")).toBe(200);
+    const [late] = await once(slow.end("a"), "response");
+    expect([late.statusCode, await text(late)]).toEqual([200, "fine"]);
     expect(await Promise.all(load)).toEqual([["200 200 200"], ["200 200 200"]]);
   };
   await change(new released.Proxy(parts));

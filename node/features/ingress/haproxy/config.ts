@@ -124,7 +124,7 @@ function frontends(setup: ProxySetup): string {
       http-request add-header x-forwarded-port ${httpsPort}
       http-request add-header x-forwarded-host %[req.fhdr(host)]
       # The maps of a process that was replaced no longer change.
-      use_backend successor if { stopping }
+      use_backend hop if { stopping }
       .if version_atleast(3.0)
         default_backend tasks
       .else
@@ -144,16 +144,12 @@ function hop(setup: ProxySetup): string {
   return `
     backend hop
       ${gather}
-      server hop ${innerAddress(setup, "hop")}
-
-    backend successor
-      ${gather}
       balance first
       retries 1
       option redispatch 1
       ${destination("txn.pool")}
       server hop ${innerAddress(setup, "hop")}
-      # There may be no next process, or one of a release without that socket.
+      # This process may have stopped, and a next one may be missing or lack that socket.
       server service 0.0.0.0:0
 
     ${innerFrontend("hop")}
