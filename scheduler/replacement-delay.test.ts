@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { replacementDelayMs, LEASE_MS } from "../state/nodes/lease.ts";
-import { serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
+import { idOf, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 import { schedule } from "./schedule.ts";
 
 const GRACE_MS = 10_000;
@@ -82,6 +82,28 @@ describe("the slot of a lost at-most-one task", () => {
     cluster.settle();
     expect(cluster.task("j", "s", 1).state).toBe("running");
   });
+
+  it.each(["at-least-one", "at-most-one"] as const)(
+    "does not wait for an %s task of an earlier outage",
+    (partition) => {
+      const cluster = new TestCluster();
+      cluster.admit("a");
+      cluster.put("j", serviceSpec("s", { partition }));
+      cluster.settle();
+      cluster.liveness("a", "down");
+      cluster.liveness("a", "ready", []);
+      cluster.now += DELAY_MS;
+      cluster.put("j", serviceSpec("s", { partition: "at-most-one" }));
+      cluster.settle();
+      expect(cluster.task("j", "s", 1)).toMatchObject({ state: "running", node: idOf("a") });
+      cluster.admit("b");
+      cluster.liveness("a", "down");
+      cluster.lostSinceMs = cluster.now;
+      cluster.now += DELAY_MS;
+      cluster.settle();
+      expect(cluster.task("j", "s", 1)).toMatchObject({ state: "running", node: idOf("b") });
+    },
+  );
 
   it("waits until the node is back if the lost task has no lease that would end it", () => {
     const cluster = new TestCluster();

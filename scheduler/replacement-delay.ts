@@ -37,14 +37,15 @@ export function replacementDelay(
     if (task.node === null || !isUnobserved(task)) continue;
     const node = state.nodes.get(task.node);
     const nodeName = node?.name ?? null;
+    const hasEnded = tasks.indexOf(task) < placed;
     if (task.spec.partition === "at-most-one") {
       const untilMs = lostSince(task.id) + replacementDelayMs(task.spec.stopGraceMs);
       if (untilMs > now) return { code: "replacement-delay", untilMs, task: task.id, nodeName };
       // The watchdog also needs the engine to end a container. So the container may keep running
       // until the engine is back.
-      if (mayLackWatchdog(task, node) && tasks.indexOf(task) >= placed)
+      if (mayLackWatchdog(task, node) && !hasEnded)
         return { code: "replacement-delay", untilMs: null, task: task.id, nodeName };
-    } else if (node?.liveness === "down") {
+    } else if (node?.liveness === "down" && !hasEnded) {
       // The task has no lease that would end it. So the slot stays empty until the node is back.
       return { code: "replacement-delay", untilMs: null, task: task.id, nodeName };
     }
