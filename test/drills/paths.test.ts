@@ -70,7 +70,7 @@ test("a change of labels and a drain name the anonymous volume that stays behind
   await one.sh(`docker load -i ${machines.client.folder}/cache.tar; orch node label m1 old=yes`);
   const deploy = { placement: { constraints: ["node.labels.old != yes"] } };
   await run("cache", { cache: server(null, { image: "cache:1", deploy }) });
-  const warning = "cache.cache.1 moves without the anonymous volume that its image declares";
+  const warning = "cache.cache.1 moves without its anonymous volume at /cache";
   await one.sh("orch node label m1 old-");
   expect((await one.attempt("orch node label m2 old=yes")).stderr).toContain(warning);
   await expect.poll(() => nodesOf("cache"), SLOW).toEqual(["m1"]);
