@@ -134,11 +134,21 @@ function lacksStep(state: ClusterState, job: Job, task: Task): boolean {
         each.service === task.service && each.startedAtMs !== null && !isOutdated(job, each),
     );
   if (task.released !== null || (hasRun && state.featureLevel >= 3)) return false;
-  return task.spec.dependsOn.some(
+  return awaitsFailedStep(state, job, task.spec);
+}
+
+function awaitsFailedStep(state: ClusterState, job: Job, { dependsOn }: ServiceSpec): boolean {
+  return dependsOn.some(
     ({ service, condition }) =>
       condition === "completed" &&
       state.tasksOfSlot(job.name, service, 1).at(-1)?.state === "failed",
   );
+}
+
+/** Whether an update leaves slots their old version. Below level 3 it waits for a failed step. */
+function keepsOld(state: ClusterState, job: Job, service: ServiceSpec): boolean {
+  if (openRollout(job, service.name)?.state === "paused") return true;
+  return state.featureLevel < 3 && awaitsFailedStep(state, job, service);
 }
 
 /**
@@ -187,9 +197,7 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
         if (newest !== undefined && (lacksData(newest) || waitsInVain(newest, job))) continue;
         if (newest !== undefined && lacksStep(state, job, newest)) continue;
         if (lacksGpu(state, newest)) continue;
-        // A paused update leaves a slot its old version.
-        const isPaused = openRollout(job, service.name)?.state === "paused";
-        const oldFails = isPaused && newest !== undefined && cannotLast(newest.spec);
+        const oldFails = keepsOld(state, job, service) && newest && cannotLast(newest.spec);
         if (count !== 1 && !fails && !oldFails) return `${name} runs ${count} times`;
         if (count > 1) return `${name} runs ${count} times`;
         running.delete(name);
