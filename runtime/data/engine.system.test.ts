@@ -15,10 +15,12 @@ import { pathOf } from "../../test/needs/programs.ts";
 import { connect } from "../docker/client.ts";
 import type { VolumeDriver } from "../docker/data-engine.ts";
 import { DockerDriver } from "../docker/driver.ts";
+import { setFreezer } from "../docker/freezer.ts";
 import { CLUSTER_LABEL, SLOT_LABEL } from "../docker/spec.ts";
 import { capture } from "./capture/client.ts";
 import { resumeLeftPaused } from "./capture/pause-notes.ts";
 import { drop, remove } from "./drop.ts";
+import { engineOf } from "./engine.ts";
 import { install } from "./install.ts";
 import { type Place, placeOf } from "./places.ts";
 import { stage } from "./stage.ts";
@@ -143,6 +145,40 @@ test("a capture that needs too long a pause is discarded", async () => {
   await expect(taking).rejects.toMatchObject({ fault: { details: { maxPauseMs: 500 } } });
   expect(await statesOf(writer)).toEqual(["running"]);
   expect(sealOf(captureFolder(place))).toBeNull();
+});
+
+test("a container runs again although a pause may catch a health check at its start", async () => {
+  const container = await client.createContainer({
+    Image: IMAGE,
+    Cmd: ["sleep", "200"],
+    Healthcheck: { Test: ["CMD", "true"], Interval: 5e6, Timeout: 60e9 },
+    HostConfig: { Binds: ["checked:/a"], NetworkMode: "none" },
+  });
+  await container.start();
+  const place = await volume("checked");
+  try {
+    for (const round of "abcdef") {
+      shell(place.live, `touch ${round}`);
+      await capture(host, { ...captureOrder(round, place), maxPauseMs: 30_000 }, WORK);
+      await expect
+        .poll(async () => (await container.inspect()).State.Health?.Status)
+        .toBe("healthy");
+    }
+  } finally {
+    // A frozen container cannot be removed.
+    setFreezer(container.id, "thawed");
+  }
+});
+
+test.each(["running", "paused"])("a %s container is resumed from any freezer", async (state) => {
+  const container = await start([]);
+  const engine = await engineOf(host);
+  if (state === "paused") await container.pause();
+  setFreezer(container.id, state === "paused" ? "thawed" : "frozen");
+  await engine.resume(container.id);
+  expect(await statesOf(container)).toEqual(["running"]);
+  expect(await engine.pause(container.id, WORK.signal)).toBe(true);
+  await container.unpause();
 });
 
 test.each(["node", "capture", "both", "unit"])(

@@ -4,6 +4,7 @@ import { z } from "zod";
 import { messageOf, OrchError } from "../../lib/errors.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, connect, statusOf, unavailable, withTimeout } from "./client.ts";
+import { setFreezer } from "./freezer.ts";
 import { CLUSTER_LABEL, SLOT_LABEL } from "./spec.ts";
 import { dockerVolumes } from "./volume-store.ts";
 
@@ -25,6 +26,8 @@ export interface MountingContainer {
   }[];
 }
 
+/** How long each try waits for the engine before it thaws the container itself. */
+const UNPAUSE_MS = [300, 2_000, 10_000];
 const NOT_FROZEN = /unable to freeze/u;
 
 const infoSchema = z.object({ Name: z.string(), DockerRootDir: z.string() });
@@ -118,13 +121,30 @@ export class DataEngine {
     }
   }
 
-  /** Does nothing if the container is not paused. */
+  /**
+   * Does nothing if the container is not paused. A health check or an exec that starts during the
+   * pause is frozen too, and the engine's unpause then waits for it for ever. So a slow unpause is
+   * helped by a thaw. The engine then fails, because it unpauses only a frozen container.
+   */
   async resume(id: string): Promise<void> {
     const container = this.#client.getContainer(id);
-    const call = (): Promise<unknown> =>
-      container.unpause().catch(async (error: unknown) => {
-        if ((await container.inspect()).State.Paused) throw error;
-      });
+    const call = async (): Promise<void> => {
+      let failure: unknown;
+      for (const [tries, waitMs] of UNPAUSE_MS.entries()) {
+        if (tries > 0) setFreezer(id, "frozen");
+        const thaw = setTimeout(setFreezer, waitMs, id, "thawed");
+        try {
+          return void (await container.unpause());
+        } catch (error) {
+          failure = error;
+        } finally {
+          clearTimeout(thaw);
+        }
+        setFreezer(id, "thawed");
+        if (!(await container.inspect()).State.Paused) return;
+      }
+      throw failure;
+    };
     await this.#call("resume a container", call, [404]);
   }
 
