@@ -21,6 +21,8 @@ export interface Schedule {
 export interface BackupFacts extends Schedule {
   readonly target: string;
   readonly atMs: Millis | null;
+  /** The repository of a restore of the cluster that is not complete. It holds up all backups. */
+  readonly restoreFrom: string | null;
 }
 
 export interface CopyFacts extends Schedule {
@@ -140,6 +142,7 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       "--node",
       nodeName,
     ),
+    diagnosis: advice("See all old data", "volume", "ls", "--kept"),
   };
 }
 
@@ -219,17 +222,19 @@ function* lateCopy(
 }
 
 export function* lateBackup(title: string, backup: BackupFacts, clock: Clock): Iterable<Draft> {
-  const { target, atMs } = backup;
+  const { target, atMs, restoreFrom } = backup;
   if (!isLate(atMs, backup, clock)) return;
   yield {
     code: "backup-late",
     severity: "warning",
     summary: `The backup of ${title} to ${target} is late`,
     cause: sentences(
-      whyLate(backup),
+      restoreFrom === null
+        ? whyLate(backup)
+        : `The restore of the cluster is not complete. Repeat \`orch cluster restore --from ${restoreFrom}\` with its password`,
       atMs === null ? "There is none yet" : `The newest one is ${clock.ageOf(atMs)} old`,
     ),
-    remedy: advice("Back up now", "backup", "run", target),
+    remedy: restoreFrom === null ? advice("Back up now", "backup", "run", target) : null,
     diagnosis: advice("See the backups", "backup", "ls"),
   };
 }

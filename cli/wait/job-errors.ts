@@ -68,7 +68,7 @@ export function failedError(
     ? commandsOf(own).map((each) => `${each.purpose}: \`${each.command}\`.`)
     : [];
   const next = isUpdate
-    ? "`orch run` tries again, with the same or a corrected file."
+    ? "To try again, with the same or a corrected file, repeat `orch run` with the same flags."
     : nextStep(seen.job);
   const rollouts = services.flatMap((each) =>
     each.rollout?.failure && each.rollout.version >= version

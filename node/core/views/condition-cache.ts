@@ -93,7 +93,8 @@ export class ConditionCache {
     const { dataChanges, nodeChanges, volumes, backupTargets } = this.#state;
     const targets = Array.from(
       backupTargets.values(),
-      ({ name, everyMs, createdAtMs }) => `${name} ${everyMs} ${createdAtMs}`,
+      ({ name, everyMs, createdAtMs, restoring }) =>
+        `${name} ${everyMs} ${createdAtMs} ${!restoring}`,
     ).join();
     const changes = `${dataChanges} ${nodeChanges} ${volumes.size} ${targets}`;
     if (changes !== this.#seenData.changes)

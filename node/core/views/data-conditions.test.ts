@@ -83,6 +83,15 @@ test.each([
   expect(scene.problems).toEqual([]);
 });
 
+test("an unfinished restore is the cause of late backups, and no backup is advised", () => {
+  const scene = new DataScene().startOnB(database());
+  const target = { ...TARGET, restoring: { cluster: "old", atMs: 1 } };
+  scene.write({ kind: "backup-target-put", target });
+  scene.world.pass(70_000);
+  const late = { code: "backup-late", cause: expect.stringContaining("--from /far"), remedy: null };
+  expect(scene.conditions()).toMatchObject([late, late]);
+});
+
 test("a copy that waits for a long upload becomes late, and says so", () => {
   const scene = new DataScene().startOnB(database({ copies: 1, everyMs: 20_000 }));
   scene.reports.set("upload", {});

@@ -144,14 +144,16 @@ function copyFacts(
 /** A target without a schedule is never late. */
 function backupFacts(
   { dateOffsetMs }: ClusterState,
-  { name: target, everyMs, createdAtMs }: BackupTarget,
+  { name: target, everyMs, createdAtMs, restoring, repository }: BackupTarget,
   savedAtMs: Millis | null,
   tries: readonly DataOperation[],
   wantedAtMs: Millis,
 ): readonly BackupFacts[] {
   const atMs = savedAtMs === null ? null : savedAtMs + dateOffsetMs;
   const sinceMs = Math.max(wantedAtMs, createdAtMs) + dateOffsetMs;
-  return everyMs === null ? [] : [{ target, everyMs, atMs, sinceMs, ...outcomeOf(tries) }];
+  if (everyMs === null) return [];
+  const restoreFrom = restoring ? repository : null;
+  return [{ target, everyMs, atMs, sinceMs, restoreFrom, ...outcomeOf(tries) }];
 }
 
 /** The conditions that belong to no job. Some follow from reports that are not in the state. */
