@@ -35,7 +35,8 @@ export async function deploy(
 ): Promise<void> {
   const compose = {
     services: { main: { ...service, volumes: [`data:${target}`] } },
-    volumes: { data: {} },
+    // The default limit of copies is below what the servers can send.
+    volumes: { data: { "x-orch": { bandwidth: "10G" } } },
   };
   await lab.laptop.sh(`orch run --name ${job} -`, JSON.stringify(compose));
   await move(lab, job, lab.server(1));
