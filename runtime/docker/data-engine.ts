@@ -122,9 +122,9 @@ export class DataEngine {
   }
 
   /**
-   * Does nothing if the container is not paused. A health check or an exec that starts during the
-   * pause is frozen too, and the engine's unpause then waits for it for ever. So a slow unpause is
-   * helped by a thaw. The engine then fails, because it unpauses only a frozen container.
+   * Does nothing if the container is not paused. A pause also freezes a health check that is
+   * starting, and that check blocks the engine's unpause. So this method thaws the cgroup if the
+   * engine is slow. The next try freezes it first, because the engine unpauses only a frozen one.
    */
   async resume(id: string): Promise<void> {
     const container = this.#client.getContainer(id);

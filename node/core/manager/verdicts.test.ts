@@ -293,7 +293,7 @@ test.each([
   expect([scene.deployment.outcome, scene.problems]).toEqual([outcome, codes]);
 });
 
-test("nobody waits for ever for a removed service whose task cannot stop", () => {
+test("a deployment fails if the task of a removed service cannot stop", () => {
   const scene = new Scene("b");
   scene.deploy(web(on("a")), serviceSpec("old", { ...on("b"), partition: "at-most-one" }));
   const machine = present(scene.world.machines.get(idOf("b")), "it has joined");
