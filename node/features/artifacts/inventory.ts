@@ -1,7 +1,7 @@
 import type { Manifest } from "../../../contract/artifacts.ts";
-import { fault, OrchError } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { askManager, noManager } from "../../ask-manager.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Asker } from "../../network/peers/request.ts";
 import type { Artifacts } from "./artifacts.ts";
@@ -55,10 +55,9 @@ export class Inventory {
 
   /** Puts a question to the manager. Throws OrchError. */
   askManager<Asked, Answer>(asker: Asker<Asked, Answer>, asked: Asked): Promise<Answer> {
-    const { manager } = this.#local.node;
     this.#artifacts.requireLevel();
-    if (manager === null) throw noManager();
-    return asker.one(this.#artifacts.named(manager), asked, AbortSignal.timeout(MANAGER_MS));
+    const signal = AbortSignal.timeout(MANAGER_MS);
+    return askManager(this.#local, (manager) => asker.one(manager, asked, signal), { signal });
   }
 
   /** The state of a new manager may be behind, and what it lacks would be deleted. */
@@ -94,8 +93,4 @@ export function stockOf(
     unwilling: [...answers].flatMap(([id, { mayHold }]) => (mayHold ? [] : id)),
     isWhole: logHolders.every((id) => answers.has(id) && ready.includes(id)),
   };
-}
-
-export function noManager(): OrchError {
-  return new OrchError(fault("no-manager", "The cluster has no manager now", "Try again."));
 }

@@ -9,7 +9,7 @@ import type { UserCommand } from "../../core/request.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { NamedNode } from "../../network/peers/request.ts";
 import type { Artifacts } from "../artifacts/artifacts.ts";
-import { noManager } from "../artifacts/inventory.ts";
+import { noManager } from "../../ask-manager.ts";
 import type { Keeper } from "../artifacts/keeper.ts";
 import type { Uploads } from "../artifacts/uploads.ts";
 import type { Vault } from "../secrets/vault.ts";

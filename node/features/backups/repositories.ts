@@ -8,7 +8,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Asker, Read } from "../../network/peers/request.ts";
-import { noManager } from "../artifacts/inventory.ts";
+import { askManager, noManager } from "../../ask-manager.ts";
 import {
   type BackupParts,
   MANAGER_MS,
@@ -50,11 +50,20 @@ export class Repositories {
 
   /** Has the manager do the task, and yields how far it is. Throws OrchError. */
   async *ask(task: BackupTask, signal: AbortSignal): AsyncIterable<BackupStep> {
-    const { manager } = this.#parts.loop.node;
-    if (manager === null) throw noManager();
-    yield* manager === this.#self
-      ? this.#answer(task, signal)
-      : this.#readTask(manager, { kind: "backup-task", task }, signal);
+    let progress: BackupStep = { doing: "asking the manager" };
+    // An attempt that breaks off must leave none of its lines in the answer.
+    const attempt = async ({ id }: { id: NodeId }): Promise<readonly BackupStep[]> => {
+      const answer: BackupStep[] = [];
+      for await (const step of id === this.#self
+        ? this.#answer(task, signal)
+        : this.#readTask(id, { kind: "backup-task", task }, signal))
+        if (step.doing === undefined) answer.push(step);
+        else progress = step;
+      return answer;
+    };
+    const answer = askManager(this.#parts.loop, attempt, { signal, patienceMs: MANAGER_MS });
+    yield* whileWaiting(answer, () => progress, REPORT_MS);
+    yield* await answer;
   }
 
   /** Carries out an order. The node keeps the credentials only meanwhile, and only in memory. */

@@ -16,12 +16,12 @@ import { since } from "../../../state/schemas/levels.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import type { Peers } from "../../network/peers/peers.ts";
-import type { Asker } from "../../network/peers/request.ts";
+import type { Asker, NamedNode } from "../../network/peers/request.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import type { Vault } from "../secrets/vault.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import type { TaskPorts } from "../streams/task-ports.ts";
-import { pause } from "../../../io/waits.ts";
+import { askManager } from "../../ask-manager.ts";
 import { certificateChooser, certificatesOf } from "./certificates/choice.ts";
 import { Issuer } from "./certificates/issuer.ts";
 import { type ClosedPorts, FirewallCheck } from "./firewall-check.ts";
@@ -42,7 +42,6 @@ const LOOK_MS = { used: 1_000, unused: 30_000 } as const;
 /** A look rests this many times its own duration, so a burst of changes cannot starve Raft. */
 const REST_FACTOR = 9;
 const MANAGER_MS = 3_000;
-const RETRY_MS = 100;
 
 /** A question to the manager. The answer has the shape of the API's route. */
 export const INGRESS = {
@@ -181,23 +180,10 @@ export class Ingress {
   ): Promise<Body> {
     const signal = AbortSignal.timeout(timeoutMs);
     await this.requireLevel(timeoutMs);
-    for (;;) {
-      try {
-        const { manager, memberList } = this.#parts.loop.node;
-        if (manager === null) throw noManager();
-        const named = { id: manager, name: memberList.find(manager)?.name || manager };
-        const { body } = await this.#askManager.one(
-          named,
-          { kind: "ingress", about, domain },
-          signal,
-        );
-        return schema.parse(body);
-      } catch (error) {
-        if (!["no-manager", "unreachable"].includes(faultOf(error).code)) throw error;
-        await pause(RETRY_MS, signal);
-        if (signal.aborted) throw error;
-      }
-    }
+    const asked = { kind: "ingress", about, domain } as const;
+    const ask = (manager: NamedNode): Promise<{ body: unknown }> =>
+      this.#askManager.one(manager, asked, signal);
+    return schema.parse((await askManager(this.#parts.loop, ask, { signal })).body);
   }
 
   async #answer({ about, domain }: Asked): Promise<unknown> {
@@ -297,8 +283,3 @@ export class Ingress {
 }
 
 const levelSchema = z.object({ log: z.object({ featureLevel: z.int() }) });
-
-function noManager(): OrchError {
-  const hint = "Try again. `orch cluster status` shows which voters are missing.";
-  return new OrchError(fault("no-manager", "No manager answers", hint));
-}

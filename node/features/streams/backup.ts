@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
 import { z } from "zod";
-import { ERRORS, fault, OrchError } from "../../../lib/errors.ts";
+import { ERRORS, OrchError } from "../../../lib/errors.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { configKey } from "../../../state/services/config.ts";
 import {
@@ -12,6 +12,7 @@ import {
 } from "../../../state/snapshot/backup.ts";
 import type { FrozenState } from "../../../state/tables/tables.ts";
 import { seal } from "../../../runtime/local/sealing.ts";
+import { noManager } from "../../ask-manager.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
@@ -118,11 +119,6 @@ export class Backups {
 
 async function* encoded(lines: AsyncIterable<string>): AsyncGenerator<Uint8Array> {
   for await (const line of lines) yield Buffer.from(line);
-}
-
-function noManager(): OrchError {
-  const hint = "Try again. `orch cluster status` shows which voters are missing.";
-  return new OrchError(fault("no-manager", "No manager answers", hint));
 }
 
 /**

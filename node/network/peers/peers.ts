@@ -170,7 +170,8 @@ export class Peers {
     const question = questionHeadSchema.safeParse(request).data?.question;
     const key = question ? questionKey(question.kind) : parse(headSchema, request).kind;
     const handler = this.#handlers.get(key);
-    if (handler === undefined) throw this.#isComplete ? notKnown("request") : stillStarting();
+    if (handler === undefined)
+      throw this.#isComplete ? notKnown("request") : stillStarting(this.self);
     yield* handler(request, { from, signal });
   }
 
@@ -180,7 +181,8 @@ export class Peers {
       const request = decode(payload, "channel");
       const { kind, origin } = parse(channelHeadSchema, request, "channel");
       const handler = this.#channels.get(kind);
-      if (handler === undefined) throw this.#isComplete ? notKnown("channel") : stillStarting();
+      if (handler === undefined)
+        throw this.#isComplete ? notKnown("channel") : stillStarting(this.self);
       const isRelayed =
         origin !== undefined && this.#local.node.memberList.others("holders").includes(from);
       return handler(request, input, { from: isRelayed ? nodeId(origin) : from, signal });
@@ -274,6 +276,6 @@ function notKnown(what: string, cause?: unknown): OrchError {
   return new OrchError(fault("invalid", message, hint), cause);
 }
 
-function stillStarting(): OrchError {
-  return new OrchError(fault("unreachable", "The node is still starting", "Try again."));
+function stillStarting(node: NodeId): OrchError {
+  return new OrchError(fault("unreachable", "The node is still starting", "Try again.", { node }));
 }
