@@ -15,6 +15,7 @@ import {
   wantedRoutes,
 } from "./jobs.ts";
 import { isTrouble, LOOPING_ATTEMPTS, startOf, type TaskFacts, taskText } from "./tasks.ts";
+import { vacancyText } from "./active.ts";
 
 export type Failure = NonNullable<DeploymentView["failure"]>;
 export type Judgement = "in-progress" | "succeeded" | Failure;
@@ -22,8 +23,8 @@ type Start = Pick<DeploymentView, "firstVersion" | "startedAt">;
 
 /** A success must last this long, because many faulty tasks end soon after their start. */
 export const SETTLE_MS = 1_000;
-/** How long a deployment waits for room, for a node or an engine to return, and for health. */
-const PATIENCE_MS = { room: 15_000, machine: 60_000, health: 600_000 } as const;
+/** How long a deployment waits for room, a node or an engine, an active task, and health. */
+const PATIENCE_MS = { room: 15_000, machine: 60_000, active: 60_000, health: 600_000 } as const;
 
 /**
  * Says how a deployment stands now. It has succeeded if every service runs or has completed, and
@@ -62,13 +63,21 @@ export function judge(
   );
   if (ended !== undefined)
     return { code: "service-ended", cause: taskText(ended, "done"), task: ended.id };
+  const [vacancy] = facts.vacancies ?? [];
+  if (vacancy !== undefined)
+    return clock.isPast(Math.max(vacancy.sinceMs, lastStartMs(own, startedAt)) + PATIENCE_MS.active)
+      ? { code: "none-active", cause: vacancyText(job.name, vacancy), task: vacancy.task }
+      : "in-progress";
+  return judgeRoutes(facts, lastStartMs(own, startedAt), clock);
+}
+
+function judgeRoutes(facts: JobFacts, startedMs: Millis, clock: Clock): Judgement {
   const routes = wantedRoutes(facts);
   // A program that has opened no port at all may only be slow.
   const broken = routes.find(
     ({ state, problem }) =>
       state === "failing" &&
-      (problem?.code !== "route-no-port" ||
-        clock.isPast(lastStartMs(own, startedAt) + PATIENCE_MS.health)),
+      (problem?.code !== "route-no-port" || clock.isPast(startedMs + PATIENCE_MS.health)),
   );
   if (broken !== undefined)
     return {

@@ -16,6 +16,7 @@ import {
   type Verdict,
   verdictOf,
 } from "./tasks.ts";
+import { type Vacancy, vacancyDraft } from "./active.ts";
 
 /** All that the conditions of a job and the outcome of its deployment follow from. */
 export interface JobFacts {
@@ -23,6 +24,7 @@ export interface JobFacts {
   /** Tasks that plainly work may be left out. */
   readonly tasks: readonly TaskFacts[];
   readonly volumes?: readonly VolumeFacts[];
+  readonly vacancies?: readonly Vacancy[];
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
@@ -60,7 +62,9 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
   const ofServices = job.services.flatMap((service) => {
     const [name, own] = [`${job.name}.${service.name}`, tasks.get(service.name) ?? []];
     const drafts = service.schedule ? ofRuns(name, service, own) : ofTasks(facts, service, own);
-    return about("service", name, [...drafts, ...ofRollout(facts, service)]);
+    const vacancy = facts.vacancies?.find((each) => each.service === service.name);
+    const vacant = vacancy === undefined ? [] : [vacancyDraft(job.name, vacancy, clock)];
+    return about("service", name, [...drafts, ...vacant, ...ofRollout(facts, service)]);
   });
   const ofJob = [
     ...ofRollback(facts, clock),

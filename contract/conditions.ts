@@ -31,6 +31,7 @@ export const CONDITION_CODES = [
   "no-node",
   "task-unknown",
   "unhealthy",
+  "none-active",
   "dependency-failed",
   "service-ended",
   "step-failed",

@@ -21,6 +21,10 @@ export const taskSchema = shape("Task", {
     .describe("unknown: the task's engine does not answer, or its outcome is unknown"),
   desired: z.enum(["running", "stopped"]),
   healthy: z.boolean().nullable().describe("Null if the task has no health check"),
+  active: z
+    .boolean()
+    .exactOptional()
+    .describe("Whether it is behind its service's name; absent if it has no active check"),
   pause: z
     .enum(["restart", "order", "unseen"])
     .nullable()

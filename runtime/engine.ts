@@ -56,7 +56,24 @@ export type EngineStep =
    */
   | { readonly kind: "remove"; readonly task: TaskId; readonly isLeftover?: true }
   /** Finds the TCP ports on which the task listens. It may be in flight beside another step. */
-  | { readonly kind: "probe"; readonly task: TaskId };
+  | { readonly kind: "probe"; readonly task: TaskId }
+  /**
+   * Runs the command of an active check in the container, and kills it after `timeoutMs`. The step
+   * fails only if the engine cannot tell the result now. It may be in flight beside another step.
+   */
+  | {
+      readonly kind: "test";
+      readonly task: TaskId;
+      readonly argv: readonly string[];
+      readonly timeoutMs: number;
+    };
+
+/** What a probe or a test has found. */
+export interface Findings {
+  /** Absent if the engine cannot tell. */
+  readonly ports?: readonly number[];
+  readonly hasPassed?: boolean;
+}
 
 /** How a container joins the overlay. */
 export interface Attachment {
@@ -147,8 +164,7 @@ export interface ImageSource {
 }
 
 export type StepOutcome =
-  /** `ports`: what a probe has found. Absent if the engine cannot tell. */
-  | { readonly kind: "done"; readonly ports?: readonly number[] }
+  | ({ readonly kind: "done" } & Findings)
   /**
    * With the codes `image-missing` and `engine-refused`, the engine can never run this task. With
    * any other code, such as `engine-unavailable`, the worker should try the step again.

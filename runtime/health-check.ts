@@ -2,6 +2,7 @@ import type { Millis } from "../lib/millis.ts";
 import { plain } from "../lib/plain.ts";
 import type { HealthCheck } from "../state/spec.ts";
 import type { Health } from "./engine.ts";
+import { argvOfTest } from "../state/services/check-command.ts";
 
 /**
  * The rules of health checks, for engines that have none built in. The rules match Docker's, so
@@ -43,7 +44,7 @@ export function completeCheck(health: HealthCheck | null): Check | null {
   if (health === null || kind === undefined || kind === "NONE" || words.length === 0) return null;
   const { intervalMs, timeoutMs, retries, startPeriodMs, startIntervalMs } = DEFAULTS;
   return {
-    argv: kind === "CMD-SHELL" ? ["/bin/sh", "-c", ...words] : words,
+    argv: argvOfTest([kind, ...words]),
     intervalMs: given(health.intervalMs, intervalMs),
     timeoutMs: given(health.timeoutMs, timeoutMs),
     retries: given(health.retries, retries),

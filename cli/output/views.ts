@@ -171,6 +171,7 @@ export function stateText(task: TaskView): string {
   const state = stateWord(task);
   if (task.healthy !== null && state === "running")
     notes.push(task.healthy ? "healthy" : "not healthy");
+  if (task.active === true) notes.push("active");
   if (task.attempts > 1) notes.push(`${task.attempts} starts`);
   if (task.exitCode !== null && task.state !== "running" && task.exitCode !== 0)
     notes.push(`exit ${task.exitCode}`);

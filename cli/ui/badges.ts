@@ -41,7 +41,10 @@ export function taskBadge(task: TaskView, isUnseen: boolean, nowMs: number): Bad
   const isSick = word === "running" && task.healthy === false;
   const text =
     verdict === "stopping" || verdict === "unhealthy" ? verdict : isSick ? "not healthy yet" : word;
-  return { text, tone: isTrouble(verdict) ? "warn" : verdict === "ready" ? "good" : "busy" };
+  return {
+    text: task.active ? `${text}, active` : text,
+    tone: isTrouble(verdict) ? "warn" : verdict === "ready" ? "good" : "busy",
+  };
 }
 
 export function nodeBadge(node: NodeView): Badge {

@@ -53,6 +53,8 @@ export const DEFAULTS = {
   restartCondition: "any",
   restartDelayMs: 5000,
   restartWindowMs: 5000,
+  activeIntervalMs: 1_000,
+  activeTimeoutMs: 5_000,
   stopGraceMs: 10_000,
   partition: "at-least-one",
 } as const;

@@ -49,6 +49,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       deploy: deployEntry(service),
       "x-orch": section({
         domain: service.routes?.map((route) => ({ name: routeName(route), port: route.port })),
+        active: service.active && activeEntry(service.active),
         data: dataKeys(service, null),
         ...batchEntries(service),
         max_concurrent: service.maxConcurrent,
@@ -110,6 +111,14 @@ function healthEntry(health: HealthCheck): Section {
     retries: health.retries,
     start_period: durationText(health.startPeriodMs),
     start_interval: durationText(health.startIntervalMs),
+  });
+}
+
+function activeEntry({ test, intervalMs, timeoutMs }: NonNullable<ServiceSpec["active"]>): Section {
+  return section({
+    test,
+    interval: durationText(unless<number>(DEFAULTS.activeIntervalMs, intervalMs)),
+    timeout: durationText(unless<number>(DEFAULTS.activeTimeoutMs, timeoutMs)),
   });
 }
 

@@ -85,6 +85,18 @@ export function readDataKeys(reading: Reading, section: Field | null): DataKeys 
   return { setting, fields, ...(field && choice && { replicas: { choice, field } }) };
 }
 
+/** Refuses a key that came with feature level 3, if the cluster is below it. */
+export function requireLevel(reading: Reading, field: Field, featureLevel: number): void {
+  if (featureLevel >= 3) return;
+  const message = `this key needs feature level 3, but the cluster is at level ${featureLevel}`;
+  refuse(
+    reading,
+    field,
+    message,
+    "Upgrade orch on all nodes, and then run `orch cluster finalize`.",
+  );
+}
+
 function textOf({ tree }: Field): string {
   return tree.kind === "scalar" ? String(tree.value) : "";
 }
@@ -110,7 +122,7 @@ function readCopies(reading: Reading, field: Field): number | null {
   return refuse(reading, field, "must be the number of other nodes that keep a copy", hint);
 }
 
-function readDurationMs(
+export function readDurationMs(
   reading: Reading,
   field: Field,
   minMs: number,

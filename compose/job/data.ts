@@ -4,7 +4,7 @@ import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { anonymousTargets, dataMounts, writtenData } from "../../state/tasks/volume.ts";
 import { ProblemList, type Reading } from "../document/problem.ts";
 import { emptyTree, textAt } from "../document/tree.ts";
-import { type DataKeys, NO_KEYS, overridden, readDataKeys } from "./data-keys.ts";
+import { type DataKeys, NO_KEYS, overridden, readDataKeys, requireLevel } from "./data-keys.ts";
 import { type DataUse, labelOf } from "./data-use.ts";
 import { below } from "./demand.ts";
 import { type Field, readSection, refuse, warn } from "./reading.ts";
@@ -104,15 +104,7 @@ function withProtection(
 function readKeys(reading: Reading, { featureLevel }: DataScope, section: Field | null): DataKeys {
   const keys = readDataKeys(reading, section);
   const [first = keys.replicas?.field] = keys.fields.values();
-  if (first !== undefined && featureLevel < 3) {
-    const message = `this key needs feature level 3, but the cluster is at level ${featureLevel}`;
-    refuse(
-      reading,
-      first,
-      message,
-      "Upgrade orch on all nodes, and then run `orch cluster finalize`.",
-    );
-  }
+  if (first !== undefined) requireLevel(reading, first, featureLevel);
   return keys;
 }
 

@@ -62,7 +62,7 @@ export function readHealth(reading: Reading, field: Field): HealthCheck | null {
   return Object.values(health).every((value) => value === null) ? null : health;
 }
 
-function readTest(reading: Reading, field: Field): readonly string[] | null {
+export function readTest(reading: Reading, field: Field): readonly string[] | null {
   if (field.tree.kind === "map") {
     const message = `must be a text or a list, not ${describeTree(field.tree)}`;
     return refuse(reading, field, message, TEST_HINT);

@@ -39,6 +39,7 @@ import { withRoutes } from "./routes.ts";
 import { settleSidecars } from "./sidecars.ts";
 import { noteStackRestarts } from "./stack-defaults.ts";
 import { type DataScope, withData } from "./data.ts";
+import { withActive } from "./active.ts";
 
 /** A document that was read from Compose files, perhaps on another machine. */
 export interface DocumentOptions {
@@ -151,8 +152,14 @@ function readServices(
   const specs = entries.slice(0, MAX_SERVICES).map(([name, { keyAt, field: service }]) => {
     const message = problemOfName(name, taken);
     if (message !== null) reading.problems.add(service.path, keyAt, message, NAME_HINT);
+    const spec = withActive(
+      reading,
+      service,
+      readService(reading, name, service, scope),
+      data.featureLevel,
+    );
     return {
-      ...withDemand(reading, service, scope.standing, readService(reading, name, service, scope)),
+      ...withDemand(reading, service, scope.standing, spec),
       ...readMoveRules(reading, service, scope.moveRules),
     };
   });

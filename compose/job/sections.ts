@@ -117,6 +117,7 @@ export const DEPENDENCY: SectionKeys = {
 
 export const SERVICE_X_ORCH: SectionKeys = {
   supported: [
+    "active",
     "data",
     "domain",
     "driver",
@@ -299,6 +300,8 @@ export const DATA: SectionKeys = {
     replicas: "Write it in x-orch of a volume or a mount.",
   },
 };
+export const ACTIVE: SectionKeys = { supported: ["test", "interval", "timeout"], refused: {} };
+
 export const RECOVER: SectionKeys = { supported: ["after", "max_age"], refused: {} };
 
 export const TOP_NETWORK: SectionKeys = {

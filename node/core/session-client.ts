@@ -263,6 +263,9 @@ export class SessionClient {
     // Send a beat at the next tick, because it acknowledges the update. Without it, the manager
     // would treat the update as lost.
     this.#beatAtMs = 0;
+    // The manager ignores reports about lost tasks, and may have reinstated them only now.
+    for (const report of update.full ? this.#context.reports() : [])
+      if (report.isActive) this.#unsent.set(report.task, report);
     if (update.featureLevel > this.#featureLevel) {
       // The next tick opens another session, with the facts that the lower level has left out.
       if (newerPart(nodeFactsSchema, this.#facts, this.#featureLevel) !== null)

@@ -162,6 +162,11 @@ export function statusOf(error: unknown): number | null {
   return typeof status === "number" ? status : null;
 }
 
+/** Whether the engine has refused a command because its container is paused. */
+export function isPaused(error: unknown): boolean {
+  return statusOf(error) === 409 && /\bis paused\b/u.test(textOf(error));
+}
+
 /** Returns the engine's own error message, without the text that the client adds to it. */
 export function textOf(error: unknown): string {
   const text = messageOf(error);

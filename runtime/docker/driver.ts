@@ -13,6 +13,7 @@ import type {
   ContainerStatus,
   Driver,
   EngineStep,
+  Findings,
   EngineVolumes,
   ListOutcome,
   LogLine,
@@ -58,6 +59,7 @@ import { Survey } from "./survey.ts";
 import { watchContainers } from "./watch.ts";
 import { swarmTaskName } from "../../state/tasks/swarm-identity.ts";
 import { dockerVolumes } from "./volume-store.ts";
+import { passes } from "./active-check.ts";
 
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */
@@ -142,7 +144,7 @@ export class DockerDriver implements Driver {
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
     void this.#run(step).then(
-      (ports) => done({ kind: "done", ...(ports && { ports }) }),
+      (findings) => done({ kind: "done", ...findings }),
       (error: unknown) => done({ kind: "failed", fault: this.#faultOf(step, error) }),
     );
   }
@@ -259,8 +261,7 @@ export class DockerDriver implements Driver {
     if (!this.#closing.signal.aborted) await this.#recorder?.ensure();
   }
 
-  /** Returns the ports that a probe has found. */
-  async #run(step: EngineStep): Promise<readonly number[] | null> {
+  async #run(step: EngineStep): Promise<Findings> {
     switch (step.kind) {
       case "create":
         await this.#create(step);
@@ -274,10 +275,16 @@ export class DockerDriver implements Driver {
       case "remove":
         await this.#remove(step);
         break;
-      case "probe":
-        return this.#probe(step.task);
+      case "probe": {
+        const ports = await this.#probe(step.task);
+        return ports === null ? {} : { ports };
+      }
+      case "test": {
+        const id = this.#survey.ids.get(step.task) ?? (await this.#lookUp(step.task));
+        return { hasPassed: id !== null && (await passes(this.#client.getContainer(id), step)) };
+      }
     }
-    return null;
+    return {};
   }
 
   async #probe(task: TaskId): Promise<readonly number[] | null> {

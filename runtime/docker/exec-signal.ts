@@ -12,7 +12,7 @@ import { hasProcess } from "./inner-port.ts";
 export async function signalCommand(
   container: Docker.Container,
   command: Docker.Exec,
-  signal: ChannelSignal,
+  signal: ChannelSignal | "SIGKILL",
 ): Promise<void> {
   try {
     const { Pid: pid, Running } = await withTimeout(CALL_MS, () => command.inspect());
@@ -30,7 +30,7 @@ export async function signalCommand(
   }
 }
 
-function tryKill(pid: number, signal: ChannelSignal): boolean {
+function tryKill(pid: number, signal: NodeJS.Signals): boolean {
   try {
     process.kill(pid, signal);
     return true;

@@ -8,7 +8,7 @@ import { hooksSchema } from "../../state/schemas/options.ts";
 import type { Hook } from "../../state/spec.ts";
 import type { ContainerStatus } from "../engine.ts";
 import { exitCode, hijacked, outputOf } from "./channels.ts";
-import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
+import { CALL_MS, isPaused, statusOf, textOf, withTimeout } from "./client.ts";
 import { HOOK_LABELS } from "./spec.ts";
 
 const KILLED = 137;
@@ -123,7 +123,7 @@ async function runUnpaused(
     try {
       return await runOne(container, hook, signal);
     } catch (error) {
-      if (statusOf(error) !== 409 || !/\bis paused\b/u.test(textOf(error))) throw error;
+      if (!isPaused(error)) throw error;
     }
     await delay(PAUSED_RETRY_MS, undefined, { signal });
   }

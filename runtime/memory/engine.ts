@@ -33,6 +33,8 @@ import { anonymousTargets } from "../../state/tasks/volume.ts";
  * If the service has a health check, the words of its test decide on the health of each run:
  *   CMD pass [after <ms>]      healthy from that time on
  *   CMD fail [after <ms>]      healthy at once, and unhealthy from that time on
+ *
+ * An active check passes if its command is `true`, unless the machine has `isActive`.
  */
 
 /**
@@ -50,6 +52,8 @@ export interface MemoryMachine {
   generation: number;
   /** While this is set, no container starts. */
   refusal?: Fault;
+  /** Decides whether the active check of a running container passes. */
+  isActive?: (spec: ContainerSpec) => boolean;
 }
 
 export interface MemoryContainer {
@@ -128,6 +132,7 @@ export class MemoryEngine implements Engine {
     const answer = (reason: Fault | null): void => {
       if (this.#generation !== this.#machine.generation) return;
       if (reason !== null) done({ kind: "failed", fault: reason });
+      else if (step.kind === "test") done({ kind: "done", hasPassed: this.#passes(step) });
       else done({ kind: "done", ...(step.kind === "probe" && { ports: this.#ports(step.task) }) });
     };
     const run = (): void => {
@@ -208,8 +213,15 @@ export class MemoryEngine implements Engine {
         this.#remove(step.task);
         return answer(null);
       case "probe":
+      case "test":
         return answer(null);
     }
+  }
+
+  #passes({ task, argv }: EngineStep & { kind: "test" }): boolean {
+    const container = this.#machine.containers.get(task);
+    if (container?.status.state !== "running") return false;
+    return this.#machine.isActive?.(container.spec) ?? argv.at(-1) === "true";
   }
 
   #ports(task: TaskId): readonly number[] {

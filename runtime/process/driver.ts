@@ -12,6 +12,7 @@ import type {
   ContainerStatus,
   Driver,
   EngineStep,
+  Findings,
   Health,
   ListOutcome,
   LogLine,
@@ -28,7 +29,7 @@ import { refuseTakenPorts } from "./host-ports.ts";
 import { storedTaskOf, readHealth, readTask, readTasks, writeHealth, writeTask } from "./files.ts";
 import { readBegunAtMs, writeBegun } from "./files.ts";
 import { completeCheck } from "../health-check.ts";
-import { followHealth } from "./health.ts";
+import { checkOnce, followHealth } from "./health.ts";
 import { describeOther, endOther, findOthers, type OtherTask } from "./others.ts";
 import { argvOf, asUser, launchOf, refusalOf, surroundingsOf } from "./launch.ts";
 import { readRun } from "./run.ts";
@@ -133,7 +134,7 @@ export class ProcessDriver implements Driver {
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
     void this.#run(step).then(
-      (ports) => done({ kind: "done", ...(ports && { ports }) }),
+      (findings) => done({ kind: "done", ...findings }),
       (error: unknown) => done({ kind: "failed", fault: stepFault(step, error) }),
     );
   }
@@ -213,8 +214,7 @@ export class ProcessDriver implements Driver {
     return Promise.resolve();
   }
 
-  /** Returns the ports that a probe has found. */
-  async #run(step: EngineStep): Promise<readonly number[] | null> {
+  async #run(step: EngineStep): Promise<Findings> {
     switch (step.kind) {
       case "create":
         this.#create(step.spec, step.sources ?? []);
@@ -232,10 +232,25 @@ export class ProcessDriver implements Driver {
         break;
       case "probe": {
         const task = this.#tasks.get(step.task);
-        return task?.leader && this.#runs(task) ? listeningPorts(task.leader.pid) : [];
+        const ports = task?.leader && this.#runs(task) ? await listeningPorts(task.leader.pid) : [];
+        return ports === null ? {} : { ports };
       }
+      case "test":
+        return { hasPassed: await this.#passes(step) };
     }
-    return null;
+    return {};
+  }
+
+  async #passes({
+    task: id,
+    argv: words,
+    timeoutMs,
+  }: EngineStep & { kind: "test" }): Promise<boolean> {
+    const task = this.#tasks.get(id);
+    if (!task?.spec || !this.#runs(task)) return false;
+    const { cwd, environment: variables } = surroundingsOf(task.spec, task.folder);
+    const { argv, environment } = asUser(task.spec, words, variables);
+    return (await checkOnce({ check: { argv, timeoutMs }, cwd, environment })) === null;
   }
 
   #create(spec: ContainerSpec, sources: readonly string[]): void {

@@ -53,9 +53,15 @@ export async function followHealth(
 }
 
 /** Runs the command of the check once. Returns why it has failed, or null if it has passed. */
-async function checkOnce(
-  { check, cwd, environment }: CheckedRun,
-  signal: AbortSignal,
+export async function checkOnce(
+  {
+    check,
+    cwd,
+    environment,
+  }: Pick<CheckedRun, "cwd" | "environment"> & {
+    readonly check: Pick<Check, "argv" | "timeoutMs">;
+  },
+  signal?: AbortSignal,
 ): Promise<string | null> {
   const [program = "", ...words] = check.argv;
   const limit = AbortSignal.timeout(check.timeoutMs);
@@ -83,11 +89,11 @@ async function checkOnce(
     child.stderr?.on("data", keep);
     const stop = (): void => killAll(child);
     const end = (failure: string | null): void => {
-      signal.removeEventListener("abort", stop);
+      signal?.removeEventListener("abort", stop);
       limit.removeEventListener("abort", stop);
       resolve(failure);
     };
-    signal.addEventListener("abort", stop);
+    signal?.addEventListener("abort", stop);
     limit.addEventListener("abort", stop);
     child.once("error", (error) => end(error.message));
     child.once("exit", (code) => {

@@ -96,6 +96,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     ...(startsOnce(spec) && { startsOnce: true }),
     ...(task.volumesSinceMs !== undefined && { hadAnonymous: true }),
     ...probeOf(task, state),
+    ...(spec.active && { active: spec.active }),
   };
 }
 

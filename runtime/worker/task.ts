@@ -35,7 +35,7 @@ export type Container =
   | "running"
   | "exited";
 
-export type StepKind = Exclude<EngineStep["kind"], "probe">;
+export type StepKind = Exclude<EngineStep["kind"], "probe" | "test">;
 
 /**
  * The next step for each goal and state of the container. Null means that the goal is reached.
@@ -169,6 +169,10 @@ export interface WorkerTask {
   isProbed: boolean;
   /** When the next probe is due. 0 means at once, and null that the assignment needs no probe. */
   nextProbeMs: Millis | null;
+  /** The attempt in which an active check is in flight. Null if none is. */
+  testedAttempt: number | null;
+  /** When the last active check ended. Null if this process has made none. */
+  testedAtMs: Millis | null;
   /** When the pull of this step was first reported, and when it may be reported again. */
   pull: { readonly sinceMs: Millis; readonly nextMs: Millis } | null;
   /** When the last start began, or null if this process has begun none. */
@@ -270,6 +274,8 @@ export function newTask(
     step: null,
     isProbed: false,
     nextProbeMs: 0,
+    testedAttempt: null,
+    testedAtMs: null,
     pull: null,
     startBeganAtMs: null,
     foundAtMs: null,
@@ -335,11 +341,15 @@ export function advance(task: WorkerTask, state: TaskState): void {
 export function updateReport(task: WorkerTask, fields: Partial<TaskReport>): void {
   const message = plain(fields.message ?? task.report.message).slice(0, MAX_MESSAGE_CHARACTERS);
   const code = fields.message === undefined ? task.report.code : (fields.code ?? "other");
+  const { isActive, ...rest } = { ...withoutCode(task.report), ...withoutCode(fields) };
+  // An active check speaks only for the run in which it has passed.
+  const isSameRun =
+    rest.attempts === task.report.attempts && rest.pause === null && !isTerminal(rest.state);
   const next: TaskReport = {
-    ...withoutCode(task.report),
-    ...withoutCode(fields),
+    ...rest,
     message,
     ...(message !== "" && code && { code }),
+    ...(isActive && isSameRun && { isActive }),
   };
   const { state } = task.report;
   assert(
@@ -361,5 +371,7 @@ export function lastExplanation({ report }: WorkerTask): Explanation {
 
 function sameReport(a: TaskReport, b: TaskReport): boolean {
   const other = new Map<string, unknown>(Object.entries(b));
-  return Object.entries(a).every(([key, value]) => other.get(key) === value);
+  return (
+    a.isActive === b.isActive && Object.entries(a).every(([key, value]) => other.get(key) === value)
+  );
 }

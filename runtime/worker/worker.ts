@@ -18,6 +18,7 @@ import { refuseSecondStart } from "./one-start.ts";
 import { isPredecessor, mustWait } from "./predecessors.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
 import { withoutCode } from "../../state/tasks/report-code.ts";
+import { beginTest, endTest, testAtMs } from "./active.ts";
 
 const UNCHECKED = "nobody has seen its container since its node started";
 
@@ -204,9 +205,10 @@ export class Worker {
   /** Takes the engine's answer to a step. */
   stepDone(id: TaskId, step: EngineStep["kind"], outcome: StepOutcome, now: Millis): WorkerOutput {
     this.#lease.apply(this.#activeTasks(), now);
-    if (step === "probe") {
-      const probed = this.#wake(id);
-      if (probed !== undefined) endProbe(probed, outcome);
+    if (step === "probe" || step === "test") {
+      const asked = this.#wake(id);
+      if (asked !== undefined && step === "probe") endProbe(asked, outcome);
+      else if (asked !== undefined) endTest(asked, outcome, now);
       return this.#settle(now);
     }
     const task = present(
@@ -399,7 +401,8 @@ export class Worker {
     let wakeAtMs = this.#lease.endsAtMs(active);
     for (const task of this.#listed ? active : []) {
       if ((probeAtMs(task) ?? Infinity) <= now) steps.push(beginProbe(task, now));
-      wakeAtMs = earlier(wakeAtMs, probeAtMs(task));
+      steps.push(...beginTest(task, now));
+      wakeAtMs = earlier(earlier(wakeAtMs, probeAtMs(task)), testAtMs(task, now));
       if (task.step !== null || holdsStop(task)) continue;
       refuseSecondStart(task, now);
       const kind = nextStep(task);
@@ -429,7 +432,8 @@ export class Worker {
     }
     const lease = this.#lease.changed(left);
     const reports = this.#changedReports(left);
-    for (const task of this.#listed ? left : []) if (isAtRest(task)) this.#active.delete(task.id);
+    for (const task of this.#listed ? left : [])
+      if (isAtRest(task, now)) this.#active.delete(task.id);
     return { steps, lease, reports, checkpoint: this.#changedCheckpoint(), wakeAtMs };
   }
 
@@ -485,8 +489,9 @@ export class Worker {
 }
 
 /** Whether only a call that names the task can change it. The lease changes without such a call. */
-function isAtRest(task: WorkerTask): boolean {
-  const needsStep = task.step !== null || nextStep(task) !== null || probeAtMs(task) !== null;
+function isAtRest(task: WorkerTask, now: Millis): boolean {
+  const isWatched = (probeAtMs(task) ?? testAtMs(task, now)) !== null;
+  const needsStep = task.step !== null || nextStep(task) !== null || isWatched;
   return !needsStep && !task.leased && !task.lacksLease && !isPredecessor(task);
 }
 

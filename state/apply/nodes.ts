@@ -21,6 +21,7 @@ import { awaitOutcome, isIrreplaceable } from "./one-start.ts";
 import { reinstate } from "./reinstate.ts";
 import { adoptData, releaseEngineId, updateData } from "./volumes.ts";
 import { withoutCode } from "../tasks/report-code.ts";
+import { withActivity } from "../tasks/active.ts";
 
 /**
  * Admits a new member, or a member that lost its log and needs a new raft id. A new member that
@@ -279,7 +280,8 @@ function endUnobserved(
   change: Change,
 ): void {
   const ended: Task = {
-    ...task,
+    // If the node returns, another replica may have taken over meanwhile.
+    ...withActivity(task, false, change.timeMs),
     state,
     healthy: null,
     pause: null,

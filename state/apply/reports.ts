@@ -15,6 +15,7 @@ import {
 } from "../tasks/task.ts";
 import { updateData } from "./volumes.ts";
 import { reportCode, withoutCode } from "../tasks/report-code.ts";
+import { withActivity } from "../tasks/active.ts";
 
 /** A task that has been well for this long is in no crash loop. */
 const LONG_RUN_MS = 600_000;
@@ -33,7 +34,11 @@ export function applyReports(
   for (const report of command.reports) {
     const task = tables.tasks.all.get(report.task);
     if (task === undefined || task.node !== command.node || !fits(task, report)) continue;
-    const merged = merge(task, report, change);
+    const merged = withActivity(
+      merge(task, report, change),
+      report.isActive === true,
+      change.timeMs,
+    );
     if (isEqual(task, merged)) continue;
     const forgives = tables.cluster.featureLevel >= 3 && hasRunLong(task, change.timeMs);
     const next = forgives ? { ...merged, forgivenAttempts: task.attempts - 1 } : merged;
@@ -110,6 +115,7 @@ function isEqual(a: Task, b: Task): boolean {
   return (
     a.state === b.state &&
     a.healthy === b.healthy &&
+    a.isActive === b.isActive &&
     a.pause === b.pause &&
     a.hasVolumes === b.hasVolumes &&
     a.anonymous?.length === b.anonymous?.length &&
@@ -126,6 +132,7 @@ function isEqual(a: Task, b: Task): boolean {
 function eventMessage(before: Task, after: Task): TaskMessage | null {
   if (before.state !== after.state) return after.message;
   if (before.attempts === after.attempts && before.healthy === after.healthy) {
+    if (before.isActive !== after.isActive) return after.isActive ? "active" : "no longer active";
     // The manager finds the changes of the overlay through events.
     if (after.address !== null && before.pause !== after.pause) return after.message;
     // A pull gets only one event, because progress events would push out all others.

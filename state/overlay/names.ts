@@ -2,7 +2,7 @@ import type { NodeId } from "../ids.ts";
 import type { Changed, Directory } from "./directory.ts";
 import { RowIndex } from "./row-index.ts";
 import type { EndpointRow, ServiceRow } from "./rows.ts";
-import { innerTargetsOf, inState, isStarting } from "./targets.ts";
+import { inState, isBehindName, isStarting, reachableOf } from "./targets.ts";
 
 /** The name by which a container reaches its own node. */
 export const OWN_NODE_NAME = "orch.internal";
@@ -92,13 +92,15 @@ export class Names {
   }
 
   #asService(caller: EndpointRow, name: string): readonly Meaning[] {
-    const isOwn = ({ key }: ServiceRow): boolean => key === caller.service;
+    // A replica with an active check uses the name to find the active one, as all others do.
+    const isOwn = ({ key }: ServiceRow): boolean =>
+      key === caller.service && caller.role === undefined;
     const services = visible(this.#services, caller, name);
     return [...services.filter(isOwn), ...services.filter((row) => !isOwn(row))].map((row) => ({
       job: row.job,
       addresses: () => {
         if (!isOwn(row) && !row.isDnsrr) return [row.address];
-        const tasks = this.#directory.endpointsOf(row.key);
+        const tasks = this.#directory.endpointsOf(row.key).filter(isBehindName);
         return isOwn(row) ? this.#ownFirst(caller, tasks) : this.#choose(caller, tasks);
       },
     }));
@@ -148,7 +150,7 @@ export class Names {
     const rows = tasks.filter((row) => sharesNetwork(caller, row));
     // The members of a database cluster become healthy only after they have found each other.
     const starting = isStarting(caller) ? inState("unready", rows, this.#silent) : [];
-    return [...innerTargetsOf(rows, this.#silent), ...starting].map(({ address }) => address);
+    return [...reachableOf(rows, this.#silent), ...starting].map(({ address }) => address);
   }
 }
 

@@ -9,6 +9,17 @@ export function targetsOf(
   endpoints: readonly EndpointRow[],
   silent: ReadonlySet<NodeId>,
 ): readonly EndpointRow[] {
+  return readyOf(endpoints.filter(isBehindName), silent);
+}
+
+export function isBehindName({ role }: EndpointRow): boolean {
+  return role !== "passive";
+}
+
+function readyOf(
+  endpoints: readonly EndpointRow[],
+  silent: ReadonlySet<NodeId>,
+): readonly EndpointRow[] {
   const choices: readonly ((row: EndpointRow) => boolean)[] = [
     ({ state, node }) => state === "serving" && !silent.has(node),
     // If only orch has ended on a machine, its database still works.
@@ -28,7 +39,15 @@ export function innerTargetsOf(
   endpoints: readonly EndpointRow[],
   silent: ReadonlySet<NodeId>,
 ): readonly EndpointRow[] {
-  const ready = targetsOf(endpoints, silent);
+  return reachableOf(endpoints.filter(isBehindName), silent);
+}
+
+/** Like `innerTargetsOf`, for the names of tasks, which lead to passive tasks too. */
+export function reachableOf(
+  endpoints: readonly EndpointRow[],
+  silent: ReadonlySet<NodeId>,
+): readonly EndpointRow[] {
+  const ready = readyOf(endpoints, silent);
   if (ready.length > 0) return ready;
   const unready = inState("unready", endpoints, silent);
   return unready.length > 0 ? unready : inState("draining", endpoints, silent);

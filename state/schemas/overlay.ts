@@ -121,6 +121,8 @@ export const endpointRowSchema = z.object({
     2,
     z.array(z.object({ wanted: portNumberSchema, own: portNumberSchema })).optional(),
   ),
+  /** Set if it has an active check. A `passive` task is reached only by its own names. */
+  role: since(3, z.enum(["active", "passive"]).optional()),
 });
 
 /** What has changed for one node. */

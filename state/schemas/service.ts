@@ -182,6 +182,16 @@ export const healthSchema = z.strictObject({
   startIntervalMs: checkMs,
 });
 
+/** Each active check starts a process, so a shorter interval would keep the machine busy. */
+export const MIN_ACTIVE_MS = 100;
+
+/** The command that picks the tasks behind a service's name. `test` is as in `healthSchema`. */
+export const activeCheckSchema = z.strictObject({
+  test: z.array(text).min(2).max(MAX_WORDS),
+  intervalMs: durationSchema.min(MIN_ACTIVE_MS),
+  timeoutMs: durationSchema.min(MIN_ACTIVE_MS),
+});
+
 /** A service that another one waits for before it starts. */
 export const dependencySchema = z.strictObject({
   service: serviceNameSchema,
@@ -327,6 +337,7 @@ const fields = z.strictObject({
       .max(MAX_VOLUMES + 1)
       .optional(),
   ),
+  active: since(3, activeCheckSchema.optional()),
 });
 
 type Fields = z.infer<typeof fields>;
@@ -371,6 +382,8 @@ function* problemsOf(
   if (kind !== undefined && !["NONE", "CMD", "CMD-SHELL"].includes(kind)) {
     yield [["health", "test", 0], "must be NONE, CMD or CMD-SHELL"];
   }
+  if (service.active !== undefined && !["CMD", "CMD-SHELL"].includes(service.active.test[0] ?? ""))
+    yield [["active", "test", 0], "must be CMD or CMD-SHELL"];
   for (const name of primariesOf(service.options)) {
     if (!service.dependsOn.some((each) => each.service === name && each.isRequired))
       yield [

@@ -7,6 +7,7 @@ import { ipv4Schema } from "./overlay.ts";
 import { claimSchema, grantSchema } from "./device.ts";
 import { messageSchema, reasonSchema } from "./reason.ts";
 import {
+  activeCheckSchema,
   addressSchema,
   containerFields,
   seedsSchema,
@@ -88,6 +89,9 @@ const codeSchema = since(3, z.enum([...reportCodeSchema.options, "other"]).optio
  * Where the container has anonymous volumes, sorted. Empty if it is known to have none any more.
  */
 const anonymousSchema = since(3, z.array(z.string().max(4096)).max(100).optional());
+
+/** Set while the container runs, and its last active check has passed. */
+const isActiveSchema = since(3, z.literal(true).optional());
 
 /** A port of a task that was placed on a node, so its host port is known. */
 export const taskPortSchema = z.object({
@@ -201,6 +205,9 @@ export const taskSchema = z.object({
   volumesSinceMs: since(3, countSchema.optional()),
   /** How many attempts came before its last long run. They count as no crash loop. */
   forgivenAttempts: since(3, countSchema.optional()),
+  isActive: isActiveSchema,
+  /** When the task last stopped being active. */
+  activeUntilMs: since(3, countSchema.optional()),
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
@@ -236,6 +243,7 @@ export const taskReportSchema = z.object({
   finishedAtMs: z.int().nullable(),
   listens: listensSchema,
   code: codeSchema,
+  isActive: isActiveSchema,
 });
 
 /** The fields of a service from which its containers are created. */
@@ -301,4 +309,5 @@ export const assignmentSchema = z.object({
       .or(since(3, z.literal("young")))
       .optional(),
   ),
+  active: since(3, activeCheckSchema.optional()),
 });

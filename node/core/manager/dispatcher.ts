@@ -270,6 +270,7 @@ export function isChange(report: TaskReport, task: Task): boolean {
   return (
     report.state !== task.state ||
     report.healthy !== task.healthy ||
+    report.isActive !== task.isActive ||
     report.pause !== task.pause ||
     report.attempts !== task.attempts ||
     report.isFailing !== task.isFailing ||

@@ -116,6 +116,7 @@ export function endpointRow(
     ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),
     ...(externalLinks === undefined ? {} : { links: externalLinks }),
     ...routePorts(spec, heir ?? service),
+    ...(spec.active && { role: task.isActive && node.liveness === "ready" ? "active" : "passive" }),
   };
 }
 

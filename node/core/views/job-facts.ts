@@ -22,6 +22,7 @@ import { jobView } from "./job.ts";
 import { shownState } from "./one-start.ts";
 import { workOf } from "./schedule.ts";
 import { taskView } from "./task.ts";
+import { vacanciesOf } from "./vacancies.ts";
 
 /** Collects what the state knows for the conditions of a job. `timeMs`: by the cluster clock. */
 export function jobFacts(
@@ -88,6 +89,7 @@ export function jobFacts(
     hasFailed,
     delicate: hasFailed || isPaused ? delicate(state, job, steps) : [],
     failedSteps,
+    vacancies: vacanciesOf(state, job),
     volumes: volumeFacts(state, job, timeMs, clock),
   };
 }

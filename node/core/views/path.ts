@@ -23,6 +23,7 @@ import {
   servicesOf,
 } from "./overlay.ts";
 import type { QueryResult } from "./answer.ts";
+import { vacanciesOf } from "./vacancies.ts";
 
 type PathQuery = Extract<Query, { kind: "path" }>;
 
@@ -269,6 +270,8 @@ function healthStep(
       "health",
       count === 1 ? "1 task takes connections" : `${count} tasks take connections`,
     );
+  if (vacanciesOf(state, job).some((each) => each.service === service.name))
+    return failed("health", "no task passes its active check", "See `orch status`.");
   const why = jobView(state, job).services.find(({ name }) => name === service.name)?.message ?? "";
   return failed(
     "health",

@@ -33,6 +33,7 @@ export function taskView(state: ClusterState, task: Task): TaskView {
     state: shownState(state, task),
     desired: task.desired,
     healthy: isUnknown(task, node) ? null : task.healthy,
+    ...(task.spec.active && { active: task.isActive === true }),
     pause: task.pause,
     attempts: task.attempts,
     image: task.spec.image,

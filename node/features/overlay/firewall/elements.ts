@@ -119,7 +119,10 @@ export class Elements {
     const taken = service?.takenPorts?.filter((port) => isTakenOn(port, this.#site.node)) ?? [];
     // While no task serves, the other program keeps the connections to a taken port.
     const ports = ready.length > 0 ? [...held, ...taken] : held;
+    // A check that fails once must not break the connections to the only primary.
+    const passive = ready.length > 0 ? endpoints.filter(({ role }) => role === "passive") : [];
     this.store.put(`service ${key}`, [
+      ...passive.map(({ address }): Element => ["passive", address]),
       ...targets.map(({ address }, i): Element => [
         "targets",
         `${service?.address} . ${i}`,

@@ -12,6 +12,8 @@ import { CLUSTER_MASK, clusterMark, vxlanPort } from "./marks.ts";
 export const MAX_TARGETS = 1024;
 const DRAWS = 4;
 const LOOKUPS_PER_SECOND = 5_000;
+/** A connection that a service's address or port once led to a task which is passive now. */
+const TO_PASSIVE = "ip daddr @passive ct state established ct direction original ct status dnat";
 
 /** The family of the table that has each set or map, and its type. */
 export const SETS = {
@@ -31,6 +33,8 @@ export const SETS = {
   peer_marks: ["inet", "map", "ipv4_addr : mark"],
   /** The first address of each subnet whose machine is dead. */
   dead: ["inet", "set", "ipv4_addr"],
+  /** The passive tasks of the services that have an active one. */
+  passive: ["inet", "set", "ipv4_addr"],
   /** Each address of another machine, with the first address of its subnet. */
   machines: ["inet", "set", "ipv4_addr . ipv4_addr"],
   /** The interfaces whose container is known, and the addresses of these containers. */
@@ -223,6 +227,7 @@ function forwarding(words: Words): string {
     chain to_overlay {
       ip daddr ${services} goto refuse
       ip daddr & ${mask} @dead ct state established iifname != ${between} goto break_off
+      ${TO_PASSIVE} iifname != ${between} goto break_off
       oifname != ${inside} drop
       iifname ${between} accept
       ct direction reply accept
@@ -269,6 +274,7 @@ function ownTraffic(words: Words): string {
       type filter hook output priority -5
       ip daddr ${services} goto refuse
       ip daddr & ${mask} @dead ct state established tcp flags & rst == 0 goto refuse
+      ${TO_PASSIVE} tcp flags & rst == 0 goto refuse
       ip daddr ${range} icmp type redirect drop
     }
     chain no_cleartext {

@@ -1,0 +1,78 @@
+import { expect, test } from "vitest";
+import { jobPut } from "../../test/fixtures/cluster.ts";
+import { replicas, ReplicaScene } from "../../test/fixtures/replica-scenes.ts";
+
+function started(mayVote = false): ReplicaScene {
+  const scene = new ReplicaScene("bcd", mayVote);
+  expect(scene.deploy(replicas())).toBe("succeeded");
+  return scene;
+}
+
+test("the name follows the check on every node, and no task restarts", () => {
+  const scene = started();
+  expect(["b", "c", "d"].map((name) => scene.behindName(name))).toEqual([[1], [1], [1]]);
+  scene.primary = 3;
+  scene.world.pass(1_500);
+  expect(["b", "c", "d"].map((name) => scene.behindName(name))).toEqual([[3], [3], [3]]);
+  expect(scene.tasks.map(({ attempts }) => attempts)).toEqual([1, 1, 1]);
+  expect(scene.problems).toEqual([]);
+});
+
+test("a service without an active task becomes a problem after some seconds", () => {
+  const scene = started();
+  scene.world.pass(30_000);
+  scene.primary = null;
+  scene.world.pass(5_000);
+  expect([scene.behindName("b"), scene.problems]).toEqual([[], []]);
+  scene.world.pass(7_000);
+  expect(scene.problems).toEqual(["none-active"]);
+  scene.primary = 2;
+  scene.world.pass(2_000);
+  expect(scene.conditions().map(({ code }) => code)).not.toContain("none-active");
+});
+
+test("a deployment fails if no task becomes active", () => {
+  const scene = new ReplicaScene();
+  scene.primary = null;
+  scene.write(jobPut("j", replicas()));
+  scene.world.pass(50_000);
+  expect(scene.deployment.outcome).toBe("in-progress");
+  expect(scene.outcome()).toBe("none-active");
+});
+
+test.each([1, 2])("a lost primary leaves the name, and returns only if it passes: %i", (next) => {
+  const scene = started();
+  const [lost, other, { id }] = [scene.placeOf(1), scene.placeOf(2), scene.replica(1)];
+  scene.primary = null;
+  scene.lose(lost);
+  expect(scene.behindName(other)).toEqual([]);
+  scene.primary = next;
+  scene.revive(lost);
+  expect(scene.replica(1).id).toBe(id);
+  expect(scene.behindName(other)).toEqual([next]);
+});
+
+test("a task that starts again is passive until it has passed anew", () => {
+  const scene = started();
+  scene.machine(scene.placeOf(1)).crashTask(scene.replica(1).id);
+  scene.world.settle();
+  expect(scene.replica(1).isActive).toBeUndefined();
+  scene.world.until("it is active", () => scene.replica(1).isActive === true);
+  expect(scene.replica(1).attempts).toBe(2);
+});
+
+test("the active task stays behind the name while orch restarts on each node", () => {
+  const scene = started(true);
+  const watcher = scene.placeOf(2);
+  for (const name of "abcd") {
+    scene.machine(name).start();
+    scene.machine(name).runEngine();
+    for (let second = 0; second < 15; second++) {
+      scene.world.pass(1_000);
+      expect(scene.behindName(watcher)).toEqual([1]);
+    }
+  }
+  scene.primary = 2;
+  scene.world.pass(1_500);
+  expect(scene.behindName(watcher)).toEqual([2]);
+});
