@@ -75,11 +75,11 @@ export interface ScheduleView extends DataOf<typeof scheduleViewSchema> {}
 
 const lossRuleSchema = z
   .object({
-    rule: z.enum(["moves", "waits-for-data", "not-replaced"]),
+    rule: z.enum(["moves", "waits-for-data", "not-replaced", "starts-empty"]),
     afterMs: z
       .int()
       .min(0)
-      .describe("How long a task that moves waits first, because of replace_after or its lease"),
+      .describe("How long a task waits first, because of replace_after, its lease or recover"),
   })
   .describe("What happens to a task whose node is lost");
 export interface LossRuleView extends DataOf<typeof lossRuleSchema> {}

@@ -79,6 +79,7 @@ const detailsSchema = shape("VolumeDetails", {
   ...volumeSchema.shape,
   ...names.shape,
   isTied: z.boolean().describe("False for anonymous volumes that a task leaves when it moves"),
+  startsEmpty: z.literal(true).exactOptional().describe("Set if its service has `recover: empty`"),
   isAbandoned: z.boolean().describe("A path of the machine that no service mounts any more"),
   isPartial: z.boolean().describe("Its node has yet to put moved or recovered data in place"),
   bytes: count.nullable(),

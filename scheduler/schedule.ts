@@ -38,6 +38,7 @@ import { planReplacements } from "./rollout/steps.ts";
 import { diffOf, diffsOf, goesFirst, NO_SLOTS } from "./service-diffs.ts";
 import { same } from "../state/equal.ts";
 import { expiresAt } from "./batch/expiry.ts";
+import { holdOn } from "../state/data/disruption.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];
@@ -406,6 +407,7 @@ class Pass {
       isSeen: this.#isSeenRunning,
       hasLostEngine: (task) =>
         isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node)),
+      isHeld: (task) => holdOn(state, task) !== null,
       addLast: (action) => (this.#last ??= action),
       add: (action) => this.#add(action),
       wakeAt: (atMs) => this.#wakeAt(atMs),

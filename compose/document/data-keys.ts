@@ -1,4 +1,4 @@
-import { isEmpty, mapTree, type Tree, valueAt, withServices, withValue } from "./tree.ts";
+import { isEmpty, mapTree, textAt, type Tree, valueAt, withServices, withValue } from "./tree.ts";
 
 /** The keys that protect data: in `x-orch` of a volume or mount, and in `x-orch.data`. */
 export const PROTECTION_KEYS: readonly string[] = [
@@ -15,6 +15,14 @@ export function hasProtection(mount: Tree): boolean {
   return orch !== null && PROTECTION_KEYS.some((key) => valueAt(orch, key) !== null);
 }
 
+/** Whether a section with keys about data has `recover: empty`, in its short or long form. */
+export function hasEmptyStart(section: Tree): boolean {
+  const recover = valueAt(section, "recover");
+  return recover?.kind === "map"
+    ? recover.entries.has("start")
+    : textAt(section, "recover") === "empty";
+}
+
 /** Gives an included file's `x-orch.data` to its services, because its top level is dropped. */
 export function withDataInServices(file: Tree): Tree {
   const top = valueAt(file, "x-orch");
@@ -26,7 +34,13 @@ export function withDataInServices(file: Tree): Tree {
     const own = valueAt(orch, "data");
     const both =
       own?.kind === "map" && data.kind === "map"
-        ? { ...own, entries: new Map([...data.entries, ...own.entries]) }
+        ? {
+            ...own,
+            entries: new Map([
+              ...[...data.entries].filter(([key]) => key === "backup" || !hasEmptyStart(own)),
+              ...own.entries,
+            ]),
+          }
         : own;
     return withValue(
       service,

@@ -4,7 +4,10 @@ import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { type Section, section } from "./values.ts";
 
 /** Writes the keys about the data of a mount. For null, it writes the service's `x-orch.data`. */
-export function dataKeys({ protection = [] }: ServiceSpec, mount: VolumeSpec | null): Section {
+export function dataKeys(
+  { protection = [], startsEmptyAfterMs }: ServiceSpec,
+  mount: VolumeSpec | null,
+): Section {
   const target = mount && settingTarget(mount);
   const { copies, everyMs, maxPauseMs, bytesPerSecond, recover, backup } =
     protection.find((each) => each.target === target) ?? {};
@@ -18,6 +21,10 @@ export function dataKeys({ protection = [] }: ServiceSpec, mount: VolumeSpec | n
       after: shortDuration(recover.afterMs),
       max_age: shortDuration(recover.maxAgeMs),
     },
+    ...(mount === null &&
+      startsEmptyAfterMs !== undefined && {
+        recover: { start: "empty", after: shortDuration(startsEmptyAfterMs) },
+      }),
     backup,
   });
 }

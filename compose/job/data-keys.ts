@@ -8,7 +8,7 @@ import {
   MIN_EVERY_MS,
   MIN_PAUSE_MS,
 } from "../../state/schemas/protection.ts";
-import { PROTECTION_KEYS } from "../document/data-keys.ts";
+import { hasEmptyStart, PROTECTION_KEYS } from "../document/data-keys.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
 import { below } from "./demand.ts";
@@ -27,7 +27,7 @@ import {
   readSection,
   refuse,
 } from "./reading.ts";
-import { RECOVER } from "./sections.ts";
+import { RECOVER, RECOVER_EMPTY } from "./sections.ts";
 
 /** What one place of a file says about data. */
 export interface DataKeys {
@@ -35,6 +35,8 @@ export interface DataKeys {
   /** The keys of `setting` by their names in the file, also those with a bad value. */
   readonly fields: Fields;
   readonly replicas?: { readonly choice: "share" | "own"; readonly field: Field };
+  /** `recover: empty`. It is not in `fields`, because it needs no copies. */
+  readonly empty?: { readonly afterMs: number; readonly field: Field };
 }
 
 export const NO_KEYS: DataKeys = { setting: {}, fields: new Map() };
@@ -54,10 +56,11 @@ export function overridden(outer: DataKeys, inner: DataKeys): DataKeys {
 /** Reads the keys about data in a section. The caller refuses unknown keys. */
 export function readDataKeys(reading: Reading, section: Field | null): DataKeys {
   if (section === null) return NO_KEYS;
+  const start = hasEmptyStart(section.tree) ? below(section, "recover") : null;
   const fields = new Map(
     PROTECTION_KEYS.flatMap((key) => {
       const field = below(section, key);
-      return field === null ? [] : [[key, field] as const];
+      return field === null || (start !== null && key === "recover") ? [] : [[key, field] as const];
     }),
   );
   const at = <T>(key: string, read: (field: Field) => T | null): T | null => {
@@ -82,7 +85,20 @@ export function readDataKeys(reading: Reading, section: Field | null): DataKeys 
   };
   const field = below(section, "replicas");
   const choice = field && readReplicas(reading, field);
-  return { setting, fields, ...(field && choice && { replicas: { choice, field } }) };
+  return {
+    setting,
+    fields,
+    ...(field && choice && { replicas: { choice, field } }),
+    ...(start && { empty: { afterMs: readEmptyAfterMs(reading, start), field: start } }),
+  };
+}
+
+function readEmptyAfterMs(reading: Reading, field: Field): number {
+  if (field.tree.kind !== "map") return DEFAULT_AFTER_MS;
+  const fields = readSection(reading, field, RECOVER_EMPTY);
+  const [start, after] = [fields.get("start"), fields.get("after")];
+  if (start) readChoice(reading, start, ["empty"]);
+  return (after && readDurationMs(reading, after, 0, YEAR_MS)) ?? DEFAULT_AFTER_MS;
 }
 
 /** Refuses a key that came with feature level 3, if the cluster is below it. */

@@ -8,7 +8,7 @@ import { type DataKeys, NO_KEYS, overridden, readDataKeys, requireLevel } from "
 import { type DataUse, labelOf } from "./data-use.ts";
 import { below } from "./demand.ts";
 import { type Field, readSection, refuse, warn } from "./reading.ts";
-import { checkRecovery } from "./recovery.ts";
+import { checkEmptyStart, checkRecovery } from "./recovery.ts";
 import { withReplicaChoices } from "./replica-data.ts";
 import { DATA } from "./sections.ts";
 
@@ -30,12 +30,12 @@ export function withData(
 ): readonly ServiceSpec[] {
   const { job, root } = scope;
   const reading = { problems: new ProblemList(), warnings: new ProblemList() };
-  const ofJob = readWide(reading, scope, root, NO_KEYS);
+  const ofJob = refusingEmpty(reading, readWide(reading, scope, root, NO_KEYS));
   const top = below(root, "volumes")?.tree;
   const ofVolumes = new Map(
     [...(top?.kind === "map" ? top.entries.keys() : [])].map((name) => [
       name,
-      readKeys(reading, scope, below(root, "volumes", name, "x-orch")),
+      refusingEmpty(reading, readKeys(reading, scope, below(root, "volumes", name, "x-orch"))),
     ]),
   );
   const read = services.map((service, i) => {
@@ -47,7 +47,10 @@ export function withData(
       // The reader of a tmpfs has refused its whole `x-orch`.
       const own = overridden(
         ofVolume,
-        readKeys(reading, scope, mount.kind === "tmpfs" ? null : below(item, "x-orch")),
+        refusingEmpty(
+          reading,
+          readKeys(reading, scope, mount.kind === "tmpfs" ? null : below(item, "x-orch")),
+        ),
       );
       const obstacle = obstacleOf(job, service, mount);
       const isCovered = obstacle === null && (!isHostPath(mount) || own.fields.size > 0);
@@ -63,6 +66,7 @@ export function withData(
         all: isCovered ? overridden(wide, own) : NO_KEYS,
       };
     });
+    checkEmptyStart(reading, service, wide, uses);
     return { service, wide, uses };
   });
   const all = read.flatMap(({ uses }) => uses);
@@ -98,12 +102,34 @@ function withProtection(
   for (const { mount, own, obstacle } of uses)
     if (obstacle === null && own.fields.size > 0)
       protection.push({ target: settingTarget(mount), ...own.setting });
-  return protection.length === 0 ? service : { ...service, protection };
+  return {
+    ...service,
+    ...(protection.length > 0 && { protection }),
+    ...(wide.empty && { startsEmptyAfterMs: wide.empty.afterMs }),
+  };
+}
+
+/** Only the author of a service knows whether its replicas have the same data. */
+function refusingEmpty(reading: Reading, { empty, ...keys }: DataKeys): DataKeys {
+  if (empty !== undefined)
+    refuse(
+      reading,
+      empty.field,
+      "only a service can have recover: empty",
+      "Give the service `x-orch: {data: {recover: empty}}`.",
+    );
+  return keys;
+}
+
+/** The replicas of a service with `recover: empty` are each other's copies. */
+function withoutCopies({ setting: { backup } }: DataKeys, field: Field): DataKeys {
+  const fields = new Map([["copies", field]]);
+  return { setting: { copies: 0, ...(backup !== undefined && { backup }) }, fields };
 }
 
 function readKeys(reading: Reading, { featureLevel }: DataScope, section: Field | null): DataKeys {
   const keys = readDataKeys(reading, section);
-  const [first = keys.replicas?.field] = keys.fields.values();
+  const [first = (keys.replicas ?? keys.empty)?.field] = keys.fields.values();
   if (first !== undefined) requireLevel(reading, first, featureLevel);
   return keys;
 }
@@ -113,7 +139,8 @@ function readWide(reading: Reading, scope: DataScope, owner: Field, outer: DataK
   const section = below(owner, "x-orch", "data");
   if (section === null) return outer;
   readSection(reading, section, DATA);
-  const keys = overridden(outer, readKeys(reading, scope, section));
+  const own = readKeys(reading, scope, section);
+  const keys = overridden(own.empty ? withoutCopies(outer, own.empty.field) : outer, own);
   requireCopies(reading, keys);
   return keys;
 }

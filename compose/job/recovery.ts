@@ -8,6 +8,7 @@ import type { Reading } from "../document/problem.ts";
 import { shortDuration } from "../../lib/duration.ts";
 import { type DataUse, labelOf } from "./data-use.ts";
 import { type Field, refuse, warn } from "./reading.ts";
+import type { DataKeys } from "./data-keys.ts";
 
 /** Refuses a `recover` that could never happen. scheduler/data/recovery.ts has the conditions. */
 export function checkRecovery(reading: Reading, job: JobSpec, uses: readonly DataUse[]): void {
@@ -50,6 +51,44 @@ export function checkRecovery(reading: Reading, job: JobSpec, uses: readonly Dat
     }
     checkAge(reading, field, group, writers);
   }
+}
+
+/** Refuses `recover: empty` unless each replica has volumes that orch can make anew. */
+export function checkEmptyStart(
+  reading: Reading,
+  service: ServiceSpec,
+  { empty }: DataKeys,
+  uses: readonly DataUse[],
+): void {
+  if (empty === undefined) return;
+  const written = uses.filter(({ data }) => data?.readOnly === false);
+  const odd = written.find(
+    ({ data, own }) => data?.isPath || data?.isExternal || own.replicas?.choice === "share",
+  );
+  const copied = uses.find(({ own }) => own.fields.has("recover"));
+  const refusal = (message: string, hint: string): null =>
+    refuse(reading, empty.field, `recover: empty ${message}`, hint);
+  if (service.type !== "service")
+    refusal("needs a service with the mode replicated", "Remove one of the two.");
+  else if (odd !== undefined)
+    refusal(
+      `cannot give each replica a new ${labelOf(odd.mount)}`,
+      "Use a named volume that is neither external nor shared by the replicas.",
+    );
+  else if (written.length === 0)
+    refusal(
+      "needs a named volume that the service writes",
+      "Mount one where the program keeps its data.",
+    );
+  else if (copied !== undefined)
+    refusal(`contradicts the recover of ${labelOf(copied.mount)}`, "Remove one of the two.");
+  else if (service.replicas === 1)
+    warn(
+      reading,
+      empty.field,
+      "recover: empty has no effect with one replica, because the last one never starts empty",
+      "Set deploy.replicas to 3.",
+    );
 }
 
 function recovers({ all: { setting } }: DataUse): boolean {

@@ -304,6 +304,8 @@ export const ACTIVE: SectionKeys = { supported: ["test", "interval", "timeout"],
 
 export const RECOVER: SectionKeys = { supported: ["after", "max_age"], refused: {} };
 
+export const RECOVER_EMPTY: SectionKeys = { supported: ["start", "after"], refused: {} };
+
 export const TOP_NETWORK: SectionKeys = {
   supported: [
     "name",

@@ -22,6 +22,7 @@ import { nameOfVolume } from "../../state/indexes.ts";
 import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { automaticPoints } from "./recovery.ts";
 import { otherMachines } from "./targets.ts";
+import { dueEmptyStarts } from "./empty-starts.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
@@ -29,7 +30,7 @@ const RECOVERY_RETRY_MS = 30_000;
 /** Between two operations on the same data, and before the first one. */
 const REST_MS = 5_000;
 
-type Due = CommandOf<"data-request" | "backup-round">;
+type Due = CommandOf<"data-request" | "backup-round" | "start-empty">;
 
 /** Yields the copies, recoveries and backups that the users' settings ask for now. */
 export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
@@ -45,6 +46,7 @@ export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
     );
     if (request !== null) yield scheduled(request);
   }
+  yield* dueEmptyStarts(state, now);
   for (const target of state.backupTargets.values())
     if (!target.restoring) yield* dueBackups(state, target, now);
 }

@@ -14,6 +14,7 @@ import type { BusyNodes } from "../busy-nodes.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { isPlaced, Obstacles } from "./obstacles.ts";
 import { AUTO_PAUSE_MS, automaticMove } from "./rebalance.ts";
+import { holdOn } from "../../state/data/disruption.ts";
 
 type Cause = Extract<Reason, { readonly code: "moves" }>["cause"];
 
@@ -97,8 +98,11 @@ export class Moves {
 
   #mustStop(job: Job, task: Task, node: NodeRecord): boolean {
     if (node.emptyByMs === undefined) return false;
-    if (node.emptyByMs <= this.#pass.now || isUnknown(task, node)) return true;
+    if (node.emptyByMs <= this.#pass.now) return true;
+    const isHeld = holdOn(this.#pass.state, task) !== null;
+    if (isUnknown(task, node) && !isHeld) return true;
     this.#pass.wakeAt(node.emptyByMs);
+    if (isHeld) return false;
     if (isBatch(task.spec)) return task.released === null;
     return !isUp(task) || this.#obstacles.of(job, task) !== null;
   }

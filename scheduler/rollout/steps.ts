@@ -28,6 +28,7 @@ import type { Room } from "./room.ts";
 import { deadlineOf, failureOf, passesAt, patienceMs, startOf, type Terms } from "./trial.ts";
 import { needsAddress } from "../../state/overlay/membership.ts";
 import { waitsForProxy } from "../../state/overlay/traefik/waiting.ts";
+import { isReplicaSet } from "../../state/data/disruption.ts";
 
 /** How long a rollout waits for room before it fails. Other tasks may just be stopping. */
 export const ROOM_WAIT_MS = 15_000;
@@ -52,6 +53,8 @@ export interface StepContext {
   /** Whether the manager knows from the task's own node that the task runs. */
   readonly isSeen: (task: Task) => boolean;
   readonly hasLostEngine: (task: Task) => boolean;
+  /** Whether the other replicas forbid taking the task away now. */
+  readonly isHeld: (task: Task) => boolean;
   /** Adds a step to the plan. Returns false if the plan is full. */
   readonly add: (action: PlanAction) => boolean;
   /** Adds a step after all other steps of the job. */
@@ -264,6 +267,8 @@ class Replacements {
     if (others.some(({ state }) => !isTerminal(state))) return true;
     if (current.hasTurn === true) return true;
     if (current.trial === undefined || this.#hasFailed(slot) || hasNoPlace(slot)) return false;
+    // Its turn must not keep the replica for which it waits from being replaced.
+    if (this.#needsUpdate(slot) && this.#context.isHeld(current)) return false;
     return !["failed", "complete", "stopped"].includes(current.state);
   }
 
@@ -303,7 +308,10 @@ class Replacements {
         (this.#hasFailed(slot) || hasNoPlace(slot) || slot.current.state === "complete"),
     );
     const promised = Math.max(0, this.#context.slots.length - excused.length - parallelism);
-    const disposable = this.#slots.filter((slot) => this.#isDisposable(slot));
+    const { isHeld: mustStay, service } = this.#context;
+    const disposable = this.#slots.filter(
+      (slot) => this.#isDisposable(slot) && !mustStay(slot.current),
+    );
     for (const { current } of disposable) this.#retire(current, promised);
     if (disposable.length > 0) return;
     let turns = this.#slots.filter((slot) => this.#hasTurn(slot)).length;
@@ -336,6 +344,8 @@ class Replacements {
       else if (begun !== "cannot") {
         busy += 1;
         if (slot.awaitingPoll.length === 0) turns += 1;
+        // Whether another replica may go depends on this step.
+        if (isReplicaSet(service)) return;
       }
     }
     if (turns > 0) return;
@@ -378,6 +388,7 @@ class Replacements {
     const { current, successor, tasks } = slot;
     const stop = (): "stopped" | "full" => (this.#retire(current, promised) ? "stopped" : "full");
     if (isIdle(current)) return stop();
+    if (this.#context.isHeld(current)) return "held";
     const isUpdate = this.#needsUpdate(slot);
     const { spec } = versionBeside(job, service, current);
     const isRetry = successor?.state === "rejected" && !isOutdated(job, successor);

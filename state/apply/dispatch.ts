@@ -52,6 +52,7 @@ import type { Change, Tables } from "../tables/tables.ts";
 import { applyServiceRemove, applyServiceRollback, applyWithLogin } from "./services.ts";
 import { applyOneOffCreate, applyOneOffStart } from "./one-off.ts";
 import { applyJobTrigger } from "./trigger.ts";
+import { applyStartEmpty } from "./empty-start.ts";
 
 /** Applies a command by the rule for its kind. */
 // oxlint-disable-next-line max-lines-per-function -- one switch lists every command
@@ -139,6 +140,8 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyVolumeForget(tables, command, change);
     case "volume-gone":
       return applyVolumeGone(tables, command, change);
+    case "start-empty":
+      return applyStartEmpty(tables, command, change);
     case "data-request":
       return applyDataRequest(tables, command, change);
     case "data-cancel":

@@ -30,6 +30,7 @@ import { failStep } from "./step-failure.ts";
 import { openRuns, runOfSlot, timetableKey } from "../services/timetable.ts";
 import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
 import { withoutCode } from "../tasks/report-code.ts";
+import { holdOn } from "../data/disruption.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -86,6 +87,7 @@ function applyToTask(
     }
     case "stop":
       if (action.reason.code === "scaled-down" && isScaledUp(tables, task)) return false;
+      if (action.reason.code === "node-emptied" && mayStay(tables, task, change)) return false;
       if (action.reason.code === "overdue")
         return stopTask(tables, { ...task, isOverdue: true }, action.reason, change);
       if (isDisplaced(tables, task, action.reason))
@@ -119,6 +121,12 @@ function applyToTask(
     default:
       return unreachable(action);
   }
+}
+
+/** A replica that others need stays on a node that must become empty, until the node's deadline. */
+function mayStay(tables: Tables, task: Task, { timeMs }: Change): boolean {
+  const emptyByMs = task.node === null ? 0 : (tables.nodes.rows.get(task.node)?.emptyByMs ?? 0);
+  return timeMs < emptyByMs && holdOn(tables.data, task) !== null;
 }
 
 function create(

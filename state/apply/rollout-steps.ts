@@ -17,6 +17,7 @@ import { stopTask } from "./jobs.ts";
 import { withoutMove } from "./moves.ts";
 import { updatedFrom } from "./rollback-scope.ts";
 import { rollBack } from "./rollback.ts";
+import { holdOn } from "../data/disruption.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -55,6 +56,7 @@ export function retire(
   if (task.hasTurn === true || (task.moving === undefined && !isOutdated(job, task))) return false;
   // A lost task may be reinstated. It would then keep its turn for ever, because nothing stops it.
   if (task.state === "lost") return false;
+  if (holdOn(tables.data, task) !== null) return false;
   if (promised > 0 && counts(task)) {
     const healthy = [...slots.values()].filter((tasks) => counts(tasks.at(-1))).length;
     if (healthy <= promised) return false;

@@ -207,11 +207,21 @@ export function applyVolumeForget(
   if (ignoreFound && records[0]) setFoundAside(tables, records[0]);
   for (const record of records) {
     const message = `the volume ${record.name} of slot ${record.slot} on ${record.nodeName} was forgotten`;
-    tables.removeVolume(record, change, message);
-    noteForgotten(tables, record, change);
-    ignoreVolume(tables, record.node, record.name, change);
+    forgetRecord(tables, record, message, change);
   }
   return CHANGED;
+}
+
+/** Removes the record, and leaves its data on the node. `message` is that of the event. */
+export function forgetRecord(
+  tables: Tables,
+  record: VolumeRecord,
+  message: string,
+  change: Change,
+): void {
+  tables.removeVolume(record, change, message);
+  noteForgotten(tables, record, change);
+  ignoreVolume(tables, record.node, record.name, change);
 }
 
 /** Returns why a user cannot change the record now. */

@@ -45,6 +45,7 @@ export interface DataState {
   readonly backupTargets: Rows<string, BackupTarget>;
   readonly dateOffsetMs: number;
   tasksOfJob(job: string): readonly Task[];
+  slotsOfJob(job: string): ReadonlyMap<string, ReadonlyMap<number, readonly Task[]>>;
 }
 
 export const DATA_OPERATIONS: TableDescriptor<string, DataOperation> = {

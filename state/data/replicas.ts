@@ -22,7 +22,7 @@ export function splitUnasked(
   job: string,
   service: ServiceSpec,
 ): readonly Extract<VolumeSpec, { kind: "named" | "bind" }>[] {
-  if (service.replicas < 2) return [];
+  if (service.replicas < 2 || service.startsEmptyAfterMs !== undefined) return [];
   const open = service.volumes
     .filter((mount) => mount.kind === "named" || mount.kind === "bind")
     .filter((mount) => {

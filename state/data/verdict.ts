@@ -23,6 +23,7 @@ import {
   takesTurn,
   type VolumeId,
 } from "./records.ts";
+import { holdOn, holdText } from "./disruption.ts";
 
 /*
  * Decides whether an operation may leave its phase. `apply` asks again, because the state may have
@@ -262,8 +263,9 @@ function waitForTasks(state: DataState, operation: DataOperation, now: Millis): 
   if (!isTakeover(operation) || phase === "install" || source === null) return null;
   const [tasks, node] = [tasksOf(state, operation), state.nodes.get(source)];
   if (phase !== "stop") {
-    const busy = request.kind === "move" && phase !== "final" ? tasks.find(isBusy) : undefined;
-    if (busy === undefined) return null;
+    if (request.kind !== "move" || phase === "final") return null;
+    const busy = tasks.find(isBusy);
+    if (busy === undefined) return waitForReplicas(state, tasks, phase);
     return {
       kind: "wait",
       reason: `the ${busy.trial ? "update" : "run"} of ${busy.job}.${busy.service}`,
@@ -275,6 +277,19 @@ function waitForTasks(state: DataState, operation: DataOperation, now: Millis): 
   if (now <= phaseAtMs + task.spec.stopGraceMs + STOP_MS)
     return { kind: "wait", reason: `the stop of ${service}` };
   return fails(`${service} did not stop`, `\`orch ps ${task.job}\` shows its tasks.`);
+}
+
+/**
+ * A move that has begun keeps the other moves from its node waiting. So it no longer lets the
+ * passive replicas go first, whose moves may wait in the same way.
+ */
+function waitForReplicas(state: DataState, tasks: readonly Task[], phase: Phase): Verdict | null {
+  for (const task of tasks) {
+    const hold = holdOn(state, task);
+    if (hold !== null && (phase === "queued" || hold.code !== "active-last"))
+      return { kind: "wait", reason: holdText(task, hold) };
+  }
+  return null;
 }
 
 /** Whether no task may be placed with the record's data now. */

@@ -135,6 +135,11 @@ export const dataUserCommands = [
 ] as const;
 
 export const dataOwnCommands = [
+  /** Gives up the data of a replica with `recover: empty`. It is skipped unless that is due. */
+  since(
+    3,
+    z.object({ kind: z.literal("start-empty"), job: text, service: text, slot: z.int().min(1) }),
+  ),
   /** Ends `phase`. It is skipped if the operation is in another one, or may not go on. */
   since(
     3,

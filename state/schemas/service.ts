@@ -338,6 +338,8 @@ const fields = z.strictObject({
       .optional(),
   ),
   active: since(3, activeCheckSchema.optional()),
+  /** `recover: empty`: a replica whose node is down for this long starts without its data. */
+  startsEmptyAfterMs: since(3, countSchema.optional()),
 });
 
 type Fields = z.infer<typeof fields>;

@@ -10,8 +10,9 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   "deadlineMs",
   // Only a path that does not exist yet gets them.
   "seeds",
-  // Only the manager reads it.
+  // Only the manager reads them.
   "protection",
+  "startsEmptyAfterMs",
   // How tasks compete for room.
   "priority",
   "strategy",

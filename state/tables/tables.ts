@@ -160,6 +160,7 @@ export class Tables {
       backupTargets: this.backupTargets.rows,
       dateOffsetMs: this.cluster.dateOffsetMs,
       tasksOfJob: (job) => this.tasks.ofJob(job),
+      slotsOfJob: (job) => this.tasks.services(job),
     };
   }
 

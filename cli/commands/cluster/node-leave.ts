@@ -86,7 +86,9 @@ export async function nodeLeave(
 
 /** Asks if the node has data that could still move. */
 async function mayLeaveData(client: Client, { id, name }: NodeView): Promise<boolean> {
-  const own = dataOn(await findData(client), id).filter(({ nodeStatus }) => nodeStatus === "ready");
+  const own = dataOn(await findData(client), id).filter(
+    ({ nodeStatus, startsEmpty }) => nodeStatus === "ready" && !startsEmpty,
+  );
   if (own.length === 0) return true;
   note(`The data of ${volumesInWords(own)} would stay on ${name}, out of reach of its services.`);
   note(`\`orch node drain ${name} --with-data\` moves it first.`);
@@ -122,7 +124,10 @@ async function dataNotes(
   const data = await findData(client);
   const volumes = await client.get<readonly VolumeView[]>("/v1/volumes");
   const names = new Set(volumes.filter(({ node }) => node === id).map((volume) => volume.name));
-  const own = dataOn(data, id).filter(({ isTied }) => isTied);
+  const replicas =
+    data?.volumes.filter(({ node, startsEmpty }) => node === id && startsEmpty) ?? [];
+  for (const replica of replicas) names.delete(replica.name);
+  const own = dataOn(data, id).filter(({ isTied, startsEmpty }) => isTied && !startsEmpty);
   const copied = own.filter(({ copies }) => copies.length > 0);
   const saved = own.filter((each) => !copied.includes(each) && each.backups.some(({ at }) => at));
   const exposed =
@@ -130,6 +135,8 @@ async function dataNotes(
       ({ copies }) => copies.length > 0 && copies.every(({ node }) => node === id),
     ) ?? [];
   return [
+    replicas.length > 0 &&
+      `The data of ${volumesInWords(replicas)} stays on the machine of ${name}. Each replica starts empty on a free node, once the other replicas are healthy.`,
     names.size > 0 &&
       `The data of ${listInWords([...names])} stays on the machine of ${name}, and the services that use it wait for that machine.`,
     own.length > 0 &&

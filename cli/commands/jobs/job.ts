@@ -80,6 +80,8 @@ function lossRuleLines({ services }: JobView): readonly string[] {
 
 function ruleText({ type, whenLost: { rule, afterMs } }: ServiceView): string {
   if (rule === "waits-for-data") return "wait for it, because it has their data";
+  if (rule === "starts-empty")
+    return `start empty on another node after ${Math.ceil(afterMs / 1_000)} s`;
   if (rule === "not-replaced" && type === "batch")
     return "are not replaced, because they have no retries";
   if (rule === "not-replaced") return "are not replaced, because each node has its own";

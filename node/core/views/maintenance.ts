@@ -20,6 +20,7 @@ import type { LossRuleView } from "../../../contract/jobs.ts";
 import type { DrainTaskView, DrainView, RebalanceView } from "../../../contract/maintenance.ts";
 import { departureSteps, failedStep, finalFailure, replacementText, type Step } from "./moves.ts";
 import { messageText } from "./reason.ts";
+import { holdOn, holdText } from "../../../state/data/disruption.ts";
 
 /** Says what a drain does with each task of the node, or would do if it began now. */
 export function drainView(state: ClusterState, node: NodeRecord): DrainView {
@@ -32,9 +33,13 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
     const failed = failedStep(state, node, task);
     if (failed !== null) return failed;
     const obstacle = obstacles.of(present(state.jobs.get(task.job), "a task has a job"), task);
-    if (obstacle === null) return { step: "moves", message: replacementText(state, task) };
-    const step = node.emptyByMs === undefined ? "stays" : "stops";
-    return { step, message: obstacleText(state, node, obstacle) };
+    const hold = holdOn(state, task);
+    const wait = hold && `it waits for ${holdText(task, hold)}`;
+    if (obstacle === null)
+      return { step: "moves", message: replacementText(state, task) || (wait ?? "") };
+    const message = obstacleText(state, node, obstacle);
+    if (node.emptyByMs === undefined) return { step: "stays", message };
+    return { step: "stops", message: wait ?? message };
   };
   const live = state
     .tasksOfNode(node.id)
@@ -104,6 +109,8 @@ export function lossRules(job: JobSpec): (service: ServiceSpec) => LossRuleView 
   const groups = dataGroups(job);
   return (service) => {
     if (isGlobal(service) || startsOnce(service)) return { rule: "not-replaced", afterMs: 0 };
+    if (service.startsEmptyAfterMs !== undefined)
+      return { rule: "starts-empty", afterMs: service.startsEmptyAfterMs };
     if ((groups.get(service.name)?.mounts.length ?? 0) > 0)
       return { rule: "waits-for-data", afterMs: 0 };
     const { partition, stopGraceMs, replaceAfterMs = 0 } = service;

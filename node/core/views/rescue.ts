@@ -22,6 +22,8 @@ import { placeOf, volumeWords } from "./data-names.ts";
 import { awaitedRecord } from "./forget.ts";
 import { clockTime } from "./reason.ts";
 import { pointsFor } from "./recovery-plan.ts";
+import { emptyStartAdvice } from "./empty-start.ts";
+import { replicaOf } from "../../../state/data/empty-start.ts";
 
 /* What helps a task that waits for its data, short of giving the data up. */
 
@@ -33,6 +35,8 @@ export function rescueHint(state: ClusterState, task: Task): string | null {
   if (record === undefined) return null;
   const words = volumeWords(state, record).join(" ");
   if (isAvailable(state, record)) return `\`orch volume move ${words} NODE\` moves the data`;
+  if (!isReady(state, record.node) && replicaOf(state, record) !== null)
+    return "`orch status` says when it starts empty";
   if (keptOf(state, record).some(({ isPartial }) => !isPartial))
     return `\`orch volume recover ${words}\` starts it from a copy`;
   return newestBackup(state, record)
@@ -83,6 +87,8 @@ export function rescueOf(
     const text = `A ${OPERATION_NOUNS[last.request.kind]} is under way`;
     return { text, remedy: null, isPassing: message.code === "data-held" };
   }
+  const empty = emptyStartAdvice(state, record, clock);
+  if (empty !== null) return empty;
   const source = sourceOf(state, record, now, clock);
   if (source === null && !record.isPartial) return undefined;
   const text = sentences(

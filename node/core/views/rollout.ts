@@ -17,6 +17,7 @@ import type { ServiceSpec } from "../../../state/spec.ts";
 import { isLive, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
 import { messageText } from "./reason.ts";
 import type { RolloutView } from "../../../contract/jobs.ts";
+import { holdOn, holdText, isReplicaSet } from "../../../state/data/disruption.ts";
 
 const CAUSES = {
   ended: "has ended",
@@ -100,6 +101,7 @@ function stepText(job: Job, service: ServiceSpec, slots: Slots): string | null {
     if (isTerminal(state) || awaitingPoll.includes(task)) continue;
     if (!isLive(task)) return `a task of slot ${slot} is stopping`;
     if (trial === undefined || isOutdated(job, task)) continue;
+    if (isReplicaSet(service) && hasNoPlace({ tasks, current: task })) continue;
     const port = isUp(task) ? portWait(task, tasks)?.port : undefined;
     if (port !== undefined)
       return `the new task of slot ${slot} does not listen on port ${port} yet`;
@@ -127,7 +129,14 @@ function waitText(
   }
   const ahead = serviceAhead(state, job, service, state.timeMs);
   if (ahead !== null) return `waits for the rollout of ${ahead}`;
-  const down = slots.flatMap((tasks) => tasks.slice(-1)).find((task) => !counts(task));
+  const current = slots.flatMap((tasks) => tasks.slice(-1));
+  const holds = current
+    .filter((task) => isOutdated(job, task))
+    .map((task) => ({ task, hold: holdOn(state, task) }));
+  const [first] = holds;
+  if (first?.hold && holds.every(({ hold }) => hold !== null))
+    return `waits for ${holdText(first.task, first.hold)}`;
+  const down = current.find((task) => !counts(task));
   if (down !== undefined) return `waits until slot ${down.slot} is healthy`;
   const { delayMs } = rulesOf(service, rollout);
   return delayMs > 0 ? `waits ${delayMs / 1000} s between tasks` : "waits for a node";

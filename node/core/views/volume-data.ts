@@ -28,6 +28,7 @@ import { fullNameOf, momentOf, namesOf } from "./data-names.ts";
 import { type DataContext, operationViews, progressOn } from "./data-operations.ts";
 import { dateOrNull } from "./date.ts";
 import { byNameAndSlot, noSuchVolume, volumeView } from "./volumes.ts";
+import { replicaOf } from "../../../state/data/empty-start.ts";
 
 /** Lists the records and the kept data of one volume, or of all if `volume` is null. */
 export function volumeData(
@@ -69,6 +70,7 @@ function detailsOf(
     ...volumeView(state, record),
     ...namesOf(state, record),
     isTied: isTied(state, record),
+    ...(replicaOf(state, record) && { startsEmpty: true }),
     isAbandoned: isAbandoned(state, record),
     isPartial: record.isPartial === true,
     bytes: record.bytes ?? null,

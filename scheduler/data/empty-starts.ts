@@ -1,0 +1,43 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { CommandOf } from "../../state/command.ts";
+import type { Dataset } from "../../state/data/dataset.ts";
+import { emptyStartOf } from "../../state/data/empty-start.ts";
+import { mayBegin, replicaOn } from "../../state/data/verdict.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import { NodePool } from "../placement/node-pool.ts";
+import { misfitOn } from "./targets.ts";
+
+/** Yields a command for each replica with `recover: empty` that should give up its data now. */
+export function* dueEmptyStarts(
+  state: ClusterState,
+  now: Millis,
+): Iterable<CommandOf<"start-empty">> {
+  for (const job of state.jobs.where(startsEmpty, "yes"))
+    for (const service of job.spec.services)
+      for (const slot of state.slotsOfJob(job.name).get(service.name)?.keys() ?? []) {
+        const start = emptyStartOf(state, { job, service, slot });
+        if (start && "atMs" in start && start.atMs <= now && hasFreeNode(state, start.dataset))
+          yield { kind: "start-empty", job: job.name, service: service.name, slot };
+      }
+}
+
+function startsEmpty({ spec }: Job): readonly string[] {
+  return spec.services.some(({ startsEmptyAfterMs }) => startsEmptyAfterMs !== undefined)
+    ? ["yes"]
+    : [];
+}
+
+/**
+ * Whether a node without a replica or old data could run the services. Until one can, giving up
+ * the data gains nothing, and would keep the replica from returning with its machine.
+ */
+export function hasFreeNode(state: ClusterState, dataset: Dataset): boolean {
+  const { records } = dataset;
+  return new NodePool(state, new Map()).drafts.some((draft) => {
+    const { id } = draft.record;
+    const isClean =
+      replicaOn(state, records, id) === null && records.every((each) => mayBegin(state, each, id));
+    return isClean && misfitOn(draft, dataset) === null;
+  });
+}

@@ -1,0 +1,125 @@
+import { expect, test } from "vitest";
+import { drainView } from "../node/core/views/maintenance.ts";
+import { jobSchema } from "../contract/jobs.ts";
+import { present } from "../lib/assert.ts";
+import type { ServiceSpec } from "../state/spec.ts";
+import { isUp } from "../state/tasks/task.ts";
+import { jobPut } from "../test/fixtures/cluster.ts";
+import { members, replicas, ReplicaScene } from "../test/fixtures/replica-scenes.ts";
+
+const STOP_FIRST = { update: { order: "stop-first", parallelism: 0 } } as const;
+const NEXT = { image: "nginx:2" } as const;
+
+function started(service: ServiceSpec, workers = "bcd"): ReplicaScene {
+  const scene = new ReplicaScene(workers);
+  expect(scene.deploy(service)).toBe("succeeded");
+  return scene;
+}
+
+function drain(scene: ReplicaScene, slots: readonly number[], more: object = {}): void {
+  for (const node of slots.map((slot) => scene.nodeOf(slot)))
+    scene.manager.write(
+      { kind: "node-availability", node, availability: "draining", ...more },
+      node,
+    );
+}
+
+/** Lets the replica end, and end again at each start. */
+function sicken(scene: ReplicaScene, slot: number): void {
+  const { machine } = scene.machine(scene.placeOf(slot));
+  const container = present(machine.containers.get(scene.replica(slot).id), "it has a container");
+  Object.assign(container, { spec: { ...container.spec, command: ["missing"] } });
+  scene.machine(scene.placeOf(slot)).crashTask(scene.replica(slot).id);
+  scene.world.settle();
+}
+
+test.each([
+  ["with data", members({ update: { parallelism: 0 } })],
+  ["that starts first", replicas({ update: { parallelism: 2 } })],
+])("an update of a service %s takes the active replica last", (_name, service) => {
+  const scene = started(service);
+  scene.write(jobPut("j", { ...service, ...NEXT }));
+  expect(scene.watch(60_000)).toEqual([2, 3, 1]);
+  expect(scene.outcome()).toBe("succeeded");
+});
+
+test("a restart takes last the replica that is active by then", () => {
+  const scene = started(members());
+  scene.write({ kind: "job-restart", job: "j", service: "db", ifVersion: null });
+  scene.world.until("the turn of 2", () => scene.replica(2).trial === "alone");
+  scene.primary = 3;
+  expect(scene.watch(60_000)).toEqual([1, 3]);
+});
+
+test("an update takes an unhealthy replica first", () => {
+  const scene = started(members());
+  sicken(scene, 3);
+  const { id } = scene.replica(3);
+  scene.write(jobPut("j", members(NEXT)));
+  scene.world.until("a new task", () => scene.replica(3).id !== id);
+  expect(scene.watch(60_000)).toEqual([2, 1]);
+  expect(scene.outcome()).toBe("succeeded");
+});
+
+test("without an active check, an update waits for a missing replica, and says so", () => {
+  const { active: _none, ...quorum } = members();
+  const scene = started(quorum);
+  const lost = scene.placeOf(3);
+  scene.lose(lost);
+  scene.write(jobPut("j", { ...quorum, ...NEXT }));
+  expect(scene.watch(90_000).filter((slot) => slot !== 3)).toEqual([]);
+  const [service] = jobSchema.parse(scene.read({ kind: "job", job: "j" })).services;
+  expect(service?.rollout?.message).toContain("waits for j.db.3 to be healthy");
+  scene.revive(lost);
+  scene.watch(60_000);
+  expect(scene.outcome()).toBe("succeeded");
+});
+
+test("a failed update goes back without touching the other replicas", () => {
+  const scene = started(members());
+  const ids = [1, 3].map((slot) => scene.replica(slot).id);
+  expect(scene.deploy(members({ command: ["exit", "1"] }))).toBe("update-rolled-back");
+  scene.watch(30_000);
+  expect([1, 3].map((slot) => scene.replica(slot).id)).toEqual(ids);
+  expect(scene.tasks.filter(isUp)).toHaveLength(3);
+});
+
+test.each([
+  ["plain", replicas(STOP_FIRST), {}],
+  ["with data", members(), { withData: true }],
+])("two drains at once (%s) take one replica after the other", (_name, service, more) => {
+  const scene = started(service, "bcdef");
+  const drained = [scene.nodeOf(1), scene.nodeOf(2)];
+  drain(scene, [2, 1], more);
+  const before = scene.replica(1).id;
+  scene.world.until(
+    "2 has moved",
+    () => !drained.includes(scene.replica(2).node ?? scene.nodeOf(1)),
+  );
+  expect([scene.replica(1).id, isUp(scene.replica(1))]).toEqual([before, true]);
+  expect(scene.watch(60_000)).toEqual([1]);
+  expect(
+    scene.tasks.filter((task) => isUp(task) && !drained.some((id) => id === task.node)),
+  ).toHaveLength(3);
+});
+
+test("a drain with data beside an update takes no second replica", () => {
+  const scene = started(members(), "bcde");
+  const drained = scene.nodeOf(3);
+  scene.write(jobPut("j", members(NEXT)));
+  drain(scene, [3], { withData: true });
+  expect(scene.watch(90_000).at(-1)).toBe(1);
+  expect([scene.outcome(), scene.nodeOf(3) === drained]).toEqual(["succeeded", false]);
+});
+
+test("a drain says for which replica it waits, and force ends that wait at its deadline", () => {
+  const scene = started(members({ startsEmptyAfterMs: 3_600_000 }));
+  scene.lose(scene.placeOf(3));
+  drain(scene, [2], { availability: "forced" });
+  expect(scene.watch(170_000)).toEqual([]);
+  const { state } = scene.manager.node.replica;
+  const view = drainView(state, present(state.nodes.get(scene.nodeOf(2)), "it is a member"));
+  expect(view.tasks[0]?.message).toContain("waits for j.db.3 to be healthy");
+  scene.world.pass(15_000);
+  expect(scene.tasks.filter(isUp).map(({ slot }) => slot)).toEqual([1]);
+});
