@@ -147,7 +147,7 @@ export const reasonSchema = named(
     z
       .object({
         code: z.literal("moves"),
-        cause: z.enum(["drain", "leave", "mismatch", "rebalance"]),
+        cause: z.enum(["drain", "leave", "mismatch", "rebalance", "shutdown"]),
         nodeName: z.string(),
       })
       .describe("Moves away from this node; mismatch means that its constraints no longer hold"),

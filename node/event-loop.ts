@@ -147,7 +147,7 @@ export class NodeLoop implements LocalNode, Inbox {
       ...parts,
       containers: () => this.containers(),
       knowsTasks: () => this.node.worker.hasFullSet,
-      drainable: (task) => this.node.worker.drainable(task),
+      drainable: (task) => this.node.drainable(task),
       isStopped: () => this.#stopped,
       folders: {
         provide: (...call) =>

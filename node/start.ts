@@ -27,6 +27,10 @@ import { metricsPage } from "./features/metrics/page.ts";
 import { TaskServer } from "./features/overlay/task-server.ts";
 import { TraefikProvider } from "./features/overlay/traefik-provider.ts";
 import { Closers, type Parts, prepare, type RunOptions } from "./prepare.ts";
+import { bootId } from "../runtime/local/boot-id.ts";
+import { messageOf } from "../lib/errors.ts";
+import { longestShutdownMs } from "./core/machine-shutdown.ts";
+import { askForStopTime, canReboot, isMachineShuttingDown } from "./host/systemd/power.ts";
 
 /** How long a manager that shuts down waits until another node has taken over. */
 const TRANSFER_MS = 2_000;
@@ -78,13 +82,15 @@ export async function prepareNode(
       // If `start` has failed, it has already closed everything and thrown the reason.
       const api = await started?.catch(() => null);
       if (api === null) return;
+      const isShutdown = !isRestart && !settings.ephemeral && (await isMachineShuttingDown());
+      if (isShutdown) await handOver(parts);
       if (isRestart) parts.loop.deliver({ kind: "restarting" });
       if (settings.ephemeral) await end(parts, api);
       else await parts.loop.transferLeadership(TRANSFER_MS);
       if (settings.ephemeral || parts.loop.hasLeft) await parts.overlay.remove();
       await closers.run();
       if (parts.loop.hasLeft) parts.relay.remove();
-      if (!settings.ephemeral) noteOutliving(parts);
+      if (!settings.ephemeral && !isShutdown) noteOutliving(parts);
       if (settings.ephemeral) rmSync(parts.dataDir.path, { recursive: true, force: true });
     },
   };
@@ -137,6 +143,7 @@ async function start(
   closers.add(() => api.close());
   const overlayBuilt = overlay.start(loop);
   loop.start(network, backend);
+  if (canReboot()) loop.deliver({ kind: "new-facts", facts: { bootId: bootId() } });
   closers.add(backend.start());
   closers.add(backend.ingress.start());
   const { worked } = memory.saved;
@@ -158,6 +165,18 @@ async function start(
   const pages = new TaskServer([traefik, metricsPage(loop, backend.clusterMetrics)], overlay, log);
   closers.add(() => pages.close());
   return { ...api, dockerPath };
+}
+
+/** Gives away what other nodes can take, and stops the rest, before the machine shuts down. */
+async function handOver({ loop, log }: Parts): Promise<void> {
+  log("The machine shuts down, so this node hands over its work");
+  await loop.transferLeadership(TRANSFER_MS);
+  loop.deliver({ kind: "new-facts", facts: { isShuttingDown: true } });
+  await askForStopTime(longestShutdownMs(loop.node.worker.unfinished)).catch((error: unknown) =>
+    log(`systemd may end this node before its tasks have stopped: ${messageOf(error)}`),
+  );
+  // systemd limits this wait.
+  await pollUntil(() => loop.node.hasStoppedTasks || loop.hasLeft, Infinity, MANAGER_LOOK_MS);
 }
 
 function possibleEngines({ docker, address }: EngineChoice): readonly EngineAddress[] {

@@ -118,6 +118,9 @@ export class PassCache {
     if (changed.length === 0) return;
     for (const node of changed) for (const { job } of state.tasksOfNode(node)) this.#reopen(job);
     for (const { name } of state.jobs.where(globalOfJob, "global")) this.#reopen(name);
+    const hasBooted = (node: NodeId): boolean =>
+      this.#nodes.get(node)?.spreadFromMs !== state.nodes.get(node)?.spreadFromMs;
+    if (changed.some(hasBooted)) for (const job of state.jobs.keys()) this.#reopen(job);
     // Their times may depend on the mass-failure hold.
     for (const job of this.#timed.keys()) this.#reopen(job);
   }
@@ -191,6 +194,6 @@ function isAtRest(state: ClusterState, task: Task, isNewest: boolean): boolean {
   if (isTerminal(task.state))
     return !couldNotRun(task) && !(isUnobserved(task) && task.spec.partition === "at-most-one");
   const node = task.node === null ? undefined : state.nodes.get(task.node);
-  if (node === undefined || isEmptying(node)) return false;
+  if (node === undefined || isEmptying(node) || node.shutdown !== undefined) return false;
   return isNewest && task.moving === undefined && !isWaiting(task);
 }

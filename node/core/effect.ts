@@ -23,7 +23,15 @@ import type { Request, Response } from "./request.ts";
 export type ChangingFacts = Partial<
   Pick<
     NodeFacts,
-    "addresses" | "drivers" | "engineId" | "engineVersion" | "volumes" | "diskPressure" | "overlay"
+    | "bootId"
+    | "isShuttingDown"
+    | "addresses"
+    | "drivers"
+    | "engineId"
+    | "engineVersion"
+    | "volumes"
+    | "diskPressure"
+    | "overlay"
   >
 >;
 

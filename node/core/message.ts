@@ -186,6 +186,8 @@ export interface AssignmentUpdate {
   readonly overlay?: OverlayUpdate | undefined;
   /** All orders about data. Absent if they are unchanged, or if a full update has none. */
   readonly data?: readonly DataOrder[] | undefined;
+  /** Set if the node's machine shuts down, and no more of its tasks will move. */
+  readonly isHandedOver?: true | undefined;
   /** The log index that the manager has applied. */
   readonly index: number;
   /** The cluster's feature level. A node without the log learns it only from here. */

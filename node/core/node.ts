@@ -2,7 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import type { Prng } from "../../lib/prng.ts";
 import { Worker, type WorkerOutput } from "../../runtime/worker/worker.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import type { NodeId } from "../../state/ids.ts";
+import type { NodeId, TaskId } from "../../state/ids.ts";
 import type { StateEvent } from "../../state/outcome.ts";
 import { Leftovers } from "./leftovers.ts";
 import { LostTasks } from "../../scheduler/lost-tasks.ts";
@@ -37,6 +37,8 @@ import { isDetectorMessage, FailureDetector } from "./failure-detector/detector.
 import type { NodeSetup } from "./node-setup.ts";
 import type { DiskImage } from "./ports/disk.ts";
 import { WorkerOutputs } from "./worker-outputs.ts";
+import { MachineShutdown } from "./machine-shutdown.ts";
+import type { Drainable } from "../../runtime/worker/drain.ts";
 
 type EngineInput = Extract<
   NodeInput,
@@ -68,6 +70,7 @@ export class Node {
   readonly #digests: Digests;
   readonly #events: RecentEvents = new RecentEvents();
   readonly #shutdown: Shutdown = new Shutdown((effect) => this.#effects.push(effect));
+  readonly #machine: MachineShutdown = new MachineShutdown((effect) => this.#effects.push(effect));
   readonly #audit: StateAuditor;
   readonly #lostTasks: LostTasks;
   readonly #leftovers: Leftovers;
@@ -104,7 +107,7 @@ export class Node {
       worker: this.#worker,
       replica: this.#replica,
       session: this.#session,
-      effect,
+      effect: (wanted) => this.#machine.fromWorker(wanted),
     });
     this.#memberList = new MemberList(identity);
     this.#detector = new FailureDetector(this.#self, this.#memberList, send, now);
@@ -231,6 +234,16 @@ export class Node {
     return this.#worker;
   }
 
+  /** Whether the machine shuts down, and no task needs this process any longer. */
+  get hasStoppedTasks(): boolean {
+    return this.#machine.isOver;
+  }
+
+  /** Returns the task's container while its stop may wait for open requests, and otherwise null. */
+  drainable(task: TaskId): Drainable | null {
+    return this.#worker.drainable(task, this.#machine.isStopping);
+  }
+
   #dispatch(input: Exclude<NodeInput, { kind: "persisted" }>): void {
     switch (input.kind) {
       case "tick":
@@ -259,7 +272,7 @@ export class Node {
       case "container":
       case "pulling":
       case "step-done":
-        return this.#workerOutputs.perform(this.#fromEngine(input));
+        return this.#onEngine(input);
       case "snapshot-saved":
         this.#replica.saved(input.meta, this.#clock.at(this.#now));
         return;
@@ -303,6 +316,11 @@ export class Node {
     }
   }
 
+  #onEngine(input: EngineInput): void {
+    if (this.#machine.isStopping) this.#machine.fromEngine(input);
+    else this.#workerOutputs.perform(this.#fromEngine(input));
+  }
+
   #fromEngine(input: EngineInput): WorkerOutput {
     switch (input.kind) {
       case "engine-listed":
@@ -338,6 +356,9 @@ export class Node {
     }
     this.#memberSync.tick(this.#session.manager !== null, this.#now);
     this.#audit.tick(this.holdsLog ? this.manager : null, this.#now);
+    const silentMs = this.featureLevel < 3 ? null : this.#session.silentMs(this.#now);
+    if (this.#setup.facts.isShuttingDown === true)
+      this.#machine.tick(this.#worker, silentMs, this.#now);
     this.#shutdown.tick(this.#worker.isIdle, this.#replica.diskHungMs, this.#now);
   }
 
@@ -428,6 +449,7 @@ export class Node {
           ...this.#session.overlayEffects(update),
           ...this.#session.dataEffects(update),
         );
+        this.#machine.ordered(update, this.#now);
         const { full, tasks } = update;
         this.#worker.featureLevel = update.featureLevel;
         if (tasks !== undefined)

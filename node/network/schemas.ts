@@ -196,6 +196,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       tasks: changeSchema(assignmentSchema, taskIdSchema).optional(),
       overlay: overlayUpdateSchema.optional(),
       data: since(3, z.array(dataOrderSchema).optional()),
+      isHandedOver: since(3, z.literal(true).optional()),
       index: count,
       featureLevel: count,
       members: z

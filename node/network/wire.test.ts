@@ -346,11 +346,14 @@ describe("a field", () => {
           ),
         );
         fc.pre(!/(?:command\.login|\.holders|[pP]in\.content)$/.test(path.join(".")));
-        fc.pre(!/(?:reports\.\d+\.code|command\.stamp(?:\.\w+)?)$/.test(path.join(".")));
+        fc.pre(
+          !/(?:reports\.\d+\.(?:code|isActive)|command\.stamp(?:\.\w+)?)$/.test(path.join(".")),
+        );
         fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OBJECTS.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OVERLAY.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_SCHEDULING.test(path.join(".")));
+        fc.pre(!/(?:facts\.(?:bootId|isShuttingDown)|isHandedOver|rebootOf)$/.test(path.join(".")));
         const isOfService = path.includes("container") || path.includes("services");
         fc.pre(!isOfService || !optional.has(path.at(-1) ?? ""));
         // If an item of a list is undefined, JSON has null in its place.

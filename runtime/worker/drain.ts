@@ -7,14 +7,14 @@ export interface Drainable {
 }
 
 /**
- * Only a working task of the overlay that the manager has stopped or dropped may wait. A leased
- * task never does, because its replacement counts on the stop grace alone.
+ * Only a working task of the overlay may wait, if the manager has stopped or dropped it or if its
+ * machine shuts down. A leased task never does, because its replacement counts on the stop grace.
  */
-export function drainable(task: WorkerTask): Drainable | null {
+export function drainable(task: WorkerTask, isShutdown: boolean): Drainable | null {
   const { spec, report } = task;
   if (spec?.address === undefined || report.containerId === undefined) return null;
   // A node that was declared down may have to drop tasks that its own proxy still uses.
-  const isToEnd = report.state === "stopping" || task.pendingRemoval;
+  const isToEnd = report.state === "stopping" || task.pendingRemoval || isShutdown;
   const isPlanned = isToEnd && !task.leased && task.graceMs > 0;
   const works = task.container === "running" && report.healthy !== false;
   // A stop that is repeated has had its wait.

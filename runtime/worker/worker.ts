@@ -232,9 +232,9 @@ export class Worker {
   }
 
   /** Returns the task's container while its stop may wait for open requests, and otherwise null. */
-  drainable(id: TaskId): Drainable | null {
+  drainable(id: TaskId, isShutdown = false): Drainable | null {
     const task = this.#tasks.get(id);
-    return task === undefined ? null : drainable(task);
+    return task === undefined ? null : drainable(task, isShutdown);
   }
 
   /** Takes back a start that had to wait. Returns null if the goal and the lease still allow it. */

@@ -13,8 +13,16 @@ import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { isPlaced, Obstacles } from "./obstacles.ts";
-import { AUTO_PAUSE_MS, automaticMove } from "./rebalance.ts";
 import { holdOn } from "../../state/data/disruption.ts";
+import {
+  AUTO_PAUSE_MS,
+  automaticMove,
+  mayBeCrowded,
+  type Move,
+  spreadingMove,
+  spreadTimes,
+} from "./rebalance.ts";
+import { waitsForBoot } from "./shutdown.ts";
 
 type Cause = Extract<Reason, { readonly code: "moves" }>["cause"];
 
@@ -36,6 +44,7 @@ export class Moves {
   readonly #pass: MovePass;
   readonly #obstacles: Obstacles;
   #hasRebalanced = false;
+  #spreadTimes: readonly Millis[] | null = null;
 
   constructor(pass: MovePass) {
     this.#pass = pass;
@@ -76,7 +85,7 @@ export class Moves {
   #causeOf(job: Job, task: Task, node: NodeRecord): Cause | null {
     const { spec, moving } = task;
     const matches = constraintsOf(spec).every((each) => holds(each, node));
-    const cause = emptyingCause(node) ?? (matches ? null : "mismatch");
+    const cause = emptyingCause(node) ?? (matches ? shutdownCause(job, task, node) : "mismatch");
     if (cause === null) {
       const isRebalanced = moving?.code === "moves" && moving.cause === "rebalance";
       return isRebalanced && !this.#isInVain(job, task) ? "rebalance" : null;
@@ -107,7 +116,19 @@ export class Moves {
     return !isUp(task) || this.#obstacles.of(job, task) !== null;
   }
 
+  /** Returns a move that spreads the job's replicas, for some time after each reboot. */
+  #respread(job: Job): Move | null {
+    const { state, now, pool, wakeAt } = this.#pass;
+    this.#spreadTimes ??= spreadTimes(state, now);
+    if (this.#spreadTimes.length === 0 || !mayBeCrowded(state, job)) return null;
+    for (const atMs of this.#spreadTimes) wakeAt(atMs > now ? atMs : now + AUTO_PAUSE_MS);
+    const isDue = this.#spreadTimes.some((atMs) => atMs <= now);
+    return isDue ? spreadingMove(state, pool(), job, now) : null;
+  }
+
   #rebalance(job: Job): readonly PlanAction[] {
+    const spreading = this.#respread(job);
+    if (spreading !== null) return [marking(spreading)];
     if (!job.spec.services.some(({ rebalance }) => rebalance === "auto")) return [];
     const { state, now, pool, wakeAt } = this.#pass;
     // The tasks of all other jobs change the balance too, so look again regularly.
@@ -115,9 +136,17 @@ export class Moves {
     const move = this.#hasRebalanced ? null : automaticMove(state, pool, job, now);
     if (move === null) return [];
     this.#hasRebalanced = true;
-    const reason = { code: "moves", cause: "rebalance", nodeName: move.from.name } as const;
-    return [{ kind: "move", task: move.task.id, reason }];
+    return [marking(move)];
   }
+}
+
+function marking({ task, from }: Move): PlanAction {
+  const reason = { code: "moves", cause: "rebalance", nodeName: from.name } as const;
+  return { kind: "move", task: task.id, reason };
+}
+
+function shutdownCause(job: Job, task: Task, node: NodeRecord): Cause | null {
+  return node.shutdown === undefined || waitsForBoot(job, task) ? null : "shutdown";
 }
 
 function emptyingCause({ leaving, availability }: NodeRecord): Cause | null {

@@ -25,6 +25,8 @@ import { openRollout } from "../../state/jobs/rollout.ts";
 export const AUTO_PAUSE_MS = 30_000;
 /** A node gets tasks automatically only after it has been up this long, because it may flap. */
 export const AUTO_STEADY_MS = 60_000;
+/** How long after a reboot replicas are spread again. A service must first be healthy. */
+const SPREAD_MS = 1_800_000;
 /** With the task, the new node may be at most this full compared with the old one. */
 const EMPTIER_PERCENT = 80;
 
@@ -67,6 +69,38 @@ export function automaticMove(
   // The last move of this task has taken its service down.
   if (move.task.moveFailure?.retry === "never") return null;
   return state.tasksOfNode(move.to.id).some(isNew) ? null : move;
+}
+
+/** For each machine that has rebooted lately, returns from when replicas are spread again. */
+export function spreadTimes(state: ClusterState, now: Millis): readonly Millis[] {
+  const times: Millis[] = [];
+  for (const { spreadFromMs } of state.nodes.values())
+    if (spreadFromMs !== undefined && now < spreadFromMs + SPREAD_MS) times.push(spreadFromMs);
+  return times;
+}
+
+/** Whether two replicas share a node, or may share a zone. This is cheaper than a plan. */
+export function mayBeCrowded(state: ClusterState, job: Job): boolean {
+  return job.spec.services.some((service) => {
+    if (service.replicas < 2 || !mayRebalance(job.spec, service)) return false;
+    const slots = state.slotsOfJob(job.name).get(service.name)?.values() ?? [];
+    const nodes = [...slots].flatMap((tasks) => tasks.at(-1)?.node ?? []);
+    return service.spread !== undefined || new Set(nodes).size < nodes.length;
+  });
+}
+
+/** Returns a move that spreads a service better. A task whose move has failed stays. */
+export function spreadingMove(
+  state: ClusterState,
+  pool: NodePool,
+  job: Job,
+  now: Millis,
+): Move | null {
+  const services = movableServices(state, pool, job, now).filter(({ tasks }) =>
+    [...tasks].every(({ moveFailure }) => moveFailure === undefined),
+  );
+  const [move] = gainfulMoves(pool, services, ["spread"]);
+  return move === undefined || (move.to.spreadFromMs ?? 0) > now ? null : move;
 }
 
 interface Movable {
@@ -114,11 +148,15 @@ type Ask = Readonly<Record<"cpuMilli" | "memoryMib", number>>;
 const NOTHING: Ask = { cpuMilli: 0, memoryMib: 0 };
 
 /** Yields moves. A move takes its room in the pool only when the next one is asked for. */
-function* gainfulMoves(pool: NodePool, services: readonly Movable[]): Generator<Move> {
+function* gainfulMoves(
+  pool: NodePool,
+  services: readonly Movable[],
+  goals: readonly ("spread" | "room")[] = ["spread", "room"],
+): Generator<Move> {
   /** What the moves so far take away from each node, as negative numbers. */
   const gone = new Map<NodeDraft, Ask>();
   // The moves for a better spread come first, because they also even out the nodes.
-  for (const goal of ["spread", "room"]) {
+  for (const goal of goals) {
     for (const movable of services) {
       const { service, choice, tasks } = movable;
       for (const task of tasks) {

@@ -13,12 +13,16 @@ import type { NodeDraft, Rule } from "./node-draft.ts";
 /** Returns the rules of a service. It may read only those fields that `classOf` lists. */
 type Filter = (service: ServiceSpec) => readonly Rule[];
 
+function isClosing({ availability, shutdown }: NodeRecord): boolean {
+  return availability === "draining" || shutdown !== undefined;
+}
+
 /** The filters that run first, in this order. They may read only what `commonClassOf` lists. */
 const COMMON_FILTERS: readonly Filter[] = [
   (service) => [
     plain("down", ({ record }) => record.liveness === "ready"),
     plain("leaving", ({ record }) => !record.leaving),
-    plain("draining", ({ record }) => record.availability !== "draining" || isGlobal(service)),
+    plain("draining", ({ record }) => !isClosing(record) || isGlobal(service)),
     {
       ...plain("cordoned", ({ record }) => record.availability !== "cordoned" || isGlobal(service)),
       isSoft: true,

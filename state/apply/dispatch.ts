@@ -53,6 +53,7 @@ import { applyServiceRemove, applyServiceRollback, applyWithLogin } from "./serv
 import { applyOneOffCreate, applyOneOffStart } from "./one-off.ts";
 import { applyJobTrigger } from "./trigger.ts";
 import { applyStartEmpty } from "./empty-start.ts";
+import { applyHandedOver } from "./shutdowns.ts";
 
 /** Applies a command by the rule for its kind. */
 // oxlint-disable-next-line max-lines-per-function -- one switch lists every command
@@ -72,6 +73,8 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyFacts(tables, command, change);
     case "node-liveness":
       return applyLiveness(tables, command, change);
+    case "node-handed-over":
+      return applyHandedOver(tables, command, change);
     case "node-availability":
       return applyAvailability(tables, command, change);
     case "node-labels":

@@ -22,6 +22,7 @@ import { reinstate } from "./reinstate.ts";
 import { adoptData, releaseEngineId, updateData } from "./volumes.ts";
 import { withoutCode } from "../tasks/report-code.ts";
 import { withActivity } from "../tasks/active.ts";
+import { describeBoot, shutdownFields } from "./shutdowns.ts";
 
 /**
  * Admits a new member, or a member that lost its log and needs a new raft id. A new member that
@@ -178,9 +179,11 @@ export function applyFacts(
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
   const guessed = old.guessed === undefined ? {} : { guessed: old.guessed };
   const kept = { ...knownVolumes(old, facts, change), ...userSettings(old, facts), ...guessed };
-  const next: NodeRecord = { ...facts, ...kept, id, raftId, ...lives, ...departure, ...times };
+  const own = { id, raftId, ...lives, ...departure, ...times };
+  const next: NodeRecord = { ...facts, ...kept, ...own, ...shutdownFields(old, facts, change) };
   if (same(old, next)) return UNCHANGED;
-  const message = describeOverlay(tables, old, next) ?? describeChange(old, next);
+  const message =
+    describeBoot(old, next) ?? describeOverlay(tables, old, next) ?? describeChange(old, next);
   const node = same(old.labels, next.labels)
     ? { ...next, modifiedIndex: change.index }
     : edited(next, change);
@@ -243,10 +246,12 @@ export function applyLiveness(
   if (old.liveness === command.liveness) return UNCHANGED;
   const isDown = command.liveness === "down";
   const isAgain = old.downs > 0 && change.timeMs - old.livenessAtMs < FLAP_RESET_MS;
-  const downs = isDown ? (isAgain ? old.downs + 1 : 1) : old.downs;
+  const isFailure = isDown && old.shutdown === undefined;
+  const downs = isFailure ? (isAgain ? old.downs + 1 : 1) : old.downs;
   const liveness = since(command.liveness, change);
   const node: NodeRecord = { ...old, ...liveness, downs, modifiedIndex: change.index };
-  const message = isDown ? `is down: ${command.reason}` : "is back";
+  const reason = isFailure ? command.reason : "its machine has shut down";
+  const message = isDown ? `is down: ${reason}` : "is back";
   tables.putNode(node, change, `${node.name} ${message}`);
   if (!isDown) {
     reinstate(tables, node, command.stillRunning, change);

@@ -330,7 +330,9 @@ function isDrained(
   { job, slot }: Pick<Task, "job" | "slot">,
 ): boolean {
   const node = tables.nodes.rows.get(id);
-  if (node?.availability !== "draining" || isGlobal(service)) return false;
+  if (node === undefined || isGlobal(service)) return false;
+  if (node.shutdown !== undefined) return true;
+  if (node.availability !== "draining") return false;
   const home = homeOfPrimary(service, (name) =>
     tables.tasks.ofSlot(job, name, PRIMARY_SLOT).at(-1),
   );

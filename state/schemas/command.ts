@@ -417,6 +417,8 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     /** If the node is `down`: a text for users that says what was observed. */
     reason: text,
   }),
+  /** A node that shuts down has waited long enough for moves, and may stop its other tasks. */
+  since(3, z.object({ kind: z.literal("node-handed-over"), node: nodeIdSchema })),
   /** The outcome of the deployment that began at `index`. No failure means a success. */
   since(
     3,

@@ -92,6 +92,10 @@ export const nodeFactsSchema = z.object({
   mayVote: z.boolean(),
   /** False for a node that was started with --no-worker. */
   mayWork: z.boolean(),
+  /** The kernel's id of this boot. Only a node that can reboot its machine reports it. */
+  bootId: since(3, line.optional()),
+  /** Set from when the machine begins to shut down. The node's next process starts without it. */
+  isShuttingDown: since(3, z.literal(true).optional()),
 });
 
 /** A change of a node's labels. The value null removes a label. */
@@ -171,6 +175,15 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   ignoredVolumes: z.array(z.object({ name: z.string(), sinceMs: countSchema })).optional(),
   /** The engine's volumes that lay here unused while a task used their name on another node. */
   outdatedVolumes: since(3, z.array(z.string()).optional()),
+  /** Present while `isShuttingDown` is. First tasks move away, and then the node stops the rest. */
+  shutdown: since(
+    3,
+    z.object({ phase: z.enum(["moving", "stopping"]), sinceMs: countSchema }).optional(),
+  ),
+  /** The last `bootId`. It outlasts a session that began before the node knew the feature level. */
+  lastBootId: since(3, line.optional()),
+  /** From when replicas are spread again, because the machine is back from its last reboot. */
+  spreadFromMs: since(3, countSchema.optional()),
   /** The node's part of the overlay. Absent if it has never carried the overlay. */
   subnet: subnetSchema.optional(),
   joinedAtMs: countSchema,

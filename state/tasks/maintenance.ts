@@ -11,6 +11,12 @@ import { dataMounts } from "./volume.ts";
  */
 export const EMPTYING_MS = 180_000;
 
+/**
+ * How long a machine that shuts down waits for the moves of its tasks. systemd usually gives a unit
+ * 90 s to stop, and the other half is for the tasks that stay.
+ */
+export const HANDOVER_MS = 45_000;
+
 /** The most tasks that one rebalance moves. */
 export const MAX_REBALANCE_MOVES = 200;
 
@@ -96,9 +102,9 @@ export function homeOfPrimary(
   return primaries.find((task) => task?.moveFailure !== undefined)?.node ?? null;
 }
 
-/** Whether the node is drained, but not by force. */
-export function isGentlyDrained({ availability, emptyByMs }: NodeRecord): boolean {
-  return availability === "draining" && emptyByMs === undefined;
+/** Whether the node is drained, but not by force, and could still start a task. */
+export function isGentlyDrained({ availability, emptyByMs, shutdown }: NodeRecord): boolean {
+  return availability === "draining" && emptyByMs === undefined && shutdown === undefined;
 }
 
 /**

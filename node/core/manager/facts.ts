@@ -42,5 +42,7 @@ function outline(facts: NodeFacts): string {
     facts.featureLevel,
     facts.mayVote,
     facts.mayWork,
+    facts.bootId,
+    facts.isShuttingDown,
   ]);
 }

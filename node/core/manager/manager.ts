@@ -20,6 +20,7 @@ import { Upgrades } from "./upgrades.ts";
 import { UserRequests } from "./user-requests.ts";
 import { VoterManager } from "./voter-manager.ts";
 import { SessionTable } from "./worker-sessions.ts";
+import { Shutdowns } from "./shutdowns.ts";
 
 /**
  * The manager's work, for as long as this node leads. Each part does one job, and this class only
@@ -41,7 +42,8 @@ export class Manager {
    * 8. `reads`: answers requests that waited for a log entry to be applied.
    * 9. `verdicts`: follows the conditions, and ends deployments.
    * 10. `data`: moves, copies and recovers volumes.
-   * 11. `voters`: may end this node's leadership, so it comes last.
+   * 11. `shutdowns`: tells machines that shut down when their tasks have moved.
+   * 12. `voters`: may end this node's leadership, so it comes last.
    */
   readonly #parts: readonly ManagerPart[];
   readonly #requests: UserRequests;
@@ -82,6 +84,7 @@ export class Manager {
       reads,
       new Verdicts(context, { ...shared, queryContext: this.#requests.queryContext }),
       this.#data,
+      new Shutdowns(context, shared),
       new VoterManager(
         {
           ...context,

@@ -6,6 +6,8 @@ import type { Outcome } from "../../../state/outcome.ts";
 import type { ManagerContext } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
+import { withoutNewer } from "../../../state/schemas/levels.ts";
+import { nodeFactsSchema } from "../../../state/schemas/node.ts";
 
 /**
  * Knows which feature level each node supports, and raises the cluster's level on request.
@@ -32,8 +34,10 @@ export class Upgrades {
   }
 
   /** Notes the facts that a node reports, and returns those that its record is to have. */
-  factsToRecord(node: NodeId, facts: NodeFacts): NodeFacts {
+  factsToRecord(node: NodeId, reported: NodeFacts): NodeFacts {
     const { featureLevel } = this.#replica.state;
+    // The manager's own facts have not passed the network, which leaves out what is too new.
+    const facts = withoutNewer<NodeFacts>(nodeFactsSchema, reported, featureLevel) ?? reported;
     if (facts.featureLevel > featureLevel) this.#ahead.set(node, facts);
     else this.#ahead.delete(node);
     const allowed = Math.max(featureLevel, this.#proposedLevel);

@@ -13,6 +13,9 @@ import { SentTasks, type Source } from "../sent-tasks.ts";
 import { MEMBERS_MS, MEMBERS_PER_TURN, UPDATE_LOST_MAX_MS, UPDATE_LOST_MS } from "../timing.ts";
 import { type CurrentMembers, MemberSection, type SentMembers } from "./member-section.ts";
 import { anonymousName, volumeKey } from "../../../state/tasks/volume.ts";
+import { same } from "../../../state/equal.ts";
+
+type MachineOrders = Pick<AssignmentUpdate, "isHandedOver">;
 
 interface WorkerSession {
   readonly session: number;
@@ -62,6 +65,8 @@ interface WorkerSession {
   isDamped: boolean;
   /** The reports about orders in the last beat. */
   data: readonly DataReport[];
+  /** What the last update told the node to do with its machine. */
+  machine: MachineOrders;
 }
 
 /**
@@ -131,6 +136,7 @@ export class SessionTable {
       featureLevel: 0,
       isDamped: false,
       data: [],
+      machine: {},
     });
     if (this.takeBatch(node, 0)) this.reported(node, opening.reports);
   }
@@ -387,6 +393,14 @@ export class SessionTable {
     }
   }
 
+  /** The tasks of a machine that shuts down stop only when no node sends them new connections. */
+  #machineOrders({ id, shutdown }: NodeRecord, state: ClusterState): MachineOrders {
+    const isHandedOver =
+      shutdown?.phase === "stopping" &&
+      !state.tasksOfNode(id).some((task) => this.overlay.isDraining(task.id));
+    return { ...(isHandedOver && { isHandedOver }) };
+  }
+
   #updateFor(
     session: WorkerSession,
     state: ClusterState,
@@ -420,7 +434,10 @@ export class SessionTable {
     const data = isTasksDue ? session.sent.takeOrders(record, state) : null;
     if (isTasksDue) session.dirty = false;
     const hasNews = newMembers || newLiveness || session.featureLevel < state.featureLevel;
-    if (tasks === null && overlay === null && data === null && !hasNews) return null;
+    const machine = this.#machineOrders(record, state);
+    const isEmpty = tasks === null && overlay === null && data === null;
+    if (isEmpty && !hasNews && same(machine, session.machine)) return null;
+    session.machine = machine;
     session.featureLevel = state.featureLevel;
     session.seq = seq;
     session.sentAtMs = now;
@@ -449,6 +466,7 @@ export class SessionTable {
       ...(tasks === null ? {} : { tasks }),
       ...(overlay === null ? {} : { overlay }),
       ...(data === null ? {} : { data }),
+      ...machine,
       members: hasMembers ? this.#members.changeFor(session.members, full, now) : null,
     };
   }

@@ -134,6 +134,7 @@ function routePorts(
 }
 
 function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRow["state"] | null {
+  if (node.shutdown?.phase === "stopping") return isTerminal(task.state) ? null : "draining";
   if (isTerminal(task.state)) return mayStillServe(task, node, job) ? "unknown" : null;
   if (task.desired === "stopped") return "draining";
   if (task.state !== "running" || task.pause === "restart" || task.pause === "order")

@@ -1,0 +1,40 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import { primariesOf } from "../../state/schemas/sidecar.ts";
+import { isBatch, isGlobal } from "../../state/services/slots.ts";
+import { HANDOVER_MS } from "../../state/tasks/maintenance.ts";
+import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
+import { NodePool } from "../placement/node-pool.ts";
+import { Obstacles, replacementOf } from "./obstacles.ts";
+import type { Job } from "../../state/jobs/job.ts";
+
+/**
+ * Whether a task stays on a machine that shuts down, although a drain would move it. Its anonymous
+ * volumes would stay behind, or its service waits for lost nodes anyway.
+ */
+export function waitsForBoot(job: Job, { hasVolumes, service }: Task): boolean {
+  const wanted = job.spec.services.find(({ name }) => name === service);
+  return hasVolumes === true || wanted?.replaceAfterMs !== undefined;
+}
+
+/** Whether a machine that shuts down has no more reason, or no more time, to wait for moves. */
+export function hasHandedOver(state: ClusterState, node: NodeRecord, now: Millis): boolean {
+  if (now >= (node.shutdown?.sinceMs ?? 0) + HANDOVER_MS) return true;
+  let pool: NodePool | null = null;
+  const obstacles = new Obstacles(state, () => (pool ??= new NodePool(state, new Map())));
+  return !state.tasksOfNode(node.id).some((task) => isAwaited(state, obstacles, task));
+}
+
+function isAwaited(state: ClusterState, obstacles: Obstacles, task: Task): boolean {
+  const [job, { spec }] = [state.jobs.get(task.job), task];
+  if (job === undefined || isTerminal(task.state)) return false;
+  // It finishes its open requests, or its replacement starts only after its end.
+  if (task.desired === "stopped") return task.moving !== undefined;
+  if (!isUp(task) || task.trial === "beside" || waitsForBoot(job, task)) return false;
+  if (isBatch(spec) || isGlobal(spec) || primariesOf(spec.options).length > 0) return false;
+  if ((task.moveFailure?.retry ?? "now") !== "now") return false;
+  const target = replacementOf(state, task)?.node ?? null;
+  if (target !== null) return state.nodes.get(target)?.shutdown === undefined;
+  return obstacles.of(job, task) === null;
+}
