@@ -21,7 +21,7 @@ const name = z.string().min(1).max(1_000);
 
 /** What the page wants to show. `reveals` asks for the values of environments. */
 const subjectSchema = z.discriminatedUnion("kind", [
-  z.object({ kind: z.enum(["overview", "jobs", "nodes", "events", "storage", "domains"]) }),
+  z.object({ kind: z.enum(["overview", "jobs", "nodes", "events", "storage", "domains", "what-if"]) }),
   z.object({ kind: z.enum(["task", "node"]), name }),
   z.object({ kind: z.literal("job"), name, reveals: z.boolean() }),
   z.object({ kind: z.literal("history"), name, version: count.nullable(), reveals: z.boolean() }),
@@ -88,6 +88,24 @@ export interface Finding {
   readonly since: string | null;
   readonly about: { readonly kind: "job" | "node"; readonly name: string } | null;
   readonly commands: readonly { readonly purpose: string; readonly command: string }[];
+}
+
+/** A finding of `orch status --what-if`, in words. */
+export interface ShownLoss {
+  readonly severity: "critical" | "warning";
+  readonly title: string;
+  readonly reason: string;
+  readonly prevention: {
+    readonly purpose: string;
+    readonly command: string | null;
+    readonly edits: readonly { readonly place: string; readonly line: string }[];
+  } | null;
+}
+
+/** The findings that some nodes have in common. */
+export interface LossGroup {
+  readonly title: string;
+  readonly findings: readonly ShownLoss[];
 }
 
 export type TaskRow = Pick<TaskView, "id" | "slot" | "nodeName" | "version" | "message"> & {
@@ -189,6 +207,14 @@ export type View =
       readonly tasks: readonly TaskRow[];
       readonly usage: readonly Sample[];
       readonly events: readonly EventRow[];
+    }
+  | {
+      readonly kind: "what-if";
+      /** When the cluster gave this answer. */
+      readonly at: string;
+      readonly headline: Badge;
+      readonly groups: readonly LossGroup[];
+      readonly notes: readonly string[];
     }
   | { readonly kind: "logs"; readonly targets: readonly string[] };
 

@@ -91,7 +91,8 @@ export function preview(
   return { outcome, job, state, events, failures };
 }
 
-function endingOfTask({ desired, state }: Task): readonly string[] {
+/** An index of the tasks that were told to stop, and have yet to end. */
+export function endingOfTask({ desired, state }: Task): readonly string[] {
   return desired === "stopped" && !isTerminal(state) ? ["ending"] : [];
 }
 
@@ -109,7 +110,14 @@ function nextReport(job: Job, task: Task, timeMs: Millis): TaskReport | null {
   if (!isNew && task.desired === "running") return null;
   const isDone = task.isCheck === true || (task.state === "running" && completes(job, task));
   const state = task.desired === "stopped" ? "stopped" : isDone ? "complete" : "running";
-  if (state === task.state) return null;
+  return state === task.state ? null : faultlessReport(task, state, timeMs);
+}
+
+export function faultlessReport(
+  task: Task,
+  state: "running" | "stopped" | "complete",
+  timeMs: Millis,
+): TaskReport {
   return {
     task: task.id,
     state,

@@ -17,6 +17,7 @@ import { Nodes } from "./views/nodes.tsx";
 import { Overview } from "./views/overview.tsx";
 import { Storage } from "./views/storage.tsx";
 import { Task } from "./views/task.tsx";
+import { WhatIf } from "./views/what-if.tsx";
 
 const SECTIONS: readonly (readonly [label: string, path: string, ...kinds: Subject["kind"][]])[] = [
   ["Overview", "", "overview"],
@@ -26,6 +27,7 @@ const SECTIONS: readonly (readonly [label: string, path: string, ...kinds: Subje
   ["Logs", "logs", "logs"],
   ["Events", "events", "events"],
   ["Storage", "storage", "storage"],
+  ["What if", "what-if", "what-if"],
 ];
 
 export function App(): VNode {
@@ -95,6 +97,8 @@ function Content({ view }: { readonly view: View }): VNode {
       return <Events {...view} />;
     case "storage":
       return <Storage {...view} />;
+    case "what-if":
+      return <WhatIf {...view} />;
     case "fault":
       return (
         <>

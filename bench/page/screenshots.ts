@@ -12,7 +12,7 @@ const LOOKS = {
   dark: { viewport: { width: 1280, height: 800 }, colorScheme: "dark" },
   phone: { viewport: { width: 375, height: 740 }, colorScheme: "light" },
 } as const;
-const LISTS = ["", "jobs", "nodes", "domains", "logs", "events", "storage"];
+const LISTS = ["", "jobs", "nodes", "domains", "logs", "events", "storage", "what-if"];
 
 /** Writes a picture of each view: empty, with three nodes, with problems, and with 300 nodes. */
 export async function takeScreenshots(browser: Browser, folder: string): Promise<void> {

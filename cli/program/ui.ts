@@ -25,8 +25,16 @@ export function addStatus(program: Command): void {
     .description(
       "Shows the conditions of the cluster, its nodes and its jobs. Exits with 1 while there is a problem. Without a manager, it shows what the answering node knows.",
     )
-    .action(async (_flags: unknown, command: Command) => {
+    .option(
+      "--what-if [node]",
+      "say what would stop or be lost if a node died, and what prevents it; the exit code is 2 if a loss needs a person",
+    )
+    .action(async ({ whatIf: node }: { whatIf?: string | true }, command: Command) => {
+      if (node !== undefined) {
+        const { whatIf } = await import("../commands/cluster/what-if.ts");
+        return withContext(command, (context) => whatIf(context, node === true ? null : node));
+      }
       const { status } = await import("../commands/cluster/status.ts");
-      await withContext(command, status);
+      return withContext(command, status);
     });
 }

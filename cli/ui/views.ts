@@ -20,6 +20,7 @@ import { withoutEnvironments } from "./hidden.ts";
 import { pictureOf, rowsOf } from "./picture.ts";
 import { CLUSTER, STEP_MS, SURVEY_MS, UsageHistory, usageOf } from "./usage.ts";
 import type { Watcher } from "./watcher.ts";
+import { WhatIfWatch } from "./what-if.ts";
 import type { Orch } from "../output/command-line.ts";
 
 const READ_MS = 4_000;
@@ -34,6 +35,7 @@ export class Views {
   readonly #client: Client;
   readonly #watcher: Watcher;
   readonly #orch: Orch;
+  readonly #whatIf: WhatIfWatch;
   readonly #usage = new UsageHistory();
   /** The paths that are being measured, or have just been. */
   readonly #measuring = new Set<string>();
@@ -44,6 +46,7 @@ export class Views {
     this.#client = client;
     this.#watcher = watcher;
     this.#orch = orch;
+    this.#whatIf = new WhatIfWatch(client, orch);
   }
 
   get #findings(): readonly Finding[] {
@@ -88,6 +91,8 @@ export class Views {
         return domainsView(snapshot.ingress, this.#orch);
       case "storage":
         return this.#storage();
+      case "what-if":
+        return this.#whatIf.view();
       case "job":
         return this.#job(subject);
       case "history":

@@ -45,6 +45,8 @@ export type Query =
   | { readonly kind: "drain"; readonly node: string }
   /** Asks for a rebalance plan for one job, or for all if `job` is null. */
   | { readonly kind: "rebalance"; readonly job: string | null }
+  /** Asks what would follow if this node died now. */
+  | { readonly kind: "what-if"; readonly node: string }
   | { readonly kind: "jobs" }
   | { readonly kind: "job"; readonly job: string }
   /** Asks for a job with everything that was submitted, except the contents of secrets. */

@@ -26,7 +26,7 @@ import { dueEmptyStarts } from "./empty-starts.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
-const RECOVERY_RETRY_MS = 30_000;
+export const RECOVERY_RETRY_MS = 30_000;
 /** Between two operations on the same data, and before the first one. */
 const REST_MS = 5_000;
 
@@ -34,7 +34,19 @@ type Due = CommandOf<"data-request" | "backup-round" | "start-empty">;
 
 /** Yields the copies, recoveries and backups that the users' settings ask for now. */
 export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
-  for (const [record, dataset] of datasetsOf(state, copiedRecords(state))) {
+  yield* dueFor(state, copiedRecords(state), now);
+  yield* dueEmptyStarts(state, now);
+  for (const target of state.backupTargets.values())
+    if (!target.restoring) yield* dueBackups(state, target, now);
+}
+
+/** Yields the copies and recoveries that are due for these records, which should have copies. */
+export function* dueFor(
+  state: ClusterState,
+  records: readonly VolumeRecord[],
+  now: Millis,
+): Iterable<Due> {
+  for (const [record, dataset] of datasetsOf(state, records)) {
     const past = operationsOn(state, dataset.records);
     if (past.some(takesTurn)) continue;
     const request = (mayCapture(state, record) ? dueCopy : dueRecovery)(
@@ -46,9 +58,6 @@ export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
     );
     if (request !== null) yield scheduled(request);
   }
-  yield* dueEmptyStarts(state, now);
-  for (const target of state.backupTargets.values())
-    if (!target.restoring) yield* dueBackups(state, target, now);
 }
 
 function scheduled(request: DataRequest): Due {

@@ -45,6 +45,7 @@ export const EVERYTHING: readonly string[] = [
   "renewCertificate",
   "getCluster",
   "listConditions",
+  "getWhatIf",
   "checkMachines",
   "watchEvents",
   "getMetrics",

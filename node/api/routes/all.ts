@@ -18,6 +18,7 @@ import { PROGRAM_HANDLERS } from "./programs.ts";
 import { UPGRADE_HANDLERS } from "./upgrade.ts";
 import { VOLUME_DATA_HANDLERS } from "./volume-data.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
+import { WHAT_IF_HANDLERS } from "./what-if.ts";
 import { ONE_OFF_HANDLERS } from "./one-off.ts";
 import { BACKUP_HANDLERS } from "./backups.ts";
 
@@ -40,6 +41,7 @@ export const ROUTES: readonly Route[] = [
   ...ARTIFACT_HANDLERS,
   ...CLUSTER_HANDLERS,
   ...MAINTENANCE_HANDLERS,
+  ...WHAT_IF_HANDLERS,
   ...UPGRADE_HANDLERS,
   ...PROGRAM_HANDLERS,
   ...DOCTOR_HANDLERS,

@@ -31,6 +31,7 @@ import { listOperations } from "./data-operations.ts";
 import { recoveryPlan } from "./recovery-plan.ts";
 import { volumeData } from "./volume-data.ts";
 import { listVolumes } from "./volumes.ts";
+import { answerWhatIf } from "./what-if.ts";
 import { whyNotView } from "./why-not.ts";
 import { slotOf, whyView } from "./why.ts";
 import { volumeUsers } from "./volume-users.ts";
@@ -50,6 +51,7 @@ export function answerQuery(
       return ok(inOrder(state.nodes.values()).map((node) => nodeView(state, node, context)));
     case "node":
     case "drain":
+    case "what-if":
       return showNode(state, query, context);
     case "rebalance":
       if (query.job !== null && !state.jobs.has(query.job)) return noSuchJob(state, query.job);
@@ -111,11 +113,12 @@ export function answerQuery(
 
 function showNode(
   state: ClusterState,
-  query: Extract<Query, { kind: "node" | "drain" }>,
+  query: Extract<Query, { kind: "node" | "drain" | "what-if" }>,
   context: QueryContext,
 ): QueryResult {
   const node = state.findNode(query.node);
   if (node === undefined) return noSuchNode(state, query.node);
+  if (query.kind === "what-if") return answerWhatIf(state, node, context);
   return ok(query.kind === "node" ? nodeView(state, node, context) : drainView(state, node));
 }
 

@@ -44,7 +44,7 @@ export function rescueHint(state: ClusterState, task: Task): string | null {
     : null;
 }
 
-function newestBackup(
+export function newestBackup(
   state: ClusterState,
   { backups = [] }: VolumeRecord,
 ): (typeof backups)[number] | undefined {

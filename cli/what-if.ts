@@ -1,0 +1,67 @@
+import { rankOf } from "../conditions/what-if.ts";
+import type { Badge, LossGroup, ShownLoss } from "../contract/page.ts";
+import type { Consequence, Edit, WhatIfView } from "../contract/what-if.ts";
+import { counted, sentences, someInWords } from "../lib/words.ts";
+import type { Orch } from "./output/command-line.ts";
+import { bytes } from "./output/stats-table.ts";
+
+/* Arranges the answer of GET /v1/what-if for the terminal and for the page. */
+
+export function lossHeadline({ nodes, isSafe }: WhatIfView): Badge {
+  const risky = nodes.filter(({ findings }) => findings.some((it) => it.severity === "critical"));
+  const [only] = nodes.length === 1 ? nodes : [];
+  if (isSafe)
+    return { tone: "good", text: `The cluster gets over the loss of ${only?.name ?? "any one node"} by itself` };
+  if (risky.length === 0) return { tone: "warn", text: "Not all nodes were judged in time" };
+  const which = only?.name ?? `${risky.length} of ${counted(nodes.length, "node")}`;
+  return { tone: "bad", text: `The cluster does not get over the loss of ${which} by itself` };
+}
+
+/** Each finding appears once, under all nodes that have it. The worst group comes first. */
+export function lossGroups({ nodes }: WhatIfView, orch: Orch): readonly LossGroup[] {
+  const all = nodes.flatMap(({ name, findings }) => findings.map((finding) => ({ name, finding })));
+  const distinct = [...Map.groupBy(all, ({ finding }) => JSON.stringify(finding)).values()]
+    .flatMap((same) =>
+      same.slice(0, 1).map(({ finding }) => ({ finding, names: same.map(({ name }) => name) })),
+    )
+    .toSorted((a, b) => rankOf(a.finding) - rankOf(b.finding));
+  return Array.from(Map.groupBy(distinct, ({ names }) => names.join()).values(), (group) => ({
+    title: ifDies(group[0]?.names ?? []),
+    findings: group.map(({ finding }) => shown(finding, orch)),
+  }));
+}
+
+/** One sentence for all nodes without a finding. Null if there are none. */
+export function harmlessText({ nodes }: WhatIfView): string | null {
+  const names = nodes.flatMap(({ name, findings }) => (findings.length === 0 ? name : []));
+  return names.length === 0 ? null : `${ifDies(names)}, nothing stops.`;
+}
+
+export function unjudgedText({ unjudged }: WhatIfView): string | null {
+  return unjudged.length === 0 ? null : `No time was left for ${someInWords(unjudged)}.`;
+}
+
+function ifDies(names: readonly string[]): string {
+  return `If ${someInWords(names).replace(/ and (?=\S+(?: more)?$)/, " or ")} dies`;
+}
+
+function shown(finding: Consequence, orch: Orch): ShownLoss {
+  const { code, severity, summary, cause, dependents, data, prevention } = finding;
+  const size = code === "data-lost" ? (data?.bytes ?? null) : null;
+  return {
+    severity,
+    title: size === null ? summary : `${summary} (${bytes(size)})`,
+    reason: sentences(cause, dependents.length === 0 ? null : `Needed by ${someInWords(dependents)}`),
+    prevention: prevention && {
+      purpose: prevention.purpose,
+      command: prevention.arguments && orch(...prevention.arguments),
+      edits: prevention.edits.map((edit) => ({ place: placeOf(edit), line: edit.line })),
+    },
+  };
+}
+
+function placeOf({ job, kind, name, target }: Edit): string {
+  return kind === "mount"
+    ? `mount ${target} of service ${name} in ${job}`
+    : `${kind} ${name} in ${job}`;
+}

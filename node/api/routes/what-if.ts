@@ -1,0 +1,91 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { z } from "zod";
+import { ingressFindings, worstFindingsFirst } from "../../../conditions/what-if.ts";
+import { nodeSchema } from "../../../contract/nodes.ts";
+import {
+  type Consequence,
+  nodeLossSchema,
+  type NodeLossView,
+  WHAT_IF_ROUTES,
+  type WhatIfView,
+} from "../../../contract/what-if.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { keyOf } from "../../../state/data/records.ts";
+import { type Cluster, handlersOf, json } from "../call.ts";
+
+/** The share of the client's time that is kept for the sizes and for the answer. */
+const RESERVE = 0.2;
+
+export const WHAT_IF_HANDLERS = handlersOf(WHAT_IF_ROUTES, {
+  getWhatIf: async ({ cluster, query }, { backend }) => {
+    const reserveMs = cluster.left() * RESERVE;
+    const { body, headers } = await cluster.read({ kind: "nodes" });
+    if (backend.featureLevel < 3) {
+      const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
+      throw new OrchError(fault("too-old", "--what-if needs feature level 3", hint));
+    }
+    const ingress = await backend.ingress.status(cluster.left());
+    const up = z
+      .array(nodeSchema)
+      .parse(body)
+      .filter(({ status }) => status !== "down");
+    const { losses, unjudged } =
+      query.node === undefined
+        ? await inTurns(cluster, up, reserveMs)
+        : { losses: [await lossOf(cluster, query.node)], unjudged: [] };
+    const sizes = await sizesFor(cluster, losses);
+    const withSize = ({ data, ...finding }: Consequence): Consequence => ({
+      ...finding,
+      data: data && { ...data, bytes: sizes.get(keyOf(data)) ?? data.bytes },
+    });
+    const nodes = losses.map(({ findings, ...loss }) => {
+      const all = [...findings.map(withSize), ...ingressFindings(ingress, loss.node)];
+      return Object.assign(loss, { findings: worstFindingsFirst(all) });
+    });
+    const isCritical = nodes.some(({ findings }) => findings[0]?.severity === "critical");
+    const view: WhatIfView = { isSafe: !isCritical && unjudged.length === 0, nodes, unjudged };
+    return json(view, headers);
+  },
+});
+
+async function lossOf(cluster: Cluster, node: string): Promise<NodeLossView> {
+  return nodeLossSchema.parse((await cluster.read({ kind: "what-if", node })).body);
+}
+
+/** Asks about one node at a time, so that the manager does its other work in between. */
+async function inTurns(
+  cluster: Cluster,
+  nodes: readonly { readonly id: string; readonly name: string }[],
+  reserveMs: number,
+): Promise<{ losses: readonly NodeLossView[]; unjudged: readonly string[] }> {
+  const losses: NodeLossView[] = [];
+  for (const [at, { id }] of nodes.entries()) {
+    if (cluster.left() < reserveMs)
+      return { losses, unjudged: nodes.slice(at).map(({ name }) => name) };
+    try {
+      losses.push(await lossOf(cluster, id));
+    } catch (error) {
+      // The node may have gone down, or have been removed, since the list was read.
+      if (!["conflict", "not-found"].includes(faultOf(error).code)) throw error;
+    }
+    await nextTurn();
+  }
+  return { losses, unjudged: [] };
+}
+
+/** Data without copies has no size in the state, so its node measures it. */
+async function sizesFor(
+  cluster: Cluster,
+  losses: readonly NodeLossView[],
+): Promise<ReadonlyMap<string, number | null>> {
+  if (!losses.some(({ findings }) => findings.some(({ code }) => code === "data-lost")))
+    return new Map();
+  try {
+    const { body } = await cluster.read({ kind: "volume-data", volume: null });
+    const { volumes } = await cluster.inspector.withSizes(body);
+    return new Map(volumes.map((volume) => [keyOf(volume), volume.bytes]));
+  } catch (error) {
+    if (faultOf(error).code !== "too-large") throw error;
+    return new Map();
+  }
+}

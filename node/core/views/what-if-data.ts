@@ -1,0 +1,214 @@
+import { command, type Found, newMachine } from "../../../conditions/what-if.ts";
+import type { Edit, Prevention } from "../../../contract/what-if.ts";
+import { spanInWords, volumesInWords } from "../../../lib/data-words.ts";
+import { shortDuration } from "../../../lib/duration.ts";
+import type { Millis } from "../../../lib/millis.ts";
+import { sentences } from "../../../lib/words.ts";
+import { chooseHolders, misfitOn, otherMachines, suits } from "../../../scheduler/data/targets.ts";
+import { NodePool } from "../../../scheduler/placement/node-pool.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { type Dataset, datasetsOf } from "../../../state/data/dataset.ts";
+import { copiesOf } from "../../../state/data/kept.ts";
+import {
+  isAbandoned,
+  isCopyable,
+  isTied,
+  protectionOf,
+  settingOf,
+  type Use,
+  usesOf,
+} from "../../../state/data/protection.ts";
+import { operationsOn } from "../../../state/data/records.ts";
+import { isReady } from "../../../state/data/verdict.ts";
+import { nodeOfVolume } from "../../../state/indexes.ts";
+import { replacementDelayMs } from "../../../state/nodes/lease.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import type { Task } from "../../../state/tasks/task.ts";
+import { anonymousName, type VolumeRecord, writtenData } from "../../../state/tasks/volume.ts";
+import { namesOf, placeOf, volumeWords } from "./data-names.ts";
+import { dateOf } from "./date.ts";
+import { causeOf } from "./reason.ts";
+import { newestBackup } from "./rescue.ts";
+
+/** The `after` that is advised. Most machines are back from a reboot by then. */
+const AFTER_MS = 300_000;
+const HOUR_MS = 3_600_000;
+
+/** The data of one node: what is lost with it, and which lines of a file would save it. */
+export class DataAtStake {
+  readonly #state: ClusterState;
+  readonly #now: Millis;
+  readonly #records: readonly VolumeRecord[];
+  /** The tasks that can run only where their data is. */
+  readonly #tied = new Map<Task, readonly [VolumeRecord, Dataset]>();
+  #pool: NodePool | null = null;
+
+  constructor(state: ClusterState, node: NodeRecord, now: Millis) {
+    this.#state = state;
+    this.#now = now;
+    this.#records = state.volumes
+      .where(nodeOfVolume, node.id)
+      .filter((each) => (each.isUsed || each.cause !== undefined) && !isAbandoned(state, each));
+    const tied = this.#records.filter((record) => isTied(state, record));
+    for (const found of datasetsOf(state, tied))
+      for (const task of found[1].tasks) this.#tied.set(task, found);
+  }
+
+  holds(task: Task): boolean {
+    return this.#tied.has(task);
+  }
+
+  /** A finding for each volume. */
+  losses(): readonly Found[] {
+    const state = this.#state;
+    return this.#records.flatMap((record): Found | readonly Found[] => {
+      const { name, slot, bytes = null } = record;
+      const uses = usesOf(state, record);
+      const services = uses.map(({ job, service }) => `${job.name}.${service.name}`);
+      const about = { subject: volumesInWords([namesOf(state, record)]), services };
+      const saved = this.#newestElsewhere(record);
+      const data = { name, slot, bytes, savedAt: saved ? dateOf(saved.atMs, state) : null };
+      if (saved !== undefined) {
+        const cause = `${saved.what} is ${spanInWords(this.#now - saved.atMs)} old`;
+        return { code: "writes-lost", cause, data, ...about };
+      }
+      // `copies: 0` says that an anonymous volume may be lost.
+      if (record.anonymous && uses.every((use) => settingOf(use)?.copies === 0)) return [];
+      const cause = "It has no backup, and no copy on a node that is up";
+      return { code: "data-lost", cause, data, prevention: this.#forCopy(record, uses), ...about };
+    });
+  }
+
+  #newestElsewhere(record: VolumeRecord): { what: string; atMs: Millis } | undefined {
+    const state = this.#state;
+    const copy = copiesOf(state, record).find(
+      ({ node }) => node !== record.node && isReady(state, node),
+    );
+    const backup = newestBackup(state, record);
+    if (backup !== undefined && backup.atMs > (copy?.atMs ?? -1))
+      return { what: `The backup in ${backup.target}`, atMs: backup.atMs };
+    return copy && { what: `The copy on ${placeOf(state, copy.node).nodeName}`, atMs: copy.atMs };
+  }
+
+  #forCopy(record: VolumeRecord, uses: readonly Use[]): Prevention | null {
+    const state = this.#state;
+    if (!mayCopy(record, uses)) return null;
+    const use = bestOf(uses);
+    const isAsked = use === undefined || protectionOf(state, [record]).copies > 0;
+    const edits = isAsked ? [] : [dataEdit(use, { copies: "1" })];
+    if (otherMachines(state, record).length === 0)
+      return use ? { ...newMachine("Keep a copy on a further machine"), edits } : null;
+    if (isAsked) return command("Copy it now", "volume", "copy", ...volumeWords(state, record));
+    return { purpose: "Keep a copy", edits, arguments: null };
+  }
+
+  /** Why no recovery brings a task back. `after` is the state at the end of the rehearsal. */
+  obstacleFor(task: Task, after: ClusterState): Pick<Found, "cause" | "prevention"> {
+    const state = this.#state;
+    const found = this.#tied.get(task);
+    if (found === undefined) return { cause: "" };
+    const [record, dataset] = found;
+    const words = volumeWords(state, record);
+    const tried = operationsOn(after, [record]).findLast(
+      ({ request }) => request.kind === "recover",
+    );
+    const failure = tried && !state.dataOperations.has(tried.id) ? tried.failure : null;
+    const { copies, why } = this.#copiesForRecovery(record, dataset);
+    const cause = sentences(
+      `The data ${volumesInWords([namesOf(state, record)])} is on this machine`,
+      failure ? `The automatic recovery fails: ${failure.message}` : why,
+    );
+    const edits = recoveryEdits(state, dataset, copies ?? 1);
+    if (edits === null || copies === null) return { cause };
+    if (edits.length === 0)
+      return { cause, prevention: command("Make a new copy", "volume", "copy", ...words) };
+    const purpose = "Recover from a copy unasked, and lose the later writes";
+    return { cause, prevention: { purpose, edits, arguments: null } };
+  }
+
+  /** How many copies it takes until one is on a node that could run the services, or why none is. */
+  #copiesForRecovery(
+    record: VolumeRecord,
+    dataset: Dataset,
+  ): { copies: number | null; why: string | null } {
+    const state = this.#state;
+    const pool = (this.#pool ??= new NodePool(state, new Map()));
+    const asked = Math.max(1, protectionOf(state, dataset.records).copies);
+    let why = "No other machine can take it";
+    // A recovery tries only two copies.
+    for (const copies of asked === 1 ? [1, 2] : [asked])
+      for (const node of chooseHolders(state, record, dataset, copies, this.#now)) {
+        const draft = pool.draftOf(node.id);
+        const misfit = draft && misfitOn(draft, dataset);
+        if (misfit === null && suits(state, dataset, node)) return { copies, why: null };
+        why = misfit
+          ? `A copy would not help, because ${node.name} ${causeOf(misfit.exclusion)}`
+          : `A copy would not help, because ${node.name} has the data of another replica`;
+      }
+    return { copies: null, why };
+  }
+}
+
+function mayCopy({ name }: VolumeRecord, uses: readonly Use[]): boolean {
+  const hasNameOfNode = name.replaceAll(/\{\{ *\.Task\.Slot *\}\}/g, "").includes("{{");
+  return !hasNameOfNode && uses.every(({ mount }) => mount === undefined || isCopyable(mount));
+}
+
+/** A path that is only read takes no keys of its own. */
+function bestOf(uses: readonly Use[]): Use | undefined {
+  return uses.find(({ mount }) => !(mount && "readOnly" in mount && mount.readOnly)) ?? uses[0];
+}
+
+/** Returns what an automatic recovery still needs. Null if orch cannot copy the data. */
+function recoveryEdits(
+  state: ClusterState,
+  { records, services }: Dataset,
+  copies: number,
+): readonly Edit[] | null {
+  const writers = services.filter(
+    ({ job, service: { name, volumes } }) =>
+      writtenData({ job: job.name, volumes }).length > 0 ||
+      records.some((record) => record.name === anonymousName(job.name, name)),
+  );
+  const all = protectionOf(state, records);
+  const afterMs = all.recover?.afterMs ?? AFTER_MS;
+  const leasesMs = writers.map(({ service }) => replacementDelayMs(service.stopGraceMs));
+  const oldestMs = Math.max(afterMs, ...leasesMs) + all.everyMs;
+  const maxAgeMs = Math.ceil((2 * oldestMs) / HOUR_MS) * HOUR_MS;
+  const recover = `{after: ${shortDuration(afterMs)}, max_age: ${shortDuration(maxAgeMs)}}`;
+  const edits: Edit[] = [];
+  for (const record of records) {
+    const uses = usesOf(state, record);
+    if (uses.length === 0 || !mayCopy(record, uses)) return null;
+    const own = protectionOf(state, [record]);
+    const isEnough = own.copies > 0 && all.copies >= copies;
+    // The shortest `max_age` counts, so each one that is too short must go.
+    const short = uses.filter((use) => (settingOf(use)?.recover?.maxAgeMs ?? Infinity) <= oldestMs);
+    const best = own.recover && isEnough ? undefined : bestOf(uses);
+    const keys = { copies: String(Math.max(copies, own.copies)), recover };
+    for (const use of new Set([...short, ...(best ? [best] : [])])) edits.push(dataEdit(use, keys));
+  }
+  for (const { job, service } of writers) {
+    const line = "x-orch: {partition: at-most-one}";
+    if (service.partition !== "at-most-one")
+      edits.push({ job: job.name, kind: "service", name: service.name, target: null, line });
+  }
+  return edits;
+}
+
+/** Chooses the usual place for the keys, unless a key of the mount could override them there. */
+function dataEdit(
+  { job, service, mount, target }: Use,
+  keys: Partial<Record<"copies" | "recover", string>>,
+): Edit {
+  const text = Object.entries(keys)
+    .map(([key, value]) => `${key}: ${value}`)
+    .join(", ");
+  const own = service.protection?.find((each) => each.target === target) ?? {};
+  const mayOverride = Object.keys(keys).some((key) => key in own);
+  const usual = { job: job.name, name: service.name, target: null, line: `x-orch: {${text}}` };
+  if (mayOverride || (mount?.kind === "bind" && mount.relative === undefined))
+    return { ...usual, kind: "mount", target };
+  if (mount?.kind === "named") return { ...usual, kind: "volume", name: mount.name };
+  return { ...usual, kind: "service", line: `x-orch: {data: {${text}}}` };
+}
