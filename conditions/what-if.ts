@@ -18,6 +18,7 @@ const CODES: Readonly<Record<Code, readonly [Consequence["severity"], string]>> 
   "data-lost": ["critical", "All of # is lost"],
   undecided: ["critical", "# may stop"],
   "service-recovers": ["warning", "# (stops|stop) until the automatic recovery"],
+  "service-fails-over": ["warning", "# (stops|stop) until another replica takes over"],
   "service-pauses": ["warning", "# (stops|stop) for a moment"],
   "writes-lost": ["warning", "The latest writes to # are lost"],
   "replicas-missing": ["warning", "# (goes|go) on with fewer replicas"],

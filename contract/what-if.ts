@@ -33,6 +33,7 @@ const consequenceSchema = z.object({
       "data-lost",
       "undecided",
       "service-recovers",
+      "service-fails-over",
       "service-pauses",
       "writes-lost",
       "replicas-missing",

@@ -61,6 +61,11 @@ export function rehearseLoss(
   return new Rehearsal(original, node, now, options).run();
 }
 
+/** Whether the task runs or is about to. One that waits for a dependency has nothing to stop. */
+export function isAtWork(task: Task): boolean {
+  return isLive(task) && task.node !== null && task.released !== null;
+}
+
 class Rehearsal {
   readonly #original: ClusterState;
   readonly #state: ClusterState;
@@ -83,7 +88,7 @@ class Rehearsal {
 
   run(): NodeLoss {
     const [state, node] = [this.#state, this.#node];
-    for (const task of this.#original.tasksOfNode(node).filter(isLive))
+    for (const task of this.#original.tasksOfNode(node).filter(isAtWork))
       this.#casualties.set(task.id, { task, preemptedBy: null, waitMs: null });
     this.#apply({ kind: "node-liveness", node, liveness: "down", stillRunning: [], reason: "" });
     const cache = PassCache.assumingSettled(state, this.#jobs());
@@ -145,7 +150,7 @@ class Rehearsal {
       if (message.code !== "preempted" && message.code !== "primary-changed") continue;
       const task = this.#original.tasks.get(taskId(id));
       const preemptedBy = message.code === "preempted" ? message.by : null;
-      if (task !== undefined && !this.#casualties.has(task.id))
+      if (task !== undefined && isAtWork(task) && !this.#casualties.has(task.id))
         this.#casualties.set(task.id, { task, preemptedBy, waitMs: null });
     }
   }

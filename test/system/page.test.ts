@@ -274,6 +274,7 @@ test("no view has a barrier, or is wider than a phone", async () => {
     "logs/shop",
     "events",
     "storage",
+    "what-if",
   ];
   for (const path of paths) {
     await open(path, /^(?!Loading)/);

@@ -23,27 +23,46 @@ import { isReady } from "../../../state/data/verdict.ts";
 import { nodeOfVolume } from "../../../state/indexes.ts";
 import { replacementDelayMs } from "../../../state/nodes/lease.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
 import type { Task } from "../../../state/tasks/task.ts";
 import { anonymousName, type VolumeRecord, writtenData } from "../../../state/tasks/volume.ts";
 import { namesOf, placeOf, volumeWords } from "./data-names.ts";
 import { dateOf } from "./date.ts";
 import { causeOf } from "./reason.ts";
 import { newestBackup } from "./rescue.ts";
+import {
+  isPin,
+  missingLabels,
+  serviceEdit,
+  unpinEdit,
+  unpinned,
+  withoutLabels,
+} from "./what-if-constraints.ts";
 
 /** The `after` that is advised. Most machines are back from a reboot by then. */
 const AFTER_MS = 300_000;
 const HOUR_MS = 3_600_000;
 
+/** A node that could take over, if the data has this many copies and the node gets these labels. */
+interface Heir {
+  readonly copies: number;
+  readonly node: NodeRecord;
+  readonly labels: readonly string[];
+}
+
 /** The data of one node: what is lost with it, and which lines of a file would save it. */
 export class DataAtStake {
   readonly #state: ClusterState;
+  readonly #after: ClusterState;
   readonly #now: Millis;
   readonly #records: readonly VolumeRecord[];
   /** The tasks that can run only where their data is. */
   readonly #tied = new Map<Task, readonly [VolumeRecord, Dataset]>();
   #pool: NodePool | null = null;
 
-  constructor(state: ClusterState, node: NodeRecord, now: Millis) {
+  /** `after` is the state at the end of the rehearsal. */
+  constructor(state: ClusterState, after: ClusterState, node: NodeRecord, now: Millis) {
+    this.#after = after;
     this.#state = state;
     this.#now = now;
     this.#records = state.volumes
@@ -102,50 +121,62 @@ export class DataAtStake {
     return { purpose: "Keep a copy", edits, arguments: null };
   }
 
-  /** Why no recovery brings a task back. `after` is the state at the end of the rehearsal. */
-  obstacleFor(task: Task, after: ClusterState): Pick<Found, "cause" | "prevention"> {
-    const state = this.#state;
-    const found = this.#tied.get(task);
-    if (found === undefined) return { cause: "" };
+  /** Why no recovery brings the task back. Undefined if it does not depend on this data. */
+  obstacleFor(task: Task): Pick<Found, "cause" | "prevention"> | undefined {
+    const [state, found] = [this.#state, this.#tied.get(task)];
+    if (found === undefined) return undefined;
     const [record, dataset] = found;
-    const words = volumeWords(state, record);
-    const tried = operationsOn(after, [record]).findLast(
-      ({ request }) => request.kind === "recover",
+    const tried = operationsOn(this.#after, [record]).findLast(
+      ({ id, request }) => request.kind === "recover" && !state.dataOperations.has(id),
     );
-    const failure = tried && !state.dataOperations.has(tried.id) ? tried.failure : null;
-    const { copies, why } = this.#copiesForRecovery(record, dataset);
+    const heir = this.#heirOf(record, dataset);
     const cause = sentences(
       `The data ${volumesInWords([namesOf(state, record)])} is on this machine`,
-      failure ? `The automatic recovery fails: ${failure.message}` : why,
+      tried?.failure ? `The automatic recovery fails: ${tried.failure.message}` : null,
+      !tried?.failure && typeof heir === "string" ? heir : null,
     );
-    const edits = recoveryEdits(state, dataset, copies ?? 1);
-    if (edits === null || copies === null) return { cause };
-    if (edits.length === 0)
-      return { cause, prevention: command("Make a new copy", "volume", "copy", ...words) };
-    const purpose = "Recover from a copy unasked, and lose the later writes";
-    return { cause, prevention: { purpose, edits, arguments: null } };
+    return { cause, prevention: typeof heir === "string" ? null : this.#forRecovery(found, heir) };
   }
 
-  /** How many copies it takes until one is on a node that could run the services, or why none is. */
-  #copiesForRecovery(
-    record: VolumeRecord,
-    dataset: Dataset,
-  ): { copies: number | null; why: string | null } {
+  #forRecovery(
+    [record, dataset]: readonly [VolumeRecord, Dataset],
+    { copies, node, labels }: Heir,
+  ): Prevention | null {
+    const keys = recoveryEdits(this.#state, dataset, copies);
+    if (keys === null) return null;
+    const pinned = dataset.services.filter(({ service }) => service.constraints.some(isPin));
+    const edits = [...keys, ...pinned.map(({ job, service }) => unpinEdit(job, service))];
+    const purpose = "Let orch recover from a copy, without the later writes";
+    if (labels.length > 0)
+      return { purpose, edits, arguments: ["node", "label", node.name, ...labels] };
+    if (edits.length > 0) return { purpose, edits, arguments: null };
+    return command("Make a new copy", "volume", "copy", ...volumeWords(this.#state, record));
+  }
+
+  /** Finds a node that would get a copy and could run the services, or says why there is none. */
+  #heirOf(record: VolumeRecord, dataset: Dataset): Heir | string {
     const state = this.#state;
-    const pool = (this.#pool ??= new NodePool(state, new Map()));
+    // The tasks without data are replaced first, and take their room.
+    const pool = (this.#pool ??= new NodePool(this.#after, new Map()));
     const asked = Math.max(1, protectionOf(state, dataset.records).copies);
+    const constraints = dataset.services.flatMap(({ service }) => service.constraints);
+    const changed = (change: (service: ServiceSpec) => ServiceSpec): Dataset => ({
+      ...dataset,
+      services: dataset.services.map(({ job, service }) => ({ job, service: change(service) })),
+    });
+    const [free, labelled] = [changed(unpinned), changed((it) => withoutLabels(unpinned(it)))];
     let why = "No other machine can take it";
     // A recovery tries only two copies.
     for (const copies of asked === 1 ? [1, 2] : [asked])
-      for (const node of chooseHolders(state, record, dataset, copies, this.#now)) {
-        const draft = pool.draftOf(node.id);
-        const misfit = draft && misfitOn(draft, dataset);
-        if (misfit === null && suits(state, dataset, node)) return { copies, why: null };
-        why = misfit
-          ? `A copy would not help, because ${node.name} ${causeOf(misfit.exclusion)}`
-          : `A copy would not help, because ${node.name} has the data of another replica`;
+      for (const node of chooseHolders(state, record, free, copies, this.#now)) {
+        const [draft, labels] = [pool.draftOf(node.id), missingLabels(node, constraints)];
+        const misfit = draft && misfitOn(draft, labels === null ? free : labelled);
+        if (misfit === null && labels !== null && suits(state, labelled, node))
+          return { copies, node, labels };
+        const obstacle = misfit ? causeOf(misfit.exclusion) : "has the data of another replica";
+        why = `A copy would not help, because ${node.name} ${obstacle}`;
       }
-    return { copies: null, why };
+    return why;
   }
 }
 
@@ -188,11 +219,9 @@ function recoveryEdits(
     const keys = { copies: String(Math.max(copies, own.copies)), recover };
     for (const use of new Set([...short, ...(best ? [best] : [])])) edits.push(dataEdit(use, keys));
   }
-  for (const { job, service } of writers) {
-    const line = "x-orch: {partition: at-most-one}";
+  for (const { job, service } of writers)
     if (service.partition !== "at-most-one")
-      edits.push({ job: job.name, kind: "service", name: service.name, target: null, line });
-  }
+      edits.push(serviceEdit(job, service, "x-orch: {partition: at-most-one}"));
   return edits;
 }
 

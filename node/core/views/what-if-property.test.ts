@@ -7,9 +7,12 @@ import { idOf } from "../../../test/fixtures/cluster.ts";
 import { LossScene, randomLayout } from "../../../test/fixtures/loss-scenes.ts";
 import { TICK_MS } from "../timing.ts";
 
-/* WHAT_IF_SEEDS=100-200 tries other clusters. */
-const [FIRST = 1, LAST = FIRST] = (process.env["WHAT_IF_SEEDS"] ?? "1-12").split("-").map(Number);
-const SEEDS = Array.from({ length: LAST - FIRST + 1 }, (_, i) => FIRST + i);
+/** The single ones have found bugs. WHAT_IF_SEEDS=100-200 tries other clusters. */
+const USUAL_SEEDS = "1-4,25,38,42,48,51,58";
+const SEEDS = (process.env["WHAT_IF_SEEDS"] ?? USUAL_SEEDS).split(",").flatMap((range) => {
+  const [first = 1, last = first] = range.split("-").map(Number);
+  return Array.from({ length: last - first + 1 }, (_, i) => first + i);
+});
 /** An election, the verdict on the node, and the steps of a recovery come on top of each wait. */
 const SLACK_MS = 20_000;
 /** It exceeds each wait that the random files ask for, and the wait for a dependency. */
@@ -86,11 +89,15 @@ function expectToComeTrue(scene: LossScene, name: string): void {
     }
 }
 
-test.each(SEEDS)("the loss of each node of cluster %i is as predicted", (seed) => {
-  const layout = randomLayout(seed);
-  for (const name of ["a", ...Object.keys(layout.nodes)])
-    expectToComeTrue(new LossScene(layout), name);
-}, 120_000);
+test.each(SEEDS)(
+  "the loss of each node of cluster %i is as predicted",
+  (seed) => {
+    const layout = randomLayout(seed);
+    for (const name of ["a", ...Object.keys(layout.nodes)])
+      expectToComeTrue(new LossScene(layout), name);
+  },
+  120_000,
+);
 
 function isAbout(old: Consequence): (finding: Consequence) => boolean {
   return ({ code, data, services }) =>
@@ -99,16 +106,20 @@ function isAbout(old: Consequence): (finding: Consequence) => boolean {
     (services.length === 0 || services.some((each) => old.services.includes(each)));
 }
 
-test.each(SEEDS)("each advice for cluster %i removes its finding", (seed) => {
-  const layout = randomLayout(seed);
-  const first = new LossScene(layout);
-  for (const name of first.names)
-    for (const finding of first.whatIf(name).findings) {
-      if (finding.prevention === null) continue;
-      const scene = new LossScene(layout);
-      scene.follow(finding.prevention, name);
-      const left = scene.whatIf(name).findings.filter(isAbout(finding));
-      expect(left, `if ${name} dies: ${JSON.stringify(finding)}`).toEqual([]);
-    }
-  expect(first.names.length).toBeGreaterThan(0);
-}, 120_000);
+test.each(SEEDS)(
+  "each advice for cluster %i removes its finding",
+  (seed) => {
+    const layout = randomLayout(seed);
+    const first = new LossScene(layout);
+    for (const name of first.names)
+      for (const finding of first.whatIf(name).findings) {
+        if (finding.prevention === null) continue;
+        const scene = new LossScene(layout);
+        scene.follow(finding.prevention, name);
+        const left = scene.whatIf(name).findings.filter(isAbout(finding));
+        expect(left, `if ${name} dies: ${JSON.stringify(finding)}`).toEqual([]);
+      }
+    expect(first.names.length).toBeGreaterThan(0);
+  },
+  120_000,
+);

@@ -9,14 +9,20 @@ import { spanInWords } from "../../../lib/data-words.ts";
 import { fault } from "../../../lib/errors.ts";
 import { counted, sentences, someInWords } from "../../../lib/words.ts";
 import { busyNodes } from "../../../scheduler/busy-nodes.ts";
-import { type Casualty, type NodeLoss, rehearseLoss } from "../../../scheduler/node-loss.ts";
+import {
+  type Casualty,
+  isAtWork,
+  type NodeLoss,
+  rehearseLoss,
+} from "../../../scheduler/node-loss.ts";
+import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { isStep, reachedFrom } from "../../../state/jobs/steps.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { isBatch, isGlobal } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
-import { isLive, isUp, type Task } from "../../../state/tasks/task.ts";
+import { isUp, type Task } from "../../../state/tasks/task.ts";
 import { ok, type QueryResult, type ViewContext } from "./answer.ts";
 import { causeOf, messageText, reasonView } from "./reason.ts";
 import { DataAtStake } from "./what-if-data.ts";
@@ -32,6 +38,8 @@ interface Hit {
   readonly casualties: readonly Casualty[];
   /** How many of its tasks serve all the time. */
   readonly survivors: number;
+  /** Whether it loses all tasks that pass its active check. */
+  readonly losesActive: boolean;
 }
 
 interface Judging {
@@ -59,7 +67,7 @@ export function answerWhatIf(
       ? rehearseLoss(state, id, timeMs, { busyNodes: busy, massFailurePercent, describe: causeOf })
       : withoutManager(state, node);
   const hits = hitsOf(state, loss.casualties);
-  const data = new DataAtStake(state, node, timeMs);
+  const data = new DataAtStake(state, loss.after, node, timeMs);
   const judging = { loss, data, room: new RoomAdvice(state, loss.after, node, busy, timeMs) };
   const ofServices = hits.flatMap((hit) => [
     ...(quorum === null ? fateOf(hit, judging) : fateWithoutManager(hit)),
@@ -71,7 +79,7 @@ export function answerWhatIf(
     name,
     findings: worstFindingsFirst(findingsOf(found)),
     continuing: hits
-      .filter(({ service, survivors }) => survivors > 0 && !isBatch(service))
+      .filter((hit) => hit.survivors > 0 && !hit.losesActive && !isBatch(hit.service))
       .map(fullName)
       .toSorted(),
   };
@@ -102,7 +110,7 @@ function lostQuorum(
 /** No task is replaced, and no lease is renewed. */
 function withoutManager(state: ClusterState, node: NodeRecord): NodeLoss {
   const casualties = [...state.tasks.values()]
-    .filter((task) => isLive(task) && task.node !== null)
+    .filter((task) => isAtWork(task))
     .filter((task) => task.node === node.id || task.spec.partition === "at-most-one")
     .map((task) => ({ task, preemptedBy: null, waitMs: null }));
   return { after: state, casualties, isCut: false };
@@ -117,9 +125,11 @@ function hitsOf(state: ClusterState, all: readonly Casualty[]): readonly Hit[] {
     const job = task && state.jobs.get(task.job);
     const service = job?.spec.services.find(({ name }) => name === task?.service);
     if (job === undefined || service === undefined || service.oneOff !== undefined) return [];
-    const slots = state.slotsOfJob(job.name).get(service.name)?.values() ?? [];
-    const survivors = [...slots].filter((tasks) => tasks.some(serves)).length;
-    return { job, service, casualties, survivors };
+    const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
+    const serving = slots.flatMap((tasks) => tasks.find(serves) ?? []);
+    const losesActive =
+      casualties.some((each) => each.task.isActive) && !serving.some(({ isActive }) => isActive);
+    return { job, service, casualties, survivors: serving.length, losesActive };
   });
 }
 
@@ -149,6 +159,10 @@ function fateWithoutManager(hit: Hit): readonly Found[] {
       : "Without a quorum, no task is replaced";
   if (isBatch(service)) return [{ code: "work-stops", cause, services: [fullName(hit)] }];
   if (survivors === 0) return [{ code: "service-stops", cause, ...outage(hit) }];
+  if (hit.losesActive) {
+    const stuck = "Without a quorum, its name keeps leading to the dead replica";
+    return [{ code: "service-stops", cause: stuck, ...outage(hit) }];
+  }
   return isGlobal(service) ? [] : [{ code: "replicas-missing", cause, services: [fullName(hit)] }];
 }
 
@@ -163,6 +177,10 @@ function fateOf(hit: Hit, judging: Judging): readonly Found[] {
     !isGlobal(service) || preemptedBy !== null || (survivors === 0 && !isBatch(service));
   const empty = casualties.filter((each) => each.waitMs === null && isNeeded(each));
   const found = survivors === 0 && first && !isBatch(service) ? [pauseOf(hit, first, judging)] : [];
+  if (survivors > 0 && hit.losesActive) {
+    const cause = "The active replica is on this machine. The program itself must choose another";
+    found.push({ code: "service-fails-over", cause, ...outage(hit) });
+  }
   if (empty.length === 0) return found;
   if (judging.loss.isCut) {
     const cause = "There are too many tasks to work out whether they all find room";
@@ -197,10 +215,12 @@ function obstacleOf(
   const next = tasks.flatMap(({ slot }) =>
     after.tasksOfSlot(job.name, service.name, slot).slice(-1),
   );
-  const message = next.find((task) => isLive(task) && task.state !== "running")?.message;
+  const wait = next.some(isWaiting) ? firstWait(after, job, service) : null;
+  const message = wait ? waitReason(wait) : next.find((task) => task.state === "pending")?.message;
   const reason = message === undefined ? null : reasonView(message, after);
   const tied = tasks.find((task) => data.holds(task));
-  if (tied !== undefined) return { reason, ...data.obstacleFor(tied, after) };
+  const ofData = tied && data.obstacleFor(tied);
+  if (ofData !== undefined) return { reason, ...ofData };
   if (message === undefined && isGlobal(service))
     return {
       cause: "No other node runs this global service",
@@ -209,12 +229,12 @@ function obstacleOf(
   if (message === undefined) return { cause: "Work without retries is not started again" };
   const slots = tasks.map(({ slot }) => slot);
   const prevention = reason?.code === "no-node-fits" ? room.forRoom(job, service, slots) : null;
-  return { cause: messageText(message, after), reason, prevention };
+  return { cause: `Its next task waits: ${messageText(message, after)}`, reason, prevention };
 }
 
 function preemptionOf(hit: Hit, { room }: Judging): readonly Found[] {
   const slots = hit.casualties.flatMap(({ preemptedBy }) => preemptedBy ?? []);
   if (slots.length === 0) return [];
   const cause = `A higher priority gives its room to ${someInWords([...new Set(slots)])}`;
-  return [{ code: "preempted", cause, services: [fullName(hit)], prevention: room.twin }];
+  return [{ code: "preempted", cause, services: [fullName(hit)], prevention: room.twin() }];
 }
