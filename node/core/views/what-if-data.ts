@@ -165,11 +165,16 @@ export class DataAtStake {
       services: dataset.services.map(({ job, service }) => ({ job, service: change(service) })),
     });
     const [free, labelled] = [changed(unpinned), changed((it) => withoutLabels(unpinned(it)))];
+    // A replica that waits for a node with the label would take that node for its own data.
+    const isAwaited = dataset.services.some(({ job }) =>
+      state.tasksOfJob(job.name).some((task) => task.state === "pending"),
+    );
     let why = "No other machine can take it";
     // A recovery tries only two copies.
     for (const copies of asked === 1 ? [1, 2] : [asked])
       for (const node of chooseHolders(state, record, free, copies, this.#now)) {
-        const [draft, labels] = [pool.draftOf(node.id), missingLabels(node, constraints)];
+        const [draft, missing] = [pool.draftOf(node.id), missingLabels(node, constraints)];
+        const labels = isAwaited && missing?.length !== 0 ? null : missing;
         const misfit = draft && misfitOn(draft, labels === null ? free : labelled);
         if (misfit === null && labels !== null && suits(state, labelled, node))
           return { copies, node, labels };
