@@ -106,7 +106,10 @@ for (const [title, jobs, services] of WORKLOADS) {
     return (user + system) / 1_000;
   });
   const [median, longest] = [WHAT_IF_NODES >> 1, -1].map((at) =>
-    turnsMs.toSorted((a, b) => a - b).at(at)?.toFixed(1),
+    turnsMs
+      .toSorted((a, b) => a - b)
+      .at(at)
+      ?.toFixed(1),
   );
   process.stdout.write(
     `what-if, ${WHAT_IF_NODES} nodes, ${title}: a turn ${median} ms, at most ${longest} ms, all ${sum(turnsMs).toFixed(0)} ms\n`,

@@ -11,7 +11,10 @@ export function lossHeadline({ nodes, isSafe }: WhatIfView): Badge {
   const risky = nodes.filter(({ findings }) => findings.some((it) => it.severity === "critical"));
   const [only] = nodes.length === 1 ? nodes : [];
   if (isSafe)
-    return { tone: "good", text: `The cluster gets over the loss of ${only?.name ?? "any one node"} by itself` };
+    return {
+      tone: "good",
+      text: `The cluster gets over the loss of ${only?.name ?? "any one node"} by itself`,
+    };
   if (risky.length === 0) return { tone: "warn", text: "Not all nodes were judged in time" };
   const which = only?.name ?? `${risky.length} of ${counted(nodes.length, "node")}`;
   return { tone: "bad", text: `The cluster does not get over the loss of ${which} by itself` };
@@ -51,7 +54,10 @@ function shown(finding: Consequence, orch: Orch): ShownLoss {
   return {
     severity,
     title: size === null ? summary : `${summary} (${bytes(size)})`,
-    reason: sentences(cause, dependents.length === 0 ? null : `Needed by ${someInWords(dependents)}`),
+    reason: sentences(
+      cause,
+      dependents.length === 0 ? null : `Needed by ${someInWords(dependents)}`,
+    ),
     prevention: prevention && {
       purpose: prevention.purpose,
       command: prevention.arguments && orch(...prevention.arguments),

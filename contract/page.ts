@@ -21,7 +21,9 @@ const name = z.string().min(1).max(1_000);
 
 /** What the page wants to show. `reveals` asks for the values of environments. */
 const subjectSchema = z.discriminatedUnion("kind", [
-  z.object({ kind: z.enum(["overview", "jobs", "nodes", "events", "storage", "domains", "what-if"]) }),
+  z.object({
+    kind: z.enum(["overview", "jobs", "nodes", "events", "storage", "domains", "what-if"]),
+  }),
   z.object({ kind: z.enum(["task", "node"]), name }),
   z.object({ kind: z.literal("job"), name, reveals: z.boolean() }),
   z.object({ kind: z.literal("history"), name, version: count.nullable(), reveals: z.boolean() }),

@@ -10,9 +10,11 @@ import { isReady } from "../state/data/verdict.ts";
 import { type NodeId, taskId, type TaskId } from "../state/ids.ts";
 import { nodeOfVolume } from "../state/indexes.ts";
 import { replacementDelayMs } from "../state/nodes/lease.ts";
+import type { ServiceSpec } from "../state/spec.ts";
 import { isLive, isUp, type Task } from "../state/tasks/task.ts";
 import type { VolumeRecord } from "../state/tasks/volume.ts";
 import { dueFor, RECOVERY_RETRY_MS } from "./data/due.ts";
+import { dueEmptyStarts } from "./data/empty-starts.ts";
 import { automaticStart } from "./data/recovery.ts";
 import { nextStep, type StepContext } from "./data/steps.ts";
 import { MASS_FAILURE_HOLD_MS, MASS_FAILURE_WINDOW_MS } from "./mass-failure.ts";
@@ -92,6 +94,7 @@ class Rehearsal {
       this.#casualties.set(task.id, { task, preemptedBy: null, waitMs: null });
     this.#apply({ kind: "node-liveness", node, liveness: "down", stillRunning: [], reason: "" });
     const cache = PassCache.assumingSettled(state, this.#jobs());
+    for (const { task } of this.#empty()) this.#failOver(task);
     const recoveriesMs = this.#recoveryTimes();
     const askedMs = this.#empty().reduce((most, { task }) => Math.max(most, this.#asked(task)), 0);
     const endMs = Math.max(this.#startMs + askedMs, ...recoveriesMs) + LONGEST_WAIT_MS;
@@ -123,9 +126,26 @@ class Rehearsal {
   }
 
   /** The longest wait that the task's service may ask for. */
-  #asked({ job, spec }: Task): number {
-    const service = this.#state.jobs.get(job)?.spec.services.find(({ name }) => name === spec.name);
-    return Math.max(service?.replaceAfterMs ?? 0, replacementDelayMs(spec.stopGraceMs));
+  #asked(task: Task): number {
+    const afterMs = this.#serviceOf(task)?.replaceAfterMs ?? 0;
+    return Math.max(afterMs, replacementDelayMs(task.spec.stopGraceMs));
+  }
+
+  #serviceOf({ job, service }: Task): ServiceSpec | undefined {
+    return this.#state.jobs.get(job)?.spec.services.find(({ name }) => name === service);
+  }
+
+  /** The program of a replicated service is trusted to choose another active replica. */
+  #failOver({ job, service, isActive }: Task): void {
+    const tasks = isActive ? this.#state.tasksOfJob(job) : [];
+    const heir = tasks.find((task) => task.service === service && isUp(task));
+    if (heir === undefined || heir.node === null) return;
+    const report = { ...faultlessReport(heir, "running", this.#timeMs), attempts: heir.attempts };
+    this.#apply({
+      kind: "task-reports",
+      node: heir.node,
+      reports: [{ ...report, isActive: true }],
+    });
   }
 
   #copied(): readonly VolumeRecord[] {
@@ -134,12 +154,17 @@ class Rehearsal {
       .filter((record) => record.isUsed && wantsCopies(this.#state, record));
   }
 
-  /** If the node of the best copy refuses, the second try takes the next one. */
   #recoveryTimes(): readonly Millis[] {
-    return [...datasetsOf(this.#state, this.#copied())].flatMap(([, dataset]) => {
+    const ofReplicas = this.#empty().flatMap(({ task }) => {
+      const afterMs = this.#serviceOf(task)?.startsEmptyAfterMs;
+      return afterMs === undefined ? [] : this.#state.timeMs + afterMs;
+    });
+    const ofCopies = [...datasetsOf(this.#state, this.#copied())].flatMap(([, dataset]) => {
       const startMs = automaticStart(this.#state, dataset);
+      // If the node of the best copy refuses, the second try takes the next one.
       return typeof startMs === "string" ? [] : [startMs, startMs + RECOVERY_RETRY_MS];
     });
+    return [...ofReplicas, ...ofCopies];
   }
 
   #apply(command: Command): void {
@@ -159,6 +184,12 @@ class Rehearsal {
   #recover(): void {
     const [state, now, { describe }] = [this.#state, this.#timeMs, this.#options];
     for (const request of dueFor(state, this.#copied(), now)) this.#apply(request);
+    const replicas = this.#empty().filter(
+      ({ task }) => this.#serviceOf(task)?.startsEmptyAfterMs !== undefined,
+    );
+    const jobs = state.jobs.inOrder(new Set(replicas.map(({ task }) => task.job)));
+    for (const command of dueEmptyStarts(state, now, jobs)) this.#apply(command);
+    this.#visitsLeft -= replicas.length * state.nodes.size;
     for (let before = ""; before !== state.hash() && this.#visitsLeft > 0;) {
       before = state.hash();
       for (const operation of openOperations(state, this.#node)) {

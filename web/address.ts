@@ -9,7 +9,12 @@ export function href(...parts: readonly (string | number)[]): string {
 /** An address that means nothing shows the overview. */
 export function subjectAt(hash: string): Subject {
   const [section, name = "", tab, version = ""] = hash.split("/").slice(1).map(decoded);
-  if (section === "events" || section === "storage" || section === "domains" || section === "what-if")
+  if (
+    section === "events" ||
+    section === "storage" ||
+    section === "domains" ||
+    section === "what-if"
+  )
     return { kind: section };
   if (section === "logs") return { kind: "logs", name: name || null };
   if (section === "tasks" && name) return { kind: "task", name };

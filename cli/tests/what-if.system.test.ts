@@ -24,7 +24,10 @@ async function serve(scene: LossScene) {
 }
 
 test("it names what stops and the lines that prevent it, and changes nothing", async () => {
-  const scene = new LossScene({ nodes: { b: { labels: { disk: "ssd" } }, c: {} }, files: { shop: SHOP } });
+  const scene = new LossScene({
+    nodes: { b: { labels: { disk: "ssd" } }, c: {} },
+    files: { shop: SHOP },
+  });
   const { run, server } = await serve(scene);
   const hash = scene.state.hash();
   expect(await run("--what-if")).toMatchObject({
@@ -84,7 +87,10 @@ test("on real nodes, what it predicts comes true", async () => {
   const file = join(cluster.folder, "compose.yaml");
   const idle = { command: "sleep 600" };
   const pinned = { ...idle, deploy: { placement: { constraints: ["node.hostname == n3"] } } };
-  const preferring = { ...idle, "x-orch": { affinity: [{ when: "node.hostname == n3", weight: 100 }] } };
+  const preferring = {
+    ...idle,
+    "x-orch": { affinity: [{ expr: "node.hostname == n3", weight: 100 }] },
+  };
   const services = { web: { ...idle, deploy: { replicas: 3 } }, db: pinned, mail: preferring };
   writeFileSync(file, JSON.stringify({ name: "j", services }));
   expect(await run("run", file)).toMatchObject({ code: 0 });

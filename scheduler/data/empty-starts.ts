@@ -12,8 +12,9 @@ import { misfitOn } from "./targets.ts";
 export function* dueEmptyStarts(
   state: ClusterState,
   now: Millis,
+  jobs: readonly Job[] = state.jobs.where(startsEmpty, "yes"),
 ): Iterable<CommandOf<"start-empty">> {
-  for (const job of state.jobs.where(startsEmpty, "yes"))
+  for (const job of jobs)
     for (const service of job.spec.services)
       for (const slot of state.slotsOfJob(job.name).get(service.name)?.keys() ?? []) {
         const start = emptyStartOf(state, { job, service, slot });

@@ -1,3 +1,4 @@
+import { Clock } from "../../../conditions/condition.ts";
 import { command, type Found, newMachine } from "../../../conditions/what-if.ts";
 import type { Edit, Prevention } from "../../../contract/what-if.ts";
 import { spanInWords, volumesInWords } from "../../../lib/data-words.ts";
@@ -8,6 +9,7 @@ import { chooseHolders, misfitOn, otherMachines, suits } from "../../../schedule
 import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type Dataset, datasetsOf } from "../../../state/data/dataset.ts";
+import { emptyStartOf, type Replica, replicaOf } from "../../../state/data/empty-start.ts";
 import { copiesOf } from "../../../state/data/kept.ts";
 import {
   isAbandoned,
@@ -19,15 +21,21 @@ import {
   usesOf,
 } from "../../../state/data/protection.ts";
 import { operationsOn } from "../../../state/data/records.ts";
-import { isReady } from "../../../state/data/verdict.ts";
-import { nodeOfVolume } from "../../../state/indexes.ts";
+import { isAvailable, isReady } from "../../../state/data/verdict.ts";
+import { nameOfVolume, nodeOfVolume } from "../../../state/indexes.ts";
 import { replacementDelayMs } from "../../../state/nodes/lease.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import type { Task } from "../../../state/tasks/task.ts";
-import { anonymousName, type VolumeRecord, writtenData } from "../../../state/tasks/volume.ts";
+import {
+  anonymousName,
+  dataMounts,
+  type VolumeRecord,
+  writtenData,
+} from "../../../state/tasks/volume.ts";
 import { namesOf, placeOf, volumeWords } from "./data-names.ts";
 import { dateOf } from "./date.ts";
+import { emptyStartAdvice } from "./empty-start.ts";
 import { causeOf } from "./reason.ts";
 import { newestBackup } from "./rescue.ts";
 import {
@@ -38,6 +46,7 @@ import {
   unpinned,
   withoutLabels,
 } from "./what-if-constraints.ts";
+import { twinMachine } from "./what-if-room.ts";
 
 /** The `after` that is advised. Most machines are back from a reboot by then. */
 const AFTER_MS = 300_000;
@@ -82,6 +91,7 @@ export class DataAtStake {
     const state = this.#state;
     return this.#records.flatMap((record): Found | readonly Found[] => {
       const { name, slot, bytes = null } = record;
+      if (replicaOf(state, record) !== null && this.#hasSibling(record)) return [];
       const uses = usesOf(state, record);
       const services = uses.map(({ job, service }) => `${job.name}.${service.name}`);
       const about = { subject: volumesInWords([namesOf(state, record)]), services };
@@ -94,8 +104,31 @@ export class DataAtStake {
       // `copies: 0` says that an anonymous volume may be lost.
       if (record.anonymous && uses.every((use) => settingOf(use)?.copies === 0)) return [];
       const cause = "It has no backup, and no copy on a node that is up";
-      return { code: "data-lost", cause, data, prevention: this.#forCopy(record, uses), ...about };
+      const prevention = this.#forReplica(record) ?? this.#forCopy(record, uses);
+      return { code: "data-lost", cause, data, prevention, ...about };
     });
+  }
+
+  /** Whether another replica has such a volume on another node. */
+  #hasSibling({ name, node }: VolumeRecord): boolean {
+    return this.#state.volumes
+      .where(nameOfVolume, name)
+      .some((each) => each.node !== node && each.isUsed && isAvailable(this.#state, each));
+  }
+
+  /** Only a service with an active check is likely to replicate its data by itself. */
+  #forReplica(record: VolumeRecord): Prevention | null {
+    const [use, ...others] = usesOf(this.#state, record);
+    if (use?.service.active === undefined || others.length > 0 || !this.#hasSibling(record))
+      return null;
+    const { job, service } = use;
+    const isOdd = dataMounts(job.name, service).some(
+      (each) => !each.readOnly && (each.isPath || each.isExternal || each.isCommon),
+    );
+    if (isOdd || record.anonymous || service.protection?.some(({ recover }) => recover))
+      return null;
+    const edits = [serviceEdit(job, service, "x-orch: {data: {recover: empty}}")];
+    return { purpose: "If each replica has all data, say so", edits, arguments: null };
   }
 
   #newestElsewhere(record: VolumeRecord): { what: string; atMs: Millis } | undefined {
@@ -126,6 +159,8 @@ export class DataAtStake {
     const [state, found] = [this.#state, this.#tied.get(task)];
     if (found === undefined) return undefined;
     const [record, dataset] = found;
+    const replica = replicaOf(state, record);
+    if (replica !== null) return this.#obstacleOfReplica(record, replica);
     const tried = operationsOn(this.#after, [record]).findLast(
       ({ id, request }) => request.kind === "recover" && !state.dataOperations.has(id),
     );
@@ -136,6 +171,15 @@ export class DataAtStake {
       !tried?.failure && typeof heir === "string" ? heir : null,
     );
     return { cause, prevention: typeof heir === "string" ? null : this.#forRecovery(found, heir) };
+  }
+
+  #obstacleOfReplica(record: VolumeRecord, replica: Replica): Pick<Found, "cause" | "prevention"> {
+    const start = emptyStartOf(this.#after, replica);
+    if (start !== null && "refusal" in start)
+      return { cause: emptyStartAdvice(this.#after, record, new Clock(this.#now))?.text ?? "" };
+    const cause = "No node is free for a replica that starts empty";
+    const isPinned = replica.service.constraints.some(isPin);
+    return { cause, prevention: isPinned ? null : twinMachine(this.#state) };
   }
 
   #forRecovery(

@@ -3,6 +3,7 @@ import type { Consequence, NodeLossView } from "../../../contract/what-if.ts";
 import { copiesOf } from "../../../state/data/kept.ts";
 import { usesOf } from "../../../state/data/protection.ts";
 import { keyOf } from "../../../state/data/records.ts";
+import type { VolumeRecord } from "../../../state/tasks/volume.ts";
 import { idOf } from "../../../test/fixtures/cluster.ts";
 import { LossScene, randomLayout } from "../../../test/fixtures/loss-scenes.ts";
 import { TICK_MS } from "../timing.ts";
@@ -36,9 +37,13 @@ function killAndWatch(
   const { state, world } = scene;
   const [before, index] = [scene.running(), state.lastIndex];
   const owned = [...state.volumes.values()].filter((it) => it.node === idOf(name) && it.isUsed);
-  const lines = owned.map(
-    (it) => `${copiesOf(state, it).length > 0 ? "writes" : "data"}-lost ${keyOf(it)}`,
-  );
+  const isReplicated = (record: VolumeRecord): boolean =>
+    usesOf(state, record).some(({ service }) => service.startsEmptyAfterMs !== undefined) &&
+    [...state.volumes.values()].some((it) => it.name === record.name && it.node !== record.node);
+  const leaders = state.tasksOfNode(idOf(name)).filter(({ isActive }) => isActive);
+  const lines = owned
+    .filter((record) => !isReplicated(record))
+    .map((it) => `${copiesOf(state, it).length > 0 ? "writes" : "data"}-lost ${keyOf(it)}`);
   const gapsMs = new Map<string, number>();
   scene.kill(name);
   for (let passedMs = 0; passedMs < watchMs; passedMs += TICK_MS) {
@@ -65,11 +70,15 @@ function killAndWatch(
     const type = state.jobs.get(job)?.spec.services.find((it) => it.name === own)?.type;
     const left = scene.running().get(service) ?? 0;
     if (victims.has(service)) lines.push(`preempted ${service}`);
-    if (left === 0) lines.push(`service-stops ${service}`);
+    const isLed = leaders.some((task) => task.job === job && task.service === own);
+    const isStuck =
+      isLed && !after.tasksOfJob(job).some((it) => it.isActive && it.node !== idOf(name));
+    if (left === 0 || isStuck) lines.push(`service-stops ${service}`);
+    else if (isLed && !gapsMs.has(service)) lines.push(`service-fails-over ${service}`);
     else if (gapsMs.has(service))
       lines.push(`service-${recovered.includes(service) ? "recovers" : "pauses"} ${service}`);
     const isShort = type === "system" ? victims.has(service) : left < count;
-    if (left > 0 && isShort) lines.push(`replicas-missing ${service}`);
+    if (left > 0 && !isStuck && isShort) lines.push(`replicas-missing ${service}`);
   }
   return { lines: lines.toSorted(), gapsMs };
 }

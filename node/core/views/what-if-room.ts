@@ -95,18 +95,9 @@ export class RoomAdvice {
         return command(`If ${node.name} suits it, label it`, "node", "label", node.name, ...labels);
     }
     if (maxPerNode === undefined || !fits({ ...service, maxPerNode: maxPerNode + 1 }))
-      return this.twin();
+      return twinMachine(this.#before);
     const line = `deploy: {placement: {max_replicas_per_node: ${maxPerNode + 1}}}`;
     return edit("Allow more replicas on one node", serviceEdit(job, service, line));
-  }
-
-  /** Tasks that wait already would take the room of a new machine first. */
-  twin(): Prevention {
-    return newMachine(
-      this.#before.pendingTasks.size === 0
-        ? "Add a machine with the same size and labels"
-        : "Add such machines until waiting tasks no longer take their room",
-    );
   }
 
   /** Returns the node of each slot. Null unless they all fit. */
@@ -128,6 +119,15 @@ export class RoomAdvice {
     }
     return nodes;
   }
+}
+
+/** Tasks that wait already would take the room of a new machine first. */
+export function twinMachine({ pendingTasks }: ClusterState): Prevention {
+  return newMachine(
+    pendingTasks.size === 0
+      ? "Add a machine with the same size and labels"
+      : "Add such machines until waiting tasks no longer take their room",
+  );
 }
 
 /** Whether a further replica would be accepted, and would have no data of its own. */

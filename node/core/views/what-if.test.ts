@@ -9,7 +9,7 @@ import { replicas, ReplicaScene } from "../../../test/fixtures/replica-scenes.ts
 
 const ON_B = "placement: {constraints: [node.labels.disk == ssd]}";
 const SSD = { labels: { disk: "ssd" } };
-const LIKES_B = "affinity: [{when: node.hostname == b, weight: 100}]";
+const LIKES_B = "affinity: [{expr: node.hostname == b, weight: 100}]";
 
 function sceneOf(file: string, nodes: Layout["nodes"] = { b: SSD, c: {} }): LossScene {
   return new LossScene({ nodes, files: { j: file } });
@@ -98,11 +98,19 @@ test("a backup counts if no copy is newer, and a copy on a dead node does not", 
 test("replicas that came together on one node are spread by a rebalance", () => {
   const scene = sceneOf("services: {web: {image: web, deploy: {replicas: 1}}}", { b: {}, c: {} });
   for (const name of "ac")
-    scene.write({ kind: "node-availability", node: scene.machine(name).id, availability: "draining" });
+    scene.write({
+      kind: "node-availability",
+      node: scene.machine(name).id,
+      availability: "draining",
+    });
   scene.deploy(serviceSpec("web", { replicas: 2 }));
   scene.world.pass(30_000);
   for (const name of "ac")
-    scene.write({ kind: "node-availability", node: scene.machine(name).id, availability: "active" });
+    scene.write({
+      kind: "node-availability",
+      node: scene.machine(name).id,
+      availability: "active",
+    });
   expect(findingOf(scene, "service-pauses").prevention?.arguments).toEqual(["rebalance", "j"]);
   follow(scene, "service-pauses");
   expect(summaries(scene)).toEqual([]);

@@ -26,7 +26,7 @@ import { isUp, type Task } from "../../../state/tasks/task.ts";
 import { ok, type QueryResult, type ViewContext } from "./answer.ts";
 import { causeOf, messageText, reasonView } from "./reason.ts";
 import { DataAtStake } from "./what-if-data.ts";
-import { RoomAdvice } from "./what-if-room.ts";
+import { RoomAdvice, twinMachine } from "./what-if-room.ts";
 
 /** The fewest voters of which one may fail. */
 const SAFE_VOTERS = 3;
@@ -71,7 +71,7 @@ export function answerWhatIf(
   const judging = { loss, data, room: new RoomAdvice(state, loss.after, node, busy, timeMs) };
   const ofServices = hits.flatMap((hit) => [
     ...(quorum === null ? fateOf(hit, judging) : fateWithoutManager(hit)),
-    ...preemptionOf(hit, judging),
+    ...preemptionOf(hit, state),
   ]);
   const found = [...(quorum === null ? [] : [quorum]), ...ofServices, ...data.losses()];
   const view: NodeLossView = {
@@ -232,9 +232,9 @@ function obstacleOf(
   return { cause: `Its next task waits: ${messageText(message, after)}`, reason, prevention };
 }
 
-function preemptionOf(hit: Hit, { room }: Judging): readonly Found[] {
+function preemptionOf(hit: Hit, state: ClusterState): readonly Found[] {
   const slots = hit.casualties.flatMap(({ preemptedBy }) => preemptedBy ?? []);
   if (slots.length === 0) return [];
   const cause = `A higher priority gives its room to ${someInWords([...new Set(slots)])}`;
-  return [{ code: "preempted", cause, services: [fullName(hit)], prevention: room.twin() }];
+  return [{ code: "preempted", cause, services: [fullName(hit)], prevention: twinMachine(state) }];
 }
