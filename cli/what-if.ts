@@ -1,23 +1,23 @@
 import { rankOf } from "../conditions/what-if.ts";
 import type { Badge, LossGroup, ShownLoss } from "../contract/page.ts";
 import type { Consequence, Edit, WhatIfView } from "../contract/what-if.ts";
-import { counted, sentences, someInWords } from "../lib/words.ts";
+import { sentences, someInWords } from "../lib/words.ts";
 import type { Orch } from "./output/command-line.ts";
 import { bytes } from "./output/stats-table.ts";
 
 /* Arranges the answer of GET /v1/what-if for the terminal and for the page. */
 
 export function lossHeadline({ nodes, isSafe }: WhatIfView): Badge {
-  const risky = nodes.filter(({ findings }) => findings.some((it) => it.severity === "critical"));
+  const risky = nodes.flatMap(({ name, findings }) =>
+    findings.some(({ severity }) => severity === "critical") ? name : [],
+  );
+  if (risky.length > 0) {
+    const what = risky.length === 1 ? "is a single point" : "are single points";
+    return { tone: "bad", text: `${someInWords(risky)} ${what} of failure` };
+  }
+  if (!isSafe) return { tone: "warn", text: "Not all nodes were judged in time" };
   const [only] = nodes.length === 1 ? nodes : [];
-  if (isSafe)
-    return {
-      tone: "good",
-      text: `The cluster gets over the loss of ${only?.name ?? "any one node"} by itself`,
-    };
-  if (risky.length === 0) return { tone: "warn", text: "Not all nodes were judged in time" };
-  const which = only?.name ?? `${risky.length} of ${counted(nodes.length, "node")}`;
-  return { tone: "bad", text: `The cluster does not get over the loss of ${which} by itself` };
+  return { tone: "good", text: `${only ? `${only.name} is not` : "No node is"} a single point of failure` };
 }
 
 /** Each finding appears once, under all nodes that have it. The worst group comes first. */

@@ -32,7 +32,7 @@ test("it names what stops and the lines that prevent it, and changes nothing", a
   const hash = scene.state.hash();
   expect(await run("--what-if")).toMatchObject({
     code: 2,
-    stdout: `The cluster does not get over the loss of 1 of 3 nodes by itself
+    stdout: `b is a single point of failure
 
 If b dies:
   critical: shop.db stops until somebody acts

@@ -92,7 +92,8 @@ export class Views {
       case "storage":
         return this.#storage();
       case "what-if":
-        return this.#whatIf.view();
+        if (this.#watcher.link.kind === "live") return this.#whatIf.view();
+        throw this.#missing("the loss of a node");
       case "job":
         return this.#job(subject);
       case "history":

@@ -147,7 +147,7 @@ export class DataAtStake {
     if (!mayCopy(record, uses)) return null;
     const use = bestOf(uses);
     const isAsked = use === undefined || protectionOf(state, [record]).copies > 0;
-    const edits = isAsked ? [] : [dataEdit(use, { copies: "1" })];
+    const edits = isAsked ? [] : [dataEdit(use, { copies: 1 })];
     if (otherMachines(state, record).length === 0)
       return use ? { ...newMachine("Keep a copy on a further machine"), edits } : null;
     if (isAsked) return command("Copy it now", "volume", "copy", ...volumeWords(state, record));
@@ -265,7 +265,7 @@ function recoveryEdits(
     // The shortest `max_age` counts, so each one that is too short must go.
     const short = uses.filter((use) => (settingOf(use)?.recover?.maxAgeMs ?? Infinity) <= oldestMs);
     const best = own.recover && isEnough ? undefined : bestOf(uses);
-    const keys = { copies: String(Math.max(copies, own.copies)), recover };
+    const keys = { copies: Math.max(copies, own.copies), recover };
     for (const use of new Set([...short, ...(best ? [best] : [])])) edits.push(dataEdit(use, keys));
   }
   for (const { job, service } of writers)
@@ -277,13 +277,11 @@ function recoveryEdits(
 /** Chooses the usual place for the keys, unless a key of the mount could override them there. */
 function dataEdit(
   { job, service, mount, target }: Use,
-  keys: Partial<Record<"copies" | "recover", string>>,
+  { copies, recover }: { readonly copies: number; readonly recover?: string },
 ): Edit {
-  const text = Object.entries(keys)
-    .map(([key, value]) => `${key}: ${value}`)
-    .join(", ");
-  const own = service.protection?.find((each) => each.target === target) ?? {};
-  const mayOverride = Object.keys(keys).some((key) => key in own);
+  const text = `copies: ${copies}${recover === undefined ? "" : `, recover: ${recover}`}`;
+  const own = service.protection?.find((each) => each.target === target);
+  const mayOverride = (own?.copies ?? Infinity) < copies || (recover && own?.recover) !== undefined;
   const usual = { job: job.name, name: service.name, target: null, line: `x-orch: {${text}}` };
   if (mayOverride || (mount?.kind === "bind" && mount.relative === undefined))
     return { ...usual, kind: "mount", target };

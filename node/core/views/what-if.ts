@@ -229,7 +229,9 @@ function obstacleOf(
   if (message === undefined) return { cause: "Work without retries is not started again" };
   const slots = tasks.map(({ slot }) => slot);
   const prevention = reason?.code === "no-node-fits" ? room.forRoom(job, service, slots) : null;
-  return { cause: `Its next task waits: ${messageText(message, after)}`, reason, prevention };
+  const text = messageText(message, after);
+  const cause = reason?.code === "no-node-fits" ? text : `The next task does not start: ${text}`;
+  return { cause, reason, prevention };
 }
 
 function preemptionOf(hit: Hit, state: ClusterState): readonly Found[] {
