@@ -17,7 +17,10 @@ export function lossHeadline({ nodes, isSafe }: WhatIfView): Badge {
   }
   if (!isSafe) return { tone: "warn", text: "Not all nodes were judged in time" };
   const [only] = nodes.length === 1 ? nodes : [];
-  return { tone: "good", text: `${only ? `${only.name} is not` : "No node is"} a single point of failure` };
+  return {
+    tone: "good",
+    text: `${only ? `${only.name} is not` : "No node is"} a single point of failure`,
+  };
 }
 
 /** Each finding appears once, under all nodes that have it. The worst group comes first. */

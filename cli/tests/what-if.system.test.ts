@@ -82,7 +82,7 @@ test("an unknown node, a dead node and an older cluster are errors", async () =>
 
 test("on real nodes, what it predicts comes true", async () => {
   const cluster = await startDevCluster({ nodes: 3, driver: "process" });
-  onTestFinished(() => cluster.stop());
+  onTestFinished(async () => void (await cluster.stop()));
   const run = (...words: string[]) => orch(words, { ORCH_HOST: cluster.hosts.join(",") });
   const file = join(cluster.folder, "compose.yaml");
   const idle = { command: "sleep 600" };

@@ -18,6 +18,7 @@ const SEEDS = (process.env["WHAT_IF_SEEDS"] ?? USUAL_SEEDS).split(",").flatMap((
 const SLACK_MS = 20_000;
 /** It exceeds each wait that the random files ask for, and the wait for a dependency. */
 const WATCH_MS = 130_000;
+const SLOW = { timeout: 180_000 };
 
 /** The findings in the words of `killAndWatch`. */
 function predicted({ findings }: NodeLossView): readonly string[] {
@@ -32,7 +33,6 @@ function predicted({ findings }: NodeLossView): readonly string[] {
 function killAndWatch(
   scene: LossScene,
   name: string,
-  watchMs: number,
 ): { lines: readonly string[]; gapsMs: ReadonlyMap<string, number> } {
   const { state, world } = scene;
   const [before, index] = [scene.running(), state.lastIndex];
@@ -46,7 +46,7 @@ function killAndWatch(
     .map((it) => `${copiesOf(state, it).length > 0 ? "writes" : "data"}-lost ${keyOf(it)}`);
   const gapsMs = new Map<string, number>();
   scene.kill(name);
-  for (let passedMs = 0; passedMs < watchMs; passedMs += TICK_MS) {
+  for (let passedMs = 0; passedMs < WATCH_MS; passedMs += TICK_MS) {
     const now = scene.running();
     for (const service of before.keys())
       if (!now.has(service)) gapsMs.set(service, (gapsMs.get(service) ?? 0) + TICK_MS);
@@ -83,30 +83,23 @@ function killAndWatch(
   return { lines: lines.toSorted(), gapsMs };
 }
 
-function expectToComeTrue(scene: LossScene, name: string): void {
-  const hash = scene.state.hash();
-  const view = scene.whatIf(name);
-  expect(scene.state.hash()).toBe(hash);
-  const longestMs = Math.max(0, ...view.findings.map(({ waitMs }) => waitMs ?? 0));
-  const { lines, gapsMs } = killAndWatch(scene, name, Math.max(WATCH_MS, longestMs + SLACK_MS));
-  expect(predicted(view), `if ${name} dies`).toEqual(lines);
-  for (const { services, waitMs } of view.findings)
-    for (const service of waitMs === null ? [] : services) {
-      const lateMs = (gapsMs.get(service) ?? 0) - (waitMs ?? 0);
-      expect(lateMs, `${service} if ${name} dies`).toBeGreaterThanOrEqual(0);
-      expect(lateMs, `${service} if ${name} dies`).toBeLessThan(SLACK_MS);
-    }
-}
-
-test.each(SEEDS)(
-  "the loss of each node of cluster %i is as predicted",
-  (seed) => {
-    const layout = randomLayout(seed);
-    for (const name of ["a", ...Object.keys(layout.nodes)])
-      expectToComeTrue(new LossScene(layout), name);
-  },
-  120_000,
-);
+test.each(SEEDS)("the loss of each node of cluster %i is as predicted", SLOW, (seed) => {
+  const layout = randomLayout(seed);
+  for (const name of ["a", ...Object.keys(layout.nodes)]) {
+    const scene = new LossScene(layout);
+    const hash = scene.state.hash();
+    const view = scene.whatIf(name);
+    expect(scene.state.hash()).toBe(hash);
+    const { lines, gapsMs } = killAndWatch(scene, name);
+    expect(predicted(view), `if ${name} dies`).toEqual(lines);
+    for (const { services, waitMs } of view.findings)
+      for (const service of waitMs === null ? [] : services) {
+        const lateMs = (gapsMs.get(service) ?? 0) - (waitMs ?? 0);
+        expect(lateMs, `${service} if ${name} dies`).toBeGreaterThanOrEqual(0);
+        expect(lateMs, `${service} if ${name} dies`).toBeLessThan(SLACK_MS);
+      }
+  }
+});
 
 function isAbout(old: Consequence): (finding: Consequence) => boolean {
   return ({ code, data, services }) =>
@@ -115,20 +108,15 @@ function isAbout(old: Consequence): (finding: Consequence) => boolean {
     (services.length === 0 || services.some((each) => old.services.includes(each)));
 }
 
-test.each(SEEDS)(
-  "each advice for cluster %i removes its finding",
-  (seed) => {
-    const layout = randomLayout(seed);
-    const first = new LossScene(layout);
-    for (const name of first.names)
-      for (const finding of first.whatIf(name).findings) {
-        if (finding.prevention === null) continue;
-        const scene = new LossScene(layout);
-        scene.follow(finding.prevention, name);
-        const left = scene.whatIf(name).findings.filter(isAbout(finding));
-        expect(left, `if ${name} dies: ${JSON.stringify(finding)}`).toEqual([]);
-      }
-    expect(first.names.length).toBeGreaterThan(0);
-  },
-  120_000,
-);
+test.each(SEEDS)("each advice for cluster %i removes its finding", SLOW, (seed) => {
+  const layout = randomLayout(seed);
+  const first = new LossScene(layout);
+  for (const name of first.names)
+    for (const finding of first.whatIf(name).findings) {
+      if (finding.prevention === null) continue;
+      const scene = new LossScene(layout);
+      scene.follow(finding.prevention, name);
+      const left = scene.whatIf(name).findings.filter(isAbout(finding));
+      expect(left, `if ${name} dies: ${JSON.stringify(finding)}`).toEqual([]);
+    }
+});

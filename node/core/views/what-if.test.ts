@@ -64,19 +64,23 @@ volumes: {files: {}, logs: {}}`);
   expect([...scene.running().keys()].toSorted()).toEqual(["j.app", "j.web"]);
 });
 
+function cacheFile(keys: string): string {
+  return `services: {cache: {image: redis, volumes: [/data], x-orch: {${LIKES_B}, ${keys}}}}`;
+}
+
 test("an anonymous volume is lost although its service goes on, unless it may be", () => {
-  const file = (keys: string): string =>
-    `services: {cache: {image: redis, volumes: [/data], x-orch: {${LIKES_B}, ${keys}}}}`;
-  const scene = sceneOf(file(""));
+  const scene = sceneOf(cacheFile(""));
   expect(summaries(scene)).toEqual(["All of j.cache is lost", "j.cache stops for a moment"]);
   // A second replica would have other data.
   expect(findingOf(scene, "service-pauses").prevention).toBeNull();
   follow(scene, "data-lost");
   expect(summaries(scene)).toContain("The latest writes to j.cache are lost");
-  expect(summaries(sceneOf(file("data: {copies: 0}")))).toEqual(["j.cache stops for a moment"]);
+  expect(summaries(sceneOf(cacheFile("data: {copies: 0}")))).toEqual([
+    "j.cache stops for a moment",
+  ]);
 });
 
-test("a backup counts if no copy is newer, and a copy on a dead node does not", () => {
+test("a copy on a dead node does not count, and a backup does if no copy is newer", () => {
   const scene = sceneOf(
     `services: {db: {image: db, volumes: ["db:/db"], deploy: {${ON_B}}}}\nvolumes: {db: {x-orch: {copies: 1}}}`,
     { b: SSD, c: {}, d: {} },
@@ -116,9 +120,11 @@ test("replicas that came together on one node are spread by a rebalance", () => 
   expect(summaries(scene)).toEqual([]);
 });
 
+function work(keys: string): string {
+  return `{image: app, deploy: {mode: replicated-job}, x-orch: {${LIKES_B}, ${keys}}}`;
+}
+
 test("batch work is a finding only if it is not started again", () => {
-  const work = (keys: string): string =>
-    `{image: app, deploy: {mode: replicated-job}, x-orch: {${LIKES_B}, ${keys}}}`;
   const scene = sceneOf(`services: {once: ${work("retries: 0")}, again: ${work("retries: 3")}}`);
   expect(summaries(scene)).toEqual(["The present run of j.once does not end"]);
 });
