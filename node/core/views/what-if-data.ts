@@ -8,7 +8,7 @@ import { sentences } from "../../../lib/words.ts";
 import { chooseHolders, misfitOn, otherMachines, suits } from "../../../scheduler/data/targets.ts";
 import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { type Dataset, datasetsOf } from "../../../state/data/dataset.ts";
+import { type Dataset, datasetsOf, partsOf } from "../../../state/data/dataset.ts";
 import { emptyStartOf, type Replica, replicaOf } from "../../../state/data/empty-start.ts";
 import { copiesOf } from "../../../state/data/kept.ts";
 import {
@@ -21,7 +21,7 @@ import {
   usesOf,
 } from "../../../state/data/protection.ts";
 import { operationsOn } from "../../../state/data/records.ts";
-import { isAvailable, isReady } from "../../../state/data/verdict.ts";
+import { folderOn, isAvailable, isReady } from "../../../state/data/verdict.ts";
 import { nameOfVolume, nodeOfVolume } from "../../../state/indexes.ts";
 import { replacementDelayMs } from "../../../state/nodes/lease.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
@@ -213,6 +213,7 @@ export class DataAtStake {
     const isAwaited = dataset.services.some(({ job }) =>
       state.tasksOfJob(job.name).some((task) => task.state === "pending"),
     );
+    const volumes = partsOf(state, dataset.records).map((it) => Object.assign({ isCovered: true }, it));
     let why = "No other machine can take it";
     // A recovery tries only two copies.
     for (const copies of asked === 1 ? [1, 2] : [asked])
@@ -220,10 +221,11 @@ export class DataAtStake {
         const [draft, missing] = [pool.draftOf(node.id), missingLabels(node, constraints)];
         const labels = isAwaited && missing?.length !== 0 ? null : missing;
         const misfit = draft && misfitOn(draft, labels === null ? free : labelled);
-        if (misfit === null && labels !== null && suits(state, labelled, node))
+        const clash = folderOn(state, { volumes }, node.id);
+        if (misfit === null && clash === null && labels !== null && suits(state, labelled, node))
           return { copies, node, labels };
         const obstacle = misfit ? causeOf(misfit.exclusion) : "has the data of another replica";
-        why = `A copy would not help, because ${node.name} ${obstacle}`;
+        why = clash?.message ?? `A copy would not help, because ${node.name} ${obstacle}`;
       }
     return why;
   }

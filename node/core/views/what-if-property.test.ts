@@ -9,7 +9,7 @@ import { LossScene, randomLayout } from "../../../test/fixtures/loss-scenes.ts";
 import { TICK_MS } from "../timing.ts";
 
 /** The single ones have found bugs. WHAT_IF_SEEDS=100-200 tries other clusters. */
-const USUAL_SEEDS = "1-3,8,25,38,42,48,51,58";
+const USUAL_SEEDS = "1-3,8,25,38,42,48,51,58,119";
 const SEEDS = (process.env["WHAT_IF_SEEDS"] ?? USUAL_SEEDS).split(",").flatMap((range) => {
   const [first = 1, last = first] = range.split("-").map(Number);
   return Array.from({ length: last - first + 1 }, (_, i) => first + i);
