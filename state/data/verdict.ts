@@ -180,7 +180,11 @@ export function obstacleOf(state: DataState, operation: DataOperation): Fault | 
 }
 
 /** Returns a fault if an install on the node would replace files of another record. */
-export function folderOn(state: DataState, operation: Pick<DataOperation, "volumes">, node: NodeId): Fault | null {
+export function folderOn(
+  state: DataState,
+  operation: Pick<DataOperation, "volumes">,
+  node: NodeId,
+): Fault | null {
   const covered = new Set(operation.volumes.filter(({ isCovered }) => isCovered).map(keyOf));
   for (const record of recordsOf(state, operation)) {
     const path = pathOf(record);

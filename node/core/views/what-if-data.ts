@@ -213,7 +213,9 @@ export class DataAtStake {
     const isAwaited = dataset.services.some(({ job }) =>
       state.tasksOfJob(job.name).some((task) => task.state === "pending"),
     );
-    const volumes = partsOf(state, dataset.records).map((it) => Object.assign({ isCovered: true }, it));
+    const volumes = partsOf(state, dataset.records).map((it) =>
+      Object.assign({ isCovered: true }, it),
+    );
     let why = "No other machine can take it";
     // A recovery tries only two copies.
     for (const copies of asked === 1 ? [1, 2] : [asked])
