@@ -3,7 +3,8 @@ import type { DataOf } from "../state/schemas/data.ts";
 import { MAX_REBALANCE_MOVES } from "../state/tasks/maintenance.ts";
 import { shape } from "./common.ts";
 import { EMPTY_BODY, NAME_SCHEMA, nodeParams, READ_QUERY } from "./input.ts";
-import { one, read, write } from "./route.ts";
+import { listOf, one, read, write } from "./route.ts";
+import { REBOOT_PHASES, rebootTermsSchema } from "../state/schemas/reboot.ts";
 
 export const drainSchema = shape("Drain", {
   node: z.string(),
@@ -53,6 +54,28 @@ export const rebalanceSchema = shape("Rebalance", {
 });
 export interface RebalanceView extends DataOf<typeof rebalanceSchema> {}
 
+export const rebootSchema = shape("Reboot", {
+  node: z.string(),
+  name: z.string(),
+  index: z.int().describe("The `version` in the answer to the request"),
+  phase: z.enum(REBOOT_PHASES).describe("`booted` lasts until health has returned"),
+  message: z.string().describe("What it waits for, or why it has failed"),
+});
+export interface RebootView extends DataOf<typeof rebootSchema> {}
+
+export const rebootPlanSchema = shape("RebootPlan", {
+  node: z.string(),
+  name: z.string(),
+  obstacle: z
+    .object({ reason: z.string(), yieldsToForce: z.boolean() })
+    .nullable()
+    .describe("Why a request is refused now"),
+  pauses: z
+    .array(z.object({ service: z.string(), reason: z.string() }))
+    .describe("The services that have no task while the machine is away"),
+});
+export interface RebootPlanView extends DataOf<typeof rebootPlanSchema> {}
+
 export const MAINTENANCE_ROUTES = {
   drainNode: write({
     method: "POST",
@@ -91,6 +114,38 @@ export const MAINTENANCE_ROUTES = {
     params: nodeParams,
     body: EMPTY_BODY,
     faults: ["not-found", "conflict"],
+  }),
+  planReboots: read({
+    path: "/v1/reboots/plan",
+    summary: "Says for each node what a reboot of its machine would cost; changes nothing",
+    answer: listOf(rebootPlanSchema),
+    faults: ["no-manager", "too-old"],
+  }),
+  rebootNodes: write({
+    method: "POST",
+    path: "/v1/reboots",
+    summary: "Begins to reboot machines one by one. A request that is under way changes nothing",
+    body: z.strictObject({
+      nodes: z.array(z.string()).min(1).describe("Names or ids"),
+      force: z.boolean().optional().describe("Accept critical conditions, and a single voter"),
+      limitMs: rebootTermsSchema.shape.limitMs.describe(
+        "How long a node may wait for its turn, take to boot, and then take to be healthy",
+      ),
+    }),
+    faults: ["not-found", "conflict", "too-old"],
+  }),
+  listReboots: read({
+    path: "/v1/reboots",
+    summary: "Lists the last requested reboot of each node",
+    answer: listOf(rebootSchema),
+    faults: ["no-manager", "too-old"],
+  }),
+  cancelReboots: write({
+    method: "POST",
+    path: "/v1/reboots/cancel",
+    summary: "Cancels the reboots that have not begun",
+    body: EMPTY_BODY,
+    faults: ["too-old"],
   }),
   planRebalance: read({
     path: "/v1/rebalance",

@@ -73,6 +73,7 @@ export interface LoopParts {
   readonly fatal: (reason: Fault) => void;
   /** Called when the node has left its cluster on request. The node then does no more work. */
   readonly left: () => void;
+  readonly reboot: () => void;
   readonly log: (line: string) => void;
 }
 
@@ -377,11 +378,11 @@ export class NodeLoop implements LocalNode, Inbox {
         this.#supplies?.takeOrders(effect.orders);
         return;
       case "gossip":
-        this.#network?.gossip(encodeDigest(effect.digest));
-        return;
+        return this.#network?.gossip(encodeDigest(effect.digest));
       case "note":
-        this.#parts.log(effect.text);
-        return;
+        return this.#parts.log(effect.text);
+      case "reboot":
+        return this.#parts.reboot();
       case "save-snapshot":
         this.#saveSnapshot(effect);
         return;

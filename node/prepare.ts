@@ -34,6 +34,7 @@ import { Overlay } from "./features/overlay/overlay.ts";
 import { SealingKey } from "./features/secrets/sealing-key.ts";
 import { Vault } from "./features/secrets/vault.ts";
 import { SocketRelay } from "./api/docker/relay/relay.ts";
+import { rebootMachine } from "./host/systemd/power.ts";
 
 export interface RunOptions {
   readonly log: (line: string) => void;
@@ -121,6 +122,7 @@ export async function prepare(
     image,
     state,
     measure: usageMeter(dataDir.path),
+    reboot: () => void rebootMachine(log),
     ...endHandlers(dataDir, identity, overlay, options),
   });
   closers.add(() => loop.stop());

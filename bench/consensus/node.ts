@@ -173,6 +173,7 @@ async function run(
   await sealingKey.create();
   const vault = new Vault(sealingKey, say);
   const made = new NodeLoop({
+    reboot: () => undefined,
     config: {
       identity,
       start: randomInt(2 ** 48 - 1),

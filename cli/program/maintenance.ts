@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import type { DrainFlags } from "../commands/cluster/node-drain.ts";
 import type { RebalanceFlags } from "../commands/cluster/rebalance.ts";
 import { withContext } from "../context.ts";
+import type { RebootFlags } from "../commands/cluster/node-reboot.ts";
 
 const SWITCHES = [
   ["undrain", "uncordon", "end or cancel a drain, so that the node takes new tasks again"],
@@ -22,6 +23,7 @@ export function addMaintenance(program: Command, node: Command): void {
       const { nodeDrain } = await import("../commands/cluster/node-drain.ts");
       await withContext(command, (context) => nodeDrain(context, name, flags));
     });
+  addReboot(node);
   for (const [word, verb, summary] of SWITCHES) {
     node
       .command(word)
@@ -67,5 +69,26 @@ export function addMaintenance(program: Command, node: Command): void {
     .action(async (job: string | undefined, flags: RebalanceFlags, command: Command) => {
       const { rebalance } = await import("../commands/cluster/rebalance.ts");
       await withContext(command, (context) => rebalance(context, job ?? null, flags));
+    });
+}
+
+function addReboot(node: Command): void {
+  node
+    .command("reboot")
+    .summary("reboot machines one by one")
+    .description(
+      "Reboots machines one by one, and stops if health does not return. The cluster goes on without this command.",
+    )
+    .argument("[node...]", "names or ids")
+    .option("--all", "reboot the machines of all nodes")
+    .option("--plan", "only show which services would pause")
+    .option("--health-timeout <duration>", "how long to wait for a boot, and for health", "15m")
+    .option("--force", "begin despite critical conditions, or with a single voter")
+    .option("-y, --yes", "do not ask if services pause")
+    .option("--no-wait", "do not wait until the machines are back")
+    .option("--cancel", "cancel the reboots that have not begun")
+    .action(async (names: string[], flags: RebootFlags, command: Command) => {
+      const { nodeReboot } = await import("../commands/cluster/node-reboot.ts");
+      await withContext(command, (context) => nodeReboot(context, names, flags));
     });
 }

@@ -191,6 +191,8 @@ export type Effect =
   | { readonly kind: "note"; readonly text: string }
   /** There is more work than one call should do. Send the input `resume` soon. */
   | { readonly kind: "yield" }
+  /** Ask the machine for an orderly reboot. */
+  | { readonly kind: "reboot" }
   /** This node has left the cluster on request: end the process normally. */
   | { readonly kind: "left" }
   /** This node can't continue: end the process with the fault. */

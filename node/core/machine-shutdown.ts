@@ -25,6 +25,7 @@ export function longestShutdownMs(tasks: readonly Assignment[]): number {
  */
 export class MachineShutdown {
   readonly #push: (effect: Effect) => void;
+  #mustReboot = false;
   #beganAtMs: Millis | null = null;
   /** When the stops begin at the latest. */
   #stopAtMs: Millis = Infinity;
@@ -44,7 +45,15 @@ export class MachineShutdown {
     return this.#left?.size === 0;
   }
 
-  ordered({ isHandedOver }: AssignmentUpdate, now: Millis): void {
+  /** `bootId`: that of this node's facts. */
+  ordered(
+    { isHandedOver, rebootOf }: AssignmentUpdate,
+    bootId: string | undefined,
+    now: Millis,
+  ): void {
+    const mustReboot = rebootOf !== undefined && rebootOf === bootId;
+    if (mustReboot && !this.#mustReboot) this.#push({ kind: "reboot" });
+    this.#mustReboot = mustReboot;
     if (isHandedOver === true && this.#beganAtMs !== null)
       this.#stopAtMs = Math.min(this.#stopAtMs, now);
   }

@@ -188,6 +188,8 @@ export interface AssignmentUpdate {
   readonly data?: readonly DataOrder[] | undefined;
   /** Set if the node's machine shuts down, and no more of its tasks will move. */
   readonly isHandedOver?: true | undefined;
+  /** Tells the node to reboot its machine, if this is still the id of its boot. */
+  readonly rebootOf?: string | undefined;
   /** The log index that the manager has applied. */
   readonly index: number;
   /** The cluster's feature level. A node without the log learns it only from here. */

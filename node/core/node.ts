@@ -449,7 +449,7 @@ export class Node {
           ...this.#session.overlayEffects(update),
           ...this.#session.dataEffects(update),
         );
-        this.#machine.ordered(update, this.#now);
+        this.#machine.ordered(update, this.#setup.facts.bootId, this.#now);
         const { full, tasks } = update;
         this.#worker.featureLevel = update.featureLevel;
         if (tasks !== undefined)

@@ -47,6 +47,7 @@ export type Query =
   | { readonly kind: "rebalance"; readonly job: string | null }
   /** Asks what would follow if this node died now. */
   | { readonly kind: "what-if"; readonly node: string }
+  | { readonly kind: "reboots" | "reboot-plan" }
   | { readonly kind: "jobs" }
   | { readonly kind: "job"; readonly job: string }
   /** Asks for a job with everything that was submitted, except the contents of secrets. */

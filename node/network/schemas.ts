@@ -113,6 +113,7 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   since(3, z.object({ kind: z.literal("conditions") })),
   since(3, z.object({ kind: z.literal("what-if"), node: text })),
   since(3, z.object({ kind: z.literal("backup-targets") })),
+  since(3, z.object({ kind: z.enum(["reboots", "reboot-plan"]) })),
   since(2, z.object({ kind: z.literal("path-search"), spec: jobSpecSchema })),
   z.object({ kind: z.literal("task"), task: text }),
   z.object({
@@ -197,6 +198,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       tasks: changeSchema(assignmentSchema, taskIdSchema).optional(),
       overlay: overlayUpdateSchema.optional(),
       data: since(3, z.array(dataOrderSchema).optional()),
+      rebootOf: since(3, text.optional()),
       isHandedOver: since(3, z.literal(true).optional()),
       index: count,
       featureLevel: count,

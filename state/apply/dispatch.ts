@@ -54,6 +54,7 @@ import { applyOneOffCreate, applyOneOffStart } from "./one-off.ts";
 import { applyJobTrigger } from "./trigger.ts";
 import { applyStartEmpty } from "./empty-start.ts";
 import { applyHandedOver } from "./shutdowns.ts";
+import { applyReboot, applyRebootCancel, applyRebootStep } from "./reboots.ts";
 
 /** Applies a command by the rule for its kind. */
 // oxlint-disable-next-line max-lines-per-function -- one switch lists every command
@@ -75,6 +76,12 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyLiveness(tables, command, change);
     case "node-handed-over":
       return applyHandedOver(tables, command, change);
+    case "nodes-reboot":
+      return applyReboot(tables, command, change);
+    case "reboot-cancel":
+      return applyRebootCancel(tables, change);
+    case "reboot-step":
+      return applyRebootStep(tables, command, change);
     case "node-availability":
       return applyAvailability(tables, command, change);
     case "node-labels":

@@ -6,7 +6,7 @@ import type { Change, Tables } from "../tables/tables.ts";
 /** How long a machine must be back before replicas move to it. A crash may happen again. */
 const STEADY_MS = { afterShutdown: 5_000, afterCrash: 60_000 } as const;
 
-type ShutdownFields = Pick<NodeRecord, "shutdown" | "lastBootId" | "spreadFromMs">;
+type ShutdownFields = Pick<NodeRecord, "shutdown" | "lastBootId" | "spreadFromMs" | "reboot">;
 
 /** Returns what follows from a node's new facts about the shutdown and the boot of its machine. */
 export function shutdownFields(
@@ -26,6 +26,7 @@ export function shutdownFields(
     ...(shutdown !== undefined && { shutdown }),
     ...(lastBootId !== undefined && { lastBootId }),
     ...(spreadFromMs !== undefined && { spreadFromMs }),
+    ...(old.reboot !== undefined && { reboot: old.reboot }),
   };
 }
 

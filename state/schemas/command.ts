@@ -20,6 +20,7 @@ import { stampSchema as stamp } from "./stamp.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
 import { rolloutFailureSchema, stepFailureSchema } from "./rollout.ts";
+import { rebootStepSchema, rebootTermsSchema } from "./reboot.ts";
 
 const text = z.string();
 const slotNumber = z.int();
@@ -344,6 +345,15 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     availability: availability.nullable(),
     title: nodeTitleSchema,
   }),
+  /** Reboots the machines of these nodes, one after the other. */
+  since(
+    3,
+    rebootTermsSchema.extend({
+      kind: z.literal("nodes-reboot"),
+      nodes: z.array(text.brand<"node">()),
+    }),
+  ),
+  since(3, z.object({ kind: z.literal("reboot-cancel") })),
   /** Moves these tasks to emptier nodes. Tasks that have ended or may not move are skipped. */
   z.object({ kind: z.literal("rebalance"), tasks: z.array(text.brand<"task">()) }),
   /**
@@ -419,6 +429,15 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
   }),
   /** A node that shuts down has waited long enough for moves, and may stop its other tasks. */
   since(3, z.object({ kind: z.literal("node-handed-over"), node: nodeIdSchema })),
+  since(
+    3,
+    z.object({
+      kind: z.literal("reboot-step"),
+      node: nodeIdSchema,
+      index: countSchema,
+      step: rebootStepSchema,
+    }),
+  ),
   /** The outcome of the deployment that began at `index`. No failure means a success. */
   since(
     3,

@@ -5,6 +5,7 @@ import { deviceSchema, gpuUseSchema, MAX_DEVICES } from "./device.ts";
 import { since } from "./levels.ts";
 import { overlayFactsSchema, subnetSchema } from "./overlay.ts";
 import { driverSchema } from "./service.ts";
+import { rebootSchema } from "./reboot.ts";
 
 /*
  * These schemas describe what a node tells the others about itself. Operators see all of it on
@@ -184,6 +185,7 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   lastBootId: since(3, line.optional()),
   /** From when replicas are spread again, because the machine is back from its last reboot. */
   spreadFromMs: since(3, countSchema.optional()),
+  reboot: since(3, rebootSchema.optional()),
   /** The node's part of the overlay. Absent if it has never carried the overlay. */
   subnet: subnetSchema.optional(),
   joinedAtMs: countSchema,

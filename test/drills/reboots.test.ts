@@ -11,6 +11,7 @@ const operator = await Operator.arrive(lab);
 const visitors = new Visitors(lab.laptop, lab.servers);
 const SLOW = { timeout: 600_000 };
 const SOON = { timeout: 180_000, interval: 1_000 };
+const BOOT_ID = "/proc/sys/kernel/random/boot_id";
 const ALL_KEPT = { lost: [], doubled: [], damaged: [] };
 
 /** Prints how many visits of each kind have failed, and returns the pages among them. */
@@ -77,6 +78,20 @@ test.for(lab.servers)("a plain reboot of $name fails no page elsewhere", SLOW, a
 });
 
 test("the database has stopped cleanly", SLOW, expectCleanDatabase);
+
+test("`orch node reboot --all` boots each server anew, also the laptop's own", SLOW, async () => {
+  const bootIds = () => Promise.all(lab.servers.map((each) => each.sh(`cat ${BOOT_ID}`)));
+  const [before, database] = [await bootIds(), await operator.serverOf("db")];
+  const said = await operator.sh("orch --host ssh://root@s1 node reboot --all");
+  process.stderr.write(`${said}\n`);
+  expect(said).toContain(`shop.db pauses while ${database.name} reboots`);
+  expect(said).not.toContain("shop.web pauses");
+  expect((await bootIds()).filter((id) => before.includes(id))).toEqual([]);
+  expect(await webServers()).toBe(3);
+  for (const server of lab.servers)
+    expect((await visitors.visit("order", server)).status).toBe(201);
+  expect(await visitors.audit()).toEqual(ALL_KEPT);
+});
 
 test("all servers shut down together, and the shop returns", SLOW, async () => {
   const tookMs = await Promise.all(lab.servers.map((server) => server.reboot()));

@@ -368,6 +368,7 @@ export class SimHost {
       case "note":
       case "overlay":
       case "gossip":
+      case "reboot":
         return;
       case "left":
         this.#later(0, () => this.#world.stopped(this, removedFault()));

@@ -1,8 +1,14 @@
-import { MAINTENANCE_ROUTES } from "../../../contract/maintenance.ts";
+import {
+  MAINTENANCE_ROUTES,
+  rebootPlanSchema,
+  rebootSchema,
+} from "../../../contract/maintenance.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import { taskId } from "../../../state/ids.ts";
 import { type Cluster, handlersOf, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { isOpen } from "../../../state/nodes/reboots.ts";
 
 export const MAINTENANCE_HANDLERS = handlersOf(MAINTENANCE_ROUTES, {
   drainNode: writes(async ({ cluster, params, body }) => ({
@@ -12,6 +18,14 @@ export const MAINTENANCE_HANDLERS = handlersOf(MAINTENANCE_ROUTES, {
   getDrain: reads(({ params: { id } }) => ({ kind: "drain", node: id })),
   cordonNode: writes(({ cluster, params }) => availability(cluster, params.id, "cordoned")),
   uncordonNode: writes(({ cluster, params }) => availability(cluster, params.id, "active")),
+  planReboots: reads(() => ({ kind: "reboot-plan" })),
+  rebootNodes: writes(async ({ cluster, body: { nodes: names, force = false, limitMs } }) => {
+    const nodes = await Promise.all(names.map((name) => idOf(cluster, name)));
+    await refuseUnsafeReboots(cluster, nodes, force);
+    return { kind: "nodes-reboot", nodes, limitMs, isForced: force };
+  }),
+  listReboots: reads(() => ({ kind: "reboots" })),
+  cancelReboots: writes(() => ({ kind: "reboot-cancel" })),
   planRebalance: reads(({ query: { job = null } }) => ({ kind: "rebalance", job })),
   rebalance: writes(({ body }) => ({ kind: "rebalance", tasks: body.tasks.map(taskId) })),
 });
@@ -22,4 +36,25 @@ async function availability(
   wanted: CommandOf<"node-availability">["availability"],
 ): Promise<CommandOf<"node-availability">> {
   return { kind: "node-availability", node: await idOf(cluster, idOrName), availability: wanted };
+}
+
+/** Refuses before any machine has rebooted. The manager checks again before each one. */
+async function refuseUnsafeReboots(
+  cluster: Cluster,
+  nodes: readonly string[],
+  isForced: boolean,
+): Promise<void> {
+  const reboots = rebootSchema.array().parse((await cluster.read({ kind: "reboots" })).body);
+  // The log then decides whether this is the same request.
+  if (reboots.some(({ phase }) => isOpen(phase))) return;
+  const plan = rebootPlanSchema.array().parse((await cluster.read({ kind: "reboot-plan" })).body);
+  for (const { node, name, obstacle } of plan) {
+    if (obstacle === null || !nodes.includes(node) || (obstacle.yieldsToForce && isForced))
+      continue;
+    const hint = obstacle.yieldsToForce
+      ? "To reboot anyway, add --force."
+      : "See `orch status`. On a machine, `orch node start --service` installs the unit.";
+    const message = `Node ${name} cannot reboot now, because ${obstacle.reason}`;
+    throw new OrchError(fault("conflict", message, hint, { node }));
+  }
 }

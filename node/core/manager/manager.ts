@@ -42,7 +42,7 @@ export class Manager {
    * 8. `reads`: answers requests that waited for a log entry to be applied.
    * 9. `verdicts`: follows the conditions, and ends deployments.
    * 10. `data`: moves, copies and recovers volumes.
-   * 11. `shutdowns`: tells machines that shut down when their tasks have moved.
+   * 11. `shutdowns`: ends the hand-over of machines that shut down, and leads requested reboots.
    * 12. `voters`: may end this node's leadership, so it comes last.
    */
   readonly #parts: readonly ManagerPart[];
@@ -84,7 +84,7 @@ export class Manager {
       reads,
       new Verdicts(context, { ...shared, queryContext: this.#requests.queryContext }),
       this.#data,
-      new Shutdowns(context, shared),
+      new Shutdowns(context, { ...shared, queryContext: this.#requests.queryContext }),
       new VoterManager(
         {
           ...context,

@@ -23,6 +23,9 @@ export function queryContextOf(
     suspectedBy: (node) => detector.suspicionsOf(node, lastTickMs()),
     isUndialable: (node) => detector.isUndialable(node),
     rttMs: (node) => detector.rttMs(node),
+    isHeard: (node) =>
+      sessions.evidence(node).session?.brokenAtMs === null &&
+      detector.suspicionsOf(node, lastTickMs()).every(({ observer }) => observer !== self),
     dataReports: (node) => sessions.dataReports(node),
     get voters() {
       return new Set([...replica.membership.voters, ...replica.membership.outgoing]);

@@ -15,7 +15,7 @@ import { type CurrentMembers, MemberSection, type SentMembers } from "./member-s
 import { anonymousName, volumeKey } from "../../../state/tasks/volume.ts";
 import { same } from "../../../state/equal.ts";
 
-type MachineOrders = Pick<AssignmentUpdate, "isHandedOver">;
+type MachineOrders = Pick<AssignmentUpdate, "isHandedOver" | "rebootOf">;
 
 interface WorkerSession {
   readonly session: number;
@@ -394,11 +394,14 @@ export class SessionTable {
   }
 
   /** The tasks of a machine that shuts down stop only when no node sends them new connections. */
-  #machineOrders({ id, shutdown }: NodeRecord, state: ClusterState): MachineOrders {
+  #machineOrders({ id, shutdown, reboot }: NodeRecord, state: ClusterState): MachineOrders {
     const isHandedOver =
       shutdown?.phase === "stopping" &&
       !state.tasksOfNode(id).some((task) => this.overlay.isDraining(task.id));
-    return { ...(isHandedOver && { isHandedOver }) };
+    return {
+      ...(isHandedOver && { isHandedOver }),
+      ...(reboot?.phase === "rebooting" && { rebootOf: reboot.bootId }),
+    };
   }
 
   #updateFor(

@@ -37,7 +37,8 @@ export interface QueryContext extends ViewContext {
   readonly quorum: boolean;
   readonly log: LogView;
   readonly orchVersion: string;
-  /** Only the manager knows these two. */
+  /** Only the manager knows these three. */
+  readonly isHeard?: (node: NodeId) => boolean;
   readonly dataReports?: (node: NodeId) => readonly DataReport[];
   readonly upgrade?: ClusterView["upgrade"];
 }

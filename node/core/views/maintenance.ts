@@ -63,7 +63,7 @@ function mayReturn(state: ClusterState, node: NodeRecord, task: Task): boolean {
   return slot.at(-1) === task && mayReturnTo(node, slot);
 }
 
-function obstacleText(state: ClusterState, node: NodeRecord, obstacle: Obstacle): string {
+export function obstacleText(state: ClusterState, node: NodeRecord, obstacle: Obstacle): string {
   if (obstacle.code === "data") return `its volume ${obstacle.volume} is on ${node.name}`;
   if (obstacle.code === "files")
     return `no other node has ${someInWords(obstacle.paths) || "its files"}; if you have copied the files, run the job again`;

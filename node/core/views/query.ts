@@ -38,8 +38,10 @@ import { volumeUsers } from "./volume-users.ts";
 import { listBackupTargets } from "./backup-targets.ts";
 import { dataWarnings } from "./data-warnings.ts";
 import { forgetPlan } from "./forget-plan.ts";
+import { listReboots, planReboots, rebootFacts } from "./reboots.ts";
 
 /** Answers a query from this node's state. Lists are sorted by name, and tasks by slot and age. */
+// oxlint-disable-next-line max-lines-per-function -- one switch lists every query
 export function answerQuery(
   state: ClusterState,
   query: Exclude<Query, { kind: "token" }>,
@@ -62,6 +64,10 @@ export function answerQuery(
       return showJobs(state, query, context, conditions);
     case "conditions":
       return ok(conditions.all(context));
+    case "reboots":
+      return ok(listReboots(rebootFacts(state, context, conditions.all(context))));
+    case "reboot-plan":
+      return ok(planReboots(rebootFacts(state, context, conditions.all(context))));
     case "present-spec":
       return ok({ spec: state.jobs.get(query.job)?.spec });
     case "job-history":

@@ -1,6 +1,7 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
-import { runProgram } from "../../../io/programs.ts";
+import { outputOf, runProgram } from "../../../io/programs.ts";
+import { messageOf } from "../../../lib/errors.ts";
 import { isRoot } from "../../machine/settings/flags.ts";
 import { hasSystemd, isUnderAnyUnit, isUnderOwnUnit, systemctl } from "./systemd.ts";
 import { UNIT_NAME } from "./unit.ts";
@@ -35,4 +36,13 @@ export async function askForStopTime(neededMs: number): Promise<void> {
 export function canReboot(): boolean {
   // A program that the node has started inherits the unit's variable, but has another parent.
   return hasSystemd() && isUnderOwnUnit() && process.ppid === 1 && isRoot();
+}
+
+/** Begins an orderly reboot, as `reboot` does. Never throws: the manager notices a failure. */
+export async function rebootMachine(log: (line: string) => void): Promise<void> {
+  if (!canReboot()) return;
+  log("The cluster has told this node to reboot its machine");
+  await outputOf("systemctl", ["reboot"]).catch((error: unknown) =>
+    log(`The machine does not reboot: ${messageOf(error)}`),
+  );
 }

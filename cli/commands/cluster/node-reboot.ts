@@ -1,0 +1,152 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type { WriteView } from "../../../contract/common.ts";
+import type { RebootPlanView, RebootView } from "../../../contract/maintenance.ts";
+import type { NodeView } from "../../../contract/nodes.ts";
+import { ERRORS, fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { counted, listInWords } from "../../../lib/words.ts";
+import { isOpen } from "../../../state/nodes/reboots.ts";
+import { pathOf } from "../../client/client.ts";
+import { canAsk, confirms } from "../../confirm.ts";
+import type { CommandContext } from "../../context.ts";
+import { usageError } from "../../errors.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { Progress } from "../../output/progress.ts";
+import { parseFlagDurationMs } from "../../duration.ts";
+import { MAX_REBOOT_WAIT_MS } from "../../../state/schemas/reboot.ts";
+
+const PATH = "/v1/reboots";
+const LOOK_MS = 1_000;
+const GOES_ON = "The reboots go on without this command. `orch node reboot --cancel` ends them.";
+
+export interface RebootFlags {
+  readonly all?: true;
+  readonly plan?: true;
+  readonly cancel?: true;
+  readonly force?: true;
+  readonly yes?: true;
+  readonly wait: boolean;
+  readonly healthTimeout: string;
+}
+
+/** `orch node reboot`. Succeeds only if every machine has booted anew, and health has returned. */
+export async function nodeReboot(
+  context: CommandContext,
+  names: readonly string[],
+  flags: RebootFlags,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  if ([names.length > 0, flags.all, flags.cancel].filter(Boolean).length !== 1)
+    throw usageError(
+      "`orch node reboot` needs either nodes, or --all, or --cancel",
+      "`orch node ls` lists the nodes.",
+    );
+  if (flags.cancel) return cancel(context);
+  const limitMs = Math.ceil(parseFlagDurationMs(flags.healthTimeout) ?? 0);
+  if (limitMs < 1 || limitMs > MAX_REBOOT_WAIT_MS)
+    throw usageError(
+      `Invalid --health-timeout "${flags.healthTimeout}"`,
+      "Give a duration of up to 24h.",
+    );
+  const plan = await planOf(context, names);
+  const pauses = plan.flatMap(({ name, pauses: own }) =>
+    own.map(({ service, reason }) => `${service} pauses while ${name} reboots: ${reason}`),
+  );
+  if (flags.plan) return showPlan(context, plan, pauses);
+  if (!json && !quiet) for (const line of pauses) note(line);
+  const mustAsk = pauses.length > 0 && !flags.yes && !json && !quiet && canAsk();
+  if (mustAsk && !(await confirms(`Reboot ${counted(plan.length, "machine")}?`)))
+    return note("Nothing was changed.");
+  const body = { nodes: plan.map(({ node }) => node), force: flags.force, limitMs };
+  const written = await client.write<WriteView>("POST", PATH, body);
+  if (!flags.wait) return report(context, written, GOES_ON);
+  const reboots = await follow(context, written.version, limitMs);
+  requireDone(plan, reboots);
+  report(context, reboots, `Rebooted ${listInWords(plan.map(({ name }) => name))}.`);
+}
+
+async function planOf(
+  { client }: CommandContext,
+  names: readonly string[],
+): Promise<readonly RebootPlanView[]> {
+  const nodes = await Promise.all(names.map((name) => client.get<NodeView>(pathOf("nodes", name))));
+  const plan = await client.find<readonly RebootPlanView[]>(`${PATH}/plan`);
+  if (plan === null) {
+    const message = "The node that answers is too old to reboot machines";
+    throw new OrchError(fault("too-old", message, "Run `orch cluster upgrade` first."));
+  }
+  return plan.filter(({ node }) => names.length === 0 || nodes.some(({ id }) => id === node));
+}
+
+function showPlan(
+  { json }: CommandContext,
+  plan: readonly RebootPlanView[],
+  pauses: readonly string[],
+): void {
+  if (json) return printJson(plan);
+  for (const line of pauses.length > 0 ? pauses : ["No service pauses."]) print(line);
+  for (const { name, obstacle } of plan)
+    if (obstacle !== null) print(`${name} cannot reboot now, because ${obstacle.reason}`);
+}
+
+async function cancel(context: CommandContext): Promise<void> {
+  const written = await context.client.write<WriteView>("POST", `${PATH}/cancel`, {});
+  const text = written.changed ? "No further machine reboots." : "No machine waits for a reboot.";
+  report(context, written, text);
+}
+
+/** Any node may be away meanwhile, also the only one that the client knows. */
+async function follow(
+  context: CommandContext,
+  index: number | null,
+  limitMs: number,
+): Promise<readonly RebootView[]> {
+  const progress = new Progress(context);
+  const forget = progress.noteAtInterrupt(GOES_ON);
+  const finished = new Set<string>();
+  let heardMs = performance.now();
+  try {
+    for (; ; await delay(LOOK_MS)) {
+      const all = await context.client.get<readonly RebootView[]>(PATH).catch((error: unknown) => {
+        const { code, message } = faultOf(error);
+        if (!ERRORS[code].retryable) throw error;
+        if (performance.now() - heardMs < limitMs) return null;
+        throw new OrchError(fault(code, message, GOES_ON), error);
+      });
+      if (all === null) continue;
+      heardMs = performance.now();
+      const own = all.filter((each) => each.index === index);
+      for (const { name: key, phase, message } of own) {
+        const text = message === "" ? phase : `${phase}, ${message}`;
+        if (isOpen(phase)) progress.set({ key, text });
+        else if (!finished.has(key)) progress.finish(key, phase);
+        if (!isOpen(phase)) finished.add(key);
+      }
+      if (finished.size >= own.length) return own;
+    }
+  } finally {
+    forget();
+    progress.close();
+  }
+}
+
+function requireDone(plan: readonly RebootPlanView[], reboots: readonly RebootView[]): void {
+  const phaseOf = (id: string): string | undefined =>
+    reboots.find(({ node }) => node === id)?.phase;
+  const left = plan.filter(({ node }) => phaseOf(node) !== "done").map(({ name }) => name);
+  if (left.length === 0) return;
+  const failed = reboots.find(({ phase }) => phase === "failed");
+  if (failed === undefined) {
+    const message = `The reboot of ${listInWords(left)} was cancelled`;
+    throw new OrchError(fault("conflict", message, "`orch events` shows when.", { reboots }));
+  }
+  const rest = left.filter((name) => name !== failed.name);
+  const next = rest.length > 0 ? ` Then go on with \`orch node reboot ${rest.join(" ")}\`.` : "";
+  const message = `The reboot of ${failed.name} has failed: ${failed.message}`;
+  const hint = `\`orch status\` shows what is wrong.${next}`;
+  throw new OrchError(fault("rollout-failed", message, hint, { reboots }));
+}
+
+function report({ json, quiet }: CommandContext, body: unknown, text: string): void {
+  if (json) printJson(body);
+  else if (!quiet) note(text);
+}

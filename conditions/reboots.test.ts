@@ -1,0 +1,130 @@
+import { expect, test } from "vitest";
+import { rebootPlanSchema, rebootSchema } from "../contract/maintenance.ts";
+import { idOf, serviceSpec } from "../test/fixtures/cluster.ts";
+import { VOLUME } from "../test/fixtures/maintenance.ts";
+import { Power } from "../test/fixtures/reboot-scenes.ts";
+import { Scene } from "../test/fixtures/scenes.ts";
+
+const LIMIT_MS = 180_000;
+
+class Reboots {
+  readonly scene: Scene;
+  readonly power: Power;
+
+  constructor(scene = new Scene("bc", true)) {
+    this.scene = scene;
+    this.power = new Power(scene);
+  }
+
+  ask(names: string): void {
+    const nodes = Array.from(names, idOf);
+    this.scene.write({ kind: "nodes-reboot", nodes, limitMs: LIMIT_MS, isForced: false });
+  }
+
+  get list() {
+    return rebootSchema.array().parse(this.scene.read({ kind: "reboots" }));
+  }
+
+  get phases(): string {
+    return this.list.map(({ phase }) => phase).join();
+  }
+
+  get plan() {
+    return rebootPlanSchema.array().parse(this.scene.read({ kind: "reboot-plan" }));
+  }
+
+  /** Waits for the next order, and shuts that machine down. Returns all nodes with an order. */
+  next(): string {
+    const names: string[] = [];
+    this.scene.world.until("an order", () => names.push(...this.power.takeOrders()) > 0);
+    this.power.shutDown(names.join(""));
+    this.scene.world.pass(20_000);
+    names.push(...this.power.takeOrders());
+    return names.join("");
+  }
+}
+
+function withShop(): Reboots {
+  const reboots = new Reboots();
+  const constraints = [{ attribute: "node.name", operator: "==", value: "b" }] as const;
+  const db = serviceSpec("db", { volumes: [VOLUME], constraints });
+  expect(reboots.scene.deploy(db, serviceSpec("web", { replicas: 3 }))).toBe("succeeded");
+  return reboots;
+}
+
+test("machines reboot one by one, the manager last, each after health has returned", () => {
+  const reboots = withShop();
+  const { scene, power } = reboots;
+  reboots.ask("abc");
+  for (const name of "bca") {
+    expect(reboots.next()).toBe(name);
+    power.boot(name);
+    const isDone = () => reboots.list.some((each) => each.name === name && each.phase === "done");
+    scene.world.until("health", isDone);
+    expect([power.places("db"), power.places("web")]).toEqual(["b", "abc"]);
+  }
+  expect(reboots.phases).toBe("done,done,done");
+  expect(power.takeOrders()).toEqual([]);
+});
+
+test("the plan names the services that pause", () => {
+  expect(withShop().plan.map(({ pauses }) => pauses)).toEqual([
+    [],
+    [{ service: "j.db", reason: "its volume j_files is on b" }],
+    [],
+  ]);
+});
+
+test.for([
+  ["its machine is not back", () => undefined],
+  ["its machine has not begun to shut down", ({ power }: Reboots) => power.boot("b", false)],
+  [
+    "health has not returned",
+    ({ scene, power }: Reboots) => {
+      scene.commands.set("db", "exit 1");
+      power.boot("b");
+    },
+  ],
+] as const)("no other machine reboots if %s", ([cause, goOn]) => {
+  const reboots = withShop();
+  reboots.ask("abc");
+  expect(reboots.next()).toBe("b");
+  goOn(reboots);
+  reboots.scene.world.pass(LIMIT_MS + 10_000);
+  expect(reboots.phases).toBe("cancelled,failed,cancelled");
+  expect(reboots.list[1]?.message).toContain(cause);
+  expect(reboots.power.takeOrders().filter((name) => name !== "b")).toEqual([]);
+});
+
+test("no reboot begins while it would cost the quorum", () => {
+  const reboots = new Reboots();
+  const { scene, power } = reboots;
+  scene.kill("c");
+  reboots.ask("b");
+  scene.world.pass(30_000);
+  expect(power.takeOrders()).toEqual([]);
+  expect(reboots.list[0]?.message).toBe("the quorum needs 2 of 3 voters, and only 1 would be left");
+  expect(reboots.plan[1]?.obstacle?.yieldsToForce).toBe(false);
+  power.boot("c");
+  expect(reboots.next()).toBe("b");
+});
+
+test("the only voter needs force, and a node without the unit cannot reboot", () => {
+  const reboots = new Reboots(new Scene("b"));
+  reboots.power.machine("b").deliver({ kind: "new-facts", facts: { bootId: undefined } });
+  reboots.scene.world.pass(1_000);
+  expect(reboots.plan.map(({ obstacle }) => obstacle?.yieldsToForce)).toEqual([true, false]);
+});
+
+test("a second request joins the first or is refused, and a cancel spares those that wait", () => {
+  const reboots = new Reboots();
+  reboots.ask("bc");
+  expect(reboots.next()).toBe("b");
+  reboots.ask("cb");
+  expect(() => reboots.ask("a")).toThrow("Another reboot is under way");
+  reboots.scene.write({ kind: "reboot-cancel" });
+  expect(() => reboots.ask("a")).toThrow("Another reboot is under way");
+  reboots.power.boot("b");
+  reboots.scene.world.until("the end", () => reboots.phases === "done,cancelled");
+  expect(reboots.power.takeOrders()).toEqual([]);
+});

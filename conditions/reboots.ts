@@ -1,0 +1,151 @@
+import type { Condition } from "../contract/conditions.ts";
+import type { Millis } from "../lib/millis.ts";
+import { spanInWords } from "../lib/data-words.ts";
+import type { ClusterState } from "../state/cluster.ts";
+import type { CommandOf } from "../state/command.ts";
+import type { NodeRecord } from "../state/nodes/node-record.ts";
+import { type RebootingNode, whyNoReboot } from "../state/nodes/reboots.ts";
+import { MAX_KNOWN_TROUBLES } from "../state/schemas/reboot.ts";
+import { isTerminal } from "../state/tasks/task.ts";
+
+/* Decides the steps of `orch node reboot`. All reasons are ends of sentences. */
+
+/** How long a node may take to obey the order, before its machine visibly shuts down. */
+const OBEY_MS = 120_000;
+/** These say nothing about whether services work now, and may take hours to pass. */
+const IGNORED: ReadonlySet<Condition["code"]> = new Set(["copy-late", "backup-late", "run-failed"]);
+/** A reboot would disturb this work, which ends by itself. */
+const BUSY: ReadonlySet<Condition["code"]> = new Set(["updating", "data-moving"]);
+
+export interface RebootFacts {
+  readonly state: ClusterState;
+  readonly conditions: readonly Condition[];
+  /** The raft ids of the voters. */
+  readonly voters: ReadonlySet<number>;
+  readonly manager: string | null;
+  /** Whether the node does not answer, although it may not be declared down yet. */
+  readonly isSilent: (node: NodeRecord) => boolean;
+  readonly now: Millis;
+}
+
+export type RebootStep = CommandOf<"reboot-step">;
+export interface RebootWait {
+  readonly kind: "wait";
+  readonly node: NodeRecord["id"];
+  readonly reason: string;
+}
+
+/** Returns the next step, or what it waits for. `open`: the nodes whose reboots have not ended. */
+export function nextRebootStep(
+  facts: RebootFacts,
+  open: readonly RebootingNode[],
+): RebootStep | RebootWait | null {
+  const node = open.find(({ reboot }) => reboot.phase !== "waiting") ?? nextInTurn(facts, open);
+  if (node === undefined) return null;
+  const { index, phase, known, limitMs, isForced } = node.reboot;
+  const enter = (
+    step: Partial<RebootStep["step"]> & Pick<RebootStep["step"], "phase">,
+  ): RebootStep => ({
+    kind: "reboot-step",
+    node: node.id,
+    index,
+    step: { cause: "", known: [], ...step },
+  });
+  const waitFor = (reason: string, sinceMs: Millis, forMs = limitMs): RebootStep | RebootWait =>
+    facts.now < sinceMs + forMs
+      ? { kind: "wait", node: node.id, reason }
+      : enter({ phase: "failed", cause: `after ${spanInWords(forMs)}, ${reason}` });
+  if (phase === "waiting") {
+    const reason = rebootObstacle(facts, node, isForced)?.reason ?? whyNotNow(facts, node);
+    if (reason !== null) return waitFor(reason, lastStepMs(facts.state, index));
+    const keys = troublesOf(facts).map(keyOf).slice(0, MAX_KNOWN_TROUBLES);
+    return enter({ phase: "rebooting", known: keys });
+  }
+  const { sinceMs, bootId } = node.reboot;
+  if (phase === "booted") {
+    const reason = ailment(facts, node);
+    return reason === null ? enter({ phase: "done" }) : waitFor(reason, sinceMs);
+  }
+  if (node.lastBootId !== bootId) return enter({ phase: "booted", known });
+  if (isAway(facts, node)) return waitFor("its machine is not back", sinceMs);
+  if (node.shutdown !== undefined) return waitFor("it hands over its tasks", sinceMs);
+  return waitFor("its machine has not begun to shut down", sinceMs, Math.min(limitMs, OBEY_MS));
+}
+
+/** Why a request to reboot this node is refused. Null if nothing speaks against it. */
+export function rebootObstacle(
+  facts: RebootFacts,
+  node: NodeRecord,
+  isForced: boolean,
+): { readonly reason: string; readonly yieldsToForce: boolean } | null {
+  const reason = whyNoReboot(node) ?? quorumObstacle(facts, node);
+  if (reason !== null) return { reason, yieldsToForce: false };
+  if (isForced) return null;
+  if (facts.voters.size === 1 && facts.voters.has(node.raftId))
+    return {
+      reason: "it is the only voter, so the cluster would have no quorum",
+      yieldsToForce: true,
+    };
+  const critical = troublesOf(facts).find(({ severity }) => severity === "critical");
+  if (critical === undefined) return null;
+  return { reason: `the cluster is not healthy (${critical.summary})`, yieldsToForce: true };
+}
+
+function quorumObstacle(facts: RebootFacts, node: NodeRecord): string | null {
+  const { state, voters } = facts;
+  if (voters.size === 1 || !voters.has(node.raftId)) return null;
+  const others = [...state.nodes.values()].filter(
+    (each) => each !== node && voters.has(each.raftId) && !isAway(facts, each) && !each.shutdown,
+  );
+  const needed = Math.floor(voters.size / 2) + 1;
+  if (others.length >= needed) return null;
+  return `the quorum needs ${needed} of ${voters.size} voters, and only ${others.length} would be left`;
+}
+
+function isAway({ isSilent }: RebootFacts, node: NodeRecord): boolean {
+  return node.liveness === "down" || isSilent(node);
+}
+
+/** The manager goes late, so that leadership changes only once. */
+function nextInTurn(facts: RebootFacts, open: readonly RebootingNode[]): RebootingNode | undefined {
+  const rank = ({ id }: NodeRecord): number => Number(id === facts.manager);
+  return open.toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1))[0];
+}
+
+/** What makes this a bad moment, and passes by itself. */
+function whyNotNow(facts: RebootFacts, node: NodeRecord): string | null {
+  if (isAway(facts, node)) return "it does not answer";
+  const closing = [...facts.state.nodes.values()].find(
+    ({ shutdown, liveness }) => shutdown !== undefined && liveness === "ready",
+  );
+  if (closing !== undefined) return `the machine of ${closing.name} shuts down`;
+  const busy = facts.conditions.find(({ code }) => BUSY.has(code));
+  return busy === undefined ? null : `other work is under way (${busy.summary})`;
+}
+
+/** Why health has not returned since the node has booted. Null if it has. */
+function ailment(facts: RebootFacts, node: RebootingNode): string | null {
+  if (isAway(facts, node)) return "it does not answer";
+  const trouble = troublesOf(facts).find((each) => !node.reboot.known.includes(keyOf(each)));
+  if (trouble !== undefined) return `health has not returned (${trouble.summary})`;
+  const isSpreading = [...facts.state.tasks.values()].some(
+    ({ moving, state }) =>
+      moving?.code === "moves" && moving.cause === "rebalance" && !isTerminal(state),
+  );
+  return isSpreading ? "replicas are being spread again" : null;
+}
+
+function troublesOf({ conditions }: RebootFacts): readonly Condition[] {
+  return conditions.filter(({ code, severity }) => severity !== "info" && !IGNORED.has(code));
+}
+
+function keyOf({ subject, code, severity }: Condition): string {
+  return `${subject.name} ${code} ${severity}`;
+}
+
+function lastStepMs(state: ClusterState, index: number): Millis {
+  const times = [...state.nodes.values()].map(({ reboot }) =>
+    reboot?.index === index ? reboot.sinceMs : 0,
+  );
+  return Math.max(...times);
+}

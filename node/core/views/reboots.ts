@@ -1,0 +1,70 @@
+import { nextRebootStep, type RebootFacts, rebootObstacle } from "../../../conditions/reboots.ts";
+import type { Condition } from "../../../contract/conditions.ts";
+import type { RebootPlanView, RebootView } from "../../../contract/maintenance.ts";
+import { Obstacles } from "../../../scheduler/maintenance/obstacles.ts";
+import { waitsForBoot } from "../../../scheduler/maintenance/shutdown.ts";
+import { NodePool } from "../../../scheduler/placement/node-pool.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { hasOpenReboot } from "../../../state/nodes/reboots.ts";
+import { isBatch, isGlobal } from "../../../state/services/slots.ts";
+import { isUp, type Task } from "../../../state/tasks/task.ts";
+import { inOrder, type QueryContext } from "./answer.ts";
+import { obstacleText } from "./maintenance.ts";
+
+export function rebootFacts(
+  state: ClusterState,
+  context: QueryContext,
+  conditions: readonly Condition[],
+): RebootFacts {
+  const { voters, manager, timeMs: now, isHeard = () => true } = context;
+  return { state, conditions, voters, manager, now, isSilent: ({ id }) => !isHeard(id) };
+}
+
+/** The last requested reboot of each node that has had one. */
+export function listReboots(facts: RebootFacts): readonly RebootView[] {
+  const nodes = inOrder(facts.state.nodes.values());
+  const next = nextRebootStep(facts, nodes.filter(hasOpenReboot));
+  return nodes.flatMap(({ id: node, name, reboot }) => {
+    if (reboot === undefined) return [];
+    const message = next?.kind === "wait" && next.node === node ? next.reason : reboot.cause;
+    return { node, name, index: reboot.index, phase: reboot.phase, message };
+  });
+}
+
+/** Says for each node what its reboot would cost now. */
+export function planReboots(facts: RebootFacts): readonly RebootPlanView[] {
+  const { state } = facts;
+  const pool = new NodePool(state, new Map());
+  const obstacles = new Obstacles(state, () => pool);
+  return inOrder(state.nodes.values()).map((node) => {
+    const pauses = state.tasksOfNode(node.id).flatMap((task) => {
+      const reason = whyPaused(state, obstacles, node, task);
+      return reason === null ? [] : [[`${task.job}.${task.service}`, reason] as const];
+    });
+    return {
+      node: node.id,
+      name: node.name,
+      obstacle: rebootObstacle(facts, node, false),
+      pauses: Array.from(new Map(pauses), ([service, reason]) => ({ service, reason })),
+    };
+  });
+}
+
+/** Why the task's service has no task while its node reboots. Null if it has one. */
+function whyPaused(
+  state: ClusterState,
+  obstacles: Obstacles,
+  node: NodeRecord,
+  task: Task,
+): string | null {
+  const job = state.jobs.get(task.job);
+  if (job === undefined || !isUp(task) || isBatch(task.spec)) return null;
+  const replicas = [...(state.slotsOfJob(task.job).get(task.service)?.values() ?? [])].flat();
+  if (replicas.some((other) => other.node !== node.id && isUp(other))) return null;
+  if (isGlobal(task.spec)) return "it runs on no other node";
+  const obstacle = obstacles.of(job, task);
+  if (obstacle !== null) return obstacleText(state, node, obstacle);
+  if (!waitsForBoot(job, task)) return null;
+  return task.hasVolumes === true ? `it has volumes on ${node.name}` : "it has `replace_after`";
+}

@@ -1,0 +1,22 @@
+import type { DataOf } from "../schemas/data.ts";
+import type { rebootSchema } from "../schemas/reboot.ts";
+import type { NodeRecord } from "./node-record.ts";
+
+export interface Reboot extends DataOf<typeof rebootSchema> {}
+export type RebootingNode = NodeRecord & { readonly reboot: Reboot };
+
+export function isOpen(phase: Reboot["phase"] | undefined): boolean {
+  return phase === "waiting" || phase === "rebooting" || phase === "booted";
+}
+
+export function hasOpenReboot(node: NodeRecord): node is RebootingNode {
+  return isOpen(node.reboot?.phase);
+}
+
+/** Why a node cannot reboot its machine on request, as the end of a sentence. Null if it can. */
+export function whyNoReboot({ liveness, leaving, bootId, shutdown }: NodeRecord): string | null {
+  if (liveness === "down") return "it is down";
+  if (leaving) return "it leaves the cluster";
+  if (shutdown !== undefined) return "its machine shuts down already";
+  return bootId === undefined ? "it does not run as root under orch's systemd unit" : null;
+}
