@@ -4,6 +4,7 @@ import { idOf, serviceSpec } from "../test/fixtures/cluster.ts";
 import { VOLUME } from "../test/fixtures/maintenance.ts";
 import { Power } from "../test/fixtures/reboot-scenes.ts";
 import { Scene } from "../test/fixtures/scenes.ts";
+import { replicas, ReplicaScene } from "../test/fixtures/replica-scenes.ts";
 
 const LIMIT_MS = 180_000;
 
@@ -127,4 +128,35 @@ test("a second request joins the first or is refused, and a cancel spares those 
   reboots.power.boot("b");
   reboots.scene.world.until("the end", () => reboots.phases === "done,cancelled");
   expect(reboots.power.takeOrders()).toEqual([]);
+});
+
+function withReplicas(): { scene: ReplicaScene; reboots: Reboots } {
+  const scene = new ReplicaScene("bcd");
+  const reboots = new Reboots(scene);
+  expect(scene.deploy(replicas({ volumes: [VOLUME] }))).toBe("succeeded");
+  scene.primary = [1, 2, 3].find((slot) => scene.placeOf(slot) === "b") ?? null;
+  scene.world.pass(5_000);
+  return { scene, reboots };
+}
+
+test("the machine with the active replica goes last", () => {
+  const { reboots } = withReplicas();
+  expect(reboots.plan.map(({ pauses }) => pauses.length)).toEqual([0, 1, 0, 0]);
+  reboots.ask("bcd");
+  for (const name of "cdb") {
+    expect(reboots.next()).toBe(name);
+    reboots.power.boot(name);
+  }
+});
+
+test("no second replica goes while one is missing, even by force", () => {
+  const { scene, reboots } = withReplicas();
+  scene.kill("d");
+  scene.world.pass(20_000);
+  scene.write({ kind: "nodes-reboot", nodes: [idOf("c")], limitMs: LIMIT_MS, isForced: true });
+  scene.world.pass(20_000);
+  expect(reboots.power.takeOrders()).toEqual([]);
+  expect(reboots.list[0]?.message).toContain("only one replica may be away");
+  reboots.power.boot("d");
+  expect(reboots.next()).toBe("c");
 });

@@ -6,7 +6,9 @@ import type { CommandOf } from "../state/command.ts";
 import type { NodeRecord } from "../state/nodes/node-record.ts";
 import { type RebootingNode, whyNoReboot } from "../state/nodes/reboots.ts";
 import { MAX_KNOWN_TROUBLES } from "../state/schemas/reboot.ts";
-import { isTerminal } from "../state/tasks/task.ts";
+import { isTerminal, isUp } from "../state/tasks/task.ts";
+import { holdOn, holdText, isReplicaSet } from "../state/data/disruption.ts";
+import { writesData } from "../state/jobs/update-order.ts";
 
 /* Decides the steps of `orch node reboot`. All reasons are ends of sentences. */
 
@@ -86,9 +88,21 @@ export function rebootObstacle(
       reason: "it is the only voter, so the cluster would have no quorum",
       yieldsToForce: true,
     };
+  const doubled = doubledService(facts.state, node);
+  if (doubled !== undefined)
+    return { reason: `two replicas of ${doubled} have their data there`, yieldsToForce: true };
   const critical = troublesOf(facts).find(({ severity }) => severity === "critical");
   if (critical === undefined) return null;
   return { reason: `the cluster is not healthy (${critical.summary})`, yieldsToForce: true };
+}
+
+/** Returns a service that may lose only one replica at a time, and would lose two. */
+function doubledService(state: ClusterState, node: NodeRecord): string | undefined {
+  const services = state
+    .tasksOfNode(node.id)
+    .filter((task) => isUp(task) && isReplicaSet(task.spec) && writesData(task.spec))
+    .map(({ job, service }) => `${job}.${service}`);
+  return services.find((name, at) => services.indexOf(name) !== at);
 }
 
 function quorumObstacle(facts: RebootFacts, node: NodeRecord): string | null {
@@ -106,10 +120,20 @@ function isAway({ isSilent }: RebootFacts, node: NodeRecord): boolean {
   return node.liveness === "down" || isSilent(node);
 }
 
-/** The manager goes late, so that leadership changes only once. */
+/** Active replicas go last, and the manager goes late, so that each changes its node only once. */
 function nextInTurn(facts: RebootFacts, open: readonly RebootingNode[]): RebootingNode | undefined {
-  const rank = ({ id }: NodeRecord): number => Number(id === facts.manager);
-  return open.toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1))[0];
+  const { state, manager } = facts;
+  const due = new Set<string | null>(open.map(({ id }) => id));
+  const ranked = open.map((node) => {
+    const holds = state
+      .tasksOfNode(node.id)
+      .map((task) => holdOn(state, task, (other) => due.has(other.node))?.code);
+    // Two services may each have their active replica on the other's passive node, so one must go.
+    const held = holds.includes("unhealthy") ? 2 : Number(holds.includes("active-last"));
+    return { node, rank: 2 * held + Number(node.id === manager) };
+  });
+  return ranked.toSorted((a, b) => a.rank - b.rank || (a.node.name < b.node.name ? -1 : 1))[0]
+    ?.node;
 }
 
 /** What makes this a bad moment, and passes by itself. */
@@ -119,6 +143,10 @@ function whyNotNow(facts: RebootFacts, node: NodeRecord): string | null {
     ({ shutdown, liveness }) => shutdown !== undefined && liveness === "ready",
   );
   if (closing !== undefined) return `the machine of ${closing.name} shuts down`;
+  for (const task of facts.state.tasksOfNode(node.id)) {
+    const hold = holdOn(facts.state, task, () => false);
+    if (hold !== null) return `it waits for ${holdText(task, hold)}`;
+  }
   const busy = facts.conditions.find(({ code }) => BUSY.has(code));
   return busy === undefined ? null : `other work is under way (${busy.summary})`;
 }

@@ -72,7 +72,7 @@ export const rebootPlanSchema = shape("RebootPlan", {
     .describe("Why a request is refused now"),
   pauses: z
     .array(z.object({ service: z.string(), reason: z.string() }))
-    .describe("The services that have no task while the machine is away"),
+    .describe("The services that have no task, or no active one, when the machine is away"),
 });
 export interface RebootPlanView extends DataOf<typeof rebootPlanSchema> {}
 
@@ -127,7 +127,7 @@ export const MAINTENANCE_ROUTES = {
     summary: "Begins to reboot machines one by one. A request that is under way changes nothing",
     body: z.strictObject({
       nodes: z.array(z.string()).min(1).describe("Names or ids"),
-      force: z.boolean().optional().describe("Accept critical conditions, and a single voter"),
+      force: z.boolean().optional().describe("Begin despite obstacles that yield to force"),
       limitMs: rebootTermsSchema.shape.limitMs.describe(
         "How long a node may wait for its turn, take to boot, and then take to be healthy",
       ),

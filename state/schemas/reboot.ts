@@ -16,7 +16,7 @@ export const MAX_KNOWN_TROUBLES = 1_000;
 export const rebootTermsSchema = z.object({
   /** How long a node may wait for its turn, take to boot, and then take to be healthy. */
   limitMs: z.int().min(1).max(MAX_REBOOT_WAIT_MS),
-  /** Whether critical conditions and the loss of the only voter are accepted. */
+  /** Whether the user has accepted risks such as a critical condition. */
   isForced: z.boolean(),
 });
 

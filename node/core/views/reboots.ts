@@ -61,7 +61,8 @@ function whyPaused(
   const job = state.jobs.get(task.job);
   if (job === undefined || !isUp(task) || isBatch(task.spec)) return null;
   const replicas = [...(state.slotsOfJob(task.job).get(task.service)?.values() ?? [])].flat();
-  if (replicas.some((other) => other.node !== node.id && isUp(other))) return null;
+  if (replicas.some((other) => other.node !== node.id && isUp(other)))
+    return task.isActive === true ? "another replica must become active" : null;
   if (isGlobal(task.spec)) return "it runs on no other node";
   const obstacle = obstacles.of(job, task);
   if (obstacle !== null) return obstacleText(state, node, obstacle);
