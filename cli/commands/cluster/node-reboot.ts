@@ -2,7 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { WriteView } from "../../../contract/common.ts";
 import type { RebootPlanView, RebootView } from "../../../contract/maintenance.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
-import { ERRORS, fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { counted, listInWords } from "../../../lib/words.ts";
 import { isOpen } from "../../../state/nodes/reboots.ts";
 import { pathOf } from "../../client/client.ts";
@@ -107,9 +107,9 @@ async function follow(
   try {
     for (; ; await delay(LOOK_MS)) {
       const all = await context.client.get<readonly RebootView[]>(PATH).catch((error: unknown) => {
-        const { code, message } = faultOf(error);
-        if (!ERRORS[code].retryable) throw error;
+        // A machine that shuts down or boots may refuse a login for any reason.
         if (performance.now() - heardMs < limitMs) return null;
+        const { code, message } = faultOf(error);
         throw new OrchError(fault(code, message, GOES_ON), error);
       });
       if (all === null) continue;
