@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { UNIT_VARIABLE } from "../../node/host/systemd/unit.ts";
 import type { Server } from "../fixtures/servers/server.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";
 import { Operator } from "../fixtures/shop/operator.ts";
@@ -12,6 +13,7 @@ const visitors = new Visitors(lab.laptop, lab.servers);
 const SLOW = { timeout: 600_000 };
 const SOON = { timeout: 180_000, interval: 1_000 };
 const BOOT_ID = "/proc/sys/kernel/random/boot_id";
+const DROP_INS = "/run/systemd/system/orch.service.d";
 const ALL_KEPT = { lost: [], doubled: [], damaged: [] };
 
 /** Prints how many visits of each kind have failed, and returns the pages among them. */
@@ -35,6 +37,10 @@ async function expectCleanDatabase(): Promise<void> {
   expect(log).not.toContain("not properly shut down");
 }
 
+function bootIds(): Promise<string[]> {
+  return Promise.all(lab.servers.map((server) => server.sh(`cat ${BOOT_ID}`)));
+}
+
 async function webServers(): Promise<number> {
   return new Set((await operator.tasks("web")).map(({ nodeName }) => nodeName)).size;
 }
@@ -54,6 +60,19 @@ test("a restart of orch stops no task", SLOW, async () => {
   await server.sh("systemctl restart orch");
   expect(await server.sh(started)).toBe(before);
   expect(await server.sh("journalctl --unit=orch")).not.toContain("The machine shuts down");
+});
+
+test("one node outside orch's unit keeps every machine from rebooting", SLOW, async () => {
+  const server = await operator.serverOf("db");
+  const plan = () => operator.sh("orch node reboot --all --plan");
+  await server.sh(`mkdir -p ${DROP_INS}
+    printf '[Service]\\nUnsetEnvironment=${UNIT_VARIABLE}\\n' >${DROP_INS}/other.conf
+    systemctl daemon-reload; systemctl restart orch`);
+  await expect.poll(plan, SOON).toContain("does not run as root under");
+  await expect(operator.sh("orch node reboot --all --force")).rejects.toThrow("cannot reboot now");
+  await expect.poll(() => server.get("/v1/reboots"), SOON).toEqual([]);
+  await server.sh(`rm ${DROP_INS}/other.conf; systemctl daemon-reload; systemctl restart orch`);
+  await expect.poll(plan, SOON).not.toContain("cannot reboot");
 });
 
 test.for(lab.servers)("a plain reboot of $name fails no page elsewhere", SLOW, async (server) => {
@@ -80,7 +99,6 @@ test.for(lab.servers)("a plain reboot of $name fails no page elsewhere", SLOW, a
 test("the database has stopped cleanly", SLOW, expectCleanDatabase);
 
 test("`orch node reboot --all` boots each server anew, also the laptop's own", SLOW, async () => {
-  const bootIds = () => Promise.all(lab.servers.map((each) => each.sh(`cat ${BOOT_ID}`)));
   const [before, database] = [await bootIds(), await operator.serverOf("db")];
   const said = await operator.sh("orch --host ssh://root@s1 node reboot --all");
   process.stderr.write(`${said}\n`);
