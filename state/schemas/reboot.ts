@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema } from "./ids.ts";
+import { MAX_KNOWN_TROUBLES, MAX_REBOOT_WAIT_MS } from "./reboot-limits.ts";
 
 export const REBOOT_PHASES = [
   "waiting",
@@ -9,9 +10,6 @@ export const REBOOT_PHASES = [
   "failed",
   "cancelled",
 ] as const;
-
-export const MAX_REBOOT_WAIT_MS = 86_400_000;
-export const MAX_KNOWN_TROUBLES = 1_000;
 
 export const rebootTermsSchema = z.object({
   /** How long a node may wait for its turn, take to boot, and then take to be healthy. */

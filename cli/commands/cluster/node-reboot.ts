@@ -12,7 +12,7 @@ import { usageError } from "../../errors.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { Progress } from "../../output/progress.ts";
 import { parseFlagDurationMs } from "../../duration.ts";
-import { MAX_REBOOT_WAIT_MS } from "../../../state/schemas/reboot.ts";
+import { MAX_REBOOT_WAIT_MS } from "../../../state/schemas/reboot-limits.ts";
 
 const PATH = "/v1/reboots";
 const LOOK_MS = 1_000;
