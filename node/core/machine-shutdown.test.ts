@@ -3,6 +3,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { HANDOVER_MS } from "../../state/tasks/maintenance.ts";
 import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
+import { NodeWorld } from "../../test/fixtures/node-world.ts";
 import { Power } from "../../test/fixtures/reboot-scenes.ts";
 import { NEVER, Scene } from "../../test/fixtures/scenes.ts";
 
@@ -138,4 +139,17 @@ test("a single machine stops its tasks at once, and starts the same ones after i
   scene.world.pass(30_000);
   expect(containersOn(power, "a")).toEqual(["web", "web"]);
   expect(scene.tasks.map(({ moving }) => moving)).toEqual([undefined, undefined]);
+});
+
+test("below feature level 3, a manager keeps its new facts out of the log, and stops its tasks", () => {
+  const { world, a } = NodeWorld.founded(2);
+  a.deliver({ kind: "new-facts", facts: { bootId: "first" } });
+  a.write(jobPut("j", serviceSpec("web")), "put");
+  const states = () => Array.from(a.machine.containers.values(), ({ status }) => status.state);
+  world.until("the task runs", () => states().includes("running"));
+  a.deliver({ kind: "new-facts", facts: { isShuttingDown: true } });
+  world.pass(1_000);
+  expect([a.node.hasStoppedTasks, states()]).toEqual([true, ["exited"]]);
+  const record = a.node.replica.state.nodes.get(a.id);
+  expect([record?.bootId, record?.shutdown]).toEqual([undefined, undefined]);
 });
