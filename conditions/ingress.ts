@@ -1,5 +1,5 @@
 import type { Condition } from "../contract/conditions.ts";
-import type { DomainView, IngressProblem, ProxyView } from "../contract/ingress.ts";
+import type { DomainView, FailoverView, IngressProblem, ProxyView } from "../contract/ingress.ts";
 import { sentences, someInWords } from "../lib/words.ts";
 import { about, advice, type Draft } from "./condition.ts";
 
@@ -25,6 +25,25 @@ export function proxyConditions(proxies: readonly ProxyView[]): readonly Conditi
     const draft = { ...codeAndRemedy(proxy), severity: "critical", ...texts, diagnosis } as const;
     return about("node", proxy.name, [draft]);
   });
+}
+
+const FAILOVER_MEANINGS = {
+  failing: ["critical", "may not reach a proxy"],
+  serving: ["warning", "would not find another proxy"],
+  waiting: ["progress", "are being led to a healthy proxy"],
+} as const;
+
+export function failoverConditions(failover: FailoverView | undefined): readonly Condition[] {
+  if (!failover?.problem || failover.state === "off") return [];
+  const { state, address, failedJob } = failover;
+  const [severity, words] = FAILOVER_MEANINGS[state];
+  const summary = `Visitors${address === null ? "" : ` of ${address}`} ${words}`;
+  const diagnosis =
+    failedJob === null
+      ? advice("See all proxies", "ingress", "status")
+      : advice("Read the hook's output", "logs", failedJob);
+  const draft = { ...codeAndRemedy(failover), severity, summary, cause: problemText(failover) };
+  return about("cluster", "", [{ ...draft, diagnosis }]);
 }
 
 const MEANINGS = [

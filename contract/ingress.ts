@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
-import { ingressSettingsSchema } from "../state/schemas/ingress.ts";
+import { failoverSchema, ingressSettingsSchema } from "../state/schemas/ingress.ts";
 import { count, shape, time, writeSchema } from "./common.ts";
 import { NAME_SCHEMA, WRITE_QUERY } from "./input.ts";
 import { listOf, one, route, write } from "./route.ts";
@@ -30,6 +30,11 @@ export const INGRESS_CODES = [
   "certificate-failed",
   "certificate-expiring",
   "certificate-expired",
+  "address-unheld",
+  "address-conflict",
+  "address-at-risk",
+  "hook-running",
+  "hook-failed",
 ] as const;
 export type IngressCode = (typeof INGRESS_CODES)[number];
 
@@ -46,6 +51,14 @@ const problem = z
   .nullable();
 export type IngressProblem = NonNullable<DataOf<typeof problem>>;
 
+export const floatingSchema = z.object({
+  state: z
+    .enum(["holds", "ready", "starting", "failing", "elsewhere"])
+    .describe("`ready`: it can take the address. `elsewhere`: the address is on another network"),
+  problem,
+});
+export interface FloatingView extends DataOf<typeof floatingSchema> {}
+
 export const proxySchema = shape("Proxy", {
   node: z.string(),
   name: z.string(),
@@ -54,12 +67,25 @@ export const proxySchema = shape("Proxy", {
     .describe("`unknown`: the node is down or did not answer. `off`: it is not to run a proxy"),
   version: z.string().nullable().describe("Of the HAProxy that runs"),
   problem,
+  floating: floatingSchema.optional().describe("Its part in the floating address"),
 });
 export interface ProxyView extends DataOf<typeof proxySchema> {}
+
+export const failoverViewSchema = shape("Failover", {
+  ...failoverSchema.shape,
+  state: z
+    .enum(["serving", "waiting", "failing", "off"])
+    .describe("`waiting`: the address moves, or the hook runs. `off`: ingress is not enabled"),
+  holder: z.string().nullable().describe("The name of the node that has the address"),
+  problem,
+  failedJob: z.string().nullable().describe("The job with the output of the hook's failed run"),
+});
+export interface FailoverView extends DataOf<typeof failoverViewSchema> {}
 
 export const ingressSchema = shape("Ingress", {
   settings: ingressSettingsSchema.nullable().describe("Null if it was never enabled"),
   proxies: z.array(proxySchema).describe("One for each node"),
+  failover: failoverViewSchema.optional().describe("Absent without an address and a hook"),
 });
 export interface IngressView extends DataOf<typeof ingressSchema> {}
 
@@ -122,6 +148,13 @@ export const INGRESS_ROUTES = {
     summary: "Enables, changes or disables the ingress; an ACME authority's terms count as agreed",
     body: ingressSettingsSchema,
     faults: ["too-old"],
+  }),
+  putFailover: write({
+    method: "PUT",
+    path: "/v1/ingress/failover",
+    summary: "Sets the floating address and the hook; an address that is in use is refused",
+    body: failoverSchema,
+    faults: ["too-old", "not-found", "conflict"],
   }),
   getAuthorityRoot: route({
     ...ASKED,

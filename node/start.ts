@@ -9,6 +9,7 @@ import type { EngineChoice } from "../runtime/engines.ts";
 import { endTasks } from "../runtime/stop-all.ts";
 import { AddressKeeper } from "./host/entry/address-keeper.ts";
 import { type Api, startApi } from "./api/http/server.ts";
+import type { Ingress } from "./features/ingress/ingress.ts";
 import { buildFeatures } from "./build-features.ts";
 import { DOCKER } from "./api/docker/server/peers.ts";
 import { DockerSockets } from "./api/docker/server/sockets.ts";
@@ -83,7 +84,8 @@ export async function prepareNode(
       const api = await started?.catch(() => null);
       if (api === null) return;
       const isShutdown = !isRestart && !settings.ephemeral && (await isMachineShuttingDown());
-      if (isShutdown) await handOver(parts);
+      await api?.ingress.beforeStop(isRestart);
+      if (isShutdown) await handOver(parts).then(() => api?.ingress.untilHookHasRun());
       if (isRestart) parts.loop.deliver({ kind: "restarting" });
       if (settings.ephemeral) await end(parts, api);
       else await parts.loop.transferLeadership(TRANSFER_MS);
@@ -96,7 +98,10 @@ export async function prepareNode(
   };
 }
 
-type Apis = Api & { readonly dockerPath: string };
+type Apis = Api & {
+  readonly dockerPath: string;
+  readonly ingress: Pick<Ingress, "beforeStop" | "untilHookHasRun">;
+};
 
 async function start(
   settings: NodeSettings,
@@ -164,7 +169,7 @@ async function start(
   const traefik = new TraefikProvider(loop, overlay, log);
   const pages = new TaskServer([traefik, metricsPage(loop, backend.clusterMetrics)], overlay, log);
   closers.add(() => pages.close());
-  return { ...api, dockerPath };
+  return { ...api, dockerPath, ingress: backend.ingress };
 }
 
 /** Gives away what other nodes can take, and stops the rest, before the machine shuts down. */

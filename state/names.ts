@@ -78,6 +78,8 @@ export function isDomain(text: string): boolean {
 export const INGRESS_PREFIX = "ingress:";
 /** The config that exists once the ingress has been enabled. */
 export const INGRESS_SETTINGS: string = `${INGRESS_PREFIX}settings`;
+/** The config with the floating address and the hook. */
+export const INGRESS_FAILOVER: string = `${INGRESS_PREFIX}failover`;
 
 export function isIngressName(name: string): boolean {
   return /^ingress:[a-z]{1,16}(?::[a-z0-9.*-]{1,253})?$/.test(name);

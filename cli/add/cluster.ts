@@ -11,8 +11,7 @@ export interface Cluster {
   readonly id: string;
   readonly token: string;
   readonly nodes: readonly NodeView[];
-  /** Null if the ingress was never enabled. */
-  readonly ingress: IngressView["settings"];
+  readonly ingress: IngressView | null;
   /** The names or addresses at which this computer's ssh finds members. */
   readonly sshHosts: readonly string[];
 }
@@ -44,8 +43,8 @@ export async function askMember(member: Member, known: readonly SshTarget[]): Pr
 }
 
 /** Older clusters have no ingress. A machine can join without the answer, so no failure counts. */
-async function ingressOf(answer: Promise<IngressView>): Promise<IngressView["settings"]> {
-  return (await answer.catch(() => null))?.settings ?? null;
+function ingressOf(answer: Promise<IngressView>): Promise<IngressView | null> {
+  return answer.catch(() => null);
 }
 
 function hostsOf(targets: readonly SshTarget[]): Promise<string[]> {

@@ -12,6 +12,7 @@ import {
 } from "../../runtime/install-script.ts";
 import { type Family, familyOf, type Program } from "../../lib/programs.ts";
 import { parseAnswer } from "../boundary.ts";
+import { needsKeepalived } from "../ingress/failover.ts";
 import { choosesLabels } from "../ingress/proxy-nodes.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Dialog } from "./dialog.ts";
@@ -86,8 +87,10 @@ export class Machine {
     // Only `orch cluster upgrade` changes the version of a member.
     if (!this.holdsNode || this.#orch === "") await this.#install(cluster);
     if (!this.holdsNode) await this.#mend();
-    if (!this.holdsNode && willBeProxy(cluster, this.#wishes.settings))
+    if (!this.holdsNode && willBeProxy(cluster, this.#wishes.settings)) {
       await this.#provide("haproxy");
+      if (needsKeepalived(cluster?.ingress?.failover)) await this.#provide("keepalived");
+    }
     const entering = peer === null ? "creating the cluster" : `joining at ${peer}`;
     this.#show(this.holdsNode ? "starting its node" : entering);
     const words = peer === null ? ["init"] : ["join", peer, "--token", "-"];
@@ -242,11 +245,11 @@ export class Machine {
 
 /** `settings` are the flags of the new node, which give its labels. */
 function willBeProxy(cluster: Cluster | null, settings: readonly string[]): boolean {
-  if (cluster?.ingress?.isEnabled !== true) return false;
+  if (cluster?.ingress?.settings?.isEnabled !== true) return false;
   const options = { label: { type: "string", multiple: true } } as const;
   const { label = [] } = parseArgs({ args: [...settings], options, strict: false }).values;
   const pairs = label.map((each) => String(each).split(/=(.*)/s, 2));
-  return choosesLabels(cluster.ingress, Object.fromEntries(pairs));
+  return choosesLabels(cluster.ingress.settings, Object.fromEntries(pairs));
 }
 
 /** A program that orch needs is missing. A new kernel would need a reboot, so it does not count. */

@@ -8,7 +8,7 @@ import { withoutOverlay } from "../../state/apply/job-overlay.ts";
 import { presentData } from "../../state/apply/pins.ts";
 import { same } from "../../state/equal.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";
-import { isIngressName } from "../../state/names.ts";
+import { INGRESS_FAILOVER, isIngressName } from "../../state/names.ts";
 import type { Config } from "../../state/services/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
 import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
@@ -59,6 +59,12 @@ export async function restoreItems(
     outcomes.push(
       await (isDry ? would(client, item, backup) : restore(client, item, backup.sha256)),
     );
+  // A rehearsal must not take the visitors away from the cluster that still serves them.
+  const { version } = backup.state.configs.get(INGRESS_FAILOVER) ?? {};
+  if (version !== undefined) {
+    const reason = "to lead visitors here, run `orch ingress enable` with --address or --hook";
+    outcomes.push({ kind: "config", name: INGRESS_FAILOVER, outcome: "skipped", version, reason });
+  }
   return outcomes;
 }
 
@@ -138,7 +144,7 @@ function itemsOf({ state }: Backup, key: string | null, records: readonly Volume
   }));
   // Jobs use the others. The settings of the ingress come last, because the manager would make new
   // keys and order certificates as soon as it has them.
-  const settings = configs.filter(({ name }) => isIngressName(name));
+  const settings = configs.filter(({ name }) => isIngressName(name) && name !== INGRESS_FAILOVER);
   const others = configs.filter(({ name }) => !isIngressName(name));
   return [...others, ...sharedSecrets, ...networks, ...jobs, ...settings];
 }

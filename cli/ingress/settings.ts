@@ -17,6 +17,8 @@ export interface EnableFlags {
   readonly httpPort?: string;
   readonly httpsPort?: string;
   readonly loadBalancer?: readonly string[];
+  readonly address?: string;
+  readonly hook?: string;
 }
 
 type Authority = IngressSettings["authority"];

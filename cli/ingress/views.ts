@@ -18,10 +18,14 @@ export const STATE_STYLES = {
 } as const;
 
 /** Prints the table of the proxies, and their problems below it. */
-export function printProxies({ proxies }: IngressView): void {
+export function printProxies({ proxies, failover }: IngressView): void {
+  const head = ["NODE", "PROXY", "HAPROXY", ...(failover?.address ? ["ADDRESS"] : [])];
   printTable(
-    ["NODE", "PROXY", "HAPROXY"],
-    proxies.map(({ name, state, version }) => [name, state, (state !== "off" && version) || "-"]),
+    head,
+    proxies.map(({ name, state, version, floating }) => {
+      const part = name === failover?.holder ? "holds" : (floating?.state ?? "-");
+      return [name, state, (state !== "off" && version) || "-", part].slice(0, head.length);
+    }),
     (row) => STATE_STYLES[proxies[row]?.state ?? "serving"],
   );
   printBelow(

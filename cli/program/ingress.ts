@@ -37,7 +37,10 @@ export function addIngress(program: Command): void {
 function withSettings(command: Command): Command {
   const acme = ["agreeTos", "email", "acmeUrl", "acmeRoot"];
   return command
-    .option("--install", "install HAProxy from the distribution without asking, if needed")
+    .option(
+      "--install",
+      "install HAProxy and keepalived from the distribution without asking, if needed",
+    )
     .option("--agree-tos", "get certificates from an ACME authority, and agree to its terms")
     .option("--email <address>", "the address to which the ACME authority may write")
     .option("--acme-url <url>", "the directory of the ACME authority (default: Let's Encrypt)")
@@ -59,6 +62,11 @@ function withSettings(command: Command): Command {
       "--load-balancer <subnet>",
       "connections from here begin with the PROXY protocol (repeatable); `none` clears the list",
       collect,
+    )
+    .option("--address <ip>", "keep this floating address on a healthy proxy; `none` gives it up")
+    .option(
+      "--hook <job.service>",
+      "run this service once whenever the healthy proxies change, to edit DNS or to move a provider's address; `none` ends that",
     );
 }
 

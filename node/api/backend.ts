@@ -63,7 +63,7 @@ export interface Backend {
   readonly images: Pick<Catalog, "list" | "remove">;
   readonly inspector: Inspector;
   readonly clusterMetrics: ClusterMetrics;
-  readonly ingress: Omit<Ingress, "start" | "proxySettings">;
+  readonly ingress: Omit<Ingress, "start" | "beforeStop" | "untilHookHasRun" | "proxySettings">;
   local(): LocalView;
   counters(): Readonly<Record<string, number>>;
   /** How long the node's operations take, such as disk writes, by the name of the operation. */

@@ -1,5 +1,5 @@
 import type { DataOrder, DataReport } from "../../state/data/records.ts";
-import type { DomainView, ProxyView } from "../../contract/ingress.ts";
+import type { DomainView, FailoverView, ProxyView } from "../../contract/ingress.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type {
   ContainerStatus,
@@ -40,6 +40,7 @@ export interface IngressReport {
   readonly index: number;
   readonly proxies: readonly ProxyView[];
   readonly routes: readonly DomainView[];
+  readonly failover?: FailoverView;
 }
 
 /** Everything that can happen to a node. */

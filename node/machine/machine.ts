@@ -1,5 +1,7 @@
-import { statfsSync } from "node:fs";
+import { readFileSync, statfsSync } from "node:fs";
+import { isIPv4, SocketAddress } from "node:net";
 import { arch, availableParallelism, networkInterfaces, platform, totalmem } from "node:os";
+import { orNull } from "../../lib/errors.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { MAX_ADDRESSES } from "../../state/schemas/node.ts";
@@ -114,20 +116,40 @@ export function followAddresses(
  * The interfaces that container engines and the overlay make. Other machines cannot dial their
  * addresses, or only while the cluster works.
  */
-const CONTAINER_BRIDGE =
+export const CONTAINER_BRIDGE: RegExp =
   /^(?:orch[bwx]?-[0-9a-f]{8,10}|docker\d+|br-[0-9a-f]{12}|docker_gwbridge|(?:cni-)?podman\d+)$/;
+
+/** Linux lists a floating address of IPv4 under this name, as if it were an interface. */
+export const FLOATING_LABEL = "orch-address";
+
+/** IPv6 has no labels. But a floating address is a single one, and is marked as deprecated. */
+function floatingIpv6(): readonly string[] {
+  const lines = orNull(() => readFileSync("/proc/net/if_inet6", "latin1")) ?? "";
+  return [...lines.matchAll(/^(\w{32}) \w+ 80 \w+ \w*[2367abef]\w /gm)].map(([, hex = ""]) =>
+    canonicalIp(hex.replaceAll(/(\w{4})(?!$)/g, "$1:")),
+  );
+}
+
+/** Writes an IP address as the kernel lists it. */
+export function canonicalIp(address: string): string {
+  return new SocketAddress({ address, family: isIPv4(address) ? "ipv4" : "ipv6" }).address;
+}
 
 /**
  * Replaces 0.0.0.0 and ::, which nobody can dial, by the addresses of this machine. A link-local
  * IPv6 address is left out, because it means nothing without the name of the dialler's interface.
+ * So is the floating address of the ingress, which moves to other machines.
  */
 function reachable(address: string, interfaces: Interfaces): string[] {
   const match = /^\/ip([46])\/(?:0\.0\.0\.0|::)\/(.*)$/.exec(address);
   if (match === null) return [address];
   const [, version, rest = ""] = match;
+  const floating = version === "6" ? floatingIpv6() : [];
   return Object.entries(interfaces)
-    .flatMap(([name, list]) => (CONTAINER_BRIDGE.test(name) ? [] : (list ?? [])))
+    .flatMap(([name, list]) =>
+      CONTAINER_BRIDGE.test(name) || name === FLOATING_LABEL ? [] : (list ?? []),
+    )
     .filter(({ family, internal }) => !internal && family === `IPv${version}`)
-    .filter(({ address: ip }) => !ip.startsWith("fe80:"))
+    .filter(({ address: ip }) => !ip.startsWith("fe80:") && !floating.includes(ip))
     .map(({ address: ip }) => `/ip${version}/${ip}/${rest}`);
 }

@@ -1,10 +1,11 @@
 import type { Job } from "../jobs/job.ts";
 import type { DataOf } from "../schemas/data.ts";
-import type { ingressSettingsSchema, routeSchema } from "../schemas/ingress.ts";
+import type { failoverSchema, ingressSettingsSchema, routeSchema } from "../schemas/ingress.ts";
 import type { JobSpec } from "../spec.ts";
 
 export interface Route extends DataOf<typeof routeSchema> {}
 export interface IngressSettings extends DataOf<typeof ingressSettingsSchema> {}
+export interface Failover extends DataOf<typeof failoverSchema> {}
 
 /** What one node's proxy takes. HAProxy's buffer of 36 KiB leaves this much room for headers. */
 export const PROXY_LIMITS = { connections: 20_000, headersKb: 30 } as const;

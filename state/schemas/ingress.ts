@@ -58,3 +58,14 @@ export const ingressSettingsSchema = z.strictObject({
     .describe("Connections from these subnets must begin with the PROXY protocol"),
   authority: authoritySchema,
 });
+
+export const floatingAddressSchema = z.union([z.ipv4(), z.ipv6()], "must be an IP address");
+
+/** How visitors find a healthy proxy when a machine dies. See decision 0104. */
+export const failoverSchema = z.strictObject({
+  address: floatingAddressSchema.nullable().describe("Without a hook, its holder announces it"),
+  hook: z
+    .strictObject({ job: z.string().max(256), service: z.string().max(256) })
+    .nullable()
+    .describe("Runs as a one-off task whenever the holder or the healthy proxies change"),
+});

@@ -37,6 +37,7 @@ export const EVERYTHING: readonly string[] = [
   "getTraefik",
   "getIngress",
   "putIngress",
+  "putFailover",
   "getAuthorityRoot",
   "listDomains",
   "listCertificates",

@@ -6,6 +6,13 @@ import { same } from "../../../state/equal.ts";
 import { type IngressSettings, PROXY_LIMITS } from "../../../state/ingress/routes.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
+import {
+  failoverOf,
+  needsKeepalived,
+  printFailover,
+  requireFailover,
+  waitForFailover,
+} from "../../ingress/failover.ts";
 import { confirmsOffline } from "../../ingress/offline.ts";
 import { choosesLabels } from "../../ingress/proxy-nodes.ts";
 import type { EnableFlags } from "../../ingress/settings.ts";
@@ -29,19 +36,24 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   const root = flags.acmeRoot === undefined ? null : await readRoot(flags.acmeRoot);
   const first = await client.get<IngressView>(PATH);
   const planned = enabledSettings(first.settings, flags, root);
-  const lacking = await prepareNodes(context, first, planned, flags);
+  const isAnnounced = needsKeepalived(failoverOf(first.failover, flags));
+  const lacking = await prepareNodes(context, first, planned, { ...flags, isAnnounced });
   // An installation can take minutes, and somebody may change the settings meanwhile.
   const old = await client.get<IngressView>(PATH);
   const settings = enabledSettings(old.settings, flags, root);
+  const failover = failoverOf(old.failover, flags);
+  if (failover !== null) await client.write("PUT", `${PATH}/failover`, failover);
   await client.write("PUT", PATH, settings);
   // Equal settings count as new, so a failed proxy is `starting` until it has tried again.
-  const view = await waitWhile(context, ["starting"], "applies the settings");
+  let view = await waitWhile(context, ["starting"], "applies the settings");
+  if (view.failover && namesOf(view, ["serving"]) !== "") view = await waitForFailover(context);
   if (json) printJson(view);
   else if (!quiet) printProxies(view);
   const hasStopped = namesOf(old, ["serving"]) !== "" && namesOf(view, ["serving"]) === "";
   if (hasStopped && old.settings !== null && !same(old.settings, settings))
     throw await putBack(context, old.settings, lacking);
   requireServing(view, settings, lacking);
+  requireFailover(view);
   if (json || quiet) return;
   const away = namesOf(view, ["unknown"]);
   if (away !== "")
@@ -49,6 +61,10 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
       `No answer from ${away}. A node gets the settings when it is back. If it lacks HAProxy, run this command again then.`,
     );
   note(`Ingress is enabled, on ports ${settings.httpPort} and ${settings.httpsPort}.`);
+  const { address, holder } = view.failover ?? {};
+  if (address) note(`${holder} holds ${address}. Point your domains at that address.`);
+  else if (view.failover) note("The hook has succeeded. It runs again when the proxies change.");
+  else if (settings.authority.kind === "acme") note("Point your domains at these nodes.");
   for (const line of NEXT_STEPS[settings.authority.kind]) note(line);
 }
 
@@ -75,7 +91,7 @@ function installHint(lacking: readonly string[]): string {
 }
 
 const NEXT_STEPS = {
-  acme: ["Point your domains at these nodes. `orch domain ls` shows their certificates."],
+  acme: ["`orch domain ls` shows the certificates of your domains."],
   none: ["Add certificates with `orch cert add CHAIN KEY`."],
   internal: [
     "Clients must trust the cluster's root. Save it with `orch cert ca > orch-root.crt`.",
@@ -91,12 +107,12 @@ async function readRoot(file: string): Promise<string> {
   throw usageError(`${file} has no certificate in PEM`, "Give the root of the ACME directory.");
 }
 
-/** Offers HAProxy to the nodes that will be proxies. Returns those that still lack it. */
+/** Offers the programs to the nodes that will be proxies. Returns those that still lack HAProxy. */
 async function prepareNodes(
   context: CommandContext,
   old: IngressView,
   settings: IngressSettings,
-  flags: EnableFlags,
+  flags: EnableFlags & { readonly isAnnounced: boolean },
 ): Promise<readonly string[]> {
   const nodes =
     settings.constraints.length === 0
@@ -106,9 +122,12 @@ async function prepareNodes(
   // A mistyped label would stop all proxies.
   if (flags.label !== undefined && chosen?.length === 0)
     throw noNode(settings, "Nothing was changed");
-  const asked = old.proxies
-    .filter(({ state }) => state !== "serving" && state !== "unknown")
-    .flatMap(({ node: id, name }) => (chosen?.includes(id) === false ? [] : { id, name }));
+  const proxies = old.proxies.flatMap(({ node: id, name, state }) =>
+    state === "unknown" || chosen?.includes(id) === false ? [] : { id, name, state },
+  );
+  if (flags.isAnnounced)
+    await provideProgram(context, "keepalived", proxies, flags.install === true);
+  const asked = proxies.filter(({ state }) => state !== "serving");
   return provideProgram(context, "haproxy", asked, flags.install === true);
 }
 
@@ -168,6 +187,7 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   print(`Ingress:         ${word}`);
   print(`Nodes:           ${nodesText(settings)}`);
   print(`Ports:           ${httpPort} for HTTP, ${httpsPort} for HTTPS`);
+  if (view.failover) printFailover(view.failover);
   print(`Certificates:    ${authorityText(authority)}`);
   if (loadBalancers.length > 0) print(`PROXY protocol:  from ${loadBalancers.join(", ")}`);
   const port = httpPort === 80 ? "" : `:${httpPort}`;

@@ -1,4 +1,4 @@
-import { INGRESS_SETTINGS } from "../../../state/names.ts";
+import { INGRESS_FAILOVER, INGRESS_SETTINGS } from "../../../state/names.ts";
 import { writeSchema } from "../../../contract/common.ts";
 import { INGRESS_ROUTES } from "../../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
@@ -6,8 +6,20 @@ import { viewOfOwn } from "../../features/ingress/certificates/choice.ts";
 import { OWN } from "../../features/ingress/certificates/kinds.ts";
 import { checkOwn } from "../../features/ingress/certificates/own.ts";
 import { recordName } from "../../features/ingress/records.ts";
-import { handlersOf, json } from "../call.ts";
+import { type Cluster, handlersOf, json } from "../call.ts";
+import { checkedFailover } from "../submit/failover-checks.ts";
 import { checkAuthority } from "../submit/ingress-checks.ts";
+
+async function store(
+  cluster: Cluster,
+  name: string,
+  settings: object,
+  key: string,
+): Promise<ReturnType<typeof json>> {
+  const data = Buffer.from(JSON.stringify(settings)).toString("base64url");
+  const done = await cluster.write({ kind: "config-put", name, data, ifVersion: null }, key);
+  return json(done.body, { ...done.headers, "idempotency-key": key });
+}
 
 export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
   getIngress: async ({ cluster }, { backend }) =>
@@ -17,11 +29,10 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
       throw new OrchError(fault("invalid", "HTTP and HTTPS cannot have the same port", ""));
     await backend.ingress.requireLevel(cluster.left());
     await checkAuthority(body, cluster);
-    const data = Buffer.from(JSON.stringify(body)).toString("base64url");
-    const command = { kind: "config-put", name: INGRESS_SETTINGS, data, ifVersion: null } as const;
-    const done = await cluster.write(command, key);
-    return json(done.body, { ...done.headers, "idempotency-key": key });
+    return store(cluster, INGRESS_SETTINGS, body, key);
   },
+  putFailover: async ({ cluster, body, key }, { backend }) =>
+    store(cluster, INGRESS_FAILOVER, await checkedFailover(body, cluster, backend.ingress), key),
   getAuthorityRoot: async ({ cluster }, { backend }) =>
     json({ pem: await backend.ingress.root(cluster.left()) }),
   listDomains: async ({ cluster }, { backend }) =>

@@ -1,6 +1,6 @@
 import { Clock, worstFirst } from "../../../conditions/condition.ts";
 import { judge, type Judgement } from "../../../conditions/deployment.ts";
-import { proxyConditions } from "../../../conditions/ingress.ts";
+import { failoverConditions, proxyConditions } from "../../../conditions/ingress.ts";
 import { jobConditions } from "../../../conditions/jobs.ts";
 import { machineConditions } from "../../../conditions/machines.ts";
 import type { Condition } from "../../../contract/conditions.ts";
@@ -46,6 +46,7 @@ export class ConditionCache {
   #seen = { jobChanges: -Infinity, nodeChanges: -1 };
   #nodes: ReadonlyMap<NodeId, NodeRecord> = new Map();
   #proxies: IngressReport["proxies"] = [];
+  #failover: IngressReport["failover"];
   #routes: ReadonlyMap<string, readonly DomainView[]> = new Map();
 
   /** `isWatching`: it is refreshed all the time, so a condition begins when it is first seen. */
@@ -54,7 +55,8 @@ export class ConditionCache {
     this.#isWatching = isWatching;
   }
 
-  surveyed({ index, proxies, routes }: IngressReport): void {
+  surveyed({ index, proxies, routes, failover }: IngressReport): void {
+    this.#failover = failover;
     const byJob = Map.groupBy(routes, ({ job }) => job);
     for (const job of [...this.#routes.keys(), ...byJob.keys()])
       if (!same(this.#routes.get(job), byJob.get(job))) this.#changed.add(job);
@@ -137,6 +139,7 @@ export class ConditionCache {
     const all = [
       ...found,
       ...proxyConditions(this.#proxies),
+      ...failoverConditions(this.#failover),
       ...clusterDataConditions(state, context),
     ];
     return (this.#ofMachines = this.#dated(all, this.#ofMachines, context.timeMs));

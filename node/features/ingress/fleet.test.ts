@@ -28,7 +28,12 @@ function fleetOf(answers: Record<string, ProxyReport | null>, first = SETTINGS) 
     asked: [] as string[],
     reports: [] as Map<string, ProxyReport>[],
   };
-  const records = { settings: () => world.settings, all: () => new Map(), get: () => null };
+  const records = {
+    settings: () => world.settings,
+    failover: () => null,
+    all: () => new Map(),
+    get: () => null,
+  };
   const fleet = new Fleet({
     state: () => cluster.state,
     records,

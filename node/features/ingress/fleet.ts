@@ -32,7 +32,7 @@ export const PROXY = {
 
 interface Parts {
   readonly state: () => ClusterState;
-  readonly records: Pick<IngressRecords, "settings">;
+  readonly records: Pick<IngressRecords, "settings" | "failover">;
   readonly offers: Offers;
   readonly ask: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   /** Called when a node has carried out its plan. */
@@ -137,7 +137,8 @@ export class Fleet {
     const state = this.#parts.state();
     // With the version, equal settings are news too, so a failed proxy tries again at once.
     const version = state.configs.get(INGRESS_SETTINGS)?.version;
-    const rest = { settings, version, unhealthy: whyUnhealthy(state, node) };
+    const failover = this.#parts.records.failover();
+    const rest = { settings, version, failover, unhealthy: whyUnhealthy(state, node) };
     return { offer: this.#parts.offers.present(), rest };
   }
 

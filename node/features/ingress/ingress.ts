@@ -9,7 +9,7 @@ import {
   ingressSchema,
 } from "../../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { domainsOf } from "../../../state/ingress/routes.ts";
+import { domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
 import { INGRESS_PREFIX } from "../../../state/names.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
 import { since } from "../../../state/schemas/levels.ts";
@@ -21,9 +21,13 @@ import { Repeated } from "../../../io/repeated.ts";
 import type { Vault } from "../secrets/vault.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import type { TaskPorts } from "../streams/task-ports.ts";
+import { pollUntil } from "../../../io/waits.ts";
 import { askManager } from "../../ask-manager.ts";
 import { certificateChooser, certificatesOf } from "./certificates/choice.ts";
 import { Issuer } from "./certificates/issuer.ts";
+import { FloatingAddress } from "./failover/address.ts";
+import { addressCheck } from "./failover/check.ts";
+import { FailoverManager } from "./failover/manager.ts";
 import { type ClosedPorts, FirewallCheck } from "./firewall-check.ts";
 import { Fleet, PROXY } from "./fleet.ts";
 import { proxyFolder } from "./haproxy/process.ts";
@@ -42,6 +46,8 @@ const LOOK_MS = { used: 1_000, unused: 30_000 } as const;
 /** A look rests this many times its own duration, so a burst of changes cannot starve Raft. */
 const REST_FACTOR = 9;
 const MANAGER_MS = 3_000;
+/** How long a machine that shuts down waits for the hook. */
+const HOOK_MS = 20_000;
 
 /** A question to the manager. The answer has the shape of the API's route. */
 export const INGRESS = {
@@ -76,10 +82,13 @@ interface Parts {
  * Its questions work on any node, and throw OrchError. See decision 0089.
  */
 export class Ingress {
+  readonly checkAddress: ReturnType<typeof addressCheck>;
   readonly #parts: Parts;
   readonly #records: IngressRecords;
   readonly #offers: Offers;
   readonly #proxy: Proxy;
+  readonly #floating: FloatingAddress;
+  readonly #failover: FailoverManager;
   readonly #fetcher: PlanFetcher;
   readonly #issuer: Issuer;
   readonly #probes: RouteProbes;
@@ -100,19 +109,35 @@ export class Ingress {
     this.#offers = new Offers(() => local.node.replica.state, records);
     const source = new PlanSource(peers, local, records, this.#offers);
     this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, log });
-    this.#fetcher = new PlanFetcher(local, source, this.#proxy);
+    const firewall = new FirewallCheck(parts.closedPorts);
+    const reportOf = async (hasNews: boolean): Promise<ProxyReport> => {
+      const report = await (hasNews ? this.#fetcher.renew() : this.#proxy.status());
+      return firewall.amend(report, this.proxySettings, hasNews);
+    };
+    this.#floating = new FloatingAddress({
+      ...settings,
+      proxy: this.#proxy,
+      isServing: () => reportOf(false).then(({ version, problem }) => !!version && !problem),
+      hasManager: () => local.node.manager !== null,
+      log,
+    });
+    this.#failover = new FailoverManager(local, records);
+    this.checkAddress = addressCheck(peers);
+    this.#fetcher = new PlanFetcher(local, source, this.#proxy, () => this.#floating.follow());
     const whyUnready = (domain: string): string | null => this.#fleet.whyUnready(domain);
     this.#issuer = new Issuer({ records, local, log, whyUnready });
     this.#surveyor = new Surveyor({
       term: () => (local.node.isManager ? local.node.replica.raft.term : null),
       survey: () => this.#survey(),
-      onSurvey: (survey) => parts.onSurvey?.(survey),
+      onSurvey: (survey) => {
+        parts.onSurvey?.(survey);
+        this.#failover.surveyed(survey.proxies);
+      },
       onError: (error) => this.#logOnce(error),
     });
-    const firewall = new FirewallCheck(parts.closedPorts);
     this.#askProxy = peers.question(PROXY, async ({ hasNews }) => {
-      const report = await (hasNews ? this.#fetcher.renew() : this.#proxy.status());
-      return firewall.amend(report, this.proxySettings, hasNews);
+      const [report, floating] = [await reportOf(hasNews), this.#floating.report()];
+      return { ...report, ...(floating && { floating }) };
     });
     this.#askManager = peers.question(INGRESS, async (asked) => ({
       body: await this.#answer(asked),
@@ -131,12 +156,32 @@ export class Ingress {
       this.#looks.stop();
       this.#surveyor.stop();
       this.#issuer.stop();
+      this.#failover.stop();
+      await this.#floating.close(settings.ephemeral || loop.hasLeft);
       await this.#proxy.close(settings.ephemeral || loop.hasLeft);
     };
   }
 
-  get proxySettings(): Proxy["settings"] {
-    return this.#proxy.settings;
+  /** Call this before the node stops. Unless it restarts, another proxy gets its address. */
+  beforeStop(isRestart: boolean): Promise<void> {
+    return this.#floating.stop(isRestart);
+  }
+
+  /** Call this while the machine shuts down. Until the hook has run, visitors still come here. */
+  async untilHookHasRun(): Promise<void> {
+    const hasRun = async (): Promise<boolean> => {
+      const { failover, proxies = [] } = (await this.status(MANAGER_MS).catch(() => null)) ?? {};
+      const hasHeir = proxies.some(
+        (it) => it.state === "serving" && it.problem?.code !== "proxy-drained",
+      );
+      return failover?.state !== "waiting" || !hasHeir;
+    };
+    if (this.#proxy.plan?.hasHook) await pollUntil(hasRun, HOOK_MS, LOOK_MS.used);
+  }
+
+  /** Null if this node is not to run a proxy. */
+  get proxySettings(): IngressSettings | null {
+    return this.#proxy.plan?.settings ?? null;
   }
 
   status(timeoutMs: number): Promise<IngressView> {
@@ -160,16 +205,16 @@ export class Ingress {
     await this.#ask(z.null(), "renew", timeoutMs, domain);
   }
 
-  /** Throws `too-old` below feature level 2. */
-  async requireLevel(timeoutMs: number): Promise<void> {
+  /** Throws `too-old` below this feature level. */
+  async requireLevel(timeoutMs: number, level = 2, what = "The ingress"): Promise<void> {
     const { loop } = this.#parts;
     const read = { kind: "read", query: { kind: "cluster" }, stale: false } as const;
-    if (loop.node.featureLevel >= 2) return;
+    if (loop.node.featureLevel >= level) return;
     const response = await loop.request(read, timeoutMs);
     if (response.kind === "refused") throw new OrchError(response.fault);
-    if (levelSchema.parse(response.body).log.featureLevel >= 2) return;
+    if (levelSchema.parse(response.body).log.featureLevel >= level) return;
     const hint = "Upgrade all nodes, and run `orch cluster finalize`.";
-    throw new OrchError(fault("too-old", "The ingress needs feature level 2", hint));
+    throw new OrchError(fault("too-old", `${what} needs feature level ${level}`, hint));
   }
 
   async #ask<Body>(
@@ -197,8 +242,10 @@ export class Ingress {
       case "renew":
         await this.#issuer.renew(domain);
         return null;
-      case "status":
-        return { proxies: (await this.#fleet.survey()).proxies, settings: records.settings() };
+      case "status": {
+        const { proxies } = await this.#fleet.survey();
+        return { proxies, settings: records.settings(), ...this.#failover.view(proxies) };
+      }
       case "domains":
         return (await this.#survey()).routes;
     }
@@ -219,7 +266,8 @@ export class Ingress {
       resultOf: (probes) => this.#probes.resultOf(probes),
       standing: (name) => this.#issuer.standing(name),
     });
-    return { index: replica.raft.appliedIndex, proxies: fleet.proxies, routes };
+    const { proxies } = fleet;
+    return { index: replica.raft.appliedIndex, proxies, routes, ...this.#failover.view(proxies) };
   }
 
   get #fleet(): Fleet {
@@ -248,6 +296,7 @@ export class Ingress {
     const { isManager, replica } = this.#parts.loop.node;
     const isRouted = ({ job }: StateEvent): boolean =>
       replica.state.jobs.get(job ?? "")?.spec.services.some(({ routes }) => routes) === true;
+    if (isManager) this.#failover.note(events);
     if (isManager && (isAboutDomains || events.some(isRouted))) this.#surveyor.wake();
   }
 

@@ -16,6 +16,7 @@ export class PlanFetcher {
   readonly #local: Local;
   readonly #source: Pick<PlanSource, "fresh" | "any">;
   readonly #proxy: Pick<Proxy, "supply" | "report">;
+  readonly #onPlan: () => Promise<void>;
   /** One fetch at a time, so that an older plan never follows a newer one. */
   readonly #fetches: Repeated = new Repeated(() => this.#fetch());
   #supply: Supply | null = null;
@@ -27,7 +28,9 @@ export class PlanFetcher {
     local: Local,
     source: Pick<PlanSource, "fresh" | "any">,
     proxy: Pick<Proxy, "supply" | "report">,
+    onPlan: () => Promise<void> = () => Promise.resolve(),
   ) {
+    this.#onPlan = onPlan;
     this.#local = local;
     this.#source = source;
     this.#proxy = proxy;
@@ -69,5 +72,6 @@ export class PlanFetcher {
   async #take(supply: Supply): Promise<void> {
     this.#supply = supply;
     await this.#proxy.supply(supply);
+    await this.#onPlan();
   }
 }

@@ -7,7 +7,7 @@ import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
 import { type KeyPair, keyPairSchema } from "./certificates/kinds.ts";
-import { type Offers, type Plan, planSchema, runsProxy, whyUnhealthy } from "./plan.ts";
+import { floatingOf, type Offers, type Plan, planSchema, runsProxy, whyUnhealthy } from "./plan.ts";
 import type { IngressRecords } from "./records.ts";
 
 const ASK_MS = 5_000;
@@ -112,7 +112,7 @@ export class PlanSource {
       return { plan: null, pairs: [...offer.pairs].filter(([digest]) => digests.includes(digest)) };
     const isHealthy = whyUnhealthy(replica.state, node) === null;
     const plan = { settings, isHealthy, thumbprint: offer.thumbprint, domains: [...offer.domains] };
-    return { plan, pairs: [] };
+    return { plan: { ...plan, ...floatingOf(this.#records.failover()) }, pairs: [] };
   }
 }
 

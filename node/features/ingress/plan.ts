@@ -2,11 +2,16 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
-import { domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
+import { domainsOf, type Failover, type IngressSettings } from "../../../state/ingress/routes.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries } from "../../../state/overlay/membership.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
-import { domainSchema, ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
+import {
+  domainSchema,
+  floatingAddressSchema,
+  ingressSettingsSchema,
+} from "../../../state/schemas/ingress.ts";
+import { since } from "../../../state/schemas/levels.ts";
 import { holds } from "../../../state/services/constraint.ts";
 import { certificateChooser, thumbprintOf } from "./certificates/choice.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
@@ -30,6 +35,9 @@ export const planSchema = z.object({
     .nullable(),
   /** Each domain, with the digest of its certificate. */
   domains: z.array(z.tuple([domainSchema, digestSchema.nullable()])),
+  /** The floating address. With a hook, a provider routes it, so nobody announces it. */
+  address: since(3, floatingAddressSchema.optional()),
+  hasHook: since(3, z.literal(true).optional()),
 });
 export interface Plan extends DataOf<typeof planSchema> {}
 
@@ -98,5 +106,10 @@ export function runsProxy(settings: IngressSettings | null, node: NodeRecord | u
 /** Why load balancers are to keep away from a node. Null if they may use it. */
 export function whyUnhealthy(state: ClusterState, node: NodeRecord): "overlay" | "drain" | null {
   if (!carries(node) && [...state.nodes.values()].some(carries)) return "overlay";
-  return node.leaving || node.availability === "draining" ? "drain" : null;
+  return node.leaving || node.shutdown || node.availability === "draining" ? "drain" : null;
+}
+
+export function floatingOf(failover: Failover | null): Pick<Plan, "address" | "hasHook"> {
+  const { address, hook } = failover ?? {};
+  return { ...(address && { address }), ...(hook && { hasHook: true }) };
 }

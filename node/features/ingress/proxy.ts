@@ -1,10 +1,11 @@
 import { existsSync } from "node:fs";
 import { z } from "zod";
-import { INGRESS_CODES, type IngressProblem } from "../../../contract/ingress.ts";
+import { floatingSchema, INGRESS_CODES, type IngressProblem } from "../../../contract/ingress.ts";
 import { faultOf, messageOf } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { makeOwnFolder } from "../../../runtime/file-store.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
+import { since } from "../../../state/schemas/levels.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import { within } from "../../../io/waits.ts";
@@ -55,6 +56,7 @@ export const proxyReportSchema = z.object({
   shortage: problemSchema.optional(),
   /** The digests of the certificates that HAProxy refuses, each with its reason. */
   refused: z.array(z.tuple([z.string(), z.string()])),
+  floating: since(3, floatingSchema.optional()),
 });
 export interface ProxyReport extends DataOf<typeof proxyReportSchema> {}
 
@@ -86,6 +88,7 @@ export class Proxy {
   /** Null until the overlay has spoken. Before that, a HAProxy that runs may have newer rows. */
   #rows: { routing?: Routing } | null = null;
   #hasMore = false;
+  #isReloadDue = false;
   #checkAtMs = 0;
   #startedMs = -Infinity;
 
@@ -94,9 +97,15 @@ export class Proxy {
     this.#admin = new Admin(parts.folder);
   }
 
-  /** Null if this node is not to run a proxy. */
-  get settings(): Plan["settings"] | null {
-    return this.#supply?.plan?.settings ?? null;
+  /** Null if this node is not to run a proxy, and undefined until a log holder has answered. */
+  get plan(): Plan | null | undefined {
+    return this.#supply?.plan;
+  }
+
+  /** Replaces HAProxy. The old one closes each connection after its next response. */
+  async reload(): Promise<void> {
+    [this.#isReloadDue, this.#checkAtMs] = [true, 0];
+    await this.#rounds.now();
   }
 
   /** Waits for the rows so far, but not for a backlog of certificates. */
@@ -200,8 +209,9 @@ export class Proxy {
     const setup = setupOf(plan.settings, this.#parts.publish);
     this.#shortage = shortageOf(setup);
     const running = this.#process === null ? null : await this.#admin.info();
-    if (running?.mark === markOf(setup) && !(await isOutdated(running.pid)))
+    if (!this.#isReloadDue && running?.mark === markOf(setup) && !(await isOutdated(running.pid)))
       return this.#note(null);
+    this.#isReloadDue = false;
     this.#startedMs = performance.now();
     const problem = await this.#start(plan, setup, running !== null);
     this.#note(problem);

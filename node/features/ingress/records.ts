@@ -1,9 +1,9 @@
 import type { z } from "zod";
 import { OrchError, orNull } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
-import type { IngressSettings } from "../../../state/ingress/routes.ts";
-import { INGRESS_SETTINGS, INGRESS_PREFIX } from "../../../state/names.ts";
-import { ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
+import type { Failover, IngressSettings } from "../../../state/ingress/routes.ts";
+import { INGRESS_FAILOVER, INGRESS_PREFIX, INGRESS_SETTINGS } from "../../../state/names.ts";
+import { failoverSchema, ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
 import type { Config } from "../../../state/services/config.ts";
 import type { UserCommand } from "../../core/request.ts";
 import type { LocalNode } from "../../local-node.ts";
@@ -45,9 +45,20 @@ export class IngressRecords {
 
   /** Null if the ingress was never enabled. */
   settings(): IngressSettings | null {
-    const config = this.#local.node.replica.state.configs.get(INGRESS_SETTINGS);
+    return this.#config(INGRESS_SETTINGS, ingressSettingsSchema)?.value ?? null;
+  }
+
+  /** Null if the ingress never had an address or a hook. */
+  failover(): (Failover & { readonly version: number }) | null {
+    const stored = this.#config(INGRESS_FAILOVER, failoverSchema);
+    return stored && { ...stored.value, version: stored.version };
+  }
+
+  #config<Value>(name: string, schema: z.ZodType<Value>): Stored<Value> | null {
+    const config = this.#local.node.replica.state.configs.get(name);
     if (config === undefined) return null;
-    return this.#parse(config, ingressSettingsSchema, () => Buffer.from(config.data, "base64url"));
+    const value = this.#parse(config, schema, () => Buffer.from(config.data, "base64url"));
+    return value === null ? null : { value, version: config.version };
   }
 
   /**
@@ -88,12 +99,13 @@ export class IngressRecords {
     const present = this.#local.node.replica.state.secrets.get(name);
     const isDamaged = present !== undefined && this.get(kind, id) === null;
     const ifVersion = before?.version ?? (isDamaged ? present.version : 0);
-    if (value === null) return this.#write({ kind: "secret-remove", name, ifVersion });
+    if (value === null) return this.write({ kind: "secret-remove", name, ifVersion });
     const data = await this.#vault.seal(name, Buffer.from(JSON.stringify(value)));
-    return this.#write({ kind: "secret-put", name, data, ifVersion });
+    return this.write({ kind: "secret-put", name, data, ifVersion });
   }
 
-  async #write(command: UserCommand): Promise<void> {
+  /** Throws OrchError. */
+  async write(command: UserCommand): Promise<void> {
     const request = { kind: "write", key: crypto.randomUUID(), command } as const;
     const response = await this.#local.request(request, WRITE_MS);
     if (response.kind === "refused") throw new OrchError(response.fault);

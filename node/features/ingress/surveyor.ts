@@ -1,4 +1,4 @@
-import type { DomainView, ProxyView } from "../../../contract/ingress.ts";
+import type { DomainView, FailoverView, ProxyView } from "../../../contract/ingress.ts";
 import { Repeated } from "../../../io/repeated.ts";
 
 /** How often a node looks whether it has become the manager, or a survey is due. */
@@ -12,6 +12,7 @@ export interface Survey {
   readonly index: number;
   readonly proxies: readonly ProxyView[];
   readonly routes: readonly DomainView[];
+  readonly failover?: FailoverView;
 }
 
 interface Parts {
@@ -79,6 +80,7 @@ export function paceAfter(survey: Survey): { intervalMs: number; scale: number }
   const [{ routes }, proxies] = [survey, survey.proxies.filter(({ state }) => state !== "off")];
   const states = new Set([...proxies, ...routes].map(({ state }) => state));
   const scale = Math.max(1, proxies.length / SMALL.proxies, routes.length / SMALL.routes);
-  const kind = states.has("waiting") || states.has("starting") ? "waiting" : "idle";
+  const isMoving = survey.failover?.state === "waiting";
+  const kind = isMoving || states.has("waiting") || states.has("starting") ? "waiting" : "idle";
   return { intervalMs: states.size === 0 ? Infinity : INTERVAL_MS[kind], scale };
 }

@@ -55,6 +55,7 @@ export function proxyView(state: ClusterState, node: NodeRecord, facts: ProxyFac
     state: kind,
     version: report?.version ?? null,
     problem,
+    ...(isSettled && node.liveness !== "down" && report?.floating && { floating: report.floating }),
   });
   const isSilent = node.liveness === "down" || report === null;
   if (!isWanted) return view(isSettled || isSilent ? "off" : "starting");
@@ -80,7 +81,7 @@ export function proxyView(state: ClusterState, node: NodeRecord, facts: ProxyFac
       "serving",
       report.shortage && { ...report.shortage, code: report.shortage.code ?? "proxy-limited" },
     );
-  const message = "The node is drained, so its health address sends load balancers away";
+  const message = `The node ${node.shutdown ? "shuts down" : "is drained"}, so its health address sends load balancers away`;
   return view("serving", {
     code: "proxy-drained",
     message,

@@ -15,6 +15,7 @@ import { type Program, PROGRAMS } from "../../../runtime/installation.ts";
 import { endOther, findOthers } from "../../../runtime/process/others.ts";
 import { removeCopies } from "../../../runtime/process/user.ts";
 import type { Identity } from "../../core/ports/disk.ts";
+import { addressFolder, removeAddress } from "../../features/ingress/failover/address.ts";
 import { endHaproxy, proxyFolder } from "../../features/ingress/haproxy/process.ts";
 import { hasProgram, run } from "../../features/overlay/command.ts";
 import { dismantle, removeLeftovers } from "../../features/overlay/leftovers.ts";
@@ -138,6 +139,7 @@ export async function removeHelpers({ dataDir }: Footprint, link: string | null)
     return at > 0 && words.slice(at + 1).some((word) => folders.has(word));
   });
   for (const { pid } of helpers) await killProcess(pid);
+  await removeAddress(addressFolder(dataDir));
   await endHaproxy(proxyFolder(dataDir), "kill");
   endRecorder(runtimeFolder(dataDir));
   const secrets = secretFolder(runtimeFolder(dataDir));

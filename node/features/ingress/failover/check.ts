@@ -1,0 +1,93 @@
+import { z } from "zod";
+import { fault, OrchError } from "../../../../lib/errors.ts";
+import { blockOf, ipv4Number } from "../../../../lib/ip-range.ts";
+import type { DataOf } from "../../../../state/schemas/data.ts";
+import { floatingAddressSchema } from "../../../../state/schemas/ingress.ts";
+import { since } from "../../../../state/schemas/levels.ts";
+import type { Peers } from "../../../network/peers/peers.ts";
+import type { NamedNode } from "../../../network/peers/request.ts";
+import { deviceOf, findNeighbour, hasAddress, routesTo } from "./network.ts";
+
+/* Finds out whether a cluster may take an address, before any node has it. */
+
+const ASK_MS = 8_000;
+
+export const ADDRESS_CHECK = {
+  schema: since(3, z.object({ kind: z.literal("address-check"), address: floatingAddressSchema })),
+  answer: z.object({
+    /** What the address is to the node. */
+    role: z.enum(["own", "gateway", "subnet", "near", "far"]),
+    /** The MAC address of a machine that answers for it. */
+    neighbour: z.string().max(64).nullable(),
+  }),
+  callers: "members",
+} as const;
+export type Sighting = DataOf<typeof ADDRESS_CHECK.answer>;
+
+export interface AddressWish {
+  readonly address: string;
+  /** A provider routes it, so it need not lie on a node's network. */
+  readonly isRouted: boolean;
+  /** The cluster has it already. */
+  readonly isHeld: boolean;
+}
+
+/** Returns a function that throws OrchError if the cluster must not take an address. */
+export function addressCheck(
+  peers: Peers,
+): (wish: AddressWish, nodes: readonly NamedNode[]) => Promise<void> {
+  const asker = peers.question(ADDRESS_CHECK, ({ address }) => look(address));
+  return async (wish, nodes) => {
+    const answers = await asker.all(
+      nodes,
+      { kind: "address-check", address: wish.address },
+      ASK_MS,
+    );
+    const seen = nodes.flatMap(({ id, name }) => {
+      const answer = answers.get(id);
+      return answer === undefined ? [] : { name, ...answer };
+    });
+    const refusal = refusalOf(wish, seen);
+    if (refusal !== null) throw refusal;
+  };
+}
+
+async function look(address: string): Promise<Sighting> {
+  const [routes, device] = [await routesTo(address), await deviceOf(address)];
+  if (hasAddress(address)) return { role: "own", neighbour: null };
+  if (routes.some(({ gateway }) => gateway === address))
+    return { role: "gateway", neighbour: null };
+  if (device === null) return { role: "far", neighbour: null };
+  if (routes.some(({ dst }) => isEndOf(dst, address))) return { role: "subnet", neighbour: null };
+  return { role: "near", neighbour: await findNeighbour(address, device) };
+}
+
+/** The first and the last address of a subnet of IPv4 belong to no machine. */
+function isEndOf(subnet: string, address: string): boolean {
+  const number = ipv4Number(address);
+  if (number === null || !subnet.includes("/")) return false;
+  const { first, size } = blockOf(subnet);
+  return number === first || number === first + size - 1;
+}
+
+export function refusalOf(
+  { address, isRouted, isHeld }: AddressWish,
+  seen: readonly (Sighting & { readonly name: string })[],
+): OrchError | null {
+  const refusal = (message: string, hint: string): OrchError =>
+    new OrchError(fault("conflict", `${address} ${message}`, `Nothing was changed. ${hint}`));
+  const choose = "Choose an address that no machine has, and that DHCP does not give out.";
+  if (seen.length === 0)
+    return refusal("cannot be checked, because no node answers", "Run `orch doctor`.");
+  for (const { name, role, neighbour } of isHeld ? [] : seen) {
+    if (role === "own") return refusal(`is an address of the node ${name}`, choose);
+    if (role === "gateway") return refusal(`is the gateway of the node ${name}`, choose);
+    if (role === "subnet") return refusal("stands for a whole network", choose);
+    // At a provider, the router may answer for every address.
+    if (neighbour !== null && !isRouted && !seen.some((each) => each.role === "own"))
+      return refusal(`is in use: the machine with the MAC address ${neighbour} has it`, choose);
+  }
+  if (isRouted || seen.some(({ role }) => role !== "far")) return null;
+  const hint = "Choose a free address of the nodes' network. For a provider's address, add --hook.";
+  return refusal("is not on the network of any node", hint);
+}
