@@ -20,6 +20,7 @@ export const CALM = {
   hasData: false,
   hasOldData: false,
   movesData: false,
+  hasReplicas: false,
   hasPaths: false,
   hasCommands: false,
   hasOperator: false,

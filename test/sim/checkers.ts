@@ -22,6 +22,7 @@ import { CacheCheck } from "./cache-check.ts";
 import { Violation } from "./violation.ts";
 import { watchPromises } from "../fixtures/rollout-promises.ts";
 import { checkRecords } from "./services.ts";
+import { watchReplicas } from "./replica-sets.ts";
 
 /** A host's state after its last turn, for comparison with its state after the next turn. */
 interface Seen {
@@ -271,8 +272,10 @@ export class Checkers {
         throw new Violation("time", `the time goes back at ${index}`);
       if (command.kind === "plan") cache.check(state);
       const promises = command.kind === "plan" ? watchPromises(state) : null;
+      const checkReplicas = watchReplicas(state, command);
       success.applying(state, command);
       const { outcome } = state.apply(index, envelope);
+      checkReplicas(index);
       success.applied(state, index);
       deployments.applied(index);
       const [broken] = promises?.() ?? [];

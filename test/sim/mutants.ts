@@ -10,6 +10,7 @@ import { LEASE_MUTANTS } from "./mutants-lease.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
+import { REPLICA_MUTANTS } from "./mutants-replicas.ts";
 
 /**
  * Tests the simulator: plants one known bug at a time in a copy of the sources and checks that the
@@ -26,6 +27,7 @@ const MUTANTS: readonly Mutant[] = [
   ...LEASE_MUTANTS,
   ...OVERLAY_MUTANTS,
   ...DATA_MUTANTS,
+  ...REPLICA_MUTANTS,
 ];
 const FOLDERS = [
   "io",

@@ -153,6 +153,7 @@ export class SimOverlay {
     );
     const wrong = needed.find((task) => {
       const row = endpoints.get(task.id);
+      if ((row?.role === "active") !== (task.isActive === true)) return true;
       return row?.address !== task.address || (isSteady(task) && row.state !== "serving");
     });
     if (wrong !== undefined) return `${id} lacks the present row of ${wrong.id}`;

@@ -10,6 +10,7 @@ import { Violation } from "./violation.ts";
 import { release, RELEASES, withRolloutRules } from "./rollout-rules.ts";
 import type { SimHost } from "./host.ts";
 import { checkServiceWrites, serviceCommand, STACK } from "./services.ts";
+import { replicaSet } from "./replica-sets.ts";
 
 /**
  * Simulates users and remembers the answers that they get. No acknowledged write may be lost, and
@@ -30,6 +31,7 @@ const SHARED = "shared";
 /** The job whose services have health checks and depend on each other. */
 export const ORDER = "order";
 const SIDECARS = "sidecars";
+const REPLICAS = "replicas";
 
 export interface Ask {
   readonly request: Request;
@@ -84,6 +86,7 @@ export class Workload {
       | "hasReleases"
       | "hasSidecars"
       | "hasKinds"
+      | "hasReplicas"
       | "removesJobs"
       | "usesVerbs"
       | "editsServices"
@@ -101,6 +104,7 @@ export class Workload {
       ...(options.hasDevices ? GPU_JOBS : []),
       ...(hasOrder ? [ORDER] : []),
       ...(options.hasSidecars ? [SIDECARS] : []),
+      ...(options.hasReplicas ? [REPLICAS, REPLICAS] : []),
       ...(options.hasKinds ? [KINDS, KINDS, KINDS, KINDS] : []),
     ];
     this.#removesJobs = removesJobs;
@@ -301,6 +305,7 @@ function jobSpec(prng: Prng, name: string): JobSpec {
   if (name === ONCE) return once(prng);
   if (name === DATA) return withData(prng);
   if (name === SIDECARS) return withSidecars(prng);
+  if (name === REPLICAS) return { name, services: [replicaSet(prng, true)] };
   if (name === KINDS) return withKinds(prng);
   if (name === ORDER) return inOrder(prng);
   const crashing = prng.chance(200);

@@ -33,6 +33,7 @@ import { HealthWatch } from "./health-check.ts";
 import { Registers } from "./registers.ts";
 import { Violation } from "./violation.ts";
 import { Workload } from "./workload.ts";
+import { ReplicaDrill } from "./replica-drill.ts";
 
 const CLUSTER = "simulatedcluster";
 const SECRETS = { clusterId: CLUSTER, joinSecret: "secret", memberSecret: "member" };
@@ -133,6 +134,7 @@ export class SimWorld implements HostWorld {
     if (this.options.hasPaths && checkPaths(this)) this.#converge();
     this.#verify();
     if (this.options.movesData) new DataDrill(this).run();
+    if (this.options.hasReplicas && new ReplicaDrill(this).run()) this.#checkers.replay();
     return {
       events: this.#events,
       faults: Object.fromEntries(this.#faults),
