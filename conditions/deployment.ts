@@ -48,6 +48,15 @@ export function judge(
   const lost = firstHopeless(facts, own, tasks, { firstVersion, startedAt }, clock);
   if (lost !== undefined)
     return { code: lost.verdict, cause: taskText(lost, lost.verdict), task: lost.id };
+  // Other services may wait for this one, so they need not have settled.
+  const vacancy = facts.vacancies?.find(
+    ({ service, sinceMs }) =>
+      services.get(service)?.rollout?.state !== "running" &&
+      !tasks.some((task) => task.service === service) &&
+      clock.isPast(Math.max(sinceMs, lastStartMs(own, startedAt)) + PATIENCE_MS.active),
+  );
+  if (vacancy !== undefined)
+    return { code: "none-active", cause: vacancyText(job.name, vacancy), task: vacancy.task };
   const isComplete = job.services.every(
     ({ name, healthy, complete, desired, outdated, rollout }) =>
       !counts(name) ||
@@ -63,11 +72,7 @@ export function judge(
   );
   if (ended !== undefined)
     return { code: "service-ended", cause: taskText(ended, "done"), task: ended.id };
-  const [vacancy] = facts.vacancies ?? [];
-  if (vacancy !== undefined)
-    return clock.isPast(Math.max(vacancy.sinceMs, lastStartMs(own, startedAt)) + PATIENCE_MS.active)
-      ? { code: "none-active", cause: vacancyText(job.name, vacancy), task: vacancy.task }
-      : "in-progress";
+  if (facts.vacancies?.[0] !== undefined) return "in-progress";
   return judgeRoutes(facts, lastStartMs(own, startedAt), clock);
 }
 

@@ -62,9 +62,11 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
   const ofServices = job.services.flatMap((service) => {
     const [name, own] = [`${job.name}.${service.name}`, tasks.get(service.name) ?? []];
     const drafts = service.schedule ? ofRuns(name, service, own) : ofTasks(facts, service, own);
-    const vacancy = facts.vacancies?.find((each) => each.service === service.name);
-    const vacant = vacancy === undefined ? [] : [vacancyDraft(job.name, vacancy, clock)];
-    return about("service", name, [...drafts, ...vacant, ...ofRollout(facts, service)]);
+    return about("service", name, [
+      ...drafts,
+      ...ofVacancy(facts, service, clock),
+      ...ofRollout(facts, service),
+    ]);
   });
   const ofJob = [
     ...ofRollback(facts, clock),
@@ -86,6 +88,13 @@ function* ofRoutes(facts: JobFacts): Iterable<Draft> {
     const isOwn = draft.severity === "critical" && draft.code.startsWith("route-");
     yield isOwn && facts.hasFailed ? { ...draft, ...wayBack(facts, draft.cause) } : draft;
   }
+}
+
+function* ofVacancy(facts: JobFacts, { name }: ServiceView, clock: Clock): Iterable<Draft> {
+  const vacancy = facts.vacancies?.find(({ service }) => service === name);
+  if (vacancy === undefined) return;
+  const draft = vacancyDraft(facts.job.name, vacancy, clock);
+  yield facts.hasFailed ? { ...draft, ...wayBack(facts, draft.cause) } : draft;
 }
 
 /** Advises `orch rollback` only if that runs no old database or migration. */

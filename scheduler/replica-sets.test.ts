@@ -61,6 +61,18 @@ test("an update takes an unhealthy replica first", () => {
   expect(scene.outcome()).toBe("succeeded");
 });
 
+test("an update replaces an active replica that never becomes healthy", () => {
+  const scene = started(members());
+  const { machine } = scene.machine(scene.placeOf(1));
+  const container = present(machine.containers.get(scene.replica(1).id), "it has a container");
+  container.status = { ...container.status, health: "starting" };
+  machine.listener?.(container.status, container.owner);
+  scene.world.pass(2_000);
+  expect(scene.replica(1)).toMatchObject({ healthy: false, isActive: true });
+  scene.write(jobPut("j", members(NEXT)));
+  expect(scene.watch(60_000)).toEqual([1, 2, 3]);
+});
+
 test("without an active check, an update waits for a missing replica, and says so", () => {
   const { active: _none, ...quorum } = members();
   const scene = started(quorum);

@@ -7,9 +7,10 @@ import { startsOnce } from "../state/tasks/one-start.ts";
 import { resultOf } from "./batch-result.ts";
 import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
-import { isTerminal, type Task } from "../state/tasks/task.ts";
+import { isTerminal, isUp, type Task } from "../state/tasks/task.ts";
 import { openRollout, updatesAhead } from "../state/jobs/rollout.ts";
 import { isBehindFailedStep, isCleared } from "../state/jobs/steps.ts";
+import { isPassive } from "../state/tasks/active.ts";
 
 /*
  * Services of a job that depend on others (`depends_on`). Their tasks are placed at once, so that
@@ -90,6 +91,8 @@ function waitFor(
     else if (task?.state === "pending") pending += 1;
     else missing ??= task ?? null;
   }
+  // Its name leads nowhere until one of its tasks is active.
+  if (condition === "healthy" && ready > 0 && missing === null && allPassive(slots)) return wait;
   if (ready === wanted.size) return null;
   // If all other replicas are ready, a replica that fits on no node does not block dependent
   // services.
@@ -100,6 +103,10 @@ function waitFor(
     return null;
   const trouble = missing === null ? "" : troubleOf(state, job, service, missing, condition);
   return { ...wait, trouble, isPending: pending > 0 };
+}
+
+function allPassive(slots: ReadonlyMap<number, readonly Task[]> | undefined): boolean {
+  return [...(slots?.values() ?? [])].flat().filter(isUp).every(isPassive);
 }
 
 function hasJustFailed({ pause, exitCode }: Task): boolean {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { jobPut } from "../../test/fixtures/cluster.ts";
+import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { replicas, ReplicaScene } from "../../test/fixtures/replica-scenes.ts";
 
 function started(mayVote = false): ReplicaScene {
@@ -38,6 +38,20 @@ test("a deployment fails if no task becomes active", () => {
   scene.world.pass(50_000);
   expect(scene.deployment.outcome).toBe("in-progress");
   expect(scene.outcome()).toBe("none-active");
+});
+
+test("a service that needs a healthy one waits for its active task, but a deployment ends", () => {
+  const scene = new ReplicaScene();
+  const times = { intervalMs: null, timeoutMs: null, startPeriodMs: null, startIntervalMs: null };
+  const db = replicas({ health: { test: ["CMD", "pass"], retries: null, ...times } });
+  const needs = { service: "db", condition: "healthy", isRequired: true, restarts: false } as const;
+  const app = (): string | undefined => scene.tasks.find(({ service }) => service === "app")?.state;
+  scene.primary = null;
+  scene.write(jobPut("j", db, serviceSpec("app", { dependsOn: [needs] })));
+  scene.world.pass(30_000);
+  expect([scene.outcome(), app()]).toEqual(["none-active", "preparing"]);
+  scene.primary = 2;
+  scene.world.until("it starts", () => app() === "running");
 });
 
 test.each([1, 2])("a lost primary leaves the name, and returns only if it passes: %i", (next) => {

@@ -1,5 +1,6 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { Task } from "../../state/tasks/task.ts";
+import { isPassive } from "../../state/tasks/active.ts";
 
 /* Without a health check, a task on trial waits for the ports of the old task (decision 0051). */
 
@@ -22,6 +23,8 @@ export function portWait(task: Task, slot: readonly Task[], proven?: Task): Port
   const { trial, healthy, listens = [], startedAtMs } = task;
   if (trial === undefined || healthy !== null || listens === null || startedAtMs === null)
     return null;
+  // A passive replica may open its ports only when it takes over.
+  if (isPassive(task)) return null;
   const before = slot.findLast((each) => each.trial === undefined);
   const old = before?.listens ?? [];
   const missing = old.filter((port) => !listens.includes(port));

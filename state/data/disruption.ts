@@ -60,7 +60,7 @@ export function holdText({ job, service }: Task, { code, slot }: Hold): string {
 /** After a restart of its node, a task may work although nobody has seen that yet. */
 function mayServe(task: Task): boolean {
   if (task.desired === "stopped" || task.state !== "running") return false;
-  return isUp(task) || task.pause === "unseen" || task.isActive === true;
+  return isUp(task) || task.pause === "unseen";
 }
 
 interface Replica {

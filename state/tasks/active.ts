@@ -7,3 +7,8 @@ export function withActivity(task: Task, isActive: boolean, nowMs: Millis): Task
   const { isActive: _before, ...rest } = task;
   return isActive ? { ...rest, isActive } : { ...rest, activeUntilMs: nowMs };
 }
+
+/** Whether the task has an active check, and does not pass it. */
+export function isPassive({ spec, isActive }: Task): boolean {
+  return spec.active !== undefined && isActive !== true;
+}

@@ -5,6 +5,7 @@ import { LEASE_MUTANTS } from "./mutants-lease.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
+import { REPLICA_MUTANTS } from "./mutants-replicas.ts";
 
 const MUTANTS = [
   ...RAFT_MUTANTS,
@@ -12,6 +13,7 @@ const MUTANTS = [
   ...LEASE_MUTANTS,
   ...OVERLAY_MUTANTS,
   ...DATA_MUTANTS,
+  ...REPLICA_MUTANTS,
 ].map(({ name, file, find }) => {
   return { name, file, find };
 });

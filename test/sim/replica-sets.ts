@@ -47,16 +47,12 @@ export function watchReplicas(state: ClusterState, { kind }: Command): (index: n
   );
   return (index) => {
     for (const set of sets) {
-      const found =
-        staleActive(state, set) ??
-        (kind === "plan" || kind === "data-step" ? badStop(state, set) : null) ??
-        (kind === "start-empty" ? badEmptyStart(state, set) : null);
-      if (found !== null) throw new Violation(found[0], `${found[1]}, at ${index}`);
+      checkActive(state, set, index);
+      if (kind === "plan" || kind === "data-step") checkStops(state, set, index);
+      if (kind === "start-empty") checkEmptyStart(state, set, index);
     }
   };
 }
-
-type Finding = readonly [invariant: string, text: string] | null;
 
 function serves({ state, desired, healthy, pause }: Task): boolean {
   return state === "running" && desired === "running" && healthy !== false && pause === null;
@@ -73,14 +69,18 @@ function gapBeside(state: ClusterState, { job, service }: Before, own: number): 
   );
 }
 
-function staleActive(state: ClusterState, { job }: Before): Finding {
+function checkActive(state: ClusterState, { job }: Before, index: number): void {
   const stale = state.tasksOfJob(job.name).find((task) => task.isActive && !isReady(state, task));
-  return stale ? ["only active tasks serve", `${stale.id} is active on a node that is away`] : null;
+  if (stale)
+    throw new Violation(
+      "only active tasks serve",
+      `${stale.id} is active on a node that is away, at ${index}`,
+    );
 }
 
-function badStop(state: ClusterState, set: Before): Finding {
+function checkStops(state: ClusterState, set: Before, index: number): void {
   const { job, service, tasks } = set;
-  if (job.stopped.includes(service.name)) return null;
+  if (job.stopped.includes(service.name)) return;
   for (const old of tasks.filter(serves)) {
     const slot = state.tasksOfSlot(job.name, service.name, old.slot);
     if (old.slot > service.replicas || slot.some(serves)) continue;
@@ -88,7 +88,10 @@ function badStop(state: ClusterState, set: Before): Finding {
     if (node?.engineLostAtMs !== null || state.timeMs >= (node.emptyByMs ?? Infinity)) continue;
     const gap = gapBeside(state, set, old.slot);
     if (gap !== undefined)
-      return ["one replica at a time", `${old.id} is stopped while slot ${gap} is away`];
+      throw new Violation(
+        "one replica at a time",
+        `${old.id} is stopped while slot ${gap} is away, at ${index}`,
+      );
     const rollout = job.rollouts?.find((each) => each.state === "running");
     const version = job.serviceVersions[service.name] ?? 0;
     const isDue = (task: Task): boolean =>
@@ -99,12 +102,12 @@ function badStop(state: ClusterState, set: Before): Finding {
       rollout?.failedSlots.includes(task.slot) === false;
     const hasTurn = state.tasks.get(old.id)?.hasTurn === true && old.trial === undefined;
     const passive = old.isActive && hasTurn ? state.tasksOfJob(job.name).find(isDue) : undefined;
-    if (passive !== undefined) return ["active goes last", `${old.id} goes before ${passive.id}`];
+    if (passive !== undefined)
+      throw new Violation("active goes last", `${old.id} goes before ${passive.id}, at ${index}`);
   }
-  return null;
 }
 
-function badEmptyStart(state: ClusterState, set: Before): Finding {
+function checkEmptyStart(state: ClusterState, set: Before, index: number): void {
   const { service, records } = set;
   const isKept = ({ name, slot }: VolumeRecord): boolean => state.volumes.has(`${name}.${slot}`);
   for (const record of records.filter((each) => !isKept(each))) {
@@ -121,7 +124,9 @@ function badEmptyStart(state: ClusterState, set: Before): Finding {
       record.isUsed && !isSetAside && "without a trace",
     ].find(Boolean);
     if (problem)
-      return ["safe empty start", `${record.name}.${record.slot} is given up ${problem}`];
+      throw new Violation(
+        "safe empty start",
+        `${record.name}.${record.slot} is given up ${problem}, at ${index}`,
+      );
   }
-  return null;
 }

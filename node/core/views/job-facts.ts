@@ -23,6 +23,7 @@ import { shownState } from "./one-start.ts";
 import { workOf } from "./schedule.ts";
 import { taskView } from "./task.ts";
 import { vacanciesOf } from "./vacancies.ts";
+import { isPassive } from "../../../state/tasks/active.ts";
 
 /** Collects what the state knows for the conditions of a job. `timeMs`: by the cluster clock. */
 export function jobFacts(
@@ -61,7 +62,8 @@ export function jobFacts(
           });
         continue;
       }
-      const port = closedPort(task, [], task.listens === undefined ? [] : task.listens, opened);
+      const listens = task.listens === undefined ? [] : task.listens;
+      const port = isPassive(task) ? undefined : closedPort(task, [], listens, opened);
       const isPlain = isUp(task) && task.attempts <= 1 && task.pause === null && port === undefined;
       if (!isPlain || shownState(state, task) !== "running")
         add(task, {

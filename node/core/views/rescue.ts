@@ -36,7 +36,7 @@ export function rescueHint(state: ClusterState, task: Task): string | null {
   const words = volumeWords(state, record).join(" ");
   if (isAvailable(state, record)) return `\`orch volume move ${words} NODE\` moves the data`;
   if (!isReady(state, record.node) && replicaOf(state, record) !== null)
-    return "`orch status` says when it starts empty";
+    return "its service has `recover: empty`";
   if (keptOf(state, record).some(({ isPartial }) => !isPartial))
     return `\`orch volume recover ${words}\` starts it from a copy`;
   return newestBackup(state, record)
