@@ -87,6 +87,18 @@ test("without an active check, an update waits for a missing replica, and says s
   expect(scene.outcome()).toBe("succeeded");
 });
 
+test("an update takes no replica while the machine of another one shuts down", () => {
+  const scene = started(members());
+  const facts = { isShuttingDown: true } as const;
+  scene.machine(scene.placeOf(3)).deliver({ kind: "new-facts", facts });
+  scene.world.until("it is known", () => {
+    const { nodes } = scene.manager.node.replica.state;
+    return nodes.get(scene.nodeOf(3))?.shutdown !== undefined;
+  });
+  scene.write(jobPut("j", members(NEXT)));
+  expect(scene.watch(20_000).filter((slot) => slot !== 3)).toEqual([]);
+});
+
 test("a failed update goes back without touching the other replicas", () => {
   const scene = started(members());
   const ids = [1, 3].map((slot) => scene.replica(slot).id);

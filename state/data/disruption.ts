@@ -99,7 +99,8 @@ function isExpected({ nodes }: DataState, task: Task | undefined): boolean {
 /** Nobody ends the trial of an outdated task, so it has to count as it is. */
 function works(state: DataState, job: Job, task: Task | undefined): boolean {
   if (task === undefined || task.node === null || !isUp(task) || task.pause !== null) return false;
-  if (isUnknown(task, state.nodes.get(task.node))) return false;
+  const node = state.nodes.get(task.node);
+  if (isUnknown(task, node) || node?.shutdown !== undefined) return false;
   return task.trial === undefined || isOutdated(job, task);
 }
 

@@ -16,6 +16,7 @@ import type { SimWorld } from "./world.ts";
 const JOB = "elected";
 const STEP_MS = 250;
 const STORM_MS = 90_000;
+const CRASH_EVERY_MS = 2_500;
 const LONGEST_FAULT_MS = 30_000;
 
 /**
@@ -133,9 +134,10 @@ export class ReplicaDrill {
     const [{ engine }, awayMs] = [host, prng.between(50, LONGEST_FAULT_MS)];
     const tasks = engine?.running() ?? [];
     world.say(`${how} of ${host.id} for ${awayMs} ms`);
-    if (how === "container") return tasks.forEach((task) => engine?.crash(task, 137));
+    if (how === "container") return crashAll(host);
     this.#calmAtMs = Math.max(this.#calmAtMs, world.queue.nowMs + awayMs);
     if (tasks.some((task) => task === this.#primary)) this.#primary = null;
+    if (prng.chance(500)) this.#sicken(prng.pick(hosts), awayMs);
     if (how === "cut") {
       world.isolate(host);
       return world.queue.after(awayMs, () => world.network.heal());
@@ -144,9 +146,19 @@ export class ReplicaDrill {
     for (const task of how === "power loss" ? tasks : []) engine?.interrupt(task, 255);
   }
 
+  /** Lets the host's replica crash again and again, so that two are away at once. */
+  #sicken(host: SimHost, forMs: number): void {
+    for (let afterMs = 0; afterMs < forMs; afterMs += CRASH_EVERY_MS)
+      this.#world.queue.after(afterMs, () => crashAll(host));
+  }
+
   #write(command: UserCommand): void {
     const [host] = this.#prng.shuffle(this.#world.running());
     this.#world.say(JSON.stringify(command).slice(0, 200));
     host?.request({ kind: "write", key: `elected-${++this.#keys}`, command }, 2_000, () => {});
   }
+}
+
+function crashAll({ engine }: SimHost): void {
+  for (const task of engine?.running() ?? []) engine?.crash(task, 137);
 }
