@@ -8,6 +8,7 @@ import { LEASE_MUTANTS } from "./sim/mutants-lease.ts";
 import { NODE_MUTANTS } from "./sim/mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./sim/mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./sim/mutants-raft.ts";
+import { REPLICA_MUTANTS } from "./sim/mutants-replicas.ts";
 
 /** Checks the facts in the documents that a program can check. */
 
@@ -208,7 +209,13 @@ describe("docs/internals/raft.md", () => {
 test("docs/internals/mutants.md lists all planted bugs", () => {
   const rows = [...read("docs/internals/mutants.md").matchAll(/^\| ([\w ]+?) +\| (.+?) +\|/gm)];
   const listed = rows.slice(1).map(([, rule, name]) => `${rule}: ${name}`);
-  const planted = [...RAFT_MUTANTS, ...NODE_MUTANTS, ...LEASE_MUTANTS, ...OVERLAY_MUTANTS];
+  const planted = [
+    ...RAFT_MUTANTS,
+    ...NODE_MUTANTS,
+    ...LEASE_MUTANTS,
+    ...REPLICA_MUTANTS,
+    ...OVERLAY_MUTANTS,
+  ];
   expect(new Set(listed)).toEqual(new Set(planted.map(({ rule, name }) => `${rule}: ${name}`)));
 });
 
