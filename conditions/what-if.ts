@@ -1,5 +1,5 @@
 import type { IngressView } from "../contract/ingress.ts";
-import type { Consequence, Prevention } from "../contract/what-if.ts";
+import type { Consequence, NodeLossView, Prevention } from "../contract/what-if.ts";
 import { sentences, someInWords } from "../lib/words.ts";
 import type { Constraint } from "../state/spec.ts";
 
@@ -27,6 +27,7 @@ const CODES: Readonly<Record<Code, readonly [Consequence["severity"], string]>> 
   "address-lost": ["warning", "Visitors who use its address get no answer"],
 };
 const ORDER: readonly string[] = Object.keys(CODES);
+const MAY_HOLD: ReadonlySet<string> = new Set(["ready", "holds"]);
 
 /** `subject` is needed if the finding is not about its services. */
 export type Found = Pick<Consequence, "code" | "cause"> &
@@ -86,17 +87,40 @@ export function labelFor({ attribute, operator, value }: Constraint): string | n
 }
 
 /** What visitors notice if the node dies, even if all services go on. */
-export function ingressFindings(ingress: IngressView, node: string): readonly Consequence[] {
-  const { settings, proxies } = ingress;
-  const serving = proxies.filter(({ state }) => state === "serving");
-  if (settings === null || !serving.some((proxy) => proxy.node === node)) return [];
-  if (serving.length === 1) {
-    const cause = "No domain is served until somebody acts";
-    return findingsOf([{ code: "ingress-lost", cause, prevention: secondProxy(ingress) }]);
+export function ingressFindings(ingress: IngressView, loss: NodeLossView): readonly Consequence[] {
+  const serving = ingress.proxies.filter(({ state }) => state === "serving");
+  if (!serving.some(({ node }) => node === loss.node)) return [];
+  if (serving.length > 1) return findingsOf(ofAddress(ingress, loss));
+  const cause = "No domain is served until somebody acts";
+  return findingsOf([{ code: "ingress-lost", cause, prevention: secondProxy(ingress) }]);
+}
+
+/** Whether visitors find one of the other proxies. */
+function ofAddress(
+  { settings, proxies, failover }: IngressView,
+  { name, findings }: NodeLossView,
+): readonly Found[] {
+  if (failover === undefined) {
+    const cause = "Other proxies serve, but orch knows of nothing that sends the visitors there";
+    const purpose = "On a shared network, use a floating address (elsewhere, --hook)";
+    const prevention = command(purpose, "ingress", "enable", "--address", "IP");
+    return settings?.loadBalancers.length === 0
+      ? [{ code: "address-lost", cause, prevention }]
+      : [];
   }
-  if (settings.loadBalancers.length > 0) return [];
-  const cause = "Other proxies serve, but orch knows of nothing that sends the visitors there";
-  return findingsOf([{ code: "address-lost", cause }]);
+  const { address, hook, holder, problem } = failover;
+  if (address !== null && holder !== null && holder !== name) return [];
+  if (hook === null) {
+    const hasHeir = proxies.some(
+      (it) => it.name !== name && it.state === "serving" && MAY_HOLD.has(it.floating?.state ?? ""),
+    );
+    const cause = sentences(`No other proxy can take ${address}`, problem?.hint ?? null);
+    return hasHeir ? [] : [{ code: "ingress-lost", cause }];
+  }
+  if (findings.some(({ code }) => code === "quorum-lost"))
+    return [{ code: "address-lost", cause: "The hook does not run without a quorum" }];
+  const cause = "The last run of the hook has failed. `orch ingress status` says why";
+  return problem?.code === "hook-failed" ? [{ code: "address-lost", cause }] : [];
 }
 
 function secondProxy({ settings, proxies }: IngressView): Prevention | null {

@@ -38,8 +38,8 @@ export const WHAT_IF_HANDLERS = handlersOf(WHAT_IF_ROUTES, {
       ...finding,
       data: data && { ...data, bytes: sizes.get(keyOf(data)) ?? data.bytes },
     });
-    const nodes = losses.map(({ findings, ...loss }) => {
-      const all = [...findings.map(withSize), ...ingressFindings(ingress, loss.node)];
+    const nodes = losses.map((loss) => {
+      const all = [...loss.findings.map(withSize), ...ingressFindings(ingress, loss)];
       return Object.assign(loss, { findings: worstFindingsFirst(all) });
     });
     const isCritical = nodes.some(({ findings }) => findings[0]?.severity === "critical");
@@ -48,13 +48,13 @@ export const WHAT_IF_HANDLERS = handlersOf(WHAT_IF_ROUTES, {
   },
 });
 
-async function lossOf(cluster: Cluster, node: string): Promise<NodeLossView> {
+async function lossOf(cluster: Pick<Cluster, "read">, node: string): Promise<NodeLossView> {
   return nodeLossSchema.parse((await cluster.read({ kind: "what-if", node })).body);
 }
 
 /** Asks about one node at a time, so that the manager does its other work in between. */
-async function inTurns(
-  cluster: Cluster,
+export async function inTurns(
+  cluster: Pick<Cluster, "left" | "read">,
   nodes: readonly { readonly id: string; readonly name: string }[],
   reserveMs: number,
 ): Promise<{ losses: readonly NodeLossView[]; unjudged: readonly string[] }> {

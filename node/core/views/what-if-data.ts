@@ -10,7 +10,7 @@ import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type Dataset, datasetsOf, partsOf } from "../../../state/data/dataset.ts";
 import { emptyStartOf, type Replica, replicaOf } from "../../../state/data/empty-start.ts";
-import { copiesOf } from "../../../state/data/kept.ts";
+import { copiesOf, nodeOfKept } from "../../../state/data/kept.ts";
 import {
   isAbandoned,
   isCopyable,
@@ -20,8 +20,9 @@ import {
   type Use,
   usesOf,
 } from "../../../state/data/protection.ts";
-import { operationsOn } from "../../../state/data/records.ts";
+import { keyOf, operationsOn } from "../../../state/data/records.ts";
 import { folderOn, isAvailable, isReady } from "../../../state/data/verdict.ts";
+import type { NodeId } from "../../../state/ids.ts";
 import { nameOfVolume, nodeOfVolume } from "../../../state/indexes.ts";
 import { replacementDelayMs } from "../../../state/nodes/lease.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
@@ -63,6 +64,7 @@ interface Heir {
 export class DataAtStake {
   readonly #state: ClusterState;
   readonly #after: ClusterState;
+  readonly #node: NodeId;
   readonly #now: Millis;
   readonly #records: readonly VolumeRecord[];
   /** The tasks that can run only where their data is. */
@@ -73,6 +75,7 @@ export class DataAtStake {
   constructor(state: ClusterState, after: ClusterState, node: NodeRecord, now: Millis) {
     this.#after = after;
     this.#state = state;
+    this.#node = node.id;
     this.#now = now;
     this.#records = state.volumes
       .where(nodeOfVolume, node.id)
@@ -109,6 +112,23 @@ export class DataAtStake {
     });
   }
 
+  /** The data whose own node is gone already, and of which this node has the last copy. */
+  lastCopies(): readonly Found[] {
+    const state = this.#state;
+    const kept = state.keptData.where(nodeOfKept, this.#node);
+    return state.volumes.inOrder(new Set(kept.map(keyOf))).flatMap((record) => {
+      if (isReady(state, record.node) || this.#newestElsewhere(record) !== undefined) return [];
+      if (!copiesOf(state, record).some(({ node }) => node === this.#node)) return [];
+      const { name, slot, bytes = null, nodeName } = record;
+      return {
+        code: "data-lost",
+        subject: volumesInWords([namesOf(state, record)]),
+        cause: `This machine has its last copy, unless ${nodeName} comes back`,
+        data: { name, slot, bytes, savedAt: null },
+      };
+    });
+  }
+
   /** Whether another replica has such a volume on another node. */
   #hasSibling({ name, node }: VolumeRecord): boolean {
     return this.#state.volumes
@@ -134,7 +154,7 @@ export class DataAtStake {
   #newestElsewhere(record: VolumeRecord): { what: string; atMs: Millis } | undefined {
     const state = this.#state;
     const copy = copiesOf(state, record).find(
-      ({ node }) => node !== record.node && isReady(state, node),
+      ({ node }) => node !== this.#node && isReady(state, node),
     );
     const backup = newestBackup(state, record);
     if (backup !== undefined && backup.atMs > (copy?.atMs ?? -1))

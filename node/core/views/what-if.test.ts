@@ -99,6 +99,17 @@ test("a copy on a dead node does not count, and a backup does if no copy is newe
   expect(findingOf(scene, "writes-lost").cause).toMatch(/^The backup in far is \d+ seconds old/);
 });
 
+test("after a first loss, the last copy and the last voters are named", () => {
+  const scene = sceneOf(
+    `services: {db: {image: db, volumes: ["db:/db"], x-orch: {${LIKES_B}}}}\nvolumes: {db: {x-orch: {copies: 1}}}`,
+  );
+  const holder = present([...scene.state.keptData.values()][0], "there is a copy").nodeName;
+  scene.lose("b");
+  expect(summaries(scene, holder)).toEqual(["The cluster loses its quorum", "All of j_db is lost"]);
+  scene.follow(present(scene.whatIf(holder).findings[0]?.prevention, "there is advice"), holder);
+  expect(summaries(scene, holder)).toEqual(["All of j_db is lost"]);
+});
+
 test("replicas that came together on one node are spread by a rebalance", () => {
   const scene = sceneOf("services: {web: {image: web, deploy: {replicas: 1}}}", { b: {}, c: {} });
   for (const name of "ac")

@@ -73,7 +73,12 @@ export function answerWhatIf(
     ...(quorum === null ? fateOf(hit, judging) : fateWithoutManager(hit)),
     ...preemptionOf(hit, state),
   ]);
-  const found = [...(quorum === null ? [] : [quorum]), ...ofServices, ...data.losses()];
+  const found = [
+    ...(quorum === null ? [] : [quorum]),
+    ...ofServices,
+    ...data.losses(),
+    ...data.lastCopies(),
+  ];
   const view: NodeLossView = {
     node: id,
     name,
