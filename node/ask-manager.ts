@@ -17,7 +17,7 @@ export async function askManager<Answer>(
   { signal, patienceMs = Infinity }: { readonly signal: AbortSignal; readonly patienceMs?: number },
 ): Promise<Answer> {
   for (let endMs = Infinity; ;) {
-    const { manager, memberList } = local.node;
+    const [{ manager, memberList }, startMs] = [local.node, performance.now()];
     try {
       if (manager === null) throw noManager();
       return await ask({ id: manager, name: memberList.find(manager)?.name || manager });
@@ -26,6 +26,8 @@ export async function askManager<Answer>(
       // The manager may also report that it cannot reach a repository or another node.
       const isSilent = code === "unreachable" && details["node"] === manager;
       if (code !== "no-manager" && !isSilent) throw error;
+      // An attempt that has worked for long has met another election.
+      if (performance.now() - startMs > patienceMs && manager !== null) endMs = Infinity;
       endMs = Math.min(endMs, performance.now() + patienceMs);
       await pause(RETRY_MS, signal);
       if (signal.aborted || performance.now() >= endMs) throw error;

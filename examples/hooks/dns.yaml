@@ -18,21 +18,20 @@ services:
     secrets: [dns_key]
     environment:
       RECORD: ${RECORD:?Set RECORD to the name of your site}
+      TYPE: ${RECORD_TYPE:-A} # or AAAA
       DNS_SERVER: ${DNS_SERVER:?Set DNS_SERVER to the primary server of its zone}
     command:
       - sh
       - -ec
       - |
-        {
-          echo "server $$DNS_SERVER"
-          echo "update delete $$RECORD A"
-          echo "update delete $$RECORD AAAA"
-          for address in $$ORCH_PROXY_ADDRESSES; do
-            case $$address in *:*) type=AAAA ;; *) type=A ;; esac
-            echo "update add $$RECORD 30 $$type $$address"
-          done
-          echo send
-        } | nsupdate -t 20 -k /run/secrets/dns_key
+        records=$$(for address in $$ORCH_PROXY_ADDRESSES; do
+          case $$TYPE/$$address in
+            A/*.* | AAAA/*:*) echo "update add $$RECORD 30 $$TYPE $$address" ;;
+          esac
+        done)
+        [ -n "$$records" ] || { echo "No proxy has an address of the type $$TYPE" >&2; exit 1; }
+        printf '%s\n' "server $$DNS_SERVER" "update delete $$RECORD $$TYPE" "$$records" send |
+          nsupdate -t 20 -k /run/secrets/dns_key
 
 secrets:
   dns_key: { external: true }

@@ -203,6 +203,7 @@ test("a hook that fails is a problem, and runs until it succeeds", SLOW, async (
     sh(`echo ${token} | orch secret set hcloud_token -
       HCLOUD_ENDPOINT=${endpoint} FLOATING_IP_NAME=shop orch run ${EXAMPLES}/hetzner.yaml`);
   await deployWith("x".repeat(64));
+  expect(await refusal("orch ingress enable --hook hetzner.assign")).toContain("own network");
   const said = await refusal(`orch ingress enable --address ${ROUTED} --hook hetzner.assign`);
   expect(said).toMatch(/The hook has failed. It exited with 1[^]*`orch logs ingress-hook-\d+`/);
   const output = async () => sh(`orch ${(await problems())[0]?.diagnosis?.arguments.join(" ")}`);
@@ -210,6 +211,7 @@ test("a hook that fails is a problem, and runs until it succeeds", SLOW, async (
   await deployWith(provider.TOKEN);
   visitors.servers = [{ name: "routed", host: ROUTED }];
   await served();
+  expect(await refusal("orch ingress enable --hook none")).toContain("not on the network");
   await expect.poll(() => sh("orch job ls --quiet"), SOON).toBe("hetzner\nsite");
   expect([await holders(ADDRESS_6), await problems()]).toEqual([[], []]);
 });

@@ -56,7 +56,7 @@ export async function checkedFailover(
   const nodes = proxies.flatMap(({ node, name, state }) =>
     state === "unknown" ? [] : { id: node, name },
   );
-  if (!isHeld || (!isRouted && failover.hook !== null))
+  if (!isHeld || isRouted !== (failover.hook !== null))
     await ingress.checkAddress({ address, isRouted, isHeld }, nodes);
   return { address, hook };
 }

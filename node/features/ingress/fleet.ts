@@ -8,7 +8,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Asker } from "../../network/peers/request.ts";
-import { type Offer, type Offers, runsProxy, whyUnhealthy } from "./plan.ts";
+import { floatingOf, type Offer, type Offers, runsProxy, whyUnhealthy } from "./plan.ts";
 import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
 import { type IngressRecords } from "./records.ts";
 import { type FleetFacts, proxyView } from "./views.ts";
@@ -40,7 +40,7 @@ interface Parts {
 }
 
 /** What a node's plan is made of. Null if the node is not to run a proxy. */
-type Wish = { readonly offer: Offer; readonly rest: unknown } | null;
+type Wish = { readonly offer: Offer; readonly rest: unknown; readonly hasHeir: boolean } | null;
 
 interface Member {
   /** Undefined unless the node has confirmed the last plan that this manager has told it of. */
@@ -137,9 +137,9 @@ export class Fleet {
     const state = this.#parts.state();
     // With the version, equal settings are news too, so a failed proxy tries again at once.
     const version = state.configs.get(INGRESS_SETTINGS)?.version;
-    const failover = this.#parts.records.failover();
-    const rest = { settings, version, failover, unhealthy: whyUnhealthy(state, node) };
-    return { offer: this.#parts.offers.present(), rest };
+    const { hasHeir = false, ...floating } = floatingOf(state, this.#parts.records, node);
+    const rest = { settings, version, floating, unhealthy: whyUnhealthy(state, node) };
+    return { offer: this.#parts.offers.present(), rest, hasHeir };
   }
 
   async #renew(node: NodeRecord, member: Member, wish: Wish): Promise<void> {
@@ -181,5 +181,7 @@ export class Fleet {
 }
 
 function isSame(a: Wish | undefined, b: Wish): boolean {
-  return a !== undefined && a?.offer === b?.offer && same(a?.rest, b?.rest);
+  return (
+    a !== undefined && a?.offer === b?.offer && a?.hasHeir === b?.hasHeir && same(a?.rest, b?.rest)
+  );
 }

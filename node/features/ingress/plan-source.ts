@@ -112,7 +112,7 @@ export class PlanSource {
       return { plan: null, pairs: [...offer.pairs].filter(([digest]) => digests.includes(digest)) };
     const isHealthy = whyUnhealthy(replica.state, node) === null;
     const plan = { settings, isHealthy, thumbprint: offer.thumbprint, domains: [...offer.domains] };
-    return { plan: { ...plan, ...floatingOf(this.#records.failover()) }, pairs: [] };
+    return { plan: { ...plan, ...floatingOf(replica.state, this.#records, node) }, pairs: [] };
   }
 }
 

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
-import { domainsOf, type Failover, type IngressSettings } from "../../../state/ingress/routes.ts";
+import { domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries } from "../../../state/overlay/membership.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
@@ -38,6 +38,8 @@ export const planSchema = z.object({
   /** The floating address. With a hook, a provider routes it, so nobody announces it. */
   address: since(3, floatingAddressSchema.optional()),
   hasHook: since(3, z.literal(true).optional()),
+  /** Another healthy node could take the address. */
+  hasHeir: since(3, z.literal(true).optional()),
 });
 export interface Plan extends DataOf<typeof planSchema> {}
 
@@ -109,7 +111,21 @@ export function whyUnhealthy(state: ClusterState, node: NodeRecord): "overlay" |
   return node.leaving || node.shutdown || node.availability === "draining" ? "drain" : null;
 }
 
-export function floatingOf(failover: Failover | null): Pick<Plan, "address" | "hasHook"> {
-  const { address, hook } = failover ?? {};
-  return { ...(address && { address }), ...(hook && { hasHook: true }) };
+/** The part of a node's plan that is about the floating address. */
+export function floatingOf(
+  state: ClusterState,
+  records: Pick<IngressRecords, "settings" | "failover">,
+  node: NodeRecord,
+): Pick<Plan, "address" | "hasHook" | "hasHeir"> {
+  const { address, hook } = records.failover() ?? {};
+  const isHeir = (other: NodeRecord): boolean =>
+    other.id !== node.id &&
+    other.liveness === "ready" &&
+    runsProxy(records.settings(), other) &&
+    whyUnhealthy(state, other) === null;
+  return {
+    ...(address && { address }),
+    ...(hook && { hasHook: true }),
+    ...(address && state.nodes.values().some(isHeir) && { hasHeir: true }),
+  };
 }

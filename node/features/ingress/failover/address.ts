@@ -94,13 +94,14 @@ export class FloatingAddress {
 
   /** A node that restarts keeps the address. One that stops leaves it to any other proxy. */
   async stop(isRestart: boolean): Promise<void> {
-    if (this.#isStopping) return;
     this.#isStopping = !isRestart;
     await this.#rounds.now();
     this.#rounds.stop();
     await this.#rounds.now();
-    if (isRestart && this.#parts.hasManager())
-      await setLease(this.#folder, LEASE_S.restart).catch(() => undefined);
+    // A long lease on another node would pull the address there while the manager is away.
+    const keeps = this.report()?.state === "holds" && this.#parts.hasManager();
+    if (keeps || !isRestart)
+      await setLease(this.#folder, isRestart ? LEASE_S.restart : 0).catch(() => undefined);
   }
 
   async close(isForGood: boolean): Promise<void> {
@@ -140,7 +141,7 @@ export class FloatingAddress {
       makeOwnFolder(this.#folder);
       await writeFile(join(this.#folder, "place"), place);
     }
-    if (!isRouted) return this.#announce(address, device, plan.isHealthy);
+    if (!isRouted) return this.#announce(address, device, plan);
     if (!hasAddress(address)) await run("ip", ["address", "add", hostRoute(address), "dev", "lo"]);
     return null;
   }
@@ -157,7 +158,7 @@ export class FloatingAddress {
   async #announce(
     address: string,
     device: string,
-    isHealthy: boolean,
+    { isHealthy, hasHeir }: Plan,
   ): Promise<IngressProblem | null> {
     const [{ isServing, hasManager, proxy, log }, folder] = [this.#parts, this.#folder];
     const fitRank = isHealthy && !this.#isStopping ? RANKS.serving : RANKS.drained;
@@ -167,7 +168,7 @@ export class FloatingAddress {
     if (rank !== this.#rank) await setRank(folder, rank);
     const isLeaving = this.#rank === RANKS.serving && rank === RANKS.drained;
     this.#rank = rank;
-    if (isLeaving && hasAddress(address)) {
+    if (isLeaving && hasHeir && hasAddress(address)) {
       await leaveGently(address, basename(folder).replaceAll("-", "_"), {
         closeConnections: () => proxy.reload(),
         leave: () => endKeepalived(folder),

@@ -13,7 +13,14 @@ import { deviceOf, findNeighbour, hasAddress, routesTo } from "./network.ts";
 const ASK_MS = 8_000;
 
 export const ADDRESS_CHECK = {
-  schema: since(3, z.object({ kind: z.literal("address-check"), address: floatingAddressSchema })),
+  schema: since(
+    3,
+    z.object({
+      kind: z.literal("address-check"),
+      address: floatingAddressSchema,
+      isHeld: z.boolean(),
+    }),
+  ),
   answer: z.object({
     /** What the address is to the node. */
     role: z.enum(["own", "gateway", "subnet", "near", "far"]),
@@ -26,7 +33,7 @@ export type Sighting = DataOf<typeof ADDRESS_CHECK.answer>;
 
 export interface AddressWish {
   readonly address: string;
-  /** A provider routes it, so it need not lie on a node's network. */
+  /** A hook has a provider route it. */
   readonly isRouted: boolean;
   /** The cluster has it already. */
   readonly isHeld: boolean;
@@ -36,11 +43,11 @@ export interface AddressWish {
 export function addressCheck(
   peers: Peers,
 ): (wish: AddressWish, nodes: readonly NamedNode[]) => Promise<void> {
-  const asker = peers.question(ADDRESS_CHECK, ({ address }) => look(address));
+  const asker = peers.question(ADDRESS_CHECK, ({ address, isHeld }) => look(address, isHeld));
   return async (wish, nodes) => {
     const answers = await asker.all(
       nodes,
-      { kind: "address-check", address: wish.address },
+      { kind: "address-check", address: wish.address, isHeld: wish.isHeld },
       ASK_MS,
     );
     const seen = nodes.flatMap(({ id, name }) => {
@@ -52,8 +59,9 @@ export function addressCheck(
   };
 }
 
-async function look(address: string): Promise<Sighting> {
+async function look(address: string, isHeld: boolean): Promise<Sighting> {
   const [routes, device] = [await routesTo(address), await deviceOf(address)];
+  if (isHeld) return { role: device === null ? "far" : "near", neighbour: null };
   if (hasAddress(address)) return { role: "own", neighbour: null };
   if (routes.some(({ gateway }) => gateway === address))
     return { role: "gateway", neighbour: null };
@@ -70,8 +78,8 @@ function isEndOf(subnet: string, address: string): boolean {
   return number === first || number === first + size - 1;
 }
 
-export function refusalOf(
-  { address, isRouted, isHeld }: AddressWish,
+function refusalOf(
+  { address, isRouted }: AddressWish,
   seen: readonly (Sighting & { readonly name: string })[],
 ): OrchError | null {
   const refusal = (message: string, hint: string): OrchError =>
@@ -79,15 +87,23 @@ export function refusalOf(
   const choose = "Choose an address that no machine has, and that DHCP does not give out.";
   if (seen.length === 0)
     return refusal("cannot be checked, because no node answers", "Run `orch doctor`.");
-  for (const { name, role, neighbour } of isHeld ? [] : seen) {
+  for (const { name, role, neighbour } of seen) {
     if (role === "own") return refusal(`is an address of the node ${name}`, choose);
     if (role === "gateway") return refusal(`is the gateway of the node ${name}`, choose);
     if (role === "subnet") return refusal("stands for a whole network", choose);
-    // At a provider, the router may answer for every address.
     if (neighbour !== null && !isRouted && !seen.some((each) => each.role === "own"))
       return refusal(`is in use: the machine with the MAC address ${neighbour} has it`, choose);
   }
-  if (isRouted || seen.some(({ role }) => role !== "far")) return null;
-  const hint = "Choose a free address of the nodes' network. For a provider's address, add --hook.";
-  return refusal("is not on the network of any node", hint);
+  const isNear = seen.some(({ role }) => role === "near");
+  if (isNear !== isRouted) return null;
+  // With a hook every proxy has the address, so all would answer for it on their own network.
+  return isRouted
+    ? refusal(
+        "is on the nodes' own network, where no hook can route it",
+        "Use `--hook none` to have a proxy announce it, or `--address none` for the hook alone.",
+      )
+    : refusal(
+        "is not on the network of any node",
+        "Choose a free address of that network, or `--address none`. A provider's address needs --hook.",
+      );
 }

@@ -146,3 +146,26 @@ test("a run that hangs is stopped, and the next one waits", () => {
     failure: { count: 1, cause: expect.stringContaining("120 s") },
   });
 });
+
+test("a run on a lost node may end late, so one more follows its replacement", () => {
+  const world = new World();
+  while (world.running.length === 0) world.step();
+  world.cluster.liveness(world.running[0]?.node?.replace("id-", "") ?? "", "down");
+  world.calm();
+  expect([world.runs, world.record?.isDoubted]).toEqual([2, false]);
+});
+
+test("a run that cannot be stopped holds up the next one only for a while", () => {
+  const world = new World();
+  while (world.running.length === 0) world.step();
+  const { state } = world.cluster;
+  const failure = { cause: "It hangs", count: 1, jobs: [world.record?.job ?? ""] };
+  world.cluster.apply({ kind: "job-stop", job: failure.jobs[0] ?? "", service: null });
+  const record = world.record && { ...world.record, job: null, failure };
+  const after = (ageMs: number) =>
+    hookStep({ state, hook: HOOK, wish: world.wish, record, ageMs, index: 99 });
+  expect([after(RUN_MS - 1), after(RUN_MS)]).toMatchObject([
+    { kind: "wait" },
+    { record: { isDoubted: true } },
+  ]);
+});

@@ -38,6 +38,8 @@ export const hookRecordSchema = z.object({
   wish: wishSchema,
   /** The job of the run that is under way. */
   job: z.string().nullable(),
+  /** A run that nobody saw end may still undo a later one, so one more follows after RUN_MS. */
+  isDoubted: z.boolean(),
   /** Of the last run that has ended, unless it succeeded. `count` starts anew with each wish. */
   failure: z.object({ cause: z.string(), count: z.int(), jobs: z.array(z.string()) }).nullable(),
 });
@@ -96,12 +98,14 @@ export function wishOf(
   return { version, nodes: [...new Set([holder, ...all])].map(({ id }) => id), environment };
 }
 
-/** Where visitors reach a node: at its public addresses, or else at its first private one. */
+/** Where visitors reach a node, for IPv4 and IPv6: at its public addresses, or its first one. */
 function addressesOf({ addresses, publishAddress }: NodeRecord): readonly string[] {
   if (publishAddress && !["0.0.0.0", "::"].includes(publishAddress)) return [publishAddress];
-  const hosts = hostsOf(addresses.filter((address) => address.startsWith("/ip")));
-  const open = hosts.filter((host) => !isPrivateHost(host));
-  return open.length > 0 ? open : hosts.slice(0, 1);
+  return ["/ip4/", "/ip6/"].flatMap((family) => {
+    const hosts = hostsOf(addresses.filter((address) => address.startsWith(family)));
+    const open = hosts.filter((host) => !isPrivateHost(host));
+    return open.length > 0 ? open : hosts.slice(0, 1);
+  });
 }
 
 /** One run at a time, so that an older wish never overtakes a newer one. */
@@ -113,15 +117,17 @@ export function hookStep(facts: HookFacts): HookStep {
   if (record !== null && record.job !== null) return runStep(facts, hook, record, record.job);
   const tasks = record?.failure?.jobs.flatMap((job) => state.tasksOfJob(job)) ?? [];
   const mayRun = tasks.some((task) => task.released !== null && !isTerminal(task.state));
-  if (wish === null || mayRun) return wait();
+  if (wish === null) return wait();
+  if (mayRun && ageMs < RUN_MS) return wait(RUN_MS - ageMs);
   let failure = record?.wish.version === wish.version ? record.failure : null;
-  if (!same(record?.wish, wish)) failure &&= { ...failure, count: 0 };
-  else if (failure === null) return wait();
-  else {
-    const leftMs = backoffMs(RETRY_MS.first, failure.count - 1, RETRY_MS.last) - ageMs;
-    if (leftMs > 0) return wait(leftMs);
-  }
-  return { kind: "record", record: { wish, job: jobName(facts.index), failure } };
+  let isDoubted = mayRun || record?.isDoubted === true;
+  if (same(record?.wish, wish)) {
+    const calmMs = isDoubted ? RUN_MS : Infinity;
+    const dueMs = failure ? backoffMs(RETRY_MS.first, failure.count - 1, RETRY_MS.last) : calmMs;
+    if (ageMs < dueMs) return wait(dueMs - ageMs);
+    isDoubted &&= failure !== null;
+  } else failure &&= { ...failure, count: 0 };
+  return { kind: "record", record: { wish, job: jobName(facts.index), isDoubted, failure } };
 }
 
 function wait(waitMs: number = Infinity): HookStep {
@@ -144,7 +150,6 @@ function runStep(
   record: HookRecord,
   name: string,
 ): HookStep {
-  const fail = (cause: string): HookStep => ({ kind: "record", record: failed(record, cause) });
   if (!state.jobs.has(name)) {
     const { environment } = record.wish;
     const unchanged = { entrypoint: null, command: null, workingDir: null, user: null };
@@ -155,6 +160,11 @@ function runStep(
     messageText(taskMessage(state, task), state) || `Its task is ${task.state}`;
   const tasks = state.tasksOfJob(name);
   const started = tasks.find(({ released }) => released !== null);
+  const isDoubted = record.isDoubted || started?.state === "lost";
+  const fail = (cause: string): HookStep => ({
+    kind: "record",
+    record: failed({ ...record, isDoubted }, cause),
+  });
   if (started?.state === "complete")
     return { kind: "record", record: { ...record, job: null, failure: null } };
   const ended = (started ? [started] : tasks).find((task) => isTerminal(task.state));
@@ -171,7 +181,7 @@ function runStep(
 }
 
 /** The record after its run has failed. */
-export function failed({ wish, job, failure }: HookRecord, cause: string): HookRecord {
+export function failed({ job, failure, ...rest }: HookRecord, cause: string): HookRecord {
   const jobs = [...(failure?.jobs ?? []), ...(job === null ? [] : [job])].slice(-KEPT_FAILURES);
-  return { wish, job: null, failure: { cause, count: (failure?.count ?? 0) + 1, jobs } };
+  return { ...rest, job: null, failure: { cause, count: (failure?.count ?? 0) + 1, jobs } };
 }

@@ -83,8 +83,11 @@ export async function leaveGently(
     chain hold { type filter hook prerouting priority raw; ${header} daddr @held tcp flags & (syn | ack) == syn drop; }
   }\n`;
   const states = ["established", "syn-recv", "fin-wait-1"].flatMap((state) => ["state", state]);
+  // A connection to a published port has no socket on this machine.
+  const flows = ["-L", "-p", "tcp", "--state", "ESTABLISHED", "--dst-nat", "--orig-dst", address];
   const isQuiet = async (): Promise<boolean> =>
-    (await run("ss", ["-Htn", ...states, "src", `[${address}]`])) === "";
+    (await run("ss", ["-Htn", ...states, "src", `[${address}]`])) === "" &&
+    (await run("conntrack", flows).catch(() => "")) === "";
   // The address must move even on a machine that lacks these programs.
   await run("nft", ["-f", "-"], rules)
     .then(() => {
