@@ -18,6 +18,7 @@ import { Namespaces } from "./namespaces.ts";
 import { Nemesis } from "./nemesis.ts";
 import { orphans } from "./orphans.ts";
 import { longGaps, report, seconds } from "./report.ts";
+import { runShop } from "./shop/run.ts";
 import { keepSole, SOLE_JOB, soleVerdict, startSole } from "./sole-job.ts";
 import { type Final, violationOf } from "./verdict.ts";
 import { ChaosWatch } from "./watch.ts";
@@ -28,6 +29,7 @@ import { ChaosWatch } from "./watch.ts";
  *
  *     npm run chaos -- [--nodes 5] [--minutes 10] [--seed S] [--clients 12] [--folder DIR]
  *         [--netns] [--engines]
+ *     npm run chaos -- --shop [--minutes 10] [--seed S]     (root; see shop/run.ts)
  *
  * Nodes are killed, paused and restarted, change their addresses, join, leave, or fail forever.
  * Their clocks jump. Leadership is transferred. Clients read and write registers and change jobs.
@@ -53,6 +55,7 @@ const OPTIONS = {
   folder: { type: "string" },
   netns: { type: "boolean", default: false },
   engines: { type: "boolean", default: false },
+  shop: { type: "boolean", default: false },
 } as const;
 
 /** Additional time for the start, the healing, the tasks and the check of the history. */
@@ -64,12 +67,13 @@ const minutes = number(values.minutes, "--minutes");
 const count = number(values.nodes, "--nodes");
 const clientCount = number(values.clients, "--clients");
 if (!existsSync("/usr/bin/setpriv")) refuse("chaos needs Linux with /usr/bin/setpriv");
-if (values.engines && process.getuid?.() !== 0) refuse("--engines needs root");
+if ((values.engines || values.shop) && process.getuid?.() !== 0)
+  refuse("--engines and --shop need root");
 bound(minutes * 60_000 + SLACK_MS);
 
 let startedMs = performance.now();
 const kept = join(values.folder ?? tmpdir(), `orch-chaos-${seed}-${process.pid}`);
-process.exit(await run());
+process.exit(await (values.shop ? runShop(seed, minutes, say) : run()));
 
 interface Parts {
   readonly cluster: ProcessCluster;
