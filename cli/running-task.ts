@@ -21,9 +21,10 @@ export async function runningTasks(client: Client, text: string): Promise<readon
   throw new OrchError(fault("conflict", `${text} has no running task${why}`, hint));
 }
 
-/** Returns the first running task of those that a user names: see `runningTasks`. */
+/** Of the running tasks that a user names, returns the active one, or else the first. */
 export async function runningTask(client: Client, text: string): Promise<TaskView> {
-  const [task] = await runningTasks(client, text);
+  const tasks = await runningTasks(client, text);
+  const task = tasks.find(({ active }) => active === true) ?? tasks[0];
   if (task !== undefined) return task;
   throw new OrchError(fault("conflict", `${text} has no running task`, ""));
 }

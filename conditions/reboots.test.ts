@@ -17,9 +17,9 @@ class Reboots {
     this.power = new Power(scene);
   }
 
-  ask(names: string): void {
+  ask(names: string, isForced = false): void {
     const nodes = Array.from(names, idOf);
-    this.scene.write({ kind: "nodes-reboot", nodes, limitMs: LIMIT_MS, isForced: false });
+    this.scene.write({ kind: "nodes-reboot", nodes, limitMs: LIMIT_MS, isForced });
   }
 
   get list() {
@@ -128,6 +128,17 @@ test("a second request joins the first or is refused, and a cancel spares those 
   reboots.power.boot("b");
   reboots.scene.world.until("the end", () => reboots.phases === "done,cancelled");
   expect(reboots.power.takeOrders()).toEqual([]);
+});
+
+test("a request that would do nothing new is refused, and does not join", () => {
+  const reboots = new Reboots();
+  reboots.ask("bc");
+  expect(reboots.next()).toBe("b");
+  expect(() => reboots.ask("bc", true)).toThrow("Another reboot is under way");
+  reboots.power.boot("b");
+  expect(reboots.next()).toBe("c");
+  expect(() => reboots.ask("b")).toThrow("Another reboot is under way");
+  expect(() => reboots.ask("bc")).not.toThrow();
 });
 
 function withReplicas(): { scene: ReplicaScene; reboots: Reboots } {

@@ -34,7 +34,10 @@ export function applyReboot(
   const open = openReboots(tables);
   const index = open[0]?.reboot.index;
   if (index !== undefined) {
-    if (nodes.every(({ reboot }) => reboot?.index === index))
+    const isPart = ({ reboot }: NodeRecord): boolean =>
+      reboot?.index === index && reboot.limitMs === limitMs && reboot.isForced === isForced;
+    // A request for nodes that have had their turn is a new one.
+    if (nodes.every(isPart) && nodes.some(hasOpenReboot))
       return { kind: "done", changed: false, version: index };
     const message = `Another reboot is under way, of ${someInWords(open.map(({ name }) => name))}`;
     const hint = "Wait until it has ended, or run `orch node reboot --cancel`.";
