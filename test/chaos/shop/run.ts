@@ -52,7 +52,7 @@ async function round(shop: Shop, prng: Prng, number: number, say: Say): Promise<
   say(`${fault.name}${hasRelease ? ", during a release" : ""}`);
   let isReleased = false;
   const visits = await visitors.during(async () => {
-    const released = hasRelease && release(shop, number);
+    const released = hasRelease && release(shop, number, say);
     if (hasRelease) await delay(leadMs);
     await fault.begin();
     await visitors.served(fault.survives);
@@ -70,12 +70,13 @@ async function round(shop: Shop, prng: Prng, number: number, say: Say): Promise<
   const failed = (["page", "order", "upload"] as const).map(
     (kind) => `${outageOf(visits, kind).failed} ${kind}s`,
   );
-  const outcome = hasRelease ? `; \`orch run\` ${isReleased ? "succeeded" : "failed"}` : "";
-  say(`  of ${visits.length} visits, ${failed.join(", ")} failed${outcome}`);
+  say(`  of ${visits.length} visits, ${failed.join(", ")} failed`);
 }
 
 /** Returns whether `orch run` has succeeded. */
-async function release({ lab }: Shop, number: number): Promise<boolean> {
+async function release({ lab }: Shop, number: number, say: Say): Promise<boolean> {
   const script = `cd shop; sed -i 's|<title>.*<|<title>release ${number}<|' app/web.py; orch run`;
-  return (await lab.laptop.attempt(script)).code === 0;
+  const { code, stderr } = await lab.laptop.attempt(script);
+  say(`  \`orch run\` ${code === 0 ? "succeeded" : `failed: ${stderr.slice(-600)}`}`);
+  return code === 0;
 }
