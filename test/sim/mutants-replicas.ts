@@ -23,4 +23,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     find: "if (task.isActive !== true || task.trial !== undefined) return null;",
     replace: "return null;",
   },
+  {
+    rule: "decision 0105",
+    name: "a replica starts empty while another one is away",
+    file: "state/data/empty-start.ts",
+    find: 'if (unhealthy !== undefined) return { refusal: "unhealthy", slot: unhealthy.slot };',
+    replace: "",
+  },
 ];
