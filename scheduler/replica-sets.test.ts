@@ -4,8 +4,13 @@ import { jobSchema } from "../contract/jobs.ts";
 import { present } from "../lib/assert.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { isUp } from "../state/tasks/task.ts";
-import { jobPut } from "../test/fixtures/cluster.ts";
+import { jobPut, serviceSpec } from "../test/fixtures/cluster.ts";
 import { members, replicas, ReplicaScene } from "../test/fixtures/replica-scenes.ts";
+import { IndexedMap } from "../state/collections/indexed-map.ts";
+import { holdOn } from "../state/data/disruption.ts";
+import type { NodeId } from "../state/ids.ts";
+import type { NodeRecord } from "../state/nodes/node-record.ts";
+import { NEVER } from "../test/fixtures/scenes.ts";
 
 const STOP_FIRST = { update: { order: "stop-first", parallelism: 0 } } as const;
 const NEXT = { image: "nginx:2" } as const;
@@ -97,6 +102,63 @@ test("an update takes no replica while the machine of another one shuts down", (
   });
   scene.write(jobPut("j", members(NEXT)));
   expect(scene.watch(20_000).filter((slot) => slot !== 3)).toEqual([]);
+});
+
+test("a passive replica that has nowhere to move does not hold up the active one", () => {
+  const service = replicas({ ...STOP_FIRST, maxPerNode: 1 });
+  const scene = started(service);
+  scene.write(jobPut("j", { ...service, ...NEXT }));
+  scene.world.until("2 is updated", () => scene.replica(2).promotedAtMs !== undefined);
+  drain(scene, [2]);
+  expect(scene.outcome()).toBe("succeeded");
+});
+
+test("a replica that is reinstated, or whose machine is told to reboot, does not count", () => {
+  const times = { intervalMs: null, timeoutMs: null, startPeriodMs: null, startIntervalMs: null };
+  const scene = started(members({ health: { test: ["CMD", "pass"], retries: null, ...times } }));
+  const { state } = scene.manager.node.replica;
+  const [task, other] = [scene.replica(2), scene.replica(3)];
+  const holdWith = (changes: object, ofNodes: (id: NodeId) => object = () => ({})): unknown => {
+    const slots = new Map(state.slotsOfJob("j").get("db")).set(3, [{ ...other, ...changes }]);
+    const nodes = new IndexedMap<NodeId, NodeRecord>();
+    for (const [id, node] of state.nodes) nodes.set(id, { ...node, ...ofNodes(id) });
+    const { jobs, tasks, volumes, dataOperations, keptData, backupTargets } = state;
+    const tables = { jobs, tasks, volumes, dataOperations, keptData, backupTargets, nodes };
+    const ofJob = { tasksOfJob: () => [], slotsOfJob: () => new Map([["db", slots]]) };
+    return holdOn({ ...tables, ...ofJob, dateOffsetMs: 0 }, task)?.slot;
+  };
+  expect(holdWith({})).toBeUndefined();
+  expect(holdWith({ healthy: null, reinstatedIndex: 9 })).toBe(3);
+  expect(holdWith({}, (id) => (id === other.node ? { reboot: { phase: "rebooting" } } : {}))).toBe(
+    3,
+  );
+  expect(holdWith({}, () => ({ shutdown: { phase: "moving" } }))).toBeUndefined();
+});
+
+function withStep(image: string): readonly ServiceSpec[] {
+  const needs = { condition: "started", isRequired: true, restarts: false } as const;
+  const command = ["exit", "0"];
+  return [
+    serviceSpec("migrate", {
+      ...NEVER,
+      image,
+      command,
+      dependsOn: [{ ...needs, service: "db" }],
+    }),
+    serviceSpec("web", { dependsOn: [{ ...needs, service: "migrate", condition: "completed" }] }),
+  ];
+}
+
+test("a new step waits for the whole update of a replica set", () => {
+  const db = members({ update: { delayMs: 45_000 } });
+  const scene = new ReplicaScene();
+  expect(scene.deploy(db, ...withStep("m:1"))).toBe("succeeded");
+  scene.write(jobPut("j", { ...db, ...NEXT }, ...withStep("m:2")));
+  const hasRun = (): boolean =>
+    scene.tasks.some(({ spec, startedAtMs }) => spec.image === "m:2" && startedAtMs !== null);
+  scene.world.pass(80_000);
+  expect(hasRun()).toBe(false);
+  scene.world.until("it runs", hasRun);
 });
 
 test("a failed update goes back without touching the other replicas", () => {

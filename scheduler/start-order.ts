@@ -9,8 +9,9 @@ import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
 import { isTerminal, isUp, type Task } from "../state/tasks/task.ts";
 import { openRollout, updatesAhead } from "../state/jobs/rollout.ts";
-import { isBehindFailedStep, isCleared } from "../state/jobs/steps.ts";
+import { isBehindFailedStep, isCleared, isStep } from "../state/jobs/steps.ts";
 import { isPassive } from "../state/tasks/active.ts";
+import { isReplicaSet } from "../state/data/disruption.ts";
 
 /*
  * Services of a job that depend on others (`depends_on`). Their tasks are placed at once, so that
@@ -166,6 +167,11 @@ export function releasedAt(
   // After a reboot the worker ends the wait itself, because it may be unable to reach the manager.
   if (task.pause === "order") return null;
   if (wait.condition === "completed") return isRolledBackPast(job, task, wait) ? 0 : null;
+  // The update of a replica set takes long, and its switch would interrupt a migration.
+  const needed = job.spec.services.find(({ name }) => name === wait.service);
+  const isSwitching =
+    needed && isReplicaSet(needed) && openRollout(job, wait.service)?.state === "running";
+  if (isSwitching && isStep(job.spec, task.service)) return null;
   const hasRun = tasks.some(({ startedAtMs }) => startedAtMs !== null);
   if (!hasRun) return null;
   // An update has waited already, while the earlier task still ran.

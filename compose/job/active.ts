@@ -10,7 +10,7 @@ import { type Field, isNothing, readSection, refuse, warn } from "./reading.ts";
 import { ACTIVE } from "./sections.ts";
 
 const HINT =
-  "Write a command that succeeds only in the active replica, such as `active: curl -fs localhost:8008/primary`.";
+  "Write a command that succeeds only in the active replica, such as `active: curl -fs -m 3 localhost:8008/primary`.";
 
 /** Adds `x-orch.active`: a command, or a map with `test`. `entry` is the service in the file. */
 export function withActive(

@@ -3,7 +3,7 @@ import { parseText, problemsOf } from "../../test/fixtures/compose.ts";
 
 function file(recover: string, mount = "db:/data", top = "volumes: {db: }"): string {
   const keys = `volumes: [${mount}], deploy: {replicas: 3}, x-orch: {data: {recover: ${recover}}}`;
-  return `services:\n  db: {image: a, ${keys}}\n${top}`;
+  return `services:\n  db: {image: a, healthcheck: {test: ask}, ${keys}}\n${top}`;
 }
 
 test.each([
@@ -20,6 +20,7 @@ test.each([
 
 test.each([
   file("{start: full}"),
+  file("empty").replace("test: ask", "disable: true"),
   file("{start: empty, max_age: 1h}"),
   file("empty", ""),
   file("empty", "/srv/db:/data"),

@@ -82,6 +82,8 @@ export function checkEmptyStart(
     );
   else if (copied !== undefined)
     refusal(`contradicts the recover of ${labelOf(copied.mount)}`, "Remove one of the two.");
+  else if (service.health === null || service.health.test?.[0] === "NONE")
+    refusal("needs a healthcheck", "Add one that passes only when the replica has all data.");
   else if (service.replicas === 1)
     warn(
       reading,

@@ -54,16 +54,27 @@ test("a service that needs a healthy one waits for its active task, but a deploy
   scene.world.until("it starts", () => app() === "running");
 });
 
-test.each([1, 2])("a lost primary leaves the name, and returns only if it passes: %i", (next) => {
+test.each([1, 2])("a lost primary keeps the name until slot %i is active", (next) => {
   const scene = started();
   const [lost, other, { id }] = [scene.placeOf(1), scene.placeOf(2), scene.replica(1)];
   scene.primary = null;
   scene.lose(lost);
-  expect(scene.behindName(other)).toEqual([]);
+  expect([scene.behindName(other), scene.behindName(other, lost)]).toEqual([[1], []]);
   scene.primary = next;
   scene.revive(lost);
   expect(scene.replica(1).id).toBe(id);
   expect(scene.behindName(other)).toEqual([next]);
+});
+
+test("a lost primary does not get the name back once another task was active", () => {
+  const scene = started();
+  const other = scene.placeOf(2);
+  scene.lose(scene.placeOf(1));
+  for (const primary of [2, null]) {
+    scene.primary = primary;
+    scene.world.pass(2_000);
+    expect(scene.behindName(other)).toEqual(primary === null ? [] : [primary]);
+  }
 });
 
 test("a task that starts again is passive until it has passed anew", () => {

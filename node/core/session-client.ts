@@ -265,7 +265,8 @@ export class SessionClient {
     this.#beatAtMs = 0;
     // The manager ignores reports about lost tasks, and may have reinstated them only now.
     for (const report of update.full ? this.#context.reports() : [])
-      if (report.isActive) this.#unsent.set(report.task, report);
+      if (report.isActive || (update.featureLevel >= 3 && report.healthy !== null))
+        this.#unsent.set(report.task, report);
     if (update.featureLevel > this.#featureLevel) {
       // The next tick opens another session, with the facts that the lower level has left out.
       if (newerPart(nodeFactsSchema, this.#facts, this.#featureLevel) !== null)

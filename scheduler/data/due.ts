@@ -22,7 +22,7 @@ import { nameOfVolume } from "../../state/indexes.ts";
 import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { automaticPoints } from "./recovery.ts";
 import { otherMachines } from "./targets.ts";
-import { dueEmptyStarts } from "./empty-starts.ts";
+import { dueEmptyStarts, type Witness } from "./empty-starts.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
@@ -33,9 +33,9 @@ const REST_MS = 5_000;
 type Due = CommandOf<"data-request" | "backup-round" | "start-empty">;
 
 /** Yields the copies, recoveries and backups that the users' settings ask for now. */
-export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
+export function* dueRequests(state: ClusterState, now: Millis, witness?: Witness): Iterable<Due> {
   yield* dueFor(state, copiedRecords(state), now);
-  yield* dueEmptyStarts(state, now);
+  yield* dueEmptyStarts(state, now, witness);
   for (const target of state.backupTargets.values())
     if (!target.restoring) yield* dueBackups(state, target, now);
 }

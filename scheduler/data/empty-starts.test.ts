@@ -39,6 +39,18 @@ test("after the delay, a replica starts empty on a free node, and its old data i
   expect(kept[0]?.dropped).toBeUndefined();
 });
 
+test("a new manager waits for the whole delay, because all machines may have been off", () => {
+  const scene = started("bcde");
+  const before = owners(scene);
+  scene.lose(scene.placeOf(3));
+  scene.kill("a");
+  scene.world.pass(120_000);
+  scene.revive("a");
+  scene.world.pass(30_000);
+  expect(owners(scene)).toBe(before);
+  scene.world.until("it runs", () => isUp(scene.replica(3)));
+});
+
 test("without a free node, the replica keeps its data and returns with its machine", () => {
   const scene = started("bcd");
   const lost = scene.placeOf(3);

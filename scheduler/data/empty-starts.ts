@@ -7,18 +7,35 @@ import { mayBegin, replicaOn } from "../../state/data/verdict.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { misfitOn } from "./targets.ts";
+import { otherReplicas } from "../../state/data/disruption.ts";
+import type { Task } from "../../state/tasks/task.ts";
+
+/** What the manager has seen itself. After an outage, the state's times and tasks are stale. */
+export interface Witness {
+  readonly managedMs: number;
+  readonly isSeen: (task: Task) => boolean;
+}
 
 /** Yields a command for each replica with `recover: empty` that should give up its data now. */
 export function* dueEmptyStarts(
   state: ClusterState,
   now: Millis,
-  jobs: readonly Job[] = state.jobs.where(startsEmpty, "yes"),
+  witness?: Witness,
 ): Iterable<CommandOf<"start-empty">> {
-  for (const job of jobs)
+  for (const job of state.jobs.where(startsEmpty, "yes"))
     for (const service of job.spec.services)
       for (const slot of state.slotsOfJob(job.name).get(service.name)?.keys() ?? []) {
         const start = emptyStartOf(state, { job, service, slot });
-        if (start && "atMs" in start && start.atMs <= now && hasFreeNode(state, start.dataset))
+        if (start === null || "refusal" in start || now < start.atMs) continue;
+        // A removed node has no delay.
+        const waitMs = start.atMs === 0 ? 0 : (service.startsEmptyAfterMs ?? 0);
+        const isSure =
+          witness === undefined ||
+          (witness.managedMs >= waitMs &&
+            otherReplicas(state, job, service, slot).every(
+              ({ current }) => current && witness.isSeen(current),
+            ));
+        if (isSure && hasFreeNode(state, start.dataset))
           yield { kind: "start-empty", job: job.name, service: service.name, slot };
       }
 }

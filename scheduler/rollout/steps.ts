@@ -455,7 +455,8 @@ export function hasNoPlace({
 
 /** The order of turns. Tasks that are not up come first, because nobody misses them. */
 function rank({ current }: Slot): number {
-  if (isIdle(current)) return 3;
+  if (isIdle(current)) return 4;
   if (!isUp(current)) return 0;
+  if (current.isActive) return 3;
   return current.moving === undefined ? 2 : 1;
 }

@@ -39,7 +39,9 @@ export function holdOn(
   const job = state.jobs.get(task.job);
   const service = job?.spec.services.find(({ name }) => name === task.service);
   if (job === undefined || service === undefined || !isReplicaSet(service)) return null;
-  if (!mayServe(task)) return null;
+  // A task cannot stay on a machine that shuts down.
+  const isDoomed = task.node !== null && state.nodes.get(task.node)?.shutdown !== undefined;
+  if (isDoomed || !mayServe(task)) return null;
   const others = otherReplicas(state, job, service, task.slot);
   const unhealthy = others.find(({ isHealthy }) => !isHealthy);
   if (unhealthy !== undefined) return { code: "unhealthy", slot: unhealthy.slot };
@@ -101,6 +103,10 @@ function works(state: DataState, job: Job, task: Task | undefined): boolean {
   if (task === undefined || task.node === null || !isUp(task) || task.pause !== null) return false;
   const node = state.nodes.get(task.node);
   if (isUnknown(task, node) || node?.shutdown !== undefined) return false;
+  if (node?.reboot?.phase === "rebooting") return false;
+  // A task that was lost comes back without the result of its health check.
+  const [check = "NONE"] = task.spec.health?.test ?? [];
+  if (check !== "NONE" && task.healthy === null && task.reinstatedIndex !== null) return false;
   return task.trial === undefined || isOutdated(job, task);
 }
 
@@ -109,7 +115,8 @@ function isAboutToGo(state: DataState, task: Task): boolean {
   const job = state.jobs.get(task.job);
   if (job && isOutdated(job, task) && mayAdvance(openRollout(job, task.service), task.slot))
     return true;
-  if (task.moving !== undefined && task.moveFailure === undefined) return true;
+  // A task that should move may have nowhere to go. If it has, its turn comes first anyway.
+  if (state.slotsOfJob(task.job).get(task.service)?.get(task.slot)?.some(isSuccessor)) return true;
   if (task.node !== null && state.nodes.get(task.node)?.emptyByMs !== undefined) return true;
   const records = recordsOfTask((key) => state.volumes.get(key), task);
   return operationsOn(state, records).some((each) => isOpen(each) && each.request.kind === "move");

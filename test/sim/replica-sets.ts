@@ -86,6 +86,7 @@ function checkStops(state: ClusterState, set: Before, index: number): void {
     if (old.slot > service.replicas || slot.some(serves)) continue;
     const node = old.node === null ? undefined : state.nodes.get(old.node);
     if (node?.engineLostAtMs !== null || state.timeMs >= (node.emptyByMs ?? Infinity)) continue;
+    if (node.shutdown !== undefined) continue;
     const gap = gapBeside(state, set, old.slot);
     if (gap !== undefined)
       throw new Violation(

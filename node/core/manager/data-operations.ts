@@ -10,6 +10,7 @@ import { causeOf } from "../views/reason.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
+import type { Witness } from "../../../scheduler/data/empty-starts.ts";
 
 /** How often deadlines are checked. Schedules are checked less often the more data there is. */
 const LOOK_MS = 1_000;
@@ -51,7 +52,11 @@ export class DataOperations implements ManagerPart {
     this.#dueAtMs = now + LOOK_MS + LOOK_MS_PER_VOLUME * state.volumes.size;
     for (const [key, untilMs] of this.#blockedUntilMs)
       if (untilMs <= now) this.#blockedUntilMs.delete(key);
-    for (const command of dueRequests(state, clock.at(now)))
+    const witness: Witness = {
+      managedMs: now - this.#sessions.evidence(this.#context.self).managesSinceMs,
+      isSeen: ({ node, id }) => node !== null && this.#sessions.isRunning(node, id),
+    };
+    for (const command of dueRequests(state, clock.at(now), witness))
       this.#propose(JSON.stringify(command), command, now);
   }
 

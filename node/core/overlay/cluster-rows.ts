@@ -128,6 +128,14 @@ export class ClusterRows {
     ];
     for (const { id, address } of related) if (address !== null) this.#tasks.add(id);
     for (const { task } of known) this.#tasks.add(task);
+    // The role of a lost task depends on the other tasks of its service.
+    const withRoles = [...this.#tasks].flatMap((id) => {
+      const task = state.tasks.get(id);
+      return task?.spec.active === undefined ? [] : `${task.job}.${task.service}`;
+    });
+    for (const key of new Set(withRoles))
+      for (const row of directory.endpointsOf(key))
+        if (row.state === "unknown") this.#tasks.add(row.task);
     const tasks = [...this.#tasks];
     for (const noted of [this.#nodes, this.#jobs, this.#tasks]) noted.clear();
     const endpoints = tasks.flatMap(

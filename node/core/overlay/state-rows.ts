@@ -116,8 +116,22 @@ export function endpointRow(
     ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),
     ...(externalLinks === undefined ? {} : { links: externalLinks }),
     ...routePorts(spec, heir ?? service),
-    ...(spec.active && { role: task.isActive && node.liveness === "ready" ? "active" : "passive" }),
+    ...(spec.active && { role: roleOf(task, cluster) }),
   };
+}
+
+/**
+ * If only orch has ended on the machine of a primary, that goes on working, and no other replica
+ * takes over. So a task that was active when it was lost keeps its role until another one gets it.
+ */
+function roleOf(task: Task, cluster: ClusterState): NonNullable<EndpointRow["role"]> {
+  const { job, service, isActive, activeUntilMs, finishedAtMs } = task;
+  if (task.state !== "lost") return isActive ? "active" : "passive";
+  if (activeUntilMs !== finishedAtMs) return "passive";
+  const others = [...(cluster.slotsOfJob(job).get(service)?.values() ?? [])].flat();
+  const hasTakenOver = (other: Task): boolean =>
+    other.isActive === true || (other.activeUntilMs ?? 0) > activeUntilMs;
+  return others.some(hasTakenOver) ? "passive" : "active";
 }
 
 /** An update may change the image and its port together. A port that changes alone is a fix. */
