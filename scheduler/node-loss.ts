@@ -188,7 +188,7 @@ class Rehearsal {
       ({ task }) => this.#serviceOf(task)?.startsEmptyAfterMs !== undefined,
     );
     const jobs = state.jobs.inOrder(new Set(replicas.map(({ task }) => task.job)));
-    for (const command of dueEmptyStarts(state, now, jobs)) this.#apply(command);
+    for (const command of dueEmptyStarts(state, now, { jobs })) this.#apply(command);
     this.#visitsLeft -= replicas.length * state.nodes.size;
     for (let before = ""; before !== state.hash() && this.#visitsLeft > 0;) {
       before = state.hash();

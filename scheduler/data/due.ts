@@ -35,7 +35,7 @@ type Due = CommandOf<"data-request" | "backup-round" | "start-empty">;
 /** Yields the copies, recoveries and backups that the users' settings ask for now. */
 export function* dueRequests(state: ClusterState, now: Millis, witness?: Witness): Iterable<Due> {
   yield* dueFor(state, copiedRecords(state), now);
-  yield* dueEmptyStarts(state, now, witness);
+  yield* dueEmptyStarts(state, now, { witness });
   for (const target of state.backupTargets.values())
     if (!target.restoring) yield* dueBackups(state, target, now);
 }

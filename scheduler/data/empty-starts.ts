@@ -20,9 +20,12 @@ export interface Witness {
 export function* dueEmptyStarts(
   state: ClusterState,
   now: Millis,
-  witness?: Witness,
+  {
+    witness,
+    jobs = state.jobs.where(startsEmpty, "yes"),
+  }: { readonly witness?: Witness | undefined; readonly jobs?: readonly Job[] },
 ): Iterable<CommandOf<"start-empty">> {
-  for (const job of state.jobs.where(startsEmpty, "yes"))
+  for (const job of jobs)
     for (const service of job.spec.services)
       for (const slot of state.slotsOfJob(job.name).get(service.name)?.keys() ?? []) {
         const start = emptyStartOf(state, { job, service, slot });

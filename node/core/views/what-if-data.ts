@@ -147,6 +147,8 @@ export class DataAtStake {
     );
     if (isOdd || record.anonymous || service.protection?.some(({ recover }) => recover))
       return null;
+    // `recover: empty` needs a health check, which only the user can write.
+    if (service.health === null || service.health.test?.[0] === "NONE") return null;
     const edits = [serviceEdit(job, service, "x-orch: {data: {recover: empty}}")];
     return { purpose: "If each replica has all data, say so", edits, arguments: null };
   }
