@@ -1,4 +1,3 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { TaskView } from "../../contract/tasks.ts";
 import type { WhatIfView } from "../../contract/what-if.ts";
 import type { Server } from "../../test/fixtures/servers/server.ts";
@@ -13,8 +12,8 @@ type Fault = (typeof FAULTS)[number];
 
 const GOAL_S = { pages: 4, orders: 30 } as const;
 const KINDS: readonly Visit["kind"][] = ["page", "order"];
-/** A fault lasts this long after the shop serves again, so that a late failure shows. */
-const STAY_MS = 5_000;
+/** A fault lasts for so many visits after the shop serves again, so that a late failure shows. */
+const STAY_VISITS = 20;
 /** After a recovery, these wait for a person. */
 const BEARABLE = ["data-returned", "data-replaced"];
 
@@ -42,7 +41,7 @@ export async function measure(
     else if (fault === "cut") server.cut();
     else await server.powerOff();
     await Promise.all([visitors.served(KINDS), peers?.served(["page"])]);
-    await delay(STAY_MS);
+    await visitors.further(STAY_VISITS);
     await visitors.served(KINDS);
     uploads = (await visitors.visit("upload")).status === 201 ? "work" : "fail";
   };

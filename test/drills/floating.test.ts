@@ -118,6 +118,7 @@ test(
 
 test("it leaves a machine that loses power, and does not return to it", SLOW, async () => {
   const holder = await settled();
+  expect(await sh(`orch status --what-if ${holder.name}`)).toContain("nothing stops");
   await holder.powerOff();
   await served();
   const next = await holders();

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from "node:timers/promises";
 import { messageOf } from "../../../lib/errors.ts";
 import { Prng } from "../../../lib/prng.ts";
 import { Lab } from "../../fixtures/servers/lab.ts";
@@ -14,7 +13,8 @@ import { drawFault } from "./faults.ts";
 
 const DISK_MIB = 6_000;
 const RELEASE_PER_MILLE = 400;
-const STAY_MS = { least: 2_000, most: 20_000 } as const;
+/** At most so many visits pass between a release and its fault, and again before the fault ends. */
+const MOST_VISITS = 80;
 /** A release that a fault has hit may stay rolled back. */
 const BEARABLE = ["update-rolled-back", "update-paused", "step-failed"];
 
@@ -46,17 +46,17 @@ async function round(shop: Shop, prng: Prng, number: number, say: Say): Promise<
   const { visitors } = shop;
   const fault = drawFault(shop, prng);
   const hasRelease = prng.chance(RELEASE_PER_MILLE) || fault.name === "nothing fails";
-  const [leadMs, stayMs] = [prng.below(STAY_MS.most), prng.between(STAY_MS.least, STAY_MS.most)];
+  const [lead, stay] = [prng.below(MOST_VISITS), prng.below(MOST_VISITS)];
   // This only paces the faults. Two at once would be more than the shop promises to survive.
   await untilWell(shop, BEARABLE);
   say(`${fault.name}${hasRelease ? ", during a release" : ""}`);
   let isReleased = false;
   const visits = await visitors.during(async () => {
     const released = hasRelease && release(shop, number, say);
-    if (hasRelease) await delay(leadMs);
+    if (hasRelease) await visitors.further(lead);
     await fault.begin();
     await visitors.served(fault.survives);
-    await delay(stayMs);
+    await visitors.further(stay);
     await visitors.served(fault.survives);
     await fault.end();
     isReleased = await released;
