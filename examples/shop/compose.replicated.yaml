@@ -12,7 +12,10 @@ services:
   uploads: { extends: { file: compose.yaml, service: uploads } }
   worker: { extends: { file: compose.yaml, service: worker } }
   nightly: { extends: { file: compose.yaml, service: nightly } }
-  migrate: { extends: { file: compose.yaml, service: migrate } }
+  migrate:
+    extends: { file: compose.yaml, service: migrate }
+    # The primary may change during a migration, for example if this run updates the database too.
+    restart: on-failure:3
 
 volumes:
   uploads:

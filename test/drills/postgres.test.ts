@@ -1,0 +1,126 @@
+import { expect, test } from "vitest";
+import type { Server } from "../fixtures/servers/server.ts";
+import { testLab } from "../fixtures/servers/test-lab.ts";
+import { Operator } from "../fixtures/shop/operator.ts";
+import { isConfirmed, longestGapMs, Visitors } from "../fixtures/shop/visitors.ts";
+
+/* The shop with examples/postgres, judged by what its visitors get. The tests run in order. */
+
+const lab = await testLab({ servers: 4 });
+const operator = await Operator.arrive(lab, { isReplicated: true });
+const [first, spare] = [lab.servers.slice(0, 3), lab.server(4)];
+const visitors = new Visitors(lab.laptop, first);
+const SLOW = { timeout: 600_000 };
+const SOON = { timeout: 240_000, interval: 1000 };
+const ALL_KEPT = { lost: [], doubled: [], damaged: [] };
+const EXAMPLE = "../postgres/compose.yaml";
+
+/** Runs a program in a service's container on this server. */
+function inside(server: Server, service: string, command: string): Promise<string> {
+  return server.sh(
+    `docker exec "$(docker ps --quiet --filter 'name=shop_${service}\\.')" ${command}`,
+  );
+}
+
+/** What each replica on these servers says that it does, in alphabetical order. */
+async function roles(servers: readonly Server[]): Promise<readonly string[]> {
+  const query = `SELECT CASE WHEN pg_is_in_recovery()
+    THEN (SELECT status FROM pg_stat_wal_receiver) ELSE 'primary' END`;
+  const ask = (server: Server) => inside(server, "db", `psql -Atc "${query}"`).catch(String);
+  return (await Promise.all(servers.map(ask))).toSorted();
+}
+
+async function healthyNodes(service: string): Promise<ReadonlySet<string | null>> {
+  const tasks = await operator.tasks(service);
+  return new Set(tasks.filter(({ healthy }) => healthy).map(({ nodeName }) => nodeName));
+}
+
+/** Waits until these servers could lose any one of them again. */
+async function whole(servers: readonly Server[]): Promise<void> {
+  await expect.poll(() => roles(servers), SOON).toEqual(["primary", "streaming", "streaming"]);
+  for (const service of ["db", "db-etcd"])
+    await expect
+      .poll(() => healthyNodes(service), SOON)
+      .toEqual(new Set(servers.map(({ name }) => name)));
+}
+
+/** Visitors order before, during and after `work`. Prints the longest time without an order. */
+async function whileSelling(what: string, work: () => Promise<void>): Promise<void> {
+  const visits = await visitors.during(async () => {
+    await visitors.served();
+    await work();
+    await visitors.served();
+  });
+  const seconds = (longestGapMs(visits, "order") / 1000).toFixed(1);
+  process.stderr.write(`${what}: ${seconds} s without orders\n`);
+}
+
+/** Each new primary begins a new timeline. */
+async function timeline(): Promise<number> {
+  const status = await inside(await operator.serverOf("db"), "db", "curl -s localhost:8008");
+  return JSON.parse(status).timeline;
+}
+
+test("three empty replicas become one database, and the shop takes orders", SLOW, async () => {
+  await operator.sh("orch node add root@s1 root@s2 root@s3");
+  await operator.sh("orch ingress enable --install --internal-ca");
+  expect(await operator.sh("orch run")).not.toMatch(/warning/i);
+  await operator.sh("orch cert ca >/root/root.crt");
+  const visits = await visitors.during(() => visitors.served());
+  expect(visits.filter((visit) => !isConfirmed(visit))).toEqual([]);
+  expect(await roles(first)).toEqual(["primary", "streaming", "streaming"]);
+});
+
+test("the application can neither reach etcd nor give Patroni orders", SLOW, async () => {
+  const [etcd] = await operator.tasks("db-etcd");
+  const curl = "curl --silent --max-time 3 --output /dev/null --write-out '%{http_code}'";
+  const status = async (service: string, request: string) =>
+    inside(await operator.serverOf(service), service, `${curl} ${request} || true`);
+  expect(await status("db", `${etcd?.address}:2379/version`)).toBe("200");
+  expect(await status("worker", `${etcd?.address}:2379/version`)).toBe("000");
+  expect(await status("worker", "db:8008/restart --data {}")).toBe("401");
+});
+
+test.for([
+  ["loses power", (each: Server) => each.powerOff(), (each: Server) => each.powerOn()],
+  ["is cut off", (each: Server) => each.cut(), (each: Server) => each.heal()],
+] as const)("the primary's machine %s, and returns", SLOW, async ([fault, begin, end]) => {
+  const server = await operator.serverOf("db");
+  await whileSelling(`The primary's machine ${fault}`, async () => {
+    await begin(server);
+    visitors.servers = first.filter((each) => each !== server);
+    await visitors.served(["order"]);
+    await end(server);
+    await whole(first);
+    visitors.servers = first;
+  });
+  expect(await visitors.audit()).toEqual(ALL_KEPT);
+});
+
+test("an update of the database and the shop changes the primary once", SLOW, async () => {
+  const before = await timeline();
+  await operator.sh(`echo "ALTER TABLE orders ADD note text" >app/migrations/002-note.sql
+    sed -i 's/keep_size: 4GB/keep_size: 5GB/; s/retention", "1h/retention", "2h/' ${EXAMPLE}`);
+  await whileSelling("An update", async () => void (await operator.sh("orch run")));
+  expect(await visitors.audit()).toEqual(ALL_KEPT);
+  expect(await timeline()).toBe(before + 1);
+  for (const server of first)
+    expect(await inside(server, "db", "psql -Atc 'SHOW max_slot_wal_keep_size'")).toBe("5GB");
+  expect((await visitors.list("/orders")).at(0)).toMatchObject({ note: null });
+});
+
+test("the primary's machine never returns, and a spare takes its replicas", SLOW, async () => {
+  await operator.sh(`orch node add root@s4; orch volume move shop_uploads s4
+    sed -i 's/after: 10m/after: 10s/' ${EXAMPLE}; orch run`);
+  const server = await operator.serverOf("db");
+  const others = first.filter((each) => each !== server);
+  await whileSelling("The primary's machine never returns", async () => {
+    await server.powerOff();
+    visitors.servers = others;
+    await whole([...others, spare]);
+  });
+  expect(await visitors.audit()).toEqual(ALL_KEPT);
+  const count = "psql -Atc 'SELECT count(*) FROM orders'";
+  const { length } = await visitors.list("/orders");
+  await expect.poll(() => inside(spare, "db", count), SOON).toBe(String(length));
+});
