@@ -55,7 +55,7 @@ services:
       data: *data
       # curl alone would pass as soon as a standby has won the election, before it can write.
       active: >-
-        curl -fs localhost:8008/primary | grep -q '"role": "primary"'
+        curl -fs -m 4 localhost:8008/primary | grep -q '"role": "primary"'
 
   # Patroni elects the primary here. etcd has no password, so only `db` shares its network.
   db-etcd:

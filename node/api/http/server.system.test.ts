@@ -11,7 +11,7 @@ import { database, DataScene } from "../../../test/fixtures/data-scenes.ts";
 import { withOldFields } from "../../../lib/old-names.ts";
 import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../../lib/errors.ts";
 import { type Answer, shapeOf } from "../../../contract/route.ts";
-import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { idOf, jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { ADMIN_TOKEN, ApiServer } from "../../../test/fixtures/api-server.ts";
 import { ingressView } from "../../../test/fixtures/views.ts";
 import { newLeaf, newRoot } from "../../features/ingress/certificates/signing.ts";
@@ -225,7 +225,7 @@ test("every answer matches its schema in the document", async () => {
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");
   const rest = ROUTES.filter(
-    (route) => !(route.id in DATA_EXAMPLES) && !NEED_A_REPOSITORY.has(route.id),
+    (route) => !(route.id in LEVEL_3_EXAMPLES) && !NEED_A_REPOSITORY.has(route.id),
   );
   for (const route of rest.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
     const named = route.path.replace(/(nodes|why-not).{\w+}/, "$1/a").replace("{name}", "shop");
@@ -235,7 +235,7 @@ test("every answer matches its schema in the document", async () => {
 });
 
 /** The bodies, in an order in which the requests succeed. */
-const DATA_EXAMPLES: Record<string, unknown> = {
+const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   copyVolume: {},
   moveVolume: { node: "c" },
   planRecovery: undefined,
@@ -254,6 +254,12 @@ const DATA_EXAMPLES: Record<string, unknown> = {
   pruneVolumeData: { kept: [] },
   listBackupTargets: undefined,
   removeBackupTarget: undefined,
+  putFailover: { address: null, hook: null },
+  planReboots: undefined,
+  rebootNodes: { nodes: ["c"], force: true, limitMs: 600_000 },
+  listReboots: undefined,
+  cancelReboots: {},
+  getWhatIf: undefined,
 };
 /** test/system/backups.test.ts and the drill `offsite` call these. */
 const NEED_A_REPOSITORY = new Set([
@@ -263,8 +269,9 @@ const NEED_A_REPOSITORY = new Set([
   "restoreCluster",
 ]);
 
-test("every answer about data matches its schema in the document", async () => {
+test("every answer of feature level 3 matches its schema in the document", async () => {
   const scene = new DataScene().startOnB(database({ copies: 1 }));
+  scene.world.machines.get(idOf("c"))?.deliver({ kind: "new-facts", facts: { bootId: "first" } });
   const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
   scene.write({
     kind: "backup-target-put",
@@ -272,7 +279,8 @@ test("every answer about data matches its schema in the document", async () => {
   });
   await server.stop();
   server = await ApiServer.of(scene.world, scene.a);
-  for (const [id, body] of Object.entries(DATA_EXAMPLES)) {
+  server.backend.featureLevel = 3;
+  for (const [id, body] of Object.entries(LEVEL_3_EXAMPLES)) {
     const route = present(
       ROUTES.find((each) => each.id === id),
       "it is a route",
