@@ -9,12 +9,14 @@ import { parseJson } from "../../lib/json.ts";
 import { feed } from "../channel/input.ts";
 import { connectPort, joinSocket } from "../channel/tcp.ts";
 import type { ChannelRequest } from "../engine.ts";
-import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
+import { CALL_MS, isPaused, statusOf, textOf, withTimeout } from "./client.ts";
 import { signalCommand } from "./exec-signal.ts";
 import { connectInner } from "./inner-port.ts";
 
 /** How often to poll for a command's exit after its output has ended. */
 const EXIT_MS = 20;
+/** Twice the default of `max_pause`. */
+const PAUSE_MS = { longest: 10_000, look: 100 } as const;
 const HEADER_BYTES = 8;
 const STDERR = 2;
 /** These bits of a file's mode, as Go writes it, say that it is a folder or a symbolic link. */
@@ -44,6 +46,21 @@ export function openChannel(
   }
 }
 
+/** A copy or backup pauses a container at a moment that the user cannot know. */
+async function outlastingPause<Result>(
+  signal: AbortSignal,
+  call: (limit: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  for (const endMs = performance.now() + PAUSE_MS.longest; ;) {
+    try {
+      return await withTimeout(CALL_MS, call);
+    } catch (error) {
+      if (!isPaused(error) || performance.now() >= endMs) throw error;
+      await delay(PAUSE_MS.look, undefined, { signal });
+    }
+  }
+}
+
 async function* exec(
   container: Docker.Container,
   request: Extract<ChannelRequest, { kind: "exec" }>,
@@ -52,7 +69,7 @@ async function* exec(
 ): Output {
   const { command, environment, user, workingDir, terminal } = request;
   const hasTerminal = terminal !== null;
-  const running = await withTimeout(CALL_MS, (abortSignal) =>
+  const running = await outlastingPause(signal, (abortSignal) =>
     container.exec({
       Cmd: [...command],
       Env: [...environment],
