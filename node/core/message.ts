@@ -186,7 +186,7 @@ export interface AssignmentUpdate {
   readonly overlay?: OverlayUpdate | undefined;
   /** All orders about data. Absent if they are unchanged, or if a full update has none. */
   readonly data?: readonly DataOrder[] | undefined;
-  /** Set if the node's machine shuts down, and no more of its tasks will move. */
+  /** Set during a shutdown, once the manager has stopped moving this node's tasks. */
   readonly isHandedOver?: true | undefined;
   /** Tells the node to reboot its machine, if this is still the id of its boot. */
   readonly rebootOf?: string | undefined;

@@ -18,7 +18,7 @@ export function waitsForBoot(job: Job, { hasVolumes, service }: Task): boolean {
   return hasVolumes === true || wanted?.replaceAfterMs !== undefined;
 }
 
-/** Whether a machine that shuts down has no more reason, or no more time, to wait for moves. */
+/** Whether a shutdown may go on, because no task can still move or HANDOVER_MS have passed. */
 export function hasHandedOver(state: ClusterState, node: NodeRecord, now: Millis): boolean {
   if (now >= (node.shutdown?.sinceMs ?? 0) + HANDOVER_MS) return true;
   let pool: NodePool | null = null;
