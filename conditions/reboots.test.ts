@@ -77,6 +77,41 @@ test("the plan names the services that pause", () => {
 });
 
 test.for([
+  [{}, []],
+  [{ update: { order: "stop-first" } }, ["it stops before its replacement starts"]],
+  [{ partition: "at-most-one" }, ["it stops before its replacement starts"]],
+] as const)("the plan agrees with the shutdown about a task with %j", ([keys, reasons]) => {
+  const { scene, power } = new Reboots();
+  expect(scene.deploy(serviceSpec("web", keys))).toBe("succeeded");
+  const plan = rebootPlanSchema.array().parse(scene.read({ kind: "reboot-plan" }));
+  expect(plan.flatMap(({ pauses }) => pauses.map(({ reason }) => reason))).toEqual(reasons);
+  let hasPaused = false;
+  power.shutDown(power.places("web"), () => (hasPaused ||= power.places("web") === ""));
+  expect(hasPaused).toBe(reasons.length > 0);
+});
+
+test("the reboot of the only voter pauses `at-most-one` tasks on other nodes", () => {
+  const reboots = new Reboots(new Scene("b"));
+  const constraints = [{ attribute: "node.name", operator: "==", value: "b" }] as const;
+  reboots.scene.deploy(serviceSpec("db", { partition: "at-most-one", constraints }));
+  expect(reboots.plan[0]?.pauses.map(({ service }) => service)).toEqual(["j.db"]);
+});
+
+test("a slow boot succeeds although the node's first session has no boot id", () => {
+  const reboots = new Reboots();
+  const { scene, power } = reboots;
+  reboots.ask("b");
+  expect(reboots.next()).toBe("b");
+  scene.world.pass(110_000);
+  power.boot("b", false);
+  power.machine("b").deliver({ kind: "new-facts", facts: { bootId: undefined } });
+  scene.world.pass(10_000);
+  power.machine("b").deliver({ kind: "new-facts", facts: { bootId: "second" } });
+  scene.world.pass(20_000);
+  expect(reboots.phases).toBe("done");
+});
+
+test.for([
   ["its machine is not back", () => undefined],
   ["its machine has not begun to shut down", ({ power }: Reboots) => power.boot("b", false)],
   [
@@ -120,14 +155,24 @@ test("the only voter needs force, and a node without the unit cannot reboot", ()
 test("a second request joins the first or is refused, and a cancel spares those that wait", () => {
   const reboots = new Reboots();
   reboots.ask("bc");
-  expect(reboots.next()).toBe("b");
+  reboots.scene.world.until("an order", () => reboots.power.takeOrders().includes("b"));
   reboots.ask("cb");
   expect(() => reboots.ask("a")).toThrow("Another reboot is under way");
   reboots.scene.write({ kind: "reboot-cancel" });
   expect(() => reboots.ask("a")).toThrow("Another reboot is under way");
+  reboots.power.shutDown("b");
   reboots.power.boot("b");
   reboots.scene.world.until("the end", () => reboots.phases === "done,cancelled");
   expect(reboots.power.takeOrders()).toEqual([]);
+});
+
+test("a cancel ends the wait for a machine that hangs in its boot", () => {
+  const reboots = new Reboots(new Scene("bc"));
+  reboots.ask("b");
+  expect(reboots.next()).toBe("b");
+  reboots.scene.write({ kind: "reboot-cancel" });
+  reboots.ask("c", true);
+  expect(reboots.next()).toBe("c");
 });
 
 test("a request that would do nothing new is refused, and does not join", () => {
@@ -168,6 +213,7 @@ test("no second replica goes while one is missing, even by force", () => {
   scene.world.pass(20_000);
   expect(reboots.power.takeOrders()).toEqual([]);
   expect(reboots.list[0]?.message).toContain("only one replica may be away");
+  expect(reboots.plan[2]?.delay).toBe(reboots.list[0]?.message);
   reboots.power.boot("d");
   expect(reboots.next()).toBe("c");
 });

@@ -71,6 +71,8 @@ export function nextRebootStep(
   if (node.lastBootId !== bootId) return enter({ phase: "booted", known });
   if (isAway(facts, node)) return waitFor("its machine is not back", sinceMs);
   if (node.shutdown !== undefined) return waitFor("it hands over its tasks", sinceMs);
+  // A node tells its boot id only when it has learned the cluster's feature level.
+  if (node.bootId === undefined) return waitFor("it has not told its boot id", sinceMs);
   return waitFor("its machine has not begun to shut down", sinceMs, Math.min(limitMs, OBEY_MS));
 }
 
@@ -137,7 +139,7 @@ function nextInTurn(facts: RebootFacts, open: readonly RebootingNode[]): Rebooti
 }
 
 /** What makes this a bad moment, and passes by itself. */
-function whyNotNow(facts: RebootFacts, node: NodeRecord): string | null {
+export function whyNotNow(facts: RebootFacts, node: NodeRecord): string | null {
   if (isAway(facts, node)) return "it does not answer";
   const closing = [...facts.state.nodes.values()].find(
     ({ shutdown, liveness }) => shutdown !== undefined && liveness === "ready",

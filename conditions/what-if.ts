@@ -9,6 +9,7 @@ import type { Constraint } from "../state/spec.ts";
  */
 
 type Code = Consequence["code"];
+type Loss = Omit<NodeLossView, "continuing">;
 
 /** The worst first. `#` stands for the subject, and `(a|b)` for its singular and plural. */
 const CODES: Readonly<Record<Code, readonly [Consequence["severity"], string]>> = {
@@ -87,7 +88,7 @@ export function labelFor({ attribute, operator, value }: Constraint): string | n
 }
 
 /** What visitors notice if the node dies, even if all services go on. */
-export function ingressFindings(ingress: IngressView, loss: NodeLossView): readonly Consequence[] {
+export function ingressFindings(ingress: IngressView, loss: Loss): readonly Consequence[] {
   const serving = ingress.proxies.filter(({ state }) => state === "serving");
   if (!serving.some(({ node }) => node === loss.node)) return [];
   if (serving.length > 1) return findingsOf(ofAddress(ingress, loss));
@@ -98,7 +99,7 @@ export function ingressFindings(ingress: IngressView, loss: NodeLossView): reado
 /** Whether visitors find one of the other proxies. */
 function ofAddress(
   { settings, proxies, failover }: IngressView,
-  { name, findings }: NodeLossView,
+  { name, findings }: Loss,
 ): readonly Found[] {
   if (failover === undefined) {
     const cause = "Other proxies serve, but orch knows of nothing that sends the visitors there";

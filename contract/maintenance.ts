@@ -70,9 +70,10 @@ export const rebootPlanSchema = shape("RebootPlan", {
     .object({ reason: z.string(), yieldsToForce: z.boolean() })
     .nullable()
     .describe("Why a request is refused now"),
+  delay: z.string().nullable().describe("Why its turn would not begin now"),
   pauses: z
     .array(z.object({ service: z.string(), reason: z.string() }))
-    .describe("The services that have no task, or no active one, when the machine is away"),
+    .describe("What does not serve at some time of the reboot: services, or `The ingress`"),
 });
 export interface RebootPlanView extends DataOf<typeof rebootPlanSchema> {}
 

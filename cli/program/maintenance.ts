@@ -1,4 +1,4 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { DrainFlags } from "../commands/cluster/node-drain.ts";
 import type { RebalanceFlags } from "../commands/cluster/rebalance.ts";
 import { withContext } from "../context.ts";
@@ -81,12 +81,12 @@ function addReboot(node: Command): void {
     )
     .argument("[node...]", "names or ids")
     .option("--all", "reboot the machines of all nodes")
-    .option("--plan", "only show which services would pause")
+    .option("--plan", "only show which services would pause; exit 2 if a machine cannot reboot now")
     .option("--health-timeout <duration>", "how long to wait for a boot, and for health", "15m")
     .option("--force", "begin despite critical conditions, or with a single voter")
     .option("-y, --yes", "do not ask if services pause")
     .option("--no-wait", "do not wait until the machines are back")
-    .option("--cancel", "cancel the reboots that have not begun")
+    .addOption(new Option("--cancel", "cancel the reboots that have not begun").conflicts("plan"))
     .action(async (names: string[], flags: RebootFlags, command: Command) => {
       const { nodeReboot } = await import("../commands/cluster/node-reboot.ts");
       await withContext(command, (context) => nodeReboot(context, names, flags));

@@ -48,9 +48,11 @@ export function applyReboot(
   return { kind: "done", changed: true, version: change.index };
 }
 
-/** A machine that has its order cannot be called back, so it still keeps other requests out. */
+/** An order cannot be called back, so its machine keeps other requests out until it is down. */
 export function applyRebootCancel(tables: Tables, change: Change): Outcome {
-  const nodes = openReboots(tables).filter(({ reboot }) => reboot.phase !== "rebooting");
+  const nodes = openReboots(tables).filter(
+    ({ reboot, liveness }) => reboot.phase !== "rebooting" || liveness === "down",
+  );
   for (const node of nodes)
     put(tables, node, { ...node.reboot, phase: "cancelled", known: [] }, change);
   return nodes.length > 0 ? CHANGED : UNCHANGED;

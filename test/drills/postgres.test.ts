@@ -2,7 +2,8 @@ import { expect, test } from "vitest";
 import type { Server } from "../fixtures/servers/server.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";
 import { Operator } from "../fixtures/shop/operator.ts";
-import { isConfirmed, longestGapMs, Visitors } from "../fixtures/shop/visitors.ts";
+import { outageOf } from "../fixtures/shop/outage.ts";
+import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 
 /* The shop with examples/postgres, judged by what its visitors get. The tests run in order. */
 
@@ -44,14 +45,14 @@ async function whole(servers: readonly Server[]): Promise<void> {
       .toEqual(new Set(servers.map(({ name }) => name)));
 }
 
-/** Visitors order before, during and after `work`. Prints the longest time without an order. */
+/** Visitors order before, during and after `work`. Prints the time without orders. */
 async function whileSelling(what: string, work: () => Promise<void>): Promise<void> {
   const visits = await visitors.during(async () => {
     await visitors.served();
     await work();
     await visitors.served();
   });
-  const seconds = (longestGapMs(visits, "order") / 1000).toFixed(1);
+  const seconds = outageOf(visits, "order").seconds.toFixed(1);
   process.stderr.write(`${what}: ${seconds} s without orders\n`);
 }
 

@@ -64,7 +64,7 @@ test("a restart of orch stops no task", SLOW, async () => {
 
 test("one node outside orch's unit keeps every machine from rebooting", SLOW, async () => {
   const server = await operator.serverOf("db");
-  const plan = () => operator.sh("orch node reboot --all --plan");
+  const plan = () => operator.sh("orch node reboot --all --plan || [ $? = 2 ]");
   await server.sh(`mkdir -p ${DROP_INS}
     printf '[Service]\\nUnsetEnvironment=${UNIT_VARIABLE}\\n' >${DROP_INS}/other.conf
     systemctl daemon-reload; systemctl restart orch`);

@@ -3,7 +3,7 @@ import type { WriteView } from "../../../contract/common.ts";
 import type { RebootPlanView, RebootView } from "../../../contract/maintenance.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { counted, listInWords } from "../../../lib/words.ts";
+import { counted, listInWords, sentences } from "../../../lib/words.ts";
 import { isOpen } from "../../../state/nodes/reboots.ts";
 import { pathOf } from "../../client/client.ts";
 import { canAsk, confirms } from "../../confirm.ts";
@@ -15,6 +15,8 @@ import { parseFlagDurationMs } from "../../duration.ts";
 import { MAX_REBOOT_WAIT_MS } from "../../../state/schemas/reboot-limits.ts";
 
 const PATH = "/v1/reboots";
+/** As for `orch plan`: 1 means that the command itself has failed. */
+const EXIT_NOT_NOW = 2;
 const LOOK_MS = 1_000;
 const GOES_ON = "The reboots go on without this command. `orch node reboot --cancel` ends them.";
 
@@ -82,16 +84,22 @@ function showPlan(
   plan: readonly RebootPlanView[],
   pauses: readonly string[],
 ): void {
+  const refusals = plan.flatMap(({ name, obstacle, delay: wait }) => {
+    const reason = obstacle?.reason ?? wait;
+    return reason === null ? [] : `${name} cannot reboot now, because ${reason}`;
+  });
+  if (refusals.length > 0) process.exitCode = EXIT_NOT_NOW;
   if (json) return printJson(plan);
-  for (const line of pauses.length > 0 ? pauses : ["No service pauses."]) print(line);
-  for (const { name, obstacle } of plan)
-    if (obstacle !== null) print(`${name} cannot reboot now, because ${obstacle.reason}`);
+  for (const line of [...(pauses.length > 0 ? pauses : ["No service pauses."]), ...refusals])
+    print(line);
 }
 
 async function cancel(context: CommandContext): Promise<void> {
   const written = await context.client.write<WriteView>("POST", `${PATH}/cancel`, {});
   const text = written.changed ? "No further machine reboots." : "No machine waits for a reboot.";
-  report(context, written, text);
+  const reboots = await context.client.get<readonly RebootView[]>(PATH);
+  const begun = reboots.find(({ phase }) => phase === "rebooting");
+  report(context, written, sentences(text, begun ? `${begun.name} has begun already` : null));
 }
 
 /** Any node may be away meanwhile, also the only one that the client knows. */

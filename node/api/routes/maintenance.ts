@@ -1,3 +1,4 @@
+import { ingressFindings } from "../../../conditions/what-if.ts";
 import {
   MAINTENANCE_ROUTES,
   rebootPlanSchema,
@@ -5,7 +6,7 @@ import {
 } from "../../../contract/maintenance.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import { taskId } from "../../../state/ids.ts";
-import { type Cluster, handlersOf, reads, writes } from "../call.ts";
+import { type Cluster, handlersOf, json, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { isOpen } from "../../../state/nodes/reboots.ts";
@@ -18,7 +19,15 @@ export const MAINTENANCE_HANDLERS = handlersOf(MAINTENANCE_ROUTES, {
   getDrain: reads(({ params: { id } }) => ({ kind: "drain", node: id })),
   cordonNode: writes(({ cluster, params }) => availability(cluster, params.id, "cordoned")),
   uncordonNode: writes(({ cluster, params }) => availability(cluster, params.id, "active")),
-  planReboots: reads(() => ({ kind: "reboot-plan" })),
+  planReboots: async ({ cluster }, { backend }) => {
+    const { body, headers } = await cluster.read({ kind: "reboot-plan" });
+    const ingress = await backend.ingress.status(cluster.left());
+    const plan = rebootPlanSchema.array().parse(body);
+    for (const { node, name, pauses } of plan)
+      for (const { summary } of ingressFindings(ingress, { node, name, findings: [] }))
+        pauses.push({ service: "The ingress", reason: summary.toLowerCase() });
+    return json(plan, headers);
+  },
   rebootNodes: writes(async ({ cluster, body: { nodes: names, force = false, limitMs } }) => {
     const nodes = await Promise.all(names.map((name) => idOf(cluster, name)));
     await refuseUnsafeReboots(cluster, nodes, force);

@@ -40,14 +40,37 @@ import { dataWarnings } from "./data-warnings.ts";
 import { forgetPlan } from "./forget-plan.ts";
 import { listReboots, planReboots, rebootFacts } from "./reboots.ts";
 
+/** These need nothing but the state. */
+const OF_STATE = [
+  "present-spec",
+  "job-history",
+  "job-versions",
+  "task",
+  "tasks",
+  "services",
+  "networks",
+  "path",
+  "proxied",
+  "config",
+  "configs",
+  "secret",
+  "secrets",
+  "new-ports",
+  "eligible-nodes",
+  "architectures",
+  "present-builds",
+  "path-search",
+] as const;
+type StateQuery = Extract<Query, { kind: (typeof OF_STATE)[number] }>;
+
 /** Answers a query from this node's state. Lists are sorted by name, and tasks by slot and age. */
-// oxlint-disable-next-line max-lines-per-function -- one switch lists every query
 export function answerQuery(
   state: ClusterState,
   query: Exclude<Query, { kind: "token" }>,
   context: QueryContext,
   conditions: ConditionCache = new ConditionCache(state, false),
 ): QueryResult {
+  if (isOfState(query)) return answerFromState(state, query);
   switch (query.kind) {
     case "nodes":
       return ok(inOrder(state.nodes.values()).map((node) => nodeView(state, node, context)));
@@ -68,17 +91,8 @@ export function answerQuery(
       return ok(listReboots(rebootFacts(state, context, conditions.all(context))));
     case "reboot-plan":
       return ok(planReboots(rebootFacts(state, context, conditions.all(context))));
-    case "present-spec":
-      return ok({ spec: state.jobs.get(query.job)?.spec });
-    case "job-history":
-    case "job-versions":
-      return state.jobs.has(query.job) ? answerHistory(state, query) : noSuchJob(state, query.job);
     case "job-plan":
       return answerPlan(state, query.command, context);
-    case "tasks":
-      return listTasks(state, query);
-    case "task":
-      return showTask(state, query.task);
     case "why":
       return explain(state, query, context);
     case "volumes":
@@ -89,6 +103,28 @@ export function answerQuery(
     case "recovery-plan":
     case "backup-targets":
       return answerForData(state, query, context);
+    case "cluster":
+      return ok(clusterView(state, context));
+    default:
+      return unreachable(query);
+  }
+}
+
+function isOfState(query: Query): query is StateQuery {
+  return OF_STATE.some((kind) => kind === query.kind);
+}
+
+function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
+  switch (query.kind) {
+    case "present-spec":
+      return ok({ spec: state.jobs.get(query.job)?.spec });
+    case "job-history":
+    case "job-versions":
+      return state.jobs.has(query.job) ? answerHistory(state, query) : noSuchJob(state, query.job);
+    case "tasks":
+      return listTasks(state, query);
+    case "task":
+      return showTask(state, query.task);
     case "services":
       return ok(listServices(state));
     case "networks":
@@ -104,14 +140,16 @@ export function answerQuery(
       return showConfig("config", state, query.config);
     case "secret":
       return showConfig("secret", state, query.secret);
-    case "cluster":
-      return ok(clusterView(state, context));
     case "new-ports":
+      return ok(newPorts(state, query.spec));
     case "eligible-nodes":
+      return ok(eligibleNodes(state, query.service));
     case "architectures":
+      return ok(query.spec.services.map((service) => architecturesFor(state, service)));
     case "present-builds":
+      return ok(presentBuilds(state.jobs.get(query.spec.name), query.spec));
     case "path-search":
-      return answerForSpec(state, query);
+      return ok(pathSearch(state, query.spec));
     default:
       return unreachable(query);
   }
@@ -171,30 +209,6 @@ function showJobs(
   if (query.kind === "jobs") return ok(inOrder(state.jobs.values()).map(view));
   const job = state.jobs.get(query.job);
   return job === undefined ? noSuchJob(state, query.job) : ok(view(job));
-}
-
-/** Answers the questions about a job or service that has not been submitted yet. */
-function answerForSpec(
-  state: ClusterState,
-  query: Extract<
-    Query,
-    { kind: "new-ports" | "eligible-nodes" | "architectures" | "present-builds" | "path-search" }
-  >,
-): QueryResult {
-  switch (query.kind) {
-    case "new-ports":
-      return ok(newPorts(state, query.spec));
-    case "eligible-nodes":
-      return ok(eligibleNodes(state, query.service));
-    case "architectures":
-      return ok(query.spec.services.map((service) => architecturesFor(state, service)));
-    case "present-builds":
-      return ok(presentBuilds(state.jobs.get(query.spec.name), query.spec));
-    case "path-search":
-      return ok(pathSearch(state, query.spec));
-    default:
-      return unreachable(query);
-  }
 }
 
 function showTask(state: ClusterState, name: string): QueryResult {

@@ -1,10 +1,17 @@
-import { nextRebootStep, type RebootFacts, rebootObstacle } from "../../../conditions/reboots.ts";
+import {
+  nextRebootStep,
+  type RebootFacts,
+  rebootObstacle,
+  whyNotNow,
+} from "../../../conditions/reboots.ts";
 import type { Condition } from "../../../contract/conditions.ts";
 import type { RebootPlanView, RebootView } from "../../../contract/maintenance.ts";
 import { Obstacles } from "../../../scheduler/maintenance/obstacles.ts";
 import { waitsForBoot } from "../../../scheduler/maintenance/shutdown.ts";
 import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { rulesOf } from "../../../state/jobs/rollout.ts";
+import { startsFirst } from "../../../state/jobs/update-order.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { hasOpenReboot } from "../../../state/nodes/reboots.ts";
 import { isBatch, isGlobal } from "../../../state/services/slots.ts";
@@ -32,26 +39,33 @@ export function listReboots(facts: RebootFacts): readonly RebootView[] {
   });
 }
 
-/** Says for each node what its reboot would cost now. */
+/** Says for each node what its reboot would cost now. The ingress is judged outside the core. */
 export function planReboots(facts: RebootFacts): readonly RebootPlanView[] {
-  const { state } = facts;
+  const { state, voters } = facts;
   const pool = new NodePool(state, new Map());
   const obstacles = new Obstacles(state, () => pool);
   return inOrder(state.nodes.values()).map((node) => {
-    const pauses = state.tasksOfNode(node.id).flatMap((task) => {
-      const reason = whyPaused(state, obstacles, node, task);
+    const isOnlyVoter = voters.size === 1 && voters.has(node.raftId);
+    const tasks = isOnlyVoter ? [...state.tasks.values()] : state.tasksOfNode(node.id);
+    const pauses = tasks.flatMap((task) => {
+      if (!isUp(task) || isBatch(task.spec)) return [];
+      const reason =
+        isOnlyVoter && task.spec.partition === "at-most-one"
+          ? "`at-most-one` tasks stop without a quorum"
+          : whyPaused(state, obstacles, node, task);
       return reason === null ? [] : [[`${task.job}.${task.service}`, reason] as const];
     });
     return {
       node: node.id,
       name: node.name,
       obstacle: rebootObstacle(facts, node, false),
+      delay: whyNotNow(facts, node),
       pauses: Array.from(new Map(pauses), ([service, reason]) => ({ service, reason })),
     };
   });
 }
 
-/** Why the task's service has no task while its node reboots. Null if it has one. */
+/** Why the task's service has no task while the node reboots. Null if it has one. */
 function whyPaused(
   state: ClusterState,
   obstacles: Obstacles,
@@ -59,13 +73,17 @@ function whyPaused(
   task: Task,
 ): string | null {
   const job = state.jobs.get(task.job);
-  if (job === undefined || !isUp(task) || isBatch(task.spec)) return null;
+  if (job === undefined || task.node !== node.id) return null;
   const replicas = [...(state.slotsOfJob(task.job).get(task.service)?.values() ?? [])].flat();
   if (replicas.some((other) => other.node !== node.id && isUp(other)))
     return task.isActive === true ? "another replica must become active" : null;
   if (isGlobal(task.spec)) return "it runs on no other node";
   const obstacle = obstacles.of(job, task);
   if (obstacle !== null) return obstacleText(state, node, obstacle);
-  if (!waitsForBoot(job, task)) return null;
-  return task.hasVolumes === true ? `it has volumes on ${node.name}` : "it has `replace_after`";
+  if (waitsForBoot(job, task))
+    return task.hasVolumes === true ? `it has volumes on ${node.name}` : "it has `replace_after`";
+  const moving = { code: "moves", cause: "shutdown", nodeName: node.name } as const;
+  return startsFirst(job, { ...task, moving }, task.spec, rulesOf(task.spec, null).order)
+    ? null
+    : "it stops before its replacement starts";
 }

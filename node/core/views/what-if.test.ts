@@ -3,7 +3,7 @@ import { type Consequence, nodeLossSchema } from "../../../contract/what-if.ts";
 import { present } from "../../../lib/assert.ts";
 import { serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { type Layout, LossScene, memory } from "../../../test/fixtures/loss-scenes.ts";
-import { replicas, ReplicaScene } from "../../../test/fixtures/replica-scenes.ts";
+import { members, replicas, ReplicaScene } from "../../../test/fixtures/replica-scenes.ts";
 
 /* The cases that the random clusters of what-if-property.test.ts do not have. */
 
@@ -147,6 +147,18 @@ test("only the node of the active replica makes a replicated service stop", () =
     nodeLossSchema.parse(scene.read({ kind: "what-if", node: scene.placeOf(slot) }));
   expect(lossOf(1)).toMatchObject({ findings: [{ code: "service-fails-over" }], continuing: [] });
   expect(lossOf(2)).toMatchObject({ findings: [], continuing: ["j.db"] });
+});
+
+test("a replicated service that would keep no majority is not called safe", () => {
+  const scene = new ReplicaScene();
+  scene.deploy(members());
+  scene.kill(scene.placeOf(3));
+  scene.world.pass(20_000);
+  for (const slot of [1, 2]) {
+    const loss = nodeLossSchema.parse(scene.read({ kind: "what-if", node: scene.placeOf(slot) }));
+    expect(loss.findings[0]).toMatchObject({ code: "undecided", severity: "critical" });
+    expect(loss.continuing).toEqual([]);
+  }
 });
 
 test("a node with more tasks than one turn can place is not called safe", () => {

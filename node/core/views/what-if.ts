@@ -17,6 +17,7 @@ import {
 } from "../../../scheduler/node-loss.ts";
 import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { isReplicaSet } from "../../../state/data/disruption.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { isStep, reachedFrom } from "../../../state/jobs/steps.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
@@ -36,6 +37,7 @@ interface Hit {
   readonly job: Job;
   readonly service: ServiceSpec;
   readonly casualties: readonly Casualty[];
+  readonly replicas: number;
   /** How many of its tasks serve all the time. */
   readonly survivors: number;
   /** Whether it loses all tasks that pass its active check. */
@@ -71,6 +73,7 @@ export function answerWhatIf(
   const judging = { loss, data, room: new RoomAdvice(state, loss.after, node, busy, timeMs) };
   const ofServices = hits.flatMap((hit) => [
     ...(quorum === null ? fateOf(hit, judging) : fateWithoutManager(hit)),
+    ...minorityOf(hit),
     ...preemptionOf(hit, state),
   ]);
   const found = [
@@ -85,6 +88,7 @@ export function answerWhatIf(
     findings: worstFindingsFirst(findingsOf(found)),
     continuing: hits
       .filter((hit) => hit.survivors > 0 && !hit.losesActive && !isBatch(hit.service))
+      .filter((hit) => minorityOf(hit).length === 0)
       .map(fullName)
       .toSorted(),
   };
@@ -134,7 +138,8 @@ function hitsOf(state: ClusterState, all: readonly Casualty[]): readonly Hit[] {
     const serving = slots.flatMap((tasks) => tasks.find(serves) ?? []);
     const losesActive =
       casualties.some((each) => each.task.isActive) && !serving.some(({ isActive }) => isActive);
-    return { job, service, casualties, survivors: serving.length, losesActive };
+    const replicas = isGlobal(service) ? slots.length : service.replicas;
+    return { job, service, casualties, replicas, survivors: serving.length, losesActive };
   });
 }
 
@@ -237,6 +242,15 @@ function obstacleOf(
   const text = messageText(message, after);
   const cause = reason?.code === "no-node-fits" ? text : `The next task does not start: ${text}`;
   return { cause, reason, prevention };
+}
+
+/** orch does not know how many replicas the program needs, but most need a majority. */
+function minorityOf(hit: Hit): readonly Found[] {
+  const { service, survivors, replicas } = hit;
+  if (!isReplicaSet(service) || replicas < SAFE_VOTERS) return [];
+  if (survivors === 0 || survivors > replicas / 2) return [];
+  const cause = `It keeps ${survivors} of ${replicas} replicas, and may need a majority`;
+  return [{ code: "undecided", cause, ...outage(hit) }];
 }
 
 function preemptionOf(hit: Hit, state: ClusterState): readonly Found[] {
