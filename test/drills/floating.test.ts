@@ -142,6 +142,17 @@ test(
   },
 );
 
+test("it leaves a proxy that hangs", SLOW, async () => {
+  const holder = await settled();
+  const pids = await holder.sh("pidof haproxy");
+  await holder.sh(`kill -STOP ${pids}`);
+  await moved(holder);
+  await served();
+  // The node may have replaced it by now.
+  await holder.attempt(`kill -CONT ${pids}`);
+  expect(await settled()).not.toBe(holder);
+});
+
 test("a drain and a stop move it without a failed request", SLOW, async () => {
   const first = await settled();
   expect(

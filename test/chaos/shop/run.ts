@@ -3,6 +3,7 @@ import { Prng } from "../../../lib/prng.ts";
 import { Lab } from "../../fixtures/servers/lab.ts";
 import { openShop, type Shop, untilWell } from "../../fixtures/shop/open-shop.ts";
 import { outageOf } from "../../fixtures/shop/outage.ts";
+import { isConfirmed } from "../../fixtures/shop/visitors.ts";
 import { drawFault } from "./faults.ts";
 
 /*
@@ -71,6 +72,9 @@ async function round(shop: Shop, prng: Prng, number: number, say: Say): Promise<
     (kind) => `${outageOf(visits, kind).failed} ${kind}s`,
   );
   say(`  of ${visits.length} visits, ${failed.join(", ")} failed`);
+  const first = visits.find((visit) => !isConfirmed(visit));
+  if (first !== undefined)
+    say(`  the first was ${first.name}: ${first.status} ${first.text.trim()}`);
 }
 
 /** Returns whether `orch run` has succeeded. */

@@ -12,13 +12,13 @@ import {
   configText,
   ELECTION_MS,
   endKeepalived,
-  RANKS,
   runsWith,
   setLease,
   setRank,
   startKeepalived,
 } from "./keepalived.ts";
 import { deviceOf, hasAddress, hostRoute, leaveGently } from "./network.ts";
+import { Ranking, RANKS } from "./rank.ts";
 
 const ROUND_MS = 1_000;
 /** How often the node looks again for the address's network. */
@@ -66,6 +66,7 @@ export class FloatingAddress {
   readonly #parts: Parts;
   readonly #folder: string;
   readonly #rounds: Repeated = new Repeated(() => this.#round());
+  readonly #ranking: Ranking = new Ranking();
   #found: { address: string; device: string | null; untilMs: number } | null = null;
   #problem: IngressProblem | null = null;
   #rank: number | null = null;
@@ -161,8 +162,7 @@ export class FloatingAddress {
     { isHealthy, hasHeir }: Plan,
   ): Promise<IngressProblem | null> {
     const [{ isServing, hasManager, proxy, log }, folder] = [this.#parts, this.#folder];
-    const fitRank = isHealthy && !this.#isStopping ? RANKS.serving : RANKS.drained;
-    const rank = (await isServing()) ? fitRank : RANKS.failing;
+    const rank = this.#ranking.after(await isServing(), isHealthy && !this.#isStopping);
     if (rank === RANKS.failing || this.#isStopping) await setLease(folder, 0);
     else if (hasManager()) await setLease(folder, LEASE_S.usual);
     if (rank !== this.#rank) await setRank(folder, rank);

@@ -12,8 +12,6 @@ import { hostRoute } from "./network.ts";
 
 /* Runs the keepalived of a node. It outlives the node, and needs no quorum. See decision 0104. */
 
-/** The proxy with the highest sum of rank and lease holds the address. A tie moves nothing. */
-export const RANKS = { failing: 0, drained: 100, serving: 120 } as const;
 const LEASE_WEIGHT = 50;
 /** The groups for experiments keep these adverts away from the network's routers. */
 export const MULTICAST_GROUPS = { ipv4: "224.0.0.254", ipv6: "ff02::114" } as const;
