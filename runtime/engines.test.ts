@@ -87,6 +87,7 @@ test.for([
   ["starting", "healthy"],
   ["healthy", "unhealthy"],
   ["unhealthy", "healthy"],
+  [null, "starting"],
 ] as const)("a list that waits for a slow driver does not undo a change from %s to %s", (row) => {
   const [before, after] = [
     statusOf("running", { health: row[0] }),
@@ -99,7 +100,7 @@ test.for([
     engines.watch((each) => told.push(each));
     if (isLate) engines.add(fast);
     engines.list((outcome) => told.push(...(outcome.kind === "listed" ? outcome.statuses : [])));
-    fast.answer(before);
+    fast.answer(...(row[0] === null ? [] : [before]));
     fast.tell(after);
     slow.answer();
     expect(told).toEqual([after, after]);

@@ -36,8 +36,8 @@ export class Engines {
   readonly #drivers: Map<DriverName, Driver & { readonly address?: EngineAddress }>;
   /** For each task, the driver that has its container. */
   readonly #owners: Map<TaskId, Driver> = new Map();
-  /** What the drivers have answered so far, for each list that still waits for another driver. */
-  readonly #openLists: Set<Map<TaskId, ContainerStatus>> = new Set();
+  /** The drivers' answers so far, for each list that still waits for another driver. */
+  readonly #openLists: Set<Map<Driver, Map<TaskId, ContainerStatus>>> = new Set();
   #listener: ((status: ContainerStatus) => void) | null = null;
 
   constructor(clusterId: string, drivers: readonly Driver[]) {
@@ -76,17 +76,17 @@ export class Engines {
    * assume that the missing containers were removed.
    */
   list(done: (outcome: ListOutcome) => void): void {
-    const statuses = new Map<TaskId, ContainerStatus>();
+    const answers = new Map<Driver, Map<TaskId, ContainerStatus>>();
     const others: OtherContainer[] = [];
     let waiting = this.#drivers.size;
     let failure: ListOutcome | null = null;
     if (waiting === 0) return done({ kind: "listed", statuses: [], others });
-    this.#openLists.add(statuses);
+    this.#openLists.add(answers);
     for (const driver of this.#drivers.values()) {
       driver.list((outcome) => {
         if (outcome.kind === "failed") failure = outcome;
         else {
-          for (const status of outcome.statuses) statuses.set(status.task, status);
+          answers.set(driver, new Map(outcome.statuses.map((status) => [status.task, status])));
           others.push(...outcome.others);
           for (const { status, owner } of outcome.others) {
             // The tasks of another cluster may have the same ids.
@@ -96,19 +96,24 @@ export class Engines {
         }
         waiting -= 1;
         if (waiting > 0) return;
-        this.#openLists.delete(statuses);
+        this.#openLists.delete(answers);
+        const statuses = new Map([...answers.values()].flatMap((answer) => [...answer]));
         done(failure ?? { kind: "listed", statuses: [...statuses.values()], others });
       });
     }
   }
 
   watch(listener: (status: ContainerStatus) => void): void {
-    this.#listener = (status) => {
+    this.#listener = listener;
+    for (const driver of this.#drivers.values()) this.#watch(driver, listener);
+  }
+
+  #watch(driver: Driver, listener: (status: ContainerStatus) => void): void {
+    driver.watch((status) => {
       // Otherwise the list would undo this event, and no driver tells a change twice.
-      for (const list of this.#openLists) if (list.has(status.task)) list.set(status.task, status);
+      for (const answers of this.#openLists) answers.get(driver)?.set(status.task, status);
       listener(status);
-    };
-    for (const driver of this.#drivers.values()) driver.watch(this.#listener);
+    });
   }
 
   /** Undefined if the node has no driver for Docker. */
@@ -142,7 +147,7 @@ export class Engines {
   add(driver: Driver): void {
     assert(!this.has(driver.name), "a node has one driver of each kind");
     this.#drivers.set(driver.name, driver);
-    if (this.#listener !== null) driver.watch(this.#listener);
+    if (this.#listener !== null) this.#watch(driver, this.#listener);
   }
 
   logs(task: TaskId, options: LogOptions): AsyncIterable<LogLine> {
