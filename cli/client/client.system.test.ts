@@ -58,6 +58,21 @@ test("closing ends a call that waits, so that it does not keep the process alive
   expect(await call).toMatchObject({ fault: { code: "unreachable" } });
 });
 
+test.for(["write", "end"] as const)(
+  "an unread stream is aborted quietly after %s",
+  async (verb) => {
+    const client = await clientOf(
+      inTurn((_seen, response) => void response.writeHead(200)[verb]("first\n"), sendJson("next")),
+    );
+    const abort = new AbortController();
+    const lines = await client.lines("/x", {}, abort.signal);
+    abort.abort();
+    expect(await Array.fromAsync(lines)).toEqual([]);
+    // An uncaught error would fail the run meanwhile.
+    expect(await client.get("/x")).toBe("next");
+  },
+);
+
 const broken: ApiHandler = (_seen, response) => {
   response.writeHead(200).write("{", () => response.socket?.end());
 };

@@ -245,9 +245,8 @@ export class Client {
   }
 
   async *#lines(response: Dispatcher.ResponseData, signal: AbortSignal): AsyncGenerator<string> {
-    const stop = (): void => {
-      response.body.destroy();
-    };
+    // Destroying a body emits an error, which would end the process if nobody reads it yet.
+    const stop = (): void => void response.body.on("error", () => undefined).destroy();
     signal.addEventListener("abort", stop, { once: true });
     try {
       if (signal.aborted) return;
@@ -256,7 +255,7 @@ export class Client {
       if (!signal.aborted) throw lostFault(this.#endpoints[0], reasonOf(error));
     } finally {
       signal.removeEventListener("abort", stop);
-      response.body.destroy();
+      stop();
     }
   }
 
