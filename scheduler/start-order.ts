@@ -60,10 +60,34 @@ export function firstWait(
   const skipsSteps = isCleared(job, service.name) && isBehindFailedStep(job, service);
   const waits = service.dependsOn.flatMap((dependency) => {
     if (skipsSteps && dependency.condition === "completed") return [];
+    if (isServed(state, job, dependency, isSeen) && hasRun(tasksOf(state, job, service))) return [];
     const wait = waitFor(state, job, dependency, isSeen);
     return wait !== null && (dependency.isRequired || wait.trouble === "") ? [wait] : [];
   });
   return waits.find(({ condition }) => condition === "completed") ?? waits[0] ?? null;
+}
+
+/** Whether an active task works. A service that has run needs nothing of the other replicas. */
+function isServed(
+  state: ClusterState,
+  job: Job,
+  { service: name, condition }: Dependency,
+  isSeen: IsSeenRunning,
+): boolean {
+  const service = job.spec.services.find((each) => each.name === name);
+  if (service?.active === undefined || openRollout(job, name) !== null) return false;
+  const version = serviceVersion(job, name);
+  return tasksOf(state, job, service).some(
+    (task) => task.isActive === true && isReady(state, task, condition, version, isSeen),
+  );
+}
+
+function tasksOf(state: ClusterState, job: Job, { name }: ServiceSpec): readonly Task[] {
+  return [...(state.slotsOfJob(job.name).get(name)?.values() ?? [])].flat();
+}
+
+function hasRun(tasks: readonly Task[]): boolean {
+  return tasks.some(({ startedAtMs }) => startedAtMs !== null);
 }
 
 /** The reason for users why a task waits. */
@@ -93,7 +117,8 @@ function waitFor(
     else missing ??= task ?? null;
   }
   // Its name leads nowhere until one of its tasks is active.
-  if (condition === "healthy" && ready > 0 && missing === null && allPassive(slots)) return wait;
+  const isVacant = (): boolean => tasksOf(state, job, service).filter(isUp).every(isPassive);
+  if (condition === "healthy" && ready > 0 && missing === null && isVacant()) return wait;
   if (ready === wanted.size) return null;
   // If all other replicas are ready, a replica that fits on no node does not block dependent
   // services.
@@ -104,10 +129,6 @@ function waitFor(
     return null;
   const trouble = missing === null ? "" : troubleOf(state, job, service, missing, condition);
   return { ...wait, trouble, isPending: pending > 0 };
-}
-
-function allPassive(slots: ReadonlyMap<number, readonly Task[]> | undefined): boolean {
-  return [...(slots?.values() ?? [])].flat().filter(isUp).every(isPassive);
 }
 
 function hasJustFailed({ pause, exitCode }: Task): boolean {
@@ -172,8 +193,7 @@ export function releasedAt(
   const isSwitching =
     needed && isReplicaSet(needed) && openRollout(job, wait.service)?.state === "running";
   if (isSwitching && isStep(job.spec, task.service)) return null;
-  const hasRun = tasks.some(({ startedAtMs }) => startedAtMs !== null);
-  if (!hasRun) return null;
+  if (!hasRun(tasks)) return null;
   // An update has waited already, while the earlier task still ran.
   const previous = tasks.find(({ id }) => id === task.previous);
   const version = serviceVersion(job, task.service);

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { replicas, ReplicaScene } from "../../test/fixtures/replica-scenes.ts";
 
@@ -52,6 +53,23 @@ test("a service that needs a healthy one waits for its active task, but a deploy
   expect([scene.outcome(), app()]).toEqual(["none-active", "preparing"]);
   scene.primary = 2;
   scene.world.until("it starts", () => app() === "running");
+});
+
+test("a replacement needs only the active replica, and does not wait for a broken one", () => {
+  const scene = new ReplicaScene();
+  const times = { intervalMs: null, timeoutMs: null, startPeriodMs: null, startIntervalMs: null };
+  const db = replicas({ health: { test: ["CMD", "pass"], retries: null, ...times } });
+  const needs = { service: "db", condition: "healthy", isRequired: true, restarts: false } as const;
+  expect(scene.deploy(db, serviceSpec("app", { dependsOn: [needs] }))).toBe("succeeded");
+  const app = () => scene.tasks.findLast(({ service }) => service === "app");
+  scene.commands.set("db", "exit 1");
+  const old = [present(app(), "it runs"), scene.replica(3)];
+  for (const { id } of old.toReversed()) {
+    scene.write({ kind: "task-stop", task: id });
+    scene.world.pass(25_000);
+  }
+  expect(scene.replica(3).healthy).not.toBe(true);
+  expect(app()).toMatchObject({ previous: old[0]?.id, state: "running" });
 });
 
 test.each([1, 2])("a lost primary keeps the name until slot %i is active", (next) => {
