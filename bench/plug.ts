@@ -46,6 +46,8 @@ for (const database of databases) {
   const lab = await Lab.start({ servers: 3 });
   try {
     const shop = await openShop(lab, { isReplicated }, isReplicated ? ":" : WITH_COPIES);
+    // The first copy may be older than the shop's tables.
+    if (!isReplicated) await shop.operator.sh("orch volume copy shop_db");
     const peers = isReplicated ? await setUpByHand(lab) : null;
     say(`\nThe shop with a ${database} database`);
     for (const fault of faults)
