@@ -3,6 +3,7 @@ import { ERRORS, faultOf } from "../../lib/errors.ts";
 import { refuseWrongWords } from "../../lib/strict-help.ts";
 import { exampleFile, releaseNumber } from "../../runtime/installation.ts";
 import type { Shell } from "../completion/scripts.ts";
+import type { StopFlags } from "../commands/jobs/stop.ts";
 import type { DevFlags } from "../commands/machine/dev.ts";
 import type { EventFlags } from "../commands/cluster/events.ts";
 import type { LogFlags } from "../commands/jobs/logs.ts";
@@ -173,11 +174,10 @@ function addStop(program: Command): void {
       "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id (default: this folder's job)",
     )
     .option("-y, --yes", "do not ask before a whole job is stopped; orch asks only on a terminal")
-    .action(async (target: string | undefined, flags: { yes?: true }, command: Command) => {
+    .option("--wait", "wait until the tasks have ended")
+    .action(async (target: string | undefined, flags: StopFlags, command: Command) => {
       const { stop } = await import("../commands/jobs/stop.ts");
-      await withTarget(command, target, "changes", (context, full) =>
-        stop(context, full, flags.yes ?? false),
-      );
+      await withTarget(command, target, "changes", (context, full) => stop(context, full, flags));
     });
 }
 

@@ -271,6 +271,20 @@ describe("writes", () => {
     },
   );
 
+  test("--wait ends when the service's own tasks have ended, and fails if they do not", async () => {
+    const other = taskView({ service: "db" });
+    const answers = [[taskView({ state: "stopping" })], [taskView({ state: "stopped" }), other]];
+    const api = await serve({
+      "POST /v1/jobs/hello/stop": written,
+      "GET /v1/tasks": (...request) => sendJson(answers.shift() ?? [other])(...request),
+    });
+    const stop = (target: string) =>
+      orch(["stop", target, "--wait", "--timeout", "5s"], { ORCH_HOST: api.host });
+    expect((await stop("hello.web")).stderr).toBe("Service hello.web has stopped.\n");
+    expect(answers).toEqual([]);
+    expect((await stop("hello.db")).stderr).toContain("hello.db is still stopping");
+  });
+
   test("a name can mean a job or a task, whichever exists; if both exist, the name is refused", async () => {
     const api = await serve({
       "GET /v1/tasks/c-1": sendJson(taskView()),

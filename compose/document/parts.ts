@@ -191,7 +191,8 @@ export class PartReader {
         if (other !== undefined) {
           const where = `${entry.keyAt.file}:${String(entry.keyAt.line)}`;
           const message = `the included file has the same name, in ${where}`;
-          const hint = "Rename one. To change what is included, use a second file with -f.";
+          const hint =
+            "Remove or rename one. To change what is included, use a second file with -f.";
           this.#reading.problems.add(`${section}.${name}`, other.keyAt, message, hint);
         }
         names.set(name, other ?? entry);

@@ -1,4 +1,6 @@
 import { fault, OrchError } from "../../../lib/errors.ts";
+import { pollUntil } from "../../../io/waits.ts";
+import { isTerminal } from "../../../state/tasks/task.ts";
 import type { WriteView } from "../../../contract/common.ts";
 import type { JobView } from "../../../contract/jobs.ts";
 import type { TaskView } from "../../../contract/tasks.ts";
@@ -15,21 +17,46 @@ interface Stopping {
   readonly what: string;
   readonly name: string;
   readonly isJob?: true;
+  /** The job of the tasks that stop, and which of them do. */
+  readonly job: string;
+  readonly covers: (task: TaskView) => boolean;
 }
+
+export interface StopFlags {
+  readonly yes?: true;
+  readonly wait?: true;
+}
+
+const WAIT_MS = 300_000;
+const LOOK_MS = 250;
 
 /** `orch stop JOB|JOB.SERVICE|SLOT|TASK` */
 export async function stop(
-  { client, json, quiet }: CommandContext,
+  { client, json, quiet, timeoutMs }: CommandContext,
   text: string,
-  isSure: boolean,
+  { yes, wait }: StopFlags,
 ): Promise<void> {
   const stopping = await resolve(client, text);
-  if (stopping.isJob === true && !isSure && !(await confirmsStop(client, stopping.name, "Stop")))
+  if (stopping.isJob === true && !yes && !(await confirmsStop(client, stopping.name, "Stop")))
     return note("Nothing was stopped.");
   const written = await client.write<WriteView>("POST", stopping.path, stopping.body);
+  if (wait) await untilEnded(client, stopping, timeoutMs ?? WAIT_MS);
   if (json) return printJson(written);
   if (quiet) return print(stopping.name);
-  note(written.changed ? `${stopping.what} is stopping.` : `${stopping.what} was already stopped.`);
+  const progress = wait ? "has stopped" : "is stopping";
+  note(`${stopping.what} ${written.changed ? progress : "was already stopped"}.`);
+}
+
+async function untilEnded(client: Client, stopping: Stopping, limitMs: number): Promise<void> {
+  const hasEnded = async (): Promise<boolean> => {
+    const tasks = await client.get<readonly TaskView[]>(`/v1/tasks?job=${stopping.job}`);
+    return tasks
+      .filter(stopping.covers)
+      .every(({ state }) => state !== "unknown" && isTerminal(state));
+  };
+  if (await pollUntil(hasEnded, limitMs, LOOK_MS)) return;
+  const hint = `\`orch ps ${stopping.job}\` shows its tasks.`;
+  throw new OrchError(fault("unknown", `${stopping.what} is still stopping`, hint));
 }
 
 /** Asks the person at the terminal if the job has running tasks. A refusal sets the exit code. */
@@ -50,8 +77,10 @@ async function resolve(client: Client, text: string): Promise<Stopping> {
   if (target.kind === "job-or-task") return resolveName(client, target.name);
   if (target.kind === "slot")
     return stoppingTask(await client.get<TaskView>(pathOf("tasks", target.slot)));
-  const path = pathOf("jobs", target.job, "/stop");
-  return { path, body: { service: target.service }, what: `Service ${text}`, name: text };
+  const { job, service } = target;
+  const covers = (task: TaskView): boolean => task.service === service;
+  const path = pathOf("jobs", job, "/stop");
+  return { path, body: { service }, what: `Service ${text}`, name: text, job, covers };
 }
 
 /** Finds out whether the name is a job or a task. If both exist, nothing is stopped. */
@@ -62,6 +91,8 @@ async function resolveName(client: Client, name: string): Promise<Stopping> {
     what: `Job ${name}`,
     isJob: true,
     name,
+    job: name,
+    covers: () => true,
   };
   if (!looksLikeTaskId(name)) return job;
   const [jobView, task] = await Promise.all([
@@ -85,5 +116,7 @@ function stoppingTask(task: TaskView): Stopping {
     body: {},
     what: `Task ${task.id} (${task.slot})`,
     name: task.id,
+    job: task.job,
+    covers: ({ id }) => id === task.id,
   };
 }

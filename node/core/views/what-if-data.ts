@@ -106,7 +106,11 @@ export class DataAtStake {
       }
       // `copies: 0` says that an anonymous volume may be lost.
       if (record.anonymous && uses.every((use) => settingOf(use)?.copies === 0)) return [];
-      const cause = "It has no backup, and no copy on a node that is up";
+      const isUnused = uses.length === 0 && !record.anonymous;
+      const cause = sentences(
+        "It has no backup, and no copy on a node that is up",
+        isUnused ? `No service uses it, so you may want \`orch volume rm ${name}\`` : null,
+      );
       const prevention = this.#forReplica(record) ?? this.#forCopy(record, uses);
       return { code: "data-lost", cause, data, prevention, ...about };
     });
