@@ -2,9 +2,11 @@ import { expect, test } from "vitest";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { HANDOVER_MS } from "../../state/tasks/maintenance.ts";
 import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
+import { database } from "../../test/fixtures/data-scenes.ts";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
 import { Power } from "../../test/fixtures/reboot-scenes.ts";
+import { members, ReplicaScene } from "../../test/fixtures/replica-scenes.ts";
 import { NEVER, Scene } from "../../test/fixtures/scenes.ts";
 
 const SOON_MS = 10_000;
@@ -152,4 +154,24 @@ test("below feature level 3, a manager keeps its new facts out of the log, and s
   expect([a.node.hasStoppedTasks, states()]).toEqual([true, ["exited"]]);
   const record = a.node.replica.state.nodes.get(a.id);
   expect([record?.bootId, record?.shutdown]).toEqual([undefined, undefined]);
+});
+
+const RECOVER = { copies: 1, recover: { afterMs: 10_000, maxAgeMs: 3_600_000 } };
+
+test.for([
+  ["a recovery from a copy", database(RECOVER, { partition: "at-most-one" })],
+  ["an empty start", members({ startsEmptyAfterMs: 10_000 })],
+] as const)("%s waits for the boot after a shutdown, but not for ever", ([, spec]) => {
+  const scene = new ReplicaScene("bcde");
+  const power = new Power(scene);
+  if (spec.active === undefined) scene.startOnB(spec);
+  else scene.deploy(spec);
+  const { state } = scene.manager.node.replica;
+  const [slot, name] = [spec.replicas, scene.placeOf(spec.replicas)];
+  const hasStayed = () => state.volumes.get(`j_files.${slot}`)?.nodeName === name;
+  power.shutDown(name);
+  scene.world.pass(120_000);
+  expect(hasStayed()).toBe(true);
+  scene.world.pass(520_000);
+  expect(hasStayed()).toBe(false);
 });

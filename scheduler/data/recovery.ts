@@ -1,4 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
+import { givenUpAtMs } from "../../state/nodes/reboots.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Dataset } from "../../state/data/dataset.ts";
 import { copiesOf, keptOf } from "../../state/data/kept.ts";
@@ -87,7 +88,8 @@ export function automaticStart(
   if (records.some((each) => isHostFolder(state, each))) return "unset";
   if (isReady(state, first.node)) return "owner-up";
   // `orch cluster recover` removes healthy nodes, which then join again with the newest data.
-  if (!state.nodes.has(first.node)) return "removed";
+  const owner = state.nodes.get(first.node);
+  if (owner === undefined) return "removed";
   if (used.some(({ isPartial }) => isPartial)) return "partial";
   // Only a lease ends a writer on a node that is merely cut off.
   const writers = possibleUsers(state, dataset).filter(
@@ -101,7 +103,7 @@ export function automaticStart(
     recover.afterMs,
     ...writers.map(({ service }) => replacementDelayMs(service.stopGraceMs)),
   );
-  return (state.nodes.get(first.node)?.livenessAtMs ?? 0) + waitMs;
+  return givenUpAtMs(owner, waitMs);
 }
 
 /** Returns the copies from which the user has chosen to recover now without being asked. */

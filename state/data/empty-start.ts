@@ -1,4 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
+import { givenUpAtMs } from "../nodes/reboots.ts";
 import type { Job } from "../jobs/job.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { otherReplicas } from "./disruption.ts";
@@ -65,5 +66,5 @@ export function emptyStartOf(state: DataState, replica: Replica): EmptyStart | n
     return { refusal: "none-active" };
   // Who removes a node says that it is gone for good.
   const node = state.nodes.get(lost.node);
-  return { atMs: node === undefined ? 0 : node.livenessAtMs + afterMs, dataset };
+  return { atMs: node === undefined ? 0 : givenUpAtMs(node, afterMs), dataset };
 }

@@ -1,9 +1,18 @@
+import type { Millis } from "../../lib/millis.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { rebootSchema } from "../schemas/reboot.ts";
 import type { NodeRecord } from "./node-record.ts";
 
 export interface Reboot extends DataOf<typeof rebootSchema> {}
 export type RebootingNode = NodeRecord & { readonly reboot: Reboot };
+
+/** How long a server may take to boot. */
+const BOOT_MS = 600_000;
+
+/** When orch may give up data on a node that is down. After a shutdown, it awaits the boot. */
+export function givenUpAtMs({ livenessAtMs, shutdown }: NodeRecord, afterMs: number): Millis {
+  return livenessAtMs + Math.max(afterMs, shutdown === undefined ? 0 : BOOT_MS);
+}
 
 export function isOpen(phase: Reboot["phase"] | undefined): boolean {
   return phase === "waiting" || phase === "rebooting" || phase === "booted";
