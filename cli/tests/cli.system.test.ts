@@ -276,6 +276,7 @@ describe("writes", () => {
     const answers = [[taskView({ state: "stopping" })], [taskView({ state: "stopped" }), other]];
     const api = await serve({
       "POST /v1/jobs/hello/stop": written,
+      "GET /v1/nodes": sendJson([nodeView({ status: "down" })]),
       "GET /v1/tasks": (...request) => sendJson(answers.shift() ?? [other])(...request),
     });
     const stop = (target: string) =>
@@ -283,6 +284,8 @@ describe("writes", () => {
     expect((await stop("hello.web")).stderr).toBe("Service hello.web has stopped.\n");
     expect(answers).toEqual([]);
     expect((await stop("hello.db")).stderr).toContain("hello.db is still stopping");
+    answers.push([taskView({ state: "lost", node: nodeView().id })]);
+    expect((await stop("hello.web")).stderr).toContain("may still run on");
   });
 
   test("a name can mean a job or a task, whichever exists; if both exist, the name is refused", async () => {

@@ -41,7 +41,8 @@ test("one server with a plain database gets two more, and an address", SLOW, asy
 test("the database moves to three machines, and keeps every confirmed order", SLOW, async () => {
   await visitors.during(async () => {
     // `set -e` ignores a failure inside a list.
-    await operator.sh(`${commands("orch stop")} || exit 1`);
+    for (const service of ["web", "db"])
+      await operator.sh(`${commands(`orch stop --wait shop.${service}`)} || exit 1`);
     await visitors.served();
   });
   expect(await visitors.audit()).toEqual(ALL_KEPT);

@@ -53,7 +53,7 @@ export async function nodeReboot(
   const pauses = plan.flatMap(({ name, pauses: own }) =>
     own.map(({ service, reason }) => `${service} pauses while ${name} reboots: ${reason}`),
   );
-  if (flags.plan) return showPlan(context, plan, pauses);
+  if (flags.plan) return showPlan(context, plan, pauses, flags);
   if (!json && !quiet) for (const line of pauses) note(line);
   const mustAsk = pauses.length > 0 && !flags.yes && !json && !quiet && canAsk();
   if (mustAsk && !(await confirms(`Reboot ${counted(plan.length, "machine")}?`)))
@@ -83,9 +83,10 @@ function showPlan(
   { json }: CommandContext,
   plan: readonly RebootPlanView[],
   pauses: readonly string[],
+  { force }: RebootFlags,
 ): void {
   const refusals = plan.flatMap(({ name, obstacle, delay: wait }) => {
-    const reason = obstacle?.reason ?? wait;
+    const reason = obstacle === null || (force && obstacle.yieldsToForce) ? wait : obstacle.reason;
     return reason === null ? [] : `${name} cannot reboot now, because ${reason}`;
   });
   if (refusals.length > 0) process.exitCode = EXIT_NOT_NOW;
@@ -97,7 +98,8 @@ function showPlan(
 async function cancel(context: CommandContext): Promise<void> {
   const written = await context.client.write<WriteView>("POST", `${PATH}/cancel`, {});
   const text = written.changed ? "No further machine reboots." : "No machine waits for a reboot.";
-  const reboots = await context.client.get<readonly RebootView[]>(PATH);
+  // The machine that answers may be the one that shuts down.
+  const reboots = await context.client.get<readonly RebootView[]>(PATH).catch(() => []);
   const begun = reboots.find(({ phase }) => phase === "rebooting");
   report(context, written, sentences(text, begun ? `${begun.name} has begun already` : null));
 }

@@ -3,6 +3,7 @@ import { pollUntil } from "../../../io/waits.ts";
 import { isTerminal } from "../../../state/tasks/task.ts";
 import type { WriteView } from "../../../contract/common.ts";
 import type { JobView } from "../../../contract/jobs.ts";
+import type { NodeView } from "../../../contract/nodes.ts";
 import type { TaskView } from "../../../contract/tasks.ts";
 import { type Client, pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
@@ -48,15 +49,22 @@ export async function stop(
 }
 
 async function untilEnded(client: Client, stopping: Stopping, limitMs: number): Promise<void> {
+  const { job, what, covers } = stopping;
+  let tasks: readonly TaskView[] = [];
   const hasEnded = async (): Promise<boolean> => {
-    const tasks = await client.get<readonly TaskView[]>(`/v1/tasks?job=${stopping.job}`);
-    return tasks
-      .filter(stopping.covers)
-      .every(({ state }) => state !== "unknown" && isTerminal(state));
+    tasks = (await client.get<readonly TaskView[]>(`/v1/tasks?job=${job}&all=true`)).filter(covers);
+    return tasks.every(({ state }) => state !== "unknown" && isTerminal(state));
   };
-  if (await pollUntil(hasEnded, limitMs, LOOK_MS)) return;
-  const hint = `\`orch ps ${stopping.job}\` shows its tasks.`;
-  throw new OrchError(fault("unknown", `${stopping.what} is still stopping`, hint));
+  if (!(await pollUntil(hasEnded, limitMs, LOOK_MS)))
+    throw new OrchError(fault("unknown", `${what} is still stopping`, `See \`orch ps ${job}\`.`));
+  const lost = tasks.flatMap(({ state, node }) => (state === "lost" ? [node] : []));
+  const nodes = lost.length === 0 ? [] : await client.get<readonly NodeView[]>("/v1/nodes");
+  const away = nodes.find(({ id, status }) => status === "down" && lost.includes(id));
+  if (away === undefined) return;
+  const hint = "It stops there when the node is back. `orch node rm` removes a dead node.";
+  throw new OrchError(
+    fault("unknown", `${what} may still run on ${away.name}, which is down`, hint),
+  );
 }
 
 /** Asks the person at the terminal if the job has running tasks. A refusal sets the exit code. */

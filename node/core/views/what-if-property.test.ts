@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { isUp } from "../../../state/tasks/task.ts";
 import type { Consequence, NodeLossView } from "../../../contract/what-if.ts";
 import { copiesOf } from "../../../state/data/kept.ts";
 import { usesOf } from "../../../state/data/protection.ts";
@@ -44,6 +45,12 @@ function killAndWatch(
   const lines = owned
     .filter((record) => !isReplicated(record))
     .map((it) => `${copiesOf(state, it).length > 0 ? "writes" : "data"}-lost ${keyOf(it)}`);
+  for (const spec of state.jobs.get("r")?.spec.services ?? []) {
+    const up = state.tasksOfJob("r").filter((it) => it.service === spec.name && isUp(it));
+    const left = up.filter(({ node }) => node !== idOf(name)).length;
+    if (spec.active && spec.replicas === 3 && left === 1 && up.length > 1)
+      lines.push(`undecided r.${spec.name}`);
+  }
   const gapsMs = new Map<string, number>();
   scene.kill(name);
   for (let passedMs = 0; passedMs < WATCH_MS; passedMs += TICK_MS) {
@@ -52,7 +59,7 @@ function killAndWatch(
       if (!now.has(service)) gapsMs.set(service, (gapsMs.get(service) ?? 0) + TICK_MS);
     world.pass(TICK_MS);
   }
-  const manager = [...world.machines.values()].find(({ isUp, node }) => isUp && node.isManager);
+  const manager = [...world.machines.values()].find((it) => it.isUp && it.node.isManager);
   if (manager === undefined) lines.push("quorum-lost");
   const after = manager?.node.replica.state ?? state;
   const recovered = owned

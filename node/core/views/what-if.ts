@@ -17,7 +17,7 @@ import {
 } from "../../../scheduler/node-loss.ts";
 import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { isReplicaSet } from "../../../state/data/disruption.ts";
+import { isReplicaSet, otherReplicas } from "../../../state/data/disruption.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { isStep, reachedFrom } from "../../../state/jobs/steps.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
@@ -37,6 +37,7 @@ interface Hit {
   readonly job: Job;
   readonly service: ServiceSpec;
   readonly casualties: readonly Casualty[];
+  /** How many a replica set should have. 0 for other services. */
   readonly replicas: number;
   /** How many of its tasks serve all the time. */
   readonly survivors: number;
@@ -138,7 +139,7 @@ function hitsOf(state: ClusterState, all: readonly Casualty[]): readonly Hit[] {
     const serving = slots.flatMap((tasks) => tasks.find(serves) ?? []);
     const losesActive =
       casualties.some((each) => each.task.isActive) && !serving.some(({ isActive }) => isActive);
-    const replicas = isGlobal(service) ? slots.length : service.replicas;
+    const replicas = isReplicaSet(service) ? otherReplicas(state, job, service, -1).length : 0;
     return { job, service, casualties, replicas, survivors: serving.length, losesActive };
   });
 }
@@ -246,9 +247,8 @@ function obstacleOf(
 
 /** orch does not know how many replicas the program needs, but most need a majority. */
 function minorityOf(hit: Hit): readonly Found[] {
-  const { service, survivors, replicas } = hit;
-  if (!isReplicaSet(service) || replicas < SAFE_VOTERS) return [];
-  if (survivors === 0 || survivors > replicas / 2) return [];
+  const { survivors, replicas } = hit;
+  if (replicas < SAFE_VOTERS || survivors === 0 || survivors > replicas / 2) return [];
   const cause = `It keeps ${survivors} of ${replicas} replicas, and may need a majority`;
   return [{ code: "undecided", cause, ...outage(hit) }];
 }
