@@ -41,9 +41,12 @@ export async function drop(
   return {};
 }
 
-/** Deletes a volume of the engine, unless a container has it. A missing one is no error. */
+/** Deletes a volume, unless a container other than an ended task has it. It may be missing. */
 export async function remove(host: DataHost, { name }: OrderOf<"remove">): Promise<DataResult> {
-  if (host.docker() !== null) await (await engineOf(host)).removeVolume(name);
+  if (host.docker() === null) return {};
+  const engine = await engineOf(host);
+  await engine.releaseVolume(name);
+  await engine.removeVolume(name);
   return {};
 }
 
