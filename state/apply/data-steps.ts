@@ -133,11 +133,10 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
     const isSameNode = record.node === target.id;
     if (isSameNode && !volume.isCovered) continue;
     const copies = copiesOf(tables.data, record);
+    // The date of a backup comes from another clock, so any copy may be newer.
+    const newestMs = operation.request.kind === "restore" ? -Infinity : operation.dataAtMs;
     for (const copy of copies)
-      if (
-        !volume.isCovered ||
-        (copy.atMs > operation.dataAtMs && copy.generation !== operation.generation)
-      )
+      if (!volume.isCovered || (copy.atMs > newestMs && copy.generation !== operation.generation))
         tables.keptData.put({ ...copy, kind: "aside" });
     const source = tables.nodes.rows.get(record.node);
     const lastSeenMs =
