@@ -64,11 +64,11 @@ function rotatingDrills(): readonly string[] {
   return allDrills().filter((name) => !DRILLS_OF_EVERY_COMMIT.includes(name));
 }
 
-/** The drills that CI runs for the commit with this number in the history. */
+/** The drills that CI runs for the commit with this number. The rotating ones may be long. */
 export function drillsOfCommit(commitNumber: number): readonly string[] {
   const turn = commitNumber % ROTATION_COMMITS;
   const share = rotatingDrills().filter((_, at) => at % ROTATION_COMMITS === turn);
-  return [...DRILLS_OF_EVERY_COMMIT, ...share];
+  return [...share, ...DRILLS_OF_EVERY_COMMIT];
 }
 
 /** One step for each file, because vitest ignores a missing file if it finds another one. */
