@@ -2,6 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { runProgram } from "../../io/programs.ts";
 import { present } from "../../lib/assert.ts";
 import { taskId } from "../../state/ids.ts";
 import { EngineBench, specOf } from "../../test/compliance/engine.ts";
@@ -231,4 +232,15 @@ test("a record that is missing, damaged or from before the last reboot is ignore
   expect(watchdog().leaseUntilMs()).toBe(0);
   await writeLease(folder, { untilMs: machineUptimeMs() + 5_000, tasks: [], docker: null });
   expect(watchdog().leaseUntilMs()).toBeGreaterThan(epochMs());
+});
+
+test("a watchdog with a leased task ends in the last phase of a shutdown", async () => {
+  const untilMs = machineUptimeMs() + 600_000;
+  const tasks = [{ task: TASK, graceMs: GRACE_MS, untilMs }];
+  await writeLease(folder, { untilMs, tasks, docker: null });
+  const main = join(import.meta.dirname, "main.ts");
+  const init = ["sh", "-c", 'printf systemd-shutdown >/proc/self/comm; "$@"; echo ended $?', "sh"];
+  const words = ["--pid", "--kill-child", "--mount-proc", ...init, process.execPath, main, folder];
+  const { stdout } = await runProgram("unshare", words, { limitMs: SOON_MS });
+  expect(stdout.trim()).toBe("ended 0");
 });

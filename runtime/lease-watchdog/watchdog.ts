@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { TaskId } from "../../state/ids.ts";
@@ -29,7 +30,8 @@ const IDLE_MS = 60_000;
 /**
  * Ends a node's leased tasks when their lease expires, even if the node's process was killed, is
  * suspended or is too busy. It reads the lease from the node's data folder, and does nothing as
- * long as the node renews it. Returns after IDLE_MS without leased tasks.
+ * long as the node renews it. Returns after IDLE_MS without leased tasks, or when the machine
+ * powers off.
  */
 export async function runWatchdog(folder: string, log: (line: string) => void): Promise<void> {
   const watchdog = new Watchdog(folder, log);
@@ -37,6 +39,7 @@ export async function runWatchdog(folder: string, log: (line: string) => void): 
   writePid(folder);
   for (;;) {
     while (watchdog.check()) {
+      if (isPoweringOff()) return watchdog.killProcesses();
       // A predecessor that is stopping a task must finish, or the task would get its grace twice.
       if (predecessors.length > 0 && watchdog.isCalm)
         for (const predecessor of predecessors.splice(0)) signalGroup(predecessor, "SIGKILL");
@@ -47,6 +50,15 @@ export async function runWatchdog(folder: string, log: (line: string) => void): 
     removePid(folder);
     if (!watchdog.check()) return;
     writePid(folder);
+  }
+}
+
+/** In this last phase of a shutdown, Docker has ended, and systemd waits 90 s for any process. */
+function isPoweringOff(): boolean {
+  try {
+    return readFileSync("/proc/1/comm", "utf8").startsWith("systemd-shutdow");
+  } catch {
+    return false;
   }
 }
 
@@ -93,6 +105,11 @@ class Watchdog {
     }
     for (const task of this.#leaders.keys()) if (!known.has(task)) this.#leaders.delete(task);
     return now - this.#busyAtMs < IDLE_MS;
+  }
+
+  killProcesses(): void {
+    for (const leader of this.#leaders.values())
+      if (isAlive(leader)) signalGroup(leader, "SIGKILL");
   }
 
   #read(now: number): void {
