@@ -8,6 +8,7 @@ import { taskId } from "../../state/ids.ts";
 import { EngineBench, specOf } from "../../test/compliance/engine.ts";
 import { type DockerEngine, startDockerEngine } from "../../test/fixtures/docker-engine.ts";
 import { until } from "../../test/fixtures/node-process.ts";
+import { need } from "../../test/needs/need.ts";
 import { epochMs, machineUptimeMs } from "../clock.ts";
 import { DockerDriver } from "../docker/driver.ts";
 import type { Driver } from "../engine.ts";
@@ -235,6 +236,7 @@ test("a record that is missing, damaged or from before the last reboot is ignore
 });
 
 test("a watchdog with a leased task ends in the last phase of a shutdown", async () => {
+  need("namespaces");
   const untilMs = machineUptimeMs() + 600_000;
   const tasks = [{ task: TASK, graceMs: GRACE_MS, untilMs }];
   await writeLease(folder, { untilMs, tasks, docker: null });

@@ -115,6 +115,7 @@ export class DataDrill {
       const hasCopy =
         record !== undefined && copiesOf(state, record).some(({ atMs }) => atMs > sinceMs);
       const [open] = openOperations(state);
+      if (open === undefined && record?.isPartial) this.#recoverAgain();
       const missing = open
         ? `${open.id} is in ${open.phase}`
         : hasCopy
@@ -123,6 +124,16 @@ export class DataDrill {
       if (missing === null) return;
       if (waitedMs > this.#world.options.livenessMs) throw new Violation("liveness", missing);
       this.#pass(1_000);
+    }
+  }
+
+  /** A recovery that has ended an install may fail too. `orch status` then asks for another. */
+  #recoverAgain(): void {
+    const { state, asked } = this.#ledger;
+    const kept = keptOf(state, { name: FIRST.volume, slot: 1 }).filter((row) => !row.isPartial);
+    for (const { node, generation } of kept.toSorted((a, b) => b.atMs - a.atMs).slice(0, 1)) {
+      asked.recover.add(`${node} ${generation}`);
+      this.#write(request({ kind: "recover", ...FIRST, node, generation, despiteOwner: false }));
     }
   }
 

@@ -50,8 +50,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     rule: "decision 0103",
     name: "an automatic recovery does not wait for the leases of all writers",
     file: "scheduler/data/recovery.ts",
-    find: "?.livenessAtMs ?? 0) + waitMs",
-    replace: "?.livenessAtMs ?? 0)",
+    find: "givenUpAtMs(owner, waitMs)",
+    replace: "givenUpAtMs(owner, 0)",
   },
   {
     rule: "decision 0103",
