@@ -27,7 +27,13 @@ const subjectSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["task", "node"]), name }),
   z.object({ kind: z.literal("job"), name, reveals: z.boolean() }),
   z.object({ kind: z.literal("history"), name, version: count.nullable(), reveals: z.boolean() }),
-  z.object({ kind: z.literal("logs"), name: name.nullable() }),
+  z.object({
+    kind: z.literal("logs"),
+    name: name.nullable(),
+    sinceMs: z.int().min(0).exactOptional(),
+    untilMs: z.int().min(0).exactOptional(),
+    grep: z.string().min(1).max(1_000).exactOptional(),
+  }),
 ]);
 export type Subject = DataOf<typeof subjectSchema>;
 

@@ -6,9 +6,34 @@ export function href(...parts: readonly (string | number)[]): string {
   return `#/${parts.map((part) => encodeURIComponent(part)).join("/")}`;
 }
 
+/** Which lines the Logs view shows. Without any of these, it follows the current tasks. */
+export type LogSearch = Omit<Extract<Subject, { kind: "logs" }>, "kind" | "name">;
+
+/** The address of the output of a job, service, slot or task. With null, the user chooses one. */
+export function logsHref(name: string | null, { sinceMs, untilMs, grep }: LogSearch = {}): string {
+  const query = new URLSearchParams({
+    ...(sinceMs !== undefined && { since: new Date(sinceMs).toISOString() }),
+    ...(untilMs !== undefined && { until: new Date(untilMs).toISOString() }),
+    ...(grep && { grep }),
+  });
+  return href("logs", ...(name === null ? [] : [name])) + (query.size > 0 ? `?${query}` : "");
+}
+
+function searchIn(query: URLSearchParams): LogSearch {
+  const sinceMs = Date.parse(query.get("since") ?? "");
+  const untilMs = Date.parse(query.get("until") ?? "");
+  const grep = query.get("grep")?.slice(0, 1_000);
+  return {
+    ...(sinceMs >= 0 && { sinceMs }),
+    ...(untilMs >= 0 && { untilMs }),
+    ...(grep && { grep }),
+  };
+}
+
 /** An address that means nothing shows the overview. */
 export function subjectAt(hash: string): Subject {
-  const [section, name = "", tab, version = ""] = hash.split("/").slice(1).map(decoded);
+  const [path = "", ...query] = hash.split("?");
+  const [section, name = "", tab, version = ""] = path.split("/").slice(1).map(decoded);
   if (
     section === "events" ||
     section === "storage" ||
@@ -16,7 +41,8 @@ export function subjectAt(hash: string): Subject {
     section === "what-if"
   )
     return { kind: section };
-  if (section === "logs") return { kind: "logs", name: name || null };
+  if (section === "logs")
+    return { kind: "logs", name: name || null, ...searchIn(new URLSearchParams(query.join("?"))) };
   if (section === "tasks" && name) return { kind: "task", name };
   if (section === "nodes") return name ? { kind: "node", name } : { kind: "nodes" };
   if (section !== "jobs") return { kind: "overview" };
