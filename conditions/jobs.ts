@@ -7,6 +7,7 @@ import { isBatch } from "../state/services/slots.ts";
 import { about, advice, type Clock, DOCTOR, type Draft, worstFirst } from "./condition.ts";
 import { volumeDrafts, type VolumeFacts } from "./data.ts";
 import { routeConditions } from "./ingress.ts";
+import { serverErrorDrafts } from "./server-errors.ts";
 import {
   isTrouble,
   STEADY_MS,
@@ -59,6 +60,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
   const { job } = facts;
   if (job.oneOff !== undefined) return [];
   const tasks = Map.groupBy(unsettled(facts.tasks, clock), ({ service }) => service);
+  const routes = Map.groupBy(wantedRoutes(facts), ({ service }) => service);
   const ofServices = job.services.flatMap((service) => {
     const [name, own] = [`${job.name}.${service.name}`, tasks.get(service.name) ?? []];
     const drafts = service.schedule ? ofRuns(name, service, own) : ofTasks(facts, service, own);
@@ -66,6 +68,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
       ...drafts,
       ...ofVacancy(facts, service, clock),
       ...ofRollout(facts, service),
+      ...serverErrorDrafts(name, routes.get(service.name) ?? []),
     ]);
   });
   const ofJob = [

@@ -40,6 +40,7 @@ export const CONDITION_CODES = [
   "updating",
   "update-paused",
   "update-rolled-back",
+  "server-errors",
   "ingress-unknown",
   ...INGRESS_CODES,
 ] as const;

@@ -116,6 +116,10 @@ export const domainSchema = shape("Domain", {
   certificate: certificateSchema.nullable(),
   problem: problem.describe("Why it is not served, or why its certificate is not renewed"),
   nextAttemptAt: time.nullable().describe("When the manager orders again after a failure"),
+  serverErrors: z
+    .object({ errors: count, requests: count })
+    .optional()
+    .describe("Present while many of its recent requests get a 5xx"),
 });
 export interface DomainView extends DataOf<typeof domainSchema> {}
 

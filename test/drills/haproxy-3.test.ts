@@ -6,5 +6,7 @@ import { haproxy3Folder } from "../needs/newer.ts";
 process.env["PATH"] = `${haproxy3Folder()}:${process.env["PATH"]}`;
 describe("proxy", async () =>
   void (await import("../../node/features/ingress/proxy.system.test.ts")));
+describe("traffic", async () =>
+  void (await import("../../node/features/ingress/proxy-traffic.system.test.ts")));
 describe("requests", async () =>
   void (await import("../../node/features/ingress/proxy-requests.system.test.ts")));

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
+import type { RecentErrors } from "../../../contract/requests.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import type { ProxyView } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
@@ -116,6 +117,7 @@ export class Fleet {
     const state = this.#parts.state();
     const isUnused = this.#parts.records.settings() === null;
     const proxies: ProxyView[] = [];
+    const errors: RecentErrors[] = [];
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
     for (const node of state.nodes.values()) {
       const { confirmed, report: last, missedAtMs = -Infinity } = this.#members.get(node.id) ?? {};
@@ -123,12 +125,13 @@ export class Fleet {
       const wish = this.#wishFor(node);
       const isSettled = isUnused || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
       proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
+      errors.push(...(report?.errors ?? []));
       if (!confirmed || !report || report.version === null) continue;
       offers.add(confirmed.offer);
       for (const [digest, reason] of report.refused) refused.set(digest, `${node.name}: ${reason}`);
     }
     proxies.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-    return { proxies, offer: this.#parts.offers.present(), offers: [...offers], refused };
+    return { proxies, offer: this.#parts.offers.present(), offers: [...offers], refused, errors };
   }
 
   #wishFor(node: NodeRecord): Wish {

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
+import { type ErrorWatch, judgeErrors, NO_ERRORS } from "../../../conditions/server-errors.ts";
 import {
   type CertificateView,
   certificateSchema,
@@ -8,6 +9,7 @@ import {
   type IngressView,
   ingressSchema,
 } from "../../../contract/ingress.ts";
+import type { RouteCounts } from "../../../contract/requests.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
 import { INGRESS_PREFIX } from "../../../state/names.ts";
@@ -39,6 +41,7 @@ import { RouteProbes } from "./probes/route-probes.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
 import { IngressRecords } from "./records.ts";
 import { type Survey, Surveyor } from "./surveyor.ts";
+import { COUNTS } from "./traffic/requests.ts";
 import { domainViews } from "./views.ts";
 
 /** How often a log holder looks whether it has become the manager, with and without an ingress. */
@@ -83,6 +86,7 @@ interface Parts {
  */
 export class Ingress {
   readonly checkAddress: ReturnType<typeof addressCheck>;
+  readonly askCounts: Asker<z.infer<typeof COUNTS.schema>, readonly RouteCounts[]>;
   readonly #parts: Parts;
   readonly #records: IngressRecords;
   readonly #offers: Offers;
@@ -97,6 +101,7 @@ export class Ingress {
   readonly #looks: Repeated = new Repeated(() => this.#look());
   readonly #surveyor: Surveyor;
   #led: { readonly term: number; readonly fleet: Fleet } | null = null;
+  #errors: ErrorWatch = NO_ERRORS;
   #logged = "";
 
   constructor(parts: Parts) {
@@ -139,6 +144,7 @@ export class Ingress {
       const [report, floating] = [await reportOf(hasNews), this.#floating.report()];
       return { ...report, ...(floating && { floating }) };
     });
+    this.askCounts = peers.question(COUNTS, async () => [...(await this.#proxy.freshCounts())]);
     this.#askManager = peers.question(INGRESS, async (asked) => ({
       body: await this.#answer(asked),
     }));
@@ -182,6 +188,11 @@ export class Ingress {
   /** Null if this node is not to run a proxy. */
   get proxySettings(): IngressSettings | null {
     return this.#proxy.plan?.settings ?? null;
+  }
+
+  /** What this node's proxy has counted, up to five seconds ago. */
+  routeCounts(): readonly RouteCounts[] {
+    return this.#proxy.counts;
   }
 
   status(timeoutMs: number): Promise<IngressView> {
@@ -257,7 +268,7 @@ export class Ingress {
     const fleet = await this.#fleet.survey();
     const nowMs = Date.now();
     const choose = certificateChooser(records, nowMs);
-    const routes = domainViews({
+    const views = domainViews({
       state: replica.state,
       settings: records.settings(),
       fleet,
@@ -266,7 +277,9 @@ export class Ingress {
       resultOf: (probes) => this.#probes.resultOf(probes),
       standing: (name) => this.#issuer.standing(name),
     });
-    const { proxies } = fleet;
+    const { proxies, errors = [] } = fleet;
+    const { watch, routes } = judgeErrors(this.#errors, views, errors, performance.now());
+    this.#errors = watch;
     return { index: replica.raft.appliedIndex, proxies, routes, ...this.#failover.view(proxies) };
   }
 
@@ -275,6 +288,7 @@ export class Ingress {
     const { term } = replica.raft;
     if (this.#led?.term !== term) {
       this.#offers.outdate();
+      this.#errors = NO_ERRORS;
       const fleet = new Fleet({
         state: () => replica.state,
         records: this.#records,

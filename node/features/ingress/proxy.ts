@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { z } from "zod";
 import { floatingSchema, INGRESS_CODES, type IngressProblem } from "../../../contract/ingress.ts";
+import { recentErrorsSchema, type RouteCounts } from "../../../contract/requests.ts";
 import { faultOf, messageOf } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { makeOwnFolder } from "../../../runtime/file-store.ts";
@@ -10,10 +11,11 @@ import type { Overlay } from "../overlay/overlay.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import { within } from "../../../io/waits.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
-import { Admin, type Running } from "./haproxy/admin.ts";
+import { Admin, type Counted, type Running } from "./haproxy/admin.ts";
 import type { ProxySetup } from "./haproxy/config.ts";
 import { mapCommands, type Maps, NO_CERTIFICATE, type Routing, routingOf } from "./haproxy/maps.ts";
 import {
+  type Content,
   endHaproxy,
   isOutdated,
   markOf,
@@ -24,6 +26,7 @@ import {
 } from "./haproxy/process.ts";
 import type { Plan } from "./plan.ts";
 import type { Supply } from "./plan-source.ts";
+import { RouteCounter } from "./traffic/route-counter.ts";
 
 /** How often HAProxy is checked, or a failed start is repeated. Its end is noticed at once. */
 const CHECK_MS = 5_000;
@@ -57,6 +60,7 @@ export const proxyReportSchema = z.object({
   /** The digests of the certificates that HAProxy refuses, each with its reason. */
   refused: z.array(z.tuple([z.string(), z.string()])),
   floating: since(3, floatingSchema.optional()),
+  errors: since(3, z.array(recentErrorsSchema).optional()),
 });
 export interface ProxyReport extends DataOf<typeof proxyReportSchema> {}
 
@@ -70,6 +74,7 @@ export interface ProxyParts {
 
 interface Adopted extends Running {
   readonly unwatch: () => void;
+  readonly hasNames: boolean;
   /** What the process has now. */
   maps: Maps;
 }
@@ -78,6 +83,7 @@ interface Adopted extends Running {
 export class Proxy {
   readonly #parts: ProxyParts;
   readonly #admin: Admin;
+  readonly #counter: RouteCounter;
   readonly #rounds: Repeated = new Repeated(() => this.#round());
   readonly #refused: Map<string, string> = new Map();
   /** Null until a log holder has answered. A HAProxy that runs then keeps its certificates. */
@@ -95,11 +101,24 @@ export class Proxy {
   constructor(parts: ProxyParts) {
     this.#parts = parts;
     this.#admin = new Admin(parts.folder);
+    this.#counter = new RouteCounter(parts.folder);
   }
 
   /** Null if this node is not to run a proxy, and undefined until a log holder has answered. */
   get plan(): Plan | null | undefined {
     return this.#supply?.plan;
+  }
+
+  /** As of the last check of HAProxy. A route without a request so far is missing. */
+  get counts(): readonly RouteCounts[] {
+    return this.#counter.counts;
+  }
+
+  /** Checks HAProxy now. If that takes long, it returns the counts of the last check. */
+  async freshCounts(): Promise<readonly RouteCounts[]> {
+    if (this.#process !== null && this.#problem === null) this.#checkAtMs = 0;
+    await within(this.#rounds.now(), STATUS_MS);
+    return this.counts;
   }
 
   /** Replaces HAProxy. The old one closes each connection after its next response. */
@@ -154,7 +173,9 @@ export class Proxy {
   #known(): ProxyReport {
     const version = this.#process?.version ?? null;
     const shortage = this.#shortage && { shortage: this.#shortage };
-    return { version, problem: this.#problem, ...shortage, refused: [...this.#refused] };
+    const errors = this.#counter.recentErrors(performance.now());
+    const rest = { ...shortage, ...(errors.length > 0 && { errors }) };
+    return { version, problem: this.#problem, refused: [...this.#refused], ...rest };
   }
 
   async #round(): Promise<number> {
@@ -199,7 +220,8 @@ export class Proxy {
   }
 
   async #change(adopted: Adopted, maps: Maps): Promise<void> {
-    await this.#admin.perform(mapCommands(adopted.maps, maps));
+    const from = adopted.hasNames ? adopted.maps : { ...adopted.maps, names: maps.names };
+    await this.#admin.perform(mapCommands(from, maps));
     adopted.maps = maps;
   }
 
@@ -208,7 +230,7 @@ export class Proxy {
     this.#checkAtMs = performance.now() + CHECK_MS;
     const setup = setupOf(plan.settings, this.#parts.publish);
     this.#shortage = shortageOf(setup);
-    const running = this.#process === null ? null : await this.#admin.info();
+    const running = this.#process === null ? null : this.#count(await this.#admin.counted());
     if (!this.#isReloadDue && running?.mark === markOf(setup) && !(await isOutdated(running.pid)))
       return this.#note(null);
     this.#isReloadDue = false;
@@ -231,9 +253,8 @@ export class Proxy {
         if (pair !== undefined) pairs.set(domain, pair);
       }
       const maps = { ...this.#routing(), domains, node: nodeEntries(plan) };
-      const { services } = this.#parts.overlay.directory;
       try {
-        await startHaproxy(this.#parts.folder, setup, { maps, pairs }, isReload, services);
+        await this.#launch(setup, { maps, pairs }, isReload);
         return null;
       } catch (error) {
         const { message, hint, details } = faultOf(error);
@@ -242,6 +263,19 @@ export class Proxy {
         this.#refused.set(digest, message);
       }
     }
+  }
+
+  /** The old process serves while the new one starts, and empties its table when it stops. */
+  async #launch(setup: ProxySetup, content: Content, isReload: boolean): Promise<void> {
+    const { folder, overlay } = this.#parts;
+    const countOld = isReload ? await this.#admin.countLater() : null;
+    try {
+      await startHaproxy(folder, setup, content, isReload, overlay.directory.services);
+    } finally {
+      const last = await countOld?.().catch(() => null);
+      if (last) this.#count(last);
+    }
+    await retireOthers(folder);
   }
 
   /** Returns the map of the domains as it is afterwards. */
@@ -268,6 +302,12 @@ export class Proxy {
       : this.#supply?.pairs.get(digest);
   }
 
+  #count(counted: Counted): Running {
+    const { pid, version, mark, table } = counted;
+    this.#counter.take(pid, table, performance.now());
+    return { pid, version, mark };
+  }
+
   #routing(): Routing {
     return routingOf(this.#parts.overlay.directory, this.#parts.overlay.silent);
   }
@@ -279,12 +319,13 @@ export class Proxy {
     makeOwnFolder(folder);
     try {
       await retireOthers(folder);
-      const [running, maps] = [await this.#admin.info(), await this.#admin.maps()];
+      const running = this.#count(await this.#admin.counted());
+      const [maps, hasNames] = [await this.#admin.maps(), await this.#admin.hasNames()];
       const unwatch = await this.#admin.watch(() => {
         this.#forget();
         void this.#rounds.now();
       });
-      this.#process = { ...running, maps, unwatch };
+      this.#process = { ...running, maps, hasNames, unwatch };
     } catch (error) {
       if (this.#problem === null) log(`${messageOf(error)}, so the node starts it anew`);
       await endHaproxy(folder, "kill");

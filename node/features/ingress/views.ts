@@ -1,3 +1,4 @@
+import type { RecentErrors } from "../../../contract/requests.ts";
 import type {
   CertificateView,
   DomainView,
@@ -37,6 +38,7 @@ export interface FleetFacts {
   readonly offers: readonly Offer[];
   /** Why a node's HAProxy refuses a certificate, by its digest. */
   readonly refused: ReadonlyMap<string, string>;
+  readonly errors?: readonly RecentErrors[];
 }
 
 interface ProxyFacts {

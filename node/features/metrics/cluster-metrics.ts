@@ -4,15 +4,18 @@ import { nodeSchema } from "../../../contract/nodes.ts";
 import type { VolumeDataView } from "../../../contract/volume-data.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { since } from "../../../state/schemas/levels.ts";
+import type { Ingress } from "../ingress/ingress.ts";
 import { type Surveyed, surveyIngress } from "../ingress/survey.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { WithSizes } from "../volumes/sizes.ts";
 import { ServiceCensus, serviceFiguresSchema } from "./services.ts";
-import { clusterMetricsText } from "./text.ts";
+import { clusterMetricsText, isGone } from "./text.ts";
 
 /** This is longer than an election, and shorter than the 10 s for which Prometheus waits. */
 export const SCRAPE_MS = 5_000;
+/** A proxy that is slower is missing from this scrape. */
+const COUNTS_MS = 2_000;
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /** A newer manager may know more codes. */
@@ -34,7 +37,7 @@ export type ClusterMetrics = (timeoutMs: number) => Promise<string>;
 export function clusterMetrics(
   peers: Peers,
   local: Pick<LocalNode, "node" | "request">,
-  ingress: Surveyed,
+  ingress: Surveyed & Pick<Ingress, "askCounts">,
   withSizes: WithSizes,
 ): ClusterMetrics {
   let counted = { term: 0, census: new ServiceCensus() };
@@ -64,7 +67,8 @@ export function clusterMetrics(
       // A list that is too large must not cost the scrape its other metrics.
       return answer.kind === "ok" ? withSizes(answer.body) : undefined;
     };
-    const [data, found, services, survey] = await Promise.all([
+    const up = local.node.featureLevel < 3 ? [] : nodes.filter((node) => !isGone(node));
+    const [data, found, services, survey, counts] = await Promise.all([
       local.node.featureLevel < 3 ? undefined : readData(),
       local.node.featureLevel < 3
         ? null
@@ -72,6 +76,7 @@ export function clusterMetrics(
       manager ? ask.one(manager, { kind: "census" }, signal) : null,
       // If the ingress hangs, there must be time left to send the rest.
       surveyIngress(ingress, Math.max(1, Math.floor(0.8 * (endMs - performance.now())))),
+      ingress.askCounts.all(up, { kind: "route-counts" }, Math.min(COUNTS_MS, timeoutMs / 2)),
     ]);
     if (services === null)
       throw new OrchError(fault("no-manager", "The manager has just changed", "Try again."));
@@ -82,6 +87,7 @@ export function clusterMetrics(
       survey,
       conditionsSchema.parse(found?.body ?? []),
       data,
+      counts,
     );
   };
 }

@@ -1,8 +1,10 @@
 import type { Condition } from "../../../contract/conditions.ts";
 import type { CertificateView, DomainView, ProxyView } from "../../../contract/ingress.ts";
 import { nodeSchema, type NodeView } from "../../../contract/nodes.ts";
+import { LATENCY_BOUNDS_MS, type RouteCounts } from "../../../contract/requests.ts";
 import type { KeptView, VolumeDataView, VolumeDetails } from "../../../contract/volume-data.ts";
 import { sum } from "../../../lib/collections.ts";
+import { routeName } from "../../../state/ingress/routes.ts";
 import type { IngressSurvey } from "../ingress/survey.ts";
 import { ROLLOUT_STATES, type ServiceFigures } from "./services.ts";
 
@@ -81,7 +83,7 @@ const SERVICE_METRICS: Metrics<ServiceFigures> = [
   },
 ];
 
-function isGone({ status }: NodeView): boolean {
+export function isGone({ status }: NodeView): boolean {
   return status === "down" || status === "left";
 }
 
@@ -179,12 +181,7 @@ function ingressLines(survey: IngressSurvey, nodes: readonly NodeView[]): readon
   );
   return [
     ...lines(SURVEY_METRICS, [survey], () => ({})),
-    ...lines(ROUTE_METRICS, routes, ({ domain, path, job, service }) => ({
-      domain,
-      path,
-      job_name: job,
-      service,
-    })),
+    ...lines(ROUTE_METRICS, routes, routeLabels),
     ...lines(CERTIFICATE_METRICS, [...certificates.values()], ({ name, source }) => ({
       certificate: name,
       source,
@@ -195,6 +192,49 @@ function ingressLines(survey: IngressSurvey, nodes: readonly NodeView[]): readon
       ({ node, name }) => ({ node, node_name: name }),
     ),
   ];
+}
+
+function routeLabels({ domain, path, job, service }: DomainView): Readonly<Record<string, string>> {
+  return { domain, path, job_name: job, service };
+}
+
+const TRAFFIC_METRICS: Metrics<RouteCounts> = [
+  {
+    name: "orch_route_requests_total",
+    help: "Requests that the node's proxy has answered. Absent before the first one.",
+    of: ({ requests }) => requests,
+  },
+  {
+    name: "orch_route_errors_total",
+    help: "Those with a 5xx status, except 501 and 505, which any client can cause.",
+    of: ({ errors }) => errors,
+  },
+];
+const LATENCY = "orch_route_latency_seconds";
+
+/** Each proxy has its own series, because a sum would fall whenever one of them is away. */
+function* trafficLines(
+  routes: readonly DomainView[],
+  nodes: readonly NodeView[],
+  counts: ReadonlyMap<string, readonly RouteCounts[]>,
+): Iterable<string> {
+  const views = new Map(routes.map((view) => [routeName(view), view]));
+  const rows = nodes.flatMap(({ id, name }) =>
+    (counts.get(id) ?? []).flatMap((row) => {
+      const view = views.get(row.route);
+      return view ? { ...row, labels: { ...routeLabels(view), node: id, node_name: name } } : [];
+    }),
+  );
+  yield* lines<(typeof rows)[number]>(TRAFFIC_METRICS, rows, ({ labels }) => labels);
+  yield `# HELP ${LATENCY} The time until the headers of the answer. It has no sum.`;
+  yield `# TYPE ${LATENCY} histogram`;
+  const bounds = [...LATENCY_BOUNDS_MS.map((ms) => ms / 1_000), "+Inf"];
+  for (const { labels, buckets, requests } of rows) {
+    const text = labelText(labels);
+    for (const [at, bound] of bounds.entries())
+      yield `${LATENCY}_bucket{${text},le="${bound}"} ${sum(buckets.slice(0, at + 1))}`;
+    yield `${LATENCY}_count{${text}} ${requests}`;
+  }
 }
 
 const VOLUME_METRICS: Metrics<VolumeDetails> = [
@@ -270,6 +310,7 @@ export function clusterMetricsText(
   survey: IngressSurvey,
   conditions: readonly Labelled[] = [],
   data: VolumeDataView = { volumes: [], kept: [] },
+  counts: ReadonlyMap<string, readonly RouteCounts[]> = new Map(),
 ): string {
   const down = new Set(nodes.filter(isGone).map(({ name }) => name));
   return [
@@ -281,6 +322,7 @@ export function clusterMetricsText(
     })),
     ...lines(nodeMetrics(down), nodes, ({ id, name }) => ({ node: id, node_name: name })),
     ...ingressLines(survey, nodes),
+    ...trafficLines(survey.routes, nodes, counts),
     ...dataLines(data),
     ...lines([CONDITION_METRIC], conditions, ({ subject, code, severity }) => ({
       kind: subject.kind,

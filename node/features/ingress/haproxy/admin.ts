@@ -1,8 +1,10 @@
 import { createHash } from "node:crypto";
+import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { dial } from "../../../../runtime/daemon/renewal.ts";
 import type { KeyPair } from "../certificates/kinds.ts";
 import { CERTIFICATE_LIST, SOCKET_NAME } from "./config.ts";
+import { shownTable, TABLE, type Table } from "./counters.ts";
 import { type Entries, type MapName, type Maps, shownEntries } from "./maps.ts";
 
 /** A HAProxy that says nothing for this long counts as hung. */
@@ -15,6 +17,10 @@ export interface Running {
   readonly version: string;
   /** See `configText`. */
   readonly mark: string;
+}
+
+export interface Counted extends Running {
+  readonly table: Table;
 }
 
 /** A domain may be longer than the name of a file. */
@@ -35,17 +41,32 @@ export class Admin {
   }
 
   async info(): Promise<Running> {
-    const answer = await this.#ask("show info");
-    const field = (name: string): string =>
-      new RegExp(`^${name}: (.*)$`, "m").exec(answer)?.[1] ?? "";
-    if (field("Pid") === "") throw new Error("HAProxy has ended");
-    return { pid: Number(field("Pid")), version: field("Version"), mark: field("description") };
+    return runningOf(await this.#ask("show info"));
+  }
+
+  async counted(): Promise<Counted> {
+    return (await this.countLater())();
+  }
+
+  /** Connects now, so the function reaches the same process during a reload. Call it once. */
+  async countLater(): Promise<() => Promise<Counted>> {
+    const socket = await dial(this.#folder, SOCKET_NAME);
+    return async () => {
+      const answer = await askOn(socket, `show info;show table ${TABLE}`);
+      return { ...runningOf(answer), table: shownTable(answer) };
+    };
+  }
+
+  /** A HAProxy that an older orch has started lacks the map `names`. */
+  async hasNames(): Promise<boolean> {
+    return (await this.#ask("show map")).includes("(names.map)");
   }
 
   async maps(): Promise<Maps> {
     const read = async (name: MapName): Promise<Entries> =>
       shownEntries(await this.#ask(`show map ${name}.map`));
     return {
+      names: await read("names"),
       targets: await read("targets"),
       routes: await read("routes"),
       domains: await read("domains"),
@@ -94,10 +115,19 @@ export class Admin {
   }
 
   async #ask(line: string): Promise<string> {
-    const socket = await dial(this.#folder, SOCKET_NAME);
-    if (socket === null) throw new Error("HAProxy has ended");
-    socket.setTimeout(ANSWER_MS, () => socket.destroy(new Error("HAProxy does not answer")));
-    socket.write(`${line}\n`);
-    return (await text(socket)).trim();
+    return askOn(await dial(this.#folder, SOCKET_NAME), line);
   }
+}
+
+async function askOn(socket: Socket | null, line: string): Promise<string> {
+  if (socket === null || socket.destroyed) throw new Error("HAProxy has ended");
+  socket.setTimeout(ANSWER_MS, () => socket.destroy(new Error("HAProxy does not answer")));
+  socket.write(`${line}\n`);
+  return (await text(socket)).trim();
+}
+
+function runningOf(info: string): Running {
+  const field = (name: string): string => new RegExp(`^${name}: (.*)$`, "m").exec(info)?.[1] ?? "";
+  if (field("Pid") === "") throw new Error("HAProxy has ended");
+  return { pid: Number(field("Pid")), version: field("Version"), mark: field("description") };
 }

@@ -1,4 +1,5 @@
 import type { IngressSettings } from "../../../../state/ingress/routes.ts";
+import { countingRules, TABLE_SECTION } from "./counters.ts";
 
 /*
  * The configuration of HAProxy. It has no domain, path or task: these are in maps (maps.ts), which
@@ -28,7 +29,13 @@ export interface ProxySetup extends Pick<
 
 /** `mark` identifies the setup in a running process. */
 export function configText(setup: ProxySetup, mark: string): string {
-  const parts = [globals(setup, mark), frontends(setup), hop(setup), backends(setup)];
+  const parts = [
+    globals(setup, mark),
+    frontends(setup),
+    hop(setup),
+    backends(setup),
+    TABLE_SECTION,
+  ];
   return parts.join("").replaceAll(/^ {4}/gm, "").trimEnd().concat("\n");
 }
 
@@ -169,6 +176,7 @@ function backends(setup: ProxySetup): string {
       balance first
       retries 1
       option redispatch 1
+      ${countingRules()}
       http-request set-var(txn.count) var(txn.pool),map(targets.map,0)
       http-request return status 503 ${text("The service has no healthy task.")} if { var(txn.count) -m str 0 }
       http-request set-var(txn.pick) rand,mod(txn.count)

@@ -29,6 +29,7 @@ test("after each single command of a change, every request finds a task", () => 
       const [targets, routes] = [new Map(from.targets), new Map(from.routes)];
       for (const command of mapCommands(from, to)) {
         const [verb, , name, key = "", value = ""] = command.split(" ");
+        if (name === "names.map") continue;
         const map = name === "routes.map" ? routes : targets;
         expect(map.has(key)).toBe(verb !== "add");
         if (verb === "del") map.delete(key);

@@ -1,5 +1,6 @@
 import { assert } from "../../../../lib/assert.ts";
 import type { NodeId } from "../../../../state/ids.ts";
+import { routeName } from "../../../../state/ingress/routes.ts";
 import type { Directory } from "../../../../state/overlay/directory.ts";
 import type { ServiceRow } from "../../../../state/overlay/rows.ts";
 import { targetsOf } from "../../../../state/overlay/targets.ts";
@@ -8,17 +9,18 @@ import { targetsOf } from "../../../../state/overlay/targets.ts";
  * The maps of HAProxy. An entry refers only to those before it, so that adding in this order and
  * deleting in the reverse one never leaves a request without a task.
  *
+ * - `names`: a key of `routes` has the route's name, and a task's address and port has the task's.
  * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
  * - `routes`: a domain and path has its pool, which is the service's address and port.
  * - `domains`: a domain has the digest of its certificate, or `none`.
  * - `node`: `health` is `up` or `down`, and counts before the Unix time `until`. `thumbprint` is
  *   that of the ACME account.
  */
-export const MAP_NAMES = ["targets", "routes", "domains", "node"] as const;
+export const MAP_NAMES = ["names", "targets", "routes", "domains", "node"] as const;
 export type MapName = (typeof MAP_NAMES)[number];
 export type Entries = ReadonlyMap<string, string>;
 export type Maps = Readonly<Record<MapName, Entries>>;
-export type Routing = Pick<Maps, "targets" | "routes">;
+export type Routing = Pick<Maps, "names" | "targets" | "routes">;
 
 export const NO_CERTIFICATE = "none";
 
@@ -31,21 +33,25 @@ export function routingOf(
   silent: ReadonlySet<NodeId>,
 ): Routing {
   const [targets, routes] = [new Map<string, string>(), new Map<string, string>()];
+  const names = new Map<string, string>();
   const routed = [...directory.services.values()].filter((row) => row.routes !== undefined);
   for (const service of routed.toSorted(byKey)) {
     const tasks = targetsOf(directory.endpointsOf(service.key), silent);
     for (const { domain, path, port } of service.routes ?? []) {
       const [key, pool] = [`${domain}${path === "/" ? "" : path}/`, `${service.address}:${port}`];
       if (!routes.has(key)) routes.set(key, pool);
+      names.set(key, routeName({ domain, path }));
       if (targets.has(pool)) continue;
-      for (const [i, { address, routePorts }] of tasks.entries()) {
+      for (const [i, { address, routePorts, task, slot }] of tasks.entries()) {
         const own = routePorts?.find(({ wanted }) => wanted === port)?.own;
-        targets.set(`${pool}/${i}`, `${address}:${own ?? port}`);
+        const target = `${address}:${own ?? port}`;
+        targets.set(`${pool}/${i}`, target);
+        names.set(target, `${service.key}.${slot}/${task}`);
       }
       targets.set(pool, String(tasks.length));
     }
   }
-  return { targets, routes };
+  return { names, targets, routes };
 }
 
 function byKey(a: ServiceRow, b: ServiceRow): number {

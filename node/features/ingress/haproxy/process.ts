@@ -36,6 +36,11 @@ const FILES_PER_CONNECTION = 2 * SLOTS_PER_CONNECTION + 1;
 const NOWHERE = "/dev/null/orch";
 const NOBODY = 65_534;
 
+export interface Content {
+  readonly maps: Maps;
+  readonly pairs: ReadonlyMap<string, KeyPair>;
+}
+
 /** Keys pass through this folder, so it is in memory. Without such a place, no proxy starts. */
 export function proxyFolder(dataDir: string): string {
   return `${secretFolder(runtimeFolder(dataDir)) ?? NOWHERE}-proxy`;
@@ -96,14 +101,14 @@ export async function isOutdated(pid: number): Promise<boolean> {
 }
 
 /**
- * Starts HAProxy, with the listeners of the one that runs if `isReload`. That one then finishes its
- * requests. Throws OrchError, with the detail `domain` if the fault is in one certificate.
+ * Starts HAProxy, with the listeners of the one that runs if `isReload`. Call `retireOthers`
+ * next. Throws OrchError, with the detail `domain` if the fault is in one certificate.
  * `services` only serve to name the one that has a port.
  */
 export async function startHaproxy(
   folder: string,
   setup: ProxySetup,
-  content: { readonly maps: Maps; readonly pairs: ReadonlyMap<string, KeyPair> },
+  content: Content,
   isReload: boolean,
   services: ReadonlyMap<string, ServiceRow>,
 ): Promise<void> {
@@ -146,7 +151,6 @@ export async function startHaproxy(
   } finally {
     for (const domain of domains) await rm(join(folder, certificateFile(domain)), { force: true });
   }
-  await retireOthers(folder);
 }
 
 /** Returns what HAProxy has complained about, or null if it runs. */

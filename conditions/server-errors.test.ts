@@ -1,0 +1,83 @@
+import { expect, test } from "vitest";
+import type { DomainView } from "../contract/ingress.ts";
+import { domainView } from "../test/fixtures/views.ts";
+import {
+  judgeErrors,
+  NO_ERRORS,
+  recentErrors,
+  serverErrorDrafts,
+  type Step,
+} from "./server-errors.ts";
+
+const ROUTE = { domain: "shop.test", path: "/" };
+
+type Traffic = (second: number) => readonly [requests: number, errors: number];
+
+/** Looks every five seconds for 20 minutes. Returns the seconds at which the verdict changes. */
+function changes(
+  traffic: Traffic,
+  stateAt: (second: number) => DomainView["state"] = () => "serving",
+  newManagerAt = -1,
+): readonly number[] {
+  const steps: Step[] = [];
+  const seconds: number[] = [];
+  let watch = NO_ERRORS;
+  for (let second = 0; second < 1_200; second += 5) {
+    const [[requests, errors], atMs] = [traffic(second), second * 1_000];
+    steps.push({ atMs, requests, errors });
+    const recent = recentErrors("shop.test", steps, atMs);
+    const views = [domainView({ ...ROUTE, state: stateAt(second) })];
+    const before = second === newManagerAt ? NO_ERRORS : watch;
+    const judged = judgeErrors(before, views, recent ? [recent] : [], atMs);
+    watch = judged.watch;
+    const isFailing = judged.routes[0]?.serverErrors !== undefined;
+    if (isFailing !== (seconds.length % 2 === 1)) seconds.push(second);
+  }
+  return seconds;
+}
+
+const TRICKLE: Traffic = (second) => (second % 20 === 0 && second <= 400 ? [1, 1] : [0, 0]);
+const OUTAGE: Traffic = (second) => [100, second >= 100 && second < 200 ? 100 : 0];
+
+test.each<[string, Traffic]>([
+  ["one stray error on a quiet route", (second) => (second === 100 ? [1, 1] : [0, 0])],
+  ["one burst, as when a task dies", (second) => [100, second >= 100 && second < 110 ? 100 : 0]],
+  ["a scanner that finds an error now and then", () => [200, 6]],
+])("%s is no condition", (_name, traffic) => {
+  expect(changes(traffic)).toEqual([]);
+});
+
+test("lasting errors are a condition, which ends a minute after them", () => {
+  expect(changes(OUTAGE)).toEqual([115, 260]);
+});
+
+test("a new manager comes to the same verdict at once", () => {
+  expect(changes(OUTAGE, undefined, 150)).toEqual([115, 260]);
+});
+
+test("a quiet route stays failing between its visitors, and ends without them", () => {
+  expect(changes(TRICKLE)).toEqual([180, 705]);
+});
+
+test("a share that wavers around the threshold does not flap", () => {
+  expect(changes((second) => [100, second % 200 < 100 ? 12 : 7])).toEqual([15]);
+});
+
+test.each(["failing", "stopped"] as const)("a %s route gets no second condition", (state) => {
+  const stateAt = (second: number) => (second >= 100 && second < 195 ? state : "serving");
+  expect(changes(OUTAGE, stateAt)).toEqual([]);
+});
+
+test("the routes of a service share one condition, which names the worst", () => {
+  const routes = [
+    domainView({ ...ROUTE, serverErrors: { errors: 10, requests: 20 } }),
+    domainView({ ...ROUTE, path: "/api", serverErrors: { errors: 30, requests: 90 } }),
+  ];
+  expect([...serverErrorDrafts("shop.web", routes)]).toMatchObject([
+    {
+      code: "server-errors",
+      cause: expect.stringContaining("30 of the last 90 requests for shop.test/api"),
+      diagnosis: { arguments: ["domain", "logs", "shop.test", "--status", "5xx"] },
+    },
+  ]);
+});

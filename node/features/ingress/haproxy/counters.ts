@@ -1,0 +1,54 @@
+import { LATENCY_BOUNDS_MS } from "../../../../contract/requests.ts";
+
+/*
+ * HAProxy counts the answers of each route in a stick table, so the counts do not depend on the
+ * access log. A row has the errors, and then the buckets.
+ */
+
+export const TABLE = "counts";
+/** A full table forgets its oldest rows, which are those of removed routes. */
+const MAX_ROWS = 100_000;
+/** A domain and a path. */
+const MAX_KEY_BYTES = 460;
+
+/** The counters of one process, by route. They have 32 bits. */
+export type Table = ReadonlyMap<string, readonly number[]>;
+
+export const TABLE_SECTION: string = `
+    backend ${TABLE}
+      stick-table type string len ${MAX_KEY_BYTES} size ${MAX_ROWS} store gpc(${LATENCY_BOUNDS_MS.length + 2})
+  `;
+
+/**
+ * The rules for the backend that picks a task. Only `http-after-response` sees HAProxy's own
+ * errors. Before 2.8 it has no action that counts, so these rules use a fetch that does.
+ */
+export function countingRules(): string {
+  const buckets = [...LATENCY_BOUNDS_MS, ""].map((boundMs, at) => {
+    const leastMs = (LATENCY_BOUNDS_MS[at - 1] ?? 0) + 1;
+    const test = at === 0 ? `le ${boundMs}` : `${leastMs}:${boundMs}`;
+    return add(at + 1, `{ var(txn.ms) -m int ${test} }`);
+  });
+  return [
+    "http-request set-var(txn.route) var(txn.host),concat(,txn.path,/),map_beg(names.map)",
+    `http-request track-sc0 var(txn.route) table ${TABLE}`,
+    "http-request set-var(txn.began) date(0,ms)",
+    "http-after-response set-var(txn.ms) date(0,ms),sub(txn.began)",
+    ...buckets,
+    add(0, "{ status 500 502:504 506:599 }"),
+  ].join("\n      ");
+}
+
+function add(counter: number, condition: string): string {
+  return `http-after-response set-var(txn.sum) sc_inc_gpc(${counter},0) if ${condition}`;
+}
+
+/** Reads the answer to `show table`. */
+export function shownTable(answer: string): Table {
+  return new Map(
+    Array.from(answer.matchAll(/^0x\S+ key=(\S+) .*? gpc0=(.*)$/gm), ([, key = "", rest = ""]) => [
+      key.replaceAll("\\=", "="),
+      rest.split(/ gpc\d+=/).map(Number),
+    ]),
+  );
+}

@@ -1,0 +1,92 @@
+import { join } from "node:path";
+import { z } from "zod";
+import { RECENT_MS, recentErrors, type Step } from "../../../../conditions/server-errors.ts";
+import type { RecentErrors, RouteCounts } from "../../../../contract/requests.ts";
+import { readJsonFile, replaceFileNow } from "../../../../io/files.ts";
+import { sum } from "../../../../lib/collections.ts";
+import type { Table } from "../haproxy/counters.ts";
+
+const FILE = "counts.json";
+const WRAP = 2 ** 32;
+
+const tableSchema = z.array(z.tuple([z.string(), z.array(z.number())]));
+const savedSchema = z.object({ pid: z.int(), seen: tableSchema, totals: tableSchema });
+
+/**
+ * Adds up the tables of one HAProxy process after another. A file beside the proxy has the sum
+ * of the earlier ones, so the node's next process goes on with the same totals.
+ */
+export class RouteCounter {
+  readonly #path: string;
+  #pid: number | null = null;
+  #seen: Map<string, readonly number[]> = new Map();
+  #totals: Map<string, readonly number[]> = new Map();
+  readonly #steps: Map<string, Step[]> = new Map();
+
+  constructor(folder: string) {
+    this.#path = join(folder, FILE);
+  }
+
+  get counts(): readonly RouteCounts[] {
+    return Array.from(this.#totals, ([route, [errors = 0, ...buckets]]) => ({
+      route,
+      requests: sum(buckets),
+      errors,
+      buckets,
+    }));
+  }
+
+  /** Has only the routes with errors, so it is empty on most days. */
+  recentErrors(nowMs: number): readonly RecentErrors[] {
+    return [...this.#steps].flatMap(([route, steps]) => recentErrors(route, steps, nowMs) ?? []);
+  }
+
+  /** Takes what the process `pid` has counted since its start. */
+  take(pid: number, table: Table, nowMs: number): void {
+    // Nobody knows when the requests came that the node finds at its start.
+    const isFirst = this.#pid === null;
+    if (isFirst) this.#restore();
+    const isNew = pid !== this.#pid;
+    if (isNew) [this.#pid, this.#seen] = [pid, new Map()];
+    for (const [route, row] of table) {
+      const [seen, totals] = [this.#seen.get(route), this.#totals.get(route)];
+      const added = row.map((value, at) => growth(seen?.[at] ?? 0, value));
+      const [errors = 0, ...buckets] = added;
+      if (sum(added) === 0) continue;
+      this.#seen.set(route, row);
+      this.#totals.set(
+        route,
+        added.map((value, at) => value + (totals?.[at] ?? 0)),
+      );
+      const step = { atMs: nowMs, requests: sum(buckets), errors };
+      if (!isFirst) this.#steps.set(route, [...(this.#steps.get(route) ?? []), step]);
+    }
+    for (const [route, steps] of this.#steps) {
+      while ((steps[0]?.atMs ?? Infinity) < nowMs - RECENT_MS.most) steps.shift();
+      if (steps.length === 0) this.#steps.delete(route);
+    }
+    if (isNew) this.#save();
+  }
+
+  #restore(): void {
+    const saved = readJsonFile(this.#path, savedSchema);
+    if (saved === null) return;
+    [this.#pid, this.#seen, this.#totals] = [saved.pid, new Map(saved.seen), new Map(saved.totals)];
+  }
+
+  /** A full folder must not keep the proxy from its work. */
+  #save(): void {
+    const saved = { pid: this.#pid, seen: [...this.#seen], totals: [...this.#totals] };
+    try {
+      replaceFileNow(this.#path, JSON.stringify(saved), { sync: "nothing" });
+    } catch {
+      // The totals then fall when the node restarts, which readers take for a reset.
+    }
+  }
+}
+
+/** A counter falls when it overflows, or when a full table has forgotten its row. */
+function growth(before: number, now: number): number {
+  if (now >= before) return now - before;
+  return before > WRAP / 2 ? now + WRAP - before : now;
+}
