@@ -66,6 +66,10 @@ export interface RebootView extends DataOf<typeof rebootSchema> {}
 export const rebootPlanSchema = shape("RebootPlan", {
   node: z.string(),
   name: z.string(),
+  turn: z
+    .int()
+    .nullable()
+    .describe("Its place in the expected order, from 1. Null if it is not among `nodes`"),
   obstacle: z
     .object({ reason: z.string(), yieldsToForce: z.boolean() })
     .nullable()
@@ -119,8 +123,15 @@ export const MAINTENANCE_ROUTES = {
   planReboots: read({
     path: "/v1/reboots/plan",
     summary: "Says for each node what a reboot of its machine would cost; changes nothing",
+    query: READ_QUERY.extend({
+      nodes: z
+        .string()
+        .min(1)
+        .optional()
+        .describe("The names or ids that would reboot, with commas. Default: all"),
+    }),
     answer: listOf(rebootPlanSchema),
-    faults: ["no-manager", "too-old"],
+    faults: ["not-found", "no-manager", "too-old"],
   }),
   rebootNodes: write({
     method: "POST",

@@ -81,7 +81,10 @@ function addReboot(node: Command): void {
     )
     .argument("[node...]", "names or ids")
     .option("--all", "reboot the machines of all nodes")
-    .option("--plan", "only show which services would pause; exit 2 if a machine cannot reboot now")
+    .option(
+      "--plan",
+      "only show the order and what would pause; exit 2 if a machine cannot reboot now",
+    )
     .option("--health-timeout <duration>", "how long to wait for a boot, and for health", "15m")
     .option("--force", "begin despite critical conditions, or with a single voter")
     .option("-y, --yes", "do not ask if services pause")

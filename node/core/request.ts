@@ -47,7 +47,8 @@ export type Query =
   | { readonly kind: "rebalance"; readonly job: string | null }
   /** Asks what would follow if this node died now. */
   | { readonly kind: "what-if"; readonly node: string }
-  | { readonly kind: "reboots" | "reboot-plan" }
+  | { readonly kind: "reboots" }
+  | { readonly kind: "reboot-plan"; readonly nodes?: readonly string[] | undefined }
   | { readonly kind: "jobs" }
   | { readonly kind: "job"; readonly job: string }
   /** Asks for a job with everything that was submitted, except the contents of secrets. */

@@ -113,7 +113,8 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   since(3, z.object({ kind: z.literal("conditions") })),
   since(3, z.object({ kind: z.literal("what-if"), node: text })),
   since(3, z.object({ kind: z.literal("backup-targets") })),
-  since(3, z.object({ kind: z.enum(["reboots", "reboot-plan"]) })),
+  since(3, z.object({ kind: z.literal("reboots") })),
+  since(3, z.object({ kind: z.literal("reboot-plan"), nodes: z.array(text).optional() })),
   since(2, z.object({ kind: z.literal("path-search"), spec: jobSpecSchema })),
   z.object({ kind: z.literal("task"), task: text }),
   z.object({

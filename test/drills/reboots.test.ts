@@ -73,6 +73,7 @@ test("one node outside orch's unit keeps every machine from rebooting", SLOW, as
   await expect.poll(() => server.get("/v1/reboots"), SOON).toEqual([]);
   await server.sh(`rm ${DROP_INS}/other.conf; systemctl daemon-reload; systemctl restart orch`);
   await expect.poll(plan, SOON).not.toContain("cannot reboot");
+  expect(await plan()).toMatch(/^Expected order: s\d, s\d, s\d/m);
 });
 
 test.for(lab.servers)("a plain reboot of $name fails no page elsewhere", SLOW, async (server) => {

@@ -71,12 +71,13 @@ async function planOf(
   names: readonly string[],
 ): Promise<readonly RebootPlanView[]> {
   const nodes = await Promise.all(names.map((name) => client.get<NodeView>(pathOf("nodes", name))));
-  const plan = await client.find<readonly RebootPlanView[]>(`${PATH}/plan`);
+  const query = names.length === 0 ? "" : `?nodes=${nodes.map(({ id }) => id).join()}`;
+  const plan = await client.find<readonly RebootPlanView[]>(`${PATH}/plan${query}`);
   if (plan === null) {
     const message = "The node that answers is too old to reboot machines";
     throw new OrchError(fault("too-old", message, "Run `orch cluster upgrade` first."));
   }
-  return plan.filter(({ node }) => names.length === 0 || nodes.some(({ id }) => id === node));
+  return plan.filter(({ turn }) => turn !== null).toSorted((a, b) => (a.turn ?? 0) - (b.turn ?? 0));
 }
 
 function showPlan(
@@ -91,6 +92,7 @@ function showPlan(
   });
   if (refusals.length > 0) process.exitCode = EXIT_NOT_NOW;
   if (json) return printJson(plan);
+  if (plan.length > 1) print(`Expected order: ${plan.map(({ name }) => name).join(", ")}`);
   for (const line of [...(pauses.length > 0 ? pauses : ["No service pauses."]), ...refusals])
     print(line);
 }

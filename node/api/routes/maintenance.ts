@@ -19,8 +19,10 @@ export const MAINTENANCE_HANDLERS = handlersOf(MAINTENANCE_ROUTES, {
   getDrain: reads(({ params: { id } }) => ({ kind: "drain", node: id })),
   cordonNode: writes(({ cluster, params }) => availability(cluster, params.id, "cordoned")),
   uncordonNode: writes(({ cluster, params }) => availability(cluster, params.id, "active")),
-  planReboots: async ({ cluster }, { backend }) => {
-    const { body, headers } = await cluster.read({ kind: "reboot-plan" });
+  planReboots: async ({ cluster, query }, { backend }) => {
+    const ids = query.nodes?.split(",").map((name) => idOf(cluster, name));
+    const chosen = ids && { nodes: await Promise.all(ids) };
+    const { body, headers } = await cluster.read({ kind: "reboot-plan", ...chosen });
     const ingress = await backend.ingress.status(cluster.left());
     const plan = rebootPlanSchema.array().parse(body);
     for (const { node, name, pauses } of plan)

@@ -90,7 +90,7 @@ export function answerQuery(
     case "reboots":
       return ok(listReboots(rebootFacts(state, context, conditions.all(context))));
     case "reboot-plan":
-      return ok(planReboots(rebootFacts(state, context, conditions.all(context))));
+      return ok(planReboots(rebootFacts(state, context, conditions.all(context)), query.nodes));
     case "job-plan":
       return answerPlan(state, query.command, context);
     case "why":

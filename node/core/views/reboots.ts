@@ -1,4 +1,5 @@
 import {
+  inTurns,
   nextRebootStep,
   type RebootFacts,
   rebootObstacle,
@@ -39,12 +40,25 @@ export function listReboots(facts: RebootFacts): readonly RebootView[] {
   });
 }
 
-/** Says for each node what its reboot would cost now. The ingress is judged outside the core. */
-export function planReboots(facts: RebootFacts): readonly RebootPlanView[] {
+/**
+ * Says for each node what its reboot would cost now. The ingress is judged outside the core.
+ * `chosen`: the ids of the nodes that get a turn. Without it, all do.
+ */
+export function planReboots(
+  facts: RebootFacts,
+  chosen?: readonly string[],
+): readonly RebootPlanView[] {
   const { state, voters } = facts;
   const pool = new NodePool(state, new Map());
   const obstacles = new Obstacles(state, () => pool);
-  return inOrder(state.nodes.values()).map((node) => {
+  const nodes = inOrder(state.nodes.values());
+  const turns = [
+    ...inTurns(
+      facts,
+      nodes.filter(({ id }) => chosen?.includes(id) ?? true),
+    ),
+  ];
+  return nodes.map((node) => {
     const isOnlyVoter = voters.size === 1 && voters.has(node.raftId);
     const tasks = isOnlyVoter ? [...state.tasks.values()] : state.tasksOfNode(node.id);
     const pauses = tasks.flatMap((task) => {
@@ -58,6 +72,7 @@ export function planReboots(facts: RebootFacts): readonly RebootPlanView[] {
     return {
       node: node.id,
       name: node.name,
+      turn: turns.includes(node) ? turns.indexOf(node) + 1 : null,
       obstacle: rebootObstacle(facts, node, false),
       delay: whyNotNow(facts, node),
       pauses: Array.from(new Map(pauses), ([service, reason]) => ({ service, reason })),
