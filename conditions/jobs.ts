@@ -2,7 +2,7 @@ import type { Advice, Condition } from "../contract/conditions.ts";
 import type { DomainView } from "../contract/ingress.ts";
 import type { JobView, ServiceView } from "../contract/jobs.ts";
 import { parseIsoTime } from "../lib/time.ts";
-import { listInWords, sentences } from "../lib/words.ts";
+import { counted, listInWords, sentences } from "../lib/words.ts";
 import { isBatch } from "../state/services/slots.ts";
 import { about, advice, type Clock, DOCTOR, type Draft, worstFirst } from "./condition.ts";
 import { volumeDrafts, type VolumeFacts } from "./data.ts";
@@ -61,12 +61,19 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
   if (job.oneOff !== undefined) return [];
   const tasks = Map.groupBy(unsettled(facts.tasks, clock), ({ service }) => service);
   const routes = Map.groupBy(wantedRoutes(facts), ({ service }) => service);
+  const faltering = facts.tasks.filter(
+    ({ isFaltering, state }) => isFaltering && state === "running",
+  );
   const ofServices = job.services.flatMap((service) => {
     const [name, own] = [`${job.name}.${service.name}`, tasks.get(service.name) ?? []];
     const drafts = service.schedule ? ofRuns(name, service, own) : ofTasks(facts, service, own);
     return about("service", name, [
       ...drafts,
       ...ofVacancy(facts, service, clock),
+      ...ofFaltering(
+        name,
+        faltering.filter((task) => task.service === service.name),
+      ),
       ...ofRollout(facts, service),
       ...serverErrorDrafts(name, routes.get(service.name) ?? []),
     ]);
@@ -98,6 +105,20 @@ function* ofVacancy(facts: JobFacts, { name }: ServiceView, clock: Clock): Itera
   if (vacancy === undefined) return;
   const draft = vacancyDraft(facts.job.name, vacancy, clock);
   yield facts.hasFailed ? { ...draft, ...wayBack(facts, draft.cause) } : draft;
+}
+
+/** Such a replica serves and fails no deployment, but the service cannot count on it. */
+function* ofFaltering(name: string, tasks: readonly TaskFacts[]): Iterable<Draft> {
+  const [first] = tasks;
+  if (first === undefined) return;
+  yield {
+    code: "replica-faltering",
+    severity: "warning",
+    summary: `${name} has ${counted(tasks.length, "replica")} that could not take over now`,
+    cause: taskText(first, "unhealthy"),
+    task: first.id,
+    diagnosis: logsOf(first.id),
+  };
 }
 
 /** Advises `orch rollback` only if that runs no old database or migration. */

@@ -205,6 +205,36 @@ test("the machine with the active replica goes last", () => {
   }
 });
 
+test.for([
+  ["abcd", "cdba"],
+  ["ab", "ba"],
+  ["abc", "cba"],
+] as const)("the plan for %s has the order that the reboots then take", ([names, order]) => {
+  const { scene, reboots } = withReplicas();
+  const query = { kind: "reboot-plan", nodes: Array.from(names, idOf) } as const;
+  const plan = rebootPlanSchema.array().parse(scene.read(query));
+  const turns = plan
+    .filter(({ turn }) => turn !== null)
+    .toSorted((a, b) => (a.turn ?? 0) - (b.turn ?? 0));
+  expect(turns.map(({ name }) => name).join("")).toBe(order);
+  reboots.ask(names, true);
+  for (const name of order.slice(0, -1)) {
+    expect(reboots.next()).toBe(name);
+    reboots.power.boot(name);
+  }
+});
+
+test("no reboot takes a replica while another one falters", () => {
+  const { scene, reboots } = withReplicas();
+  scene.check(3, "fails");
+  const place = scene.placeOf(2);
+  reboots.ask(place);
+  scene.world.pass(20_000);
+  expect(reboots.power.takeOrders()).toEqual([]);
+  scene.check(3, "passes");
+  expect(reboots.next()).toBe(place);
+});
+
 test("no second replica goes while one is missing, even by force", () => {
   const { scene, reboots } = withReplicas();
   scene.kill("d");

@@ -18,6 +18,8 @@ export interface TaskFacts extends TaskView {
   readonly isTooLarge?: boolean;
   /** How many of its attempts came before its last long run. */
   readonly forgivenAttempts?: number | undefined;
+  /** Set if it is in a replica set, and its last health check has failed. */
+  readonly isFaltering?: boolean;
   /** See `closedPort`. */
   readonly closedPort?: number | undefined;
   /** The arguments of the command that gives up the data for which it waits. */
@@ -92,9 +94,10 @@ function runVerdict(task: TaskFacts, clock: Clock): Verdict {
   if (healthy === false)
     return code === "not-healthy-yet" && attempts <= 1 ? "starting" : "unhealthy";
   // Reboots add to the attempts too, but they leave no exit code.
-  if (attempts > 1 && (exitCode !== null || code === "restarted")) {
+  const hasFailed = code === "restarted" || code === "check-failed";
+  if (attempts > 1 && (exitCode !== null || hasFailed)) {
     const startMs = startOf(task);
-    const isLoop = hasLooped(task) && code === "restarted";
+    const isLoop = hasLooped(task) && hasFailed;
     // It must outlast its earlier runs by half.
     const proofMs = isLoop ? Infinity : 1.5 * (startMs - parseIsoTime(createdAt));
     if (!clock.isPast(startMs + Math.min(proofMs, STEADY_MS)))

@@ -32,6 +32,7 @@ export const CONDITION_CODES = [
   "task-unknown",
   "unhealthy",
   "none-active",
+  "replica-faltering",
   "dependency-failed",
   "service-ended",
   "step-failed",

@@ -189,6 +189,8 @@ export interface ContainerStatus {
    * The result of the container's health checks. Null if it does not run, or has no health check.
    */
   readonly health: Health | null;
+  /** Set while it is `healthy` although its last check has failed. Describes such a failure. */
+  readonly failedCheck?: string | undefined;
   /**
    * Set if the container did not exit by itself, but was stopped by its engine or machine. Its exit
    * code then says nothing about its work. After a `stop` step, this may be set or not.

@@ -78,6 +78,58 @@ test("an update replaces an active replica that never becomes healthy", () => {
   expect(scene.watch(60_000)).toEqual([1, 2, 3]);
 });
 
+test("a replica that has failed one check holds a drain, and is not restarted", () => {
+  const scene = started(members(), "bcde");
+  scene.check(3, "fails");
+  expect(scene.problems).toEqual(["replica-faltering"]);
+  drain(scene, [2], { withData: true });
+  expect(scene.watch(30_000)).toEqual([]);
+  const drained = scene.nodeOf(2);
+  scene.check(3, "passes");
+  scene.watch(60_000);
+  expect(scene.replica(3)).toMatchObject({ attempts: 1, message: "" });
+  expect([scene.nodeOf(2) === drained, scene.problems]).toEqual([false, []]);
+});
+
+test("an update takes a faltering replica first", () => {
+  const scene = started(members());
+  scene.check(3, "fails");
+  const { id } = scene.replica(3);
+  scene.write(jobPut("j", members(NEXT)));
+  scene.world.until("a new task", () => scene.replica(3).id !== id);
+  expect(scene.watch(60_000)).toEqual([2, 1]);
+});
+
+test("standbys that falter in a failover pause an update, which then succeeds", () => {
+  const scene = started(members());
+  scene.write(jobPut("j", members(NEXT)));
+  scene.world.until("2 is on trial", () => scene.replica(2).version > 1 && isUp(scene.replica(2)));
+  for (const slot of [2, 3]) scene.check(slot, "fails");
+  expect(scene.watch(200_000)).toEqual([]);
+  for (const slot of [2, 3]) scene.check(slot, "passes");
+  expect(scene.watch(60_000).at(-1)).toBe(1);
+  expect(scene.outcome()).toBe("succeeded");
+});
+
+test("a faltering primary keeps its name, and an update waits for it", () => {
+  const scene = started(members());
+  scene.check(1, "fails");
+  scene.write(jobPut("j", members(NEXT)));
+  expect(scene.watch(20_000)).toEqual([]);
+  expect(scene.behindName("b")).toEqual([1]);
+});
+
+test("one failed check counts from when a service becomes a replica set", () => {
+  const { active: _none, ...quorum } = members();
+  const { startsEmptyAfterMs: _never, ...plain } = quorum;
+  const scene = started(plain);
+  const before = scene.replica(3);
+  scene.check(3, "fails");
+  expect(scene.problems).toEqual([]);
+  expect(scene.deploy(quorum)).toBe("succeeded");
+  expect([scene.problems, scene.replica(3).id]).toEqual([["replica-faltering"], before.id]);
+});
+
 test("without an active check, an update waits for a missing replica, and says so", () => {
   const { active: _none, ...quorum } = members();
   const scene = started(quorum);

@@ -46,6 +46,7 @@ services:
         curl -fs localhost:8008/primary | grep -q '"state": "running"' ||
         curl -fsS localhost:8008/quorum | grep -q '"replication_state": "streaming"'
       # No standby streams during a failover. These retries outlast it, so that orch restarts none.
+      # From the first failure on, orch takes no other replica away.
       interval: 3s
       retries: 15
       # An empty replica copies the whole database first.

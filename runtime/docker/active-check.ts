@@ -10,21 +10,31 @@ type Test = Extract<EngineStep, { readonly kind: "test" }>;
 
 /**
  * Whether the command ends with 0 in time. Throws if the engine does not answer, or if the
- * container is paused for a copy, because neither says anything about the task.
+ * container is paused for a copy, because neither says anything about the task. `created` gets the
+ * engine's id of the command before it starts.
  */
-export async function passes(container: Docker.Container, test: Test): Promise<boolean> {
+export async function passes(
+  container: Docker.Container,
+  test: Test,
+  created: (execId: string) => void,
+): Promise<boolean> {
   try {
-    return await runs(container, test);
+    const command = await withTimeout(CALL_MS, (abortSignal) =>
+      container.exec({ Cmd: [...test.argv], AttachStdout: true, AttachStderr: true, abortSignal }),
+    );
+    created(command.id);
+    return await runs(container, command, test.timeoutMs);
   } catch (error) {
     if (statusOf(error) === null || isPaused(error)) throw error;
     return false;
   }
 }
 
-async function runs(container: Docker.Container, { argv, timeoutMs }: Test): Promise<boolean> {
-  const command = await withTimeout(CALL_MS, (abortSignal) =>
-    container.exec({ Cmd: [...argv], AttachStdout: true, AttachStderr: true, abortSignal }),
-  );
+async function runs(
+  container: Docker.Container,
+  command: Docker.Exec,
+  timeoutMs: number,
+): Promise<boolean> {
   const socket = await hijacked(() => command.start({ hijack: true, stdin: true }));
   const limit = AbortSignal.timeout(timeoutMs);
   try {

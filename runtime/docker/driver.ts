@@ -281,7 +281,10 @@ export class DockerDriver implements Driver {
       }
       case "test": {
         const id = this.#survey.ids.get(step.task) ?? (await this.#lookUp(step.task));
-        return { hasPassed: id !== null && (await passes(this.#client.getContainer(id), step)) };
+        if (id === null) return { hasPassed: false };
+        const note = (execId: string): void =>
+          void this.#survey.activeChecks.set(step.task, execId);
+        return { hasPassed: await passes(this.#client.getContainer(id), step, note) };
       }
     }
     return {};

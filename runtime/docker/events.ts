@@ -18,6 +18,8 @@ export interface ContainerEvent {
   readonly exitCode: number | null;
   /** The number of the signal that the engine has sent. Only `kill` has one. */
   readonly signal?: number;
+  /** The id of the command that has ended. Only `exec_die` has one. */
+  readonly execId?: string;
   /** Null if the event has no valid time. */
   readonly timeMs: number | null;
 }
@@ -37,6 +39,7 @@ export function parseEvent(line: string): ContainerEvent | null {
     task: taskId(task),
     exitCode: exitCodeOf(actor.Attributes["exitCode"]),
     ...(action === "kill" && { signal: Number(actor.Attributes["signal"]) }),
+    ...(action === "exec_die" && { execId: String(actor.Attributes["execID"]) }),
     timeMs: Number.isSafeInteger(timeMs) ? timeMs : null,
   };
 }

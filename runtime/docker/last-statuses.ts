@@ -49,6 +49,11 @@ export function doubtsOf(
     });
 }
 
+/** The output of a check may differ each time, and is no news. */
+function hasSameHealth(a: ContainerStatus, b: ContainerStatus): boolean {
+  return a.health === b.health && (a.failedCheck === undefined) === (b.failedCheck === undefined);
+}
+
 /** Returns a status without any details. */
 export function bareStatus(task: TaskId, state: ContainerStatus["state"]): ContainerStatus {
   return {
@@ -99,7 +104,7 @@ export class LastStatuses {
       // A run never returns to `starting`, so such a status is late.
       const isSame =
         last.state === status.state &&
-        (last.health === status.health || (last.health !== null && status.health === "starting"));
+        (hasSameHealth(last, status) || (last.health !== null && status.health === "starting"));
       if (isSame || last.state === "exited") return false;
     } else if (last !== undefined && last.startedAtMs !== null) {
       // The times of two runs are not compared, because the engine's clock may have been set back.

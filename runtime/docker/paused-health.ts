@@ -38,5 +38,6 @@ export function despitePause(
   const isEarly =
     StartPeriod > 0 && Log.every(({ Start }) => sinceStartMs(Start) < StartPeriod / 1e6);
   if (FailingStreak >= (Retries || USUAL_RETRIES) && (hasPassed || !isEarly)) return status;
-  return { ...status, health: hasPassed ? "healthy" : "starting", message: "" };
+  const failed = hasPassed && FailingStreak > 0 && { failedCheck: status.message };
+  return { ...status, health: hasPassed ? "healthy" : "starting", message: "", ...failed };
 }

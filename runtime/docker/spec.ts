@@ -245,17 +245,21 @@ export function anonymousFrom(
 /** Engines without health checks leave this out, and Podman writes an empty status. */
 const engineHealth = z.object({
   Status: z.enum(["starting", "healthy", "unhealthy"]),
+  FailingStreak: z.number().catch(0),
   Log: z.array(z.object({ ExitCode: z.number(), Output: z.string() })).nullish(),
 });
 
 /** Reads the result of the health checks, and what the last one has printed if it failed. */
-function healthFrom(health: unknown): Pick<ContainerStatus, "health" | "message"> {
+function healthFrom(health: unknown): Pick<ContainerStatus, "health" | "message" | "failedCheck"> {
   const read = engineHealth.safeParse(health);
   if (!read.success) return { health: null, message: "" };
-  const { Status: status, Log: log } = read.data;
+  const { Status: status, FailingStreak: failures, Log: log } = read.data;
   const last = log?.findLast(({ ExitCode }) => ExitCode !== 0);
-  if (status !== "unhealthy" || last === undefined) return { health: status, message: "" };
-  return { health: status, message: checkOutput(last.ExitCode, last.Output) };
+  if (last === undefined) return { health: status, message: "" };
+  const output = checkOutput(last.ExitCode, last.Output);
+  if (status === "unhealthy") return { health: status, message: output };
+  const hasFailed = status === "healthy" && failures > 0;
+  return { health: status, message: "", ...(hasFailed && { failedCheck: output }) };
 }
 
 /**

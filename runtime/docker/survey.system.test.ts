@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { EngineBench, specOf } from "../../test/compliance/engine.ts";
 import { startDockerEngine } from "../../test/fixtures/docker-engine.ts";
@@ -9,6 +9,7 @@ import { EngineProxy } from "../../test/fixtures/engine-proxy.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 import { connect } from "./client.ts";
 import { DockerDriver } from "./driver.ts";
+import { Survey } from "./survey.ts";
 
 const IMAGE = "orch-test/busybox:1";
 const TASK = taskId("1-0");
@@ -39,4 +40,44 @@ test("a stop reaches a container that the engine neither lists nor inspects", as
   const filters = { label: [`orch.node=${owner.nodeId}`] };
   const found = await connect(engine.address).listContainers({ all: true, filters });
   expect(found.map(({ State }) => State)).toEqual(["exited"]);
+});
+
+test("one failed health check is reported, and a quiet container is not inspected", async () => {
+  const engine = await startDockerEngine();
+  onTestFinished(() => engine.stop());
+  await engine.importBusybox(IMAGE);
+  const owner = ownerOf("node-faltering", { clusterId: "cluster-12345678" });
+  const bench = new EngineBench(new DockerDriver({ ...owner, address: engine.address }));
+  const inspections = vi.spyOn(Survey.prototype, "inspect");
+  onTestFinished(async () => {
+    inspections.mockRestore();
+    await bench.removeAll();
+    await bench.driver.close();
+  });
+  const health = {
+    test: ["CMD-SHELL", "echo >>/checks; if [ -e /broken ]; then echo behind; exit 1; fi"],
+    intervalMs: 200,
+    timeoutMs: 20_000,
+    retries: 1_000,
+    startPeriodMs: null,
+    startIntervalMs: null,
+  };
+  const command = ["/bin/sh", "-c", "trap 'exit 143' TERM; while :; do sleep 0.1; done"];
+  await bench.runs(specOf({ image: IMAGE, commands: { forever: [] } }, TASK, { command, health }));
+  const run = (script: string): Promise<void> =>
+    bench.does({ kind: "test", task: TASK, argv: ["/bin/sh", "-c", script], timeoutMs: 30_000 });
+  const last = (): unknown => [bench.heard.at(-1)?.health, bench.heard.at(-1)?.failedCheck];
+  const SOON = { timeout: 30_000 };
+  const checks = "rm /checks; until [ $(cat /checks | wc -l) -ge 5 ]; do sleep 0.1; done";
+  await expect.poll(last, SOON).toEqual(["healthy", undefined]);
+  await run(checks);
+  inspections.mockClear();
+  // The active check of a standby fails all the time.
+  await run("exit 1");
+  await run(checks);
+  expect(inspections).not.toHaveBeenCalled();
+  await run("echo >/broken");
+  await expect.poll(last, SOON).toEqual(["healthy", "exit code 1: behind"]);
+  await run("rm /broken");
+  await expect.poll(last, SOON).toEqual(["healthy", undefined]);
 });

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { mapParallel } from "../../io/parallel.ts";
 import { pause } from "../../io/waits.ts";
@@ -18,6 +19,8 @@ const INSPECT_MS = 5_000;
 /** A container whose last inspection has failed gets less time, because it holds up the others. */
 const INSPECT_AGAIN_MS = 1_000;
 const PARALLEL_INSPECTIONS = 8;
+/** The event of a check's end may come before Docker has stored its result. */
+const RESULT_MS = 250;
 
 interface SurveyParts {
   readonly client: Docker;
@@ -45,11 +48,14 @@ export class Survey {
   readonly otherIds: Map<TaskId, string> = new Map();
   /** The last event of each container that was paused, until the engine tells its health again. */
   readonly pauses: Map<TaskId, "pause" | "unpause"> = new Map();
+  /** The engine's id of each task's last active check, which says nothing about its health. */
+  readonly activeChecks: Map<TaskId, string> = new Map();
   /** Why the last list has failed. Null if it has not. */
   problem: string | null = null;
   readonly #parts: SurveyParts;
   /** The tasks whose last inspection has failed. */
   readonly #uninspected = new Set<TaskId>();
+  readonly #refreshing = new Set<TaskId>();
   #firstList: "unasked" | "awaited" | "done" = "unasked";
 
   constructor(parts: SurveyParts) {
@@ -85,6 +91,9 @@ export class Survey {
   /** Reports the changes that no event has reported. If this fails, `problem` says why. */
   async look(): Promise<void> {
     await this.#compare("look").catch(() => undefined);
+    // A list does not show that a check passes again.
+    for (const { task, failedCheck } of this.statuses.all().values())
+      if (failedCheck !== undefined) void this.#refreshSoon(task);
   }
 
   /** Calls `look` again and again until `signal` aborts. */
@@ -117,8 +126,30 @@ export class Survey {
 
   /** Reports the health of a container, if it runs and its health has changed. */
   async refresh(containerId: string, task: TaskId): Promise<void> {
+    const wasKnown = this.ids.has(task);
     const status = await this.inspect(containerId, task);
+    // The container may have been removed in the meantime.
+    if (wasKnown && !this.ids.has(task)) return;
     if (status !== "failed" && status?.state === "running") this.report(status);
+  }
+
+  /**
+   * Takes the end of a command in a container, which may have been a health check. Docker has no
+   * other event for a failed check with retries left. An expected result costs no call.
+   */
+  commandEnded(task: TaskId, execId: string, hasPassed: boolean): void {
+    const last = this.statuses.get(task);
+    if (last?.health !== "healthy" || this.activeChecks.get(task) === execId) return;
+    if (hasPassed !== (last.failedCheck === undefined)) void this.#refreshSoon(task);
+  }
+
+  async #refreshSoon(task: TaskId): Promise<void> {
+    if (this.#refreshing.has(task)) return;
+    this.#refreshing.add(task);
+    await delay(RESULT_MS, undefined, { ref: false });
+    const id = this.ids.get(task);
+    if (id !== undefined) await this.refresh(id, task);
+    this.#refreshing.delete(task);
   }
 
   /** Asks the engine about one container. Never throws, and takes INSPECT_MS at most. */
@@ -138,6 +169,7 @@ export class Survey {
     if (status.state === "gone") {
       this.ids.delete(status.task);
       this.pauses.delete(status.task);
+      this.activeChecks.delete(status.task);
       this.#uninspected.delete(status.task);
     }
     if (status.state !== "created") this.#parts.tell(this.#withId(status));

@@ -97,6 +97,7 @@ async function handleEvent(line: string, { survey, interruptions }: Listeners): 
   if (action === "pause" || action === "unpause") survey.pauses.set(task, action);
   if (action === "start" || action.startsWith("health_status")) survey.pauses.delete(task);
   if (action.startsWith("health_status")) return survey.refresh(containerId, task);
+  if (event.execId !== undefined) return survey.commandEnded(task, event.execId, exitCode === 0);
   if (action !== "start" && !isExit(event)) return;
   const inspection = await survey.inspect(containerId, task);
   // The container was reported as gone in the meantime, and this event must not bring it back.

@@ -310,10 +310,12 @@ export class ProcessDriver implements Driver {
     const checks = new AbortController();
     task.checks = checks;
     const usual = task.status.message;
-    const tell = (next: Health, message: string): void => {
+    const tell = (next: Health, failure: string | null): void => {
       if (task.run !== run || task.status.state !== "running") return;
       tryWriteHealth(folder, run, next);
-      this.#tell(task, { health: next, message: next === "unhealthy" ? message : usual });
+      const message = next === "unhealthy" ? (failure ?? "") : usual;
+      const failed = next === "healthy" && failure !== null && { failedCheck: failure };
+      this.#tell(task, { health: next, message, ...failed });
     };
     const own = { ...check, argv };
     void followHealth({ check: own, cwd, environment, startedAtMs, health }, tell, checks.signal);
@@ -395,7 +397,12 @@ export class ProcessDriver implements Driver {
   }
 
   #tell(task: ProcessTask, change: Partial<ContainerStatus>): void {
-    const { isInterrupted: _dropped, isOutOfMemory: _old, ...before } = task.status;
+    const {
+      isInterrupted: _dropped,
+      isOutOfMemory: _old,
+      failedCheck: _past,
+      ...before
+    } = task.status;
     task.status = { ...before, ...change };
     if (!this.#closed) this.#listener(task.status);
   }

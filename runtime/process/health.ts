@@ -27,12 +27,12 @@ export interface CheckedRun {
 }
 
 /**
- * Checks a running task until `signal` aborts. Calls `tell` when its health changes. `message` says
- * why the last check has failed.
+ * Checks a running task until `signal` aborts. Calls `tell` when its health changes, and when
+ * checks begin or cease to fail. `failure` says why the last check has failed, or is null.
  */
 export async function followHealth(
   run: CheckedRun,
-  tell: (health: Health, message: string) => void,
+  tell: (health: Health, failure: string | null) => void,
   signal: AbortSignal,
 ): Promise<void> {
   const { check } = run;
@@ -46,9 +46,11 @@ export async function followHealth(
     const failure = await checkOnce(run, signal);
     if (signal.aborted) return;
     const next = afterCheck(check, state, failure === null, beganMs);
-    const hasChanged = next.health !== state.health;
+    const hasChanged =
+      next.health !== state.health ||
+      (next.health === "healthy" && next.failures > 0 !== state.failures > 0);
     state = next;
-    if (hasChanged) tell(next.health, next.health === "unhealthy" ? (failure ?? "") : "");
+    if (hasChanged) tell(next.health, failure);
   }
 }
 

@@ -17,7 +17,7 @@ const NEW_DETAILS = {
   "anonymous-missing": { isAnonymousMissing: true },
 } as const;
 const CAUSES: Record<
-  Exclude<ReportCode, keyof typeof NEW_DETAILS>,
+  Exclude<ReportCode, keyof typeof NEW_DETAILS | "check-failed">,
   (bench: WorkerBench) => unknown
 > = {
   pulling: (bench) => bench.list().assign(assignment()).worker.pulling(task, "1 MiB", bench.now),

@@ -30,7 +30,8 @@ export function healthOf(
   const { report } = task;
   if (seen === null) {
     const isKnown = report.state === "running" && report.pause === null;
-    if (isKnown && report.healthy === false) return { healthy: false, ...lastExplanation(task) };
+    if (isKnown && (report.healthy === false || report.code === "check-failed"))
+      return { healthy: report.healthy, ...lastExplanation(task) };
     if (isKnown) return { healthy: report.healthy, message: "" };
     return hasOwnCheck(task) ? NOT_YET : { healthy: null, message: "" };
   }
@@ -43,10 +44,26 @@ export function healthOf(
       // Without an assignment, no stop has begun yet.
       if (task.assignment === null) task.unhealthy = null;
       task.healthySinceMs ??= now;
-      return { healthy: true, message: seen.message };
+      if (seen.failedCheck === undefined || !mayBeReplica(task))
+        return { healthy: true, message: seen.message };
+      return {
+        healthy: true,
+        code: "check-failed",
+        message: `its last health check has failed: ${seen.failedCheck}`,
+      };
     case "unhealthy":
       return { healthy: false, code: "unhealthy", message: fail(task, seen, now) };
   }
+}
+
+/**
+ * Only a replica set needs to hear of a single failed check. `recover: empty` can make one of any
+ * service with a named volume, without a new assignment.
+ */
+function mayBeReplica({ assignment }: WorkerTask): boolean {
+  if (assignment === null) return false;
+  const { active, container } = assignment;
+  return active !== undefined || container.volumes.some(({ kind }) => kind === "named");
 }
 
 /** Whether the service itself has a health check. The image may have one even if not. */

@@ -6,6 +6,7 @@ import type { CommandOf } from "../command.ts";
 import type { TaskMessage } from "../tasks/reason.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import {
+  isFaltering,
   isTerminal,
   isUp,
   MAX_MESSAGE_CHARACTERS,
@@ -135,6 +136,7 @@ function eventMessage(before: Task, after: Task): TaskMessage | null {
     if (before.isActive !== after.isActive) return after.isActive ? "active" : "no longer active";
     // The manager finds the changes of the overlay through events.
     if (after.address !== null && before.pause !== after.pause) return after.message;
+    if (isFaltering(before) && after.message === "") return "healthy";
     // A pull gets only one event, because progress events would push out all others.
     const isProgress = reportCode(after) === "pulling" || after.message === "";
     if (reportCode(before) === "pulling" && isProgress) return null;

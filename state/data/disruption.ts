@@ -4,7 +4,7 @@ import { isOutdated, mayAdvance, openRollout } from "../jobs/rollout.ts";
 import { isGlobal } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isUnknown } from "../tasks/engine.ts";
-import { isSuccessor, isTerminal, isUp, type Task } from "../tasks/task.ts";
+import { isFaltering, isSuccessor, isTerminal, isUp, type Task } from "../tasks/task.ts";
 import { recordsOfTask } from "../tasks/volume.ts";
 
 /*
@@ -15,7 +15,7 @@ import { recordsOfTask } from "../tasks/volume.ts";
 /** Why a task must stay for now. `slot` is the other replica. */
 export interface Hold {
   /**
-   * - `unhealthy`: that replica is missing, is not healthy, or is being replaced.
+   * - `unhealthy`: that replica is missing, has failed its last check, or is being replaced.
    * - `active-last`: the task is active, and that replica has to go too.
    */
   readonly code: "unhealthy" | "active-last";
@@ -101,6 +101,7 @@ function isExpected({ nodes }: DataState, task: Task | undefined): boolean {
 /** Nobody ends the trial of an outdated task, so it has to count as it is. */
 function works(state: DataState, job: Job, task: Task | undefined): boolean {
   if (task === undefined || task.node === null || !isUp(task) || task.pause !== null) return false;
+  if (isFaltering(task)) return false;
   const node = state.nodes.get(task.node);
   if (isUnknown(task, node) || node?.shutdown !== undefined) return false;
   if (node?.reboot?.phase === "rebooting") return false;

@@ -80,6 +80,8 @@ export const reportCodeSchema = z.enum([
   // The node lacks a mounted path, or the anonymous volumes that had data.
   "path-missing",
   "anonymous-missing",
+  // Its last health check has failed, with retries left. Only possible replicas report this.
+  "check-failed",
 ]);
 
 /** Absent if the message is empty, is the manager's, or was reported before level 3. */

@@ -55,6 +55,11 @@ export function isUp(task: Task): boolean {
   return task.desired === "running" && task.state === "running" && task.healthy !== false;
 }
 
+/** Whether the task is still up, although its last health check has failed. */
+export function isFaltering(task: Task): boolean {
+  return isUp(task) && task.code === "check-failed";
+}
+
 /** Whether the task is on trial beside its slot's current task. */
 export function isSuccessor(task: Task): boolean {
   return task.trial === "beside" && isLive(task);

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { assert } from "../../lib/assert.ts";
 import type { Server } from "../fixtures/servers/server.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";
 import { Operator } from "../fixtures/shop/operator.ts";
@@ -36,6 +37,12 @@ async function healthyNodes(service: string): Promise<ReadonlySet<string | null>
   return new Set(tasks.filter(({ healthy }) => healthy).map(({ nodeName }) => nodeName));
 }
 
+/** How many replicas of the database have passed their last health check, as orch sees it. */
+async function trusted(): Promise<number> {
+  const tasks = await operator.tasks("db");
+  return tasks.filter(({ healthy, code }) => healthy && code !== "check-failed").length;
+}
+
 /** Waits until these servers could lose any one of them again. */
 async function whole(servers: readonly Server[]): Promise<void> {
   await expect.poll(() => roles(servers), SOON).toEqual(["primary", "streaming", "streaming"]);
@@ -45,15 +52,18 @@ async function whole(servers: readonly Server[]): Promise<void> {
       .toEqual(new Set(servers.map(({ name }) => name)));
 }
 
-/** Visitors order before, during and after `work`. Prints the time without orders. */
+/** Visitors order before, during and after `work`. Prints what they have noticed. */
 async function whileSelling(what: string, work: () => Promise<void>): Promise<void> {
   const visits = await visitors.during(async () => {
     await visitors.served();
     await work();
     await visitors.served();
   });
-  const seconds = outageOf(visits, "order").seconds.toFixed(1);
-  process.stderr.write(`${what}: ${seconds} s without orders\n`);
+  const { seconds, longestGapSeconds, failed, slow, visits: all } = outageOf(visits, "order");
+  process.stderr.write(
+    `${what}: at most ${longestGapSeconds.toFixed(1)} s between two confirmed orders. ` +
+      `Of ${all} orders, ${failed} failed and ${slow} were slow, within ${seconds.toFixed(1)} s\n`,
+  );
 }
 
 /** Each new primary begins a new timeline. */
@@ -92,10 +102,34 @@ test.for([
     visitors.servers = first.filter((each) => each !== server);
     await visitors.served(["order"]);
     await end(server);
+    // Once orch calls the replicas well, they must be so. The old primary may need a rewind.
+    await expect.poll(trusted, SOON).toBe(3);
+    expect(await roles(first)).toEqual(["primary", "streaming", "streaming"]);
     await whole(first);
     visitors.servers = first;
   });
   expect(await visitors.audit()).toEqual(ALL_KEPT);
+});
+
+test("a standby that does not stream is a warning, and holds back a reboot", SLOW, async () => {
+  await whole(first);
+  const primary = await operator.serverOf("db");
+  const [broken, other] = first.filter((each) => each !== primary);
+  assert(broken !== undefined && other !== undefined, "there are two standbys");
+  const replica = async () =>
+    (await operator.tasks("db")).find((each) => each.nodeName === broken.name);
+  const before = await replica();
+  const status = () => operator.sh("orch status || true");
+  const plan = () => operator.sh(`orch node reboot ${other.name} --plan || [ $? = 2 ]`);
+  // The primary ends the connection of a receiver that is frozen.
+  const receiver = await inside(broken, "db", "psql -Atc 'SELECT pid FROM pg_stat_wal_receiver'");
+  await inside(broken, "db", `sh -c 'kill -STOP ${receiver}'`);
+  await expect.poll(status, SOON).toContain("shop.db has 1 replica that could not take over");
+  expect(await plan()).toContain(`waits for ${before?.slot} to be healthy`);
+  await inside(broken, "db", `sh -c 'kill -CONT ${receiver}'`);
+  await expect.poll(status, SOON).not.toContain("could not take over");
+  await expect.poll(plan, SOON).not.toContain("cannot reboot");
+  expect(await replica()).toMatchObject({ id: before?.id, attempts: before?.attempts });
 });
 
 test("an update of the database and the shop changes the primary once", SLOW, async () => {

@@ -1,3 +1,4 @@
+import { isReplicaSet } from "../../../state/data/disruption.ts";
 import { isRescued } from "../../../state/data/verdict.ts";
 import { Clock } from "../../../conditions/condition.ts";
 import type { JobFacts } from "../../../conditions/jobs.ts";
@@ -14,7 +15,7 @@ import { writesData } from "../../../state/jobs/update-order.ts";
 import { constraintsOf, holds } from "../../../state/services/constraint.ts";
 import { isBatch } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
-import { isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
+import { isFaltering, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
 import { volumeFacts } from "./data-facts.ts";
 import { rescueOf } from "./rescue.ts";
 import { forgetArguments } from "./forget.ts";
@@ -65,9 +66,11 @@ export function jobFacts(
       const listens = task.listens === undefined ? [] : task.listens;
       const port = isPassive(task) ? undefined : closedPort(task, [], listens, opened);
       const isPlain = isUp(task) && task.attempts <= 1 && task.pause === null && port === undefined;
-      if (!isPlain || shownState(state, task) !== "running")
+      const falters = isFaltering(task) && service !== undefined && isReplicaSet(service);
+      if (!isPlain || falters || shownState(state, task) !== "running")
         add(task, {
           closedPort: port,
+          isFaltering: falters,
           forget: forgetArguments(state, task),
           rescue: rescueOf(state, task, timeMs, clock),
         });

@@ -23,7 +23,7 @@ import { isStep, reachedFrom } from "../../../state/jobs/steps.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { isBatch, isGlobal } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
-import { isUp, type Task } from "../../../state/tasks/task.ts";
+import { isFaltering, isUp, type Task } from "../../../state/tasks/task.ts";
 import { ok, type QueryResult, type ViewContext } from "./answer.ts";
 import { causeOf, messageText, reasonView } from "./reason.ts";
 import { DataAtStake } from "./what-if-data.ts";
@@ -128,7 +128,6 @@ function withoutManager(state: ClusterState, node: NodeRecord): NodeLoss {
 
 function hitsOf(state: ClusterState, all: readonly Casualty[]): readonly Hit[] {
   const ended = new Set(all.map(({ task }) => task));
-  const serves = (task: Task): boolean => isUp(task) && !ended.has(task);
   const groups = Map.groupBy(all, ({ task }) => `${task.job}.${task.service}`);
   return [...groups.values()].flatMap((casualties) => {
     const task = casualties[0]?.task;
@@ -136,6 +135,8 @@ function hitsOf(state: ClusterState, all: readonly Casualty[]): readonly Hit[] {
     const service = job?.spec.services.find(({ name }) => name === task?.service);
     if (job === undefined || service === undefined || service.oneOff !== undefined) return [];
     const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
+    const serves = (each: Task): boolean =>
+      isUp(each) && !ended.has(each) && !(isReplicaSet(service) && isFaltering(each));
     const serving = slots.flatMap((tasks) => tasks.find(serves) ?? []);
     const losesActive =
       casualties.some((each) => each.task.isActive) && !serving.some(({ isActive }) => isActive);
