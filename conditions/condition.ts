@@ -32,7 +32,7 @@ export function isProblem({ severity }: Pick<Condition, "severity">): boolean {
 }
 
 /** Null for a condition of a node or of the cluster. */
-export function jobOf({ subject: { kind, name } }: Condition): string | null {
+export function jobOf({ subject: { kind, name } }: Pick<Condition, "subject">): string | null {
   return kind === "job" || kind === "service" ? (name.split(".")[0] ?? name) : null;
 }
 

@@ -15,7 +15,12 @@ import { writesData } from "../state/jobs/update-order.ts";
 /** How long a node may take to obey the order, before its machine visibly shuts down. */
 const OBEY_MS = 120_000;
 /** These say nothing about whether services work now, and may take hours to pass. */
-const IGNORED: ReadonlySet<Condition["code"]> = new Set(["copy-late", "backup-late", "run-failed"]);
+const IGNORED: ReadonlySet<Condition["code"]> = new Set([
+  "copy-late",
+  "backup-late",
+  "run-failed",
+  "receiver-failing",
+]);
 /** A reboot would disturb this work, which ends by itself. */
 const BUSY: ReadonlySet<Condition["code"]> = new Set(["updating", "data-moving"]);
 

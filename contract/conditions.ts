@@ -10,6 +10,7 @@ export const CONDITION_CODES = [
   "mass-failure-hold",
   "upgrade-unfinished",
   "overlay-broken",
+  "receiver-failing",
   "node-down",
   "node-silent",
   "node-closed",

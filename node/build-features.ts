@@ -20,6 +20,8 @@ import { Ingress } from "./features/ingress/ingress.ts";
 import type { LocalNode } from "./local-node.ts";
 import { pathLooks } from "./features/volumes/path-looks.ts";
 import { clusterMetrics } from "./features/metrics/cluster-metrics.ts";
+import { Courier } from "./features/notify/courier.ts";
+import { Notifier } from "./features/notify/notifier.ts";
 import { formatToken } from "./network/libp2p/token.ts";
 import { overlayInspector } from "./features/overlay/inspection/inspector.ts";
 import type { Overlay } from "./features/overlay/overlay.ts";
@@ -87,6 +89,7 @@ export function buildFeatures(parts: FeatureParts): Features {
   });
   return {
     ...images,
+    ...notifyFeatures(parts, images.start),
     takeOrders: dataOrders({ ...parts, ...images, ensureProgram, repositories }),
     askRepository: (task, signal) => repositories.ask(task, signal),
     get featureLevel() {
@@ -126,6 +129,21 @@ export function buildFeatures(parts: FeatureParts): Features {
       messagesForbidden: loop.node.authority.refused,
     }),
     histograms: () => ({ diskWrite: loop.diskWrites.view() }),
+  };
+}
+
+function notifyFeatures(
+  { peers, loop, vault, network, log }: FeatureParts,
+  startOthers: Features["start"],
+): Pick<Features, "courier" | "start"> {
+  const courier = new Courier(peers, loop, vault);
+  const notifier = new Notifier(loop, courier, (node) => network.isConnected(node), log);
+  return {
+    courier,
+    start: () => {
+      const stops = [startOthers(), notifier.start()];
+      return () => stops.forEach((stop) => stop());
+    },
   };
 }
 

@@ -76,7 +76,7 @@ describe("the checks of one run", () => {
 });
 
 test("the output of a check becomes one short line", () => {
-  expect(checkOutput(1, " a\n\u001b[31mb \n")).toBe("exit code 1: a b");
+  expect(checkOutput(1, " a\n\u001b[31mb \n")).toBe("exit code 1: «a b»");
   expect(checkOutput(-1, "")).toBe("");
-  expect(checkOutput(null, "x".repeat(1_000))).toHaveLength(201);
+  expect(checkOutput(null, "x".repeat(1_000))).toHaveLength(203);
 });

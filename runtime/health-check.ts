@@ -1,5 +1,6 @@
 import type { Millis } from "../lib/millis.ts";
 import { plain } from "../lib/plain.ts";
+import { quoteOutput } from "../lib/quoted-output.ts";
 import type { HealthCheck } from "../state/spec.ts";
 import type { Health } from "./engine.ts";
 import { argvOfTest } from "../state/services/check-command.ts";
@@ -84,5 +85,5 @@ export function checkOutput(exitCode: number | null, output: string): string {
   const text = plain(output).trim();
   const end = text.length > OUTPUT_CHARACTERS ? `…${text.slice(-OUTPUT_CHARACTERS)}` : text;
   const code = exitCode === null || exitCode < 0 ? "" : `exit code ${exitCode}`;
-  return [code, end].filter((part) => part !== "").join(": ");
+  return [code, end && quoteOutput(end)].filter((part) => part !== "").join(": ");
 }

@@ -19,6 +19,7 @@ import type { Deployment, JobVersion } from "./jobs/job-history.ts";
 import type { ServiceRecord } from "./jobs/service-record.ts";
 import type { NodeRecord } from "./nodes/node-record.ts";
 import { CHANGED, type Outcome, type StateEvent } from "./outcome.ts";
+import type { Receiver } from "./receivers.ts";
 import { isPatch, patched } from "./tables/patch.ts";
 import { type Change, type FrozenState, Tables } from "./tables/tables.ts";
 import type { Task, TaskState } from "./tasks/task.ts";
@@ -180,6 +181,10 @@ export class ClusterState {
 
   get keptData(): Rows<string, KeptData> {
     return this.#tables.keptData.rows;
+  }
+
+  get receivers(): Rows<string, Receiver> {
+    return this.#tables.receivers.rows;
   }
 
   get backupTargets(): Rows<string, BackupTarget> {

@@ -5,6 +5,7 @@ import {
   isBackupName,
   isIngressName,
   isLoginName,
+  isReceiverName,
 } from "./names.ts";
 
 /* What a config or secret may contain. The CLI checks this too, without loading the schemas. */
@@ -54,7 +55,7 @@ export function checkConfig(
   const isReserved =
     (kind === "secret" && isLoginName(name)) ||
     (featureLevel >= 2 && isIngressName(name)) ||
-    (kind === "secret" && featureLevel >= 3 && isBackupName(name));
+    (kind === "secret" && featureLevel >= 3 && (isBackupName(name) || isReceiverName(name)));
   if (!CONFIG_NAME.test(name) && !isReserved) {
     const message = `${titleOf(kind)} "${name.slice(0, 100)}": the name ${CONFIG_NAME_RULE}`;
     return fault("invalid", message, "Choose another name.", details);

@@ -92,9 +92,19 @@ export function isBackupName(name: string): boolean {
   return /^backup:[a-z0-9-]{1,40}$/.test(name);
 }
 
+/** The address of a receiver of notifications is the secret `notify:<receiver>`. */
+export const RECEIVER_PREFIX = "notify:";
+export const RECEIVER_NAME: RegExp = /^[a-z0-9][a-z0-9-]{0,39}$/;
+export const RECEIVER_NAME_RULE =
+  "must have 1 to 40 characters (a-z, 0-9 and -) and start with a letter or digit";
+
+export function isReceiverName(name: string): boolean {
+  return name.startsWith(RECEIVER_PREFIX) && RECEIVER_NAME.test(name.slice(RECEIVER_PREFIX.length));
+}
+
 /** Whether orch itself keeps this config or secret, so that no service can use it. */
 export function isReservedName(name: string): boolean {
-  return isLoginName(name) || isIngressName(name) || isBackupName(name);
+  return isLoginName(name) || isIngressName(name) || isBackupName(name) || isReceiverName(name);
 }
 
 /** The name of the engine's driver for a volume. A plugin has a name like that of an image. */

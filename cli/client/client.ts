@@ -441,6 +441,7 @@ export function pathOf(
     | "configs"
     | "secrets"
     | "certificates"
+    | "receivers"
     | "registries",
   name: string,
   rest: string = "",

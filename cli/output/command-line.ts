@@ -1,16 +1,13 @@
 import type { Finding } from "../../contract/page.ts";
 import type { Condition } from "../../contract/conditions.ts";
-import { shellWord } from "../../lib/shell.ts";
+import { shellLine } from "../../lib/shell.ts";
 
 /** Writes a command of orch, which reaches the same cluster as this process. */
 export type Orch = (...words: readonly string[]) => string;
 
-/** `start` is the program with its flags. A word stays one word in a shell. */
+/** `start` is the program with its flags. */
 export function orchWith(start: readonly string[]): Orch {
-  return (...words) =>
-    [...start, ...words]
-      .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : shellWord(word)))
-      .join(" ");
+  return (...words) => shellLine([...start, ...words]);
 }
 
 let clusterFlags: readonly string[] = [];

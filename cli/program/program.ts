@@ -27,6 +27,7 @@ import { addStatus, addUi } from "./ui.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
 import { addDown, addTrigger, oneOffHint } from "./daily.ts";
+import { addNotify } from "./notify.ts";
 import { addBackup } from "./backup.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
@@ -129,6 +130,7 @@ function addCommands(program: Command): void {
   addRegistry(program);
   program.commandsGroup("Cluster:");
   addStatus(program);
+  addNotify(program);
   addNode(program);
   addCluster(program);
   addBackup(program);

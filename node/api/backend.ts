@@ -21,6 +21,7 @@ import type { TaskLogs } from "../features/streams/task-logs.ts";
 import type { TaskPorts } from "../features/streams/task-ports.ts";
 import type { WithSizes } from "../features/volumes/sizes.ts";
 import type { NodeVolumes } from "../features/volumes/node-volumes.ts";
+import type { Courier } from "../features/notify/courier.ts";
 import type { Repositories } from "../features/backups/repositories.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
@@ -61,6 +62,7 @@ export interface Backend {
   readonly registries: Pick<ImageResolver, "resolve" | "resolveInSeries" | "advise" | "checkLogin">;
   readonly uploads: Pick<Uploads, "find" | "write" | "put">;
   readonly images: Pick<Catalog, "list" | "remove">;
+  readonly courier: Pick<Courier, "test">;
   readonly inspector: Inspector;
   readonly clusterMetrics: ClusterMetrics;
   readonly ingress: Omit<Ingress, "start" | "beforeStop" | "untilHookHasRun" | "proxySettings">;

@@ -122,6 +122,7 @@ export type Query =
   | { readonly kind: "secrets" }
   | { readonly kind: "secret"; readonly secret: string }
   | { readonly kind: "conditions" }
+  | { readonly kind: "receivers" }
   | { readonly kind: "cluster" }
   | { readonly kind: "token" };
 

@@ -111,6 +111,7 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
     }),
   ),
   since(3, z.object({ kind: z.literal("conditions") })),
+  since(3, z.object({ kind: z.literal("receivers") })),
   since(3, z.object({ kind: z.literal("what-if"), node: text })),
   since(3, z.object({ kind: z.literal("backup-targets") })),
   since(3, z.object({ kind: z.literal("reboots") })),

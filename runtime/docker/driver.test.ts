@@ -115,7 +115,7 @@ describe("the status of a container", () => {
     [
       { Status: "unhealthy", FailingStreak: 3, Log: [failed] },
       "unhealthy",
-      "exit code 7: no answer",
+      "exit code 7: «no answer»",
     ],
   ])("reads the health %j", (health, expected, message) => {
     const running = { ...state, Status: "running", Health: health };

@@ -3,6 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { orNull } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
+import { quoteOutput } from "../../lib/quoted-output.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { hooksSchema } from "../../state/schemas/options.ts";
 import type { Hook } from "../../state/spec.ts";
@@ -105,7 +106,7 @@ async function runAll(
       signal.throwIfAborted();
       const { code, output } = await runUnpaused(container, hook, signal);
       if (code !== 0)
-        return `hook ${i + 1} exited with code ${code}${output === "" ? "" : `: ${output}`}`;
+        return `hook ${i + 1} exited with code ${code}${output === "" ? "" : `: ${quoteOutput(output)}`}`;
     } catch (error) {
       return statusOf(error) === null ? null : `hook ${i + 1} cannot run: ${textOf(error)}`;
     }

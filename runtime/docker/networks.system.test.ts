@@ -333,7 +333,7 @@ test("a failed post_start ends the container, and hooks that hang do not prevent
   const failing = serving("shop.a", { options: { networkMode: "none", postStart } });
   await one.runs(failing);
   expect(await one.hears(failing.task, ["running", "exited"])).toMatchObject({
-    message: "post_start hook 1 exited with code 3: no way",
+    message: "post_start hook 1 exited with code 3: «no way»",
   });
   const hangs = [{ command: ["sleep", "600"] }];
   const slow = serving("shop.b", {

@@ -1,6 +1,7 @@
 import type { Command, CommandOf } from "../command.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
+import { noteFailedDeployment } from "./receivers.ts";
 
 const DEPLOYING: ReadonlySet<Command["kind"]> = new Set([
   "job-put",
@@ -60,6 +61,8 @@ export function endDeployment(
   const isNew = tables.history.of(job).at(-1)?.createdAtMs === open.startedAtMs;
   if (failure === null || (isNew && failure.routeCode?.startsWith("route-") === true))
     tables.history.mark(job, open.version, open.version, failure !== null);
+  if (failure !== null && failure.code !== "stopped")
+    noteFailedDeployment(tables, { ...failure, job, version: open.version }, change);
   const result = failure === null ? "succeeded" : `failed: ${failure.cause}`;
   const message = `the deployment of version ${open.version} has ${result}`;
   tables.putDeployment(job, { ...open, end: { atMs: change.timeMs, failure } }, change, message);

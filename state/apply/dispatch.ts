@@ -53,6 +53,13 @@ import { applyServiceRemove, applyServiceRollback, applyWithLogin } from "./serv
 import { applyOneOffCreate, applyOneOffStart } from "./one-off.ts";
 import { applyJobTrigger } from "./trigger.ts";
 import { applyStartEmpty } from "./empty-start.ts";
+import {
+  applyNotify,
+  applyReceiverDelivery,
+  applyReceiverMute,
+  applyReceiverTold,
+  withReceiver,
+} from "./receivers.ts";
 import { applyHandedOver } from "./shutdowns.ts";
 import { applyReboot, applyRebootCancel, applyRebootStep } from "./reboots.ts";
 
@@ -133,11 +140,15 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
     case "config-restore":
       return applyConfigRestore(tables, "config", command, change);
     case "secret-put":
-      return applyConfigPut(tables, "secret", command, change);
+      return withReceiver(tables, command, () => applyConfigPut(tables, "secret", command, change));
     case "secret-remove":
-      return applyConfigRemove(tables, "secret", command, change);
+      return withReceiver(tables, command, () =>
+        applyConfigRemove(tables, "secret", command, change),
+      );
     case "secret-restore":
-      return applyConfigRestore(tables, "secret", command, change);
+      return withReceiver(tables, command, () =>
+        applyConfigRestore(tables, "secret", command, change),
+      );
     case "config-labels":
       return applyConfigLabels(tables, command, change);
     case "task-restart":
@@ -168,6 +179,14 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyBackupTargetRemove(tables, command, change);
     case "backup-round":
       return applyBackupRound(tables, command, change);
+    case "receiver-mute":
+      return applyReceiverMute(tables, command, change);
+    case "receiver-delivery":
+      return applyReceiverDelivery(tables, command, change);
+    case "receiver-told":
+      return applyReceiverTold(tables, command, change);
+    case "notify":
+      return applyNotify(tables, command, change);
     case "network-create":
       return applyNetworkCreate(tables, command, change);
     case "network-remove":

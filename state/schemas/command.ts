@@ -20,6 +20,7 @@ import { stampSchema as stamp } from "./stamp.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
 import { rolloutFailureSchema, stepFailureSchema } from "./rollout.ts";
+import { notifyCommandSchema, receiverUserCommands } from "./receiver.ts";
 import { rebootStepSchema, rebootTermsSchema } from "./reboot.ts";
 
 const text = z.string();
@@ -278,6 +279,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   /** Forgets one slot's data if it is still expected on `node`, whose engine has removed it. */
   z.object({ kind: z.literal("volume-gone"), volume: text, slot: slotNumber, node: nodeIdSchema }),
   ...dataUserCommands,
+  ...receiverUserCommands,
   z.object({ kind: z.literal("config-put"), ...put }),
   z.object({ kind: z.literal("config-remove"), name: text, ifVersion }),
   /**
@@ -450,6 +452,7 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     }),
   ),
   ...dataOwnCommands,
+  notifyCommandSchema,
   /** The actions that the scheduler planned in one pass. */
   z.object({ kind: z.literal("plan"), actions: z.array(planActionSchema) }),
   /** What a worker reports about its tasks. */

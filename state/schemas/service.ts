@@ -7,6 +7,7 @@ import {
   CONFIG_NAME_RULE,
   isBackupName,
   isIngressName,
+  isReceiverName,
   isLoginName,
   isPlainServiceName,
   isServiceName,
@@ -87,7 +88,10 @@ export const storedNameSchema = z.union(
   [
     z.string().refine((name) => CONFIG_NAME.test(name) || isLoginName(name)),
     since(2, z.string().refine(isIngressName)),
-    since(3, z.string().refine(isBackupName)),
+    since(
+      3,
+      z.string().refine((name) => isBackupName(name) || isReceiverName(name)),
+    ),
   ],
   CONFIG_NAME_RULE,
 );

@@ -20,7 +20,12 @@ import { withLevel1Tasks } from "../tables/task-sections.ts";
 
 const FORMAT = 1;
 /** No restore from a file uses these tables, and an older CLI cannot read them. */
-const LEFT_OUT: ReadonlySet<string> = new Set(["dataOperations", "keptData", "backupTargets"]);
+const LEFT_OUT: ReadonlySet<string> = new Set([
+  "dataOperations",
+  "keptData",
+  "backupTargets",
+  "receivers",
+]);
 
 /** What precedes each chunk in a backup for the first CLI (runtime/format-1/backup.ts). */
 export const WRAPPED_CHUNK = '{"section":"configs","rows":[],"chunk":';

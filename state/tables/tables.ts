@@ -10,6 +10,7 @@ import {
   keptKey,
   type VolumeId,
 } from "../data/records.ts";
+import { type Receiver, RECEIVERS } from "../receivers.ts";
 import { ChangeLog } from "../../lib/change-log.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
@@ -128,6 +129,7 @@ export class Tables {
   readonly dataOperations: Table<string, DataOperation> = this.#table(DATA_OPERATIONS);
   readonly keptData: Table<string, KeptData> = this.#table(KEPT_DATA);
   readonly backupTargets: Table<string, BackupTarget> = this.#table(BACKUP_TARGETS);
+  readonly receivers: Table<string, Receiver> = this.#table(RECEIVERS);
   readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
   readonly formerAddresses: Table<string, FormerAddress> = this.#table(FORMER_ADDRESSES);
   readonly configs: Table<string, Config> = this.#table(CONFIGS);

@@ -54,6 +54,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/features/metrics/cluster-metrics.ts": ["CENSUS"],
   "node/features/backups/requests.ts": ["BACKUP_TASK", "BACKUP_CREDENTIALS", "BACKUP_PROBE"],
+  "node/features/notify/courier.ts": ["RECEIVER_TEST"],
   "node/host/programs/node-programs.ts": ["PROGRAM"],
   "node/features/streams/task-ports.ts": ["PROBE"],
   "node/host/upgrade/upgrader.ts": ["UPGRADE"],

@@ -149,7 +149,7 @@ test("an unhealthy task restarts on its node, and the others keep running", asyn
   const asked = cluster().node(1);
   await vi.waitFor(async () => {
     const { stdout } = await asked.orch("events", "--job", "shop");
-    expect(stdout).toContain("its health check fails: exit code 1: ls: /tmp/up");
+    expect(stdout).toContain("its health check fails: exit code 1: «ls: /tmp/up");
   }, patient);
   const after = await settled();
   expect(after.db).toMatchObject({ id: before.db.id, attempts: before.db.attempts + 1 });

@@ -260,6 +260,11 @@ const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   listReboots: undefined,
   cancelReboots: {},
   getWhatIf: undefined,
+  putReceiver: { url: "http://127.0.0.1:9/", skipsTest: true },
+  listReceivers: undefined,
+  muteReceivers: { forMs: 1_000 },
+  testReceiver: {},
+  deleteReceiver: undefined,
 };
 /** test/system/backups.test.ts and the drill `offsite` call these. */
 const NEED_A_REPOSITORY = new Set([

@@ -11,6 +11,7 @@ import { LOCAL_HANDLERS } from "./local.ts";
 import { MAINTENANCE_HANDLERS } from "./maintenance.ts";
 import { NODE_HANDLERS } from "./nodes.ts";
 import { OVERLAY_HANDLERS } from "./overlay.ts";
+import { RECEIVER_HANDLERS } from "./receivers.ts";
 import { REGISTRY_HANDLERS } from "./registries.ts";
 import { SECRET_HANDLERS } from "./secrets.ts";
 import { TASK_HANDLERS } from "./tasks.ts";
@@ -38,6 +39,7 @@ export const ROUTES: readonly Route[] = [
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,
   ...REGISTRY_HANDLERS,
+  ...RECEIVER_HANDLERS,
   ...ARTIFACT_HANDLERS,
   ...CLUSTER_HANDLERS,
   ...MAINTENANCE_HANDLERS,

@@ -1,5 +1,5 @@
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { isBackupName, isIngressName } from "../../../state/names.ts";
+import { isBackupName, isIngressName, isReceiverName } from "../../../state/names.ts";
 import { AUTHORITY, ROOT_ID } from "../../features/ingress/certificates/kinds.ts";
 import { recordName } from "../../features/ingress/records.ts";
 
@@ -8,6 +8,10 @@ export function removable(name: string): string {
   if (isBackupName(name)) {
     const message = `"${name}" belongs to a backup target`;
     throw new OrchError(fault("conflict", message, "Use `orch backup rm`.", { name }));
+  }
+  if (isReceiverName(name)) {
+    const message = `"${name}" belongs to a receiver of notifications`;
+    throw new OrchError(fault("conflict", message, "Use `orch notify rm`.", { name }));
   }
   // This is how a user replaces an internal root that has leaked or expires.
   if (!isIngressName(name) || name === recordName(AUTHORITY, ROOT_ID)) return name;

@@ -20,6 +20,7 @@ import { Upgrades } from "./upgrades.ts";
 import { UserRequests } from "./user-requests.ts";
 import { VoterManager } from "./voter-manager.ts";
 import { SessionTable } from "./worker-sessions.ts";
+import { Notifications } from "./notifications.ts";
 import { Shutdowns } from "./shutdowns.ts";
 
 /**
@@ -43,7 +44,8 @@ export class Manager {
    * 9. `verdicts`: follows the conditions, and ends deployments.
    * 10. `data`: moves, copies and recovers volumes.
    * 11. `shutdowns`: ends the hand-over of machines that shut down, and leads requested reboots.
-   * 12. `voters`: may end this node's leadership, so it comes last.
+   * 12. `notifications`: queues messages about the conditions.
+   * 13. `voters`: may end this node's leadership, so it comes last.
    */
   readonly #parts: readonly ManagerPart[];
   readonly #requests: UserRequests;
@@ -85,6 +87,7 @@ export class Manager {
       new Verdicts(context, { ...shared, queryContext: this.#requests.queryContext }),
       this.#data,
       new Shutdowns(context, { ...shared, queryContext: this.#requests.queryContext }),
+      new Notifications(context, { ...shared, queryContext: this.#requests.queryContext }),
       new VoterManager(
         {
           ...context,

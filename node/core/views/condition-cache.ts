@@ -3,6 +3,7 @@ import { judge, type Judgement } from "../../../conditions/deployment.ts";
 import { failoverConditions, proxyConditions } from "../../../conditions/ingress.ts";
 import { jobConditions } from "../../../conditions/jobs.ts";
 import { machineConditions } from "../../../conditions/machines.ts";
+import { receiverConditions } from "../../../conditions/receivers.ts";
 import type { Condition } from "../../../contract/conditions.ts";
 import type { DomainView } from "../../../contract/ingress.ts";
 import type { Millis } from "../../../lib/millis.ts";
@@ -141,12 +142,18 @@ export class ConditionCache {
       ...proxyConditions(this.#proxies),
       ...failoverConditions(this.#failover),
       ...clusterDataConditions(state, context),
+      ...receiverConditions(state.receivers.values()),
     ];
     return (this.#ofMachines = this.#dated(all, this.#ofMachines, context.timeMs));
   }
 
   all(context: QueryContext): readonly Condition[] {
     for (const job of this.outdated(context.timeMs)) this.ofJob(job, context.timeMs);
+    return this.known(context);
+  }
+
+  /** Like `all`, but it judges no job again. */
+  known(context: QueryContext): readonly Condition[] {
     const ofJobs = [...this.#ofJobs.keys()]
       .toSorted()
       .flatMap((job) => this.#ofJobs.get(job) ?? []);

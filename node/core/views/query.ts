@@ -38,6 +38,7 @@ import { volumeUsers } from "./volume-users.ts";
 import { listBackupTargets } from "./backup-targets.ts";
 import { dataWarnings } from "./data-warnings.ts";
 import { forgetPlan } from "./forget-plan.ts";
+import { listReceivers } from "./receivers.ts";
 import { listReboots, planReboots, rebootFacts } from "./reboots.ts";
 
 /** These need nothing but the state. */
@@ -87,6 +88,8 @@ export function answerQuery(
       return showJobs(state, query, context, conditions);
     case "conditions":
       return ok(conditions.all(context));
+    case "receivers":
+      return ok(listReceivers(state, context.timeMs));
     case "reboots":
       return ok(listReboots(rebootFacts(state, context, conditions.all(context))));
     case "reboot-plan":

@@ -1,0 +1,152 @@
+import type { WriteView } from "../../../contract/common.ts";
+import type {
+  ReceiverPutView,
+  ReceiverTestView,
+  ReceiverView,
+} from "../../../contract/receivers.ts";
+import { shortDuration } from "../../../lib/duration.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { listInWords } from "../../../lib/words.ts";
+import { ask } from "../../../runtime/local/prompt.ts";
+import { type Client, pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { formatAge, parseFlagDurationMs } from "../../duration.ts";
+import { usageError } from "../../errors.ts";
+import { note, print, printJson, printTable } from "../../output/output.ts";
+import { readContent } from "../../submit/content.ts";
+
+const DAY_MS = 86_400_000;
+
+export interface AddFlags {
+  readonly kind?: string;
+  readonly to?: readonly string[];
+  readonly from?: string;
+  readonly after?: string;
+  readonly every?: string;
+  readonly test: boolean;
+}
+
+/** `orch notify add NAME URL` */
+export async function notifyAdd(
+  { client, json, quiet }: CommandContext,
+  name: string,
+  given: string,
+  { after, every, kind = every && "heartbeat", to, from, test }: AddFlags,
+): Promise<void> {
+  if (kind === "heartbeat" ? after !== undefined : every !== undefined)
+    throw usageError("A heartbeat takes --every, and the other kinds take --after", "");
+  const delay = after ?? every;
+  const delayMs = delay === undefined ? undefined : readDurationMs(delay, 1_000, DAY_MS);
+  await readReceivers(client);
+  const url = given === "-" ? await readUrl(name) : given;
+  const body = { url, kind, to: to?.flatMap((each) => each.split(",")), from, delayMs };
+  const path = pathOf("receivers", name);
+  const written = await client.write<ReceiverPutView>("PUT", path, { ...body, skipsTest: !test });
+  const receiver = (await readReceivers(client)).find((each) => each.name === name);
+  if (json) return printJson({ ...receiver, test: written.test });
+  if (quiet || receiver === undefined) return print(name);
+  if (written.test !== null) noteTest(name, written.test);
+  const span = shortDuration(receiver.delayMs);
+  note(
+    receiver.kind === "heartbeat"
+      ? `The manager now requests its address every ${span}. Let its service raise an alarm when the requests stop.`
+      : `It now gets a message (${receiver.kind}) when a problem has lasted ${span}, when it ends, and when a deployment or a scheduled run fails.`,
+  );
+  if (receiver.mutedUntil !== null) note(`Warning: it is muted until ${receiver.mutedUntil}.`);
+}
+
+async function readUrl(name: string): Promise<string> {
+  if (process.stdin.isTTY) return (await ask("Address (not shown): ", "hidden")).trim();
+  return new TextDecoder().decode(await readContent("secret", name, "-")).trim();
+}
+
+function readDurationMs(text: string, leastMs: number, mostMs: number): number {
+  const durationMs = parseFlagDurationMs(text);
+  if (durationMs !== null && durationMs >= leastMs && durationMs <= mostMs) return durationMs;
+  const range = `${shortDuration(leastMs)} to ${shortDuration(mostMs)}`;
+  throw usageError(`Invalid duration "${text}"`, `Give one from ${range}, such as 30s or 2h.`);
+}
+
+function noteTest(name: string, { sender, unasked }: ReceiverTestView): void {
+  note(`${name} has accepted a test message from node ${sender}.`);
+  if (unasked.length > 0)
+    note(`Warning: no answer from ${listInWords(unasked)}, which may not reach it.`);
+}
+
+async function readReceivers(client: Client): Promise<readonly ReceiverView[]> {
+  const receivers = await client.find<readonly ReceiverView[]>("/v1/receivers");
+  if (receivers !== null) return receivers;
+  const hint = "Run `orch cluster upgrade`, and then `orch cluster finalize`.";
+  throw new OrchError(fault("too-old", "The cluster is too old for notifications", hint));
+}
+
+/** `orch notify ls` */
+export async function notifyLs({ client, json, quiet }: CommandContext): Promise<void> {
+  const receivers = await readReceivers(client);
+  if (json) return printJson(receivers);
+  if (quiet) return receivers.forEach(({ name }) => print(name));
+  if (receivers.length === 0)
+    return note("Nobody hears of problems. Add a receiver with `orch notify add NAME URL`.");
+  const rows = receivers.map((each) => [
+    each.name,
+    each.kind,
+    each.host,
+    `${each.kind === "heartbeat" ? "every" : "after"} ${shortDuration(each.delayMs)}`,
+    each.deliveredAt === null ? "-" : formatAge(client.dateMs - Date.parse(each.deliveredAt)),
+    String(each.waiting),
+    stateOf(each, client.dateMs),
+  ]);
+  printTable(["NAME", "KIND", "HOST", "WHEN", "LAST MESSAGE", "WAITING", "STATE"], rows);
+}
+
+function stateOf({ failure, mutedUntil }: ReceiverView, dateMs: number): string {
+  const states = [
+    mutedUntil && `muted for ${formatAge(Date.parse(mutedUntil) - dateMs)}`,
+    failure && `failing: ${failure}`,
+  ];
+  return states.filter(Boolean).join(", ") || "active";
+}
+
+/** `orch notify test NAME` */
+export async function notifyTest(
+  { client, json, quiet }: CommandContext,
+  name: string,
+): Promise<void> {
+  await readReceivers(client);
+  const path = pathOf("receivers", name, "/test");
+  const test = await client.write<ReceiverTestView>("POST", path, {});
+  if (json) return printJson(test);
+  if (quiet) return print(name);
+  noteTest(name, test);
+}
+
+/** `orch notify rm NAME` */
+export async function notifyRm(
+  { client, json, quiet }: CommandContext,
+  name: string,
+): Promise<void> {
+  await readReceivers(client);
+  const written = await client.remove<WriteView>(pathOf("receivers", name));
+  if (json) return printJson(written);
+  if (quiet) return print(name);
+  note(`Receiver ${name} was removed.`);
+}
+
+/** `orch notify mute DURATION [NAME]` */
+export async function notifyMute(
+  { client, json, quiet }: CommandContext,
+  duration: string,
+  receiver: string | undefined,
+): Promise<void> {
+  const forMs = readDurationMs(duration, 0, 30 * DAY_MS);
+  await readReceivers(client);
+  const written = await client.write<WriteView>("POST", "/v1/mute", { receiver, forMs });
+  if (json) return printJson(written);
+  if (quiet) return;
+  const who = receiver === undefined ? "All receivers are" : `${receiver} is`;
+  note(
+    forMs === 0
+      ? `${who} no longer muted.`
+      : `${who} muted for ${shortDuration(forMs)}. To end that, give the duration 0.`,
+  );
+}
