@@ -35,6 +35,8 @@ import { taskChannels } from "./features/streams/task-channels.ts";
 import { taskLogs } from "./features/streams/task-logs.ts";
 import { TaskMeter } from "./features/streams/task-meter.ts";
 import { taskPorts } from "./features/streams/task-ports.ts";
+import { buildUsage } from "./features/usage/build.ts";
+import type { UsageRecorder } from "./features/usage/recorder.ts";
 import { dataOrders } from "./features/volumes/data-orders.ts";
 import { nodeVolumes } from "./features/volumes/node-volumes.ts";
 import { volumeSizes } from "./features/volumes/sizes.ts";
@@ -58,6 +60,7 @@ export interface Features extends Backend, Supplies {
   /** Begins the work that no request asks for. Returns a function that ends it. */
   start(): () => void;
   readonly ingress: Ingress;
+  readonly usageRecorder: Pick<UsageRecorder, "start">;
 }
 
 /** Builds the features behind the APIs. Each registers its requests between nodes with `peers`. */
@@ -79,6 +82,7 @@ export function buildFeatures(parts: FeatureParts): Features {
     folder: runtimeFolder(settings.dataDir),
     docker: () => engines.dockerAddress ?? null,
   });
+  const usage = buildUsage(parts, () => []);
   const images = imageFeatures(parts, artifacts);
   const repositories = new Repositories(peers, {
     ...parts,
@@ -115,11 +119,13 @@ export function buildFeatures(parts: FeatureParts): Features {
       listenersOf,
       volumes: nodeVolumes(peers, engines),
       withSizes,
+      usageHistory: usage.history,
       askProgram: nodePrograms(peers),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
     clusterMetrics: clusterMetrics(peers, loop, ingress, withSizes),
     ingress,
+    usageRecorder: usage.recorder,
     local: () => loop.node.local(),
     counters: () => ({
       ...network.counters(),

@@ -151,6 +151,7 @@ async function start(
   if (canReboot()) loop.deliver({ kind: "new-facts", facts: { bootId: bootId() } });
   closers.add(backend.start());
   closers.add(backend.ingress.start());
+  closers.add(backend.usageRecorder.start());
   const { worked } = memory.saved;
   const search = { dataDir: dataDir.path, isNew: mode.kind === "join", worked };
   closers.add(followSearch(loop.node, network, search, log));

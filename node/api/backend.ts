@@ -19,6 +19,7 @@ import type { FedEvent } from "../features/streams/events.ts";
 import type { OpenChannel } from "../features/streams/task-channels.ts";
 import type { TaskLogs } from "../features/streams/task-logs.ts";
 import type { TaskPorts } from "../features/streams/task-ports.ts";
+import type { UsageHistory } from "../features/usage/history.ts";
 import type { WithSizes } from "../features/volumes/sizes.ts";
 import type { NodeVolumes } from "../features/volumes/node-volumes.ts";
 import type { Courier } from "../features/notify/courier.ts";
@@ -80,6 +81,7 @@ export interface Inspector extends OverlayInspector {
   readonly listenersOf: TaskPorts;
   readonly volumes: NodeVolumes;
   readonly withSizes: WithSizes;
+  readonly usageHistory: UsageHistory;
   /** Asks a node about a program, which it first begins to install if `install` is set. */
   askProgram(
     node: NamedNode,

@@ -8,7 +8,7 @@ import { Leftovers } from "./leftovers.ts";
 import { LostTasks } from "../../scheduler/lost-tasks.ts";
 import type { Effect, NodeInput } from "./effect.ts";
 import { ClusterClock } from "./cluster-clock.ts";
-import { Digests } from "./membership/gossip.ts";
+import { Digests, type Measured } from "./membership/gossip.ts";
 import { Authority } from "./authority.ts";
 import { DiskGuard, isDiskMessage } from "./disk-guard.ts";
 import { Shutdown } from "./shutdown.ts";
@@ -213,6 +213,12 @@ export class Node {
   local(): LocalView {
     const date = dateOf(this.timeMs, this.#clock);
     return localView(this.#replica, this.#setup, this, this.#session.silentMs(this.#now), date);
+  }
+
+  /** The last usage that this node has heard of a node, or has measured itself. */
+  usageOf(node: NodeId): { readonly usage: Measured["usage"]; readonly ageMs: Millis } | null {
+    const heard = this.#role.usage(node) ?? this.#digests.usage(node);
+    return heard && { usage: heard.usage, ageMs: this.#now - heard.atMs };
   }
 
   /** The cluster's date, as far as this node knows it. */

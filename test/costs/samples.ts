@@ -47,6 +47,7 @@ export const EVERYTHING: readonly string[] = [
   "getCluster",
   "listConditions",
   "getWhatIf",
+  "getUsageHistory",
   "checkMachines",
   "watchEvents",
   "getMetrics",

@@ -57,6 +57,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/notify/courier.ts": ["RECEIVER_TEST"],
   "node/host/programs/node-programs.ts": ["PROGRAM"],
   "node/features/streams/task-ports.ts": ["PROBE"],
+  "node/features/usage/history.ts": ["USAGE"],
   "node/host/upgrade/upgrader.ts": ["UPGRADE"],
 };
 

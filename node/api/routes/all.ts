@@ -17,6 +17,7 @@ import { SECRET_HANDLERS } from "./secrets.ts";
 import { TASK_HANDLERS } from "./tasks.ts";
 import { PROGRAM_HANDLERS } from "./programs.ts";
 import { UPGRADE_HANDLERS } from "./upgrade.ts";
+import { USAGE_HANDLERS } from "./usage.ts";
 import { VOLUME_DATA_HANDLERS } from "./volume-data.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
 import { WHAT_IF_HANDLERS } from "./what-if.ts";
@@ -44,6 +45,7 @@ export const ROUTES: readonly Route[] = [
   ...CLUSTER_HANDLERS,
   ...MAINTENANCE_HANDLERS,
   ...WHAT_IF_HANDLERS,
+  ...USAGE_HANDLERS,
   ...UPGRADE_HANDLERS,
   ...PROGRAM_HANDLERS,
   ...DOCTOR_HANDLERS,

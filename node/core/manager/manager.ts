@@ -53,6 +53,7 @@ export class Manager {
   readonly #scheduling: Scheduling;
   readonly #reads: Reads;
   readonly #data: DataOperations;
+  readonly sessions: Pick<SessionTable, "usage">;
   readonly conditions: ConditionCache;
 
   constructor(context: ManagerContext, now: Millis) {
@@ -65,6 +66,7 @@ export class Manager {
     const upgrades = new Upgrades(context, proposals, sessions);
     const noteMassFailure = massFailureNotes(note);
     this.#reads = reads;
+    this.sessions = sessions;
     this.#scheduling = new Scheduling(context, proposals, {
       useOf: (node) => (sessions.usage(node) ?? context.gossipedUsage(node))?.usage ?? null,
       isSeenRunning: ({ id, node, pause }) =>

@@ -5,6 +5,7 @@ import type { MemberList } from "../membership/member-list.ts";
 import type { ForwardedRequest, MemberDelta, WorkerMessage } from "../message.ts";
 import type { ReplicaOutput } from "../replica.ts";
 import { EarlyRequests } from "./early-requests.ts";
+import type { Measured } from "../membership/gossip.ts";
 import { Manager } from "./manager.ts";
 import type { ManagerContext } from "./part.ts";
 
@@ -30,6 +31,11 @@ export class ManagerRole {
 
   get isManager(): boolean {
     return this.#manager !== null;
+  }
+
+  /** What the node's last beat said. Null unless this node is the manager. */
+  usage(node: NodeId): Measured | null {
+    return this.#manager?.sessions.usage(node) ?? null;
   }
 
   tick(now: Millis): void {

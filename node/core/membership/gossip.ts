@@ -24,6 +24,14 @@ interface Heard {
   readonly atMs: Millis;
 }
 
+/** How often each of so many nodes gossips: with news, and without. */
+export function gossipIntervals(nodes: number): Record<"everyMs" | "quietMs", Millis> {
+  const spread = nodes > FULL_MESH_NODES ? (nodes * 1000) / GOSSIP_PER_SECOND : 0;
+  const everyMs = Math.min(Math.max(spread, GOSSIP_MIN_MS), GOSSIP_MAX_MS);
+  const quietMs = Math.max(everyMs, Math.min(GOSSIP_QUIET_FACTOR * everyMs, GOSSIP_QUIET_MAX_MS));
+  return { everyMs, quietMs };
+}
+
 /** Decides when this node gossips its digest, and keeps the newest digest of every node. */
 export class Digests {
   readonly #self: NodeId;
@@ -58,10 +66,7 @@ export class Digests {
    * Also drops the digests of removed members.
    */
   due(members: readonly Pick<Member, "id">[], now: Millis): Digest | null {
-    const spread =
-      members.length > FULL_MESH_NODES ? (members.length * 1000) / GOSSIP_PER_SECOND : 0;
-    const everyMs = Math.min(Math.max(spread, GOSSIP_MIN_MS), GOSSIP_MAX_MS);
-    const quietMs = Math.max(everyMs, Math.min(GOSSIP_QUIET_FACTOR * everyMs, GOSSIP_QUIET_MAX_MS));
+    const { everyMs, quietMs } = gossipIntervals(members.length);
     // News are repeated, because gossip needs a moment to reach a new peer.
     const isNews = this.#publishedAtMs < this.#newsAtMs + 2 * everyMs;
     if (!this.#isTurn(isNews ? everyMs : quietMs, now)) return null;
