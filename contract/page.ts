@@ -9,6 +9,7 @@ import type { DomainView, ProxyView } from "./ingress.ts";
 import type { JobView } from "./jobs.ts";
 import type { NodeView } from "./nodes.ts";
 import type { LogLineView, TaskView, WhyView } from "./tasks.ts";
+import type { SeriesView } from "./usage.ts";
 import type { KeptView, OperationView, VolumeDetails } from "./volume-data.ts";
 import type { VolumeView } from "./volumes.ts";
 
@@ -37,6 +38,10 @@ const subjectSchema = z.discriminatedUnion("kind", [
 ]);
 export type Subject = DataOf<typeof subjectSchema>;
 
+/** How far the plots look back, and which route they show. Null is the view's default. */
+const choiceSchema = z.object({ minutes: z.literal([60, 360, 1_440]), route: name.nullable() });
+export type PlotChoice = DataOf<typeof choiceSchema>;
+
 const actionSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("scale"), job: name, service: name, replicas: count }),
   z.object({ kind: z.literal("restart"), job: name, service: name.nullable() }),
@@ -47,7 +52,12 @@ export type Action = DataOf<typeof actionSchema>;
 
 /** Every message about a request repeats its `id`. `confirm` names the request for its preview. */
 export const pageRequestSchema = z.discriminatedUnion("kind", [
-  z.object({ kind: z.literal("show"), id: count, subject: subjectSchema }),
+  z.object({
+    kind: z.literal("show"),
+    id: count,
+    subject: subjectSchema,
+    choice: choiceSchema.optional(),
+  }),
   z.object({ kind: z.literal("preview"), id: count, action: actionSchema }),
   z.object({ kind: z.literal("confirm"), id: count, preview: count }),
 ]);
@@ -57,6 +67,7 @@ export type PageMessage =
   | { readonly kind: "status"; readonly status: Status }
   | { readonly kind: "view"; readonly id: number; readonly view: View }
   | ({ readonly kind: "lines"; readonly id: number } & LogBatch)
+  | { readonly kind: "plots"; readonly id: number; readonly plots: Plots }
   | { readonly kind: "answer"; readonly id: number; readonly answer: Answer };
 
 /** How `orch ui` stands to the cluster. */
@@ -127,6 +138,8 @@ export type RouteRow = Pick<
   DomainView,
   "url" | "job" | "service" | "port" | "healthyTasks" | "problem" | "nextAttemptAt"
 > & {
+  /** As users write it. */
+  readonly name: string;
   readonly badge: Badge;
   /** Null if it has no certificate. */
   readonly expiresAt: string | null;
@@ -141,8 +154,45 @@ export interface NodeCard extends Pick<NodeView, "name" | "role" | "manager"> {
   readonly tasks: readonly Pick<TaskRow, "id" | "slot" | "badge">[] | null;
 }
 
-/** A point of a plot. Null values are a gap. */
-export type Sample = readonly [dateMs: number, cpuMilli: number | null, memoryMib: number | null];
+/** A deployment, as a plot marks it. */
+export interface Mark extends Pick<VersionView, "version" | "cause"> {
+  readonly atMs: number;
+  readonly job: string;
+}
+
+/** The plots of one machine, service, task or route. */
+export interface PlotGroup extends Pick<SeriesView, "figures"> {
+  readonly title: string;
+  /** Where a click leads. Without a name, the user chooses there. */
+  readonly logs: { readonly kind: "output" | "requests"; readonly name: string | null };
+  /** When each step begins. */
+  readonly timesMs: readonly number[];
+  readonly stepMs: number;
+  readonly marks: readonly Mark[];
+}
+
+export interface PlotSet {
+  readonly groups: readonly PlotGroup[];
+  /** Why something may be missing. */
+  readonly notes: readonly string[];
+}
+
+/** The last minutes of a route that had requests. */
+export interface Traffic {
+  readonly route: string;
+  readonly requestsPerS: number;
+  readonly errorsPerS: number;
+  readonly p95Ms: number | null;
+}
+
+/** The parts of a view that come from the usage history. Each arrives when it has been read. */
+export interface Plots {
+  readonly usage?: PlotSet;
+  readonly task?: PlotGroup;
+  readonly requests?: PlotSet;
+  /** Null if it cannot be read. */
+  readonly traffic?: readonly Traffic[] | null;
+}
 
 export type Badged<T> = T & { readonly badge: Badge };
 
@@ -158,7 +208,6 @@ export type View =
       readonly waiting: Pick<NodeCard, "tones" | "tasks">;
       /** Null if the answering node knows only the nodes. */
       readonly counts: Readonly<Record<"jobs" | "running" | "wanted", number>> | null;
-      readonly usage: readonly Sample[];
       readonly events: readonly EventRow[];
     }
   | { readonly kind: "jobs"; readonly jobs: readonly Badged<JobView>[] | null }
@@ -187,8 +236,6 @@ export type View =
       readonly findings: readonly Finding[];
       readonly routes: readonly RouteRow[];
       readonly tasks: readonly TaskRow[];
-      /** Null if the job has too many tasks to measure them all. */
-      readonly usage: readonly Sample[] | null;
       readonly events: readonly EventRow[];
       /** By service. Null unless the page has asked for them. */
       readonly environments: Readonly<Record<string, Readonly<Record<string, string>>>> | null;
@@ -205,7 +252,6 @@ export type View =
       readonly why: WhyView | null;
       /** The other tasks of its slot, the newest first. */
       readonly others: readonly TaskRow[];
-      readonly usage: readonly Sample[];
       readonly events: readonly EventRow[];
     }
   | {
@@ -213,7 +259,6 @@ export type View =
       readonly node: Badged<NodeView>;
       readonly findings: readonly Finding[];
       readonly tasks: readonly TaskRow[];
-      readonly usage: readonly Sample[];
       readonly events: readonly EventRow[];
     }
   | {

@@ -67,6 +67,9 @@ export function App(): VNode {
       <Banner />
       <main ref={main} tabIndex={-1} class={isOld ? "old" : ""}>
         {view === null ? <h1 class="loading">Loading…</h1> : <Content view={view} />}
+        <p id="plot-help" hidden>
+          The arrow keys choose a time, with Shift a range. Enter opens its logs.
+        </p>
       </main>
       <ActionDialog />
     </>

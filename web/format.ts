@@ -11,11 +11,28 @@ export function duration(ms: number): string {
 }
 
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const MINUTE = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
 const NUMBER = new Intl.NumberFormat("en-GB", { maximumSignificantDigits: 3 });
 
 /** The time of day in the user's zone. */
 export function clock(time: string | number): string {
   return CLOCK.format(new Date(time));
+}
+
+export function minute(time: number): string {
+  return MINUTE.format(time);
+}
+
+export function rate(perS: number): string {
+  return `${NUMBER.format(perS)}/s`;
+}
+
+export function latency(ms: number): string {
+  return ms >= 1_000 ? `${NUMBER.format(ms / 1_000)} s` : `${Math.round(ms)} ms`;
+}
+
+export function share(part: number, whole: number): string {
+  return `${NUMBER.format(Number(((100 * part) / whole).toPrecision(2)))} %`;
 }
 
 export function number(value: number): string {

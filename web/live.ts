@@ -4,6 +4,8 @@ import type {
   Answer,
   PageMessage,
   PageRequest,
+  PlotChoice,
+  Plots,
   Status,
   Subject,
   View,
@@ -22,6 +24,8 @@ interface Live {
   readonly subject: Subject;
   readonly view: View | null;
   readonly log: LogBuffer;
+  readonly choice: PlotChoice;
+  readonly plots: Plots;
   readonly status: Status | null;
   /** How long `orch ui` has been silent. Null while it speaks. */
   readonly silentMs: number | null;
@@ -31,6 +35,8 @@ let live: Live = {
   subject: subjectAt(location.hash),
   view: null,
   log: NO_LOG,
+  choice: { minutes: 60, route: null },
+  plots: {},
   status: null,
   silentMs: null,
 };
@@ -64,7 +70,7 @@ export function isCurrent({ status, silentMs }: Live): boolean {
 
 export function connect(): void {
   addEventListener("hashchange", () => {
-    change({ view: null, log: NO_LOG });
+    change({ view: null, log: NO_LOG, plots: {} });
     show(subjectAt(location.hash));
   });
   const tick = (): void => {
@@ -98,6 +104,8 @@ function receive(message: PageMessage): void {
   } else if (message.kind === "answer") {
     waiting.get(message.id)?.(message.answer);
     waiting.delete(message.id);
+  } else if (message.kind === "plots") {
+    if (message.id === shownId) change({ plots: { ...live.plots, ...message.plots } });
   } else if (message.id === shownId)
     change(
       message.kind === "view" ? { view: message.view } : { log: withBatch(live.log, message) },
@@ -113,7 +121,12 @@ function send(request: PageRequest): boolean {
 export function show(subject: Subject): void {
   shownId = ++lastId;
   change({ subject });
-  send({ kind: "show", id: shownId, subject });
+  send({ kind: "show", id: shownId, subject, choice: live.choice });
+}
+
+export function choose(parts: Partial<PlotChoice>): void {
+  change({ choice: { ...live.choice, ...parts } });
+  show(live.subject);
 }
 
 const LOST: Answer = {

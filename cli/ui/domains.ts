@@ -1,6 +1,7 @@
 import { sentences } from "../../lib/words.ts";
 import type { DomainView, ProxyView } from "../../contract/ingress.ts";
 import type { Badge, RouteRow, Tone, View } from "../../contract/page.ts";
+import { routeName } from "../../state/ingress/routes.ts";
 import { worstFirst } from "./badges.ts";
 import { lacksIngress } from "./ingress-watch.ts";
 import type { IngressSeen } from "./snapshot.ts";
@@ -37,6 +38,7 @@ export function domainsView({ status, domains, fault }: IngressSeen, orch: Orch)
 export function routeRows(domains: readonly DomainView[]): readonly RouteRow[] {
   return domains
     .map((route) => ({
+      name: routeName(route),
       url: route.url,
       job: route.job,
       service: route.service,

@@ -6,13 +6,14 @@ import type { TaskView } from "../../contract/tasks.ts";
 import { isOver } from "../boundary.ts";
 import { nodeBadge, taskBadge, worstFirst } from "./badges.ts";
 import type { Snapshot } from "./snapshot.ts";
-import { usageOf } from "./usage.ts";
 
 /* Turns a snapshot into the cards and rows of the page. No I/O. */
 
 /** With more nodes, the picture only counts the tasks. */
 const MAX_DETAILED_NODES = 24;
 const MAX_NAMED_TASKS = 30;
+/** In a large cluster, a node gossips its usage only a few times a minute. */
+const FRESH_MS = 60_000;
 
 type Picture = Pick<Extract<View, { kind: "overview" }>, "nodes" | "waiting" | "counts">;
 
@@ -68,4 +69,9 @@ function loadOf(node: NodeView): NodeCard["load"] {
   const share = (of: "cpuMilli" | "memoryMib"): number =>
     Math.min(100, Math.round((100 * usage[of]) / Math.max(1, resources[of]))) / 100;
   return { cpu: share("cpuMilli"), memory: share("memoryMib") };
+}
+
+/** What the node uses now. Null if that is not known. */
+export function usageOf(node: NodeView): NodeView["usage"] {
+  return node.usage === null || node.usage.ageMs > FRESH_MS || isAway(node) ? null : node.usage;
 }

@@ -14,6 +14,7 @@ import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import { propose, type Proposal } from "./actions.ts";
 import { LogFeed } from "./log-feed.ts";
+import { PlotFeed } from "./plot-feed.ts";
 import type { Views } from "./views.ts";
 import type { Watcher } from "./watcher.ts";
 import type { Orch } from "../output/command-line.ts";
@@ -81,7 +82,7 @@ export class Session {
     } catch {
       return this.#socket.close(POLICY_VIOLATION, "This is not a request of the page");
     }
-    if (request.kind === "show") return this.#show(request.id, request.subject);
+    if (request.kind === "show") return this.#show(request);
     const { id } = request;
     void (
       request.kind === "preview"
@@ -92,12 +93,16 @@ export class Session {
       .then((answer) => this.#socket.send(JSON.stringify({ kind: "answer", id, answer })));
   }
 
-  #show(id: number, subject: Subject): void {
+  #show({ id, subject, choice }: Extract<PageRequest, { kind: "show" }>): void {
     const { client, watcher } = this.#shared;
     const ended = new AbortController();
     this.#showing?.ended.abort();
     this.#showing = { id, subject, ended, sent: "", isBusy: false, isDue: false };
     void this.#refresh();
+    if (choice !== undefined) {
+      const feed = new PlotFeed(client, watcher, subject, choice);
+      void feed.run((plots) => this.#send({ kind: "plots", id, plots }), ended.signal);
+    }
     if (subject.kind !== "logs" || subject.name === null) return;
     const feed = new LogFeed(client, subject.name);
     void feed.run(watcher, (batch) => this.#send({ kind: "lines", id, ...batch }), ended.signal);

@@ -5,9 +5,9 @@ import type { ImageView } from "../../contract/artifacts.ts";
 import type { EventView } from "../../contract/cluster.ts";
 import type { JobDiffView, VersionView } from "../../contract/history.ts";
 import type { JobSpecView, JobView } from "../../contract/jobs.ts";
-import type { Badged, EventRow, Finding, Sample, Subject, View } from "../../contract/page.ts";
+import type { Badged, EventRow, Finding, Subject, View } from "../../contract/page.ts";
 import type { NodeView } from "../../contract/nodes.ts";
-import type { TaskStatsView, TaskView, WhyView } from "../../contract/tasks.ts";
+import type { TaskView, WhyView } from "../../contract/tasks.ts";
 import type { VolumeDataView } from "../../contract/volume-data.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
 import { unreachable } from "../../lib/assert.ts";
@@ -17,8 +17,7 @@ import { noteworthy } from "../volume-data.ts";
 import { findingOf, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
 import { domainsView, routeRows } from "./domains.ts";
 import { withoutEnvironments } from "./hidden.ts";
-import { pictureOf, rowsOf } from "./picture.ts";
-import { CLUSTER, STEP_MS, SURVEY_MS, UsageHistory, usageOf } from "./usage.ts";
+import { pictureOf, rowsOf, usageOf } from "./picture.ts";
 import type { Watcher } from "./watcher.ts";
 import { WhatIfWatch } from "./what-if.ts";
 import type { Orch } from "../output/command-line.ts";
@@ -26,8 +25,8 @@ import type { Orch } from "../output/command-line.ts";
 const READ_MS = 4_000;
 /** For a list of images, the manager asks the holders. */
 const IMAGES_MS = 10_000;
-/** Each measurement costs an engine some work. */
-const MAX_MEASURED_TASKS = 100;
+/** In a larger job, the ended tasks of a slot are not looked up. */
+const MAX_LISTED_TASKS = 100;
 const RECENT_EVENTS = 12;
 
 /** Makes the views for all pages, from the watcher's snapshot and a few small reads. */
@@ -36,9 +35,6 @@ export class Views {
   readonly #watcher: Watcher;
   readonly #orch: Orch;
   readonly #whatIf: WhatIfWatch;
-  readonly #usage = new UsageHistory();
-  /** The paths that are being measured, or have just been. */
-  readonly #measuring = new Set<string>();
   #images: { readonly atMs: number; readonly list: Promise<readonly ImageView[] | null> } | null =
     null;
 
@@ -57,12 +53,9 @@ export class Views {
   async of(subject: Subject): Promise<View> {
     const { snapshot } = this.#watcher;
     const { kind } = subject;
-    this.#usage.addNodes(snapshot.nodes, this.#client.dateMs);
-    if ((snapshot.cluster?.tasksRunning ?? Infinity) <= MAX_MEASURED_TASKS)
-      this.#measure("/v1/stats", SURVEY_MS);
     switch (kind) {
       case "overview": {
-        const recent = { usage: this.#samples(CLUSTER), events: this.#recent(() => true) };
+        const recent = { events: this.#recent(() => true) };
         const found = { headline: headline(snapshot.conditions), findings: this.#findings };
         return { kind, ...found, ...pictureOf(snapshot, this.#client.dateMs), ...recent };
       }
@@ -129,8 +122,6 @@ export class Views {
     );
     const culprit = failed?.task ? await this.#read<TaskView>(pathOf("tasks", failed.task)) : null;
     const own = [...(culprit ? [culprit] : []), ...(tasks.get(name) ?? [])];
-    const isMeasured = own.length <= MAX_MEASURED_TASKS;
-    if (isMeasured) this.#measure(`/v1/stats?job=${name}`, STEP_MS);
     const whole = reveals ? await this.#read<JobSpecView>(pathOf("jobs", name, "/spec")) : null;
     const environments = whole?.spec.services.map((each) => [each.name, each.environment] as const);
     return {
@@ -143,7 +134,6 @@ export class Views {
         nodes,
         this.#client.dateMs,
       ),
-      usage: isMeasured ? this.#samples(`job ${name}`) : null,
       events: this.#recent((event) => event.job === name),
       environments: environments === undefined ? null : Object.fromEntries(environments),
     };
@@ -167,10 +157,8 @@ export class Views {
     if (task === null) throw this.#missing(`task ${id}`);
     const { job, service, slot } = task;
     const isLost = nodes.some((node) => node.id === task.node && isAway(node));
-    if (task.state === "running" && !isLost)
-      this.#measure(pathOf("tasks", task.id, "/stats"), STEP_MS);
     const why = await this.#read<WhyView>(pathOf("tasks", task.id, "/why"));
-    const isSmall = (tasks.get(job) ?? []).length <= MAX_MEASURED_TASKS;
+    const isSmall = (tasks.get(job) ?? []).length <= MAX_LISTED_TASKS;
     const query = new URLSearchParams({ job, service, all: "true" });
     const all = isSmall ? await this.#read<readonly TaskView[]>(`/v1/tasks?${query}`) : null;
     const others = (all ?? tasks.get(job) ?? []).filter(
@@ -183,7 +171,6 @@ export class Views {
       others: rowsOf(others, nodes, this.#client.dateMs).toSorted((a, b) =>
         b.since.localeCompare(a.since),
       ),
-      usage: this.#samples(`task ${task.id}`),
       events: this.#recent((event) => event.task === task.id),
     };
   }
@@ -198,7 +185,6 @@ export class Views {
       node: shownNode(node),
       findings: this.#findingsAbout("node", node.name),
       tasks: rowsOf(own, nodes, this.#client.dateMs),
-      usage: this.#samples(`node ${node.name}`),
       events: this.#recent((event) => event.node === node.id),
     };
   }
@@ -229,26 +215,12 @@ export class Views {
     return newest.map((event) => ({ ...event, nodeName: names.get(event.node) ?? null }));
   }
 
-  #samples(key: string): readonly Sample[] {
-    return this.#usage.of(key, this.#client.dateMs);
-  }
-
   /** Null if the read fails. Without a manager, the answering node says what it knows. */
   async #read<Body>(path: string): Promise<Body | null> {
     const { kind } = this.#watcher.link;
     if (kind === "unreachable") return null;
     const stale = kind === "live" ? "" : `${path.includes("?") ? "&" : "?"}consistency=stale`;
     return this.#client.get<Body>(path + stale, READ_MS).catch(() => null);
-  }
-
-  /** Nobody waits for the result, because a node that hangs would hold up the whole view. */
-  #measure(path: string, everyMs: number): void {
-    if (this.#measuring.has(path)) return;
-    this.#measuring.add(path);
-    void this.#read<readonly TaskStatsView[]>(path).then((stats) => {
-      this.#usage.addTasks(stats ?? [], path.startsWith("/v1/stats"), this.#client.dateMs);
-      setTimeout(() => this.#measuring.delete(path), everyMs).unref();
-    });
   }
 }
 

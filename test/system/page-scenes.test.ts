@@ -1,13 +1,10 @@
 import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { Client } from "../../cli/client/client.ts";
-import { parseHost } from "../../cli/client/endpoint.ts";
-import { servePage } from "../../cli/ui/server.ts";
-import { type ApiHandler, sendEvents, sendJson, TestApi } from "../fixtures/api.ts";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type ApiHandler, sendEvents, sendJson } from "../fixtures/api.ts";
 import { barriers, launchBrowser } from "../fixtures/page.ts";
+import { openScene, textOf } from "../fixtures/page-scene.ts";
 import {
   certificateView,
-  clusterView,
   domainView,
   ingressView,
   jobView,
@@ -25,33 +22,8 @@ beforeAll(async () => {
 
 afterAll(() => browser?.close());
 
-async function open(path: string, answers: Readonly<Record<string, ApiHandler>>): Promise<Page> {
-  const api = await TestApi.start({
-    "GET /v1/cluster": sendJson(clusterView()),
-    "GET /v1/events": sendEvents("none"),
-    "GET /v1/jobs": sendJson([jobView()]),
-    "GET /v1/ingress": sendJson({ settings: null, proxies: [] }),
-    // The scenes have only the lists, like a node of an earlier release.
-    "GET /v1/conditions": sendJson({ code: "not-found", message: "", hint: "", details: {} }, 404),
-    "*": sendJson([]),
-    ...answers,
-  });
-  const endpoints = [parseHost(api.host, null)];
-  const client = new Client({ endpoints, timeoutMs: 30_000, onConnected: () => undefined });
-  const server = await servePage(client, { port: 0, isReadOnly: true, command: ["orch"] });
-  const page = await browser.newPage();
-  onTestFinished(async () => {
-    await page.close();
-    server.close();
-    await client.close();
-    await api.stop();
-  });
-  await page.goto(`${server.url}#/${path}`);
-  return page;
-}
-
-function textOf(page: Page, selector: string): () => Promise<string> {
-  return async () => (await page.locator(selector).allInnerTexts()).join("\n");
+function open(path: string, answers: Readonly<Record<string, ApiHandler>>): Promise<Page> {
+  return openScene(browser, path, answers);
 }
 
 function many<T>(length: number, make: (n: number) => T): readonly T[] {

@@ -1,44 +1,35 @@
 import type { VNode } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useRef } from "preact/hooks";
 import Plot from "uplot";
-import type { Sample } from "../../contract/page.ts";
-import { clock, cores, duration, memory } from "../format.ts";
 
-const HEIGHT_PX = 72;
-/** The plot covers at least this much, so that the first points do not fill it. */
-const MIN_SPAN_MS = 60_000;
-/** These have enough contrast on both backgrounds. */
-const KINDS = {
-  CPU: { column: 1, format: cores, colour: "#4a7fe8", least: 100 },
-  Memory: { column: 2, format: memory, colour: "#a066d6", least: 16 },
-} as const;
+/* Draws the lines of a plot. All text lies around the canvas, so that it follows the theme. */
 
-export function Usage({ samples }: { readonly samples: readonly Sample[] }): VNode {
-  return (
-    <div class="plots">
-      <Series title="CPU" samples={samples} />
-      <Series title="Memory" samples={samples} />
-    </div>
-  );
+export interface Line {
+  readonly values: readonly (number | null)[];
+  readonly colour: string;
 }
 
-function Series({
-  title,
-  samples,
-}: {
-  readonly title: keyof typeof KINDS;
-  readonly samples: readonly Sample[];
-}): VNode {
-  const { column, format, colour, least } = KINDS[title];
+interface Props {
+  readonly timesMs: readonly number[];
+  readonly lines: readonly Line[];
+  /** The times at the left and the right edge. */
+  readonly edgesMs: readonly [number, number];
+  /** The value at the upper edge. */
+  readonly top: number;
+}
+
+export function Canvas(props: Props): VNode {
+  const { timesMs, lines } = props;
   const holder = useRef<HTMLDivElement>(null);
   const plot = useRef<Plot | null>(null);
-  const [pointed, setPointed] = useState<number | null>(null);
+  const latest = useRef(props);
+  latest.current = props;
   useEffect(() => {
     const element = holder.current;
     if (element === null) return undefined;
-    const made = new Plot(optionsFor(colour, least, setPointed), [[], []], element);
+    const made = new Plot(optionsFor(latest), [[], ...latest.current.lines.map(() => [])], element);
     const sizes = new ResizeObserver(() =>
-      made.setSize({ width: element.clientWidth, height: HEIGHT_PX }),
+      made.setSize({ width: element.clientWidth, height: element.clientHeight }),
     );
     sizes.observe(element);
     plot.current = made;
@@ -46,55 +37,37 @@ function Series({
       sizes.disconnect();
       made.destroy();
     };
-  }, [colour, least]);
+  }, []);
   useEffect(() => {
-    plot.current?.setData([samples.map(([atMs]) => atMs), samples.map((sample) => sample[column])]);
-  }, [samples, column]);
-  const sample = samples.at(pointed ?? -1);
-  const value = sample?.[column] ?? null;
-  const peak = Math.max(0, ...samples.map((each) => each[column] ?? 0));
-  const spanMs = (samples.at(-1)?.[0] ?? 0) - (samples[0]?.[0] ?? 0);
-  return (
-    <figure>
-      <figcaption>
-        <span>
-          {title} <strong>{value === null ? "–" : format(value)}</strong>{" "}
-          {sample && <span class="dim">at {clock(sample[0])}</span>}
-        </span>
-        <span class="dim">
-          {value === null ? "no measurement" : `peak ${format(peak)} in ${duration(spanMs)}`}
-        </span>
-      </figcaption>
-      <div ref={holder} class="canvas" aria-hidden="true" />
-    </figure>
-  );
+    plot.current?.setData([[...timesMs], ...lines.map(({ values }) => [...values])]);
+  }, [timesMs, lines]);
+  return <div ref={holder} class="canvas" />;
 }
 
-function optionsFor(
-  colour: string,
-  least: number,
-  onPointed: (index: number | null) => void,
-): Plot.Options {
+function optionsFor(props: { readonly current: Props }): Plot.Options {
+  const series = props.current.lines.map(({ colour }, at): Plot.Series => ({
+    stroke: colour,
+    ...(at === 0 && { fill: `${colour}26` }),
+    width: 1.5,
+    // A value between two gaps has no line.
+    points: { show: false, size: 4, fill: colour, filter: () => lonely(props.current.lines[at]) },
+  }));
   return {
     width: 0,
-    height: HEIGHT_PX,
-    padding: [4, 2, 1, 2],
+    height: 0,
+    padding: [0, 0, 1, 0],
     legend: { show: false },
     axes: [{ show: false }, { show: false }],
-    cursor: { y: false, drag: { x: false, y: false } },
+    cursor: { show: false },
     scales: {
-      x: { time: false, range: (_, first, last) => [Math.min(first, last - MIN_SPAN_MS), last] },
-      y: { range: (_, _low, high) => [0, Math.max(least, high * 1.15)] },
+      x: { time: false, range: () => [...props.current.edgesMs] },
+      y: { range: () => [0, props.current.top] },
     },
-    series: [
-      {},
-      {
-        stroke: colour,
-        fill: `${colour}26`,
-        width: 2,
-        points: { size: 4, fill: colour, space: 40 },
-      },
-    ],
-    hooks: { setCursor: [({ cursor }) => onPointed(cursor.idx ?? null)] },
+    series: [{}, ...series],
   };
+}
+
+function lonely(line: Line | undefined): number[] {
+  const has = (at: number): boolean => typeof line?.values[at] === "number";
+  return line?.values.flatMap((_, at) => (has(at) && !has(at - 1) && !has(at + 1) ? at : [])) ?? [];
 }

@@ -2,10 +2,14 @@ import type { VNode } from "preact";
 import type { IngressProblem } from "../../contract/ingress.ts";
 import type { RouteRow } from "../../contract/page.ts";
 import { href } from "../address.ts";
+import { latency, rate, share } from "../format.ts";
+import { useLive } from "../live.ts";
 import { Table } from "./table.tsx";
 import { Badge, FromNow, Prose } from "./text.tsx";
 
 export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] }): VNode {
+  const all = useLive(({ plots }) => plots.traffic);
+  const traffic = new Map(all?.map((each) => [each.route, each]));
   return (
     <Table
       of="routes"
@@ -27,6 +31,15 @@ export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] })
           </span>
         ),
         "Healthy tasks": ({ healthyTasks }) => String(healthyTasks),
+        "Requests (5 min)": ({ name }) => all && rate(traffic.get(name)?.requestsPerS ?? 0),
+        "5xx": ({ name }) => {
+          const { errorsPerS = 0, requestsPerS = 0 } = traffic.get(name) ?? {};
+          return requestsPerS > 0 && share(errorsPerS, requestsPerS);
+        },
+        p95: ({ name }) => {
+          const ms = traffic.get(name)?.p95Ms ?? null;
+          return ms !== null && latency(ms);
+        },
         Expiry: ({ expiresAt }) => expiresAt && <FromNow time={expiresAt} />,
         Message: ({ problem, nextAttemptAt }) =>
           problem && (

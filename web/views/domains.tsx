@@ -3,6 +3,7 @@ import { isCurrent, useLive } from "../live.ts";
 import { Problem, RouteTable } from "../parts/routes.tsx";
 import { Table } from "../parts/table.tsx";
 import { Badge, Command, NodeLink, Prose, Section } from "../parts/text.tsx";
+import { Requests } from "../parts/usage.tsx";
 import type { ViewOf } from "./view.ts";
 
 export function Domains({ routes, proxies, enable, fault }: ViewOf<"domains">): VNode {
@@ -24,7 +25,12 @@ export function Domains({ routes, proxies, enable, fault }: ViewOf<"domains">): 
           file again.
         </p>
       )}
-      {routes !== null && routes.length > 0 && <RouteTable routes={routes} />}
+      {routes !== null && routes.length > 0 && (
+        <>
+          <RouteTable routes={routes} />
+          <Requests routes={routes} hasSum />
+        </>
+      )}
       {proxies !== null && (
         <Section title="Proxies">
           {enable === null ? (

@@ -4,15 +4,15 @@ import { href } from "../address.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { JobHead, RevealButton } from "../parts/job-head.tsx";
 import { EventTable, Findings, TaskTable } from "../parts/lists.tsx";
-import { Usage } from "../parts/plot.tsx";
 import { RouteTable } from "../parts/routes.tsx";
 import { Table } from "../parts/table.tsx";
 import { Ago, Prose, Section } from "../parts/text.tsx";
+import { Requests, Usage } from "../parts/usage.tsx";
 import { countOf } from "./jobs.tsx";
 import type { ViewOf } from "./view.ts";
 
 export function Job(view: ViewOf<"job">): VNode {
-  const { job, findings, routes, tasks, usage, events, environments } = view;
+  const { job, findings, routes, tasks, events, environments } = view;
   const variables = Object.entries(environments ?? {}).flatMap(([service, own]) =>
     Object.entries(own).map(([name, value]) => ({ service, name, value })),
   );
@@ -28,13 +28,8 @@ export function Job(view: ViewOf<"job">): VNode {
           <RouteTable routes={routes} />
         </Section>
       )}
-      <Section title="Usage">
-        {usage === null ? (
-          <p class="empty">This job has too many tasks to measure. Open one of them.</p>
-        ) : (
-          <Usage samples={usage} />
-        )}
-      </Section>
+      {routes.length > 0 && <Requests routes={routes} hasSum={false} />}
+      <Usage of={job.name} />
       <Section title="Tasks">
         <TaskTable tasks={tasks} />
       </Section>

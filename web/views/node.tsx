@@ -3,12 +3,12 @@ import type { NodeView } from "../../contract/nodes.ts";
 import { cores, duration, memory } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { EventTable, Findings, TaskTable } from "../parts/lists.tsx";
-import { Usage } from "../parts/plot.tsx";
 import { Ago, Badge, Facts, Section } from "../parts/text.tsx";
+import { Usage } from "../parts/usage.tsx";
 import { labelsOf, roleOf, shareOf } from "./nodes.tsx";
 import type { ViewOf } from "./view.ts";
 
-export function Node({ node, findings, tasks, usage, events }: ViewOf<"node">): VNode {
+export function Node({ node, findings, tasks, events }: ViewOf<"node">): VNode {
   const { name, status, allocated, resources, joinedAt } = node;
   return (
     <>
@@ -42,9 +42,7 @@ export function Node({ node, findings, tasks, usage, events }: ViewOf<"node">): 
           Joined: joinedAt && <Ago time={joinedAt} />,
         }}
       />
-      <Section title="Usage">
-        <Usage samples={usage} />
-      </Section>
+      <Usage of={name} />
       <Section title="Tasks">
         <TaskTable tasks={tasks} />
       </Section>

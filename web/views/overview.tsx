@@ -3,8 +3,8 @@ import { number } from "../format.ts";
 import { isCurrent, useLive } from "../live.ts";
 import { EventTable, Findings } from "../parts/lists.tsx";
 import { Picture } from "../parts/picture.tsx";
-import { Usage } from "../parts/plot.tsx";
 import { Command, Section } from "../parts/text.tsx";
+import { Usage } from "../parts/usage.tsx";
 import type { ViewOf } from "./view.ts";
 
 const UNKNOWN = { tone: "warn", text: "The present state is unknown" };
@@ -42,9 +42,7 @@ export function Overview(view: ViewOf<"overview">): VNode {
       <Section title="Cluster">
         <Picture {...view} />
       </Section>
-      <Section title="Usage of all machines">
-        <Usage samples={view.usage} />
-      </Section>
+      <Usage title="Usage of all machines" of="all machines" />
       <Section title="Latest events">
         <EventTable events={view.events} />
       </Section>

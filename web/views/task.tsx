@@ -2,12 +2,12 @@ import type { VNode } from "preact";
 import type { TaskView, WhyView } from "../../contract/tasks.ts";
 import { href } from "../address.ts";
 import { EventTable, TaskTable } from "../parts/lists.tsx";
-import { Usage } from "../parts/plot.tsx";
 import { Table } from "../parts/table.tsx";
 import { Ago, Badge, Facts, NodeLink, Prose, Section } from "../parts/text.tsx";
+import { Usage } from "../parts/usage.tsx";
 import type { ViewOf } from "./view.ts";
 
-export function Task({ task, why, others, usage, events }: ViewOf<"task">): VNode {
+export function Task({ task, why, others, events }: ViewOf<"task">): VNode {
   const { id, slot, job, badge, message, attempts, startedAt, finishedAt } = task;
   return (
     <>
@@ -52,11 +52,7 @@ export function Task({ task, why, others, usage, events }: ViewOf<"task">): VNod
       <Section title={task.node === null ? "Why it has no node" : "Why it is here"}>
         {why === null ? <p class="empty">The reason cannot be read now.</p> : <Why {...why} />}
       </Section>
-      {startedAt !== null && (
-        <Section title="Usage">
-          <Usage samples={usage} />
-        </Section>
-      )}
+      {startedAt !== null && <Usage of={slot} />}
       {others.length > 0 && (
         <Section title="Other tasks of this slot">
           <TaskTable tasks={others} />

@@ -57,6 +57,7 @@ function machinesOf({ loop: { node }, network, peers: { self } }: Parts): readon
   const lateMs = 1.5 * gossipIntervals(members.length).quietMs;
   return [self, ...others.filter((id) => network.isConnected(id))].flatMap((id) => {
     const heard = node.usageOf(id);
-    return heard === null || heard.ageMs > lateMs ? [] : { node: id, ...heard };
+    if (heard === null || heard.ageMs > lateMs) return [];
+    return { node: id, usage: heard.usage, ageMs: id === self ? 0 : heard.ageMs };
   });
 }

@@ -61,7 +61,7 @@ async function append(path: string, text: string): Promise<void> {
     if (size + text.length > MAX_FILE_BYTES) return;
     await file.appendFile(text).catch(async (error: unknown) => {
       // A part of the text would keep the last free blocks from the Raft log.
-      await file.truncate(size);
+      await file.truncate(size).catch(() => undefined);
       throw error;
     });
   } finally {

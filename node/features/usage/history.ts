@@ -13,6 +13,7 @@ import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Member } from "../../core/message.ts";
 import { FULL_MESH_NODES } from "../../core/timing.ts";
+import { unknownNode } from "../../core/views/answer.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { Merger } from "./merge.ts";
 import { LOOK_MS, type UsageRecorder } from "./recorder.ts";
@@ -133,8 +134,8 @@ function subjectOf(
   if (name === undefined) return { of: "proxy", name: "", holders: members };
   if (of !== "node") return { of: of === "job" ? "service" : of, name, holders: members };
   const node = members.find((each) => each.id === name || each.name === name);
-  if (node === undefined)
-    throw new OrchError(fault("not-found", `There is no node ${name}`, "See `orch node ls`."));
+  const names = members.map((each) => each.name);
+  if (node === undefined) throw new OrchError(unknownNode(names, name).fault);
   return { of, name: node.id, holders: members.filter((each) => each === node || each.holdsLog) };
 }
 

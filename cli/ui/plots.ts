@@ -1,0 +1,65 @@
+import type { PlotGroup, PlotSet, Traffic } from "../../contract/page.ts";
+import type { Lack, SeriesView, UsageHistoryView } from "../../contract/usage.ts";
+import type { Fault } from "../../lib/errors.ts";
+import { sentences } from "../../lib/words.ts";
+
+/* Turns the usage history into the plots of the page. No I/O. */
+
+const MAX_NAMED_NODES = 5;
+
+/** What is missing if a node does not give its part. */
+const LOSSES = {
+  machines: "The plots show what the log holders that answer have heard",
+  tasks: "If tasks ran there, the plots lack their share",
+  requests: "If requests arrived there, the figures lack them",
+} as const;
+
+const REASONS: Readonly<Record<Lack["reason"], readonly [one: string, many: string]>> = {
+  unreachable: ["does not answer", "do not answer"],
+  "too-old": ["runs a release that keeps no history", "run a release that keeps no history"],
+  limit: [
+    "has more series than fit into the history",
+    "have more series than fit into the history",
+  ],
+};
+
+export function groupOf(
+  { from, stepMs, steps }: UsageHistoryView,
+  { figures }: SeriesView,
+  about: Pick<PlotGroup, "title" | "logs" | "marks">,
+): PlotGroup {
+  const timesMs = Array.from({ length: steps }, (_, at) => Date.parse(from) + at * stepMs);
+  return { ...about, timesMs, stepMs, figures };
+}
+
+export function notesOf(lacks: readonly Lack[], of: keyof typeof LOSSES): readonly string[] {
+  return Array.from(
+    Map.groupBy(lacks, ({ reason }) => reason),
+    ([reason, own]) => {
+      const names = own.slice(0, MAX_NAMED_NODES).map(({ node }) => node);
+      const rest = own.length > names.length ? ` and ${own.length - names.length} more` : "";
+      const [one, many] = REASONS[reason];
+      const who =
+        own.length === 1 ? `Node ${names[0]} ${one}` : `Nodes ${names.join(", ")}${rest} ${many}`;
+      return reason === "limit" ? `${who}, so some are missing.` : sentences(who, LOSSES[of]);
+    },
+  );
+}
+
+export function failedSet({ code, message, hint, details }: Fault): PlotSet {
+  const lacksRoute = code === "not-found" && details["node"] === undefined;
+  const note = lacksRoute
+    ? "The node that answers keeps no history, because its release is too old. Run `orch upgrade`."
+    : sentences("The history cannot be read", message, hint);
+  return { groups: [], notes: [note] };
+}
+
+/** `recent` has one step. */
+export function trafficOf(recent: UsageHistoryView): readonly Traffic[] {
+  return recent.series.map(({ name, figures }) => ({
+    route: name,
+    requestsPerS: figures.requestsPerS?.[0] ?? 0,
+    errorsPerS: figures.errorsPerS?.[0] ?? 0,
+    p95Ms: figures.p95Ms?.[0] ?? null,
+  }));
+}
