@@ -1,11 +1,14 @@
 import { loadavg } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import { assert } from "../lib/assert.ts";
+import { messageOf } from "../lib/errors.ts";
 import { Machines } from "../test/fixtures/machines.ts";
 import { until } from "../test/fixtures/node-process.ts";
 import { bound } from "../test/fixtures/process-cluster.ts";
+import { releaseFolder } from "../test/fixtures/releases.ts";
 import { count, refuse } from "./arguments.ts";
-import { type Cost, costBetween, readMeter } from "./idle/meter.ts";
+import { type Cost, costBetween, type Reading, readMeter } from "./idle/meter.ts";
 import { install } from "./installation.ts";
 import { imageAdditions } from "./network/image.ts";
 import { heading, row } from "./network/table.ts";
@@ -16,10 +19,16 @@ import { type Contender, orch, swarm } from "./updates/contenders.ts";
  * Measures a quiet machine of three, with its engine and one nginx, under orch and under Swarm.
  * orch runs from its bundle. Fails if a goal is missed. Needs root, and installs Debian packages.
  *
- *     npm run bench:idle -- [--seconds 60] [--settle 60]
+ *     npm run bench:idle -- [--seconds 60] [--settle 60] [--release COMMIT]
+ *
+ * `--release` compares with that commit instead of Swarm. Both clusters then run at the same time,
+ * so that whatever else the machine does disturbs them alike.
  */
 const LIMIT_MS = 3_600_000;
 const TIMES_SWARM = 2;
+const TIMES_RELEASE = 1.1;
+/** The kernel counts writes in pages, and a release may write nothing at all. */
+const DISK_SLACK_KB_PER_S = 0.05;
 const FIGURES = [
   ["processor", "cpuPercent"],
   ["memory", "pssMib"],
@@ -30,6 +39,7 @@ const { values } = parseArgs({
   options: {
     seconds: { type: "string", default: "60" },
     settle: { type: "string", default: "60" },
+    release: { type: "string" },
   },
 });
 const [seconds, settleS] = [count(values.seconds, "--seconds"), count(values.settle, "--settle")];
@@ -37,44 +47,84 @@ if (seconds === 0) refuse("--seconds must be at least 1");
 if (process.getuid?.() !== 0) refuse("This benchmark needs root, because it starts engines");
 bound(LIMIT_MS);
 
-async function measure(contenderOn: (machines: Machines) => Contender): Promise<Cost> {
-  const machines = new Machines(3);
+type ContenderOn = (machines: Machines) => Contender;
+
+async function deploy(machines: Machines, contenderOn: ContenderOn): Promise<string> {
+  await machines.start(imageAdditions(false));
+  const contender = contenderOn(machines);
+  await contender.start();
+  await contender.submit(machines.at(1), { number: 1, isBroken: false, monitor: "1s" });
+  for (const machine of machines.all) {
+    const look = async (): Promise<string | null> => (await machine.sh("docker ps -q")) || null;
+    await until(() => `${machine.name} runs no nginx`, look, 60_000, 500);
+  }
+  return contender.name;
+}
+
+/** Measures the contenders at the same time, each on its own machines. */
+async function measure(...contenders: readonly ContenderOn[]): Promise<readonly Cost[]> {
+  const clusters: { readonly machines: Machines; name: string }[] = [];
+  const read = (): Promise<Reading[][]> =>
+    Promise.all(clusters.map(({ machines }) => Promise.all(machines.all.map(readMeter))));
   try {
-    await machines.start(imageAdditions(false));
-    const contender = contenderOn(machines);
-    await contender.start();
-    await contender.submit(machines.at(1), { number: 1, isBroken: false, monitor: "1s" });
-    for (const machine of machines.all) {
-      const look = async (): Promise<string | null> => (await machine.sh("docker ps -q")) || null;
-      await until(() => `${machine.name} runs no nginx`, look, 60_000, 500);
+    for (const contenderOn of contenders) {
+      const cluster = { machines: new Machines(3), name: "" };
+      clusters.push(cluster);
+      cluster.name = await deploy(cluster.machines, contenderOn);
     }
     await sleep(settleS * 1_000);
-    const before = await Promise.all(machines.all.map(readMeter));
+    const before = await read();
     await sleep(seconds * 1_000);
-    const cost = costBetween(before, await Promise.all(machines.all.map(readMeter)));
-    heading(contender.name, "% of a core", "PSS in MiB", "kB/s sent", "kB/s disk");
-    for (const { name, cpuPercent, pssMib } of cost.programs)
-      row(`  ${name}`, cpuPercent.toFixed(2), pssMib.toFixed(0));
-    const rates = [cost.sentKbPerS, cost.writtenKbPerS].map((rate) => rate.toFixed(1));
-    row("the mean of the machines", cost.cpuPercent.toFixed(2), cost.pssMib.toFixed(0), ...rates);
-    return cost;
+    const after = await read();
+    return clusters.map(({ name }, at) =>
+      shown(name, costBetween(before[at] ?? [], after[at] ?? [])),
+    );
   } finally {
-    await machines.stop();
+    for (const { machines } of clusters) await machines.stop();
   }
 }
 
-const launcher = await install();
+function shown(title: string, cost: Cost): Cost {
+  heading(title, "% of a core", "PSS in MiB", "kB/s sent", "kB/s disk");
+  for (const { name, cpuPercent, pssMib } of cost.programs)
+    row(`  ${name}`, cpuPercent.toFixed(2), pssMib.toFixed(0));
+  const rates = [cost.sentKbPerS, cost.writtenKbPerS].map((rate) => rate.toFixed(2));
+  row("the mean of the machines", cost.cpuPercent.toFixed(2), cost.pssMib.toFixed(0), ...rates);
+  return cost;
+}
+
+function orchFrom(launcher: string, name = "orch"): ContenderOn {
+  return (machines) => ({ ...orch(machines), name, start: () => machines.form(3, launcher) });
+}
+
+async function released(commit: string): Promise<ContenderOn> {
+  if (!/^[0-9a-f]{7,40}$/.test(commit)) refuse(`--release: "${commit}" is not the id of a commit`);
+  const folder = await releaseFolder(commit).catch((error: unknown) =>
+    refuse(`--release: ${messageOf(error)}`),
+  );
+  return orchFrom(await install(folder), `orch ${commit}`);
+}
+
+const { release } = values;
+const other = release === undefined ? null : await released(release);
+const today = orchFrom(await install());
 say(`${seconds} s, after ${settleS} s of quiet; load ${loadavg()[0]?.toFixed(1)}`);
-const own = await measure((machines) => ({
-  ...orch(machines),
-  start: () => machines.form(3, launcher),
-}));
-const peer = await measure(swarm);
-say("");
-const ratios = FIGURES.map(([label, key]) => {
+const [own, peer] =
+  other === null
+    ? [...(await measure(today)), ...(await measure(swarm))]
+    : await measure(today, other);
+assert(own !== undefined && peer !== undefined, "both were measured");
+const [times, whose] = other === null ? [TIMES_SWARM, "Swarm"] : [TIMES_RELEASE, release];
+const goals = FIGURES.map(([label, key]): readonly [boolean, string] => {
   const ratio = own[key] / peer[key];
-  const verdict = ratio <= TIMES_SWARM ? "met" : "MISSED";
-  say(`${verdict}: ${label} at most ${TIMES_SWARM} x Swarm's (${ratio.toFixed(1)} x)`);
-  return ratio;
+  return [ratio <= times, `${label} at most ${times} x ${whose}'s (${ratio.toFixed(2)} x)`];
 });
-process.exit(ratios.every((ratio) => ratio <= TIMES_SWARM) ? 0 : 1);
+if (other !== null) {
+  const moreKbPerS = own.writtenKbPerS - times * peer.writtenKbPerS;
+  const goal = `disk at most ${times} x ${whose}'s plus ${DISK_SLACK_KB_PER_S} kB/s`;
+  const both = `${own.writtenKbPerS.toFixed(3)} and ${peer.writtenKbPerS.toFixed(3)} kB/s`;
+  goals.push([moreKbPerS <= DISK_SLACK_KB_PER_S, `${goal} (${both})`]);
+}
+say("");
+for (const [isMet, goal] of goals) say(`${isMet ? "met" : "MISSED"}: ${goal}`);
+process.exit(goals.every(([isMet]) => isMet) ? 0 : 1);

@@ -1,14 +1,16 @@
+import { execFile } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CHECKOUT, writeBundle } from "../packaging/bundle.ts";
+import { promisify } from "node:util";
+import { CHECKOUT } from "../packaging/bundle.ts";
 
 /** Lays out the files of a package until this program ends, and returns its command `orch`. */
-export async function install(): Promise<string> {
+export async function install(checkout = CHECKOUT): Promise<string> {
   const root = mkdtempSync(join(tmpdir(), "orch-installed-"));
   process.on("exit", () => rmSync(root, { recursive: true, force: true }));
-  await writeBundle(root);
-  cpSync(join(CHECKOUT, "bin/orch"), join(root, "bin/orch"));
+  await promisify(execFile)(process.execPath, [join(checkout, "packaging/bundle.ts"), root]);
+  cpSync(join(checkout, "bin/orch"), join(root, "bin/orch"));
   mkdirSync(join(root, "libexec"));
   symlinkSync(process.execPath, join(root, "libexec/node"));
   return join(root, "bin/orch");

@@ -65,7 +65,7 @@ export interface Features extends Backend, Supplies {
 
 /** Builds the features behind the APIs. Each registers its requests between nodes with `peers`. */
 export function buildFeatures(parts: FeatureParts): Features {
-  const { settings, loop, network, peers, engines, overlay, vault } = parts;
+  const { settings, loop, peers, engines, overlay, vault } = parts;
   const events = new ClusterEvents(peers, loop);
   const backups = new Backups(peers, loop, vault);
   const meter = new TaskMeter(peers, engines);
@@ -82,7 +82,7 @@ export function buildFeatures(parts: FeatureParts): Features {
     folder: runtimeFolder(settings.dataDir),
     docker: () => engines.dockerAddress ?? null,
   });
-  const usage = buildUsage(parts, () => []);
+  const usage = buildUsage(parts, () => ingress.routeCounts());
   const images = imageFeatures(parts, artifacts);
   const repositories = new Repositories(peers, {
     ...parts,
@@ -126,6 +126,15 @@ export function buildFeatures(parts: FeatureParts): Features {
     clusterMetrics: clusterMetrics(peers, loop, ingress, withSizes),
     ingress,
     usageRecorder: usage.recorder,
+    ...ownFigures(parts),
+  };
+}
+
+function ownFigures({
+  loop,
+  network,
+}: FeatureParts): Pick<Backend, "local" | "counters" | "histograms"> {
+  return {
     local: () => loop.node.local(),
     counters: () => ({
       ...network.counters(),
