@@ -112,7 +112,7 @@ say(`${seconds} s, after ${settleS} s of quiet; load ${loadavg()[0]?.toFixed(1)}
 const [own, peer] =
   other === null
     ? [...(await measure(today)), ...(await measure(swarm))]
-    : await measure(today, other);
+    : (await measure(other, today)).toReversed();
 assert(own !== undefined && peer !== undefined, "both were measured");
 const [times, whose] = other === null ? [TIMES_SWARM, "Swarm"] : [TIMES_RELEASE, release];
 const goals = FIGURES.map(([label, key]): readonly [boolean, string] => {

@@ -37,8 +37,6 @@ export async function takeScreenshots(browser: Browser, folder: string): Promise
   const cluster = await startThree();
   const ui = await startUi(cluster.nodes.map(({ socketPath }) => socketPath));
   try {
-    // While one page is open, the history of usage grows.
-    await (await browser.newPage()).goto(ui.url);
     await take(ui.url, "empty", "light", LISTS);
     await submit(cluster, "shop", shop(1));
     await submit(cluster, "blog", { web: { command: "sleep 86400", deploy: { replicas: 2 } } });

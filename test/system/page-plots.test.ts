@@ -43,13 +43,13 @@ async function open(
   lacks: readonly Lack[] = [],
   asked: string[] = [],
 ): Promise<Page> {
-  const usage: ApiHandler = (request, response) => {
-    const { searchParams } = new URL(request.url, "http://node");
+  const usage: ApiHandler = (seen, response, request) => {
+    const { searchParams } = new URL(seen.url, "http://node");
     asked.push(searchParams.toString());
     const series = SERIES[searchParams.get("of") ?? ""] ?? [];
     const from = new Date(FROM_MS).toISOString();
     const history: UsageHistoryView = { from, stepMs: MINUTE_MS, steps: 60, series, lacks };
-    return sendJson(history)(request, response);
+    return sendJson(history)(seen, response, request);
   };
   const createdAt = new Date(FROM_MS + 45.5 * MINUTE_MS).toISOString();
   return openScene(browser, path, {

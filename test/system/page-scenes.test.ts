@@ -1,16 +1,9 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type ApiHandler, sendEvents, sendJson } from "../fixtures/api.ts";
+import { type ApiHandler, sendJson } from "../fixtures/api.ts";
 import { barriers, launchBrowser } from "../fixtures/page.ts";
 import { openScene, textOf } from "../fixtures/page-scene.ts";
-import {
-  certificateView,
-  domainView,
-  ingressView,
-  jobView,
-  nodeView,
-  taskView,
-} from "../fixtures/views.ts";
+import { certificateView, domainView, ingressView, nodeView, taskView } from "../fixtures/views.ts";
 
 /* The page in a real browser, with answers that a small real cluster does not give. */
 

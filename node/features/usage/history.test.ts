@@ -95,13 +95,12 @@ test("a log holder that was cut off does not lower the sum of the cluster", asyn
   expect(series[0]?.figures).toMatchObject({ cpuMilli: [200], nodes: [2] });
 });
 
+function row(bucket: number, perS: number, errors: number): readonly number[] {
+  return [perS, errors, ...Array.from({ length: 12 }, (_, at) => (at === bucket ? perS : 0))];
+}
+
 test("a route has the latency of all proxies, and zeros only while one has counted", async () => {
   const nodes = new Nodes(3);
-  const row = (bucket: number, perS: number, errors: number): readonly number[] => [
-    perS,
-    errors,
-    ...Array.from({ length: 12 }, (_, at) => (at === bucket ? perS : 0)),
-  ];
   nodes.at(1).put("proxy", "", NOW - 1, row(0, 0, 0));
   nodes.at(1).put("route", "shop.test", NOW, row(1, 9, 0));
   nodes.at(2).put("route", "shop.test", NOW, row(7, 1, 1));

@@ -32,7 +32,7 @@ export class MachineMeter {
 
   /** The row of the cluster. */
   get sum(): Row {
-    const rows = Array.from(this.#seen.values(), ({ row }) => row.with(-1, 1));
+    const rows = Array.from(this.#seen.values(), ({ row }) => [...row.slice(0, -1), 1]);
     return rows.reduce(added, [0, 0, 0, 0]);
   }
 }

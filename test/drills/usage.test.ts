@@ -1,0 +1,76 @@
+import { expect, onTestFinished, test } from "vitest";
+import type { Figure, UsageHistoryView } from "../../contract/usage.ts";
+import { on, server } from "../fixtures/machine-image.ts";
+import { releaseFolder } from "../fixtures/releases.ts";
+import { testMachines } from "../fixtures/test-machines.ts";
+import { need } from "../needs/need.ts";
+import { ReleasedCluster } from "../releases/released-cluster.ts";
+
+/* The usage history with Docker and HAProxy, and beside nodes that keep none. */
+
+const machines = testMachines(2);
+const [one, two, client] = [machines.at(1), machines.at(2), machines.client];
+const LONG = { timeout: 150_000, interval: 1_000 };
+const SHOP = "shop.example.com";
+
+function peak({ series }: UsageHistoryView, figure: Figure): number {
+  return Math.max(0, ...(series[0]?.figures[figure] ?? []).map((value) => value ?? 0));
+}
+
+async function peakOf(query: string, figure: Figure): Promise<number> {
+  return peak(await one.get(`/v1/usage?${query}`), figure);
+}
+
+test(
+  "containers and requests are in the history of another node",
+  { timeout: 400_000 },
+  async () => {
+    need("haproxy");
+    await machines.start();
+    await machines.form(2);
+    await one.sh("orch ingress enable --internal-ca");
+    const web = (replicas: number): object =>
+      server(null, {
+        expose: ["80"],
+        "x-orch": { domain: SHOP },
+        deploy: { ...on(two), replicas },
+      });
+    const deploy = { ...on(two), resources: { limits: { cpus: "0.1" } } };
+    const burner = server(null, { command: "sh -c 'while :; do :; done'", deploy });
+    await one.run("shop", { services: { burner, web: web(1) } });
+    await expect.poll(() => peakOf("of=job&name=shop", "cpuMilli"), LONG).toBeGreaterThan(20);
+    expect(await peakOf("of=job&name=shop", "cpuMilli")).toBeLessThan(200);
+    expect(await peakOf("of=job&name=shop", "memoryMib")).toBeGreaterThan(0);
+
+    const afterRequest = async (figure: Figure): Promise<number> => {
+      await client.attempt(`curl -sk -m 20 --resolve ${SHOP}:443:${two.host} https://${SHOP}/`);
+      return peakOf(`of=route&name=${SHOP}`, figure);
+    };
+    await expect.poll(() => afterRequest("requestsPerS"), LONG).toBeGreaterThan(0);
+    expect(await peakOf(`of=route&name=${SHOP}`, "p95Ms")).toBeGreaterThan(0);
+    await one.run("shop", { services: { web: web(0) } });
+    await expect.poll(() => afterRequest("errorsPerS"), LONG).toBeGreaterThan(0);
+
+    await two.powerOff();
+    const load = await one.get<UsageHistoryView>(`/v1/usage?of=node&name=${two.name}`);
+    expect(load.lacks).toEqual([{ node: two.name, reason: "unreachable" }]);
+    expect(peak(load, "cpuMilli")).toBeGreaterThan(0);
+  },
+);
+
+test("a new log holder keeps the load of released nodes", { timeout: 400_000 }, async () => {
+  const cluster = new ReleasedCluster(await releaseFolder("75d1a11"));
+  onTestFinished(() => cluster.remove());
+  for (let n = 0; n < 3; n++) await cluster.add("--driver", "process");
+  await cluster.voting(3);
+  const upgraded = cluster.node(3);
+  await cluster.end("SIGTERM", [upgraded]);
+  await upgraded.restart();
+  const read = (query: string): Promise<UsageHistoryView> => upgraded.get(`/v1/usage?${query}`);
+  await expect.poll(async () => peak(await read("of=cluster"), "nodes"), LONG).toBe(3);
+  expect(peak(await read("of=node&name=n1"), "memoryMib")).toBeGreaterThan(0);
+  expect((await read("of=job&name=shop")).lacks).toEqual([
+    { node: "n1", reason: "too-old" },
+    { node: "n2", reason: "too-old" },
+  ]);
+});
