@@ -84,7 +84,7 @@ test("among 1,000 domains, those in trouble come first, and are findings", async
   await expect
     .poll(textOf(page, "[aria-label=routes] tbody tr:nth-child(-n+3)"))
     .toMatch(
-      /^shop.example.com\/api\s+failing\s+hello.web:8000\s+1\s+The name.*<b>DNS<\/b>.*\nold.*in 9 d.*Next attempt: in 2 h.\nd0.*in 60 d\s*$/,
+      /^shop.example.com\/api\s+failing\s+hello.web:8000\s+1\s+0\/s\s+The name.*<b>DNS<\/b>.*\nold.*in 9 d.*Next attempt: in 2 h.\nd0.*in 60 d\s*$/,
     );
   const link = page.getByRole("link", { name: "shop.example.com/api" });
   expect(await link.getAttribute("href")).toBe("https://shop.example.com/api");
