@@ -24,7 +24,7 @@ export function minute(time: number): string {
 }
 
 export function rate(perS: number): string {
-  return `${NUMBER.format(perS)}/s`;
+  return perS > 0 && perS < 0.001 ? "< 0.001/s" : `${NUMBER.format(perS)}/s`;
 }
 
 export function latency(ms: number): string {
@@ -50,5 +50,6 @@ export function size(bytes: number | null = null): string | null {
 }
 
 export function cores(cpuMilli: number): string {
+  if (cpuMilli > 0 && cpuMilli < 1) return "< 0.001 cores";
   return `${NUMBER.format(cpuMilli / 1_000)} ${cpuMilli === 1_000 ? "core" : "cores"}`;
 }

@@ -4,13 +4,19 @@ import type { Mark, PlotGroup } from "../../contract/page.ts";
 import type { Figure } from "../../contract/usage.ts";
 import { logsHref } from "../address.ts";
 import { clock, cores, latency, memory, minute, number, rate } from "../format.ts";
-import { logRange, type Selection, stepAfter, stepAt, ticksOf, topOf } from "../plot-scale.ts";
+import {
+  labelsOf,
+  logRange,
+  type Selection,
+  stepAfter,
+  stepAt,
+  ticksOf,
+  topOf,
+} from "../plot-scale.ts";
 import { Canvas } from "./plot.tsx";
 
 /** A plot covers at least this much, so that the first points do not fill it. */
 const MIN_SPAN_MS = 60_000;
-/** A mark has a label only if this share of the width is free beside it. */
-const LABEL_SHARE = 0.09;
 /** A pointer that moves less has clicked. */
 const DRAG_PX = 4;
 
@@ -176,22 +182,20 @@ function Overlay({ group, selection }: Pick<Props, "group" | "selection">): VNod
   const ends = selection && [selection.anchorMs, selection.atMs].toSorted((a, b) => a - b);
   const [firstMs = 0, lastMs = 0] = ends ?? [];
   const left = shareOf(group, firstMs);
+  const shares = marks.map(({ atMs }) => shareOf(group, atMs));
+  const labels = labelsOf(marks, shares);
   return (
     <>
-      {marks.map((mark, at) => {
-        const share = shareOf(group, mark.atMs);
-        const room = share - shareOf(group, marks[at - 1]?.atMs ?? -Infinity);
-        return (
-          <span
-            key={nameOf(mark)}
-            class="mark"
-            style={{ left: percent(share) }}
-            title={nameOf(mark)}
-          >
-            {room >= LABEL_SHARE && <span>v{mark.version}</span>}
-          </span>
-        );
-      })}
+      {marks.map((mark, at) => (
+        <span
+          key={nameOf(mark)}
+          class="mark"
+          style={{ left: percent(shares[at] ?? 0) }}
+          title={nameOf(mark)}
+        >
+          <span>{labels[at]}</span>
+        </span>
+      ))}
       {ends && (
         <span
           class="selection"
