@@ -1,4 +1,4 @@
-import { mkdir, open, readdir, readFile, rm } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
 import { keysOf } from "../../../lib/collections.ts";
@@ -9,7 +9,9 @@ import { HOUR_MINUTES, hourOf, KINDS, surplusHours, type UsageTable } from "./ta
 
 const FILE_NAME = /^(\d{1,9})\.jsonl$/;
 /** All series of a full table need about half of this. */
-const MAX_FILE_BYTES = 8 << 20;
+const MAX_FILE_BYTES = 16 << 20;
+/** The last room on a disk is left to the Raft log. */
+const MIN_FREE_BYTES = 64 << 20;
 
 const pieceSchema = z.tuple([
   z.enum(keysOf(KINDS)),
@@ -35,22 +37,28 @@ export async function loadUsage(folder: string, table: UsageTable, minute: numbe
 }
 
 /**
- * Deletes old files, and appends the minutes from `first` to `last`. Throws the errors of the file
- * system, and may then be called again with the same minutes.
+ * Deletes old files, and appends the minutes from `first` to `last`. Calls `onSaved` with the last
+ * minute of each hour that is done. Throws if the disk fails or is almost full.
  */
 export async function saveUsage(
   folder: string,
   table: UsageTable,
   first: number,
   last: number,
+  onSaved: (minute: number) => void,
 ): Promise<void> {
   for (const hour of surplusHours(await hoursIn(folder), hourOf(last)))
     await rm(pathOf(folder, hour), { force: true });
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  for (const hour of table.hours) {
+  for (const hour of table.hours
+    .filter((each) => each >= hourOf(first))
+    .toSorted((a, b) => a - b)) {
+    const { bavail, bsize } = await statfs(folder);
+    if (bavail * bsize < MIN_FREE_BYTES) throw new Error(`the disk of ${folder} is almost full`);
     const lines = Array.from(table.pieces(hour, first, last), (piece) => JSON.stringify(piece));
     // The first line end closes a line that a loss of power has cut.
     if (lines.length > 0) await append(pathOf(folder, hour), `\n${lines.join("\n")}`);
+    onSaved(Math.min(last, (hour + 1) * HOUR_MINUTES - 1));
   }
 }
 
@@ -58,12 +66,8 @@ async function append(path: string, text: string): Promise<void> {
   const file = await open(path, "a", 0o600);
   try {
     const { size } = await file.stat();
-    if (size + text.length > MAX_FILE_BYTES) return;
-    await file.appendFile(text).catch(async (error: unknown) => {
-      // A part of the text would keep the last free blocks from the Raft log.
-      await file.truncate(size).catch(() => undefined);
-      throw error;
-    });
+    // Only a date that comes back to the same hour many times can fill a file.
+    if (size + text.length <= MAX_FILE_BYTES) await file.appendFile(text);
   } finally {
     await file.close();
   }

@@ -1,4 +1,12 @@
-import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import {
+  appendFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
@@ -115,6 +123,18 @@ test("a full disk loses nothing, and is noted once", async () => {
   rmSync(file);
   await pass(recorder, 1);
   expect(minutesOf((await start()).recorder, "service")).toEqual(upTo(13));
+});
+
+test("an hour that cannot be saved does not make the one before it grow", async () => {
+  const { recorder } = await start();
+  mkdirSync(folder);
+  symlinkSync("/dev/full", join(folder, `${hourOf(START) + 1}.jsonl`));
+  minute += 57;
+  await pass(recorder, 8);
+  const size = (): number => statSync(join(folder, `${hourOf(START)}.jsonl`)).size;
+  const before = size();
+  await pass(recorder, 10);
+  expect([said.length, size()]).toEqual([1, before]);
 });
 
 test("damaged lines cost only themselves", async () => {

@@ -156,10 +156,10 @@ export class UsageRecorder {
   }
 
   async #save(last: number): Promise<void> {
-    const first = this.#unsavedFrom;
+    let first = this.#unsavedFrom;
     this.#unsavedFrom = last + 1;
     try {
-      await saveUsage(this.#folder, this.table, first, last);
+      await saveUsage(this.#folder, this.table, first, last, (saved) => (first = saved + 1));
       this.#isFailing = false;
     } catch (error) {
       this.#unsavedFrom = Math.min(this.#unsavedFrom, first);
