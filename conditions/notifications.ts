@@ -23,6 +23,10 @@ const MAX_LISTED = 10;
 const MAX_PROBLEMS = 500;
 const MAX_CAUSE_LENGTH = 1_000;
 const LONGEST_CALM_MS = 1_800_000;
+/** For this long after the news of a dead node, its tasks and visitors are finding other nodes. */
+const AFTERMATH_MS = 120_000;
+/** A problem joins the notification of another one after this part of the receiver's delay. */
+const JOINING_SHARE = 1 / 6;
 /** The warnings that the loss of a node brings with it, some of them only after minutes. */
 const AFTER_LOSS: ReadonlySet<string> = new Set<Condition["code"]>([
   "quorum-at-risk",
@@ -31,6 +35,7 @@ const AFTER_LOSS: ReadonlySet<string> = new Set<Condition["code"]>([
   "copy-late",
   "data-unavailable",
   "no-node",
+  "replica-faltering",
   "task-unknown",
 ]);
 
@@ -53,6 +58,7 @@ export function nextNotification(row: Receiver, facts: NotifyFacts): CommandOf<"
   const fresh = facts.problems
     .slice(0, MAX_PROBLEMS)
     .filter(({ condition }) => isNews(condition, known.get(problemKey(condition)), facts))
+    .filter((each) => isSteady(each, row))
     // A receiver hears nothing of its own failure, because that is over when it can hear.
     .filter(({ condition }) => condition.code !== "receiver-failing" || row.failure === null);
   const waits = new Map(
@@ -61,11 +67,11 @@ export function nextNotification(row: Receiver, facts: NotifyFacts): CommandOf<"
   const ended = [...waits].flatMap(([each, waitMs]) => (waitMs <= 0 ? each : []));
   // Problems that have ended together share a notification.
   const isEnding = [...waits.values()].some((waitMs) => waitMs > 0 && waitMs < calmMs(row));
-  const isEffect = effectTest([...waits.keys()]);
+  const isEffect = effectTest([...waits.keys()], facts.timeMs);
   const isDue =
     row.deployments.length > 0 ||
-    fresh.some((each) => isRipe(each, known, row) && !isEffect(each.condition)) ||
-    (!isEnding && ended.some((each) => each.severity === "critical" || !isEffect(each)));
+    fresh.some((each) => isRipe(each, known, row) && !isEffect(each.condition, each.forMs)) ||
+    (!isEnding && ended.some((each) => !isEffect(each, 0)));
   if (!isDue) return null;
   const began = fresh.map(({ condition }) => toldOf(condition, known, facts));
   const replaced = new Set([...began, ...ended].map(problemKey));
@@ -107,6 +113,12 @@ function isNews(condition: Condition, told: Told | undefined, facts: NotifyFacts
   return runOf(condition, facts) !== told.run && facts.timeMs >= told.atMs + MEMORY_MS;
 }
 
+function isSteady({ condition, forMs }: Problem, { delayMs, deployments }: Receiver): boolean {
+  const isEvent = condition.code === "run-failed";
+  const explainsFailure = deployments.some(({ job }) => job === jobOf(condition));
+  return isEvent || explainsFailure || forMs >= delayMs * JOINING_SHARE;
+}
+
 function isRipe(problem: Problem, known: ReadonlyMap<string, Told>, row: Receiver): boolean {
   const { condition, forMs, criticalForMs } = problem;
   const isWorse = known.get(problemKey(condition))?.isOpen === true;
@@ -128,14 +140,24 @@ function endsInMs(told: Told, row: Receiver, { sightings }: NotifyFacts): number
  * While a receiver knows of a dead node, the effects of that cause no notification of their own.
  * They come with the next one, at the latest when the node is back.
  */
-function effectTest(open: readonly Told[]): (problem: Condition | Told) => boolean {
-  if (!open.some(({ code }) => isAwayCode(code))) return () => false;
+function effectTest(
+  open: readonly Told[],
+  timeMs: Millis,
+): (problem: Condition | Told, forMs: number) => boolean {
+  const lossMs = Math.max(...open.flatMap(({ code, atMs }) => (isAwayCode(code) ? atMs : [])));
+  if (lossMs === -Infinity) return () => false;
   const broken = new Set(
     open.flatMap((each) => (each.severity === "critical" && jobOf(each)) || []),
   );
-  return (problem) =>
-    (problem.severity === "warning" && AFTER_LOSS.has(problem.code)) ||
-    (problem.code !== "run-failed" && broken.has(jobOf(problem) ?? ""));
+  return (problem, forMs) => {
+    const [{ code, severity }, job] = [problem, jobOf(problem)];
+    if (code === "run-failed") return false;
+    const isBroken = job !== null && broken.has(job);
+    if (severity === "warning" && (isBroken || AFTER_LOSS.has(code))) return true;
+    // The end of an outage is always news. So is a new outage that does not pass by itself.
+    const isAftermath = job !== null && forMs > 0 && timeMs - forMs < lossMs + AFTERMATH_MS;
+    return isAftermath && (isBroken || forMs < AFTERMATH_MS);
+  };
 }
 
 function runOf({ code, subject }: Condition, { lastRun }: NotifyFacts): number | null {

@@ -1,6 +1,8 @@
 import type { Condition } from "../contract/conditions.ts";
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
+import { nodeOfKept } from "../state/data/kept.ts";
+import { nodeOfVolume } from "../state/indexes.ts";
 import { keyOf, openOperations } from "../state/data/records.ts";
 import type { NodeRecord } from "../state/nodes/node-record.ts";
 import { jobOf } from "./condition.ts";
@@ -24,12 +26,16 @@ export function isAwayCode(code: string): boolean {
 export function plannedTest(facts: PlannedFacts): (condition: Condition) => boolean {
   const { state, conditions, timeMs } = facts;
   const nodes = [...state.nodes.values()];
-  const resting = new Set(nodes.flatMap((node) => (isResting(facts, node) ? node.name : [])));
+  const resting = nodes.filter((node) => isResting(facts, node));
   // An operator who has emptied a machine may switch it off for as long as they like.
-  const empty = new Set(nodes.flatMap((node) => (isEmpty(state, node) ? node.name : [])));
-  const hasSurprise = conditions.some(
-    ({ code, subject: { name } }) => isAwayCode(code) && !resting.has(name) && !empty.has(name),
+  const excused = new Set(
+    [...resting, ...nodes.filter((n) => isEmpty(state, n))].map((n) => n.name),
   );
+  const away = new Set(
+    conditions.flatMap((each) => (isAwayCode(each.code) ? each.subject.name : [])),
+  );
+  const lost = nodes.filter(({ name }) => away.has(name) && !excused.has(name));
+  const [paused, harmed] = [jobsOn(state, resting), jobsOn(state, lost)];
   const moving = new Set(
     openOperations(state)
       .filter(({ request: { kind } }) => kind === "move" || kind === "restore")
@@ -39,19 +45,29 @@ export function plannedTest(facts: PlannedFacts): (condition: Condition) => bool
   return (condition) => {
     const [{ subject, code }, job] = [condition, jobOf(condition)];
     if (code === "run-failed") return false;
-    if (subject.kind === "node") return resting.has(subject.name) || empty.has(subject.name);
-    if (hasSurprise) return false;
-    if (resting.size > 0) return true;
-    const deployment = job === null ? undefined : state.deploymentOf(job);
-    if (deployment?.end === null && timeMs < deployment.startedAtMs + PLANNED_MS) return true;
-    return job !== null && moving.has(job);
+    if (subject.kind === "node") return excused.has(subject.name);
+    if (job === null) return resting.length > 0 && lost.length === 0;
+    const deployment = state.deploymentOf(job);
+    const isDeploying = deployment?.end === null && timeMs < deployment.startedAtMs + PLANNED_MS;
+    return !harmed.has(job) && (paused.has(job) || moving.has(job) || isDeploying);
   };
+}
+
+/** The jobs that have tasks, data or copies on these nodes. */
+function jobsOn(state: ClusterState, nodes: readonly NodeRecord[]): ReadonlySet<string> {
+  const rows = nodes.flatMap(({ id }) => [
+    ...state.tasksOfNode(id),
+    ...state.volumes.where(nodeOfVolume, id),
+    ...state.keptData.where(nodeOfKept, id),
+  ]);
+  return new Set(rows.map(({ job }) => job));
 }
 
 function isResting({ isRestarting, timeMs }: PlannedFacts, node: NodeRecord): boolean {
   const { id, shutdown, reboot } = node;
-  // A requested reboot has its own time limit.
-  if (reboot?.phase === "rebooting" || reboot?.phase === "booted") return true;
+  // Without a quorum, nobody ends a reboot that is overdue.
+  const isRebooting = reboot?.phase === "rebooting" || reboot?.phase === "booted";
+  if (isRebooting && timeMs < reboot.sinceMs + reboot.limitMs) return true;
   return isRestarting(id) || (shutdown !== undefined && timeMs < shutdown.sinceMs + PLANNED_MS);
 }
 

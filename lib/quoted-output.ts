@@ -4,7 +4,10 @@ export function quoteOutput(output: string): string {
   return `«${output.replaceAll(/[«»]/gu, '"')}»`;
 }
 
-/** Removes all quoted output from a message, even if the message was cut in the middle of it. */
+/** Before feature level 3, output followed its exit code without marks. It may be in the state. */
+const UNMARKED = /(?<= code \d+): .*/su;
+
+/** Removes all output from a message, even if the message was cut in the middle of it. */
 export function withoutOutput(message: string): string {
-  return message.replaceAll(/(?:: )?«[^»]*»?/gu, "");
+  return message.replaceAll(/(?:: )?«[^»]*»?/gu, "").replace(UNMARKED, "");
 }

@@ -5,6 +5,7 @@ import { withoutDeadline } from "../tasks/maintenance.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { noSuchNode, removeNode } from "./nodes.ts";
+import { noteRecovery } from "./receivers.ts";
 
 export function applyInit(
   tables: Tables,
@@ -44,6 +45,7 @@ export function applyRecover(
     const staying = { ...withoutDeadline(node), leaving: false, modifiedIndex: change.index };
     tables.putNode(staying, change, `${node.name} is no longer leaving the cluster`);
   }
+  noteRecovery(tables, change);
   return CHANGED;
 }
 

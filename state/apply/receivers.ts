@@ -105,6 +105,15 @@ export function applyReceiverTold(
   return CHANGED;
 }
 
+/** The node that has reported the lost quorum forgets that when a recovery restarts it. */
+export function noteRecovery(tables: Tables, change: Change): void {
+  const subject = { kind: "cluster", name: "" } as const;
+  const summary = "The cluster had no quorum, and was recovered";
+  const lost = { subject, code: "no-quorum", severity: "critical", summary } as const;
+  for (const receiver of Array.from(tables.receivers.rows.keys()))
+    applyReceiverTold(tables, { kind: "receiver-told", receiver, ...lost }, change);
+}
+
 export function applyNotify(
   tables: Tables,
   { receiver, revision, told, deployments, news }: CommandOf<"notify">,

@@ -83,8 +83,9 @@ test("a deployment and a reboot are silent", SLOW, async () => {
   await operator.sh(`orch node add root@s1 root@s2 root@s3
     orch notify add ops http://${laptop.host}:8080/ops
     orch notify add mail smtp://${laptop.host}:2525 --to owner@shop.test
-    orch notify add pulse http://${laptop.host}:8080/pulse --every 10s
-    orch ingress enable --install --internal-ca; orch run`);
+    orch notify add pulse http://${laptop.host}:8080/pulse --every 10s`);
+  await operator.sh("orch ingress enable --install --internal-ca");
+  await operator.sh("orch run");
   await operator.sh(`orch node reboot ${(await operator.serverOf("db")).name} --yes`);
   expect(await messages()).toMatchObject([{ problems: [], resolved: [] }]);
   read = 1;

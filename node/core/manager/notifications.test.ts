@@ -146,6 +146,27 @@ test("a reboot does not hide the death of another machine, and a drained one may
   ]);
 });
 
+test("neither a reboot nor a dead node hides a later outage that it has not caused", () => {
+  const constraints = [{ attribute: "node.name", operator: "==", value: "c" }] as const;
+  const scene = new Heard().startOnB(database());
+  scene.write(jobPut("k", serviceSpec("app", { ...NEVER, constraints })));
+  const crash = (job: string, service: string) => {
+    const tasks = scene.manager.node.replica.state.tasksOfJob(job);
+    const task = present(
+      tasks.findLast((each) => each.service === service),
+      "it runs",
+    );
+    scene.machine("c").crashTask(task.id);
+  };
+  scene.deploy(database(), serviceSpec("app", { ...NEVER, constraints }));
+  new Power(scene).shutDown("b");
+  crash("k", "app");
+  expect(scene.hear(MINUTE_MS)).toEqual(["+task-failed"]);
+  expect(scene.hear(PLANNED_MS + 3 * MINUTE_MS)).toEqual(["+node-down +data-unavailable"]);
+  crash("j", "app");
+  expect(scene.hear(MINUTE_MS)).toEqual(["+task-failed"]);
+});
+
 test("a failed deployment is reported at once, even if the next one follows at once", () => {
   const scene = new Heard();
   scene.deploy(web);

@@ -55,7 +55,7 @@ export class Courier {
       const failure = sends
         ? await this.send(receiver, emptyNotification(local.node), limitMs)
         : await (await import("./send.ts")).reach(this.#addressOf(receiver), limitMs);
-      return { reason: failure?.reason ?? null };
+      return { reason: failure && failure.reason + (failure.detail ? ` (${failure.detail})` : "") };
     });
   }
 

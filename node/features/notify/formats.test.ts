@@ -55,6 +55,11 @@ test("neither the output nor the command of a user's check leaves the cluster", 
   fc.assert(property);
 });
 
+test("output that an earlier release has stored without marks is left out too", () => {
+  const causes = ["hook 1 exited with code 3: hunter2", "its check fails: exit code 1: hunter2"];
+  for (const cause of causes) expect(textOf(messageOf("s", cause))).not.toContain("hunter2");
+});
+
 test.each([
   ["https://hooks.slack.com/services/T/B/x", "slack", "hooks.slack.com"],
   ["https://discord.com/api/webhooks/1/x", "discord", "discord.com"],

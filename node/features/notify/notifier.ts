@@ -1,7 +1,7 @@
 import { Repeated } from "../../../io/repeated.ts";
 import { backoffMs } from "../../../lib/backoff.ts";
 import { faultOf } from "../../../lib/errors.ts";
-import type { Notification, Receiver } from "../../../state/receivers.ts";
+import { type Notification, type Receiver, takesNotifications } from "../../../state/receivers.ts";
 import type { UserCommand } from "../../core/request.ts";
 import type { LocalNode } from "../../local-node.ts";
 import { type Courier, emptyNotification } from "./courier.ts";
@@ -13,6 +13,8 @@ const LOOK_MS = { receivers: 1_000, none: 5_000 } as const;
 const SEND_MS = 20_000;
 const WRITE_MS = 10_000;
 const RETRY_MS = { first: 2_000, longest: 60_000 } as const;
+/** After so many, a notification is sent without its causes, so that it holds up no later one. */
+const MAX_REFUSALS = 3;
 
 /** What this node remembers of its deliveries to one receiver. */
 interface Lane {
@@ -21,6 +23,7 @@ interface Lane {
   isBusy: boolean;
   nextAtMs: number;
   failures: number;
+  refusals: number;
   /** The last notification that the receiver has accepted. The log may not know that yet. */
   acceptedId: string | null;
 }
@@ -74,13 +77,20 @@ export class Notifier {
   #laneOf(name: string): Lane {
     const [old, version] = [this.#lanes.get(name), this.#courier.versionOf(name)];
     if (old !== undefined && (old.version === version || old.isBusy)) return old;
-    const lane = { version, isBusy: false, nextAtMs: 0, failures: 0, acceptedId: null };
+    const lane = {
+      version,
+      isBusy: false,
+      nextAtMs: 0,
+      failures: 0,
+      refusals: 0,
+      acceptedId: null,
+    };
     this.#lanes.set(name, lane);
     return lane;
   }
 
   async #serve(row: Receiver, lane: Lane): Promise<void> {
-    const { isManager, manager } = this.#local.node;
+    const { isManager, manager, timeMs } = this.#local.node;
     if (manager === null) {
       const alarm = this.#quorum.alarmFor(row);
       if (alarm !== null && (await this.#deliver(row, lane, alarm)) === null)
@@ -90,7 +100,8 @@ export class Notifier {
     // The manager reports the end of what a log holder has told.
     await this.#quorum.handOver(row.name, (command) => this.#write(command));
     const [head, isHeartbeat] = [row.outbox[0], row.kind === "heartbeat"];
-    if (!isManager || (head === undefined && !isHeartbeat)) return;
+    const isDue = isHeartbeat || (head !== undefined && takesNotifications(row, timeMs));
+    if (!isManager || !isDue) return;
     const found = await this.#deliver(row, lane, head ?? emptyNotification(this.#local.node));
     const failure = found?.reason ?? null;
     if (isHeartbeat && failure === null) lane.nextAtMs = performance.now() + row.delayMs;
@@ -108,15 +119,20 @@ export class Notifier {
   async #deliver(row: Receiver, lane: Lane, notification: Notification): Promise<Failure | null> {
     if (lane.acceptedId === notification.id) return null;
     const failure = await this.#courier
-      .send(row.name, notification, SEND_MS)
-      .catch((error: unknown) => ({ reason: faultOf(error).message, retryAfterMs: 0 }));
+      .send(
+        row.name,
+        lane.refusals < MAX_REFUSALS ? notification : withoutCauses(notification),
+        SEND_MS,
+      )
+      .catch((error: unknown): Failure => ({ reason: faultOf(error).message }));
     if (failure === null) {
-      [lane.acceptedId, lane.failures] = [notification.id, 0];
+      [lane.acceptedId, lane.failures, lane.refusals] = [notification.id, 0, 0];
       return null;
     }
+    lane.refusals = failure.isRefusal === true ? lane.refusals + 1 : 0;
     if (lane.failures === 0) this.#log(`Cannot notify ${row.name}: ${failure.reason}`);
     const waitMs = backoffMs(RETRY_MS.first, lane.failures++, RETRY_MS.longest);
-    lane.nextAtMs = performance.now() + Math.max(waitMs, failure.retryAfterMs);
+    lane.nextAtMs = performance.now() + Math.max(waitMs, failure.retryAfterMs ?? 0);
     return failure;
   }
 
@@ -124,4 +140,10 @@ export class Notifier {
     const request = { kind: "write", key: crypto.randomUUID(), command } as const;
     return (await this.#local.request(request, WRITE_MS)).kind === "ok";
   }
+}
+
+function withoutCauses(notification: Notification): Notification {
+  const bare = { cause: "The receiver has refused the details.", remedy: null, diagnosis: null };
+  const problems = notification.problems.map((each) => Object.assign({}, each, bare));
+  return { ...notification, problems };
 }
