@@ -10,9 +10,9 @@ import { imageAdditions } from "./network/image.ts";
 import { say } from "./runtime/machine.ts";
 
 /**
- * Measures the ingress on three machines: requests beside a plain HAProxy and Traefik, and
- * the cost of one change with 10 and with 1,000 domains. Fails if a goal is missed. Needs root, and
- * installs Debian packages.
+ * Measures the ingress on three machines: requests with and without the access log, beside a plain
+ * HAProxy and Traefik, and the cost of one change with 10 and with 1,000 domains. Fails if a goal
+ * is missed. Needs root, and installs Debian packages.
  *
  *     npm run bench:ingress -- [requests] [changes] [--rounds 5] [--seconds 4]
  *

@@ -19,6 +19,12 @@ import type { VolumeView } from "./volumes.ts";
  */
 
 const name = z.string().min(1).max(1_000);
+const search = {
+  name: name.nullable(),
+  sinceMs: z.int().min(0).exactOptional(),
+  untilMs: z.int().min(0).exactOptional(),
+  grep: z.string().min(1).max(1_000).exactOptional(),
+};
 
 /** What the page wants to show. `reveals` asks for the values of environments. */
 const subjectSchema = z.discriminatedUnion("kind", [
@@ -28,13 +34,8 @@ const subjectSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["task", "node"]), name }),
   z.object({ kind: z.literal("job"), name, reveals: z.boolean() }),
   z.object({ kind: z.literal("history"), name, version: count.nullable(), reveals: z.boolean() }),
-  z.object({
-    kind: z.literal("logs"),
-    name: name.nullable(),
-    sinceMs: z.int().min(0).exactOptional(),
-    untilMs: z.int().min(0).exactOptional(),
-    grep: z.string().min(1).max(1_000).exactOptional(),
-  }),
+  z.object({ kind: z.literal("logs"), ...search }),
+  z.object({ kind: z.literal("requests"), ...search, status: z.enum(["4xx", "5xx"]).optional() }),
 ]);
 export type Subject = DataOf<typeof subjectSchema>;
 
@@ -269,6 +270,7 @@ export type View =
       readonly groups: readonly LossGroup[];
       readonly notes: readonly string[];
     }
+  | { readonly kind: "requests" }
   | { readonly kind: "logs"; readonly targets: readonly string[] };
 
 export interface LogBatch {

@@ -1,6 +1,9 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
-import { count } from "./common.ts";
+import { STATUS_LIST } from "../state/names.ts";
+import { count, faultSchema, named, shape, time } from "./common.ts";
+import { QUERY, WRITE_QUERY } from "./input.ts";
+import { route } from "./route.ts";
 
 /* What the proxies know about the requests that they carry. See decision 0109. */
 
@@ -33,3 +36,72 @@ export const recentErrorsSchema = z.object({
   quietMs: z.number(),
 });
 export interface RecentErrors extends DataOf<typeof recentErrorsSchema> {}
+
+const sent = z.string().describe("Bytes that are not visible ASCII are written as %XX");
+
+export const loggedRequestSchema = shape("LoggedRequest", {
+  time: time.describe("When the request ended"),
+  node: z.string().describe("The name of the proxy's node"),
+  client: z.string(),
+  method: sent,
+  scheme: z.enum(["http", "https"]),
+  domain: sent,
+  path: sent.describe("Without the query, and cut after 1,000 bytes"),
+  status: count.describe("499 if the client left before the answer"),
+  durationMs: count,
+  slot: z.string().nullable(),
+  task: z.string().nullable().describe("Null if the proxy gave the answer itself"),
+  id: z.string().nullable().describe("The header X-Request-Id that the task got"),
+  failure: z
+    .enum(["task-refused", "task-closed", "task-invalid", "task-silent", "client-left"])
+    .nullable()
+    .describe("After `task-refused`, another task may have answered"),
+});
+export interface LoggedRequest extends DataOf<typeof loggedRequestSchema> {}
+
+const proxyLogSchema = z.object({
+  node: z.string(),
+  beginsAt: time.nullable().describe("The time of its oldest line"),
+  nextMs: count.nullable().describe("For the parameter `after`"),
+  dropped: count.describe("How many requests of this time it has left out, for any domain"),
+  missing: z.string().nullable().describe("Why its requests are missing, or some of them"),
+});
+export interface ProxyLog extends DataOf<typeof proxyLogSchema> {}
+
+/** The last line has `proxies`, or a fault that says why the answer ends early. */
+const requestEntrySchema = named(
+  "RequestEntry",
+  z.union([
+    loggedRequestSchema,
+    z.object({ proxies: z.array(proxyLogSchema) }),
+    z.object({ fault: faultSchema }),
+  ]),
+);
+export type RequestEntry = DataOf<typeof requestEntrySchema>;
+
+export const REQUEST_ROUTES = {
+  listRequests: route({
+    path: "/v1/requests",
+    summary: "Returns the access log of all proxies by time, one JSON object per line",
+    query: WRITE_QUERY.extend({
+      domain: z.string().max(255).optional().describe("Only requests for this domain"),
+      status: z
+        .string()
+        .regex(STATUS_LIST, "must be statuses such as 404 or 5xx, with commas between them")
+        .optional()
+        .describe("Only these statuses, such as 404,5xx"),
+      since: QUERY.since,
+      until: QUERY.since.describe("Only requests before this time, which is written like since"),
+      grep: z.string().min(1).max(1_000).optional().describe("Only requests with this text"),
+      tail: QUERY.tail.describe("Only the last requests"),
+      after: z
+        .string()
+        .regex(/^(?:[\w.-]+:\d{1,15}(?:,|$))*$/, "must be a list of NODE:NUMBER")
+        .optional()
+        .describe("Goes on after an earlier answer: `node:nextMs` for each proxy, with commas"),
+    }),
+    headers: ["orch-timeout"],
+    answer: { kind: "lines", schema: requestEntrySchema },
+    faults: ["no-manager", "unreachable", "overloaded", "too-old"],
+  }),
+};

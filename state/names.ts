@@ -144,3 +144,6 @@ export function isLine(text: string): boolean {
 export const MAX_SENDER_LENGTH = 128;
 /** The most characters of all flags that a version of a job remembers. */
 export const MAX_FLAGS_LENGTH = 500;
+
+/** HTTP statuses, or classes of them, such as `404,5xx`. */
+export const STATUS_LIST: RegExp = /^[1-5](?:\d\d|xx)(?:,[1-5](?:\d\d|xx)){0,19}$/;

@@ -10,13 +10,26 @@ export function href(...parts: readonly (string | number)[]): string {
 export type LogSearch = Omit<Extract<Subject, { kind: "logs" }>, "kind" | "name">;
 
 /** The address of the output of a job, service, slot or task. With null, the user chooses one. */
-export function logsHref(name: string | null, { sinceMs, untilMs, grep }: LogSearch = {}): string {
+export function logsHref(name: string | null, search: LogSearch = {}): string {
+  return searchHref("logs", name, search);
+}
+
+export type RequestSearch = Omit<Extract<Subject, { kind: "requests" }>, "kind" | "name">;
+
+/** The address of the access log of a domain. With null, it is that of all domains. */
+export function requestsHref(domain: string | null, search: RequestSearch = {}): string {
+  return searchHref("requests", domain, search);
+}
+
+function searchHref(section: string, name: string | null, search: RequestSearch): string {
+  const { sinceMs, untilMs, grep, status } = search;
   const query = new URLSearchParams({
     ...(sinceMs !== undefined && { since: new Date(sinceMs).toISOString() }),
     ...(untilMs !== undefined && { until: new Date(untilMs).toISOString() }),
     ...(grep && { grep }),
+    ...(status && { status }),
   });
-  return href("logs", ...(name === null ? [] : [name])) + (query.size > 0 ? `?${query}` : "");
+  return href(section, ...(name === null ? [] : [name])) + (query.size > 0 ? `?${query}` : "");
 }
 
 function searchIn(query: URLSearchParams): LogSearch {
@@ -41,8 +54,11 @@ export function subjectAt(hash: string): Subject {
     section === "what-if"
   )
     return { kind: section };
-  if (section === "logs")
-    return { kind: "logs", name: name || null, ...searchIn(new URLSearchParams(query.join("?"))) };
+  const parameters = new URLSearchParams(query.join("?"));
+  const search = { name: name || null, ...searchIn(parameters) };
+  const status = (["4xx", "5xx"] as const).find((each) => each === parameters.get("status"));
+  if (section === "logs") return { kind: "logs", ...search };
+  if (section === "requests") return { kind: "requests", ...search, status };
   if (section === "tasks" && name) return { kind: "task", name };
   if (section === "nodes") return name ? { kind: "node", name } : { kind: "nodes" };
   if (section !== "jobs") return { kind: "overview" };

@@ -15,6 +15,7 @@ import { Logs } from "./views/logs.tsx";
 import { Node } from "./views/node.tsx";
 import { Nodes } from "./views/nodes.tsx";
 import { Overview } from "./views/overview.tsx";
+import { AccessLog } from "./views/requests.tsx";
 import { Storage } from "./views/storage.tsx";
 import { Task } from "./views/task.tsx";
 import { WhatIf } from "./views/what-if.tsx";
@@ -23,7 +24,7 @@ const SECTIONS: readonly (readonly [label: string, path: string, ...kinds: Subje
   ["Overview", "", "overview"],
   ["Jobs", "jobs", "jobs", "job", "history", "task"],
   ["Nodes", "nodes", "nodes", "node"],
-  ["Domains", "domains", "domains"],
+  ["Domains", "domains", "domains", "requests"],
   ["Logs", "logs", "logs"],
   ["Events", "events", "events"],
   ["Storage", "storage", "storage"],
@@ -94,6 +95,8 @@ function Content({ view }: { readonly view: View }): VNode {
       return <Node {...view} />;
     case "domains":
       return <Domains {...view} />;
+    case "requests":
+      return <AccessLog />;
     case "logs":
       return <Logs {...view} />;
     case "events":

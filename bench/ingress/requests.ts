@@ -10,6 +10,7 @@ import { daemonPid, type Goals, ORCH_HAPROXY, usageOf } from "./usage.ts";
 const DOMAIN = "speed.example.com";
 const CONNECTIONS = 64;
 const SHARE_OF_HAPROXY = 0.9;
+const SHARE_WITH_LOG = 0.9;
 
 interface Proxy {
   readonly name: string;
@@ -19,7 +20,7 @@ interface Proxy {
   readonly rounds: Round[];
 }
 
-type Round = Readonly<Record<"perSecond" | "micros" | "mib" | "errors", number>>;
+type Round = Readonly<Record<"perSecond" | "micros" | "nodeMicros" | "mib" | "errors", number>>;
 
 async function startHaproxy(machine: Machine, tasks: readonly string[]): Promise<Proxy> {
   const config = `
@@ -60,13 +61,17 @@ async function startTraefik(machine: Machine, tasks: readonly string[]): Promise
 
 async function load(machines: Machines, { port, pid }: Proxy, seconds: number): Promise<Round> {
   const before = await usageOf(machines.at(1), pid);
+  const nodeBefore = await usageOf(machines.at(1), daemonPid("node"));
   const flags = `-t1 -c${CONNECTIONS} -d${seconds}`;
   const report = await machines.client.sh(`wrk ${flags} https://${DOMAIN}:${port}/`);
   const { cpuMs, mib } = await usageOf(machines.at(1), pid);
+  const node = await usageOf(machines.at(1), daemonPid("node"));
+  const requests = Number(/(\d+) requests in/.exec(report)?.[1]);
   const faults = report.match(/(?<=(connect|read|write|timeout|responses:) )\d+/g) ?? [];
   return {
     perSecond: Number(/Requests\/sec:\s+(\d+)/.exec(report)?.[1]),
-    micros: (1_000 * (cpuMs - before.cpuMs)) / Number(/(\d+) requests in/.exec(report)?.[1]),
+    micros: (1_000 * (cpuMs - before.cpuMs)) / requests,
+    nodeMicros: (1_000 * (node.cpuMs - nodeBefore.cpuMs)) / requests,
     mib,
     errors: faults.reduce((sum, each) => sum + Number(each), 0),
   };
@@ -97,19 +102,30 @@ export async function measureRequests(
   const orch: Proxy = { name: "orch", port: 443, pid: ORCH_HAPROXY, rounds: [] };
   const hand = await startHaproxy(one, tasks);
   const traefik = pathOf("traefik") === null ? null : await startTraefik(one, tasks);
-  const proxies = [orch, hand, ...(traefik === null ? [] : [traefik])];
+  const unlogged: Proxy = { ...orch, name: "orch without its access log", rounds: [] };
+  const proxies = [orch, unlogged, hand, ...(traefik === null ? [] : [traefik])];
   for (const proxy of proxies) {
     const patient = "--retry 30 --retry-delay 1 --retry-all-errors";
     await client.sh(`curl -ksSf -m 3 ${patient} https://${DOMAIN}:${proxy.port}/`);
     await load(machines, proxy, 1);
   }
   for (let i = 0; i < rounds; i++)
-    for (const proxy of i % 2 === 0 ? proxies : proxies.toReversed())
+    for (const proxy of i % 2 === 0 ? proxies : proxies.toReversed()) {
+      if (proxy.port === orch.port) {
+        await one.sh(`orch ingress enable --${proxy === orch ? "" : "no-"}access-log`);
+        await load(machines, proxy, 1);
+      }
       proxy.rounds.push(await load(machines, proxy, seconds));
+    }
+  await one.sh("orch ingress enable --access-log");
   const title = `${CONNECTIONS} clients over TLS, medians of ${rounds} rounds`;
-  heading(title, "requests/s", "CPU us each", "MiB", "errors");
+  heading(title, "requests/s", "CPU us each", "node us each", "MiB", "errors");
   for (const proxy of proxies) {
-    const cells = [middle(proxy, "micros").toFixed(1), middle(proxy, "mib").toFixed(0)];
+    const cells = [
+      middle(proxy, "micros").toFixed(1),
+      middle(proxy, "nodeMicros").toFixed(1),
+      middle(proxy, "mib").toFixed(0),
+    ];
     row(proxy.name, middle(proxy, "perSecond"), ...cells, errorsOf(proxy));
   }
   await one.end("hand", "KILL");
@@ -121,6 +137,7 @@ export async function measureRequests(
     return { [`${text}, without errors (${ratio.toFixed(2)} x)`]: isMet };
   };
   return {
+    ...goal(`${SHARE_WITH_LOG} x the requests without the access log`, unlogged, SHARE_WITH_LOG),
     ...goal(`${SHARE_OF_HAPROXY} x the requests of HAProxy by hand`, hand, SHARE_OF_HAPROXY),
     ...(traefik === null
       ? { "ahead of Traefik (not checked, because `traefik` is not in PATH)": false }

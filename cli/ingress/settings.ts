@@ -17,6 +17,7 @@ export interface EnableFlags {
   readonly httpPort?: string;
   readonly httpsPort?: string;
   readonly loadBalancer?: readonly string[];
+  readonly accessLog?: boolean;
   readonly address?: string;
   readonly hook?: string;
 }
@@ -58,6 +59,7 @@ export function enabledSettings(
     httpsPort: Number(flags.httpsPort ?? old?.httpsPort ?? 443),
     loadBalancers: (flags.loadBalancer ?? old?.loadBalancers ?? []).filter((it) => it !== "none"),
     authority: authorityOf(old?.authority, flags, root),
+    ...((flags.accessLog ?? old?.hasAccessLog) === false && { hasAccessLog: false }),
   };
   const path = ingressSettingsSchema.safeParse(settings).error?.issues[0]?.path ?? [];
   const [wrong, hint] = path.flatMap((key) => FLAGS[String(key)] ?? []);

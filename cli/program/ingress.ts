@@ -1,4 +1,5 @@
 import { type Command, Option } from "commander";
+import type { RequestFlags } from "../commands/https/domain-logs.ts";
 import { collect, withContext } from "../context.ts";
 import type { EnableFlags } from "../ingress/settings.ts";
 
@@ -63,6 +64,8 @@ function withSettings(command: Command): Command {
       "connections from here begin with the PROXY protocol (repeatable); `none` clears the list",
       collect,
     )
+    .option("--access-log", "keep a log of requests for `orch domain logs` (default)")
+    .option("--no-access-log", "keep no such log; the metrics still count the requests")
     .option("--address <ip>", "keep this floating address on a healthy proxy; `none` gives it up")
     .option(
       "--hook <job.service>",
@@ -71,16 +74,40 @@ function withSettings(command: Command): Command {
 }
 
 export function addDomain(program: Command): void {
-  program
+  const domain = program
     .command("domain")
-    .summary("list the domains of all jobs")
-    .description("Lists the domains of all jobs. A service gets one with `x-orch.domain`.")
-    .commandsGroup("HTTPS:")
+    .summary("list the domains of all jobs, and show their requests")
+    .description(
+      "Lists domains, and shows their requests. A service gets one with `x-orch.domain`.",
+    )
+    .commandsGroup("HTTPS:");
+  domain
     .command("ls")
     .description("list all routes, and say why one is not served")
     .action(async (_flags: unknown, command: Command) => {
       const { domainLs } = await import("../commands/https/domain.ts");
       await withContext(command, domainLs);
+    });
+  domain
+    .command("logs")
+    .summary("show the requests that the proxies have answered")
+    .description("Shows the requests that the proxies have answered, merged by time.")
+    .argument("[domain]", "only requests for this domain")
+    .option("-f, --follow", "keep printing new requests")
+    .option("--status <status>", "only this status, such as 502, 5xx or 404,5xx")
+    .option(
+      "--since <time>",
+      "only requests since this time: an ISO time, or 10m for 10 minutes ago",
+    )
+    .option("--until <time>", "only requests before this time")
+    .option("--grep <text>", "only requests with this text in their client, URL, task or id")
+    .option(
+      "-n, --tail <count>",
+      "only the last <count> requests (default: 100, or all with --since)",
+    )
+    .action(async (name: string | undefined, flags: RequestFlags, command: Command) => {
+      const { domainLogs } = await import("../commands/https/domain-logs.ts");
+      await withContext(command, (context) => domainLogs(context, name, flags));
     });
 }
 

@@ -4,6 +4,7 @@ import { isProblem } from "../../conditions/condition.ts";
 import {
   type Action,
   type Answer,
+  type LogBatch,
   type PageMessage,
   type PageRequest,
   pageRequestSchema,
@@ -15,6 +16,7 @@ import type { Client } from "../client/client.ts";
 import { propose, type Proposal } from "./actions.ts";
 import { LogFeed } from "./log-feed.ts";
 import { PlotFeed } from "./plot-feed.ts";
+import { feedRequests } from "./request-feed.ts";
 import type { Views } from "./views.ts";
 import type { Watcher } from "./watcher.ts";
 import type { Orch } from "../output/command-line.ts";
@@ -103,9 +105,12 @@ export class Session {
       const feed = new PlotFeed(client, watcher, subject, choice);
       void feed.run((plots) => this.#send({ kind: "plots", id, plots }), ended.signal);
     }
+    const send = (batch: LogBatch): boolean => this.#send({ kind: "lines", id, ...batch });
+    if (subject.kind === "requests")
+      void feedRequests({ client, watcher }, subject, send, ended.signal);
     if (subject.kind !== "logs" || subject.name === null) return;
     const feed = new LogFeed(client, subject.name);
-    void feed.run(watcher, (batch) => this.#send({ kind: "lines", id, ...batch }), ended.signal);
+    void feed.run(watcher, send, ended.signal);
   }
 
   /** Sends the view if it has changed, and then the status that it belongs to. */

@@ -80,6 +80,8 @@ export class Views {
         ]);
         return { kind, targets };
       }
+      case "requests":
+        return { kind };
       case "domains":
         return domainsView(snapshot.ingress, this.#orch);
       case "storage":

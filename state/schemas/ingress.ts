@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { isDomain } from "../names.ts";
+import { since } from "./levels.ts";
 import { constraintSchema } from "./placement.ts";
 
 /* Domains and paths end up in the maps of HAProxy, so their form is checked strictly. */
@@ -57,6 +58,7 @@ export const ingressSettingsSchema = z.strictObject({
     .max(32)
     .describe("Connections from these subnets must begin with the PROXY protocol"),
   authority: authoritySchema,
+  hasAccessLog: since(3, z.boolean().optional().describe("Absent means true")),
 });
 
 export const floatingAddressSchema = z.union([z.ipv4(), z.ipv6()], "must be an IP address");

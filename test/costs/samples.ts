@@ -40,6 +40,7 @@ export const EVERYTHING: readonly string[] = [
   "putFailover",
   "getAuthorityRoot",
   "listDomains",
+  "listRequests",
   "listCertificates",
   "addCertificate",
   "deleteCertificate",

@@ -143,7 +143,7 @@ test("the metrics follow the conventions, and have all that the example asks for
   // This cluster has no problem, ingress or copies. The tests of those have their series.
   const expected = named.map((name) =>
     /^orch_(route_|certificate_|proxy_|volume_|condition)/.test(name)
-      ? `\n# TYPE ${name} `
+      ? `\n# TYPE ${name.replace(/_bucket$/, "")} `
       : `\n${name}{`,
   );
   expect(expected.filter((start) => !text.includes(start))).toEqual([]);

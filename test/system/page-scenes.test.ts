@@ -1,5 +1,6 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import type { LoggedRequest } from "../../contract/requests.ts";
 import { type ApiHandler, sendJson } from "../fixtures/api.ts";
 import { barriers, launchBrowser } from "../fixtures/page.ts";
 import { openScene, textOf } from "../fixtures/page-scene.ts";
@@ -84,7 +85,7 @@ test("among 1,000 domains, those in trouble come first, and are findings", async
   await expect
     .poll(textOf(page, "[aria-label=routes] tbody tr:nth-child(-n+3)"))
     .toMatch(
-      /^shop.example.com\/api\s+failing\s+hello.web:8000\s+1\s+0\/s\s+The name.*<b>DNS<\/b>.*\nold.*in 9 d.*Next attempt: in 2 h.\nd0.*in 60 d\s*$/,
+      /^shop.example.com\/api\s+failing\s+hello.web:8000\s+1\s+0\/s\s+requests\s+The name.*<b>DNS<\/b>.*\nold.*in 9 d.*Next attempt: in 2 h.\nd0.*in 60 d\s*$/,
     );
   const link = page.getByRole("link", { name: "shop.example.com/api" });
   expect(await link.getAttribute("href")).toBe("https://shop.example.com/api");
@@ -101,6 +102,43 @@ test("among 1,000 domains, those in trouble come first, and are findings", async
   await expect
     .poll(textOf(page, "section[aria-label=Routes] td:first-child"))
     .toBe("shop.example.com/api\nold.example.com\nd0.example.com");
+});
+
+test("the access log shows a visitor's markup as text, and names a missing proxy", async () => {
+  const request: LoggedRequest = {
+    time: inDays(0),
+    node: "n0",
+    client: "192.0.2.1",
+    method: "GET",
+    scheme: "https",
+    domain: "shop.example.com",
+    path: "/<img/src=x>",
+    status: 502,
+    durationMs: 3,
+    slot: "hello.web.1",
+    task: "t-1",
+    id: "id-1",
+    failure: "task-closed",
+  };
+  const proxies = [{ node: "n1", beginsAt: null, nextMs: null, dropped: 7, missing: "It is down" }];
+  const asked: string[] = [];
+  const page = await open("domains", {
+    "GET /v1/domains": sendJson([domainView()]),
+    "GET /v1/ingress": sendJson(ingressView({})),
+    "GET /v1/requests": ({ url }, response) => {
+      const entries = url.includes("after=") ? [{ proxies }] : [request, { proxies }];
+      asked.push(url);
+      response.end(entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
+    },
+  });
+  await page.getByRole("link", { name: "requests", exact: true }).click();
+  await page.getByRole("link", { name: "Server errors" }).click();
+  await expect.poll(() => asked.at(-1)).toMatch(/domain=shop.example.com&status=5xx.*after=/);
+  await expect
+    .poll(textOf(page, ".output .stderr"))
+    .toMatch(/^\S+ n0 502 .*shop.example.com\/<img\/src=x> hello.web.1 task=t-1 id=id-1[^\n]*$/);
+  expect(await textOf(page, ".notice")()).toMatch(/n1 are missing: It is down.*n1 left out/s);
+  expect([await page.locator("main img").count(), await barriers(page)]).toEqual([0, []]);
 });
 
 test("without an ingress the view says how to begin", async () => {

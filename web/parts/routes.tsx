@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import type { IngressProblem } from "../../contract/ingress.ts";
 import type { RouteRow } from "../../contract/page.ts";
-import { href } from "../address.ts";
+import { href, requestsHref } from "../address.ts";
 import { latency, rate, share } from "../format.ts";
 import { useLive } from "../live.ts";
 import { Table } from "./table.tsx";
@@ -40,6 +40,7 @@ export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] })
           const ms = traffic.get(name)?.p95Ms ?? null;
           return ms !== null && latency(ms);
         },
+        Log: ({ url }) => <a href={requestsHref(new URL(url).hostname)}>requests</a>,
         Expiry: ({ expiresAt }) => expiresAt && <FromNow time={expiresAt} />,
         Message: ({ problem, nextAttemptAt }) =>
           problem && (

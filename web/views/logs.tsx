@@ -56,7 +56,7 @@ export function Logs({ targets }: ViewOf<"logs">): VNode {
   );
 }
 
-function Output(): VNode {
+export function Output(): VNode {
   const log = useLive((live) => live.log);
   const [search, setSearch] = useState("");
   const [held, setHeld] = useState<readonly Line[] | null>(null);

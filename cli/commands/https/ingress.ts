@@ -190,6 +190,7 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   if (view.failover) printFailover(view.failover);
   print(`Certificates:    ${authorityText(authority)}`);
   if (loadBalancers.length > 0) print(`PROXY protocol:  from ${loadBalancers.join(", ")}`);
+  print(`Access log:      ${settings.hasAccessLog === false ? "off" : "on (`orch domain logs`)"}`);
   const port = httpPort === 80 ? "" : `:${httpPort}`;
   print(`Health address:  http://NODE${port}/.well-known/orch/health`);
   const connections = `${PROXY_LIMITS.connections.toLocaleString("en")} connections on each node`;

@@ -253,6 +253,7 @@ const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   cancelVolumeOperation: undefined,
   pruneVolumeData: { kept: [] },
   listBackupTargets: undefined,
+  listRequests: undefined,
   removeBackupTarget: undefined,
   putFailover: { address: null, hook: null },
   planReboots: undefined,

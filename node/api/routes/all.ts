@@ -6,6 +6,7 @@ import { CONFIG_HANDLERS } from "./configs.ts";
 import { DOCTOR_HANDLERS } from "./doctor.ts";
 import { HISTORY_HANDLERS } from "./history.ts";
 import { INGRESS_HANDLERS } from "./ingress.ts";
+import { REQUEST_HANDLERS } from "./requests.ts";
 import { JOB_HANDLERS } from "./jobs.ts";
 import { LOCAL_HANDLERS } from "./local.ts";
 import { MAINTENANCE_HANDLERS } from "./maintenance.ts";
@@ -29,6 +30,7 @@ export const ROUTES: readonly Route[] = [
   ...NODE_HANDLERS,
   ...OVERLAY_HANDLERS,
   ...INGRESS_HANDLERS,
+  ...REQUEST_HANDLERS,
   ...JOB_HANDLERS,
   ...HISTORY_HANDLERS,
   ...TASK_HANDLERS,

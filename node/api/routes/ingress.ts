@@ -28,6 +28,8 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
     if (body.httpPort === body.httpsPort)
       throw new OrchError(fault("invalid", "HTTP and HTTPS cannot have the same port", ""));
     await backend.ingress.requireLevel(cluster.left());
+    if (body.hasAccessLog !== undefined)
+      await backend.ingress.requireLevel(cluster.left(), 3, "Turning off the access log");
     await checkAuthority(body, cluster);
     return store(cluster, INGRESS_SETTINGS, body, key);
   },

@@ -1,3 +1,4 @@
+import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { type ErrorWatch, judgeErrors, NO_ERRORS } from "../../../conditions/server-errors.ts";
@@ -8,8 +9,9 @@ import {
   domainSchema,
   type IngressView,
   ingressSchema,
+  type ProxyView,
 } from "../../../contract/ingress.ts";
-import type { RouteCounts } from "../../../contract/requests.ts";
+import type { RequestEntry, RouteCounts } from "../../../contract/requests.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
 import { INGRESS_PREFIX } from "../../../state/names.ts";
@@ -41,6 +43,13 @@ import { RouteProbes } from "./probes/route-probes.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
 import { IngressRecords } from "./records.ts";
 import { type Survey, Surveyor } from "./surveyor.ts";
+import { AccessLog } from "./traffic/access-log.ts";
+import {
+  clusterRequests,
+  nodeReader,
+  type ReadNode,
+  type RequestQuery,
+} from "./traffic/cluster-log.ts";
 import { COUNTS } from "./traffic/requests.ts";
 import { domainViews } from "./views.ts";
 
@@ -91,6 +100,8 @@ export class Ingress {
   readonly #records: IngressRecords;
   readonly #offers: Offers;
   readonly #proxy: Proxy;
+  readonly #accessLog: AccessLog;
+  readonly #readLog: ReadNode;
   readonly #floating: FloatingAddress;
   readonly #failover: FailoverManager;
   readonly #fetcher: PlanFetcher;
@@ -113,7 +124,9 @@ export class Ingress {
     this.#probes = new RouteProbes(probeAsker(parts));
     this.#offers = new Offers(() => local.node.replica.state, records);
     const source = new PlanSource(peers, local, records, this.#offers);
-    this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, log });
+    const accessLog = new AccessLog(join(settings.dataDir, "access-log"));
+    [this.#accessLog, this.#readLog] = [accessLog, nodeReader(peers, accessLog)];
+    this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, accessLog, log });
     const firewall = new FirewallCheck(parts.closedPorts);
     const reportOf = async (hasNews: boolean): Promise<ProxyReport> => {
       const report = await (hasNews ? this.#fetcher.renew() : this.#proxy.status());
@@ -165,6 +178,7 @@ export class Ingress {
       this.#failover.stop();
       await this.#floating.close(settings.ephemeral || loop.hasLeft);
       await this.#proxy.close(settings.ephemeral || loop.hasLeft);
+      await this.#accessLog.close();
     };
   }
 
@@ -193,6 +207,15 @@ export class Ingress {
   /** What this node's proxy has counted, up to five seconds ago. */
   routeCounts(): readonly RouteCounts[] {
     return this.#proxy.counts;
+  }
+
+  /** Reads the access log of these nodes. A node that fails is named in the last entry. */
+  requests(
+    proxies: readonly ProxyView[],
+    query: RequestQuery,
+    signal: AbortSignal,
+  ): AsyncIterable<RequestEntry> {
+    return clusterRequests(proxies, this.#readLog, query, signal);
   }
 
   status(timeoutMs: number): Promise<IngressView> {

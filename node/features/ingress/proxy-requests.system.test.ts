@@ -15,7 +15,14 @@ import { Directory } from "../../../state/overlay/directory.ts";
 import { ownHost } from "../../../test/fixtures/loopback.ts";
 import { allRows, service, task } from "../../../test/fixtures/named-rows.ts";
 import { launchBrowser } from "../../../test/fixtures/page.ts";
-import { curlVia, HTTP, HTTPS, selfSigned, supplyOf } from "../../../test/fixtures/proxy.ts";
+import {
+  curlVia,
+  HTTP,
+  HTTPS,
+  NO_LOG,
+  selfSigned,
+  supplyOf,
+} from "../../../test/fixtures/proxy.ts";
 import { releaseFolder } from "../../../test/fixtures/releases.ts";
 import { need } from "../../../test/needs/need.ts";
 import { PROGRAM_PATH } from "../overlay/command.ts";
@@ -35,7 +42,8 @@ const dataDir = mkdtempSync(join(tmpdir(), "orch-requests-"));
 const folder = proxyFolder(dataDir);
 const LARGE = join(dataDir, "large");
 const directory = new Directory();
-const parts = { folder, publish: HOST, overlay: { directory, silent: new Set<never>() }, log() {} };
+const overlay = { directory, silent: new Set<never>() };
+const parts = { folder, publish: HOST, overlay, accessLog: NO_LOG, log() {} };
 let proxy: Proxy;
 let pair: KeyPair;
 /** The requests that have reached the task, except those for `/`. */

@@ -13,7 +13,14 @@ import type { EndpointRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { ownHost } from "../../../test/fixtures/loopback.ts";
 import { allRows, service, task } from "../../../test/fixtures/named-rows.ts";
 import { until } from "../../../test/fixtures/node-process.ts";
-import { curlVia, HTTP, HTTPS, selfSigned, supplyOf } from "../../../test/fixtures/proxy.ts";
+import {
+  curlVia,
+  HTTP,
+  HTTPS,
+  NO_LOG,
+  selfSigned,
+  supplyOf,
+} from "../../../test/fixtures/proxy.ts";
 import { need } from "../../../test/needs/need.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { Admin } from "./haproxy/admin.ts";
@@ -41,7 +48,13 @@ const supply = (...words: Parameters<typeof supplyOf>) => proxy.supply(supplyOf(
 
 function newProxy() {
   const overlay = { directory, silent: new Set<never>() };
-  return new Proxy({ folder, publish: HOST, overlay, log: (line) => lines.push(line) });
+  return new Proxy({
+    folder,
+    publish: HOST,
+    overlay,
+    accessLog: NO_LOG,
+    log: (line) => lines.push(line),
+  });
 }
 
 function setRows(rows: readonly (ServiceRow | EndpointRow)[]) {

@@ -26,6 +26,8 @@ import {
 } from "./haproxy/process.ts";
 import type { Plan } from "./plan.ts";
 import type { Supply } from "./plan-source.ts";
+import type { AccessLog } from "./traffic/access-log.ts";
+import { LogReceiver } from "./traffic/log-receiver.ts";
 import { RouteCounter } from "./traffic/route-counter.ts";
 
 /** How often HAProxy is checked, or a failed start is repeated. Its end is noticed at once. */
@@ -69,6 +71,7 @@ export interface ProxyParts {
   /** The node's address for published ports. */
   readonly publish: string;
   readonly overlay: Pick<Overlay, "directory" | "silent">;
+  readonly accessLog: Pick<AccessLog, "take" | "noteSkipped">;
   readonly log: (line: string) => void;
 }
 
@@ -84,6 +87,7 @@ export class Proxy {
   readonly #parts: ProxyParts;
   readonly #admin: Admin;
   readonly #counter: RouteCounter;
+  readonly #receiver: LogReceiver;
   readonly #rounds: Repeated = new Repeated(() => this.#round());
   readonly #refused: Map<string, string> = new Map();
   /** Null until a log holder has answered. A HAProxy that runs then keeps its certificates. */
@@ -102,6 +106,7 @@ export class Proxy {
     this.#parts = parts;
     this.#admin = new Admin(parts.folder);
     this.#counter = new RouteCounter(parts.folder);
+    this.#receiver = new LogReceiver(parts.folder, (lines) => parts.accessLog.take(lines));
   }
 
   /** Null if this node is not to run a proxy, and undefined until a log holder has answered. */
@@ -167,6 +172,7 @@ export class Proxy {
     await this.#rounds.now();
     this.#hasMore = false;
     this.#forget();
+    await this.#receiver.close();
     if (isForGood) await this.#end();
   }
 
@@ -303,7 +309,8 @@ export class Proxy {
   }
 
   #count(counted: Counted): Running {
-    const { pid, version, mark, table } = counted;
+    const { pid, version, mark, table, skipped } = counted;
+    this.#parts.accessLog.noteSkipped(pid, skipped);
     this.#counter.take(pid, table, performance.now());
     return { pid, version, mark };
   }
@@ -321,6 +328,9 @@ export class Proxy {
       await retireOthers(folder);
       const running = this.#count(await this.#admin.counted());
       const [maps, hasNames] = [await this.#admin.maps(), await this.#admin.hasNames()];
+      await this.#receiver.listen().catch((error: unknown) => {
+        log(`The access log gets no requests: ${messageOf(error)}`);
+      });
       const unwatch = await this.#admin.watch(() => {
         this.#forget();
         void this.#rounds.now();

@@ -31,6 +31,28 @@ async function told(status: IngressView | OrchError, domains: readonly DomainVie
   };
 }
 
+test("each proxy has its own counts of a route, and its buckets add up", () => {
+  const survey = { proxies: [], routes: [domainView({ domain: "a.test" })], fault: null };
+  const row = {
+    route: "a.test",
+    requests: 6,
+    errors: 2,
+    buckets: [1, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 3],
+  };
+  const counts = new Map([["id3", [row, { ...row, route: "removed.test" }]]]);
+  const text = clusterMetricsText([], [nodeView({ id: "id3" })], survey, [], undefined, counts);
+  const values = (name: string): string =>
+    Array.from(
+      text.matchAll(new RegExp(`^orch_route_${name}{.*node="id3".*} (\\d+)$`, "gm")),
+      ([, value]) => value,
+    ).join(" ");
+  expect(["requests_total", "errors_total", "latency_seconds_bucket"].map(values)).toEqual([
+    "6",
+    "2",
+    "1 1 3 3 3 3 3 3 3 3 3 6",
+  ]);
+});
+
 test("a cluster without an ingress notices nothing", async () => {
   const tooOld = new OrchError(fault("too-old", "", ""));
   const nothing = { findings: [], series: ["orch_ingress_known{} 1"] };

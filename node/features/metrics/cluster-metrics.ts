@@ -10,7 +10,7 @@ import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { WithSizes } from "../volumes/sizes.ts";
 import { ServiceCensus, serviceFiguresSchema } from "./services.ts";
-import { clusterMetricsText, isGone } from "./text.ts";
+import { clusterMetricsText } from "./text.ts";
 
 /** This is longer than an election, and shorter than the 10 s for which Prometheus waits. */
 export const SCRAPE_MS = 5_000;
@@ -67,8 +67,7 @@ export function clusterMetrics(
       // A list that is too large must not cost the scrape its other metrics.
       return answer.kind === "ok" ? withSizes(answer.body) : undefined;
     };
-    const up = local.node.featureLevel < 3 ? [] : nodes.filter((node) => !isGone(node));
-    const [data, found, services, survey, counts] = await Promise.all([
+    const [data, found, services, survey] = await Promise.all([
       local.node.featureLevel < 3 ? undefined : readData(),
       local.node.featureLevel < 3
         ? null
@@ -76,11 +75,15 @@ export function clusterMetrics(
       manager ? ask.one(manager, { kind: "census" }, signal) : null,
       // If the ingress hangs, there must be time left to send the rest.
       surveyIngress(ingress, Math.max(1, Math.floor(0.8 * (endMs - performance.now())))),
-      ingress.askCounts.all(up, { kind: "route-counts" }, Math.min(COUNTS_MS, timeoutMs / 2)),
     ]);
     if (services === null)
       throw new OrchError(fault("no-manager", "The manager has just changed", "Try again."));
     if (found?.kind === "refused") throw new OrchError(found.fault);
+    const proxies = survey.proxies.flatMap(({ node: id, name, version }) =>
+      version === null || local.node.featureLevel < 3 ? [] : { id, name },
+    );
+    const countsMs = Math.max(1, Math.floor(Math.min(COUNTS_MS, (endMs - performance.now()) / 2)));
+    const counts = await ingress.askCounts.all(proxies, { kind: "route-counts" }, countsMs);
     return clusterMetricsText(
       services,
       nodes,

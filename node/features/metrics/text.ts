@@ -83,7 +83,7 @@ const SERVICE_METRICS: Metrics<ServiceFigures> = [
   },
 ];
 
-export function isGone({ status }: NodeView): boolean {
+function isGone({ status }: NodeView): boolean {
   return status === "down" || status === "left";
 }
 

@@ -5,6 +5,7 @@ import { dial } from "../../../../runtime/daemon/renewal.ts";
 import type { KeyPair } from "../certificates/kinds.ts";
 import { CERTIFICATE_LIST, SOCKET_NAME } from "./config.ts";
 import { shownTable, TABLE, type Table } from "./counters.ts";
+import { LINES_TABLE, shownSkipped } from "./logging.ts";
 import { type Entries, type MapName, type Maps, shownEntries } from "./maps.ts";
 
 /** A HAProxy that says nothing for this long counts as hung. */
@@ -21,6 +22,8 @@ export interface Running {
 
 export interface Counted extends Running {
   readonly table: Table;
+  /** How many lines of the access log the process has left out. */
+  readonly skipped: number;
 }
 
 /** A domain may be longer than the name of a file. */
@@ -52,8 +55,9 @@ export class Admin {
   async countLater(): Promise<() => Promise<Counted>> {
     const socket = await dial(this.#folder, SOCKET_NAME);
     return async () => {
-      const answer = await askOn(socket, `show info;show table ${TABLE}`);
-      return { ...runningOf(answer), table: shownTable(answer) };
+      const answer = await askOn(socket, `show info;show table ${TABLE};show table ${LINES_TABLE}`);
+      const [routes = "", lines = ""] = answer.split(`# table: ${LINES_TABLE},`);
+      return { ...runningOf(answer), table: shownTable(routes), skipped: shownSkipped(lines) };
     };
   }
 

@@ -1,5 +1,6 @@
 import type { IngressSettings } from "../../../../state/ingress/routes.ts";
 import { countingRules, TABLE_SECTION } from "./counters.ts";
+import { LOG_SOCKET, logRules, logSections, rateRules } from "./logging.ts";
 
 /*
  * The configuration of HAProxy. It has no domain, path or task: these are in maps (maps.ts), which
@@ -25,6 +26,7 @@ export interface ProxySetup extends Pick<
   /** The id of the user and group that handle the traffic. Null keeps those of the node. */
   readonly userId: number | null;
   readonly maxConnections: number;
+  readonly hasAccessLog: boolean;
 }
 
 /** `mark` identifies the setup in a running process. */
@@ -35,6 +37,7 @@ export function configText(setup: ProxySetup, mark: string): string {
     hop(setup),
     backends(setup),
     TABLE_SECTION,
+    ifLogged(setup, logSections(innerAddress(setup, LOG_SOCKET))),
   ];
   return parts.join("").replaceAll(/^ {4}/gm, "").trimEnd().concat("\n");
 }
@@ -94,6 +97,7 @@ function frontends(setup: ProxySetup): string {
       http-request set-var(txn.host) ${HOST}
       http-request set-var(txn.path) path`;
   const health = `acl health var(txn.path) -m str ${HEALTH_PATH}
+      http-request set-log-level silent if health
       http-request set-var(txn.until) str(until),map(node.map) if health
       http-request return status 200 ${text("This node serves.")} if health { str(health),map(node.map) -m str up } { date,sub(txn.until) -m int lt 0 }
       http-request return status 503 ${text("This node is not to get requests.")} if health`;
@@ -103,8 +107,10 @@ function frontends(setup: ProxySetup): string {
     frontend http
       ${binds(setup, httpPort, "")}
       maxconn ${Math.ceil(maxConnections / 4)}
+      ${ifLogged(setup, logRules("http", "src"))}
       ${common}
       ${health}
+      ${ifLogged(setup, rateRules("http-request", ""))}
       ${unknown} unless { var(txn.host),map(domains.map) -m found }
       http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].%[str(thumbprint),map(node.map)]" if { path_reg ^${CHALLENGE_PATH.replace(".", "[.]")}[A-Za-z0-9_-]+$ }
       http-request return status 503 ${text("This domain has no certificate yet.")} if { var(txn.host),map(domains.map) -m str none }
@@ -113,16 +119,19 @@ function frontends(setup: ProxySetup): string {
     frontend https
       ${binds(setup, httpsPort, ` ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`)}
       maxconn ${maxConnections}
+      ${ifLogged(setup, logRules("https", "src"))}
       ${common}
       ${health}
       # Tasks build links from the host, resolve dot segments, and drop what Connection names.
       acl crooked req.fhdr(host) -m reg :.*[^0-9]
       acl crooked path -m reg -i (/|%2f)([.]|%2e){2}(/|%2f|;|$)
       acl crooked req.hdr(connection) -m beg -i x-
-      http-request deny deny_status 400 if crooked
       # Without this check, a host with a slash would choose the route of another path.
-      http-request set-var(txn.pool) ${POOL} if { var(txn.host),map(domains.map) -m found }
-      ${unknown} unless { var(txn.pool) -m found }
+      http-request set-var(txn.pool) ${POOL} if !crooked { var(txn.host),map(domains.map) -m found }
+      acl routed var(txn.pool) -m found
+      ${ifLogged(setup, rateRules("http-request", "!routed"))}
+      http-request deny deny_status 400 if !routed crooked
+      ${unknown} unless routed
       # CGI and its heirs read an underscore in a name as a dash.
       http-request del-header ^(x.forwarded|forwarded$|x.(real|client).ip$) -m reg
       http-request add-header x-forwarded-for %[src]
@@ -150,6 +159,8 @@ function hop(setup: ProxySetup): string {
   const gather = "http-request wait-for-body time 1h if { req.hdr_val(content-length) 1:16000 }";
   return `
     backend hop
+      # The other side logs the request, because it knows the task.
+      http-request set-log-level silent
       ${gather}
       balance first
       retries 1
@@ -161,6 +172,8 @@ function hop(setup: ProxySetup): string {
 
     ${innerFrontend("hop")}
       maxconn ${setup.maxConnections}
+      http-request set-var(txn.client) req.fhdr(x-real-ip)
+      ${ifLogged(setup, logRules("https", "var(txn.client)"))}
       ${gather}
       default_backend tasks
   `;
@@ -177,12 +190,19 @@ function backends(setup: ProxySetup): string {
       retries 1
       option redispatch 1
       ${countingRules()}
+      # The id of a client or of a load balancer stays, if it is a plain word.
+      http-request set-var(txn.id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9][A-Za-z0-9_.:=+/@|-]{0,199}$ }
+      http-request set-var(txn.id) uuid unless { var(txn.id) -m found }
+      http-request set-header x-request-id %[var(txn.id)]
+      http-after-response set-header x-request-id %[var(txn.id)] if { status ge 500 }
+      ${ifLogged(setup, rateRules("http-response", "{ status lt 500 }"))}
       http-request set-var(txn.count) var(txn.pool),map(targets.map,0)
       http-request return status 503 ${text("The service has no healthy task.")} if { var(txn.count) -m str 0 }
       http-request set-var(txn.pick) rand,mod(txn.count)
       http-request set-var(txn.target) var(txn.pool),concat(/,txn.pick),map(targets.map)
       # The list may have become shorter since its length was read.
       http-request set-var(txn.target) var(txn.pool),concat(/0),map(targets.map) unless { var(txn.target) -m found }
+      ${ifLogged(setup, "http-request set-var(txn.task) var(txn.target),map(names.map)")}
       ${destination("txn.target")}
       server task 0.0.0.0:0
       server again ${innerAddress(setup, "again")}
@@ -209,6 +229,10 @@ function innerFrontend(name: string): string {
 
 function innerAddress({ userId }: ProxySetup, name: string): string {
   return `unix@${userId === null ? INNER_FOLDER : ""}/${name}.sock`;
+}
+
+function ifLogged({ hasAccessLog }: ProxySetup, rules: string): string {
+  return hasAccessLog ? rules : "";
 }
 
 function destination(variable: string): string {

@@ -55,6 +55,7 @@ export function setupOf(settings: IngressSettings, publish: string): ProxySetup 
     httpPort,
     httpsPort,
     loadBalancers,
+    hasAccessLog: settings.hasAccessLog !== false,
     addresses: ["0.0.0.0", "::"].includes(publish) ? all : [publish],
     userId: process.getuid?.() === 0 ? NOBODY : null,
     maxConnections: Math.min(PROXY_LIMITS.connections, Math.floor(files / FILES_PER_CONNECTION)),

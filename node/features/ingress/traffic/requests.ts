@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { routeCountsSchema } from "../../../../contract/requests.ts";
+import { loggedRequestSchema, routeCountsSchema } from "../../../../contract/requests.ts";
 import { since } from "../../../../state/schemas/levels.ts";
 
 /** Asks a node what its proxy has counted. */
@@ -7,4 +7,35 @@ export const COUNTS = {
   schema: since(3, z.object({ kind: z.literal("route-counts") })),
   answer: z.array(routeCountsSchema),
   callers: "members",
+} as const;
+
+const moment = z.object({ kind: z.enum(["ago", "at"]), ms: z.number() }).nullable();
+
+const filterSchema = z.object({
+  domain: z.string().nullable(),
+  /** Such as `404` or `5xx`. Empty means all. */
+  statuses: z.array(z.string()),
+  since: moment,
+  until: moment,
+  grep: z.string().nullable(),
+  tail: z.number().nullable(),
+});
+export type RequestFilter = z.infer<typeof filterSchema>;
+
+const pieceSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("range"), beginsAtMs: z.number().nullable(), nextMs: z.number() }),
+  z.object({
+    kind: z.literal("requests"),
+    requests: z.array(loggedRequestSchema.omit({ node: true })),
+  }),
+  z.object({ kind: z.literal("dropped"), count: z.number() }),
+]);
+export type LogPiece = z.infer<typeof pieceSchema>;
+
+/** Reads the access log of a node. */
+export const ACCESS_LOG = {
+  schema: since(3, z.object({ kind: z.literal("access-log"), filter: filterSchema })),
+  answer: pieceSchema,
+  callers: "members",
+  relayed: (): string => "The access log",
 } as const;

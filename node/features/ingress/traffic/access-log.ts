@@ -1,0 +1,117 @@
+import { join } from "node:path";
+import type { LoggedRequest } from "../../../../contract/requests.ts";
+import { sum } from "../../../../lib/collections.ts";
+import { momentMs } from "../../../../lib/moment.ts";
+import { LineStore } from "../../../storage/lines/line-store.ts";
+import type { TimedLine } from "../../../storage/lines/segments.ts";
+import { droppedIn, requestOf } from "../haproxy/logging.ts";
+import type { LogPiece, RequestFilter } from "./requests.ts";
+
+const MAX_AGE_MS = 7 * 86_400_000;
+const MAX_BYTES = { lines: 256 * 1024 * 1024, gaps: 4 * 1024 * 1024 } as const;
+/** HAProxy's threads may swap lines that are this close. A larger step back is one of the clock. */
+const DISORDER_MS = 1_000;
+const TIME_DIGITS = 13;
+
+/** Keeps the requests of this node's proxy, and how many of them were left out. */
+export class AccessLog {
+  readonly #lines: LineStore;
+  /** Each line has a number of requests that are missing in `#lines`. */
+  readonly #gaps: LineStore;
+  /** The time of the newest line. Null until it is known. */
+  #lastMs: number | null = null;
+  /** A reader has seen all before this time, so no new line may get an earlier one. */
+  #floorMs = 0;
+  #dropped = 0;
+  #skipped: { readonly pid: number; readonly count: number } | null = null;
+
+  constructor(folder: string) {
+    const store = (name: keyof typeof MAX_BYTES): LineStore =>
+      new LineStore(join(folder, name), { maxAgeMs: MAX_AGE_MS, maxBytes: MAX_BYTES[name] });
+    [this.#lines, this.#gaps] = [store("lines"), store("gaps")];
+  }
+
+  /** Takes lines of HAProxy. It reads only their times, and never waits. */
+  take(lines: readonly string[]): void {
+    for (const line of lines) {
+      // HAProxy also reports other things, such as failed handshakes.
+      if (line[TIME_DIGITS] !== "\t") this.#dropped += droppedIn(line);
+      else {
+        const text = line.slice(TIME_DIGITS + 1).replaceAll("\\/", "/");
+        const timeMs = this.#inOrder(Number(line.slice(0, TIME_DIGITS)));
+        if (!this.#lines.append(timeMs, text)) this.#dropped += 1;
+      }
+    }
+  }
+
+  /** Call this regularly with the number of lines that the process `pid` has left out so far. */
+  noteSkipped(pid: number, count: number): void {
+    const before = this.#skipped ?? { pid, count };
+    this.#skipped = { pid, count };
+    this.#dropped += Math.max(0, count - (before.pid === pid ? before.count : 0));
+    if (this.#dropped === 0) return;
+    const timeMs = this.#inOrder(this.#lastMs ?? Date.now());
+    if (this.#gaps.append(timeMs, String(this.#dropped))) this.#dropped = 0;
+  }
+
+  /** Yields the range of the log at once, then the requests, and then how many are missing. */
+  async *read(filter: RequestFilter, signal?: AbortSignal): AsyncGenerator<LogPiece> {
+    const nextMs = await this.#seal();
+    yield { kind: "range", beginsAtMs: await this.#lines.beginsAtMs(), nextMs };
+    const { since, until, tail } = filter;
+    const sinceMs = since && momentMs(since, Date.now());
+    const untilMs = Math.min(nextMs, until ? momentMs(until, Date.now()) : Infinity);
+    const keep = ({ timeMs, text }: TimedLine): boolean => matches(requestOf(timeMs, text), filter);
+    const search = { sinceMs, untilMs, tail, keep, text: clueOf(filter) };
+    let [firstMs, count] = [untilMs, 0];
+    for await (const batch of this.#lines.read(search, signal)) {
+      [firstMs, count] = [Math.min(firstMs, batch[0]?.timeMs ?? Infinity), count + batch.length];
+      const requests = batch.map(({ timeMs, text }) => requestOf(timeMs, text));
+      yield { kind: "requests", requests };
+    }
+    const shown = { sinceMs: count === tail ? firstMs : sinceMs, untilMs };
+    const gaps = (await Array.fromAsync(this.#gaps.read(shown, signal))).flat();
+    yield { kind: "dropped", count: sum(gaps.map(({ text }) => Number(text))) };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#lines.close(), this.#gaps.close()]);
+  }
+
+  #inOrder(timeMs: number): number {
+    if (timeMs >= this.#floorMs || timeMs < this.#floorMs - DISORDER_MS) this.#floorMs = timeMs;
+    return (this.#lastMs = this.#floorMs);
+  }
+
+  /** Returns the time at which a later read goes on, without a gap and without a repeat. */
+  async #seal(): Promise<number> {
+    if (this.#lastMs === null)
+      for await (const [last] of this.#lines.read({ tail: 1 })) this.#lastMs ??= last?.timeMs ?? 0;
+    this.#floorMs = (this.#lastMs ??= 0) + 1;
+    return this.#floorMs;
+  }
+}
+
+function matches(request: Omit<LoggedRequest, "node">, filter: RequestFilter): boolean {
+  const { client, method, domain, path, slot, task, id, status } = request;
+  const { grep, statuses } = filter;
+  return (
+    (filter.domain === null || filter.domain === domain) &&
+    (statuses.length === 0 || statuses.some((each) => `${status}`.startsWith(digitsOf(each)))) &&
+    (grep === null || [client, method, domain + path, slot, task, id].join(" ").includes(grep))
+  );
+}
+
+function digitsOf(status: string): string {
+  return status.replace("xx", "");
+}
+
+/** Returns a text that each wanted line has as it is stored. The store then skips all others. */
+function clueOf({ grep, statuses, domain }: RequestFilter): string | null {
+  const words = grep?.replaceAll(/%.{0,2}/g, " ").match(/[\w.:-]{4,}/g) ?? [];
+  const [longest] = words.toSorted((a, b) => b.length - a.length);
+  if (longest !== undefined) return longest;
+  const isOfErrors = statuses.length > 0 && statuses.every((each) => each.startsWith("5"));
+  if (isOfErrors) return "\t=5";
+  return domain === null ? null : `\t${domain}\t`;
+}

@@ -1,0 +1,131 @@
+import { beforeAll, expect, test } from "vitest";
+import type { Condition } from "../../contract/conditions.ts";
+import { type LoggedRequest, loggedRequestSchema } from "../../contract/requests.ts";
+import { sum } from "../../lib/collections.ts";
+import { parseJson } from "../../lib/json.ts";
+import type { Machine } from "../fixtures/machine.ts";
+import { server } from "../fixtures/machine-image.ts";
+import { testMachines } from "../fixtures/test-machines.ts";
+import { need } from "../needs/need.ts";
+
+/* What an operator learns about the errors that visitors get. See decision 0109. */
+
+const machines = testMachines(3);
+const [one, two, three, client] = [machines.at(1), machines.at(2), machines.at(3), machines.client];
+const LONG = { timeout: 120_000, interval: 500 };
+const SHOP = "shop.example.com";
+
+/** It prints the id of each request for /pay, and then closes the connection without an answer. */
+const APP = `
+  http.createServer((request, response) => {
+    if (!request.url.startsWith("/pay")) return response.end("fine");
+    console.log("cannot pay " + request.headers["x-request-id"]);
+    request.socket.destroy();
+  }).listen(8000);`;
+
+function deploy(version: number): Promise<void> {
+  const web = server(null, {
+    command: ["/node", "--input-type=commonjs", "-e", APP],
+    environment: { VERSION: String(version) },
+    volumes: [`${process.execPath}:/node:ro`],
+    expose: ["8000"],
+    "x-orch": { domain: SHOP },
+    deploy: { replicas: 2, update_config: { monitor: "100ms" } },
+  });
+  return one.run("shop", { services: { web } });
+}
+
+/** Returns the status line and the headers. */
+function visit({ host }: Machine, path: string): Promise<string> {
+  return client.sh(`curl -ksSI -XGET -m 10 --resolve ${SHOP}:443:${host} 'https://${SHOP}${path}'`);
+}
+
+async function requests(flags: string): Promise<readonly LoggedRequest[]> {
+  const lines = (await one.sh(`orch domain logs --json ${flags}`)).split("\n").filter(Boolean);
+  return lines.map((line) => loggedRequestSchema.parse(parseJson(line)));
+}
+
+async function condition(): Promise<Condition | undefined> {
+  const all = await one.get<readonly Condition[]>("/v1/conditions");
+  return all.find(({ code }) => code === "server-errors");
+}
+
+async function metric(name: string): Promise<number> {
+  const text = await two.sh("curl -sSf --unix-socket orch/orch.sock orch/metrics/cluster");
+  const rows = text.split("\n").filter((line) => line.startsWith(`${name}{`));
+  return sum(rows.map((line) => Number(line.split(" ").at(-1))));
+}
+
+beforeAll(async () => {
+  need("haproxy", "openssl");
+  await machines.start(`add ${process.execPath}; rm .${process.execPath}`);
+  await machines.form(3);
+  await one.sh("orch ingress enable --internal-ca");
+  await deploy(1);
+});
+
+test("a visitor gets a 502, and the operator finds it with its task and its id", async () => {
+  expect(await visit(three, "/<b>")).toMatch(/^HTTP\S+ 200/);
+  const answer = await visit(two, "/pay?card=4111");
+  const id = /x-request-id: (\S+)/.exec(answer)?.[1];
+  expect(answer).toMatch(/^HTTP\S+ 502/);
+  await expect
+    .poll(() => requests(`${SHOP} --status 5xx`), LONG)
+    .toMatchObject([{ id, node: two.name, client: client.host, path: "/pay", status: 502 }]);
+  const [found] = await requests(`--grep ${id}`);
+  expect(await one.sh(`orch logs ${found?.task}`)).toContain(`cannot pay ${id}`);
+  const text = await three.sh("orch domain logs --since 10m");
+  expect(text.split("\n")).toEqual([
+    expect.stringContaining(`GET https://${SHOP}/<b> shop.web.`),
+    expect.stringContaining(`task=${found?.task} id=${id} (the task closed the connection)`),
+  ]);
+  expect(await metric("orch_route_requests_total")).toBe(2);
+  expect(await metric("orch_route_errors_total")).toBe(1);
+  expect(await condition()).toBeUndefined();
+});
+
+test("bad input is refused", async () => {
+  for (const words of ["--status 6xx", "--since soon", "a/b", "-f --until 1m", "none.example.com"])
+    expect([words, (await one.attempt(`orch domain logs ${words}`)).code]).not.toEqual([words, 0]);
+});
+
+test("many errors are a condition, which fails no deployment and ends by itself", async () => {
+  const failAgain = async (): Promise<Condition | undefined> => {
+    for (const each of [one, two, three]) await visit(each, "/pay");
+    return condition();
+  };
+  await expect.poll(failAgain, LONG).toMatchObject({ subject: { name: "shop.web" } });
+  const { stdout } = await two.attempt("orch status");
+  expect(stdout).toContain("Visitors of shop.web get server errors");
+  expect(stdout).toContain(`orch domain logs ${SHOP} --status 5xx`);
+  await deploy(2);
+  const succeedAgain = async (): Promise<Condition | undefined> => {
+    for (const each of [one, two, three]) await visit(each, "/[1-20]");
+    return condition();
+  };
+  await expect.poll(succeedAgain, LONG).toBeUndefined();
+});
+
+test("a follower names a node that is away, and then gets what its proxy has served", async () => {
+  await one.daemon("follow", "orch domain logs -f --grep /late");
+  await visit(two, "/late-1");
+  await expect.poll(() => one.log("follow"), LONG).toContain("/late-1");
+  await three.end("node", "USR2");
+  await visit(three, "/late-2");
+  const { code, stdout, stderr } = await one.attempt("orch domain logs --grep /late");
+  expect([code, stdout.includes("/late-1")]).toEqual([1, true]);
+  expect(stderr).toContain(`The requests of node ${three.name} are missing`);
+  await three.startNode("start");
+  await expect.poll(() => one.log("follow"), LONG).toContain("/late-2");
+  expect(one.log("follow").match(/late-\d/g)).toEqual(["late-1", "late-2"]);
+  await one.end("follow", "TERM");
+});
+
+test("without the log, the metrics go on", async () => {
+  const before = await metric("orch_route_requests_total");
+  await one.sh("orch ingress enable --no-access-log && orch ingress enable");
+  await visit(one, "/unseen");
+  await expect.poll(() => metric("orch_route_requests_total"), LONG).toBe(before + 1);
+  const { stdout, stderr } = await one.attempt("orch domain logs --grep unseen");
+  expect([stdout, stderr]).toEqual(["", expect.stringContaining("The access log is off")]);
+});

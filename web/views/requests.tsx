@@ -1,0 +1,36 @@
+import type { VNode } from "preact";
+import { requestsHref, type RequestSearch } from "../address.ts";
+import { useLive } from "../live.ts";
+import { Output } from "./logs.tsx";
+
+const STATUSES = [
+  ["All", undefined],
+  ["Client errors", "4xx"],
+  ["Server errors", "5xx"],
+] as const;
+
+export function AccessLog(): VNode {
+  const subject = useLive((live) => live.subject);
+  const search: RequestSearch = subject.kind === "requests" ? subject : {};
+  const domain = subject.kind === "requests" ? subject.name : null;
+  return (
+    <>
+      <div class="head">
+        <h1>Requests for {domain ?? "all domains"}</h1>
+        <nav class="chips" aria-label="Statuses">
+          {STATUSES.map(([label, status]) => (
+            <a
+              key={label}
+              class="tag"
+              href={requestsHref(domain, { ...search, status })}
+              aria-current={status === search.status ? "page" : undefined}
+            >
+              {label}
+            </a>
+          ))}
+        </nav>
+      </div>
+      <Output />
+    </>
+  );
+}
