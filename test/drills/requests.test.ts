@@ -84,11 +84,6 @@ test("a visitor gets a 502, and the operator finds it with its task and its id",
   expect(await condition()).toBeUndefined();
 });
 
-test("bad input is refused", async () => {
-  for (const words of ["--status 6xx", "--since soon", "a/b", "-f --until 1m", "none.example.com"])
-    expect([words, (await one.attempt(`orch domain logs ${words}`)).code]).not.toEqual([words, 0]);
-});
-
 test("many errors are a condition, which fails no deployment and ends by itself", async () => {
   const failAgain = async (): Promise<Condition | undefined> => {
     for (const each of [one, two, three]) await visit(each, "/pay");

@@ -1,10 +1,16 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { LoggedRequest } from "../../contract/requests.ts";
 import { type ApiHandler, sendJson } from "../fixtures/api.ts";
 import { barriers, launchBrowser } from "../fixtures/page.ts";
 import { openScene, textOf } from "../fixtures/page-scene.ts";
-import { certificateView, domainView, ingressView, nodeView, taskView } from "../fixtures/views.ts";
+import {
+  certificateView,
+  domainView,
+  ingressView,
+  loggedRequest,
+  nodeView,
+  taskView,
+} from "../fixtures/views.ts";
 
 /* The page in a real browser, with answers that a small real cluster does not give. */
 
@@ -105,21 +111,7 @@ test("among 1,000 domains, those in trouble come first, and are findings", async
 });
 
 test("the access log shows a visitor's markup as text, and names a missing proxy", async () => {
-  const request: LoggedRequest = {
-    time: inDays(0),
-    node: "n0",
-    client: "192.0.2.1",
-    method: "GET",
-    scheme: "https",
-    domain: "shop.example.com",
-    path: "/<img/src=x>",
-    status: 502,
-    durationMs: 3,
-    slot: "hello.web.1",
-    task: "t-1",
-    id: "id-1",
-    failure: "task-closed",
-  };
+  const request = loggedRequest({ path: "/<img/src=x>" });
   const proxies = [{ node: "n1", beginsAt: null, nextMs: null, dropped: 7, missing: "It is down" }];
   const asked: string[] = [];
   const page = await open("domains", {
