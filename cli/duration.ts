@@ -1,4 +1,5 @@
 import { parseDurationMs } from "../lib/duration.ts";
+import { laterMoment, type Moment } from "../lib/moment.ts";
 
 /**
  * Parses the value of a flag: a duration such as `1h30m`, or a number of seconds. Returns null if
@@ -12,18 +13,26 @@ export function parseFlagDurationMs(text: string): number | null {
 export type Since = () => string;
 
 /**
- * Parses the value of `--since`: a duration or an ISO 8601 time. Returns null if it is not valid. A
- * duration is not converted to a time here, because this machine's clock may be wrong. Instead the
- * elapsed time is added to it, so that a retry asks for the same starting point.
+ * Parses a duration or an ISO 8601 time. Returns null if it is not valid. A duration is not
+ * converted to a time here, because this machine's clock may be wrong.
  */
-export function parseSince(text: string): Since | null {
+export function parseFlagMoment(text: string): Moment | null {
   const durationMs = parseFlagDurationMs(text);
-  if (durationMs !== null) {
-    const beganMs = performance.now() - durationMs;
-    return () => `${((performance.now() - beganMs) / 1_000).toFixed(3)}s`;
-  }
+  if (durationMs !== null) return { kind: "ago", ms: durationMs };
   const timeMs = /^\d{4}-\d{2}-\d{2}/.test(text) ? Date.parse(text) : NaN;
-  return Number.isNaN(timeMs) ? null : () => new Date(timeMs).toISOString();
+  return Number.isNaN(timeMs) ? null : { kind: "at", ms: timeMs };
+}
+
+/** Writes a moment as the API takes it. */
+export function momentText({ kind, ms }: Moment): string {
+  return kind === "ago" ? `${(ms / 1_000).toFixed(3)}s` : new Date(ms).toISOString();
+}
+
+/** Parses the value of `--since`, so that a retry asks for the same starting point. */
+export function parseSince(text: string): Since | null {
+  const moment = parseFlagMoment(text);
+  const beganMs = performance.now();
+  return moment && (() => momentText(laterMoment(moment, performance.now() - beganMs)));
 }
 
 /** Formats an age in one unit: `59s`, `3m`, `26h`, `4d`. Ages of up to two days are in hours. */

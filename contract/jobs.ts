@@ -132,6 +132,9 @@ export const jobSchema = shape("Job", {
   conditions: z.array(conditionSchema).exactOptional().describe("Older managers send none"),
   dataWarnings: dataWarningsSchema,
   createdAt: time,
+  createdIndex: count
+    .exactOptional()
+    .describe("The log entry that created it, since feature level 3"),
   updatedAt: time,
 });
 export interface JobView extends DataOf<typeof jobSchema> {}

@@ -104,6 +104,7 @@ export const nodeSchema = shape("Node", {
     .describe("When the Docker engine stopped answering; null if it answers or there is none"),
   overlay: nodeOverlaySchema.nullable().describe(UNKNOWN),
   joinedAt: time.nullable().describe(UNKNOWN),
+  downSince: time.exactOptional().describe("When it was declared down; absent if it is not down"),
 });
 export interface NodeView extends DataOf<typeof nodeSchema> {}
 export type DeviceView = NonNullable<NodeView["devices"]>[number];

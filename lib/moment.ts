@@ -13,3 +13,8 @@ export type Moment =
 export function momentMs(moment: Moment, nowMs: Millis): Millis {
   return Math.max(0, moment.kind === "ago" ? nowMs - moment.ms : moment.ms);
 }
+
+/** The same moment, as it must be written `passedMs` later. */
+export function laterMoment(moment: Moment, passedMs: number): Moment {
+  return moment.kind === "ago" ? { kind: "ago", ms: moment.ms + passedMs } : moment;
+}

@@ -32,7 +32,7 @@ import type { NodeSettings } from "./machine/settings/settings.ts";
 import { Backups } from "./features/streams/backup.ts";
 import { ClusterEvents } from "./features/streams/events.ts";
 import { taskChannels } from "./features/streams/task-channels.ts";
-import { taskLogs } from "./features/streams/task-logs.ts";
+import { outputFeatures } from "./features/output/output.ts";
 import { TaskMeter } from "./features/streams/task-meter.ts";
 import { taskPorts } from "./features/streams/task-ports.ts";
 import { buildUsage } from "./features/usage/build.ts";
@@ -49,7 +49,7 @@ export interface FeatureParts {
   readonly loop: LocalNode & Pick<NodeLoop, "counts" | "deliver" | "diskWrites">;
   readonly network: Pick<Network, "isConnected" | "counters">;
   readonly peers: Peers;
-  readonly engines: Pick<Engines, "logs" | "open" | "measure"> &
+  readonly engines: Pick<Engines, "logs" | "logOrigin" | "tasks" | "open" | "measure"> &
     Partial<Pick<Engines, "images" | "perform" | "volumes" | "dockerAddress">>;
   readonly overlay: Overlay;
   readonly vault: Pick<Vault, "login" | "open" | "seal">;
@@ -91,9 +91,11 @@ export function buildFeatures(parts: FeatureParts): Features {
     backups,
     ensureProgram,
   });
+  const output = outputFeatures(parts);
   return {
     ...images,
-    ...notifyFeatures(parts, images.start),
+    ...output,
+    ...notifyFeatures(parts, startingAll(images, output)),
     takeOrders: dataOrders({ ...parts, ...images, ensureProgram, repositories }),
     askRepository: (task, signal) => repositories.ask(task, signal),
     get featureLevel() {
@@ -108,7 +110,6 @@ export function buildFeatures(parts: FeatureParts): Features {
     },
     seal: (name, content) => vault.seal(name, content),
     events: (since, signal, isSwarmPast) => events.follow(since, signal, isSwarmPast),
-    logs: taskLogs(peers, engines),
     open: taskChannels(peers, engines),
     measure: (tasks) => meter.measure(tasks),
     backup: (secrets, timeoutMs, signal) => backups.take(secrets, timeoutMs, signal),
@@ -153,12 +154,13 @@ function notifyFeatures(
 ): Pick<Features, "courier" | "start"> {
   const courier = new Courier(peers, loop, vault);
   const notifier = new Notifier(loop, courier, (node) => network.isConnected(node), log);
-  return {
-    courier,
-    start: () => {
-      const stops = [startOthers(), notifier.start()];
-      return () => stops.forEach((stop) => stop());
-    },
+  return { courier, start: startingAll({ start: startOthers }, notifier) };
+}
+
+function startingAll(...parts: readonly Pick<Features, "start">[]): Features["start"] {
+  return () => {
+    const stops = parts.map((part) => part.start());
+    return () => stops.forEach((stop) => stop());
   };
 }
 
@@ -191,10 +193,7 @@ function imageFeatures(
     uploads: new Uploads(artifacts, peers.self),
     images: new Catalog({ ...shared, keeper }),
     supply: imageSupply(artifacts, (...asked) => keeper.provide(...asked)),
-    start: () => {
-      const stops = [artifacts.start(), keeper.start(), folders.start()];
-      return () => stops.forEach((stop) => stop());
-    },
+    start: startingAll(artifacts, keeper, folders),
   };
 }
 

@@ -28,6 +28,7 @@ import { knownMembersFor } from "./core/membership/member-sync.ts";
 import { admit } from "./network/admission.ts";
 import { secretsOf } from "./network/cluster-id.ts";
 import type { Request, Response } from "./core/request.ts";
+import type { OutputSaver } from "./features/output/saver.ts";
 import { EngineSteps, type EngineStepsParts } from "./features/engine/steps.ts";
 import { ContainerLists } from "./features/engine/container-lists.ts";
 import { decodeDigest, encodeDigest } from "./network/gossip-codec.ts";
@@ -77,10 +78,11 @@ export interface LoopParts {
   readonly log: (line: string) => void;
 }
 
-/** What brings images, folders and data from other nodes. */
+/** What brings images, folders and data from other nodes, and saves the output of tasks. */
 export interface Supplies {
   readonly supply: ImageSupply;
   readonly folders: EngineStepsParts["folders"];
+  readonly saver: Pick<OutputSaver, "soon" | "beforeRemoval">;
   readonly takeOrders: (orders: readonly DataOrder[]) => void;
 }
 
@@ -150,6 +152,7 @@ export class NodeLoop implements LocalNode, Inbox {
       knowsTasks: () => this.node.worker.hasFullSet,
       drainable: (task) => this.node.drainable(task),
       isStopped: () => this.#stopped,
+      saver: () => this.#supplies?.saver,
       folders: {
         provide: (...call) =>
           present(this.#supplies, "a node with tasks has supplies").folders.provide(...call),
@@ -171,7 +174,10 @@ export class NodeLoop implements LocalNode, Inbox {
     this.#network = network;
     this.#admit();
     const { engines, measure } = this.#parts;
-    engines.watch((status) => this.deliver({ kind: "container", status }));
+    engines.watch((status) => {
+      this.deliver({ kind: "container", status });
+      if (status.state === "exited") supplies?.saver.soon();
+    });
     this.#lists.now();
     this.#lastTickMs = epochMs();
     this.#stopTimers.push(

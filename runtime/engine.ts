@@ -261,6 +261,8 @@ export interface Driver extends Engine {
    * until `signal` aborts.
    */
   logs(task: TaskId, options: LogOptions): AsyncIterable<LogLine>;
+  /** Null if the task has no container. Throws OrchError if the engine does not answer. */
+  logOrigin(task: TaskId): Promise<LogOrigin | null>;
   /**
    * Opens a channel to a task. The first output is `started`, and the last one is `exit`. Nothing
    * is read from `input` before `started`. When `signal` aborts, the channel ends, and a command
@@ -324,6 +326,17 @@ export interface LogOptions {
    */
   readonly since: Moment | null;
   readonly signal: AbortSignal;
+}
+
+/** The container whose output `logs` yields. */
+export interface LogOrigin {
+  readonly slot: string;
+  /** Tells the containers of one task apart. */
+  readonly container: string;
+  /** The last start. Null if the container has never run. */
+  readonly startedAtMs: number | null;
+  /** Whether the output has filled all its files, so that its beginning may be gone. */
+  readonly mayBeRotated: boolean;
 }
 
 export interface LogLine {

@@ -12,6 +12,7 @@ import type {
   ListOutcome,
   LogLine,
   LogOptions,
+  LogOrigin,
   OtherContainer,
   StepOutcome,
   TaskUsage,
@@ -155,6 +156,15 @@ export class Engines {
     if (driver !== undefined) return driver.logs(task, options);
     const reason = `This node no longer has the output of task ${task}`;
     throw new OrchError(fault("not-found", reason, ""));
+  }
+
+  logOrigin(task: TaskId): Promise<LogOrigin | null> {
+    return this.#owners.get(task)?.logOrigin(task) ?? Promise.resolve(null);
+  }
+
+  /** The tasks that may have a container on this node. */
+  get tasks(): readonly TaskId[] {
+    return [...this.#owners.keys()];
   }
 
   /** Opens a channel to a task: see `Driver.open`. */

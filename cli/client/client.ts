@@ -435,6 +435,7 @@ export function pathOf(
     | "jobs"
     | "tasks"
     | "nodes"
+    | "output"
     | "networks"
     | "volumes"
     | "backup-targets"

@@ -1,91 +1,146 @@
+import type { OutputEntry } from "../../contract/output.ts";
 import type { LogLineView, TaskView } from "../../contract/tasks.ts";
-import { pause } from "../../io/waits.ts";
-import { type Fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { faultOf, messageOf, OrchError } from "../../lib/errors.ts";
+import { laterMoment, type Moment } from "../../lib/moment.ts";
+import type { LogLine } from "../../runtime/engine.ts";
+import { OutputReader, type ReadOptions } from "../../runtime/output/reader.ts";
+import type { ResumePoint } from "../../runtime/output/resume-point.ts";
 import { parseAnswer } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
-import type { Since } from "../duration.ts";
-import type { ResumePoint, SourceLine } from "../output/log-merge.ts";
+import { momentText } from "../duration.ts";
 
-const MAX_BROKEN_IN_A_ROW = 5;
-
-export interface Selection {
-  readonly follow: boolean;
-  readonly tail: string | null;
-  readonly since: Since | null;
+/** Which lines the user wants. */
+export interface Selection extends ReadOptions {
+  readonly until: Moment | null;
+  readonly grep: string | null;
 }
 
-export type TaskLine = SourceLine<TaskView>;
+export type TaskName = Pick<TaskView, "id" | "slot">;
 
-/**
- * Yields the lines of a task. If the connection breaks, continues after the last line that arrived.
- * With `follow`, also waits while the task's node cannot be reached, up to the timeout of the
- * client. Throws OrchError with the node's reason if the output cannot be read.
- */
-export async function* taskLines(
-  client: Client,
-  task: TaskView,
-  selection: Selection,
-  resume: ResumePoint,
-  signal: AbortSignal,
-): AsyncGenerator<TaskLine, void> {
-  let failingSinceMs: number | null = null;
-  for (let broken = 0; ;) {
-    const query = new URLSearchParams();
-    if (selection.follow) query.set("follow", "true");
-    const since = resume.since ?? selection.since?.() ?? null;
-    if (since !== null) query.set("since", since);
-    if (selection.tail !== null && resume.since === null) query.set("tail", selection.tail);
-    resume.restart();
-    let isOpen = false;
-    try {
-      const lines = await client.lines(`${pathOf("tasks", task.id, "/logs")}?${query}`, {}, signal);
-      isOpen = true;
-      for await (const text of lines) {
-        if (text === "") continue;
-        const line = parseAnswer<LogLineView | { readonly fault: Fault }>(text);
-        if ("fault" in line) throw new OrchError(line.fault);
-        failingSinceMs = null;
-        // A repeated line does not count as progress, because the stream may break after that line
-        // on every retry.
-        if (!resume.accept(line.time)) continue;
-        broken = 0;
-        yield { source: task, ...line };
-      }
-      return;
-    } catch (error) {
-      if (signal.aborted) return;
-      broken += 1;
-      const passing = error instanceof OrchError && error.fault.code === "unreachable";
-      failingSinceMs ??= performance.now();
-      // Without `follow`, do not try again if the stream never opened, because the client has
-      // already tried for the whole timeout.
-      const isTimeUp = selection.follow
-        ? performance.now() - failingSinceMs >= client.timeoutMs
-        : !isOpen || broken > MAX_BROKEN_IN_A_ROW;
-      if (!passing || isTimeUp) throw error;
-      await pause(Math.min(200 * broken, 1_000), signal);
-    }
-  }
+export interface TaskLine extends LogLine, LogLineView {
+  readonly task: string;
+  readonly slot: string;
 }
 
 /** A task whose output could not be read, or only in part. */
 export interface Missing {
-  readonly task: TaskView;
+  readonly task: TaskName;
   readonly why: string;
 }
 
-/**
- * Yields the lines of a task. If they cannot be read, for example because the node is down, passes
- * the reason to `onMissing` and ends. Throwing would also end the output of the other tasks.
- */
-export async function* orMissing(
-  stream: AsyncGenerator<TaskLine, void>,
-  task: TaskView,
+/** The parameters of the routes under /v1/output that say whose output is meant. */
+export type Scope = Partial<Record<"job" | "service" | "slot" | "task", string>>;
+
+/** The same selection, for a request that is sent `passedMs` later. */
+export function laterSelection(selection: Selection, passedMs: number): Selection {
+  const { since, until } = selection;
+  return {
+    ...selection,
+    since: since && laterMoment(since, passedMs),
+    until: until && laterMoment(until, passedMs),
+  };
+}
+
+export function queryOf(scope: Scope, selection: Partial<Selection>): URLSearchParams {
+  const { follow = false, tail = null, since, until, grep } = selection;
+  return new URLSearchParams({
+    ...scope,
+    ...(follow && { follow: "true" }),
+    ...(since && { since: momentText(since) }),
+    ...(until && { until: momentText(until) }),
+    ...(tail !== null && { tail: String(tail) }),
+    ...(grep && { grep }),
+  });
+}
+
+/** Reads one task. If the cluster has forgotten the task, its node is asked for the output. */
+export function taskReader(
+  client: Client,
+  task: TaskName & Pick<TaskView, "node">,
+  selection: Selection,
+  resume?: ResumePoint,
+): OutputReader<TaskLine> {
+  const { id, node } = task;
+  const open = async (
+    options: ReadOptions,
+    signal: AbortSignal,
+  ): Promise<AsyncIterable<TaskLine>> => {
+    const ofNode = (at: string): Promise<AsyncIterable<string>> => {
+      const query = queryOf({ task: id }, { ...options, grep: selection.grep });
+      return client.lines(`${pathOf("output", at)}?${query}`, {}, signal);
+    };
+    const ofTask = (): Promise<AsyncIterable<string>> =>
+      client
+        .lines(`${pathOf("tasks", id, "/logs")}?${queryOf({}, options)}`, {}, signal)
+        .catch(async (error: unknown) => {
+          if (node === null || faultOf(error).code !== "not-found") throw error;
+          if ((await client.find(pathOf("tasks", id))) !== null) throw error;
+          return ofNode(node).catch(() => Promise.reject(error));
+        });
+    const texts = await (selection.grep !== null && node !== null ? ofNode(node) : ofTask());
+    return parsed(texts, task, ({ why }) => {
+      throw new Error(why);
+    });
+  };
+  return new OutputReader({ open, options: selection, retryMs: client.timeoutMs, resume });
+}
+
+/** Reads what one node has of all tasks in a scope. */
+export function nodeReader(
+  client: Client,
+  node: string,
+  { scope, selection }: { readonly scope: Scope; readonly selection: Selection },
+  onMissing: (missing: Missing) => void,
+): OutputReader<TaskLine> {
+  const beganMs = performance.now();
+  const open = async (
+    { since }: ReadOptions,
+    signal: AbortSignal,
+  ): Promise<AsyncIterable<TaskLine>> => {
+    // `tail` is for each task, so it stays when a broken stream is continued.
+    const now = { ...laterSelection(selection, performance.now() - beganMs), since, follow: false };
+    const texts = await client.lines(
+      `${pathOf("output", node)}?${queryOf(scope, now)}`,
+      {},
+      signal,
+    );
+    return parsed(texts, { id: "", slot: "" }, onMissing);
+  };
+  const options = { ...selection, follow: false };
+  return new OutputReader({ open, options, retryMs: client.timeoutMs });
+}
+
+/** `of` is the task of the lines that name none. */
+async function* parsed(
+  texts: AsyncIterable<string>,
+  of: TaskName,
   onMissing: (missing: Missing) => void,
 ): AsyncGenerator<TaskLine, void> {
-  try {
-    yield* stream;
-  } catch (error) {
-    onMissing({ task, why: messageOf(error) });
+  for await (const text of texts) {
+    if (text === "") continue;
+    const entry = parseAnswer<OutputEntry | LogLineView>(text);
+    if ("fault" in entry) throw new OrchError(entry.fault);
+    if ("missing" in entry)
+      onMissing({ task: { id: entry.task, slot: entry.slot }, why: entry.missing });
+    else yield { task: of.id, slot: of.slot, ...entry, timeMs: Date.parse(entry.time) };
   }
+}
+
+/**
+ * Yields the lines. If they cannot be read, for example because the node is down, passes the reason
+ * to `onFailure` and ends. Throwing would also end the output of the other tasks.
+ */
+export async function* orFailure(
+  lines: AsyncIterable<TaskLine>,
+  onFailure: (why: string) => void,
+): AsyncGenerator<TaskLine, void> {
+  try {
+    yield* lines;
+  } catch (error) {
+    onFailure(messageOf(error));
+  }
+}
+
+export function missingText({ task, why }: Missing): string {
+  return `The output of ${task.slot} (task ${task.id}) is missing: ${why}`;
 }

@@ -7,26 +7,45 @@ import { tasksOfBatchRuns } from "../output/batch.ts";
 import { bySlot } from "../output/views.ts";
 import { looksLikeTaskId, requireService, type Target } from "../target.ts";
 
-/**
- * The most tasks whose output can be merged. Each task needs a stream from the node that answers,
- * and that node allows 128 streams.
- */
-const MAX_TASKS = 100;
+/** The most tasks or nodes that can be merged, because the node that answers allows 128 streams. */
+export const MAX_STREAMS = 100;
+
+export interface TargetTasks {
+  /** The tasks whose output is shown. */
+  readonly tasks: readonly TaskView[];
+  /** All tasks of the target that the cluster still knows. */
+  readonly all: readonly TaskView[];
+  readonly isOneTask: boolean;
+}
+
+export function jobOf(target: Target): string {
+  return target.kind === "job-or-task" ? target.name : target.job;
+}
+
+export function isOfTarget(target: Target, slot: string): boolean {
+  if (target.kind === "slot") return slot === target.slot;
+  if (target.kind === "job-or-task") return slot.startsWith(`${target.name}.`);
+  return slot.slice(0, slot.lastIndexOf(".")) === `${target.job}.${target.service}`;
+}
 
 /**
  * Returns the target's active tasks, and those that have completed or failed. For a slot that waits
  * for a node, returns its previous task; the output of that task may be on a node that is down. If
  * all tasks have ended, returns the last task of each slot. Of a batch run, returns every task.
  */
-export async function tasksOf(client: Client, target: Target): Promise<readonly TaskView[]> {
+export async function tasksOf(
+  client: Client,
+  target: Target,
+  mayBeMany = false,
+): Promise<TargetTasks> {
   if (target.kind === "slot") return tasksOfSlot(client, target.slot);
   if (target.kind === "job-or-task") {
     const task = looksLikeTaskId(target.name)
       ? await client.find<TaskView>(pathOf("tasks", target.name))
       : null;
-    if (task !== null) return [task];
+    if (task !== null) return { tasks: [task], all: [task], isOneTask: true };
   }
-  const job = target.kind === "service" ? target.job : target.name;
+  const job = jobOf(target);
   const query = new URLSearchParams({
     job,
     ...(target.kind === "service" ? { service: target.service } : {}),
@@ -50,17 +69,17 @@ export async function tasksOf(client: Client, target: Target): Promise<readonly 
   );
   const usual = live.length > 0 ? [...live, ...last, ...finished] : newestOfSlots(all);
   const tasks = [...new Set([...tasksOfBatchRuns(view, all), ...usual])].toSorted(bySlot);
-  if (tasks.length <= MAX_TASKS) return tasks;
+  if (mayBeMany || tasks.length <= MAX_STREAMS) return { tasks, all, isOneTask: false };
   throw usageError(
-    `Job ${job} has ${tasks.length} tasks, but \`orch logs\` can merge at most ${MAX_TASKS}`,
+    `Job ${job} has ${tasks.length} tasks, but \`orch logs\` can merge at most ${MAX_STREAMS}`,
     "Name a service, a slot or a task.",
   );
 }
 
 /** Returns the slot's current task, after the other tasks of its batch run. */
-async function tasksOfSlot(client: Client, slot: string): Promise<readonly TaskView[]> {
+async function tasksOfSlot(client: Client, slot: string): Promise<TargetTasks> {
   const current = await client.get<TaskView>(pathOf("tasks", slot));
-  if (current.previous === null) return [current];
+  if (current.previous === null) return { tasks: [current], all: [current], isOneTask: false };
   const { job, service } = current;
   const query = new URLSearchParams({ job, service, all: "true" });
   const [view, all] = await Promise.all([
@@ -68,5 +87,6 @@ async function tasksOfSlot(client: Client, slot: string): Promise<readonly TaskV
     client.get<readonly TaskView[]>(`/v1/tasks?${query}`),
   ]);
   const others = tasksOfBatchRuns(view, all).filter(({ id }) => id !== current.id);
-  return [...others.filter((task) => task.slot === slot), current];
+  const ofSlot = (task: TaskView): boolean => task.slot === slot;
+  return { tasks: [...others.filter(ofSlot), current], all: all.filter(ofSlot), isOneTask: false };
 }

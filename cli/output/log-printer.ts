@@ -1,7 +1,6 @@
 import { plain, plainJson } from "../../lib/plain.ts";
-import type { TaskView } from "../../contract/tasks.ts";
+import type { LogLineView } from "../../contract/tasks.ts";
 import { drained } from "../streams.ts";
-import type { SourceLine } from "./log-merge.ts";
 import { paint, plainOutput, printable } from "./output.ts";
 
 const COLOURS = [
@@ -17,6 +16,8 @@ const COLOURS = [
 /** Lines are batched up to this length, because each write is a system call. */
 const WRITE_CHARACTERS = 64 * 1024;
 
+type Line = LogLineView & Readonly<Record<"task" | "slot", string>>;
+
 interface LogFormat {
   readonly json: boolean;
   /** Whether the names of the slots are left out. */
@@ -30,25 +31,30 @@ interface LogFormat {
  */
 export class LogPrinter {
   readonly #format: LogFormat;
-  readonly #slotWidth: number;
+  #slotWidth = 0;
   readonly #prefixes = new Map<string, string>();
   #unwritten = "";
   /** Resolves when stdout has room again. Null while it has room. */
   #room: Promise<void> | null = null;
 
-  constructor(format: LogFormat, tasks: readonly Pick<TaskView, "slot">[]) {
+  constructor(format: LogFormat) {
     this.#format = format;
-    this.#slotWidth = Math.max(0, ...tasks.map(({ slot }) => slot.length));
+  }
+
+  /** Aligns the lines of these slots. Call it before they are printed. */
+  makeRoomFor(slots: readonly string[]): void {
+    for (const { length } of slots) this.#slotWidth = Math.max(this.#slotWidth, length);
   }
 
   /**
    * Prints lines, reading them only as fast as stdout accepts them. Several calls may run at once.
    */
-  async printAll(lines: AsyncIterable<SourceLine<TaskView>>): Promise<void> {
+  async printAll(lines: AsyncIterable<Line | readonly Line[]>): Promise<void> {
     try {
-      for await (const line of lines) {
+      for await (const next of lines) {
         if (this.#unwritten === "") setImmediate(() => this.#write());
-        this.#unwritten += `${this.#textOf(line)}\n`;
+        for (const line of "text" in next ? [next] : next)
+          this.#unwritten += `${this.#textOf(line)}\n`;
         if (this.#unwritten.length >= WRITE_CHARACTERS) this.#write();
         if (this.#room !== null) await this.#room;
       }
@@ -64,9 +70,9 @@ export class LogPrinter {
     this.#room ??= drained(process.stdout).finally(() => (this.#room = null));
   }
 
-  #textOf({ source: { id, slot }, stream, time, text }: SourceLine<TaskView>): string {
+  #textOf({ task, slot, stream, time, text }: Line): string {
     const { json, quiet, timestamps } = this.#format;
-    if (json) return plainJson({ task: id, slot, stream, time, text });
+    if (json) return plainJson({ task, slot, stream, time, text });
     const before = (quiet ? "" : this.#prefixOf(slot)) + (timestamps ? `${plain(time)} ` : "");
     return before + (process.stdout.isTTY ? plainOutput(text) : text);
   }

@@ -224,7 +224,9 @@ function addLogs(program: Command): void {
   program
     .command("logs")
     .summary("show the output of tasks")
-    .description("Shows the output of tasks on all nodes, merged by time.")
+    .description(
+      "Shows the output of tasks on all nodes, merged by time. --since, --until and --grep also search the tasks that have ended.",
+    )
     .argument(
       "[target]",
       "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id (default: this folder's job)",
@@ -235,6 +237,8 @@ function addLogs(program: Command): void {
       "--since <time>",
       "print only lines since this time: an ISO time, or 10m for 10 minutes ago",
     )
+    .option("--until <time>", "print only lines before this time")
+    .option("--grep <text>", "print only lines that contain this text, with the same case")
     .option("-t, --timestamps", "show the time of each line")
     .option(
       "--env-file <file>",

@@ -193,6 +193,42 @@ test("following continues when the task's node is back", async () => {
   });
 });
 
+test("following reads a task that has begun and ended between two looks", async () => {
+  const short = taskView({ id: "c-2", state: "complete" });
+  let looks = 0;
+  const api = await serve({
+    "GET /v1/events": sendEvents("hello"),
+    "GET /v1/jobs/hello": sendJson(jobView()),
+    "GET /v1/tasks": (...request) =>
+      sendJson([taskView({ state: "complete" }), ...(looks++ === 0 ? [] : [short])])(...request),
+    "GET /v1/tasks/c-1/logs": (_seen, response) => void response.end(logLine(1, "first")),
+    "GET /v1/tasks/c-2/logs": (_seen, response) => void response.end(logLine(2, "short")),
+  });
+  const done = await orch(["logs", "-f", "-q", "hello"], { ORCH_HOST: api.host });
+  expect(done).toEqual({ code: 0, stdout: "first\nshort\n", stderr: "" });
+});
+
+test.each([
+  ["down-before", 0, "The search leaves out node n2"],
+  ["silent", 1, "There is no answer from node n2"],
+])("a search names a node that is %s, and says what is gone", async (status, code, said) => {
+  const [beginsAt, lostUntil] = ["2026-01-30T00:00:00.000Z", "2026-01-31T00:00:00.000Z"];
+  const line = { task: "a-1", slot: "hello.web.1", stream: "stdout", time: lostUntil, text: "x" };
+  const api = await serve({
+    "GET /v1/jobs/hello": sendJson(jobView()),
+    "GET /v1/tasks": sendJson([]),
+    "GET /v1/output": sendJson([
+      { node: "a", nodeName: "n1", status: "answered", slots: [line.slot], beginsAt, lostUntil },
+      { node: "b", nodeName: "n2", status, slots: [], beginsAt: null, lostUntil: null },
+    ]),
+    "GET /v1/output/a": (_seen, response) => void response.end(`${JSON.stringify(line)}\n`),
+  });
+  const done = await orch(["logs", "hello", "--grep", "x"], { ORCH_HOST: api.host });
+  expect(done).toMatchObject({ code, stdout: "hello.web.1 | x\n" });
+  for (const text of [said, `begins at ${beginsAt}`, `before ${lostUntil} may be missing`])
+    expect(done.stderr).toContain(text);
+});
+
 test("following a job continues the output of a task after reading it has failed", async () => {
   let asked = 0;
   const api = await serve({

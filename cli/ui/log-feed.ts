@@ -2,12 +2,14 @@ import { once } from "node:events";
 
 import { stripVTControlCharacters } from "node:util";
 import { isAway } from "../../conditions/machines.ts";
-import type { LogBatch } from "../../contract/page.ts";
+import type { LogBatch, Subject } from "../../contract/page.ts";
+import { lastOf } from "../../io/batches.ts";
 import { faultOf } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { Client } from "../client/client.ts";
-import { type Begun, followLogs } from "../logs/follow.ts";
-import type { TaskLine } from "../logs/lines.ts";
+import { followLogs, Progress } from "../logs/follow.ts";
+import { missingText, type Selection, type TaskLine } from "../logs/lines.ts";
+import { OutputSearch } from "../logs/search.ts";
 import { tasksOf } from "../logs/tasks.ts";
 import { findTarget } from "../target.ts";
 import type { Snapshot } from "./snapshot.ts";
@@ -21,11 +23,16 @@ const MAX_LINE_CHARACTERS = 2_000;
 const MAX_NOTES = 5;
 const RETRY_MS = 2_000;
 
+type Range = Omit<Extract<Subject, { kind: "logs" }>, "kind" | "name">;
+
 /** Reads the merged output of a job, service or task for one page. */
 export class LogFeed {
   readonly #client: Client;
   readonly #target: string;
-  readonly #begun: Begun = new Map();
+  readonly #selection: Selection;
+  #progress = new Progress();
+  /** What the search has remarked. Null until it has ended. */
+  #remarks: readonly string[] | null = null;
   #isFirst = true;
   #lines: LogBatch["lines"][number][] = [];
   #dropped = 0;
@@ -34,9 +41,16 @@ export class LogFeed {
   /** The notes of the last batch. */
   #told = "";
 
-  constructor(client: Client, target: string) {
+  constructor(client: Client, target: string, { sinceMs, untilMs, grep }: Range = {}) {
     this.#client = client;
     this.#target = target;
+    this.#selection = {
+      follow: untilMs === undefined,
+      tail: null,
+      since: sinceMs === undefined ? null : { kind: "at", ms: sinceMs },
+      until: untilMs === undefined ? null : { kind: "at", ms: untilMs },
+      grep: grep ?? null,
+    };
   }
 
   /** Runs until `signal` aborts. `send` returns false if the page cannot take a batch now. */
@@ -63,23 +77,29 @@ export class LogFeed {
   }
 
   async #follow(until: AbortSignal): Promise<void> {
+    const { since, until: end, grep, follow } = this.#selection;
+    const isSearch = (since ?? end ?? grep) !== null;
     const target = await findTarget(this.#client, this.#target);
-    const tasks = await tasksOf(this.#client, target);
+    const current = follow ? await tasksOf(this.#client, target) : null;
+    if (isSearch && this.#remarks === null) await this.#search(until);
     until.throwIfAborted();
     this.#notes.delete(null);
-    const tail = String(Math.floor(MAX_BATCH_LINES / 2 / Math.max(1, tasks.length)));
+    if (current === null) return;
+    const tail = isSearch
+      ? null
+      : Math.floor(MAX_BATCH_LINES / 2 / Math.max(1, current.tasks.length));
     await followLogs(
       this.#client,
       target,
-      tasks,
-      { follow: true, tail, since: null },
+      current,
+      { ...this.#selection, tail },
       {
-        begun: this.#begun,
+        progress: this.#progress,
         take: async (lines) => {
           for await (const line of lines) this.#add(line);
         },
-        onMissing: ({ task, why }) => {
-          const note = sentences(`The output of ${task.slot} (task ${task.id}) is missing: ${why}`);
+        onMissing: (missing) => {
+          const [{ task }, note] = [missing, sentences(missingText(missing))];
           this.#notes = new Map([...this.#notes.set(task.id, note)].slice(-MAX_NOTES));
         },
         until,
@@ -87,7 +107,31 @@ export class LogFeed {
     );
   }
 
-  #add({ source: { id, slot }, stream, time, text: whole }: TaskLine): void {
+  /** Takes the last lines of the range at once, so that an interrupted search can be repeated. */
+  async #search(signal: AbortSignal): Promise<void> {
+    const selection = { ...this.#selection, tail: MAX_BATCH_LINES + 1 };
+    const search = await OutputSearch.begin(this.#client, this.#target, selection);
+    if (search === null) {
+      this.#remarks = ["Below feature level 3, only the current tasks are read."];
+      return;
+    }
+    const progress = new Progress();
+    const all = async function* all(): AsyncGenerator<TaskLine> {
+      for await (const lines of search.lines(signal, progress)) yield* lines;
+    };
+    const last = await Array.fromAsync(lastOf(all(), selection.tail));
+    signal.throwIfAborted();
+    for (const line of last.slice(-MAX_BATCH_LINES)) this.#add(line);
+    this.#progress = progress;
+    this.#remarks = search.remarks().map(({ text }) => text);
+    if (last.length > MAX_BATCH_LINES)
+      this.#remarks = [
+        ...this.#remarks,
+        "The range has more lines than the page shows. These are its last ones.",
+      ];
+  }
+
+  #add({ task: id, slot, stream, time, text: whole }: TaskLine): void {
     // A progress bar draws each state over the last one.
     const last = whole.split("\r").findLast((part) => part !== "") ?? "";
     const cut = last.length > MAX_LINE_CHARACTERS ? `${last.slice(0, MAX_LINE_CHARACTERS)}…` : last;
@@ -100,11 +144,10 @@ export class LogFeed {
   }
 
   #flush(send: (batch: LogBatch) => boolean, { nodes }: Snapshot): void {
-    const sources = new Set(this.#begun.values().map(({ task }) => task.node));
     const away = nodes
-      .filter((node) => sources.has(node.id) && isAway(node))
+      .filter((node) => this.#progress.nodes.has(node.id) && isAway(node))
       .map(({ name }) => name);
-    const notes = [...this.#notes.values()];
+    const notes = [...(this.#remarks ?? []), ...this.#notes.values()];
     if (away.length > 0)
       notes.push(
         `There is no answer from ${someInWords(away)}, so no new output comes from there.`,

@@ -109,7 +109,7 @@ export class Session {
     if (subject.kind === "requests")
       void feedRequests({ client, watcher }, subject, send, ended.signal);
     if (subject.kind !== "logs" || subject.name === null) return;
-    const feed = new LogFeed(client, subject.name);
+    const feed = new LogFeed(client, subject.name, subject);
     void feed.run(watcher, send, ended.signal);
   }
 

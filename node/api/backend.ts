@@ -17,7 +17,8 @@ import type { NamedNode } from "../network/peers/request.ts";
 import type { BackupSecrets } from "../features/streams/backup.ts";
 import type { FedEvent } from "../features/streams/events.ts";
 import type { OpenChannel } from "../features/streams/task-channels.ts";
-import type { TaskLogs } from "../features/streams/task-logs.ts";
+import type { ClusterOutput } from "../features/output/output.ts";
+import type { TaskLogs } from "../features/output/task-logs.ts";
 import type { TaskPorts } from "../features/streams/task-ports.ts";
 import type { UsageHistory } from "../features/usage/history.ts";
 import type { WithSizes } from "../features/volumes/sizes.ts";
@@ -46,6 +47,7 @@ export interface Backend {
    */
   events(since: number, signal: AbortSignal, isSwarmPast?: boolean): AsyncIterable<FedEvent>;
   readonly logs: TaskLogs;
+  readonly output: ClusterOutput;
   readonly open: OpenChannel;
   /** Measures tasks on their nodes. If a task cannot be measured, its row gives the reason. */
   measure(tasks: readonly TaskView[]): Promise<readonly TaskStatsView[]>;

@@ -10,6 +10,7 @@
  *     log/          the segments of the log, each with the same id (segments.ts)
  *     snapshots/    one file for each snapshot; the log names the one it continues (snapshots.ts)
  *     artifacts/    images and other large files; it may be missing (features/artifacts/)
+ *     output/       the output of ended tasks; it may be missing (features/output/)
  *     done-orders.json  orders about data that must not run twice (features/volumes/)
  *     old-log-T/    logs that could no longer be used; nothing reads them
  *     migration/    the converted log, while a folder of format 1 is being migrated

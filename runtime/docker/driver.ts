@@ -18,13 +18,14 @@ import type {
   ListOutcome,
   LogLine,
   LogOptions,
+  LogOrigin,
   StepOutcome,
   TaskUsage,
 } from "../engine.ts";
 import type { EngineAddress } from "./address.ts";
 import { channelFault, openChannel } from "./channels.ts";
 import { withTimeout, CALL_MS, connect, statusOf, textOf, unavailable } from "./client.ts";
-import { dockerLogs, type LogSource, outputOf } from "./logs.ts";
+import { dockerLogs, type LogSource, originOf, outputOf, tornEntries } from "./logs.ts";
 import { EngineSettings } from "./engine-settings.ts";
 import { Hooks } from "./hooks.ts";
 import { listeningPorts } from "../listening-ports.ts";
@@ -182,6 +183,7 @@ export class DockerDriver implements Driver {
       const container = this.#client.getContainer(containerId);
       const source: LogSource = {
         output: (request) => outputOf(container, request),
+        torn: tornEntries(container),
         now: () => this.#dateMs(),
         startedAtMs: async () => {
           const status = await this.#inspect(containerId, task);
@@ -196,6 +198,16 @@ export class DockerDriver implements Driver {
         unavailable(this.#options.address, `read the output of ${task}`, error),
         error,
       );
+    }
+  }
+
+  async logOrigin(task: TaskId): Promise<LogOrigin | null> {
+    try {
+      const containerId = this.#survey.ids.get(task) ?? (await this.#lookUp(task));
+      return containerId === null ? null : await originOf(this.#client.getContainer(containerId));
+    } catch (error) {
+      if (statusOf(error) === 404) return null;
+      throw new OrchError(unavailable(this.#options.address, `inspect ${task}`, error), error);
     }
   }
 

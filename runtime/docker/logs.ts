@@ -1,13 +1,16 @@
 import { Readable } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
 import type Docker from "dockerode";
+import { lastOf } from "../../io/batches.ts";
 import { pause } from "../../io/waits.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { LineBuffer, MAX_LINE_CHARACTERS } from "../../lib/line-buffer.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { momentMs } from "../../lib/moment.ts";
-import type { LogLine, LogOptions } from "../engine.ts";
+import type { LogLine, LogOptions, LogOrigin } from "../engine.ts";
 import { withTimeout, CALL_MS, statusOf } from "./client.ts";
+import { filesOf, isJsonFile, type JsonEntry, TornLog } from "./json-file.ts";
+import { SLOT_LABEL } from "./spec.ts";
 
 /** With `follow`, the delay before checking whether an ended container has restarted. */
 const FOLLOW_RETRY_MS = 500;
@@ -44,10 +47,38 @@ export interface OutputRequest {
 export interface LogSource {
   /** Returns the output in the engine's format, which `demultiplex` describes. */
   readonly output: (request: OutputRequest) => Promise<OutputChunks>;
+  /** See `TornLog.look`. */
+  readonly torn?: () => ReturnType<TornLog["look"]>;
   /** The engine's date in epoch milliseconds. It may differ from that of this machine. */
   readonly now: () => Promise<Millis>;
   /** The container's last start by the engine's clock, or null if the container is gone. */
   readonly startedAtMs: () => Promise<Millis | null>;
+}
+
+function inspected(container: Docker.Container): Promise<Docker.ContainerInspectInfo> {
+  return withTimeout(CALL_MS, (abortSignal) => container.inspect({ abortSignal }));
+}
+
+export async function originOf(container: Docker.Container): Promise<LogOrigin> {
+  const { Config, HostConfig, LogPath, State } = await inspected(container);
+  const startedAtMs = Date.parse(State.StartedAt);
+  const { "max-size": maxSize, "max-file": maxFile = "1" } = HostConfig.LogConfig?.Config ?? {};
+  const hasFiles = isJsonFile(LogPath) && maxSize !== undefined;
+  return {
+    slot: Config.Labels[SLOT_LABEL] ?? "",
+    container: container.id,
+    startedAtMs: startedAtMs > 0 ? startedAtMs : null,
+    mayBeRotated: hasFiles && filesOf(LogPath).length >= Math.max(2, Number(maxFile)),
+  };
+}
+
+export function tornEntries(container: Docker.Container): NonNullable<LogSource["torn"]> {
+  const log = new TornLog();
+  let path: string | undefined;
+  return async () => {
+    path ??= (await inspected(container)).LogPath;
+    return isJsonFile(path) ? log.look(path) : "whole";
+  };
 }
 
 /** Asks the engine for a container's output. */
@@ -55,9 +86,7 @@ export async function outputOf(
   container: Docker.Container,
   request: OutputRequest,
 ): Promise<OutputChunks> {
-  const { Config, HostConfig } = await withTimeout(CALL_MS, (abortSignal) =>
-    container.inspect({ abortSignal }),
-  );
+  const { Config, HostConfig } = await inspected(container);
   const chunks = await chunksOf(container, request).catch((error: unknown) => {
     if (statusOf(error) !== NOT_IMPLEMENTED) throw error;
     const message = `the engine keeps no output of this task, because its log driver is ${HostConfig.LogConfig?.Type}`;
@@ -93,8 +122,18 @@ function partLength(output: Buffer): number {
   return line.length > MAX_PART_BYTES ? line.length : lineLength;
 }
 
-function frameOf(content: Buffer): Buffer {
+async function* framesOfEntries(entries: AsyncIterable<JsonEntry>): AsyncGenerator<Buffer> {
+  for await (const { log, stream, time } of entries) {
+    // The files leave out the last zeros of a time, but times are compared as text.
+    const [seconds, fraction = ""] = time.slice(0, -1).split(".");
+    const content = Buffer.from(`${seconds}.${fraction.padEnd(9, "0")}Z ${log}`);
+    yield frameOf(content, stream === "stderr" ? STDERR : 0);
+  }
+}
+
+function frameOf(content: Buffer, stream = 0): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
+  header[0] = stream;
   header.writeUInt32BE(content.length, 4);
   return Buffer.concat([header, content]);
 }
@@ -190,7 +229,7 @@ export class LogPlace {
 }
 
 async function* read(
-  { output }: LogSource,
+  source: LogSource,
   {
     follow,
     tail,
@@ -209,7 +248,7 @@ async function* read(
   };
   try {
     let hasBegun = false;
-    for await (const line of demultiplex(await output(request))) {
+    for await (const line of await linesOf(source, request)) {
       hasBegun ||= line.timeMs >= (sinceMs ?? 0);
       if (hasBegun) yield line;
     }
@@ -217,6 +256,50 @@ async function* read(
     signal.removeEventListener("abort", abort);
     stop.abort();
   }
+}
+
+async function linesOf(
+  source: LogSource,
+  request: OutputRequest,
+): Promise<AsyncIterable<StampedLine>> {
+  const torn = (await source.torn?.()) ?? "whole";
+  if (typeof torn !== "string") return despiteTear(source, request, torn);
+  const mayEndEarly = torn === "unreadable" && !request.follow && request.tail === undefined;
+  return mayEndEarly ? toTheEnd(source, request) : demultiplex(await source.output(request));
+}
+
+/** Yields the lines in the files, and then the new lines from the engine. */
+async function* despiteTear(
+  { output }: LogSource,
+  { follow, tail, abortSignal }: OutputRequest,
+  entries: AsyncIterable<JsonEntry>,
+): AsyncGenerator<StampedLine> {
+  // This stream begins before the files are read, so no line falls between the two.
+  const news = follow ? await output({ follow, tail: 0, abortSignal }) : [];
+  let last = "";
+  for await (const line of lastOf(demultiplex(framesOfEntries(entries)), tail ?? null)) {
+    if (abortSignal.aborted) return;
+    last = line.stamp;
+    yield line;
+  }
+  for await (const line of demultiplex(news))
+    if (line.stamp > last || line.stamp === "") yield line;
+}
+
+/** Yields the engine's lines, and throws OrchError if they end before its last line. */
+async function* toTheEnd(
+  { output }: LogSource,
+  request: OutputRequest,
+): AsyncGenerator<StampedLine> {
+  const [last] = await Array.fromAsync(demultiplex(await output({ ...request, tail: 1 })));
+  let isReached = last === undefined;
+  for await (const line of demultiplex(await output(request))) {
+    isReached ||= line.stamp >= (last?.stamp ?? "");
+    yield line;
+  }
+  if (isReached || request.abortSignal.aborted) return;
+  const message = "the engine stops at a damaged entry of its log, which a full disk can leave";
+  throw new OrchError(fault("conflict", message, "--tail shows the lines after that entry."));
 }
 
 /** Assembles the lines of one of a container's two streams. */

@@ -4,7 +4,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { momentMs } from "../../lib/moment.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { Owner } from "../owner.ts";
-import type { Driver, LogLine, LogOptions, TaskUsage } from "../engine.ts";
+import type { Driver, LogLine, LogOptions, LogOrigin, TaskUsage } from "../engine.ts";
 import type { MemoryMachine } from "./engine.ts";
 import { instantly, MemoryEngine } from "./engine.ts";
 
@@ -46,6 +46,18 @@ export class MemoryDriver extends MemoryEngine implements Driver {
       if (!options.follow) return;
       await pause(FOLLOW_MS, options.signal);
     }
+  }
+
+  logOrigin(task: TaskId): Promise<LogOrigin | null> {
+    const found = this.#machine.containers.get(task);
+    if (found === undefined) return Promise.resolve(null);
+    const { spec, status } = found;
+    return Promise.resolve({
+      slot: spec.slot,
+      container: "memory",
+      startedAtMs: status.startedAtMs,
+      mayBeRotated: false,
+    });
   }
 
   open(): AsyncIterable<ChannelOutput> {

@@ -17,6 +17,7 @@ import type {
   ListOutcome,
   LogLine,
   LogOptions,
+  LogOrigin,
   StepOutcome,
   TaskUsage,
 } from "../engine.ts";
@@ -166,6 +167,19 @@ export class ProcessDriver implements Driver {
     yield* task.logs.read(options, () => {
       if (this.#closed || this.#tasks.get(id) !== task) return "gone";
       return task.status.state === "running" ? "running" : "ended";
+    });
+  }
+
+  logOrigin(id: TaskId): Promise<LogOrigin | null> {
+    const task = this.#tasks.get(id);
+    if (task === undefined || task.spec === null) return Promise.resolve(null);
+    const { slot } = task.spec;
+    const { startedAtMs } = task.status;
+    return Promise.resolve({
+      slot,
+      container: "process",
+      startedAtMs,
+      mayBeRotated: task.logs.mayBeRotated,
     });
   }
 

@@ -1,6 +1,18 @@
+import { existsSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
-import { copyFile, open, rename, rm, stat, truncate } from "node:fs/promises";
+import {
+  appendFile,
+  copyFile,
+  open,
+  rename,
+  rm,
+  stat,
+  truncate,
+  writeFile,
+} from "node:fs/promises";
 import { join } from "node:path";
+import { lastOf } from "../../io/batches.ts";
+import { readFileText } from "../../io/files.ts";
 import { pause } from "../../io/waits.ts";
 import { MAX_LINE_CHARACTERS } from "../../lib/line-buffer.ts";
 import { momentMs } from "../../lib/moment.ts";
@@ -28,6 +40,12 @@ const CHUNK_BYTES = 64 * 1024;
 const MARKS = 1_000;
 const LINE_END = 10;
 
+/** The length of a file at a change that `maintain` saw. */
+interface Mark {
+  readonly offset: number;
+  readonly timeMs: number;
+}
+
 /** The position of a reader in one stream. */
 interface Position {
   /**
@@ -52,6 +70,10 @@ export class TaskLogs {
       new StreamLog(folder, "stdout", bound),
       new StreamLog(folder, "stderr", bound),
     ];
+  }
+
+  get mayBeRotated(): boolean {
+    return this.#streams.some((stream) => stream.hasAllFiles);
   }
 
   /**
@@ -79,7 +101,7 @@ export class TaskLogs {
       const final = !options.follow || state() !== "running";
       const sources = places.map(({ stream, at }) => stream.lines(at, final));
       const lines = sinceOnly(merge(sources), sinceMs);
-      yield* tail === null ? lines : await last(lines, tail);
+      yield* lastOf(lines, tail);
       // Both limits apply only to the lines that existed at the beginning.
       tail = null;
       sinceMs = null;
@@ -93,8 +115,8 @@ class StreamLog {
   readonly #name: "stdout" | "stderr";
   readonly #path: string;
   readonly #bound: LogBound;
-  /** The length of the file at each change that `maintain` saw, oldest first. */
-  #marks: { readonly offset: number; readonly timeMs: number }[] = [];
+  /** Oldest first. Each file has its marks beside it, so that they outlive this process. */
+  #marks: Mark[];
   #rotations = 0;
   /** Settles when the current rotation has ended. Null if no rotation is in progress. */
   #rotating: Promise<void> | null = null;
@@ -103,6 +125,11 @@ class StreamLog {
     this.#name = name;
     this.#path = join(folder, name);
     this.#bound = bound;
+    this.#marks = readMarks(this.#path);
+  }
+
+  get hasAllFiles(): boolean {
+    return existsSync(this.#aged(this.#bound.files - 1));
   }
 
   /** The position before the oldest line that still exists. */
@@ -113,9 +140,8 @@ class StreamLog {
   async maintain(): Promise<void> {
     const { size, mtimeMs } = await stat(this.#path);
     const marked = this.#marks.at(-1)?.offset ?? 0;
-    if (size < marked) this.#marks = [];
-    if (size > marked) this.#marks.push({ offset: size, timeMs: Math.floor(mtimeMs) });
-    if (this.#marks.length > MARKS) this.#marks = this.#marks.filter((_, index) => index % 2 === 1);
+    if (size !== marked)
+      await this.#mark({ offset: size, timeMs: Math.floor(mtimeMs) }, size < marked);
     if (size <= this.#bound.maxBytes) return;
     this.#rotating = this.#rotate();
     try {
@@ -125,16 +151,35 @@ class StreamLog {
     }
   }
 
+  async #mark(mark: Mark, wasEmptied: boolean): Promise<void> {
+    const marks = [...(wasEmptied ? [] : this.#marks), mark];
+    const isThinned = marks.length > MARKS;
+    this.#marks = isThinned ? marks.filter((_, index) => index % 2 === 0) : marks;
+    const isAnew = isThinned || this.#marks.length === 1;
+    const text = (isAnew ? this.#marks : [mark])
+      .map((each) => `${each.offset} ${each.timeMs}\n`)
+      .join("");
+    // On a full disk, the file must still be rotated.
+    await (isAnew ? writeFile : appendFile)(marksPath(this.#path), text).catch(() => undefined);
+  }
+
   async #rotate(): Promise<void> {
     for (let age = this.#bound.files - 1; age > 1; age--) {
       await rename(this.#aged(age - 1), this.#aged(age)).catch(() => undefined);
+      await this.#ageMarks(age);
     }
     // Delete the old copy instead of overwriting it, because a reader may still have it open.
     await rm(this.#aged(1), { force: true });
     await copyFile(this.#path, this.#aged(1));
     await truncate(this.#path, 0);
+    await this.#ageMarks(1);
     this.#rotations += 1;
     this.#marks = [];
+  }
+
+  async #ageMarks(age: number): Promise<void> {
+    const to = marksPath(this.#aged(age));
+    await rename(marksPath(this.#aged(age - 1)), to).catch(() => rm(to, { force: true }));
   }
 
   /**
@@ -157,7 +202,7 @@ class StreamLog {
         if (!isUnchanged()) continue;
         const isValid = age > 0 ? (): boolean => true : isUnchanged;
         if (handle !== null)
-          yield* this.#linesOf(handle, at, { final: final || age > 0, marked: age === 0, isValid });
+          yield* this.#linesOf(handle, at, { final: final || age > 0, age, isValid });
       } finally {
         await handle?.close();
       }
@@ -173,15 +218,15 @@ class StreamLog {
     at: Position,
     how: {
       readonly final: boolean;
-      readonly marked: boolean;
+      readonly age: number;
       /** Whether the file still has the content that it had when it was opened. */
       readonly isValid: () => boolean;
     },
   ): AsyncGenerator<LogLine, void, undefined> {
     const { size, mtimeMs } = await handle.stat();
     // If the file is shorter than before, an operator has emptied it. Then start at its beginning.
-    if (size < at.offset && how.marked && how.isValid()) at.offset = 0;
-    const marks = how.marked ? this.#marks : [];
+    if (size < at.offset && how.age === 0 && how.isValid()) at.offset = 0;
+    const marks = how.age === 0 ? this.#marks : readMarks(this.#aged(how.age));
     let mark = 0;
     let pieces: Buffer[] = [];
     let length = 0;
@@ -223,6 +268,19 @@ class StreamLog {
   }
 }
 
+function marksPath(path: string): string {
+  return `${path}.times`;
+}
+
+/** Leaves out a line that a crash has cut short. */
+function readMarks(path: string): Mark[] {
+  const lines = (readFileText(marksPath(path)) ?? "").matchAll(/^(\d+) (\d{13})$/gm);
+  return Array.from(lines, ([, offset, timeMs]) => ({
+    offset: Number(offset),
+    timeMs: Number(timeMs),
+  }));
+}
+
 /** Merges several sources of lines by time. Each source must be in order. */
 async function* merge(
   sources: readonly AsyncGenerator<LogLine>[],
@@ -258,13 +316,4 @@ async function* sinceOnly(
     hasBegun ||= line.timeMs >= (sinceMs ?? 0);
     if (hasBegun) yield line;
   }
-}
-
-async function last(lines: AsyncGenerator<LogLine>, count: number): Promise<LogLine[]> {
-  const kept: LogLine[] = [];
-  for await (const line of lines) {
-    kept.push(line);
-    if (kept.length > count) kept.shift();
-  }
-  return kept;
 }

@@ -189,6 +189,8 @@ export const jobSchema = z.object({
   foundPaths: foundPathsSchema,
   /** The last builds of each service, the oldest first. */
   builds: since(3, z.array(buildRecordSchema).optional()),
+  /** Tasks from before this log index belong to an earlier job with the same name. */
+  createdIndex: since(3, countSchema.optional()),
 });
 
 /**

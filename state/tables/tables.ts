@@ -258,7 +258,9 @@ export class Tables {
     this.#mayHaveUnused ||= job.rollouts !== undefined || job.spec.services.some(hasFiles);
     const old = this.jobs.rows.get(job.name);
     this.#mayHaveUnused ||= this.serviceRecords.hasFiles(old);
-    this.jobs.put(job);
+    const isMarked = old === undefined && this.cluster.featureLevel >= 3;
+    const createdIndex = isMarked ? change.index : old?.createdIndex;
+    this.jobs.put(createdIndex === job.createdIndex ? job : { ...job, createdIndex });
     if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, old?.spec, job.spec);
     const swarm = this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";

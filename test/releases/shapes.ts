@@ -56,6 +56,8 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/backups/requests.ts": ["BACKUP_TASK", "BACKUP_CREDENTIALS", "BACKUP_PROBE"],
   "node/features/notify/courier.ts": ["RECEIVER_TEST"],
   "node/host/programs/node-programs.ts": ["PROGRAM"],
+  "node/features/output/output.ts": ["OUTPUT_EXTENT", "OUTPUT_SEARCH"],
+  "node/features/output/removals.ts": ["OUTPUT_CHECK"],
   "node/features/streams/task-ports.ts": ["PROBE"],
   "node/features/usage/history.ts": ["USAGE"],
   "node/host/upgrade/upgrader.ts": ["UPGRADE"],

@@ -156,6 +156,15 @@ test("logs are merged and searchable, and markup stays text", async () => {
   await textOf(".output bdi").toBe("slot shop.web.3");
   await page.getByRole("searchbox").fill("(<img[");
   await textOf(".toolbar").toContain("0 of 6 lines");
+  await page.getByLabel("With the text").fill("slot shop.web.2");
+  await page.getByRole("button", { name: "Look up in all versions" }).click();
+  await textOf(".notice").toContain("The record begins at");
+  await page.getByRole("searchbox").fill("");
+  await textOf(".output bdi").toBe("slot shop.web.2");
+  await open("logs/shop?since=2020-01-01T00:00:00Z&until=2020-01-02T00:00:00Z", "Logs of shop");
+  await textOf(".toolbar").toMatch(/\D0 lines/);
+  await open("logs/shop?since=2020-01-01T00:00:00Z&until=2200-01-01T00:00:00Z", "Logs of shop");
+  await textOf(".toolbar").toContain("6 lines");
 
   expect(await cluster.node(1).orch("node", "label", "n1", "note=<b>x</b>")).toMatchObject({
     code: 0,

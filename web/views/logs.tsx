@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { href } from "../address.ts";
+import { logsHref, type LogSearch } from "../address.ts";
 import { clock, number } from "../format.ts";
 import { useLive } from "../live.ts";
 import type { Line } from "../log-buffer.ts";
@@ -14,6 +14,7 @@ const NEAR_END_PX = 24;
 
 export function Logs({ targets }: ViewOf<"logs">): VNode {
   const target = useLive(({ subject }) => ("name" in subject ? subject.name : null));
+  const range = useLive(({ subject }): LogSearch => (subject.kind === "logs" ? subject : {}));
   if (target === null)
     return (
       <>
@@ -25,7 +26,7 @@ export function Logs({ targets }: ViewOf<"logs">): VNode {
         </p>
         <p class="chips">
           {targets.map((name) => (
-            <a key={name} class="tag" href={href("logs", name)}>
+            <a key={name} class="tag" href={logsHref(name, range)}>
               {name}
             </a>
           ))}
@@ -43,7 +44,7 @@ export function Logs({ targets }: ViewOf<"logs">): VNode {
             <a
               key={name}
               class="tag"
-              href={href("logs", name)}
+              href={logsHref(name, range)}
               aria-current={name === target ? "page" : undefined}
             >
               {name}
@@ -51,9 +52,77 @@ export function Logs({ targets }: ViewOf<"logs">): VNode {
           ))}
         </nav>
       </div>
+      <RangeForm key={logsHref(target, range)} target={target} range={range} />
       <Output />
     </>
   );
+}
+
+/** Searches on the nodes, also in the output of tasks that have ended. */
+function RangeForm({
+  target,
+  range,
+}: {
+  readonly target: string;
+  readonly range: LogSearch;
+}): VNode {
+  const submit = (event: { preventDefault(): void; currentTarget: HTMLFormElement }): void => {
+    event.preventDefault();
+    const form = new FormData(event.currentTarget);
+    const [since = "", until = "", grep = ""] = ["since", "until", "grep"].map((name) => {
+      const value = form.get(name);
+      return typeof value === "string" ? value : "";
+    });
+    location.hash = logsHref(target, {
+      ...(Date.parse(since) >= 0 && { sinceMs: Date.parse(since) }),
+      ...(Date.parse(until) >= 0 && { untilMs: Date.parse(until) }),
+      grep,
+    });
+  };
+  return (
+    <form class="range" onSubmit={submit}>
+      <label>
+        From{" "}
+        <input
+          type="datetime-local"
+          name="since"
+          step={1}
+          defaultValue={localTime(range.sinceMs)}
+        />
+      </label>
+      <label>
+        To{" "}
+        <input
+          type="datetime-local"
+          name="until"
+          step={1}
+          defaultValue={localTime(range.untilMs)}
+        />
+      </label>
+      <label>
+        With the text{" "}
+        <input type="text" name="grep" maxLength={1_000} defaultValue={range.grep ?? ""} />
+      </label>
+      <button type="submit">Look up in all versions</button>
+      {logsHref(target, range) !== logsHref(target) && (
+        <a href={logsHref(target)}>Back to the current tasks</a>
+      )}
+    </form>
+  );
+}
+
+/** Writes a time as an input of the type `datetime-local` takes it. */
+function localTime(timeMs: number | undefined): string {
+  if (timeMs === undefined) return "";
+  const offsetMs = new Date(timeMs).getTimezoneOffset() * 60_000;
+  return new Date(timeMs - offsetMs).toISOString().slice(0, 19);
+}
+
+/** The date of a line, with a space after it. Empty for today. */
+function dayOf(time: string): string {
+  const timeMs = Date.parse(time);
+  const day = Number.isNaN(timeMs) ? "" : localTime(timeMs).slice(0, 10);
+  return localTime(Date.now()).startsWith(day) ? "" : `${day} `;
 }
 
 export function Output(): VNode {
@@ -153,7 +222,7 @@ function Row({ line, search }: { readonly line: Line; readonly search: string })
     const parts = search === "" ? [text] : text.split(patternOf(search));
     return (
       <div class={stream}>
-        <time dateTime={time}>{clock(time)}</time>{" "}
+        <time dateTime={time}>{dayOf(time) + clock(time)}</time>{" "}
         <span class={`slot colour-${colour}`}>{slot.slice(slot.indexOf(".") + 1)}</span>{" "}
         <bdi>{parts.map((part, at) => (at % 2 === 0 ? part : <mark key={at}>{part}</mark>))}</bdi>
       </div>

@@ -1,19 +1,35 @@
 import type { TaskView } from "../../../contract/tasks.ts";
+import { inBatches } from "../../../io/batches.ts";
+import { mergeByTime } from "../../../io/merge.ts";
+import { faultOf } from "../../../lib/errors.ts";
+import { type Moment, momentMs } from "../../../lib/moment.ts";
+import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
-import { parseSince, type Since } from "../../duration.ts";
+import { parseFlagMoment } from "../../duration.ts";
 import { usageError } from "../../errors.ts";
-import { followLogs } from "../../logs/follow.ts";
-import { type Missing, orMissing, type Selection, taskLines } from "../../logs/lines.ts";
+import { followLogs, Progress } from "../../logs/follow.ts";
+import {
+  type Missing,
+  missingText,
+  orFailure,
+  type Selection,
+  taskReader,
+} from "../../logs/lines.ts";
+import { OutputSearch, type Remark } from "../../logs/search.ts";
 import { tasksOf } from "../../logs/tasks.ts";
-import { mergeByTime, ResumePoint } from "../../output/log-merge.ts";
 import { LogPrinter } from "../../output/log-printer.ts";
 import { note, paint } from "../../output/output.ts";
 import { findTarget } from "../../target.ts";
+
+const MAX_GREP = 1_000;
+const NEVER = new AbortController().signal;
 
 export interface LogFlags {
   readonly follow?: boolean;
   readonly tail?: string;
   readonly since?: string;
+  readonly until?: string;
+  readonly grep?: string;
   readonly timestamps?: boolean;
 }
 
@@ -21,28 +37,80 @@ export interface LogFlags {
 export async function logs(context: CommandContext, text: string, flags: LogFlags): Promise<void> {
   const { client } = context;
   const selection = readFlags(flags);
+  const progress = new Progress();
+  const printer = new LogPrinter({ ...context, timestamps: flags.timestamps ?? false });
+  const isSearch = (selection.since ?? selection.until ?? selection.grep) !== null;
   const target = await findTarget(client, text);
-  const tasks = await tasksOf(client, target);
-  const printer = new LogPrinter({ ...context, timestamps: flags.timestamps ?? false }, tasks);
-  if (selection.follow)
-    return followLogs(client, target, tasks, selection, {
-      begun: new Map(),
-      take: (lines) => printer.printAll(lines),
-      onMissing: noteMissing,
-      until: null,
-    });
-  const { signal } = new AbortController();
-  const single = tasks.length === 1;
-  const missing: Missing[] = [];
+  const current = await tasksOf(client, target, isSearch && !selection.follow).catch(
+    async (error: unknown) => {
+      // The nodes may still have the output of what the cluster has forgotten.
+      if (faultOf(error).code !== "not-found") throw error;
+      const search = await OutputSearch.begin(client, text, selection).catch(() => null);
+      if (search === null || search.isEmpty) {
+        for (const each of search?.remarks() ?? []) if (each.isGap) note(each.text);
+        throw error;
+      }
+      await printSearch(search, printer, null);
+      return null;
+    },
+  );
+  if (current === null) return;
+  printer.makeRoomFor(current.tasks.map(({ slot }) => slot));
+  const search = isSearch ? await OutputSearch.begin(client, text, selection) : null;
+  if (search !== null) await printSearch(search, printer, selection.follow ? progress : null);
+  if (selection.follow) {
+    // The search has shown the tail.
+    const tail = search === null || selection.tail === 0 ? selection.tail : null;
+    return followLogs(
+      client,
+      target,
+      current,
+      { ...selection, tail },
+      {
+        progress,
+        take: (lines) => printer.printAll(lines),
+        onMissing: (missing) => remark({ text: missingText(missing), isGap: true }),
+        until: null,
+      },
+    );
+  }
+  if (search !== null) return;
+  const { tasks } = isSearch ? await tasksOf(client, target) : current;
+  await printTasks(client, tasks, selection, printer);
+  if (isSearch)
+    note(
+      "Below feature level 3, --since reads only the current tasks. `orch ps -a` lists the others.",
+    );
+}
+
+async function printSearch(
+  search: OutputSearch,
+  printer: LogPrinter,
+  progress: Progress | null,
+): Promise<void> {
+  printer.makeRoomFor(search.slots);
+  await printer.printAll(search.lines(NEVER, progress));
+  // Remarks come at the end, because the output can be many pages long.
+  for (const each of search.remarks()) remark(each);
+}
+
+async function printTasks(
+  client: Client,
+  tasks: readonly TaskView[],
+  selection: Selection,
+  printer: LogPrinter,
+): Promise<void> {
+  const missing: (Missing & { readonly task: TaskView })[] = [];
   const streams = tasks.map((task) => {
-    const stream = taskLines(client, task, selection, new ResumePoint(), signal);
-    return single ? stream : orMissing(stream, task, (reason) => missing.push(reason));
+    const lines = taskReader(client, task, selection).lines(NEVER);
+    return inBatches(
+      tasks.length === 1 ? lines : orFailure(lines, (why) => missing.push({ task, why })),
+    );
   });
   await printer.printAll(mergeByTime(streams));
-  // Report missing output at the end, because the output can be many pages long.
   for (const reason of missing) {
     const { id, slot } = reason.task;
-    if (!wasReplaced(reason.task, tasks)) noteMissing(reason);
+    if (!wasReplaced(reason.task, tasks)) remark({ text: missingText(reason), isGap: true });
     else note(`The output of ${slot} (task ${id}) was lost with its node.`);
   }
 }
@@ -53,24 +121,45 @@ function wasReplaced({ id, slot, state }: TaskView, tasks: readonly TaskView[]):
   return isLost && tasks.some((other) => other.slot === slot && other.id !== id);
 }
 
-function noteMissing({ task, why }: Missing): void {
-  note(paint("red", "Error:"), ` The output of ${task.slot} (task ${task.id}) is missing: ${why}`);
+function remark({ text, isGap }: Remark): void {
+  if (!isGap) return note(text);
+  note(paint("red", "Error:"), ` ${text}`);
   process.exitCode = 1;
 }
 
-function readFlags(flags: LogFlags): Selection {
-  if (flags.tail !== undefined && !/^\d{1,6}$/.test(flags.tail)) {
-    throw usageError(`Invalid --tail "${flags.tail}"`, "Give a number of lines, such as 100.");
-  }
-  return { follow: flags.follow ?? false, tail: flags.tail ?? null, since: readSince(flags.since) };
+function readFlags({ follow = false, tail, grep, ...flags }: LogFlags): Selection {
+  if (tail !== undefined && !/^\d{1,6}$/.test(tail))
+    throw usageError(`Invalid --tail "${tail}"`, "Give a number of lines, such as 100.");
+  if (grep !== undefined && (grep === "" || grep.length > MAX_GREP || grep.includes("\n")))
+    throw usageError("Invalid --grep", `Give one line of text, with 1 to ${MAX_GREP} characters.`);
+  const [since, until] = [readTime("since", flags.since), readTime("until", flags.until)];
+  if (follow && until !== null)
+    throw usageError("--until does not go with --follow", "Leave out one of them.");
+  const nowMs = Date.now();
+  if (
+    since !== null &&
+    until?.kind === since.kind &&
+    momentMs(until, nowMs) <= momentMs(since, nowMs)
+  )
+    throw usageError(
+      "--until is not after --since",
+      "For the hour before last, use --since 2h --until 1h.",
+    );
+  return {
+    follow,
+    tail: tail === undefined ? null : Number(tail),
+    since,
+    until,
+    grep: grep ?? null,
+  };
 }
 
-function readSince(text: string | undefined): Since | null {
+function readTime(flag: string, text: string | undefined): Moment | null {
   if (text === undefined) return null;
-  const since = parseSince(text);
-  if (since !== null) return since;
+  const moment = parseFlagMoment(text);
+  if (moment !== null) return moment;
   throw usageError(
-    `Invalid --since "${text}"`,
+    `Invalid --${flag} "${text}"`,
     "Give a duration (10m) or a time (2026-01-31T12:00:00Z).",
   );
 }

@@ -1,11 +1,11 @@
 import type { TaskView } from "../../../contract/tasks.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
+import { ResumePoint } from "../../../runtime/output/resume-point.ts";
 import { isOver } from "../../boundary.ts";
 import { Channel } from "../../client/channel.ts";
 import type { Client } from "../../client/client.ts";
 import { connectTerminal } from "./exec.ts";
-import { taskLines } from "../../logs/lines.ts";
-import { ResumePoint } from "../../output/log-merge.ts";
+import { taskReader } from "../../logs/lines.ts";
 import { note } from "../../output/output.ts";
 import { drained } from "../../streams.ts";
 import type { OneOffTask, Output } from "../../wait/one-off.ts";
@@ -85,8 +85,8 @@ function logsOf(client: Client, task: TaskView): Output {
   const over = new AbortController();
   const resume = new ResumePoint();
   const print = async (follow: boolean, signal: AbortSignal): Promise<void> => {
-    const selection = { follow, tail: null, since: null };
-    for await (const { stream, text } of taskLines(client, task, selection, resume, signal))
+    const selection = { follow, tail: null, since: null, until: null, grep: null };
+    for await (const { stream, text } of taskReader(client, task, selection, resume).lines(signal))
       if (!process[stream].write(`${text}\n`)) await drained(process[stream]);
   };
   return {

@@ -266,6 +266,8 @@ const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   muteReceivers: { forMs: 1_000 },
   testReceiver: {},
   deleteReceiver: undefined,
+  listOutput: undefined,
+  searchOutput: undefined,
 };
 /** test/system/backups.test.ts and the drill `offsite` call these. */
 const NEED_A_REPOSITORY = new Set([
@@ -291,7 +293,10 @@ test("every answer of feature level 3 matches its schema in the document", async
       ROUTES.find((each) => each.id === id),
       "it is a route",
     );
-    const path = route.path.replace("volumes/{name}", "volumes/j_files").replace(/{\w+}/, "t");
+    const path = route.path
+      .replace("volumes/{name}", "volumes/j_files")
+      .replace(/^.v1.output.*/, (whole) => `${whole.replace("{id}", "a")}?job=j`)
+      .replace(/{\w+}/, "t");
     await expectDeclared(route, {
       path: id === "planRecovery" ? `${path}?from=b&generation=in-place` : path,
       body,
@@ -322,7 +327,7 @@ function declared(answer: Answer, reply: Reply): unknown {
 }
 
 function said(answer: Answer, reply: Reply): unknown {
-  return answer.kind === "lines" ? reply.text.trimEnd().split("\n").map(jsonOf) : reply.body;
+  return answer.kind === "lines" ? reply.text.split("\n").slice(0, -1).map(jsonOf) : reply.body;
 }
 
 test("an answer names its log index and the manager", async () => {

@@ -11,6 +11,7 @@ import { JOB_HANDLERS } from "./jobs.ts";
 import { LOCAL_HANDLERS } from "./local.ts";
 import { MAINTENANCE_HANDLERS } from "./maintenance.ts";
 import { NODE_HANDLERS } from "./nodes.ts";
+import { OUTPUT_HANDLERS } from "./output.ts";
 import { OVERLAY_HANDLERS } from "./overlay.ts";
 import { RECEIVER_HANDLERS } from "./receivers.ts";
 import { REGISTRY_HANDLERS } from "./registries.ts";
@@ -34,6 +35,7 @@ export const ROUTES: readonly Route[] = [
   ...JOB_HANDLERS,
   ...HISTORY_HANDLERS,
   ...TASK_HANDLERS,
+  ...OUTPUT_HANDLERS,
   ...CHANNEL_HANDLERS,
   ...ONE_OFF_HANDLERS,
   ...VOLUME_HANDLERS,

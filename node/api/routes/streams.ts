@@ -66,14 +66,24 @@ export function logStream(
   waitMs: number,
   headers: Readonly<Record<string, string>>,
 ): HttpStream {
+  return outputStream(lines, lineText, follow ? null : waitMs, headers);
+}
+
+/** Like `logStream`, for any items. If `waitMs` is null, the first one may take any time. */
+export function outputStream<Item>(
+  items: (signal: AbortSignal) => AsyncIterable<Item>,
+  textOf: (item: Item) => string,
+  waitMs: number | null,
+  headers: Readonly<Record<string, string>>,
+): HttpStream {
   return {
     kind: "stream",
     contentType: "application/x-ndjson; charset=utf-8",
     headers,
     opening: "",
     keepalive: null,
-    first: follow ? { waitMs: FOLLOW_WAIT_MS, strict: false } : { waitMs, strict: true },
-    pieces: (signal) => joinedTexts(lines(signal), lineText),
+    first: waitMs === null ? { waitMs: FOLLOW_WAIT_MS, strict: false } : { waitMs, strict: true },
+    pieces: (signal) => joinedTexts(items(signal), textOf),
     broken: (error) => `${JSON.stringify({ fault: faultOf(error) })}\n`,
   };
 }

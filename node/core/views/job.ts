@@ -110,6 +110,7 @@ export function jobView(state: ClusterState, job: Job, timeMs: Millis = state.ti
     ...(oneOff && { oneOff }),
     ...deploymentField(state, job),
     createdAt: dateOf(job.createdAtMs, state),
+    ...(job.createdIndex !== undefined && { createdIndex: job.createdIndex }),
     updatedAt: dateOf(job.updatedAtMs, state),
   };
 }

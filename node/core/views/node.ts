@@ -57,6 +57,7 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
     engineLostAt: dateOrNull(node.engineLostAtMs, state),
     overlay: nodeOverlayView(state, node),
     joinedAt: dateOf(node.joinedAtMs, state),
+    ...(node.liveness === "down" && { downSince: dateOf(node.livenessAtMs, state) }),
   };
 }
 

@@ -12,6 +12,7 @@ import type { TaskId } from "../../../state/ids.ts";
 import type { WatchdogClient } from "../../../runtime/lease-watchdog/client.ts";
 import type { Drainable } from "../../../runtime/worker/drain.ts";
 import type { Folders } from "../artifacts/folders.ts";
+import type { OutputSaver } from "../output/saver.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 
 export interface EngineStepsParts {
@@ -30,6 +31,7 @@ export interface EngineStepsParts {
   /** False while tasks may run that `containers` leaves out. */
   readonly knowsTasks: () => boolean;
   readonly drainable: (task: TaskId) => Drainable | null;
+  readonly saver: () => Pick<OutputSaver, "beforeRemoval"> | undefined;
   /** Whether this process is ending. */
   readonly isStopped: () => boolean;
 }
@@ -38,6 +40,7 @@ export interface EngineStepsParts {
  * Passes the worker's steps to the engines. Before a container is created or started, its configs,
  * secrets and folders must be on the machine, and the overlay must know it. Before a leased task
  * starts, the lease watchdog must know it. Before a planned stop, open requests may end.
+ * Before a container is removed, its output is saved.
  */
 export class EngineSteps {
   readonly #parts: EngineStepsParts;
@@ -54,6 +57,16 @@ export class EngineSteps {
   }
 
   perform(step: EngineStep, pulling: PullContext, done: (outcome: StepOutcome) => void): void {
+    const saver = this.#parts.saver();
+    if (step.kind !== "remove" || step.isLeftover || saver === undefined)
+      return this.#perform(step, pulling, done);
+    void saver.beforeRemoval(step.task).then((fault) => {
+      if (fault !== null) return done({ kind: "failed", fault });
+      return this.#parts.isStopped() || this.#perform(step, pulling, done);
+    });
+  }
+
+  #perform(step: EngineStep, pulling: PullContext, done: (outcome: StepOutcome) => void): void {
     const { engines, watchdog, overlay, relay } = this.#parts;
     const draining = step.kind === "stop" ? this.#drain(step.task, step.graceMs) : null;
     if (draining !== null) {

@@ -204,6 +204,20 @@ export const SETTINGS = [
     fallback: () => "auto",
   },
   {
+    flag: "log-max-age",
+    value: "TIME",
+    many: false,
+    help: "keep the output of ended tasks for this long (default: 7d)",
+    fallback: () => "7d",
+  },
+  {
+    flag: "log-max-size",
+    value: "SIZE",
+    many: false,
+    help: "disk space for the compressed output of ended tasks; 0: keep none (default: auto, which is 1g or a twentieth of a small disk)",
+    fallback: () => "auto",
+  },
+  {
     flag: "ephemeral",
     value: null,
     many: false,

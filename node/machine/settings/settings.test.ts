@@ -52,6 +52,8 @@ describe("without any settings", () => {
       reserveMemoryMib: 256,
       minFreeDiskMib: null,
       imageBudgetMib: null,
+      logMaxAgeMs: 604_800_000,
+      logMaxSizeMib: null,
       ephemeral: false,
       explicit: { name: ["n1"] },
       corrections: [],

@@ -53,6 +53,9 @@ export interface NodeSettings {
   readonly minFreeDiskMib: number | null;
   /** Null means that the budget depends on the size of the disk. */
   readonly imageBudgetMib: number | null;
+  readonly logMaxAgeMs: number;
+  /** Null means that the budget depends on the size of the disk. */
+  readonly logMaxSizeMib: number | null;
   readonly ephemeral: boolean;
   /**
    * The settings that were given and not left to the defaults. They are stored for the next
@@ -187,6 +190,8 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit" | "corrections"> {
     devices: readDeviceSettings(one("gpus"), all("generic-resource")),
     minFreeDiskMib: diskSize("min-free-disk", one("min-free-disk")),
     imageBudgetMib: diskSize("image-budget", one("image-budget")),
+    logMaxAgeMs: logMaxAge(one("log-max-age")),
+    logMaxSizeMib: diskSize("log-max-size", one("log-max-size")),
     ephemeral: isOn("ephemeral", one("ephemeral")),
   };
 }
@@ -260,6 +265,12 @@ function replaceAfter(word: string): number {
   const hint =
     "Use a duration such as 30s. With less than 5s, a restart would cost a node its vote.";
   throw usage("replace-after", `"${word}" is not a duration of at least 5s`, hint);
+}
+
+function logMaxAge(word: string): number {
+  const durationMs = parseDurationMs(word);
+  if (durationMs !== null) return durationMs;
+  throw usage("log-max-age", `"${word}" is not a duration`, "Use a duration such as 12h or 30d.");
 }
 
 function massFailurePercent(word: string): number {

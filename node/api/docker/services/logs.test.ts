@@ -4,9 +4,10 @@ import type { ServiceSpec } from "../../../../state/spec.ts";
 import { serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { dockerRequest } from "../../../../test/fixtures/docker-api.ts";
 import { LIMITS } from "../../../network/libp2p/network-limits.ts";
-import type { TaskLogOptions } from "../../../features/streams/task-logs.ts";
+import type { TaskLogOptions } from "../../../features/output/task-logs.ts";
 import { LogOutlet } from "./log-outlet.ts";
-import { LogReader, StreamBudget } from "./log-reader.ts";
+import { OutputReader } from "../../../../runtime/output/reader.ts";
+import { StreamBudget } from "../../../../runtime/output/stream-budget.ts";
 import { pause } from "../../../../io/waits.ts";
 
 const PATIENT = { timeout: 20_000, interval: 5 };
@@ -114,20 +115,21 @@ test("a client that does not read holds no stream and little memory, and misses 
   const [output, outlet] = [new Output(), new LogOutlet()];
   for (let i = 0; i < 10; i++) output.add(i, `${i}a`, `${i}b`);
   const written: LogLine[] = [];
-  const reader = new LogReader({
-    open: (options, signal) => output.read(options, signal),
+  const reader = new OutputReader({
+    open: (options, signal) => Promise.resolve(output.read(options, signal)),
     options: { follow: true, tail: null, since: null },
-    isLocal: false,
-    patienceMs: 1,
-    budget: new StreamBudget(),
-    write: (line) => {
+    retryMs: 0,
+    sharing: { budget: new StreamBudget(), patienceMs: 1, isLocal: false },
+  });
+  const pass = async (): Promise<null> => {
+    for await (const line of reader.lines(new AbortController().signal)) {
       written.push(line);
       outlet.write(new Uint8Array(100_000));
-    },
-    room: () => outlet.room(),
-    signal: new AbortController().signal,
-  });
-  const done = reader.run().finally(() => outlet.close());
+      await outlet.room();
+    }
+    return null;
+  };
+  const done = pass().finally(() => outlet.close());
   await expect.poll(() => [output.open, written.length], PATIENT).toEqual([0, 3]);
   reader.finish();
   let bytes = 0;

@@ -7,12 +7,14 @@ import { swarmNodeId } from "../../../../state/swarm/ids.ts";
 import { isTerminal } from "../../../../state/tasks/task.ts";
 import { dateOrNull } from "../../../core/views/date.ts";
 import type { Backend } from "../../backend.ts";
-import type { TaskLogOptions } from "../../../features/streams/task-logs.ts";
+import type { TaskLogOptions } from "../../../features/output/task-logs.ts";
 import type { DockerCall, DockerRequest, Endpoint, Question } from "../endpoint.ts";
 import { dockerError, errorAnswer } from "../../../../compose/swarm/errors.ts";
 import { isSet } from "../select.ts";
 import { LogOutlet } from "./log-outlet.ts";
-import { LogReader, POLL_MS, StreamBudget } from "./log-reader.ts";
+import { Follower } from "../../../../runtime/output/follower.ts";
+import { OutputReader, POLL_MS } from "../../../../runtime/output/reader.ts";
+import { StreamBudget } from "../../../../runtime/output/stream-budget.ts";
 import { pause } from "../../../../io/waits.ts";
 import { type Scene, sceneOf } from "./scene.ts";
 import { pickTask, type TaskEntry, tasksOf } from "./task-entries.ts";
@@ -120,9 +122,9 @@ class LogSession {
   readonly #outlet = new LogOutlet();
   readonly #over = new AbortController();
   readonly #signal: AbortSignal;
+  readonly #follower: Follower<LogLine>;
   /** By the ids of the tasks that the state still has. */
-  readonly #readers = new Map<string, LogReader>();
-  readonly #running = new Set<Promise<unknown>>();
+  #sources = new Map<string, Source>();
   readonly #problems = new Set<string>();
 
   constructor(call: DockerCall, options: TaskLogOptions, subject: Subject) {
@@ -130,6 +132,7 @@ class LogSession {
     this.#options = options;
     this.#subject = subject;
     this.#signal = AbortSignal.any([call.signal, this.#over.signal]);
+    this.#follower = new Follower(this.#signal);
   }
 
   async *pieces(question: Question<Subject>): AsyncGenerator<Uint8Array> {
@@ -160,49 +163,56 @@ class LogSession {
       }
     }
     this.#track([]);
-    await Promise.all(this.#running);
+    await this.#follower.whenIdle();
     if (this.#problems.size > 0)
       this.#send("error", `${INCOMPLETE} ${[...this.#problems].join(", ")}`);
   }
 
   #track(sources: readonly Source[]): void {
     const { follow } = this.#options;
-    const known = new Set(sources.map(({ id }) => id));
-    for (const [id, reader] of this.#readers) {
-      if (known.has(id)) continue;
-      reader.finish();
-      this.#readers.delete(id);
+    const before = this.#sources;
+    this.#sources = new Map(sources.map((source) => [source.id, source]));
+    for (const [id, source] of before) {
+      if (this.#sources.has(id)) continue;
+      if (follow && !source.isDown) this.#read(source);
+      this.#follower.forget(id);
     }
     for (const source of sources) {
       const { id, node, state, isDown } = source;
       if (isDown && !follow) this.#problems.add(`node ${swarmNodeId(node)} is not available`);
-      if (!isDown && !this.#readers.has(id)) this.#begin(source);
+      if (!isDown) this.#read(source);
       // A lost task may be reinstated.
-      if (!follow || (isTerminal(state) && state !== "lost")) this.#readers.get(id)?.finish();
+      if (isTerminal(state) && state !== "lost") this.#follower.finish(id);
     }
   }
 
-  #begin(source: Source): void {
+  #read(source: Source): void {
     const { backend } = this.#call;
     const budget = budgets.get(backend) ?? new StreamBudget();
     budgets.set(backend, budget);
-    const isOld = this.#subject.sources.some(({ id }) => id === source.id);
-    const reader = new LogReader({
-      open: (options, signal) => backend.logs({ ...source, message: "" }, options, signal),
-      options: isOld ? this.#options : { ...this.#options, tail: null },
-      isLocal: source.node === backend.local().id,
-      budget,
-      patienceMs: PATIENCE_MS,
-      write: (line) => this.#write(source, line),
-      room: () => this.#outlet.room(),
-      signal: this.#signal,
+    const newReader = (): OutputReader<LogLine> =>
+      new OutputReader({
+        open: (options, signal) =>
+          Promise.resolve(backend.logs({ ...source, message: "" }, options, signal)),
+        options: this.#subject.sources.some(({ id }) => id === source.id)
+          ? this.#options
+          : { ...this.#options, tail: null },
+        retryMs: 0,
+        sharing: { budget, patienceMs: PATIENCE_MS, isLocal: source.node === backend.local().id },
+      });
+    this.#follower.read(source.id, newReader, async (lines) => {
+      try {
+        for await (const line of lines) {
+          this.#write(source, line);
+          const full = this.#outlet.room();
+          if (full !== null) await full;
+        }
+      } catch (error) {
+        const { code, message } = faultOf(error);
+        // Nodes delete the output of old tasks.
+        if (code !== "not-found" && !this.#options.follow) this.#problems.add(message);
+      }
     });
-    this.#readers.set(source.id, reader);
-    const running: Promise<unknown> = reader.run().then((problem) => {
-      if (problem !== null && !this.#options.follow) this.#problems.add(problem);
-      return this.#running.delete(running);
-    });
-    this.#running.add(running);
   }
 
   #write({ details }: Source, { stream, timeMs, text }: LogLine): void {

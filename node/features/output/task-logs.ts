@@ -2,10 +2,10 @@ import { z } from "zod";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Moment } from "../../../lib/moment.ts";
 import type { LogLine } from "../../../runtime/engine.ts";
-import type { Engines } from "../../../runtime/engines.ts";
-import { nodeId, taskId } from "../../../state/ids.ts";
+import { nodeId } from "../../../state/ids.ts";
 import type { TaskView } from "../../../contract/tasks.ts";
 import type { Peers } from "../../network/peers/peers.ts";
+import type { LocalOutput } from "./local-output.ts";
 
 export type LoggedTask = Pick<TaskView, "id" | "node" | "state" | "startedAt" | "message">;
 
@@ -22,28 +22,28 @@ export type TaskLogs = (
   signal: AbortSignal,
 ) => AsyncIterable<LogLine>;
 
+export const momentSchema = z.object({ kind: z.enum(["ago", "at"]), ms: z.number() }).nullable();
+export const logOptionsSchema = z.object({
+  follow: z.boolean(),
+  tail: z.number().nullable(),
+  since: momentSchema,
+}) satisfies z.ZodType<TaskLogOptions>;
+export const logLineSchema = z.object({
+  stream: z.enum(["stdout", "stderr"]),
+  timeMs: z.number(),
+  text: z.string(),
+}) satisfies z.ZodType<LogLine>;
+
 const LOGS = {
-  schema: z.object({
-    kind: z.literal("logs"),
-    task: z.string(),
-    options: z.object({
-      follow: z.boolean(),
-      tail: z.number().nullable(),
-      since: z.object({ kind: z.enum(["ago", "at"]), ms: z.number() }).nullable(),
-    }) satisfies z.ZodType<TaskLogOptions>,
-  }),
-  answer: z.object({
-    stream: z.enum(["stdout", "stderr"]),
-    timeMs: z.number(),
-    text: z.string(),
-  }) satisfies z.ZodType<LogLine>,
+  schema: z.object({ kind: z.literal("logs"), task: z.string(), options: logOptionsSchema }),
+  answer: logLineSchema,
   callers: "members",
   relayed: ({ task }: { task: string }) => `The output of ${task}`,
 } as const;
 
-export function taskLogs(peers: Peers, engines: Pick<Engines, "logs">): TaskLogs {
+export function taskLogs(peers: Peers, here: Pick<LocalOutput, "read">): TaskLogs {
   const read = peers.stream(LOGS, ({ task, options }, { signal }) =>
-    engines.logs(taskId(task), { ...options, signal }),
+    here.read(task, { ...options, signal }),
   );
   return async function* (task, options, signal) {
     if (task.node === null) return;
@@ -53,7 +53,7 @@ export function taskLogs(peers: Peers, engines: Pick<Engines, "logs">): TaskLogs
       throw new OrchError(fault("not-found", message, "", { task: task.id }));
     }
     yield* task.node === peers.self
-      ? engines.logs(taskId(task.id), { ...options, signal })
+      ? here.read(task.id, { ...options, signal })
       : read(nodeId(task.node), { kind: "logs", task: task.id, options }, signal);
   };
 }

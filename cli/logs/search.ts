@@ -1,0 +1,172 @@
+import type { NodeOutputView } from "../../contract/output.ts";
+import { inBatches } from "../../io/batches.ts";
+import { mergeByTime } from "../../io/merge.ts";
+import { fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { someInWords } from "../../lib/words.ts";
+import { ResumePoint } from "../../runtime/output/resume-point.ts";
+import { type Client, pathOf } from "../client/client.ts";
+import { usageError } from "../errors.ts";
+import { findTarget, looksLikeTaskId, type Target } from "../target.ts";
+import type { Progress } from "./follow.ts";
+import {
+  laterSelection,
+  missingText,
+  nodeReader,
+  orFailure,
+  queryOf,
+  type Scope,
+  type Selection,
+  type TaskLine,
+} from "./lines.ts";
+import { jobOf, MAX_STREAMS } from "./tasks.ts";
+
+/** What the user must know to judge the lines. `isGap`: a node or task could not be read. */
+export interface Remark {
+  readonly text: string;
+  readonly isGap: boolean;
+}
+
+/** A search through the output of all tasks that a target has ever had. */
+export class OutputSearch {
+  readonly #client: Client;
+  readonly #scope: Scope;
+  readonly #selection: Selection;
+  readonly #nodes: readonly NodeOutputView[];
+  readonly #beganMs: number;
+  readonly #failures: string[] = [];
+
+  private constructor(
+    client: Client,
+    scope: Scope,
+    selection: Selection,
+    nodes: readonly NodeOutputView[],
+    beganMs: number,
+  ) {
+    this.#client = client;
+    this.#scope = scope;
+    this.#selection = selection;
+    this.#nodes = nodes;
+    this.#beganMs = beganMs;
+  }
+
+  /**
+   * Asks all nodes what they have. Returns null if the cluster is too old to search, unless the
+   * selection cannot do without that. Throws OrchError `not-found` if there is no such target.
+   */
+  static async begin(
+    client: Client,
+    text: string,
+    selection: Selection,
+  ): Promise<OutputSearch | null> {
+    const beganMs = performance.now();
+    const scope = await scopeOf(client, await findTarget(client, text));
+    const { since, until, grep } = laterSelection(selection, performance.now() - beganMs);
+    const nodes = await client
+      .get<readonly NodeOutputView[]>(`/v1/output?${queryOf(scope, { since, until })}`)
+      .catch((error: unknown) => {
+        // The job was found just now, so `not-found` means that the node lacks the route.
+        if (!["too-old", "not-found"].includes(faultOf(error).code)) throw error;
+        if (until === null && grep === null) return null;
+        const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
+        throw new OrchError(fault("too-old", "--until and --grep need feature level 3", hint));
+      });
+    if (nodes === null) return null;
+    const count = nodes.filter(({ slots }) => slots.length > 0).length;
+    if (count > MAX_STREAMS) {
+      const message = `${count} nodes have output of ${text}, but \`orch logs\` can merge at most ${MAX_STREAMS}`;
+      throw usageError(message, "Name a service, a slot or a task.");
+    }
+    return new OutputSearch(client, scope, selection, nodes, beganMs);
+  }
+
+  get slots(): readonly string[] {
+    return this.#nodes.flatMap(({ slots }) => slots);
+  }
+
+  /** Whether the nodes that answer have no output of the target. */
+  get isEmpty(): boolean {
+    return this.#nodes.every(({ slots, beginsAt }) => slots.length === 0 && beginsAt === null);
+  }
+
+  /** Yields the matching lines of all nodes by time. A follower can go on from `progress`. */
+  async *lines(
+    signal: AbortSignal,
+    progress: Progress | null,
+  ): AsyncGenerator<readonly TaskLine[], void> {
+    const selection = laterSelection(this.#selection, performance.now() - this.#beganMs);
+    const sources = this.#nodes
+      .filter(({ slots }) => slots.length > 0)
+      .map(({ node, nodeName }) => {
+        const reader = nodeReader(
+          this.#client,
+          node,
+          { scope: this.#scope, selection },
+          (missing) => this.#failures.push(missingText(missing)),
+        );
+        const fail = (why: string): number =>
+          this.#failures.push(`The output on node ${nodeName} is missing: ${why}`);
+        return inBatches(orFailure(reader.lines(signal), fail));
+      });
+    for await (const lines of mergeByTime(sources)) {
+      for (const line of progress === null ? [] : lines) {
+        const point = progress?.found.get(line.task) ?? new ResumePoint();
+        progress?.found.set(line.task, point);
+        point.accept(line);
+      }
+      yield lines;
+    }
+  }
+
+  /** Says where the record begins, and what is missing. Call it after `lines`. */
+  remarks(): readonly Remark[] {
+    const named = (...statuses: NodeOutputView["status"][]): string[] =>
+      this.#nodes.filter(({ status }) => statuses.includes(status)).map(({ nodeName }) => nodeName);
+    const [beginsAt] = this.#nodes.flatMap((node) => node.beginsAt ?? []).toSorted();
+    const lossy = this.#nodes.filter(({ lostUntil }) => lostUntil !== null);
+    const lostUntil = lossy
+      .flatMap((node) => node.lostUntil ?? [])
+      .toSorted()
+      .at(-1);
+    const notes = [
+      beginsAt === undefined ? "The record is empty." : `The record begins at ${beginsAt}.`,
+      ...about(
+        lossy.map(({ nodeName }) => nodeName),
+        (names) =>
+          `Output from before ${lostUntil} may be missing, because it was rotated away or deleted on ${names}.`,
+      ),
+      ...about(
+        named("down-before"),
+        (names) => `The search leaves out ${names}, which went down before the range begins.`,
+      ),
+    ];
+    const gaps = [
+      ...about(
+        named("silent", "down"),
+        (names) => `There is no answer from ${names}, so any output that is there is missing.`,
+      ),
+      ...this.#failures,
+    ];
+    return [
+      ...notes.map((text) => ({ text, isGap: false })),
+      ...gaps.map((text) => ({ text, isGap: true })),
+    ];
+  }
+}
+
+function about(nodes: readonly string[], sentence: (names: string) => string): string[] {
+  return nodes.length === 0
+    ? []
+    : [sentence(`${nodes.length === 1 ? "node" : "nodes"} ${someInWords(nodes)}`)];
+}
+
+/** A service or task that no longer exists may still have output, so only the job must exist. */
+async function scopeOf(client: Client, target: Target): Promise<Scope> {
+  const job = jobOf(target);
+  if (target.kind === "job-or-task" && looksLikeTaskId(job)) {
+    const isTask = (await client.find(pathOf("tasks", job))) !== null;
+    if (isTask || (await client.find(pathOf("jobs", job))) === null) return { task: job };
+  }
+  await client.get(pathOf("jobs", job));
+  if (target.kind === "job-or-task") return { job };
+  return target.kind === "slot" ? { job, slot: target.slot } : { job, service: target.service };
+}
