@@ -164,7 +164,7 @@ export interface Mark extends Pick<VersionView, "version" | "cause"> {
 /** The plots of one machine, service, task or route. */
 export interface PlotGroup extends Pick<SeriesView, "figures"> {
   readonly title: string;
-  /** Where a click leads. Without a name, the user chooses there. */
+  /** Where a click leads: to the output of tasks, or to the access log of a domain. */
   readonly logs: { readonly kind: "output" | "requests"; readonly name: string | null };
   /** When each step begins. */
   readonly timesMs: readonly number[];

@@ -125,7 +125,9 @@ export function show(subject: Subject): void {
 }
 
 export function choose(parts: Partial<PlotChoice>): void {
-  change({ choice: { ...live.choice, ...parts } });
+  // The plots of another route must not stand under this one's name.
+  const { requests: _, ...others } = live.plots;
+  change({ choice: { ...live.choice, ...parts }, plots: "route" in parts ? others : live.plots });
   show(live.subject);
 }
 

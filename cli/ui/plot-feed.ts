@@ -124,10 +124,7 @@ export class PlotFeed {
       const served = new Set((route ? [route] : routes).map(({ job }) => job));
       const jobs = this.#watcher.snapshot.jobs.filter((job) => served.has(job.name));
       const marks = await this.#marks.since(jobs, Date.parse(history.from));
-      const logs = {
-        kind: "output",
-        name: route ? `${route.job}.${route.service}` : null,
-      } as const;
+      const logs = { kind: "requests", name: route?.domain ?? null } as const;
       const title = name ?? "";
       const groups = history.series.map((each) => groupOf(history, each, { title, logs, marks }));
       const requests = { groups, notes: notesOf(history.lacks, "requests") };

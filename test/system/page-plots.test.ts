@@ -34,7 +34,12 @@ const SERIES: Readonly<Record<string, readonly SeriesView[]>> = {
     { name: `hello.${MARKUP}`, figures: USED },
   ],
   node: [{ name: "n1", figures: USED }],
-  route: [{ name: ROUTE, figures: { requestsPerS: hour(() => 40), p95Ms: hour(() => 120) } }],
+  route: [
+    {
+      name: ROUTE,
+      figures: { requestsPerS: hour(() => 40), errorsPerS: hour(() => 1), p95Ms: hour(() => 120) },
+    },
+  ],
   routes: [{ name: ROUTE, figures: { requestsPerS: [40], errorsPerS: [1], p95Ms: [1_500] } }],
 };
 
@@ -131,6 +136,9 @@ test("routes have figures and plots, and the range holds in the next view", asyn
   await page.getByRole("combobox", { name: "Route" }).selectOption(ROUTE);
   await expect.poll(() => asked).toContain(`minutes=1440&step=4&of=route&name=${ROUTE}`);
   expect(await barriers(page)).toEqual([]);
+  await page.getByRole("slider", { name: `5xx of ${ROUTE}` }).press("Enter");
+  expect(await destination(page)).toEqual([`/requests/${ROUTE}`, 58.5, 60.5]);
+  expect(page.url()).toContain("status=5xx");
   await page.evaluate(() => location.assign("#/nodes/n1"));
   await page.getByRole("slider", { name: "CPU of n1" }).waitFor();
   expect(asked).toContain("minutes=1440&step=1&of=node&name=n1");

@@ -2,7 +2,7 @@ import type { HTMLAttributes, TargetedPointerEvent, VNode } from "preact";
 import { useMemo, useRef, useState } from "preact/hooks";
 import type { Mark, PlotGroup } from "../../contract/page.ts";
 import type { Figure } from "../../contract/usage.ts";
-import { logsHref } from "../address.ts";
+import { logsHref, requestsHref } from "../address.ts";
 import { clock, cores, latency, memory, minute, number, rate } from "../format.ts";
 import {
   labelsOf,
@@ -101,7 +101,7 @@ function Series(props: Props): VNode {
   const time = stepMs < MIN_SPAN_MS ? clock : minute;
   const { anchorMs = atMs } = selection ?? {};
   const when = [...new Set([Math.min(anchorMs, atMs), Math.max(anchorMs, atMs)].map(time))];
-  const link = linkOf(group, { anchorMs, atMs });
+  const link = linkOf(group, kind, { anchorMs, atMs });
   return (
     <figure>
       <figcaption>
@@ -136,7 +136,7 @@ function Series(props: Props): VNode {
 
 /** A click, a drag or Enter opens the logs. A finger only points, because it cannot hover. */
 function useChoosing(
-  { group, selection, select }: Props,
+  { group, kind, selection, select }: Props,
   step: number,
 ): HTMLAttributes<HTMLDivElement> {
   const { timesMs } = group;
@@ -160,14 +160,14 @@ function useChoosing(
     onPointerMove: (event) => select(pointed(event)),
     onPointerUp: (event) => {
       if (pressed.current !== null && event.pointerType !== "touch")
-        location.assign(linkOf(group, pointed(event)));
+        location.assign(linkOf(group, kind, pointed(event)));
       pressed.current = null;
     },
     onPointerCancel: () => void (pressed.current = null),
     onPointerLeave: (event) => event.pointerType !== "touch" && select(null),
     onKeyDown: (event) => {
       const here = { anchorMs: timesMs[step] ?? 0, atMs: timesMs[step] ?? 0 };
-      if (event.key === "Enter") return location.assign(linkOf(group, selection ?? here));
+      if (event.key === "Enter") return location.assign(linkOf(group, kind, selection ?? here));
       if (event.key === "Escape") return select(null);
       const atMs = timesMs[stepAfter(event.key, step, timesMs.length) ?? -1];
       if (atMs === undefined || event.altKey || event.metaKey) return;
@@ -239,6 +239,8 @@ function nameOf({ job, version, cause }: Mark): string {
   return `${job} version ${version}: ${cause}`;
 }
 
-function linkOf({ logs, stepMs }: PlotGroup, selection: Selection): string {
-  return logsHref(logs.name, logRange(selection, stepMs));
+function linkOf({ logs, stepMs }: PlotGroup, { figure }: Kind, selection: Selection): string {
+  const range = logRange(selection, stepMs);
+  if (logs.kind === "output") return logsHref(logs.name, range);
+  return requestsHref(logs.name, { ...range, ...(figure === "errorsPerS" && { status: "5xx" }) });
 }
