@@ -5,7 +5,9 @@ import { sum } from "../../lib/collections.ts";
 import { parseJson } from "../../lib/json.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { server } from "../fixtures/machine-image.ts";
+import { releaseFolder } from "../fixtures/releases.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
+import { Traffic } from "../fixtures/traffic.ts";
 import { need } from "../needs/need.ts";
 
 /* What an operator learns about the errors that visitors get. See decision 0109. */
@@ -14,6 +16,8 @@ const machines = testMachines(3);
 const [one, two, three, client] = [machines.at(1), machines.at(2), machines.at(3), machines.client];
 const LONG = { timeout: 120_000, interval: 500 };
 const SHOP = "shop.example.com";
+/** It gets the requests during the upgrade, so that all those for the shop can be counted. */
+const BUSY = "busy.example.com";
 
 /** It prints the id of each request for /pay, and then closes the connection without an answer. */
 const APP = `
@@ -29,7 +33,7 @@ function deploy(version: number): Promise<void> {
     environment: { VERSION: String(version) },
     volumes: [`${process.execPath}:/node:ro`],
     expose: ["8000"],
-    "x-orch": { domain: SHOP },
+    "x-orch": { domain: [SHOP, BUSY] },
     deploy: { replicas: 2, update_config: { monitor: "100ms" } },
   });
   return one.run("shop", { services: { web } });
@@ -52,16 +56,44 @@ async function condition(): Promise<Condition | undefined> {
 
 async function metric(name: string): Promise<number> {
   const text = await two.sh("curl -sSf --unix-socket orch/orch.sock orch/metrics/cluster");
-  const rows = text.split("\n").filter((line) => line.startsWith(`${name}{`));
+  const rows = text.split("\n").filter((line) => line.startsWith(`${name}{domain="${SHOP}"`));
   return sum(rows.map((line) => Number(line.split(" ").at(-1))));
 }
 
 beforeAll(async () => {
   need("haproxy", "openssl");
   await machines.start(`add ${process.execPath}; rm .${process.execPath}`);
-  await machines.form(3);
+  await machines.form(3, `${await releaseFolder("75d1a11")}/bin/orch`);
   await one.sh("orch ingress enable --internal-ca");
   await deploy(1);
+});
+
+test("no request fails in the upgrade from 75d1a11, and the log waits for its end", async () => {
+  const targets = machines.all.flatMap(({ host }) =>
+    ["https", "h2"].map((kind) => `${kind}://${BUSY}@${host}/`),
+  );
+  await client.sh("cat >root.crt", await one.sh("orch cert ca"));
+  const traffic = new Traffic(client, { targets, everyMs: 100, timeoutMs: 15_000 });
+  try {
+    await traffic.next(targets.length);
+    for (const machine of machines.all) {
+      await machine.end("node", "USR2");
+      await machine.startNode("start");
+      await expect.poll(() => machine.log("node"), LONG).toContain("HAProxy was reloaded");
+      await traffic.next(2 * targets.length);
+      if (machine !== one) continue;
+      for (const words of ["domain logs", "ingress enable --no-access-log"])
+        expect((await one.attempt(`orch ${words}`)).stderr).toContain("needs feature level 3");
+      expect(await one.sh("orch domain ls")).toContain("serving");
+    }
+  } finally {
+    await traffic.stop();
+  }
+  expect(traffic.samples.filter(({ isOk }) => !isOk)).toEqual([]);
+  await expect.poll(async () => (await one.attempt("orch cluster finalize")).code, LONG).toBe(0);
+  const nodes = async (): Promise<number> =>
+    new Set((await requests(`${BUSY} --since 1h`)).map(({ node }) => node)).size;
+  await expect.poll(nodes, LONG).toBe(3);
 });
 
 test("a visitor gets a 502, and the operator finds it with its task and its id", async () => {
@@ -74,7 +106,7 @@ test("a visitor gets a 502, and the operator finds it with its task and its id",
     .toMatchObject([{ id, node: two.name, client: client.host, path: "/pay", status: 502 }]);
   const [found] = await requests(`--grep ${id}`);
   expect(await one.sh(`orch logs ${found?.task}`)).toContain(`cannot pay ${id}`);
-  const text = await three.sh("orch domain logs --since 10m");
+  const text = await three.sh(`orch domain logs ${SHOP} --since 10m`);
   expect(text.split("\n")).toEqual([
     expect.stringContaining(`GET https://${SHOP}/<b> shop.web.`),
     expect.stringContaining(`task=${found?.task} id=${id} (the task closed the connection)`),
