@@ -125,7 +125,10 @@ test("the access log shows a visitor's markup as text, and names a missing proxy
   });
   await page.getByRole("link", { name: "requests", exact: true }).click();
   await page.getByRole("link", { name: "Server errors" }).click();
-  await expect.poll(() => asked.at(-1)).toMatch(/domain=shop.example.com&status=5xx.*after=/);
+  await page.locator("[aria-current=page]", { hasText: "Server errors" }).waitFor();
+  await page.getByLabel("With the text").fill("img");
+  await page.getByRole("button", { name: "Look up" }).click();
+  await expect.poll(() => asked.at(-1)).toMatch(/shop.example.com&grep=img&status=5xx.*after=/);
   await expect
     .poll(textOf(page, ".output .stderr"))
     .toMatch(/^\S+ n0 502 .*shop.example.com\/<img\/src=x> hello.web.1 task=t-1 id=id-1[^\n]*$/);

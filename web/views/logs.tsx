@@ -52,19 +52,26 @@ export function Logs({ targets }: ViewOf<"logs">): VNode {
           ))}
         </nav>
       </div>
-      <RangeForm key={logsHref(target, range)} target={target} range={range} />
+      <RangeForm
+        key={logsHref(target, range)}
+        range={range}
+        hrefOf={(search) => logsHref(target, search)}
+        words={["Look up in all versions", "Back to the current tasks"]}
+      />
       <Output />
     </>
   );
 }
 
 /** Searches on the nodes, also in the output of tasks that have ended. */
-function RangeForm({
-  target,
+export function RangeForm({
   range,
+  hrefOf,
+  words,
 }: {
-  readonly target: string;
   readonly range: LogSearch;
+  readonly hrefOf: (search: LogSearch) => string;
+  readonly words: readonly [submit: string, back: string];
 }): VNode {
   const submit = (event: { preventDefault(): void; currentTarget: HTMLFormElement }): void => {
     event.preventDefault();
@@ -73,7 +80,7 @@ function RangeForm({
       const value = form.get(name);
       return typeof value === "string" ? value : "";
     });
-    location.hash = logsHref(target, {
+    location.hash = hrefOf({
       ...(Date.parse(since) >= 0 && { sinceMs: Date.parse(since) }),
       ...(Date.parse(until) >= 0 && { untilMs: Date.parse(until) }),
       grep,
@@ -103,10 +110,8 @@ function RangeForm({
         With the text{" "}
         <input type="text" name="grep" maxLength={1_000} defaultValue={range.grep ?? ""} />
       </label>
-      <button type="submit">Look up in all versions</button>
-      {logsHref(target, range) !== logsHref(target) && (
-        <a href={logsHref(target)}>Back to the current tasks</a>
-      )}
+      <button type="submit">{words[0]}</button>
+      {hrefOf(range) !== hrefOf({}) && <a href={hrefOf({})}>{words[1]}</a>}
     </form>
   );
 }

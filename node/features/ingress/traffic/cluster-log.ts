@@ -1,5 +1,6 @@
 import type { ProxyView } from "../../../../contract/ingress.ts";
 import type { LoggedRequest, ProxyLog, RequestEntry } from "../../../../contract/requests.ts";
+import { lastOf } from "../../../../io/batches.ts";
 import { mergeByTime } from "../../../../io/merge.ts";
 import { mapParallel } from "../../../../io/parallel.ts";
 import { within } from "../../../../io/waits.ts";
@@ -55,25 +56,17 @@ export async function* clusterRequests(
   try {
     await mapParallel(logs, PARALLEL_NODES, (log) => log.open());
     const merged = mergeByTime(logs.map((log) => log.requests()));
-    for await (const batch of after === null ? lastOf(merged, filter.tail) : merged)
-      for (const { request } of batch) yield request;
+    yield* lastOf(requestsIn(merged), after === null ? filter.tail : null);
     yield { proxies: logs.flatMap((log) => log.summary ?? []) };
   } finally {
     ended.abort();
   }
 }
 
-async function* lastOf(
+async function* requestsIn(
   batches: AsyncIterable<readonly Timed[]>,
-  tail: number | null,
-): AsyncGenerator<readonly Timed[]> {
-  if (tail === null) return yield* batches;
-  const last: Timed[] = [];
-  for await (const batch of batches) {
-    for (const each of batch) last.push(each);
-    if (last.length > 2 * tail) last.splice(0, last.length - tail);
-  }
-  yield last.slice(Math.max(0, last.length - tail));
+): AsyncGenerator<LoggedRequest> {
+  for await (const batch of batches) for (const { request } of batch) yield request;
 }
 
 /** The answer of one node. A failure ends only this answer, and shows in its summary. */
