@@ -14,6 +14,8 @@ export const SEGMENT_BYTES: number = 1024 * 1024;
 const TIME_BYTES = 24;
 const LINE_END = 10;
 const BATCH_LINES = 1_000;
+/** So many are unpacked at once. The pool has four threads, and Raft's writes need one. */
+const SEGMENTS_AHEAD = 3;
 const NAME = /^(\d+)-(\d+)-(\d+)\.zst$/;
 const BLOCK_BYTES = 4_096;
 
@@ -126,13 +128,16 @@ export async function* readSegments(
       lastMs >= (filter.sinceMs ?? 0) && firstMs < (filter.untilMs ?? Infinity),
   );
   let { first, skip } = await tailStart(inRange, filter, signal);
-  let next = inRange[first]?.content();
-  while (next !== undefined) {
-    const content = await next;
-    if (signal?.aborted === true) return;
-    // The thread pool unpacks the next segment while this one is searched.
-    next = inRange[++first]?.content();
-    next?.catch(() => undefined);
+  const ahead: Promise<Buffer>[] = [];
+  for (;;) {
+    for (const segment of inRange.slice(first, first + SEGMENTS_AHEAD - ahead.length)) {
+      const unpacking = segment.content();
+      unpacking.catch(() => undefined);
+      ahead.push(unpacking);
+      first += 1;
+    }
+    const content = await ahead.shift();
+    if (content === undefined || signal?.aborted === true) return;
     let batch: TimedLine[] = [];
     for (const line of linesIn(content, filter)) {
       if (skip-- > 0 || batch.push(line) < BATCH_LINES) continue;
