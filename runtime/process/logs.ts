@@ -138,9 +138,10 @@ class StreamLog {
   }
 
   async maintain(): Promise<void> {
+    // A reader may add a later mark while the size is asked for.
+    const marked = this.#markedBytes;
     const { size, mtimeMs } = await stat(this.#path);
-    const marked = this.#marks.at(-1)?.offset ?? 0;
-    if (size !== marked)
+    if (size < marked || size > this.#markedBytes)
       await this.#mark({ offset: size, timeMs: Math.floor(mtimeMs) }, size < marked);
     if (size <= this.#bound.maxBytes) return;
     this.#rotating = this.#rotate();
@@ -149,6 +150,10 @@ class StreamLog {
     } finally {
       this.#rotating = null;
     }
+  }
+
+  get #markedBytes(): number {
+    return this.#marks.at(-1)?.offset ?? 0;
   }
 
   async #mark(mark: Mark, wasEmptied: boolean): Promise<void> {
@@ -226,6 +231,9 @@ class StreamLog {
     const { size, mtimeMs } = await handle.stat();
     // If the file is shorter than before, an operator has emptied it. Then start at its beginning.
     if (size < at.offset && how.age === 0 && how.isValid()) at.offset = 0;
+    // A reader that continues after these lines must find them with the same times.
+    if (how.final && how.age === 0 && how.isValid() && size > this.#markedBytes)
+      await this.#mark({ offset: size, timeMs: Math.floor(mtimeMs) }, false);
     const marks = how.age === 0 ? this.#marks : readMarks(this.#aged(how.age));
     let mark = 0;
     let pieces: Buffer[] = [];
