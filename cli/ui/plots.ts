@@ -9,7 +9,7 @@ const MAX_NAMED_NODES = 5;
 
 /** What is missing if a node does not give its part. */
 const LOSSES = {
-  machines: "The plots show what the log holders that answer have heard",
+  machines: "The plots show what other nodes have recorded",
   tasks: "If tasks ran there, the plots lack their share",
   requests: "If requests arrived there, the figures lack them",
 } as const;

@@ -193,7 +193,7 @@ function Overlay({ group, selection }: Pick<Props, "group" | "selection">): VNod
           style={{ left: percent(shares[at] ?? 0) }}
           title={nameOf(mark)}
         >
-          <span>{labels[at]}</span>
+          <span style={{ translate: percent(-(shares[at] ?? 0)) }}>{labels[at]}</span>
         </span>
       ))}
       {ends && (
