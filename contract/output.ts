@@ -44,7 +44,7 @@ export const OUTPUT_ROUTES = {
   listOutput: read({
     path: "/v1/output",
     summary: "Says for each node what it has of the output of a job, also of ended tasks",
-    query: RANGE_QUERY,
+    query: RANGE_QUERY.extend({ node: QUERY.node.describe("Only this node, by id or name") }),
     answer: listOf(nodeOutputSchema),
     faults: ["not-found", "no-manager", "too-old"],
   }),

@@ -29,7 +29,7 @@ export interface Missing {
 }
 
 /** The parameters of the routes under /v1/output that say whose output is meant. */
-export type Scope = Partial<Record<"job" | "service" | "slot" | "task", string>>;
+export type Scope = Partial<Record<"job" | "service" | "slot" | "task" | "node", string>>;
 
 /** The same selection, for a request that is sent `passedMs` later. */
 export function laterSelection(selection: Selection, passedMs: number): Selection {

@@ -1,4 +1,5 @@
 import type { NodeOutputView } from "../../contract/output.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { inBatches } from "../../io/batches.ts";
 import { mergeByTime } from "../../io/merge.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
@@ -34,6 +35,8 @@ export class OutputSearch {
   readonly #nodes: readonly NodeOutputView[];
   readonly #beganMs: number;
   readonly #failures: string[] = [];
+  /** A node may have been too slow to say where its record begins. */
+  #firstTime: string | null = null;
 
   private constructor(
     client: Client,
@@ -59,10 +62,12 @@ export class OutputSearch {
     selection: Selection,
   ): Promise<OutputSearch | null> {
     const beganMs = performance.now();
-    const scope = await scopeOf(client, await findTarget(client, text));
+    const { node, ...scope } = await scopeOf(client, await findTarget(client, text));
     const { since, until, grep } = laterSelection(selection, performance.now() - beganMs);
     const nodes = await client
-      .get<readonly NodeOutputView[]>(`/v1/output?${queryOf(scope, { since, until })}`)
+      .get<readonly NodeOutputView[]>(
+        `/v1/output?${queryOf({ ...scope, ...(node && { node }) }, { since, until })}`,
+      )
       .catch((error: unknown) => {
         // The job was found just now, so `not-found` means that the node lacks the route.
         if (!["too-old", "not-found"].includes(faultOf(error).code)) throw error;
@@ -108,6 +113,7 @@ export class OutputSearch {
         return inBatches(orFailure(reader.lines(signal), fail));
       });
     for await (const lines of mergeByTime(sources)) {
+      this.#firstTime ??= lines[0]?.time ?? null;
       for (const line of progress === null ? [] : lines) {
         const point = progress?.found.get(line.task) ?? new ResumePoint();
         progress?.found.set(line.task, point);
@@ -121,7 +127,9 @@ export class OutputSearch {
   remarks(): readonly Remark[] {
     const named = (...statuses: NodeOutputView["status"][]): string[] =>
       this.#nodes.filter(({ status }) => statuses.includes(status)).map(({ nodeName }) => nodeName);
-    const [beginsAt] = this.#nodes.flatMap((node) => node.beginsAt ?? []).toSorted();
+    const [beginsAt] = [...this.#nodes.map((node) => node.beginsAt), this.#firstTime]
+      .filter((time) => time !== null)
+      .toSorted();
     const lossy = this.#nodes.filter(({ lostUntil }) => lostUntil !== null);
     const lostUntil = lossy
       .flatMap((node) => node.lostUntil ?? [])
@@ -163,8 +171,10 @@ function about(nodes: readonly string[], sentence: (names: string) => string): s
 async function scopeOf(client: Client, target: Target): Promise<Scope> {
   const job = jobOf(target);
   if (target.kind === "job-or-task" && looksLikeTaskId(job)) {
-    const isTask = (await client.find(pathOf("tasks", job))) !== null;
-    if (isTask || (await client.find(pathOf("jobs", job))) === null) return { task: job };
+    // Only its own node has the output of a task, so no other node is asked.
+    const task = await client.find<TaskView>(pathOf("tasks", job));
+    if (task !== null) return { task: job, ...(task.node !== null && { node: task.node }) };
+    if ((await client.find(pathOf("jobs", job))) === null) return { task: job };
   }
   await client.get(pathOf("jobs", job));
   if (target.kind === "job-or-task") return { job };

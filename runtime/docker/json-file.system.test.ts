@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -63,6 +63,10 @@ test("all whole entries are read, also those after a torn one", async () => {
 test("the engine reads a log that only prints what an entry looks like", async () => {
   const path = logWith({ "": entry(1, entry(2).trim()) + entry(3) });
   expect(await read(path, () => [1, 3])).toEqual(["sent 1", "sent 3"]);
+  appendFileSync(path, TORN);
+  expect(await read(path, () => [1])).toEqual(["sent 1"]);
+  appendFileSync(path, entry(4));
+  expect((await read(path, () => [1])).at(-1)).toBe("line 4");
 });
 
 test("if the files cannot be read, an output that ends early is an error", async () => {

@@ -1,5 +1,6 @@
 import { createReadStream, existsSync } from "node:fs";
 import { access, constants, stat } from "node:fs/promises";
+import { dirname } from "node:path";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { z } from "zod";
@@ -14,6 +15,10 @@ import { orNull } from "../../lib/errors.ts";
 const ENTRY_START = Buffer.from('{"log":"');
 const LINE_END = 10;
 const CHUNK_BYTES = 256 * 1024;
+
+const MAX_SCANS = 5_000;
+/** What is known about each file. `wholeBytes` is the length of its complete lines. */
+const scans = new Map<string, { size: number; wholeBytes: number; isTorn: boolean }>();
 
 const entrySchema = z.object({ log: z.string(), stream: z.string(), time: z.string() });
 export type JsonEntry = z.infer<typeof entrySchema>;
@@ -49,7 +54,7 @@ export class TornLog {
       const version = `${size} ${mtimeMs}`;
       if (version === this.#last.version) return this.#last.isTorn ? entriesOf([]) : "whole";
       const files = filesOf(logPath);
-      this.#last = { version, isTorn: await hasTornEntry(files) };
+      this.#last = { version, isTorn: (await Promise.all(files.map(isTorn))).includes(true) };
       return this.#last.isTorn ? entriesOf(files) : "whole";
     } catch {
       return "unreadable";
@@ -57,15 +62,29 @@ export class TornLog {
   }
 }
 
-async function hasTornEntry(files: readonly string[]): Promise<boolean> {
-  for await (const lines of wholeLines(files)) {
-    for (let at = 0; at < lines.length; at = lines.indexOf(LINE_END, at) + 1) {
-      const next = lines.indexOf(ENTRY_START, at + 1);
-      if (next === -1) break;
-      if (lines[next - 1] !== LINE_END) return true;
-      at = next - 1;
-    }
+/** Scans only what was written since the last scan of the file, also after its rotation. */
+async function isTorn(path: string): Promise<boolean> {
+  const { ino, birthtimeMs, size } = await stat(path);
+  const key = `${dirname(path)} ${ino} ${birthtimeMs}`;
+  const known = scans.get(key);
+  const scan =
+    known !== undefined && known.size <= size
+      ? { ...known }
+      : { size: -1, wholeBytes: 0, isTorn: false };
+  if (scan.isTorn || scan.size === size) return scan.isTorn;
+  for await (const lines of wholeLines([path], path.endsWith(".gz") ? 0 : scan.wholeBytes)) {
+    scan.isTorn ||= hasTornEntry(lines);
+    scan.wholeBytes += lines.length;
   }
+  scans.set(key, { ...scan, size });
+  const [oldest = ""] = scans.keys();
+  if (scans.size > MAX_SCANS) scans.delete(oldest);
+  return scan.isTorn;
+}
+
+function hasTornEntry(lines: Buffer): boolean {
+  for (let at = lines.indexOf(ENTRY_START, 1); at !== -1; at = lines.indexOf(ENTRY_START, at + 1))
+    if (lines[at - 1] !== LINE_END) return true;
   return false;
 }
 
@@ -81,9 +100,9 @@ async function* entriesOf(files: readonly string[]): AsyncGenerator<JsonEntry> {
 }
 
 /** Yields the content of the files in pieces that end with a line end. */
-async function* wholeLines(files: readonly string[]): AsyncGenerator<Buffer> {
+async function* wholeLines(files: readonly string[], start = 0): AsyncGenerator<Buffer> {
   for (const path of files) {
-    const file = createReadStream(path, { highWaterMark: CHUNK_BYTES });
+    const file = createReadStream(path, { start, highWaterMark: CHUNK_BYTES });
     const chunks: AsyncIterable<Buffer> = path.endsWith(".gz")
       ? pipeline(file, createGunzip(), () => undefined)
       : file;

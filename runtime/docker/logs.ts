@@ -68,7 +68,8 @@ export async function originOf(container: Docker.Container): Promise<LogOrigin> 
     slot: Config.Labels[SLOT_LABEL] ?? "",
     container: container.id,
     startedAtMs: startedAtMs > 0 ? startedAtMs : null,
-    mayBeRotated: hasFiles && filesOf(LogPath).length >= Math.max(2, Number(maxFile)),
+    // With only one file, a rotation leaves no trace.
+    mayBeRotated: hasFiles && filesOf(LogPath).length >= Number(maxFile),
   };
 }
 
@@ -262,7 +263,7 @@ async function linesOf(
   source: LogSource,
   request: OutputRequest,
 ): Promise<AsyncIterable<StampedLine>> {
-  const torn = (await source.torn?.()) ?? "whole";
+  const torn = (request.tail === 0 ? null : await source.torn?.()) ?? "whole";
   if (typeof torn !== "string") return despiteTear(source, request, torn);
   const mayEndEarly = torn === "unreadable" && !request.follow && request.tail === undefined;
   return mayEndEarly ? toTheEnd(source, request) : demultiplex(await source.output(request));

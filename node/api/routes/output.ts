@@ -18,7 +18,10 @@ export const OUTPUT_HANDLERS = handlersOf(OUTPUT_ROUTES, {
   listOutput: async ({ cluster, query }, { backend }) => {
     const { body, headers } = await cluster.read({ kind: "nodes" });
     const scope = await scopeOf(cluster, backend, query);
-    const nodes = z.array(nodeSchema).parse(body);
+    const nodes = z
+      .array(nodeSchema)
+      .parse(body)
+      .filter(({ id, name }) => [id, name].includes(query.node ?? id));
     const range = { since: query.since ?? null, until: query.until ?? null };
     const asked = nodes.filter(({ status }) => status !== "down");
     const limitMs = Math.min(EXTENT_MS, Math.ceil(cluster.left() * 0.8));

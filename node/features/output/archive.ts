@@ -14,7 +14,7 @@ import {
   type TimedLine,
   writeSegment,
 } from "../../storage/lines/segments.ts";
-import { bytesOf, nextToEvict, oldestMsOf } from "./eviction.ts";
+import { bytesOf, evictions } from "./eviction.ts";
 import { indexOfTask, partsOfSlot } from "./scope.ts";
 
 /*
@@ -193,19 +193,19 @@ export class OutputArchive {
   async #trim(): Promise<void> {
     if (this.#saved.length === 0) return;
     const retention = { maxAgeMs: this.#settings.logMaxAgeMs, maxBytes: await this.#budgetBytes() };
-    for (;;) {
-      const present = this.#saved.filter((each) => each.isComplete || each.segments.length > 0);
-      const saved = nextToEvict(present, retention, Date.now());
-      if (saved === null) return;
-      const [first] = saved.segments;
-      if (first !== undefined) {
-        await this.#markLost(saved, oldestMsOf(saved));
-        await rm(first.path, { force: true });
-        saved.segments.shift();
-      }
-      if (saved.isComplete && saved.segments.length === 0)
-        await this.#delete((each) => each === saved);
+    const present = this.#saved.filter((each) => each.isComplete || each.segments.length > 0);
+    const due = evictions(present, retention, Date.now());
+    // With the newest first, the mark of each service is written once.
+    for (const { output, lastMs } of due.toSorted((a, b) => b.lastMs - a.lastMs))
+      if (output.segments.length > 0) await this.#markLost(output, lastMs);
+    for (const { output } of due) {
+      const first = output.segments.shift();
+      if (first !== undefined) await rm(first.path, { force: true });
     }
+    const touched = new Set(due.map(({ output }) => output));
+    await this.#delete(
+      (each) => touched.has(each) && each.isComplete && each.segments.length === 0,
+    );
   }
 
   /** When the disk runs short, the archive stops growing. It does not give up what it has. */

@@ -15,6 +15,7 @@ import { isInScope, partsOfSlot, type Scope, scopeOfTask } from "./scope.ts";
 const PARALLEL_CONTAINERS = 8;
 /** A slow engine must not make its node seem silent. */
 const ENGINE_MS = 3_000;
+const UNKNOWN_SLOT = "a slot";
 const FROM_START = { follow: false, tail: null, since: null } as const;
 
 export type OutputEngines = Pick<Engines, "logs" | "logOrigin" | "tasks">;
@@ -86,7 +87,9 @@ export class LocalOutput {
   /** Yields the matching lines of all tasks by time. Only a single task can be followed. */
   async *search(scope: Scope, search: Search, signal: AbortSignal): AsyncGenerator<Found> {
     const missing: Found["missing"][number][] = [];
-    const parts = await this.#parts(scope, search.follow);
+    const parts = await this.#parts(scope, search.follow, (task) =>
+      missing.push({ task, slot: UNKNOWN_SLOT, why: "its engine does not answer" }),
+    );
     const sources = parts.map((part): TimedSource<FoundLine> => {
       const { task, slot } = part;
       const batches = this.#batches(part, search, signal);
@@ -108,15 +111,15 @@ export class LocalOutput {
   async extent(scope: Scope, range: Pick<Search, "since" | "until">): Promise<Extent> {
     const { sinceMs, untilMs } = timesOf(range);
     const signal = AbortSignal.timeout(2 * ENGINE_MS);
-    const parts = await this.#parts(scope, false);
     const slots = new Set<string>();
+    const parts = await this.#parts(scope, false, () => slots.add(UNKNOWN_SLOT));
     let [beginsAtMs, lostUntilMs] = [Infinity, 0];
     await mapParallel(parts, PARALLEL_CONTAINERS, async (part) => {
       const firstMs =
         "saved" in part ? part.saved.segments[0]?.firstMs : await this.#firstMs(part.task, signal);
       beginsAtMs = Math.min(beginsAtMs, firstMs ?? Infinity);
       if ("origin" in part && part.origin?.mayBeRotated === true)
-        lostUntilMs = Math.max(lostUntilMs, firstMs ?? 0);
+        lostUntilMs = Math.max(lostUntilMs, firstMs ?? Date.now());
       const hasLines =
         "origin" in part ||
         part.saved.segments.some((each) => each.lastMs >= sinceMs && each.firstMs < untilMs);
@@ -149,8 +152,15 @@ export class LocalOutput {
     );
   }
 
-  /** Saved output is faster to read than its container, unless a part of it was deleted. */
-  async #parts(scope: Scope, prefersContainers: boolean): Promise<Part[]> {
+  /**
+   * Saved output is faster to read than its container, unless a part of it was deleted.
+   * `onUnknown` gets the containers that may be meant, but whose slot only their engine knows.
+   */
+  async #parts(
+    scope: Scope,
+    prefersContainers: boolean,
+    onUnknown?: (task: string) => unknown,
+  ): Promise<Part[]> {
     const slots = new Map(
       this.#worker().assignments.map((each) => [each.task, each.container.slot]),
     );
@@ -168,14 +178,15 @@ export class LocalOutput {
     );
     await within(asking, ENGINE_MS);
     // This comes last, because a container is removed only after its output was saved.
-    const all = (await this.#archive.list()).filter(({ task, slot }) =>
-      isInScope(scope, task, slot),
-    );
+    const stored = await this.#archive.list();
+    const all = stored.filter(({ task, slot }) => isInScope(scope, task, slot));
     const containers: Part[] = [];
     const replaced = new Set<Saved>();
     for (const task of asked) {
       const origin = origins.get(task);
       const slot = origin?.slot ?? slots.get(task);
+      if (origin !== null && slot === undefined && !stored.some((each) => each.task === task))
+        onUnknown?.(task);
       if (origin === null || slot === undefined || !isInScope(scope, task, slot)) continue;
       const saved = all.findLast(
         (each) => each.task === task && each.container === (origin?.container ?? each.container),

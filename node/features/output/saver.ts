@@ -1,7 +1,8 @@
 import { z } from "zod";
 import { Repeated } from "../../../io/repeated.ts";
-import { type Fault, faultOf, messageOf } from "../../../lib/errors.ts";
-import type { LogOrigin } from "../../../runtime/engine.ts";
+import { type Fault, fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
+import type { LogLine, LogOrigin } from "../../../runtime/engine.ts";
+import type { Worker } from "../../../runtime/worker/worker.ts";
 import type { TaskId } from "../../../state/ids.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { OutputArchive } from "./archive.ts";
@@ -18,6 +19,8 @@ const READ_MS = 5_000;
 const SILENCE_MS = 30_000;
 /** A container is removed without its output after this many failures of its engine. */
 const MAX_ATTEMPTS = 3;
+/** Saving a task ends after this time, which includes its wait for others. */
+const SAVE_MS = 180_000;
 const MAX_REMOVED_JOBS = 1_000;
 
 const jobSchema = z.object({ createdIndex: z.number().default(0) });
@@ -25,7 +28,12 @@ const jobSchema = z.object({ createdIndex: z.number().default(0) });
 interface SaverParts {
   readonly archive: OutputArchive;
   readonly engines: OutputEngines;
-  readonly local: Pick<LocalNode, "node" | "request">;
+  readonly local: Pick<LocalNode, "request"> & {
+    readonly node: {
+      readonly featureLevel: number;
+      readonly worker: Pick<Worker, "isListed" | "assignments" | "unfinished">;
+    };
+  };
   readonly log: (line: string) => void;
 }
 
@@ -41,6 +49,7 @@ export class OutputSaver {
   readonly #doubted = new Set<string>();
   /** For each removed job, the log index before which its tasks were created. */
   readonly #removed = new Map<string, number>();
+  readonly #checking = new Map<string, Promise<boolean>>();
   #checkAllAtMs = 0;
 
   constructor(parts: SaverParts) {
@@ -72,21 +81,23 @@ export class OutputSaver {
   /** Call this before a container is removed. Returns a fault if the removal must wait. */
   async beforeRemoval(task: TaskId): Promise<Fault | null> {
     const { archive, engines, log } = this.#parts;
+    const attempts = (this.#failures.get(task) ?? 0) + 1;
+    const mayRetry = (error: unknown): boolean =>
+      this.#stopped.signal.aborted ||
+      (faultOf(error).code === "engine-unavailable" && attempts < MAX_ATTEMPTS);
     let origin: LogOrigin | null = null;
     try {
-      origin = await engines.logOrigin(task);
-      if (origin !== null) await this.#save(task, origin);
+      origin = this.#isOn ? await engines.logOrigin(task) : null;
+      if (origin !== null && !this.#seen.has(task)) {
+        await this.#checkOnce(partsOfSlot(origin.slot).job);
+        await this.#save(task, origin, (error) => !mayRetry(error));
+      }
     } catch (error) {
-      const reason = faultOf(error);
-      const attempts = (this.#failures.get(task) ?? 0) + 1;
       this.#failures.set(task, attempts);
-      if (this.#stopped.signal.aborted) return reason;
-      if (reason.code === "engine-unavailable" && attempts < MAX_ATTEMPTS) return reason;
+      if (mayRetry(error)) return faultOf(error);
       // This is a container whose log driver keeps nothing.
-      if (reason.code !== "engine-refused") {
-        log(
-          `The output of task ${task} is lost, because it could not be saved: ${messageOf(error)}`,
-        );
+      if (faultOf(error).code !== "engine-refused") {
+        log(`Output of task ${task} is lost, because it could not be saved: ${messageOf(error)}`);
         if (origin !== null) await archive.noteLoss(task, origin.slot);
       }
     }
@@ -100,31 +111,42 @@ export class OutputSaver {
     return null;
   }
 
-  async #save(task: TaskId, origin: LogOrigin): Promise<void> {
+  /** Below this level, output could not be told from that of a later job with the same name. */
+  get #isOn(): boolean {
+    return this.#parts.local.node.featureLevel >= 3;
+  }
+
+  /** All containers of a job that are removed together share one question to the manager. */
+  #checkOnce(job: string): Promise<boolean> {
+    const checking =
+      this.#checking.get(job) ??
+      this.#forgetIfRemoved(job)
+        .catch(() => false)
+        .finally(() => this.#checking.delete(job));
+    this.#checking.set(job, checking);
+    return checking;
+  }
+
+  /** Throws if the output cannot be read. If `isFinal` says so, the lines until then are kept. */
+  async #save(
+    task: TaskId,
+    origin: LogOrigin,
+    isFinal: (error: unknown) => boolean,
+  ): Promise<void> {
     const { archive, engines } = this.#parts;
     const { job } = partsOfSlot(origin.slot);
     if (origin.startedAtMs === null || indexOfTask(task) < (this.#removed.get(job) ?? 0)) return;
-    if (this.#seen.has(task)) return;
-    const silent = new AbortController();
-    const signal = AbortSignal.any([silent.signal, this.#stopped.signal]);
+    const limit = AbortSignal.any([AbortSignal.timeout(SAVE_MS), this.#stopped.signal]);
+    const failures: unknown[] = [];
     await archive.save(task, origin, async function* lines() {
-      let isMoving = true;
-      const watch = setInterval(() => (isMoving ? (isMoving = false) : silent.abort()), SILENCE_MS);
       try {
-        for await (const line of engines.logs(task, {
-          follow: false,
-          tail: null,
-          since: null,
-          signal,
-        })) {
-          isMoving = true;
-          yield line;
-        }
-      } finally {
-        clearInterval(watch);
+        yield* wholeOutput(engines, task, limit);
+      } catch (error) {
+        if (faultOf(error).code === "engine-refused" || !isFinal(error)) throw error;
+        failures.push(error);
       }
-      signal.throwIfAborted();
     });
+    if (failures.length > 0) throw failures[0];
   }
 
   /** Returns the wait before the next run. */
@@ -136,7 +158,7 @@ export class OutputSaver {
       await archive.trim();
     }
     for (const job of this.#doubted) if (!(await this.#forgetIfRemoved(job))) break;
-    if (local.node.worker.isListed) await this.#saveEnded();
+    if (local.node.worker.isListed && this.#isOn) await this.#saveEnded();
     return this.#doubted.size > 0 || !local.node.worker.isListed ? RETRY_MS : HOUR_MS;
   }
 
@@ -151,7 +173,7 @@ export class OutputSaver {
       try {
         const origin = await engines.logOrigin(task);
         if (origin === null) continue;
-        await this.#save(task, origin);
+        await this.#save(task, origin, () => false);
         this.#seen.add(task);
       } catch {
         // The container still has the output, and its removal tries again.
@@ -183,4 +205,36 @@ export class OutputSaver {
     await archive.forget(job, beforeIndex);
     return true;
   }
+}
+
+/** Throws if `limit` aborts, or the engine falls silent. */
+async function* wholeOutput(
+  engines: OutputEngines,
+  task: TaskId,
+  limit: AbortSignal,
+): AsyncGenerator<LogLine> {
+  limit.throwIfAborted();
+  const silent = new AbortController();
+  const signal = AbortSignal.any([silent.signal, limit]);
+  const silence = new OrchError(fault("engine-unavailable", "The engine sends no output", ""));
+  let isMoving = true;
+  const watch = setInterval(
+    () => (isMoving ? (isMoving = false) : silent.abort(silence)),
+    SILENCE_MS,
+  );
+  try {
+    for await (const line of engines.logs(task, {
+      follow: false,
+      tail: null,
+      since: null,
+      signal,
+    })) {
+      isMoving = true;
+      yield line;
+      signal.throwIfAborted();
+    }
+  } finally {
+    clearInterval(watch);
+  }
+  signal.throwIfAborted();
 }
