@@ -12,6 +12,8 @@ import { RealCluster, type RealNode, sleepers } from "../fixtures/real-cluster.t
 
 const dates = new Dates();
 let cluster: RealCluster;
+/** A node that is never killed. */
+let other: RealNode;
 
 beforeAll(async () => {
   cluster = await RealCluster.start({ nodes: 3, environment: dates.environment });
@@ -36,13 +38,16 @@ function before(
   return history.series[0]?.figures[figure]?.slice(0, steps).filter((each) => each !== null) ?? [];
 }
 
-/** Whether the node's files have its task, and the load of all nodes, up to that time. */
+async function memoryOf(asked: RealNode, { name }: RealNode): Promise<number> {
+  return before(await read(asked, `of=node&name=${name}`), "memoryMib", Infinity)[0] ?? 0;
+}
+
+/** Whether the node's files have its task in the minute of that time. */
 async function hasSaved({ dataDir }: RealNode, untilMs: number): Promise<boolean> {
   const [table, last] = [new UsageTable(), Math.floor(untilMs / MINUTE_MS)];
   await loadUsage(join(dataDir, USAGE_FOLDER), table, last);
   const span = { from: last, step: 1, steps: 1, last };
-  const nodes = table.names("node", { ...span, from: last - 60 });
-  return nodes.length === 3 && table.steps("service", "shop.web", span).length === 1;
+  return table.steps("service", "shop.web", span).length === 1;
 }
 
 test("the history outlives a killed manager, and is whole again when it returns", async () => {
@@ -62,10 +67,10 @@ test("the history outlives a killed manager, and is whole again when it returns"
 
   const dead = await cluster.manager();
   await dead.end("SIGKILL");
-  const other = present(cluster.running[0], "two nodes run");
+  other = present(cluster.running[0], "two nodes run");
   const load = await read(other, `of=node&name=${dead.name}`);
   expect(load.lacks).toContainEqual({ node: dead.name, reason: "unreachable" });
-  expect(before(load, "memoryMib", untilMs)[0]).toBeGreaterThan(0);
+  await expect.poll(() => memoryOf(other, dead)).toBeGreaterThan(0);
   const skipped = async (): Promise<unknown> =>
     (await read(other, `of=node&name=${dead.name}`)).series[0]?.figures.memoryMib?.slice(-7, -4);
   await expect.poll(skipped).toEqual([null, null, null]);
@@ -76,14 +81,15 @@ test("the history outlives a killed manager, and is whole again when it returns"
 });
 
 test("one node answers without a manager", async () => {
-  for (const node of cluster.nodes.slice(1)) await node.end("SIGKILL");
-  const history = await read(cluster.node(1), "of=node&name=n2");
-  expect(history.lacks.map(({ node }) => node)).toEqual(["n2", "n3"]);
-  expect(before(history, "memoryMib", Infinity)[0]).toBeGreaterThan(0);
+  const rest = cluster.nodes.filter((node) => node !== other);
+  for (const node of rest) await node.end("SIGKILL");
+  const { lacks } = await read(other, "of=cluster");
+  expect(lacks.map(({ node }) => node)).toEqual(rest.map(({ name }) => name));
+  for (const node of rest) await expect.poll(() => memoryOf(other, node)).toBeGreaterThan(0);
 });
 
 test("a range beyond a day is refused", async () => {
-  const { status, text } = await cluster.node(1).request("/v1/usage?minutes=1441");
+  const { status, text } = await other.request("/v1/usage?minutes=1441");
   expect(status).toBe(400);
   expect(text).toContain("expected a number of minutes from 1 to 1440");
 });

@@ -96,7 +96,10 @@ function Plots(props: { set: PlotSet | undefined; of: string; hasTitles: boolean
         </p>
       ))}
       {groups.length + notes.length === 0 && (
-        <p class="empty">No task was measured in this time.</p>
+        <p class="empty">
+          No task was measured in this time. Tasks are measured once a minute, so short ones may be
+          missed.
+        </p>
       )}
       {groups.slice(0, limit).map((group) => (
         <div key={group.title}>

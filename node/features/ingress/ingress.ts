@@ -204,9 +204,9 @@ export class Ingress {
     return this.#proxy.plan?.settings ?? null;
   }
 
-  /** What this node's proxy has counted, up to five seconds ago. */
-  routeCounts(): readonly RouteCounts[] {
-    return this.#proxy.counts;
+  /** What this node's proxy has counted, and when by the steady clock. */
+  routeCounts(): { readonly counts: readonly RouteCounts[]; readonly atMs: number } {
+    return { counts: this.#proxy.counts, atMs: this.#proxy.countedAtMs };
   }
 
   /** Reads the access log of these nodes. A node that fails is named in the last entry. */

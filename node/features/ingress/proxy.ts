@@ -119,6 +119,11 @@ export class Proxy {
     return this.#counter.counts;
   }
 
+  /** When that check was. It stands still while HAProxy does not answer. */
+  get countedAtMs(): number {
+    return this.#counter.takenAtMs;
+  }
+
   /** Checks HAProxy now. If that takes long, it returns the counts of the last check. */
   async freshCounts(): Promise<readonly RouteCounts[]> {
     if (this.#process !== null && this.#problem === null) this.#checkAtMs = 0;

@@ -37,7 +37,12 @@ export function buildUsage(
         task,
         service: `${job}.${service}`,
       })),
-    measure: (tasks) => engines.measure(tasks.map(taskId)),
+    // One container that hangs must not hide all others.
+    measure: (tasks) =>
+      engines.measure(tasks.map(taskId)).catch(async () => {
+        const each = tasks.map((task) => engines.measure([taskId(task)]).catch(() => []));
+        return (await Promise.all(each)).flat();
+      }),
     routeCounts,
   };
   const folder = join(parts.settings.dataDir, USAGE_FOLDER);

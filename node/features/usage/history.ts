@@ -1,4 +1,5 @@
 import { setMaxListeners } from "node:events";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { z } from "zod";
 import {
   DAY_MINUTES,
@@ -50,6 +51,8 @@ const partSchema = z.object({
   counted: z.array(z.tuple([z.int(), z.int()])),
   isCut: z.boolean(),
 });
+
+type Answer = z.infer<typeof partSchema>;
 
 /** Asks a node for its part of the history. */
 export const USAGE = {
@@ -146,16 +149,20 @@ function spanOf({ minutes = 60, step = 1 }: UsageQuery, last: number): Span {
   return { from: Math.max(0, end - steps * step), step, steps, last: Math.max(0, last) };
 }
 
-function partOf(table: UsageTable, { of, name, span }: Asked): z.infer<typeof partSchema> {
+async function partOf(table: UsageTable, { of, name, span }: Asked): Promise<Answer> {
   const names = table
     .names(of, span)
     .filter((each) => name === null || name === (of === "service" ? each.split(".")[0] : each));
   const sent = names.toSorted().slice(0, Math.floor(MAX_STEPS / span.steps));
+  const series: Answer["series"] = [];
+  for (const each of sent) {
+    series.push({ name: each, steps: table.steps(of, each, span) });
+    // A day of many series would hold up Raft.
+    await nextTurn();
+  }
   const proxy = of === "route" ? table.steps("proxy", "", span) : [];
   return {
-    series: sent
-      .map((each) => ({ name: each, steps: table.steps(of, each, span) }))
-      .filter(({ steps }) => steps.length > 0),
+    series: series.filter(({ steps }) => steps.length > 0),
     counted: proxy.map(([index, mask]) => [index, mask]),
     isCut: sent.length < names.length || table.isFull(of, span),
   };

@@ -42,6 +42,12 @@ test("a new task and a restarted container count from zero", () => {
   expect(rows.get("shop.web")).toEqual([30, 20, 2]);
 });
 
+test("CPU time that falls a little is a gap, and no spike", () => {
+  const meter = new ServiceMeter([], 0);
+  meter.mark([web("a")], [used("a", 3_600_000)], 60_000);
+  expect(meter.rows([web("a")], [used("a", 3_599_000)], 120_000).size).toBe(0);
+});
+
 test("routes have rates only from the proxy's first counts on, and after it begins anew", () => {
   const meter = new RouteMeter();
   meter.mark([], 0);

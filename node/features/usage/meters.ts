@@ -64,10 +64,12 @@ export class ServiceMeter {
       const service = services.get(task) ?? "";
       const known = this.#marks.get(task);
       const mark = known === undefined ? { atMs: this.#markedMs, cpuMs: 0 } : known;
-      // A container that has started again counts from zero.
       const usedMs = mark === null || cpuMs < mark.cpuMs ? cpuMs : cpuMs - mark.cpuMs;
       const spanMs = nowMs - (mark?.atMs ?? nowMs);
-      const cpuMilli = spanMs < MIN_SPAN_MS ? NaN : (1_000 * usedMs) / spanMs;
+      // A container that starts again counts from zero. But the sum of a process group also falls
+      // if one of them ends, and then the rest may be the work of days.
+      const isKnown = spanMs >= MIN_SPAN_MS && (cpuMs >= (mark?.cpuMs ?? 0) || cpuMs <= spanMs);
+      const cpuMilli = isKnown ? (1_000 * usedMs) / spanMs : NaN;
       rows.set(service, added(rows.get(service) ?? [], [cpuMilli, memoryBytes / 2 ** 20, 1]));
     }
     return new Map([...rows].filter(([, [cpuMilli]]) => !Number.isNaN(cpuMilli)));
@@ -83,7 +85,7 @@ export class ServiceMeter {
   }
 }
 
-/** The routes of a node's proxy, from its growing counts. */
+/** The routes of a node's proxy, from its growing counts and the time of their reading. */
 export class RouteMeter {
   #mark: { readonly atMs: number; readonly counts: Rows } | null = null;
 

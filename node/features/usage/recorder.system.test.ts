@@ -50,11 +50,13 @@ const SOURCES: Sources = {
     const figures = { atMs: 0, cpuMs: minute * 600, memoryBytes: 2 ** 20, ...NO_BYTES };
     return [{ task: taskId("1-0"), ...figures, blockReadBytes: null, blockWriteBytes: null }];
   },
-  routeCounts: () => [],
+  routeCounts: () => ({ counts: [], atMs: 0 }),
 };
 
-async function start(): Promise<{ recorder: UsageRecorder; stop: () => Promise<void> }> {
-  const recorder = new UsageRecorder(SOURCES, folder, (line) => said.push(line));
+async function start(
+  sources = SOURCES,
+): Promise<{ recorder: UsageRecorder; stop: () => Promise<void> }> {
+  const recorder = new UsageRecorder(sources, folder, (line) => said.push(line));
   const stop = recorder.start();
   onTestFinished(async () => stop().then(() => rmSync(folder, { recursive: true, force: true })));
   await recorder.prepare("node", false);
@@ -110,6 +112,29 @@ test("an engine that fails leaves a gap in the services only", async () => {
     [2, 1, 10, 1, 1],
   ]);
   expect(minutesOf(recorder, "node")).toEqual(upTo(3));
+});
+
+test("a task that moves away after a peek is not in that minute", async () => {
+  let isHere = true;
+  const measure: Sources["measure"] = async (tasks) => (isHere ? SOURCES.measure(tasks) : []);
+  let aheadMs = 0;
+  const steadyMs = (): number => SOURCES.steadyMs() + aheadMs;
+  const { recorder } = await start({ ...SOURCES, measure, steadyMs });
+  aheadMs = 20_000;
+  await recorder.prepare("service", true);
+  expect(minutesOf(recorder, "service")).toEqual([0]);
+  isHere = false;
+  await pass(recorder, 1);
+  expect(minutesOf(recorder, "service")).toEqual([]);
+});
+
+test("a proxy that does not answer leaves a gap, and no zeros", async () => {
+  const counts = [{ route: "a", requests: 1, errors: 0, buckets: [1] }];
+  const routeCounts = () => ({ counts, atMs: Math.min(minute, START + 2) * MINUTE_MS });
+  const { recorder } = await start({ ...SOURCES, routeCounts });
+  await pass(recorder, 4);
+  const span = { from: START, step: 1, steps: 4, last: minute };
+  expect(recorder.table.steps("proxy", "", span).map(([index]) => index)).toEqual([0, 1]);
 });
 
 test("a full disk loses nothing, and is noted once", async () => {

@@ -35,7 +35,7 @@ export interface Sources {
   holdsLog(): boolean;
   tasks(): readonly OwnTask[];
   measure(tasks: readonly string[]): Promise<readonly TaskUsage[]>;
-  routeCounts(): readonly RouteCounts[];
+  routeCounts(): { readonly counts: readonly RouteCounts[]; readonly atMs: number };
 }
 
 /** Keeps a node's part of the usage history: a row for each minute. See decision 0110. */
@@ -88,8 +88,10 @@ export class UsageRecorder {
       this.#putRoutes(ended);
       this.#machines = new MachineMeter();
     }
-    if (isNew || !this.#routes.isCounting)
-      this.#routes.mark(sources.routeCounts(), sources.steadyMs());
+    if (isNew || !this.#routes.isCounting) {
+      const { counts, atMs } = sources.routeCounts();
+      this.#routes.mark(counts, atMs);
+    }
     for (const { node, usage, ageMs } of sources.machines()) this.#machines.add(node, usage, ageMs);
     if (!isNew) return;
     this.table.prune(minute);
@@ -130,7 +132,8 @@ export class UsageRecorder {
   }
 
   #putRoutes(minute: number): void {
-    const rates = this.#routes.rows(this.#sources.routeCounts(), this.#sources.steadyMs());
+    const { counts, atMs } = this.#sources.routeCounts();
+    const rates = this.#routes.rows(counts, atMs);
     if (rates === null) return;
     this.#putAll("route", minute, rates.routes);
     this.#put("proxy", "", minute, rates.sum);
@@ -142,7 +145,11 @@ export class UsageRecorder {
     const usages = await this.#sources.measure(tasks.map(({ task }) => task)).catch(() => null);
     if (usages === null || this.#services === null || (!isEnd && minute !== this.#minute)) return;
     const nowMs = this.#sources.steadyMs();
-    if (minute !== null) this.#putAll("service", minute, this.#services.rows(tasks, usages, nowMs));
+    if (minute !== null) {
+      // A task that has moved since the last peek now counts on its new node.
+      this.table.clear("service", minute);
+      this.#putAll("service", minute, this.#services.rows(tasks, usages, nowMs));
+    }
     if (isEnd) this.#services.mark(tasks, usages, nowMs);
   }
 

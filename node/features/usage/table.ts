@@ -87,6 +87,12 @@ export class UsageTable {
     values.set(row, (minute % HOUR_MINUTES) * columns);
   }
 
+  /** Removes the rows of that minute. */
+  clear(kind: Kind, minute: number): void {
+    for (const values of this.#hours.get(hourOf(minute))?.series[kind].values() ?? [])
+      values[(minute % HOUR_MINUTES) * KINDS[kind].columns] = NaN;
+  }
+
   /** Forgets the hours that are too old at this minute. */
   prune(minute: number): void {
     for (const hour of surplusHours(this.hours, hourOf(minute))) this.#hours.delete(hour);

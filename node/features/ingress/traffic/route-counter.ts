@@ -17,6 +17,8 @@ const savedSchema = z.object({ pid: z.int(), seen: tableSchema, totals: tableSch
  * of the earlier ones, so the node's next process goes on with the same totals.
  */
 export class RouteCounter {
+  /** When the counts were last taken, by the steady clock. */
+  takenAtMs = 0;
   readonly #path: string;
   #pid: number | null = null;
   #seen: Map<string, readonly number[]> = new Map();
@@ -43,6 +45,7 @@ export class RouteCounter {
 
   /** Takes what the process `pid` has counted since its start. */
   take(pid: number, table: Table, nowMs: number): void {
+    this.takenAtMs = nowMs;
     // Nobody knows when the requests came that the node finds at its start.
     const isFirst = this.#pid === null;
     if (isFirst) this.#restore();
