@@ -119,7 +119,7 @@ export async function measureRequests(
     }
   await one.sh("orch ingress enable --access-log");
   const title = `${CONNECTIONS} clients over TLS, medians of ${rounds} rounds`;
-  heading(title, "requests/s", "CPU us each", "node us each", "MiB", "errors");
+  heading(title, "requests/s", "CPU us each", "node us", "MiB", "errors");
   for (const proxy of proxies) {
     const cells = [
       middle(proxy, "micros").toFixed(1),
