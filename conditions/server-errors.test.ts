@@ -38,21 +38,30 @@ function changes(
 
 const TRICKLE: Traffic = (second) => (second % 20 === 0 && second <= 400 ? [1, 1] : [0, 0]);
 const OUTAGE: Traffic = (second) => [100, second >= 100 && second < 200 ? 100 : 0];
+const RELAPSE: Traffic = (second) => (second === 220 ? [100, 1] : OUTAGE(second));
 
 test.each<[string, Traffic]>([
   ["one stray error on a quiet route", (second) => (second === 100 ? [1, 1] : [0, 0])],
   ["one burst, as when a task dies", (second) => [100, second >= 100 && second < 110 ? 100 : 0]],
+  ["a burst among rare errors", (second) => [100, second >= 100 && second < 110 ? 100 : 1]],
   ["a scanner that finds an error now and then", () => [200, 6]],
 ])("%s is no condition", (_name, traffic) => {
   expect(changes(traffic)).toEqual([]);
 });
 
-test("lasting errors are a condition, which ends a minute after them", () => {
-  expect(changes(OUTAGE)).toEqual([115, 260]);
+test("lasting errors are a condition, which ends soon after them", () => {
+  expect(changes(OUTAGE)).toEqual([115, 210]);
 });
 
 test("a new manager comes to the same verdict at once", () => {
-  expect(changes(OUTAGE, undefined, 150)).toEqual([115, 260]);
+  expect(changes(OUTAGE, undefined, 150)).toEqual([115, 210]);
+});
+
+test("neither a stray error nor a new manager reports an outage that has ended", () => {
+  expect([changes(RELAPSE), changes(RELAPSE, undefined, 200)]).toEqual([
+    [115, 210],
+    [115, 200],
+  ]);
 });
 
 test("a quiet route stays failing between its visitors, and ends without them", () => {

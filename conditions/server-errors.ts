@@ -17,6 +17,8 @@ const SLOT_MS = 5_000;
 /** Errors in four slots have gone on for more than 10 seconds, so one burst is no condition. */
 const BEGIN = { errors: 10, share: 0.1, slots: 4 } as const;
 const END_SHARE = 0.05;
+/** Enough requests without an error for this long end the condition too. */
+const MENDED_MS = 15_000;
 /** Errors this soon after an outage belong to it, and it had its own condition. */
 const AFTERMATH_MS = 15_000;
 
@@ -34,17 +36,24 @@ export function recentErrors(
   nowMs: Millis,
 ): RecentErrors | null {
   const slots = new Set<number>();
-  let [requests, errors, quietMs] = [0, 0, Infinity];
+  let [requests, errors, quietMs, clean] = [0, 0, Infinity, 0];
   for (const step of steps.toReversed()) {
     const ageMs = nowMs - step.atMs;
     if (ageMs > (requests < ENOUGH_REQUESTS ? RECENT_MS.most : RECENT_MS.least)) break;
     requests += step.requests;
     errors += step.errors;
+    if (errors === 0) clean = requests;
     if (step.errors === 0) continue;
-    slots.add(Math.floor(step.atMs / SLOT_MS));
+    if (isBad(step)) slots.add(Math.floor(step.atMs / SLOT_MS));
     quietMs = Math.min(quietMs, Math.round(ageMs));
   }
-  return errors === 0 ? null : { route, requests, errors, slots: slots.size, quietMs };
+  const isBadNow = steps.slice(-1).some((step) => isBad(step));
+  if (errors === 0) return null;
+  return { route, requests, errors, slots: slots.size, quietMs, clean, isBadNow };
+}
+
+function isBad({ requests, errors }: Step): boolean {
+  return errors > 0 && errors >= BEGIN.share * requests;
 }
 
 /** The routes that have the condition, and when others were last seen not to be served. */
@@ -73,9 +82,13 @@ export function judgeErrors(
     if (own === undefined || view.state === "stopped") return view;
     const errors = sum(own.map((each) => each.errors));
     const requests = sum(own.map((each) => each.requests));
+    const isMended =
+      own.every(({ quietMs }) => quietMs >= MENDED_MS) &&
+      sum(own.map(({ clean }) => clean)) >= ENOUGH_REQUESTS;
+    if (isMended) return view;
     const begins =
       errors >= Math.max(BEGIN.errors, BEGIN.share * requests) &&
-      own.some(({ slots }) => slots >= BEGIN.slots) &&
+      own.some(({ slots, isBadNow }) => isBadNow && slots >= BEGIN.slots) &&
       own.some(({ quietMs }) => nowMs - quietMs > (outageMs ?? -Infinity) + AFTERMATH_MS);
     if (!(before.failing.has(name) ? errors >= END_SHARE * requests : begins)) return view;
     failing.add(name);

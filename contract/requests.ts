@@ -30,10 +30,14 @@ export const recentErrorsSchema = z.object({
   route: z.string(),
   requests: z.number(),
   errors: z.number(),
-  /** How many spans of five seconds had an error. */
+  /** How many spans of five seconds had a large share of errors. */
   slots: z.number(),
   /** The time since the last error. */
   quietMs: z.number(),
+  /** How many requests have come since then. */
+  clean: z.number(),
+  /** Whether the newest span with requests had a large share of errors. */
+  isBadNow: z.boolean(),
 });
 export interface RecentErrors extends DataOf<typeof recentErrorsSchema> {}
 

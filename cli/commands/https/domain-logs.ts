@@ -41,9 +41,11 @@ export async function domainLogs(
 ): Promise<void> {
   const search = searchOf(name, flags);
   const [reader, { signal }] = [new RequestReader(client), new AbortController()];
-  const printNew = async (): Promise<number> => {
+  const printAll = async (
+    requests: AsyncIterable<LoggedRequest> | readonly LoggedRequest[],
+  ): Promise<number> => {
     let count = 0;
-    for await (const request of reader.read(search(), signal)) {
+    for await (const request of requests) {
       count += 1;
       if (json) printJsonLine(request);
       else printRequest(request);
@@ -51,7 +53,7 @@ export async function domainLogs(
     }
     return count;
   };
-  const count = await printNew();
+  const count = await printAll(reader.read(search(), signal));
   let missing = noteGaps(reader.proxies, new Set());
   await explain(client, search()["domain"], count === 0 && missing.size === 0);
   if (flags.follow !== true) {
@@ -62,7 +64,12 @@ export async function domainLogs(
   for (let readAtMs = performance.now(); ;) {
     await pause(FOLLOW_MS, signal);
     try {
-      await printNew();
+      // What came before a failure comes again in the next read.
+      const fresh = await Array.fromAsync(reader.read(search(), signal));
+      const whole = new Set(
+        reader.proxies.flatMap((proxy) => (proxy.missing === null ? proxy.node : [])),
+      );
+      await printAll(fresh.filter(({ node }) => whole.has(node)));
       [missing, readAtMs] = [noteGaps(reader.proxies, missing), performance.now()];
     } catch (error) {
       const isLate = performance.now() - readAtMs >= client.timeoutMs;

@@ -177,6 +177,7 @@ export class Proxy {
     await this.#rounds.now();
     this.#hasMore = false;
     this.#forget();
+    this.#counter.save();
     await this.#receiver.close();
     if (isForGood) await this.#end();
   }

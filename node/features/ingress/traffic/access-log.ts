@@ -9,9 +9,10 @@ import type { LogPiece, RequestFilter } from "./requests.ts";
 
 const MAX_AGE_MS = 7 * 86_400_000;
 const MAX_BYTES = { lines: 256 * 1024 * 1024, gaps: 4 * 1024 * 1024 } as const;
-/** HAProxy's threads may swap lines that are this close. A larger step back is one of the clock. */
+/** If the clock is this far behind the newest line, it was set back. */
 const DISORDER_MS = 1_000;
 const TIME_DIGITS = 13;
+const MAY_BE_499 = /\t(?:=-1|C[A-Z])\t/;
 
 /** Keeps the requests of this node's proxy, and how many of them were left out. */
 export class AccessLog {
@@ -49,6 +50,10 @@ export class AccessLog {
     const before = this.#skipped ?? { pid, count };
     this.#skipped = { pid, count };
     this.#dropped += Math.max(0, count - (before.pid === pid ? before.count : 0));
+    this.#noteGap();
+  }
+
+  #noteGap(): void {
     if (this.#dropped === 0) return;
     const timeMs = this.#inOrder(this.#lastMs ?? Date.now());
     if (this.#gaps.append(timeMs, String(this.#dropped))) this.#dropped = 0;
@@ -61,7 +66,8 @@ export class AccessLog {
     const { since, until, tail } = filter;
     const sinceMs = since && momentMs(since, Date.now());
     const untilMs = Math.min(nextMs, until ? momentMs(until, Date.now()) : Infinity);
-    const keep = ({ timeMs, text }: TimedLine): boolean => matches(requestOf(timeMs, text), filter);
+    const keep = ({ timeMs, text }: TimedLine): boolean =>
+      mayMatch(text, filter) && matches(requestOf(timeMs, text), filter);
     const search = { sinceMs, untilMs, tail, keep, text: clueOf(filter) };
     let [firstMs, count] = [untilMs, 0];
     for await (const batch of this.#lines.read(search, signal)) {
@@ -75,11 +81,12 @@ export class AccessLog {
   }
 
   async close(): Promise<void> {
+    this.#noteGap();
     await Promise.all([this.#lines.close(), this.#gaps.close()]);
   }
 
   #inOrder(timeMs: number): number {
-    if (timeMs >= this.#floorMs || timeMs < this.#floorMs - DISORDER_MS) this.#floorMs = timeMs;
+    if (timeMs >= this.#floorMs || Date.now() < this.#floorMs - DISORDER_MS) this.#floorMs = timeMs;
     return (this.#lastMs = this.#floorMs);
   }
 
@@ -92,13 +99,23 @@ export class AccessLog {
   }
 }
 
+/** A test that is much cheaper than parsing the line. */
+function mayMatch(text: string, { statuses, domain }: RequestFilter): boolean {
+  if (domain !== null && !text.includes(domain)) return false;
+  const hasStatus = (status: string): boolean => text.includes(`\t=${digitsOf(status)}`);
+  return statuses.length === 0 || statuses.some(hasStatus) || MAY_BE_499.test(text);
+}
+
 function matches(request: Omit<LoggedRequest, "node">, filter: RequestFilter): boolean {
-  const { client, method, domain, path, slot, task, id, status } = request;
+  const { client, method, scheme, domain, path, slot, task, id, status } = request;
   const { grep, statuses } = filter;
   return (
     (filter.domain === null || filter.domain === domain) &&
     (statuses.length === 0 || statuses.some((each) => `${status}`.startsWith(digitsOf(each)))) &&
-    (grep === null || [client, method, domain + path, slot, task, id].join(" ").includes(grep))
+    (grep === null ||
+      [client, method, `${scheme}://${domain}${path}`, slot, `task=${task ?? ""}`, `id=${id ?? ""}`]
+        .join(" ")
+        .includes(grep))
   );
 }
 
@@ -108,10 +125,12 @@ function digitsOf(status: string): string {
 
 /** Returns a text that each wanted line has as it is stored. The store then skips all others. */
 function clueOf({ grep, statuses, domain }: RequestFilter): string | null {
-  const words = grep?.replaceAll(/%.{0,2}/g, " ").match(/[\w.:-]{4,}/g) ?? [];
+  const words = grep?.replaceAll(/%.{0,2}|\w*[:=]/g, " ").match(/[\w.:-]{4,}/g) ?? [];
   const [longest] = words.toSorted((a, b) => b.length - a.length);
   if (longest !== undefined) return longest;
   const isOfErrors = statuses.length > 0 && statuses.every((each) => each.startsWith("5"));
   if (isOfErrors) return "\t=5";
+  const [only = "4", second] = statuses.map((status) => digitsOf(status));
+  if (second === undefined && !"499".startsWith(only)) return `\t=${only}`;
   return domain === null ? null : `\t${domain}\t`;
 }

@@ -63,6 +63,9 @@ test.each<[Partial<RequestQuery>, string]>([
   [{ domain: "shop.test", statuses: ["5xx"] }, "/three"],
   [{ domain: "blog.test" }, "/four/=500"],
   [{ grep: "shop.test/t" }, "/two/three"],
+  [{ grep: "https://shop.test/o" }, "/one"],
+  [{ grep: "id=id-two" }, "/two"],
+  [{ statuses: ["404"] }, "/two"],
   [{ grep: "id-four" }, "/four"],
   [
     { since: { kind: "at", ms: START_MS + 20 }, until: { kind: "at", ms: START_MS + 40 } },
@@ -74,7 +77,7 @@ test.each<[Partial<RequestQuery>, string]>([
 
 test("a later read has each new line once, even one with an old time or after a restart", async () => {
   const first = await read({ tail: 0 });
-  logs.a.take([line(50, "same"), line(49, "late")]);
+  logs.a.take([line(50, "same"), line(-5_000, "late")]);
   const second = await read({ tail: 0, after: first.after });
   expect(second.paths).toBe("/same/late");
   await logs.b.close();

@@ -68,7 +68,7 @@ export class RouteCounter {
       while ((steps[0]?.atMs ?? Infinity) < nowMs - RECENT_MS.most) steps.shift();
       if (steps.length === 0) this.#steps.delete(route);
     }
-    if (isNew) this.#save();
+    if (isNew) this.save();
   }
 
   #restore(): void {
@@ -78,7 +78,8 @@ export class RouteCounter {
   }
 
   /** A full folder must not keep the proxy from its work. */
-  #save(): void {
+  save(): void {
+    if (this.#pid === null) return;
     const saved = { pid: this.#pid, seen: [...this.#seen], totals: [...this.#totals] };
     try {
       replaceFileNow(this.#path, JSON.stringify(saved), { sync: "nothing" });
