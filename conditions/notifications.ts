@@ -61,9 +61,7 @@ export function nextNotification(row: Receiver, facts: NotifyFacts): CommandOf<"
     .filter((each) => isSteady(each, row))
     // A receiver hears nothing of its own failure, because that is over when it can hear.
     .filter(({ condition }) => condition.code !== "receiver-failing" || row.failure === null);
-  const waits = new Map(
-    row.told.flatMap((each) => (each.isOpen ? [[each, endsInMs(each, row, facts)] as const] : [])),
-  );
+  const waits = waitsForEnds(row, facts);
   const ended = [...waits].flatMap(([each, waitMs]) => (waitMs <= 0 ? each : []));
   // Problems that have ended together share a notification.
   const isEnding = [...waits.values()].some((waitMs) => waitMs > 0 && waitMs < calmMs(row));
@@ -130,10 +128,18 @@ function calmMs({ delayMs }: Receiver): number {
   return Math.min(delayMs, GAP_MS);
 }
 
-/** Each relapse makes the wait four times as long, so a problem that flaps soon stays open. */
-function endsInMs(told: Told, row: Receiver, { sightings }: NotifyFacts): number {
-  const neededMs = backoffMs(calmMs(row), 2 * told.relapses, LONGEST_CALM_MS);
-  return neededMs - sightings.goneForMs(problemKey(told), calmMs(row));
+/** For each open problem: in how many milliseconds its end is reported, if it stays away. */
+function waitsForEnds(row: Receiver, { sightings }: NotifyFacts): ReadonlyMap<Told, number> {
+  // Each relapse makes the wait four times as long, so a problem that flaps soon stays open.
+  const waitMs = (told: Told, relapses = told.relapses): number =>
+    backoffMs(calmMs(row), 2 * relapses, LONGEST_CALM_MS) -
+    sightings.goneForMs(problemKey(told), calmMs(row));
+  const open = row.told.filter(({ isOpen }) => isOpen);
+  // Two nodes that die in turn have the same effects, and those do not flap.
+  const isReturn = open.some((each) => isAwayCode(each.code) && waitMs(each) <= 0);
+  return new Map(
+    open.map((each) => [each, isReturn && !isAwayCode(each.code) ? waitMs(each, 0) : waitMs(each)]),
+  );
 }
 
 /**

@@ -61,7 +61,11 @@ test("a dead server with data is one message after 30 s, and its return is one m
     { code: "data-unavailable", severity: "critical", cause: expect.stringContaining("b") },
   ]);
   scene.revive("b");
-  expect(scene.hear(2 * MINUTE_MS)).toEqual(["-node-down -quorum-at-risk -data-unavailable"]);
+  expect(scene.hear(MINUTE_MS)).toEqual(["-node-down -quorum-at-risk -data-unavailable"]);
+  scene.kill("c");
+  expect(scene.hear(40_000)).toHaveLength(1);
+  scene.revive("c");
+  expect(scene.take(MINUTE_MS)).toMatchObject([{ ongoing: 0 }]);
 });
 
 test("a copy that becomes late for lack of a dead server is no further message", () => {
