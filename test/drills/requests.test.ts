@@ -91,9 +91,12 @@ test("no request fails in the upgrade from 75d1a11, and the log waits for its en
   }
   expect(traffic.samples.filter(({ isOk }) => !isOk)).toEqual([]);
   await expect.poll(async () => (await one.attempt("orch cluster finalize")).code, LONG).toBe(0);
-  const nodes = async (): Promise<number> =>
-    new Set((await requests(`${BUSY} --since 1h`)).map(({ node }) => node)).size;
-  await expect.poll(nodes, LONG).toBe(3);
+  await expect
+    .poll(
+      async () => new Set((await requests(`${BUSY} --since 1h`)).map(({ node }) => node)).size,
+      LONG,
+    )
+    .toBe(3);
 });
 
 test("a visitor gets a 502, and the operator finds it with its task and its id", async () => {

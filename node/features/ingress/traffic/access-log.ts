@@ -8,15 +8,20 @@ import { droppedIn, requestOf } from "../haproxy/logging.ts";
 import type { LogPiece, RequestFilter } from "./requests.ts";
 
 const MAX_AGE_MS = 7 * 86_400_000;
-const MAX_BYTES = { lines: 256 * 1024 * 1024, gaps: 4 * 1024 * 1024 } as const;
+const MIB = 1024 * 1024;
+const MAX_BYTES = { lines: 256 * MIB, errors: 32 * MIB, gaps: 4 * MIB } as const;
 /** If the clock is this far behind the newest line, it was set back. */
 const DISORDER_MS = 1_000;
 const TIME_DIGITS = 13;
+/** The status is the second field of a stored line. */
+const ERROR_MARK = "\t=5";
 const MAY_BE_499 = /\t(?:=-1|C[A-Z])\t/;
 
 /** Keeps the requests of this node's proxy, and how many of them were left out. */
 export class AccessLog {
   readonly #lines: LineStore;
+  /** The 5xx once more, so that other requests do not push them out. */
+  readonly #errors: LineStore;
   /** Each line has a number of requests that are missing in `#lines`. */
   readonly #gaps: LineStore;
   /** The time of the newest line. Null until it is known. */
@@ -29,7 +34,7 @@ export class AccessLog {
   constructor(folder: string) {
     const store = (name: keyof typeof MAX_BYTES): LineStore =>
       new LineStore(join(folder, name), { maxAgeMs: MAX_AGE_MS, maxBytes: MAX_BYTES[name] });
-    [this.#lines, this.#gaps] = [store("lines"), store("gaps")];
+    [this.#lines, this.#errors, this.#gaps] = [store("lines"), store("errors"), store("gaps")];
   }
 
   /** Takes lines of HAProxy. It reads only their times, and never waits. */
@@ -41,6 +46,7 @@ export class AccessLog {
         const text = line.slice(TIME_DIGITS + 1).replaceAll("\\/", "/");
         const timeMs = this.#inOrder(Number(line.slice(0, TIME_DIGITS)));
         if (!this.#lines.append(timeMs, text)) this.#dropped += 1;
+        else if (text.startsWith(ERROR_MARK, text.indexOf("\t"))) this.#errors.append(timeMs, text);
       }
     }
   }
@@ -62,7 +68,10 @@ export class AccessLog {
   /** Yields the range of the log at once, then the requests, and then how many are missing. */
   async *read(filter: RequestFilter, signal?: AbortSignal): AsyncGenerator<LogPiece> {
     const nextMs = await this.#seal();
-    yield { kind: "range", beginsAtMs: await this.#lines.beginsAtMs(), nextMs };
+    const store = isOfErrors(filter) ? this.#errors : this.#lines;
+    const [ownMs, allMs] = await Promise.all([store.beginsAtMs(), this.#lines.beginsAtMs()]);
+    const beginsAtMs = ownMs === null || allMs === null ? allMs : Math.min(ownMs, allMs);
+    yield { kind: "range", beginsAtMs, nextMs };
     const { since, until, tail } = filter;
     const sinceMs = since && momentMs(since, Date.now());
     const untilMs = Math.min(nextMs, until ? momentMs(until, Date.now()) : Infinity);
@@ -70,7 +79,7 @@ export class AccessLog {
       mayMatch(text, filter) && matches(requestOf(timeMs, text), filter);
     const search = { sinceMs, untilMs, tail, keep, text: clueOf(filter) };
     let [firstMs, count] = [untilMs, 0];
-    for await (const batch of this.#lines.read(search, signal)) {
+    for await (const batch of store.read(search, signal)) {
       [firstMs, count] = [Math.min(firstMs, batch[0]?.timeMs ?? Infinity), count + batch.length];
       const requests = batch.map(({ timeMs, text }) => requestOf(timeMs, text));
       yield { kind: "requests", requests };
@@ -82,7 +91,7 @@ export class AccessLog {
 
   async close(): Promise<void> {
     this.#noteGap();
-    await Promise.all([this.#lines.close(), this.#gaps.close()]);
+    await Promise.all([this.#lines.close(), this.#errors.close(), this.#gaps.close()]);
   }
 
   #inOrder(timeMs: number): number {
@@ -119,6 +128,10 @@ function matches(request: Omit<LoggedRequest, "node">, filter: RequestFilter): b
   );
 }
 
+function isOfErrors({ statuses }: RequestFilter): boolean {
+  return statuses.length > 0 && statuses.every((each) => each.startsWith("5"));
+}
+
 function digitsOf(status: string): string {
   return status.replace("xx", "");
 }
@@ -128,8 +141,6 @@ function clueOf({ grep, statuses, domain }: RequestFilter): string | null {
   const words = grep?.replaceAll(/%.{0,2}|\w*[:=]/g, " ").match(/[\w.:-]{4,}/g) ?? [];
   const [longest] = words.toSorted((a, b) => b.length - a.length);
   if (longest !== undefined) return longest;
-  const isOfErrors = statuses.length > 0 && statuses.every((each) => each.startsWith("5"));
-  if (isOfErrors) return "\t=5";
   const [only = "4", second] = statuses.map((status) => digitsOf(status));
   if (second === undefined && !"499".startsWith(only)) return `\t=${only}`;
   return domain === null ? null : `\t${domain}\t`;

@@ -112,3 +112,13 @@ test("lines that were left out are reported once, and only for their time", asyn
   expect((await read({ after })).proxies[0]?.dropped).toBe(0);
   expect((await read({ until: { kind: "at", ms: START_MS + 10 } })).proxies[0]?.dropped).toBe(0);
 });
+
+test("errors are still found when the other lines of their time are gone", async () => {
+  await logs.a.close();
+  rmSync(join(folder, "a", "lines"), { recursive: true });
+  logs.a = new AccessLog(join(folder, "a"));
+  logs.a.take([line(60, "five")]);
+  const { paths, proxies } = await read({ statuses: ["5xx"] });
+  expect(paths).toBe("/three/four");
+  expect(JSON.stringify(proxies[0])).toContain(new Date(START_MS + 30).toISOString());
+});
