@@ -15,3 +15,28 @@ export async function mapParallel<Item, Result>(
   await Promise.all(Array.from({ length: limit }, worker));
   return results;
 }
+
+/** Lets only so many callers work at a time. The others wait in order. */
+export class Turns {
+  #free: number;
+  /** At most one for each caller. */
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(limit: number) {
+    this.#free = limit;
+  }
+
+  /** Waits for a turn. Returns the function that ends it. */
+  async take(): Promise<() => void> {
+    if (this.#free > 0) this.#free -= 1;
+    else
+      await new Promise<void>((resolve) => {
+        this.#waiting.push(resolve);
+      });
+    return () => {
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#free += 1;
+      else next();
+    };
+  }
+}

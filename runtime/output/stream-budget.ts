@@ -1,3 +1,5 @@
+import { Turns } from "../../io/parallel.ts";
+
 /*
  * A node may open only 128 streams to a peer, and all its streams may pass through one relay. So
  * only the first readers keep a stream open. Others take turns.
@@ -9,9 +11,7 @@ const TURNS = 6;
 /** The streams that all clients of one node share. */
 export class StreamBudget {
   #open = 0;
-  #turns = 0;
-  /** At most one for each reader. */
-  readonly #waiting: (() => void)[] = [];
+  readonly #turns: Turns = new Turns(TURNS);
 
   /** Returns the function that gives the stream back, or null if none is free. */
   keepOpen(): (() => void) | null {
@@ -23,16 +23,7 @@ export class StreamBudget {
   }
 
   /** Waits for a turn. Returns the function that ends it. */
-  async turn(): Promise<() => void> {
-    if (this.#turns < TURNS) this.#turns += 1;
-    else
-      await new Promise<void>((resolve) => {
-        this.#waiting.push(resolve);
-      });
-    return () => {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#turns -= 1;
-      else next();
-    };
+  turn(): Promise<() => void> {
+    return this.#turns.take();
   }
 }

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import zlib from "node:zlib";
 import { replaceFile } from "../../../io/files.ts";
+import { Turns } from "../../../io/parallel.ts";
 
 /*
  * A segment is a zstd file of lines that never changes. Each line begins with its time in ISO 8601
@@ -14,8 +15,9 @@ export const SEGMENT_BYTES: number = 1024 * 1024;
 const TIME_BYTES = 24;
 const LINE_END = 10;
 const BATCH_LINES = 1_000;
-/** So many are unpacked at once. The pool has four threads, and Raft's writes need one. */
-const SEGMENTS_AHEAD = 3;
+const SEGMENTS_AHEAD = 2;
+/** All readers share these. The pool has four threads, and Raft's writes need one. */
+const UNPACKING = new Turns(3);
 const NAME = /^(\d+)-(\d+)-(\d+)\.zst$/;
 const BLOCK_BYTES = 4_096;
 
@@ -31,6 +33,7 @@ export interface TimedLine {
 export interface Readable {
   readonly firstMs: number;
   readonly lastMs: number;
+  /** Each call returns a new buffer, which the reader may free. */
   readonly content: () => Promise<Buffer>;
 }
 
@@ -106,15 +109,25 @@ function segmentOf(folder: string, name: string, size: number): Segment {
 async function unpack(path: string, size: number): Promise<Buffer> {
   // With room for the whole content, one trip to the thread pool is enough.
   const chunkSize = Math.min(SEGMENT_BYTES * 1.125, Math.max(size * 256, 16_384));
+  const endTurn = await UNPACKING.take();
   try {
-    return await decompress(await readFile(path), { chunkSize });
+    const packed = await readFile(path);
+    return await decompress(packed, { chunkSize }).finally(() => release(packed));
   } catch (error) {
     // The budget may delete a segment while it is read.
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return Buffer.of();
     throw new Error(`Cannot read ${path}: ${error instanceof Error ? error.message : ""}`, {
       cause: error,
     });
+  } finally {
+    endTurn();
   }
+}
+
+/** Frees a buffer now. Otherwise V8 collects the whole heap for every 64 MB, which pauses Raft. */
+function release({ buffer }: Buffer): void {
+  // Small buffers share a pool.
+  if (buffer instanceof ArrayBuffer && buffer.byteLength > 2 * Buffer.poolSize) buffer.transfer(0);
 }
 
 /** Yields the lines that pass the filter, in batches. Throws if a file is damaged. */
@@ -144,6 +157,7 @@ export async function* readSegments(
       yield batch;
       batch = [];
     }
+    release(content);
     if (batch.length > 0) yield batch;
   }
 }
@@ -159,7 +173,9 @@ async function tailStart(
   let first = segments.length;
   for (const segment of segments.toReversed()) {
     if (missing <= 0 || signal?.aborted === true) break;
-    missing -= linesIn(await segment.content(), filter).reduce((count) => count + 1, 0);
+    const content = await segment.content();
+    missing -= linesIn(content, filter).reduce((count) => count + 1, 0);
+    release(content);
     first -= 1;
   }
   return { first, skip: Math.max(0, -missing) };
