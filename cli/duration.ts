@@ -1,5 +1,6 @@
 import { parseDurationMs } from "../lib/duration.ts";
-import { laterMoment, type Moment } from "../lib/moment.ts";
+import { laterMoment, type Moment, momentMs } from "../lib/moment.ts";
+import { usageError } from "./errors.ts";
 
 /**
  * Parses the value of a flag: a duration such as `1h30m`, or a number of seconds. Returns null if
@@ -42,4 +43,12 @@ export function formatAge(ageMs: number): string {
   if (seconds < 3_600) return `${Math.floor(seconds / 60)}m`;
   if (seconds < 2 * 86_400) return `${Math.floor(seconds / 3_600)}h`;
   return `${Math.floor(seconds / 86_400)}d`;
+}
+
+/** Throws a usage error if the range is empty. A time and a duration may come from two clocks. */
+export function requireRange(since: Moment | null, until: Moment | null): void {
+  if (since === null || until?.kind !== since.kind || momentMs(until, 0) > momentMs(since, 0))
+    return;
+  const hint = "For the hour before last, use --since 2h --until 1h.";
+  throw usageError("--until is not after --since", hint);
 }

@@ -24,6 +24,8 @@ export interface JobFacts {
   readonly job: JobView;
   /** Tasks that plainly work may be left out. */
   readonly tasks: readonly TaskFacts[];
+  /** For each schedule, its newest task that has failed. */
+  readonly failedRuns?: readonly TaskFacts[];
   readonly volumes?: readonly VolumeFacts[];
   readonly vacancies?: readonly Vacancy[];
   readonly routes: readonly DomainView[];
@@ -66,7 +68,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
   );
   const ofServices = job.services.flatMap((service) => {
     const [name, own] = [`${job.name}.${service.name}`, tasks.get(service.name) ?? []];
-    const drafts = service.schedule ? ofRuns(name, service, own) : ofTasks(facts, service, own);
+    const drafts = (service.schedule ? ofRuns : ofTasks)(facts, service, own);
     return about("service", name, [
       ...drafts,
       ...ofVacancy(facts, service, clock),
@@ -231,7 +233,12 @@ function explain(task: Judged): Omit<Draft, "code" | "severity" | "summary"> {
   };
 }
 
-function* ofRuns(name: string, service: ServiceView, tasks: readonly Judged[]): Iterable<Draft> {
+function* ofRuns(
+  { job, failedRuns = [] }: JobFacts,
+  service: ServiceView,
+  tasks: readonly Judged[],
+): Iterable<Draft> {
+  const name = `${job.name}.${service.name}`;
   const { schedule, message } = service;
   const stuck = tasks.find(({ startedAt }) => startedAt === null);
   if (stuck !== undefined && isTrouble(stuck.verdict) && stuck.verdict !== "task-failed") {
@@ -240,11 +247,12 @@ function* ofRuns(name: string, service: ServiceView, tasks: readonly Judged[]): 
   }
   const last = schedule?.runs.find(({ state }) => state !== "running");
   if (last?.state !== "failed" || schedule?.nextAt === null) return;
+  const failed = failedRuns.find(({ id }) => last.tasks.includes(id));
   yield {
     code: "run-failed",
     severity: "warning",
     summary: `The last run of ${name} has ${last.isUnknown ? "an unknown outcome" : "failed"}`,
-    cause: message,
+    cause: sentences(failed ? taskText(failed, "task-failed") : null, message),
     since: last.finishedAt,
     remedy: last.isUnknown ? null : advice("Run it again", "job", "trigger", name),
     diagnosis: logsOf(name),

@@ -6,7 +6,11 @@ import { about, advice, DOCTOR, type Draft } from "./condition.ts";
 
 /** A node without the log knows only whether there is a manager. */
 type ClusterFacts = Pick<ClusterView, "quorum"> & Partial<ClusterView>;
-type NodeFacts = NodeView & { readonly downAt?: string };
+type NodeFacts = NodeView & {
+  readonly downAt?: string;
+  /** Whether it has a session with the manager. */
+  readonly isHeard?: boolean | undefined;
+};
 
 /** The conditions of the cluster itself and of its nodes. */
 export function machineConditions(
@@ -73,6 +77,16 @@ function* ofNode(node: NodeFacts, hasQuorum: boolean): Iterable<Draft> {
   });
   const observers = someInWords(suspectedBy.map((each) => each.name).toSorted());
   const seen = observers ? `It cannot be reached from ${observers}` : "The manager has lost it";
+  if (status === "down" && node.isHeard === true && observers === "")
+    return yield {
+      code: "node-down",
+      severity: "critical",
+      ...texts(
+        "is down",
+        "It answers again, but has failed often. It gets tasks when it has stayed up",
+      ),
+      since: node.downAt ?? null,
+    };
   if (status === "down")
     return yield {
       code: "node-down",

@@ -16,6 +16,7 @@ export const nodeOutputSchema = shape("NodeOutput", {
   lostUntil: time
     .nullable()
     .describe("Up to this time, lines of the range may have been rotated away or deleted"),
+  diskFullAt: time.nullable().describe("When a disk last became full, if that touches the range"),
 });
 export interface NodeOutputView extends DataOf<typeof nodeOutputSchema> {}
 

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
 import { STATUS_LIST } from "../state/names.ts";
 import { count, faultSchema, named, shape, time } from "./common.ts";
-import { QUERY, WRITE_QUERY } from "./input.ts";
+import { QUERY, READ_QUERY } from "./input.ts";
 import { route } from "./route.ts";
 
 /* What the proxies know about the requests that they carry. See decision 0109. */
@@ -87,7 +87,7 @@ export const REQUEST_ROUTES = {
   listRequests: route({
     path: "/v1/requests",
     summary: "Returns the access log of all proxies by time, one JSON object per line",
-    query: WRITE_QUERY.extend({
+    query: READ_QUERY.extend({
       domain: z.string().max(255).optional().describe("Only requests for this domain"),
       status: z
         .string()

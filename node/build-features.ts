@@ -32,6 +32,7 @@ import type { NodeSettings } from "./machine/settings/settings.ts";
 import { Backups } from "./features/streams/backup.ts";
 import { ClusterEvents } from "./features/streams/events.ts";
 import { taskChannels } from "./features/streams/task-channels.ts";
+import type { FullDisks } from "./features/output/full-disks.ts";
 import { outputFeatures } from "./features/output/output.ts";
 import { TaskMeter } from "./features/streams/task-meter.ts";
 import { taskPorts } from "./features/streams/task-ports.ts";
@@ -60,6 +61,7 @@ export interface Features extends Backend, Supplies {
   /** Begins the work that no request asks for. Returns a function that ends it. */
   start(): () => void;
   readonly ingress: Ingress;
+  readonly fullDisks: FullDisks;
   readonly usageRecorder: Pick<UsageRecorder, "start">;
 }
 

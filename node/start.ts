@@ -164,7 +164,7 @@ async function start(
   closers.add(stopFollowing);
   if (settings.worker) closers.add(followDocker(parts));
   closers.add(parts.relay.follow(parts));
-  closers.add(followDisks(settings, parts));
+  closers.add(followDisks(settings, { ...parts, fullDisks: backend.fullDisks }));
   await replaceFile(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
   await overlayBuilt;
   const traefik = new TraefikProvider(loop, overlay, log);

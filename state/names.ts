@@ -94,6 +94,7 @@ export function isBackupName(name: string): boolean {
 
 /** The address of a receiver of notifications is the secret `notify:<receiver>`. */
 export const RECEIVER_PREFIX = "notify:";
+export const RECEIVER_KINDS = ["json", "slack", "discord", "ntfy", "email", "heartbeat"] as const;
 export const RECEIVER_NAME: RegExp = /^[a-z0-9][a-z0-9-]{0,39}$/;
 export const RECEIVER_NAME_RULE =
   "must have 1 to 40 characters (a-z, 0-9 and -) and start with a letter or digit";

@@ -106,6 +106,8 @@ const ROUND_WAIT_MS = { first: 100, last: 1_000 } as const;
  */
 export class Client {
   readonly #options: ClientOptions;
+  /** If set, reads are answered from what the node knows itself, and need no manager. */
+  readsStale = false;
   readonly #pools = new Map<Endpoint, RequestPool>();
   readonly #tunnels: Tunnels;
   /** The endpoint that answered last comes first. */
@@ -354,7 +356,7 @@ export class Client {
     try {
       const response = await this.#pool(endpoint).request({
         method: call.method,
-        path: call.path,
+        path: this.readsStale && call.method === "GET" ? stalePath(call.path) : call.path,
         headers: {
           ...call.headers,
           "orch-timeout": String(nodeTimeoutMs(shareMs)),
@@ -427,6 +429,10 @@ function isWrite({ headers }: Call): boolean {
 function nodeTimeoutMs(shareMs: number): number {
   const waitMs = shareMs > 2 * NODE_MARGIN_MS ? shareMs - NODE_MARGIN_MS : shareMs;
   return Math.min(Math.max(1, Math.floor(waitMs)), MAX_NODE_MS);
+}
+
+function stalePath(path: string): string {
+  return `${path}${path.includes("?") ? "&" : "?"}consistency=stale`;
 }
 
 /** The path of one item of a collection, with its name escaped. */

@@ -30,6 +30,15 @@ export async function managerOrLocal<View>(
   }
 }
 
+/** Logs are needed most in an outage. So without a manager, the client's reads go on without one. */
+export async function readStaleWithoutManager(client: Client): Promise<void> {
+  const { name, role, manager, managerAgeMs } = await client.get<LocalView>("/debug/raft");
+  const isElecting = managerAgeMs !== null && managerAgeMs < MANAGER_MS;
+  if (manager !== null || isElecting || role === "none") return;
+  client.readsStale = true;
+  note(`There is no manager, so this goes by the nodes and tasks that node ${name} knows.`);
+}
+
 export function noManagerText({ name, managerAgeMs }: LocalView): string {
   const heard =
     managerAgeMs === null

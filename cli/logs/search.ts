@@ -64,7 +64,7 @@ export class OutputSearch {
     const beganMs = performance.now();
     const { node, ...scope } = await scopeOf(client, await findTarget(client, text));
     const { since, until, grep } = laterSelection(selection, performance.now() - beganMs);
-    const nodes = await client
+    const all = await client
       .get<readonly NodeOutputView[]>(
         `/v1/output?${queryOf({ ...scope, ...(node && { node }) }, { since, until })}`,
       )
@@ -75,7 +75,10 @@ export class OutputSearch {
         const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
         throw new OrchError(fault("too-old", "--until and --grep need feature level 3", hint));
       });
-    if (nodes === null) return null;
+    if (all === null) return null;
+    // A task runs on only one node, so the others need not answer.
+    const owners = all.filter(({ slots }) => scope.task !== undefined && slots.length > 0);
+    const nodes = owners.length > 0 ? owners : all;
     const count = nodes.filter(({ slots }) => slots.length > 0).length;
     if (count > MAX_STREAMS) {
       const message = `${count} nodes have output of ${text}, but \`orch logs\` can merge at most ${MAX_STREAMS}`;
@@ -141,6 +144,11 @@ export class OutputSearch {
         lossy.map(({ nodeName }) => nodeName),
         (names) =>
           `Output from before ${lostUntil} may be missing, because it was rotated away or deleted on ${names}.`,
+      ),
+      ...this.#nodes.flatMap(({ nodeName, diskFullAt }) =>
+        diskFullAt === null
+          ? []
+          : `Output may be missing, because a disk of node ${nodeName} was full from ${diskFullAt}.`,
       ),
       ...about(
         named("down-before"),

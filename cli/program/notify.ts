@@ -1,4 +1,5 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
+import { RECEIVER_KINDS } from "../../state/names.ts";
 import type * as Notify from "../commands/cluster/notify.ts";
 import { withContext } from "../context.ts";
 
@@ -17,9 +18,8 @@ export function addNotify(program: Command): void {
     .description("add or replace a receiver, if it accepts a test message")
     .argument("<name>")
     .argument("<url>", "an http, https, smtp or smtps address; - reads it from stdin")
-    .option(
-      "--kind <kind>",
-      "json, slack, discord, ntfy, email or heartbeat (default: by the address)",
+    .addOption(
+      new Option("--kind <kind>", "how to send (default: by the address)").choices(RECEIVER_KINDS),
     )
     .option("--to <address...>", "the recipients of e-mail")
     .option("--from <address>", "the sender of e-mail (default: the login, or the first recipient)")

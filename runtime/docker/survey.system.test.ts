@@ -77,7 +77,7 @@ test("one failed health check is reported, and a quiet container is not inspecte
   await run(checks);
   expect(inspections).not.toHaveBeenCalled();
   await run("echo >/broken");
-  await expect.poll(last, SOON).toEqual(["healthy", "exit code 1: behind"]);
+  await expect.poll(last, SOON).toEqual(["healthy", "exit code 1: «behind»"]);
   await run("rm /broken");
   await expect.poll(last, SOON).toEqual(["healthy", undefined]);
 });

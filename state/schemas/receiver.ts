@@ -1,12 +1,11 @@
 import { z } from "zod";
+import { RECEIVER_KINDS } from "../names.ts";
 import { deploymentFailureSchema } from "./deployment.ts";
 import { countSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 
 const text = z.string();
 const DAY_MS = 86_400_000;
-
-export const RECEIVER_KINDS = ["json", "slack", "discord", "ntfy", "email", "heartbeat"] as const;
 
 /** All of a receiver that is no secret. */
 export const receiverSettingsSchema = z.object({

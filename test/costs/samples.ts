@@ -41,6 +41,8 @@ export const EVERYTHING: readonly string[] = [
   "getAuthorityRoot",
   "listDomains",
   "listRequests",
+  // Its answer has a row for each node.
+  "listOutput",
   "listCertificates",
   "addCertificate",
   "deleteCertificate",
@@ -184,7 +186,7 @@ function jobReads(round: Round): void {
   round.add("adviseOnImages", { body: question });
   round.add("getJob, getJobSpec, getJobHistory, getJobDiff, listListeners, getJoinToken");
   round.add("listTasks, listTaskStats, planRebalance", { query: { job } }, "of a job");
-  round.add("listOutput, searchOutput", { id: "a", query: { job } });
+  round.add("searchOutput", { id: "a", query: { job } });
   round.add("listTasks", { query: { node: job } }, "of a node");
   round.add("getNetwork", { id: `${job}_default` });
   round.add("getVolume", { id: `${job}_data` });

@@ -1,6 +1,8 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { MANAGER_MS } from "../../cli/client/client.ts";
+import type { LocalView } from "../../contract/local.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { spawnOrch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster } from "../fixtures/real-cluster.ts";
@@ -97,4 +99,27 @@ test("a job with the name of a removed one has none of its output", SLOW, async 
   await expect.poll(() => existsSync(folder), patient).toBe(true);
   await remove();
   await expect.poll(() => existsSync(folder), patient).toBe(false);
+});
+
+test("without a quorum, the last node still gives its output", SLOW, async () => {
+  const task = await runVersion("outage");
+  const last = cluster.node(3);
+  await expect
+    .poll(async () => (await last.orch("ps", "-a", "-q")).stdout, patient)
+    .toContain(task);
+  await Promise.all([cluster.node(1).end("SIGKILL"), cluster.node(2).end("SIGKILL")]);
+  const ageMs = async () => (await last.get<LocalView>("/debug/raft")).managerAgeMs;
+  await expect.poll(ageMs, patient).toBeGreaterThan(MANAGER_MS);
+  const [search, one, requests] = await Promise.all([
+    last.orch("logs", "talk", "--grep", "oops outage"),
+    last.orch("logs", task),
+    last.orch("domain", "logs"),
+  ]);
+  expect(search).toMatchObject({ code: 1, stderr: expect.stringContaining("nodes n1 and n2") });
+  expect(search.stdout + search.stderr).toContain("oops outage");
+  expect(one).toMatchObject({ code: 0, stdout: expect.stringContaining("hello outage") });
+  expect(requests).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("node n2 are missing"),
+  });
 });

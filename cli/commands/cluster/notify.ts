@@ -37,7 +37,7 @@ export async function notifyAdd(
     throw usageError("A heartbeat takes --every, and the other kinds take --after", "");
   const delay = after ?? every;
   const delayMs = delay === undefined ? undefined : readDurationMs(delay, 1_000, DAY_MS);
-  await readReceivers(client);
+  const isKnown = (await readReceivers(client)).some((each) => each.name === name);
   const url = given === "-" ? await readUrl(name) : given;
   const body = { url, kind, to: to?.flatMap((each) => each.split(",")), from, delayMs };
   const path = pathOf("receivers", name);
@@ -46,6 +46,7 @@ export async function notifyAdd(
   if (json) return printJson({ ...receiver, test: written.test });
   if (quiet || receiver === undefined) return print(name);
   if (written.test !== null) noteTest(name, written.test);
+  if (isKnown) note("This address and these settings replace the earlier ones.");
   const span = shortDuration(receiver.delayMs);
   note(
     receiver.kind === "heartbeat"

@@ -7,7 +7,7 @@ import { someInWords } from "../../../lib/words.ts";
 import { isDomain, STATUS_LIST } from "../../../state/names.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
-import { parseSince, type Since } from "../../duration.ts";
+import { parseFlagMoment, parseSince, requireRange, type Since } from "../../duration.ts";
 import { usageError } from "../../errors.ts";
 import {
   droppedText,
@@ -20,6 +20,7 @@ import {
 } from "../../ingress/requests.ts";
 import { note, paint, print, printJsonLine } from "../../output/output.ts";
 import { drained } from "../../streams.ts";
+import { readStaleWithoutManager } from "../no-manager.ts";
 
 export interface RequestFlags {
   readonly follow?: boolean;
@@ -53,9 +54,11 @@ export async function domainLogs(
     }
     return count;
   };
+  if (flags.follow !== true) await readStaleWithoutManager(client);
   const count = await printAll(reader.read(search(), signal));
   let missing = noteGaps(reader.proxies, new Set());
-  await explain(client, search()["domain"], count === 0 && missing.size === 0);
+  if (!client.readsStale)
+    await explain(client, search()["domain"], count === 0 && missing.size === 0);
   if (flags.follow !== true) {
     noteRange(reader.proxies, flags, count);
     if (missing.size > 0) process.exitCode = 1;
@@ -132,6 +135,7 @@ function searchOf(name: string | undefined, flags: RequestFlags): () => RequestS
   if (flags.follow === true && flags.until !== undefined)
     throw usageError("--follow and --until exclude each other", "Leave out one of them.");
   const [since, until] = [timeOf("--since", flags.since), timeOf("--until", flags.until)];
+  requireRange(parseFlagMoment(flags.since ?? ""), parseFlagMoment(flags.until ?? ""));
   const tail = flags.tail ?? (since === null ? DEFAULT_TAIL : undefined);
   const grep = flags.grep || undefined;
   return () => ({ domain, status, grep, tail, since: since?.(), until: until?.() });

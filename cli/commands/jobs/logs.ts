@@ -2,10 +2,10 @@ import type { TaskView } from "../../../contract/tasks.ts";
 import { inBatches } from "../../../io/batches.ts";
 import { mergeByTime } from "../../../io/merge.ts";
 import { faultOf } from "../../../lib/errors.ts";
-import { type Moment, momentMs } from "../../../lib/moment.ts";
+import type { Moment } from "../../../lib/moment.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
-import { parseFlagMoment } from "../../duration.ts";
+import { parseFlagMoment, requireRange } from "../../duration.ts";
 import { usageError } from "../../errors.ts";
 import { followLogs, Progress } from "../../logs/follow.ts";
 import {
@@ -20,6 +20,7 @@ import { tasksOf } from "../../logs/tasks.ts";
 import { LogPrinter } from "../../output/log-printer.ts";
 import { note, paint } from "../../output/output.ts";
 import { findTarget } from "../../target.ts";
+import { readStaleWithoutManager } from "../no-manager.ts";
 
 const MAX_GREP = 1_000;
 const NEVER = new AbortController().signal;
@@ -40,6 +41,7 @@ export async function logs(context: CommandContext, text: string, flags: LogFlag
   const progress = new Progress();
   const printer = new LogPrinter({ ...context, timestamps: flags.timestamps ?? false });
   const isSearch = (selection.since ?? selection.until ?? selection.grep) !== null;
+  if (!selection.follow) await readStaleWithoutManager(client);
   const target = await findTarget(client, text);
   const current = await tasksOf(client, target, isSearch && !selection.follow).catch(
     async (error: unknown) => {
@@ -135,16 +137,7 @@ function readFlags({ follow = false, tail, grep, ...flags }: LogFlags): Selectio
   const [since, until] = [readTime("since", flags.since), readTime("until", flags.until)];
   if (follow && until !== null)
     throw usageError("--until does not go with --follow", "Leave out one of them.");
-  const nowMs = Date.now();
-  if (
-    since !== null &&
-    until?.kind === since.kind &&
-    momentMs(until, nowMs) <= momentMs(since, nowMs)
-  )
-    throw usageError(
-      "--until is not after --since",
-      "For the hour before last, use --since 2h --until 1h.",
-    );
+  requireRange(since, until);
   return {
     follow,
     tail: tail === undefined ? null : Number(tail),

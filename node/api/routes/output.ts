@@ -76,6 +76,7 @@ function nodeOutput(
     slots: extent?.slots ?? [],
     beginsAt: isoOrNull(extent?.beginsAtMs ?? null),
     lostUntil: isoOrNull(extent?.lostUntilMs ?? null),
+    diskFullAt: isoOrNull(extent?.diskFullAtMs ?? null),
   };
 }
 

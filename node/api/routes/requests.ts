@@ -1,12 +1,17 @@
 import { REQUEST_ROUTES } from "../../../contract/requests.ts";
-import { handlersOf } from "../call.ts";
+import { nodeSchema } from "../../../contract/nodes.ts";
+import type { LoggingNode } from "../../features/ingress/traffic/cluster-log.ts";
+import { type Cluster, handlersOf } from "../call.ts";
 import { joinedTexts } from "../../network/peers/joined-texts.ts";
 import { jsonStream } from "./streams.ts";
 
 export const REQUEST_HANDLERS = handlersOf(REQUEST_ROUTES, {
   listRequests: async ({ cluster, query }, { backend: { ingress } }) => {
     await ingress.requireLevel(cluster.left(), 3, "The access log");
-    const { proxies } = await ingress.status(cluster.left());
+    const { proxies } =
+      query.consistency === "stale"
+        ? await everyNode(cluster)
+        : await ingress.status(cluster.left());
     const { domain = null, since = null, until = null, grep = null, tail = null } = query;
     const places = query.after?.split(",").map((each) => each.split(":"));
     const after = places ? new Map(places.map(([node = "", ms]) => [node, Number(ms)])) : null;
@@ -21,3 +26,9 @@ export const REQUEST_HANDLERS = handlersOf(REQUEST_ROUTES, {
     };
   },
 });
+
+/** Only a manager knows the proxies, so without one, each node may be one. */
+async function everyNode(cluster: Cluster): Promise<{ readonly proxies: readonly LoggingNode[] }> {
+  const nodes = nodeSchema.array().parse((await cluster.read({ kind: "nodes" })).body);
+  return { proxies: nodes.map(({ id, name }) => ({ node: id, name, state: "unknown" })) };
+}

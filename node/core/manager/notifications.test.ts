@@ -124,6 +124,21 @@ test.each([
   expect(scene.hear(9 * MINUTE_MS)).toEqual(["-node-down"]);
 });
 
+test("a node that must wait after many failures is not said to be gone", () => {
+  const scene = new Heard("bc");
+  for (let round = 0; round < 4; round++) {
+    scene.lose("b");
+    expect(scene.conditions()[0]).toMatchObject({ code: "node-down", remedy: expect.anything() });
+    scene.revive("b");
+  }
+  const waits = {
+    code: "node-down",
+    cause: expect.stringContaining("answers again"),
+    remedy: null,
+  };
+  expect(scene.conditions()[0]).toMatchObject(waits);
+});
+
 test("a reboot is silent, but a machine that stays off is reported", () => {
   const scene = new Heard("bc", true).startOnB(database());
   const power = new Power(scene);
@@ -195,6 +210,7 @@ test("each failed run is reported at once, but at most one in an hour", () => {
     return scene.hear(10_000);
   };
   expect(run()).toEqual(["+run-failed"]);
+  expect(scene.conditions()[0]?.cause).toMatch(/on a\b.*code 1.* Run 1 has failed/u);
   expect(scene.hear(61 * MINUTE_MS)).toEqual([]);
   expect([run(), run()]).toEqual([["+run-failed"], []]);
   scene.commands.set("nightly", "exit 0");

@@ -134,7 +134,10 @@ export class ConditionCache {
   ofMachines(context: QueryContext): readonly Condition[] {
     const state = this.#state;
     const nodes = inOrder(state.nodes.values()).map((node) =>
-      Object.assign(nodeView(state, node, context), { downAt: dateOf(node.livenessAtMs, state) }),
+      Object.assign(nodeView(state, node, context), {
+        downAt: dateOf(node.livenessAtMs, state),
+        isHeard: node.liveness === "down" && context.isHeard?.(node.id),
+      }),
     );
     const found = machineConditions(clusterView(state, context), nodes);
     const all = [

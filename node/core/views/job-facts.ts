@@ -94,9 +94,19 @@ export function jobFacts(
     hasFailed,
     delicate: hasFailed || isPaused ? delicate(state, job, steps) : [],
     failedSteps,
+    failedRuns: failedRunsOf(state, job),
     vacancies: vacanciesOf(state, job),
     volumes: volumeFacts(state, job, timeMs, clock),
   };
+}
+
+function failedRunsOf(state: ClusterState, job: Job): readonly TaskFacts[] {
+  return job.spec.services.flatMap(({ name, schedule }) => {
+    const slots = schedule && state.slotsOfJob(job.name).get(name);
+    const failed = [...(slots?.values() ?? [])].flat().filter((task) => task.state === "failed");
+    const [newest] = failed.toSorted((a, b) => b.createdAtMs - a.createdAtMs);
+    return newest === undefined ? [] : taskView(state, newest);
+  });
 }
 
 function isPending({ state }: Task): boolean {

@@ -5,13 +5,18 @@ import { describePressure, type DiskPressure } from "../../../state/nodes/node-r
 import type { Inbox } from "../../local-node.ts";
 import { type DiskFigures, diskPressure } from "../../machine/disk-pressure.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
+import type { FullDisks } from "../output/full-disks.ts";
 
 /** How often the disks are measured. */
 const MEASURE_MS = 5_000;
 /** How often the engine is asked for its folder. The query is expensive on Podman. */
 const ASK_MS = 60_000;
 
+/** With less than this, a write may fail at any moment. */
+const FULL_BYTES = 1024 * 1024;
+
 interface Parts {
+  readonly fullDisks: Pick<FullDisks, "note">;
   readonly engines: Pick<Engines, "storage">;
   readonly loop: Inbox;
   readonly log: (line: string) => void;
@@ -21,7 +26,10 @@ interface Parts {
  * Tells the core when disk pressure begins or ends, and removes unused images. Returns a function
  * that ends this.
  */
-export function followDisks(settings: NodeSettings, { engines, loop, log }: Parts): () => void {
+export function followDisks(
+  settings: NodeSettings,
+  { engines, loop, log, fullDisks }: Parts,
+): () => void {
   const stop = new AbortController();
   const { signal } = stop;
   let pressure: DiskPressure | null = null;
@@ -46,6 +54,7 @@ export function followDisks(settings: NodeSettings, { engines, loop, log }: Part
       log(describePressure("This node", pressure));
       loop.deliver({ kind: "new-facts", facts: { diskPressure: pressure } });
     }
+    await fullDisks.note(disks.some(isFull), Date.now());
     // If the engine does not answer, docker-follower.ts says so.
     const removed = await storage?.removeImages(pressure !== null, Date.now()).catch(() => []);
     for (const image of removed ?? []) log(`Removed the unused image ${image}`);
@@ -57,6 +66,10 @@ export function followDisks(settings: NodeSettings, { engines, loop, log }: Part
     }
   })();
   return () => stop.abort();
+}
+
+function isFull({ bsize, blocks, bavail, files, ffree }: DiskFigures): boolean {
+  return (blocks > 0 && bavail * bsize < FULL_BYTES) || (files > 0 && ffree === 0);
 }
 
 /** Returns an empty list if the folder cannot be measured. */

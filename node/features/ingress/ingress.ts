@@ -49,6 +49,7 @@ import {
   nodeReader,
   type ReadNode,
   type RequestQuery,
+  type LoggingNode,
 } from "./traffic/cluster-log.ts";
 import { COUNTS } from "./traffic/requests.ts";
 import { domainViews } from "./views.ts";
@@ -211,7 +212,7 @@ export class Ingress {
 
   /** Reads the access log of these nodes. A node that fails is named in the last entry. */
   requests(
-    proxies: readonly ProxyView[],
+    proxies: readonly LoggingNode[],
     query: RequestQuery,
     signal: AbortSignal,
   ): AsyncIterable<RequestEntry> {

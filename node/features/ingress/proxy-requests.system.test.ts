@@ -209,8 +209,11 @@ async function postFrom(page: Page, name: string, bytes: number): Promise<readon
   );
   const outcome = (await (await sent).response())?.status() ?? (await sent).failure()?.errorText;
   // Chromium cancels its requests whenever another test adds a network device to this machine.
-  if (outcome === "net::ERR_NETWORK_CHANGED") return postFrom(page, name, bytes);
-  return [outcome, arrived.filter(({ url }) => url === path).length];
+  // If it was still connecting, the error is another one.
+  const { length } = arrived.filter(({ url }) => url === path);
+  const isUnsent = outcome === "net::ERR_SOCKET_NOT_CONNECTED" && length === 0;
+  if (outcome === "net::ERR_NETWORK_CHANGED" || isUnsent) return postFrom(page, name, bytes);
+  return [outcome, length];
 }
 
 test("Chromium sends a request once, and gets a 502", async () => {

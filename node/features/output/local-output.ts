@@ -10,6 +10,7 @@ import type { Worker } from "../../../runtime/worker/worker.ts";
 import { type TaskId, taskId } from "../../../state/ids.ts";
 import { readSegments } from "../../storage/lines/segments.ts";
 import { isCurrent, type OutputArchive, type Saved, savedLine } from "./archive.ts";
+import type { FullDisks } from "./full-disks.ts";
 import { isInScope, partsOfSlot, type Scope, scopeOfTask } from "./scope.ts";
 
 const PARALLEL_CONTAINERS = 8;
@@ -48,6 +49,8 @@ export interface Extent {
   readonly beginsAtMs: number | null;
   /** Lines of the range may be gone up to this time. */
   readonly lostUntilMs: number | null;
+  /** When a disk last became full while a task of the scope may have printed in the range. */
+  readonly diskFullAtMs: number | null;
 }
 
 /** A container, or its saved output. `origin` is null if the engine does not answer. */
@@ -61,12 +64,15 @@ export class LocalOutput {
   readonly #archive: OutputArchive;
   readonly #engines: OutputEngines;
   readonly #worker: () => Pick<Worker, "assignments" | "unfinished">;
+  readonly #fullDisks: Pick<FullDisks, "lastIn">;
 
   constructor(
     archive: OutputArchive,
     engines: OutputEngines,
     worker: () => Pick<Worker, "assignments" | "unfinished">,
+    fullDisks: Pick<FullDisks, "lastIn">,
   ) {
+    this.#fullDisks = fullDisks;
     this.#archive = archive;
     this.#engines = engines;
     this.#worker = worker;
@@ -133,6 +139,7 @@ export class LocalOutput {
       slots: [...slots],
       beginsAtMs: beginsAtMs === Infinity ? null : beginsAtMs,
       lostUntilMs: lostUntilMs > sinceMs ? lostUntilMs : null,
+      diskFullAtMs: parts.length === 0 ? null : this.#fullDisks.lastIn(sinceMs, untilMs),
     };
   }
 

@@ -5,6 +5,7 @@ import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { NamedNode } from "../../network/peers/request.ts";
 import { type ArchiveSettings, OutputArchive } from "./archive.ts";
+import { FullDisks } from "./full-disks.ts";
 import {
   type Extent,
   type Found,
@@ -36,6 +37,7 @@ export const OUTPUT_EXTENT = {
     slots: z.array(z.string()).readonly(),
     beginsAtMs: z.number().nullable(),
     lostUntilMs: z.number().nullable(),
+    diskFullAtMs: z.number().nullable(),
   }),
   callers: "members",
 } as const;
@@ -84,10 +86,12 @@ export function outputFeatures({ settings, loop: local, peers, engines, log }: O
   readonly logs: TaskLogs;
   readonly output: ClusterOutput;
   readonly saver: OutputSaver;
+  readonly fullDisks: FullDisks;
   readonly start: () => () => void;
 } {
   const archive = new OutputArchive(settings);
-  const here = new LocalOutput(archive, engines, () => local.node.worker);
+  const fullDisks = new FullDisks(settings.dataDir);
+  const here = new LocalOutput(archive, engines, () => local.node.worker, fullDisks);
   const saver = new OutputSaver({ archive, engines, local, log });
   const watchRemovals = removalNotices(peers, local, saver);
   const ask = peers.question(OUTPUT_EXTENT, ({ scope, range }) => here.extent(scope, range));
@@ -105,6 +109,7 @@ export function outputFeatures({ settings, loop: local, peers, engines, log }: O
           : read(nodeId(node), { kind: "output-search", scope, search }, signal),
     },
     saver,
+    fullDisks,
     start: () => {
       const stops = [saver.start(), watchRemovals()];
       return () => stops.forEach((stop) => stop());

@@ -25,7 +25,7 @@ export interface RequestQuery extends RequestFilter {
   readonly after: ReadonlyMap<string, number> | null;
 }
 
-type Proxy = Pick<ProxyView, "node" | "name" | "state">;
+export type LoggingNode = Pick<ProxyView, "node" | "name" | "state">;
 type Timed = { readonly timeMs: number; readonly request: LoggedRequest };
 
 /** Serves this node's log to the others, and returns the function that reads that of any node. */
@@ -39,7 +39,7 @@ export function nodeReader(peers: Peers, own: AccessLog): ReadNode {
 
 /** Yields the requests of all proxies by time, and then what each node says about its log. */
 export async function* clusterRequests(
-  proxies: readonly Proxy[],
+  proxies: readonly LoggingNode[],
   read: ReadNode,
   { after, ...filter }: RequestQuery,
   signal: AbortSignal,
@@ -71,11 +71,11 @@ async function* requestsIn(
 
 /** The answer of one node. A failure ends only this answer, and shows in its summary. */
 class NodeLog {
-  readonly #proxy: Proxy;
+  readonly #proxy: LoggingNode;
   readonly #pieces: AsyncIterator<LogPiece>;
   #summary: ProxyLog;
 
-  constructor(proxy: Proxy, pieces: AsyncIterable<LogPiece>) {
+  constructor(proxy: LoggingNode, pieces: AsyncIterable<LogPiece>) {
     this.#proxy = proxy;
     this.#pieces = pieces[Symbol.asyncIterator]();
     this.#summary = { node: proxy.name, beginsAt: null, nextMs: null, dropped: 0, missing: null };
