@@ -1,4 +1,4 @@
-import { fault, OrchError } from "../../lib/errors.ts";
+import { ERRORS, fault, OrchError } from "../../lib/errors.ts";
 import type { ClusterView } from "../../contract/cluster.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { NodeView } from "../../contract/nodes.ts";
@@ -30,9 +30,15 @@ export async function managerOrLocal<View>(
   }
 }
 
-/** Logs are needed most in an outage. So without a manager, the client's reads go on without one. */
+/** Logs matter most in an outage. So without a manager, the client reads what its node knows. */
 export async function readStaleWithoutManager(client: Client): Promise<void> {
-  const { name, role, manager, managerAgeMs } = await client.get<LocalView>("/debug/raft");
+  const local = await client.get<LocalView>("/debug/raft").catch((error: unknown) => {
+    // After any other refusal, the command's own reads say what is wrong.
+    if (error instanceof OrchError && !ERRORS[error.fault.code].retryable) return null;
+    throw error;
+  });
+  if (local === null) return;
+  const { name, role, manager, managerAgeMs } = local;
   const isElecting = managerAgeMs !== null && managerAgeMs < MANAGER_MS;
   if (manager !== null || isElecting || role === "none") return;
   client.readsStale = true;

@@ -29,6 +29,7 @@ import { advanceRollout, promote, retire } from "./rollout-steps.ts";
 import { failStep } from "./step-failure.ts";
 import { openRuns, runOfSlot, timetableKey } from "../services/timetable.ts";
 import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
+import { withActivity } from "../tasks/active.ts";
 import { withoutCode } from "../tasks/report-code.ts";
 import { holdOn } from "../data/disruption.ts";
 
@@ -286,7 +287,7 @@ function lose(tables: Tables, task: Task, reason: Reason, change: Change): boole
   if (task.spec.partition === "at-most-one" && node?.liveness !== "down") return false;
   const end = { finishedAtMs: change.timeMs, modifiedIndex: change.index };
   const lost: Task = {
-    ...task,
+    ...withActivity(task, false, change.timeMs),
     state: "lost",
     healthy: null,
     pause: null,

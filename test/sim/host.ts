@@ -88,6 +88,8 @@ export class SimHost {
   isPaused = false;
   /** Inputs that arrived while the process was paused. */
   #backlog: NodeInput[] = [];
+  /** What a resumed process handles after the requests of its users. */
+  #deferred: NodeInput[] = [];
   /** Inputs for the next turn. */
   #inbox: NodeInput[] = [];
   /** The step that this engine refuses for the job of drain-drill.ts. */
@@ -267,10 +269,10 @@ export class SimHost {
     let backlog = this.#backlog;
     this.#backlog = [];
     if (usersFirst) {
-      const rest = backlog.filter(({ kind }) => kind !== "request");
+      const rest = (this.#deferred = backlog.filter(({ kind }) => kind !== "request"));
       for (const input of backlog) if (input.kind === "request") this.deliver(input);
       backlog = [];
-      this.#later(0, () => this.#catchUp(rest));
+      this.#later(0, () => this.#catchUp(rest.splice(0)));
     }
     this.#catchUp(backlog);
   }
@@ -283,6 +285,13 @@ export class SimHost {
   }
 
   deliver(input: NodeInput): void {
+    // A network reports the end of a connection before the next one.
+    if (input.kind === "peer-up") {
+      const at = this.#deferred.findIndex(
+        (old) => old.kind === "peer-lost" && old.peer === input.peer,
+      );
+      for (const lost of at < 0 ? [] : this.#deferred.splice(at, 1)) this.deliver(lost);
+    }
     const { node } = this;
     if (node === null) return;
     if (this.isPaused) {

@@ -19,7 +19,7 @@ import { OutputSearch, type Remark } from "../../logs/search.ts";
 import { tasksOf } from "../../logs/tasks.ts";
 import { LogPrinter } from "../../output/log-printer.ts";
 import { note, paint } from "../../output/output.ts";
-import { findTarget } from "../../target.ts";
+import { findTarget, parseTarget } from "../../target.ts";
 import { readStaleWithoutManager } from "../no-manager.ts";
 
 const MAX_GREP = 1_000;
@@ -41,6 +41,8 @@ export async function logs(context: CommandContext, text: string, flags: LogFlag
   const progress = new Progress();
   const printer = new LogPrinter({ ...context, timestamps: flags.timestamps ?? false });
   const isSearch = (selection.since ?? selection.until ?? selection.grep) !== null;
+  // A wrong name is refused before any node is asked.
+  parseTarget(text);
   if (!selection.follow) await readStaleWithoutManager(client);
   const target = await findTarget(client, text);
   const current = await tasksOf(client, target, isSearch && !selection.follow).catch(

@@ -81,7 +81,6 @@ export function jobFacts(
   const failedSteps = failedStepsOf(job, steps, tasks);
   const versions = state.versionsOf(job.name);
   const hasFailed = versions.at(-1)?.hasFailed === true;
-  const isPaused = job.rollouts?.some((each) => each.state === "paused") === true;
   return {
     job: jobView(state, job, timeMs),
     tasks: tasks.map((task) => {
@@ -92,7 +91,7 @@ export function jobFacts(
     rollback: automaticRollback(versions),
     flags: versions.findLast(({ stamp }) => stamp?.flags)?.stamp?.flags,
     hasFailed,
-    delicate: hasFailed || isPaused ? delicate(state, job, steps) : [],
+    delicate: hasFailed || isPaused(job) ? delicate(state, job, steps) : [],
     failedSteps,
     failedRuns: failedRunsOf(state, job),
     vacancies: vacanciesOf(state, job),
@@ -107,6 +106,10 @@ function failedRunsOf(state: ClusterState, job: Job): readonly TaskFacts[] {
     const [newest] = failed.toSorted((a, b) => b.createdAtMs - a.createdAtMs);
     return newest === undefined ? [] : taskView(state, newest);
   });
+}
+
+function isPaused({ rollouts = [] }: Job): boolean {
+  return rollouts.some(({ state }) => state === "paused");
 }
 
 function isPending({ state }: Task): boolean {

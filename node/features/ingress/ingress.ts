@@ -9,7 +9,6 @@ import {
   domainSchema,
   type IngressView,
   ingressSchema,
-  type ProxyView,
 } from "../../../contract/ingress.ts";
 import type { RequestEntry, RouteCounts } from "../../../contract/requests.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
