@@ -68,7 +68,7 @@ export function applyReceiverMute(
   );
   if (chosen.length === 0) {
     const hint = "A heartbeat is never muted, because its silence would raise an alarm.";
-    return refused(fault("conflict", "There is no receiver of messages to mute", hint));
+    return refused(fault("conflict", "There is no receiver that can be muted", hint));
   }
   for (const row of chosen) {
     tables.receivers.put({ ...row, mutedUntilMs: forMs === 0 ? 0 : change.timeMs + forMs });

@@ -119,7 +119,7 @@ export class Proxy {
     return this.#counter.counts;
   }
 
-  /** When that check was. It stands still while HAProxy does not answer. */
+  /** The time of the last check that HAProxy has answered. */
   get countedAtMs(): number {
     return this.#counter.takenAtMs;
   }

@@ -10,7 +10,7 @@ import type { Peers } from "../../../network/peers/peers.ts";
 import type { AccessLog } from "./access-log.ts";
 import { ACCESS_LOG, type LogPiece, type RequestFilter } from "./requests.ts";
 
-/** A node sends its first piece at once, so one that needs longer is taken for silent. */
+/** A node that needs longer counts as silent, because nodes send their first piece at once. */
 const FIRST_PIECE_MS = 5_000;
 const PARALLEL_NODES = 24;
 
