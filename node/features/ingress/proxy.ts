@@ -12,7 +12,7 @@ import { Repeated } from "../../../io/repeated.ts";
 import { within } from "../../../io/waits.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { Admin, type Counted, type Running } from "./haproxy/admin.ts";
-import type { ProxySetup } from "./haproxy/config.ts";
+import type { ProxySetup } from "./haproxy/setup.ts";
 import { mapCommands, type Maps, NO_CERTIFICATE, type Routing, routingOf } from "./haproxy/maps.ts";
 import {
   type Content,

@@ -16,14 +16,8 @@ import type { ServiceRow } from "../../../../state/overlay/rows.ts";
 import { hasProgram, PROGRAM_PATH, run } from "../../overlay/command.ts";
 import type { KeyPair } from "../certificates/kinds.ts";
 import { Admin, certificateFile, pemOf } from "./admin.ts";
-import {
-  CERTIFICATE_LIST,
-  configText,
-  INNER_FOLDER,
-  type ProxySetup,
-  SLOTS_PER_CONNECTION,
-  SOCKET_NAME,
-} from "./config.ts";
+import { configText, SLOTS_PER_CONNECTION, SOCKET_NAME } from "./config.ts";
+import { CERTIFICATE_LIST, INNER_FOLDER, type ProxySetup } from "./setup.ts";
 import { MAP_NAMES, type Maps, mapText } from "./maps.ts";
 
 /* Starts, finds and ends the HAProxy of a node. Its folder is its last argument. */

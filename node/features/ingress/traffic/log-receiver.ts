@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { pause, within } from "../../../../io/waits.ts";
 import { LineBuffer } from "../../../../lib/line-buffer.ts";
 import { dial } from "../../../../runtime/daemon/renewal.ts";
-import { INNER_FOLDER } from "../haproxy/config.ts";
+import { INNER_FOLDER } from "../haproxy/setup.ts";
 import { LOG_SOCKET, NUDGE_SOCKET } from "../haproxy/logging.ts";
 
 /**

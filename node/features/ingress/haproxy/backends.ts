@@ -1,0 +1,96 @@
+import { countingRules } from "./counters.ts";
+import { logRules, rateRules } from "./logging.ts";
+import {
+  HOST,
+  ifLogged,
+  INNER_FOLDER,
+  innerAddress,
+  POOL,
+  type ProxySetup,
+  text,
+} from "./setup.ts";
+
+/* How HAProxy passes a request on to a task. */
+
+/**
+ * If a task closes without an answer, HAProxy before 3.0 sends a 502 only for the first request of
+ * an HTTP/1.1 connection. It tells all other clients to repeat the request. So it passes each
+ * request to itself over a new connection. After a reload, the next process has that socket.
+ */
+export function hop(setup: ProxySetup): string {
+  // HAProxy 2.6 drops the client if it cannot write a body. So a small one goes with its headers.
+  const gather = "http-request wait-for-body time 1h if { req.hdr_val(content-length) 1:16000 }";
+  return `
+    backend hop
+      # The other side logs the request, because it knows the task.
+      http-request set-log-level silent
+      ${gather}
+      balance first
+      retries 1
+      option redispatch 1
+      ${destination("txn.pool")}
+      server hop ${innerAddress(setup, "hop")}
+      # This process may have stopped, and a next one may be missing or lack that socket.
+      server service 0.0.0.0:0
+
+    ${innerFrontend("hop")}
+      maxconn ${setup.maxConnections}
+      http-request set-var(txn.client) req.fhdr(x-real-ip)
+      ${ifLogged(setup, logRules("https", "var(txn.client)"))}
+      ${gather}
+      default_backend tasks
+  `;
+}
+
+/**
+ * A request goes to a random task. If that one refuses the connection, the request has not been
+ * sent yet, and the server `again` tries the service's address, at which the kernel picks a task.
+ */
+export function backends(setup: ProxySetup): string {
+  return `
+    backend tasks
+      balance first
+      retries 1
+      option redispatch 1
+      ${countingRules()}
+      # The id of a client or of a load balancer stays, if it is a plain word.
+      http-request set-var(txn.id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9][A-Za-z0-9_.:=+/@|-]{0,199}$ }
+      http-request set-var(txn.id) uuid unless { var(txn.id) -m found }
+      http-request set-header x-request-id %[var(txn.id)]
+      http-after-response set-header x-request-id %[var(txn.id)] if { status ge 500 }
+      ${ifLogged(setup, rateRules("http-response", "{ status lt 500 }"))}
+      http-request set-var(txn.count) var(txn.pool),map(targets.map,0)
+      http-request return status 503 ${text("The service has no healthy task.")} if { var(txn.count) -m str 0 }
+      http-request set-var(txn.pick) rand,mod(txn.count)
+      http-request set-var(txn.target) var(txn.pool),concat(/,txn.pick),map(targets.map)
+      # The list may have become shorter since its length was read.
+      http-request set-var(txn.target) var(txn.pool),concat(/0),map(targets.map) unless { var(txn.target) -m found }
+      ${ifLogged(setup, "http-request set-var(txn.task) var(txn.target),map(names.map)")}
+      ${destination("txn.target")}
+      server task 0.0.0.0:0
+      server again ${innerAddress(setup, "again")}
+
+    ${innerFrontend("again")}
+      default_backend kernel
+
+    backend kernel
+      retries 3
+      http-request deny deny_status 503 unless { var(txn.pool) -m found }
+      ${destination("txn.pool")}
+      server service 0.0.0.0:0
+  `;
+}
+
+/** HAProxy's folder keeps other users away. HAProxy itself gets past it by its chroot. */
+function innerFrontend(name: string): string {
+  return `frontend ${name}
+      bind unix@${INNER_FOLDER}/${name}.sock mode 666
+      http-request set-var(txn.host) ${HOST}
+      http-request set-var(txn.path) path
+      http-request set-var(txn.pool) ${POOL}`;
+}
+
+function destination(variable: string): string {
+  return `http-request set-dst var(${variable}),field(1,:)
+      http-request set-dst-port var(${variable}),field(2,:)`;
+}
