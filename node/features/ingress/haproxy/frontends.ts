@@ -10,6 +10,7 @@ export function frontends(setup: ProxySetup): string {
   const { httpPort, httpsPort, loadBalancers, maxConnections } = setup;
   const proxyProtocol = `tcp-request connection expect-proxy layer4 if { src ${loadBalancers.join(" ")} }`;
   const common = `${loadBalancers.length === 0 ? "" : proxyProtocol}
+      http-request set-var(txn.client) src
       http-request set-var(txn.host) ${HOST}
       http-request set-var(txn.path) path`;
   const health = `acl health var(txn.path) -m str ${HEALTH_PATH}
@@ -50,8 +51,8 @@ export function frontends(setup: ProxySetup): string {
       ${unknown} unless routed
       # CGI and its heirs read an underscore in a name as a dash.
       http-request del-header ^(x.forwarded|forwarded$|x.(real|client).ip$) -m reg
-      http-request add-header x-forwarded-for %[src]
-      http-request add-header x-real-ip %[src]
+      http-request add-header x-forwarded-for %[var(txn.client)]
+      http-request add-header x-real-ip %[var(txn.client)]
       http-request add-header x-forwarded-proto https
       http-request add-header x-forwarded-port ${httpsPort}
       http-request add-header x-forwarded-host %[req.fhdr(host)]
