@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
-import { failoverSchema, ingressSettingsSchema } from "../state/schemas/ingress.ts";
+import { failoverSchema, ingressSettingsSchema, routeSchema } from "../state/schemas/ingress.ts";
 import { count, shape, time, writeSchema } from "./common.ts";
 import { NAME_SCHEMA, WRITE_QUERY } from "./input.ts";
 import { listOf, one, route, write } from "./route.ts";
@@ -107,6 +107,7 @@ export const domainSchema = shape("Domain", {
   job: z.string(),
   service: z.string(),
   port: count,
+  ...routeSchema.omit({ domain: true, path: true, port: true }).shape,
   healthyTasks: count.describe("How many tasks get its requests"),
   state: z
     .enum(["serving", "waiting", "failing", "stopped", "off"])

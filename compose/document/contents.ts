@@ -2,7 +2,7 @@ import { textOf } from "./encoding.ts";
 import { readBytes, type Files } from "./files.ts";
 import { MAX_CONTENT_BYTES } from "./limits.ts";
 import type { Reading } from "./problem.ts";
-import { textTree, withEntries, type MapEntry, type Tree } from "./tree.ts";
+import { textTree, valueAt, withEntries, type MapEntry, type Tree } from "./tree.ts";
 import { valueOf, type Variables } from "./variables.ts";
 
 /** What is needed to read the contents of configs and secrets. */
@@ -37,8 +37,18 @@ function usedNames(root: Tree, section: "configs" | "secrets"): ReadonlySet<stri
       const source = grant.kind === "map" ? grant.entries.get("source")?.value : grant;
       if (source?.kind === "scalar") names.add(source.source);
     }
+    if (section === "secrets") for (const name of passwordsOf(service)) names.add(name);
   }
   return names;
+}
+
+function passwordsOf(service: Tree): readonly string[] {
+  const extension = valueAt(service, "x-orch");
+  const domain = extension && valueAt(extension, "domain");
+  return (domain?.kind === "list" ? domain.items : [domain]).flatMap((route) => {
+    const password = route && valueAt(route, "password");
+    return password?.kind === "scalar" ? password.source : [];
+  });
 }
 
 function withContent(definition: Tree, path: string, sources: ContentSources): Tree {

@@ -1,5 +1,6 @@
 import { Document, type Scalar, visit } from "yaml";
-import type { JobSpec, ServiceFile } from "../../state/spec.ts";
+import { type StoredFile, storedFiles } from "../../state/services/stored-files.ts";
+import type { JobSpec } from "../../state/spec.ts";
 import { fileKey, topFile, topVolume } from "./mounts.ts";
 import { topNetwork } from "./networks.ts";
 import { serviceEntry } from "./service.ts";
@@ -15,10 +16,10 @@ export function exportJob(
   { name, services }: JobSpec,
   configs: readonly { readonly name: string; readonly data: string }[],
 ): string {
-  const files = services.flatMap((service) => service.files);
-  const dataOf = (file: ServiceFile): string | null =>
+  const files = services.flatMap(storedFiles);
+  const dataOf = (file: StoredFile): string | null =>
     file.kind === "config" ? (configs.find((each) => each.name === file.name)?.data ?? null) : null;
-  const filesOf = (kind: ServiceFile["kind"]): ReadonlyMap<string, Section> =>
+  const filesOf = (kind: StoredFile["kind"]): ReadonlyMap<string, Section> =>
     new Map(
       files
         .filter((file) => file.kind === kind)

@@ -1,3 +1,4 @@
+import type { StoredFile } from "../../state/services/stored-files.ts";
 import type { ServiceFile, VolumeSpec } from "../../state/spec.ts";
 import { textOf } from "../document/encoding.ts";
 import { modeText, type Section, section, sizeText, unless } from "./values.ts";
@@ -69,10 +70,7 @@ export function mountEntry(volume: VolumeSpec, data: Section): Section | string 
  * Returns the top-level key of a config or secret. `all` are the files of the job. An external file
  * needs a different key if one of the job's own files has the same name.
  */
-export function fileKey(
-  { kind, external, name }: ServiceFile,
-  all: readonly ServiceFile[],
-): string {
+export function fileKey({ kind, external, name }: StoredFile, all: readonly StoredFile[]): string {
   if (!external) return name;
   const own = all.findIndex((each) => each.kind === kind && each.name === name && !each.external);
   if (own < 0) return name;
@@ -86,7 +84,7 @@ export function fileKey(
  * Writes the top-level declaration of a config or secret. `data` is the content in base64url.
  * Without `data`, the declaration refers to the content in the cluster.
  */
-export function topFile({ external, name, isFolder }: ServiceFile, data: string | null): Section {
+export function topFile({ external, name, isFolder }: StoredFile, data: string | null): Section {
   if (external) return { external, name };
   const bytes = data === null ? null : Buffer.from(data, "base64url");
   const text = bytes === null ? null : textOf(bytes);
@@ -98,7 +96,7 @@ export function topFile({ external, name, isFolder }: ServiceFile, data: string 
 }
 
 /** Writes an item of a service's `configs` or `secrets`. */
-export function fileEntry(file: ServiceFile, all: readonly ServiceFile[]): Section {
+export function fileEntry(file: ServiceFile, all: readonly StoredFile[]): Section {
   return section({
     source: fileKey(file, all),
     target: file.target,

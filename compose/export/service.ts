@@ -8,7 +8,6 @@ import type {
   ServiceSpec,
 } from "../../state/spec.ts";
 import { portRanges, rangeText } from "../../lib/port-ranges.ts";
-import { routeName } from "../../state/ingress/routes.ts";
 import { MAX_NARROW_PORTS } from "../../state/schemas/service.ts";
 import { DEFAULTS, MODES } from "../document/limits.ts";
 import { OPTION_KEYS } from "../job/options.ts";
@@ -16,10 +15,12 @@ import { fileEntry, mountEntry } from "./mounts.ts";
 import { networkEntries } from "./networks.ts";
 import { durationText, type Section, section, sizeText, unless } from "./values.ts";
 import { withDockerApi } from "../../state/services/docker-socket.ts";
+import type { StoredFile } from "../../state/services/stored-files.ts";
 import { dataKeys } from "./protection.ts";
+import { routeEntry } from "./routes.ts";
 
 /** Writes a service with the keys of Compose. `allFiles`: the configs and secrets of its job. */
-export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFile[]): Section {
+export function serviceEntry(service: ServiceSpec, allFiles: readonly StoredFile[]): Section {
   const { image, pull, entrypoint, command, health } = service;
   const filesOf = (kind: ServiceFile["kind"]): readonly Section[] =>
     service.files.filter((file) => file.kind === kind).map((file) => fileEntry(file, allFiles));
@@ -48,7 +49,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
     ...section({
       deploy: deployEntry(service),
       "x-orch": section({
-        domain: service.routes?.map((route) => ({ name: routeName(route), port: route.port })),
+        domain: service.routes?.map((route) => routeEntry(route, allFiles)),
         active: service.active && activeEntry(service.active),
         data: dataKeys(service, null),
         ...batchEntries(service),

@@ -1,5 +1,6 @@
 import { CONFIG_NAME, CONFIG_NAME_RULE } from "../../state/names.ts";
 import { MAX_FILES, MAX_OWNER_ID } from "../../state/schemas/service.ts";
+import { storedFiles } from "../../state/services/stored-files.ts";
 import type { JobContent, ServiceFile, ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
@@ -246,9 +247,7 @@ function readMode(reading: Reading, field: Field): number | null {
 /** Returns the contents that the services use. All others are not sent to the cluster. */
 export function contentsOf(services: readonly ServiceSpec[], top: TopFiles): readonly JobContent[] {
   const used = new Set(
-    services.flatMap(({ files }) =>
-      files.map(({ kind, external, name }) => `${kind} ${external} ${name}`),
-    ),
+    services.flatMap(storedFiles).map(({ kind, external, name }) => `${kind} ${external} ${name}`),
   );
   const of = (kind: Kind): readonly JobContent[] =>
     [...top[kind].values()].flatMap(({ external, name, data }) =>

@@ -168,7 +168,10 @@ function readServices(
   checkKinds(reading, linked, fields);
   noteStackRestarts(reading, linked, fields);
   noteSlotNames(reading, field, specs);
-  const routed = withRoutes(reading, withData(reading, data, linked, fields), fields);
+  const routed = withRoutes(reading, withData(reading, data, linked, fields), fields, {
+    secrets: scope.files.secret,
+    featureLevel: data.featureLevel,
+  });
   const services = withPreStart(reading, settleDependencies(reading, routed, fields), fields);
   // The functions that read the fields find common mistakes and say how to correct them. The
   // schema is the last check, so that no other part of orch refuses what was accepted here.

@@ -1,4 +1,4 @@
-import { type Route, routeKey, routeName } from "../../state/ingress/routes.ts";
+import { isGuarded, type Route, routeKey, routeName } from "../../state/ingress/routes.ts";
 import { mayJoinOverlay } from "../../state/overlay/networks.ts";
 import { MAX_ROUTES } from "../../state/schemas/ingress.ts";
 import { isBatch } from "../../state/services/slots.ts";
@@ -14,8 +14,10 @@ import {
   readParsed,
   readSection,
   refuse,
+  warn,
 } from "./reading.ts";
 import { parseAddress, parsePath } from "./route-address.ts";
+import { readRouteOptions, type RouteScope } from "./route-options.ts";
 import { ROUTE } from "./sections.ts";
 
 const USUAL_PORT = 80;
@@ -28,6 +30,7 @@ export function withRoutes(
   reading: Reading,
   services: readonly ServiceSpec[],
   fields: readonly Field[],
+  scope: RouteScope,
 ): readonly ServiceSpec[] {
   const holders = new Map<string, string>();
   return services.map((service, i) => {
@@ -44,8 +47,9 @@ export function withRoutes(
       return service;
     }
     const routes = items.flatMap((item) => {
-      const route = readRoute(reading, item, service);
+      const route = readRoute(reading, item, service, scope);
       if (route === null) return [];
+      if (isGuarded(route)) notePublished(reading, item, route, service);
       const holder = holders.get(routeKey(route));
       if (holder === undefined) holders.set(routeKey(route), service.name);
       else refuseTwice(reading, item, route, holder === service.name ? null : holder);
@@ -76,7 +80,12 @@ function obstacleOf(service: ServiceSpec): readonly [message: string, hint: stri
   ];
 }
 
-function readRoute(reading: Reading, item: Field, service: ServiceSpec): Route | null {
+function readRoute(
+  reading: Reading,
+  item: Field,
+  service: ServiceSpec,
+  scope: RouteScope,
+): Route | null {
   const isLong = item.tree.kind === "map";
   const before = reading.problems.size;
   const fields = isLong ? readSection(reading, item, ROUTE) : new Map([["name", item]]);
@@ -92,9 +101,10 @@ function readRoute(reading: Reading, item: Field, service: ServiceSpec): Route |
   if (path !== null && address.path !== "/")
     return refuse(reading, item, "both name and path have a path", "Remove one of the two.");
   const route = { domain: address.domain, path: path ?? address.path };
+  const options = readRouteOptions(reading, fields, route, scope);
   const [first = String(USUAL_PORT), ...others] = portsOf(service);
-  if (given !== null || (others.length === 0 && !first.includes("-")))
-    return { ...route, port: given ?? Number(first) };
+  if (given !== null || options.redirect || (others.length === 0 && !first.includes("-")))
+    return { ...route, port: given ?? Number.parseInt(first, 10), ...options };
   const shown = [first, ...others.slice(0, 4), ...(others.length > 4 ? ["…"] : [])].join(", ");
   return refuse(
     reading,
@@ -111,6 +121,16 @@ function portsOf({ ports, options }: ServiceSpec): ReadonlySet<string> {
     ...ports.map(({ container, protocol }) => `${container}/${protocol}`),
   ];
   return new Set(all.flatMap((port) => (port.endsWith("/tcp") ? port.slice(0, -4) : [])));
+}
+
+function notePublished(reading: Reading, item: Field, route: Route, { ports }: ServiceSpec): void {
+  const isPublished = ports.some(
+    ({ container, protocol, address = "" }) =>
+      container === route.port && protocol === "tcp" && !/^(?:127\.|::1$)/.test(address),
+  );
+  if (!isPublished || route.redirect !== undefined) return;
+  const message = `the service also publishes port ${route.port}, where visitors get around the guard of ${routeName(route)}`;
+  warn(reading, item, message, "Remove that port from `ports`. A route does not need it.");
 }
 
 function refuseTwice(reading: Reading, item: Field, route: Route, other: string | null): void {

@@ -273,8 +273,14 @@ export const FILE: SectionKeys = {
   refused: {},
 };
 
+export const ROUTE_OPTIONS: readonly string[] =
+  "redirect headers password allow strip_prefix sticky protocol plain_http".split(" ");
+
 /** An entry of `x-orch.domain`, in the long form. */
-export const ROUTE: SectionKeys = { supported: ["name", "path", "port"], refused: {} };
+export const ROUTE: SectionKeys = {
+  supported: ["name", "path", "port", ...ROUTE_OPTIONS],
+  refused: {},
+};
 
 export const FOLDER: SectionKeys = { supported: ["source", "target", "content"], refused: {} };
 

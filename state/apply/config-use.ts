@@ -3,6 +3,7 @@ import { configBytes, type ConfigKind } from "../config-content.ts";
 import { filesOfJob, filesOfTask, fileTerm, keyOfTerm } from "../jobs/file-users.ts";
 import { filesOfHistory } from "../jobs/job-history.ts";
 import { filesOfPrevious } from "../jobs/service-record.ts";
+import { type StoredFile, storedFiles } from "../services/stored-files.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 
@@ -91,7 +92,7 @@ function isKept({ history, serviceRecords }: Tables, term: string): boolean {
   );
 }
 
-function uses({ files }: ServiceSpec, kind: ConfigKind, name: string): boolean {
+function uses(files: readonly StoredFile[], kind: ConfigKind, name: string): boolean {
   return files.some((file) => file.external && file.kind === kind && file.name === name);
 }
 
@@ -105,7 +106,9 @@ export function servicesWith(
   return jobs.flatMap(({ name: job, spec: { services }, removing }) =>
     removing
       ? []
-      : services.filter((spec) => uses(spec, kind, name)).map((spec) => ({ job, spec })),
+      : services
+          .filter((spec) => uses(storedFiles(spec), kind, name))
+          .map((spec) => ({ job, spec })),
   );
 }
 
@@ -121,6 +124,7 @@ export function isNeededByUpdate(tables: Tables, kind: ConfigKind, name: string)
       ),
   ];
   return earlier.some(
-    ({ job, spec }) => tables.jobs.rows.get(job)?.removing === false && uses(spec, kind, name),
+    ({ job, spec }) =>
+      tables.jobs.rows.get(job)?.removing === false && uses(storedFiles(spec), kind, name),
   );
 }

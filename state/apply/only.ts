@@ -4,6 +4,7 @@ import { type Job, retryVersion } from "../jobs/job.ts";
 import { jobProblems, MAX_SERVICES } from "../schemas/job.ts";
 import { isChosen, type Only } from "../services/chosen.ts";
 import { serviceOfStep } from "../services/pre-start.ts";
+import { storedFiles } from "../services/stored-files.ts";
 import type { JobSpec } from "../spec.ts";
 
 /* A submission with `only` deploys some services, and the others stay as the job has them. */
@@ -19,7 +20,7 @@ export function chosenContents(
 ): NonNullable<typeof command.contents> {
   const { spec, contents = [], only } = command;
   if (only === undefined) return contents;
-  const files = chosenServices(spec, only).services.flatMap((each) => each.files);
+  const files = chosenServices(spec, only).services.flatMap(storedFiles);
   return contents.filter(({ kind, name }) =>
     files.some((file) => !file.external && file.kind === kind && file.name === name),
   );
@@ -57,8 +58,8 @@ function* outdatedFiles(
   services: JobSpec["services"],
   only: readonly string[],
 ): Iterable<{ readonly path: readonly number[]; readonly message: string }> {
-  const chosen = services.flatMap(({ name, files }) => (isChosen(only, name) ? files : []));
-  for (const [at, { files }] of services.entries()) {
+  const chosen = services.flatMap((each) => (isChosen(only, each.name) ? storedFiles(each) : []));
+  for (const [at, files] of services.map(storedFiles).entries()) {
     for (const { kind, name, version } of files.filter(({ external }) => !external)) {
       const next = chosen.find(
         (each) => !each.external && each.kind === kind && each.name === name,

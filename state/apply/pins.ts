@@ -1,7 +1,8 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { type Config, configKey } from "../services/config.ts";
 import { checkConfig, type ConfigKind } from "../config-content.ts";
-import type { JobContent, JobSpec, ServiceFile, ServiceSpec } from "../spec.ts";
+import { passwordFile, type StoredFile, storedFiles } from "../services/stored-files.ts";
+import type { JobContent, JobSpec, ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables/tables.ts";
 
 /*
@@ -22,7 +23,7 @@ export interface PinnedJob {
 }
 
 /** The key under which a file of this job finds its config or secret. */
-export function keyOfFile(job: string, { external, name }: ServiceFile): string {
+export function keyOfFile(job: string, { external, name }: StoredFile): string {
   return configKey(external ? null : job, name);
 }
 
@@ -51,26 +52,29 @@ export function pinFiles(
     if (kept === undefined) added.push({ kind, name, data, version });
     versions.set(`${kind} ${name}`, version);
   }
-  const services: ServiceSpec[] = [];
+  const versionOf = (file: StoredFile): number | null =>
+    (file.external ? undefined : versions.get(`${file.kind} ${file.name}`)) ??
+    existing(tables, spec.name, file, restored);
   for (const service of spec.services) {
-    const files: ServiceFile[] = [];
-    for (const file of service.files) {
-      const own = file.external ? undefined : versions.get(`${file.kind} ${file.name}`);
-      const version = own ?? existing(tables, spec.name, file, restored);
-      if (version === null) return missing(spec.name, service.name, file);
-      files.push({ ...file, version });
-    }
-    services.push(files.length === 0 ? service : { ...service, files });
+    const lacking = storedFiles(service).find((file) => versionOf(file) === null);
+    if (lacking !== undefined) return missing(spec.name, service.name, lacking);
   }
+  const services = spec.services.map((each) => pinned(each, (file) => versionOf(file) ?? 0));
   return { spec: { ...spec, services }, added };
 }
 
-function existing(
-  tables: Tables,
-  job: string,
-  file: ServiceFile,
-  restored: boolean,
-): number | null {
+function pinned(service: ServiceSpec, versionOf: (file: StoredFile) => number): ServiceSpec {
+  if (storedFiles(service).length === 0) return service;
+  const files = service.files.map((file) => ({ ...file, version: versionOf(file) }));
+  const routes = service.routes?.map((route) => {
+    const { password } = route;
+    if (password === undefined) return route;
+    return { ...route, password: { ...password, version: versionOf(passwordFile(password)) } };
+  });
+  return { ...service, files, ...(routes && { routes }) };
+}
+
+function existing(tables: Tables, job: string, file: StoredFile, restored: boolean): number | null {
   const config = tables.configsOf(file.kind).rows.get(keyOfFile(job, file));
   if (config === undefined) return null;
   if (file.version === 0 && config.isRemoved === true) return null;
@@ -88,7 +92,7 @@ function presentVersion(
 ): number | undefined {
   if (spec?.name !== config.job) return undefined;
   return spec.services
-    .flatMap(({ files }) => files)
+    .flatMap(storedFiles)
     .find((file) => !file.external && file.kind === kind && file.name === config.name)?.version;
 }
 
@@ -107,7 +111,7 @@ export function dataOf(config: Config, version: number): string | null {
 function missing(
   job: string,
   service: string,
-  { kind, external, name, version }: ServiceFile,
+  { kind, external, name, version }: StoredFile,
 ): Fault {
   const which = version === 0 ? "" : `version ${version} of `;
   const message = `Service "${service}" of job "${job}" uses ${which}${kind} "${name}", which does not exist`;
@@ -122,11 +126,9 @@ export function removedFile(
   tables: Tables,
   job: string,
   services: JobSpec["services"],
-): ServiceFile | undefined {
-  return services
-    .flatMap(({ files }) => files)
-    .find((file) => {
-      const config = tables.configsOf(file.kind).rows.get(keyOfFile(job, file));
-      return config === undefined || dataOf(config, file.version) === null;
-    });
+): StoredFile | undefined {
+  return services.flatMap(storedFiles).find((file) => {
+    const config = tables.configsOf(file.kind).rows.get(keyOfFile(job, file));
+    return config === undefined || dataOf(config, file.version) === null;
+  });
 }

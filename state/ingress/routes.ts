@@ -20,6 +20,11 @@ export function routeName({ domain, path }: Pick<Route, "domain" | "path">): str
   return path === "/" ? domain : domain + path;
 }
 
+/** Whether only some visitors may use a route. */
+export function isGuarded({ password, allow }: Route): boolean {
+  return password !== undefined || allow !== undefined;
+}
+
 /** An index of jobs, by `routeKey`. Stopped services count too. */
 export function routesOfJob({ spec }: { readonly spec: JobSpec }): readonly string[] {
   return spec.services.flatMap(({ routes = [] }) => routes.map(routeKey));

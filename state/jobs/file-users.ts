@@ -1,6 +1,7 @@
 import { configKey } from "../services/config.ts";
 import type { ConfigKind } from "../config-content.ts";
 import type { Job } from "./job.ts";
+import { type StoredFile, storedFiles } from "../services/stored-files.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { ownerOf } from "../services/owner.ts";
@@ -17,10 +18,14 @@ export function keyOfTerm(term: string): string {
   return term.slice(term.indexOf(" ") + 1, term.lastIndexOf(" "));
 }
 
-export function fileTerms(job: string, specs: readonly ServiceSpec[]): readonly string[] {
+export function fileTerms(
+  job: string,
+  specs: readonly ServiceSpec[],
+  filesOf: (spec: ServiceSpec) => readonly StoredFile[] = storedFiles,
+): readonly string[] {
   const terms: string[] = [];
   for (const spec of specs) {
-    for (const file of spec.files) {
+    for (const file of filesOf(spec)) {
       const key = configKey(file.external ? null : ownerOf(job, spec), file.name);
       terms.push(fileTerm(file.kind, key), fileTerm(file.kind, key, file.version));
     }
@@ -35,5 +40,5 @@ export function filesOfJob({ name, spec, rollouts = [] }: Job): readonly string[
 
 /** An ended task uses no files, except a lost one, which may still run. */
 export function filesOfTask({ job, spec, state }: Task): readonly string[] {
-  return isTerminal(state) && state !== "lost" ? [] : fileTerms(job, [spec]);
+  return isTerminal(state) && state !== "lost" ? [] : fileTerms(job, [spec], ({ files }) => files);
 }

@@ -1,3 +1,4 @@
+import { type StoredFile, storedFiles } from "../services/stored-files.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import { configKey } from "../services/config.ts";
 import { hasSameTasks } from "../services/service-change.ts";
@@ -9,7 +10,7 @@ import type { DataOf } from "../schemas/data.ts";
 import { historyRowSchema, type versionRowSchema } from "../schemas/job-history.ts";
 import type { commitSchema, stampSchema } from "../schemas/stamp.ts";
 import { accept } from "../collections/snapshot-error.ts";
-import type { ServiceFile, ServiceSpec } from "../spec.ts";
+import type { ServiceSpec } from "../spec.ts";
 import type { Table, TableDescriptor } from "../collections/table.ts";
 
 /** How many versions a job keeps, with its present one. */
@@ -74,7 +75,7 @@ export function filesOfHistory({ job, versions }: Row): readonly string[] {
 }
 
 /** Returns the size of a version of the config or secret with this key. */
-type SizeOf = (key: string, file: ServiceFile) => number;
+type SizeOf = (key: string, file: StoredFile) => number;
 
 /** The versions of all jobs, within MAX_VERSIONS and MAX_HISTORY_BYTES. */
 export class JobHistory {
@@ -174,11 +175,11 @@ export class JobHistory {
 
   #ownBytes(job: string, { services }: JobVersion, next: readonly ServiceSpec[]): number {
     const shared = new Set(next);
-    const counted = new Set(next.flatMap(({ files }) => files.map(idOf)));
+    const counted = new Set(next.flatMap(storedFiles).map(idOf));
     let bytes = 0;
     for (const service of services.filter((each) => !shared.has(each))) {
       bytes += JSON.stringify(service).length;
-      for (const file of service.files) {
+      for (const file of storedFiles(service)) {
         if (counted.has(idOf(file))) continue;
         counted.add(idOf(file));
         bytes += this.#sizeOf(configKey(file.external ? null : job, file.name), file);
@@ -204,7 +205,7 @@ export class JobHistory {
   }
 }
 
-function idOf({ kind, external, name, version }: ServiceFile): string {
+function idOf({ kind, external, name, version }: StoredFile): string {
   return `${kind} ${external} ${name} ${version}`;
 }
 

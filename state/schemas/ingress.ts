@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { isDomain } from "../names.ts";
+import { CONFIG_NAME, CONFIG_NAME_RULE, isDomain } from "../names.ts";
+import { countSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 import { constraintSchema } from "./placement.ts";
 
@@ -8,12 +9,54 @@ import { constraintSchema } from "./placement.ts";
 /** The most routes of one service. */
 export const MAX_ROUTES = 100;
 export const MAX_PATH_CHARACTERS = 200;
+/** The limits of one route. HAProxy keeps room for the headers in each of its buffers. */
+export const MAX_SUBNETS = 100;
+export const MAX_HEADERS = 30;
+export const MAX_HEADER_BYTES = 8_000;
+
+/** These say where a response ends, how it is encoded, or what becomes of its connection. */
+const FRAMING =
+  /^(?:content-(?:length|encoding|range)|transfer-encoding|te|trailer|(?:proxy-)?connection|keep-alive|upgrade|sec-websocket-.*)$/;
 
 const port = z.int().min(1).max(65_535);
 
 export const domainSchema = z
   .string()
   .refine(isDomain, "must be a domain in lower case and ASCII, such as shop.example.com");
+
+export const subnetOrAddressSchema = z.union(
+  [z.cidrv4(), z.cidrv6(), z.ipv4(), z.ipv6()],
+  "must be an address or a subnet",
+);
+
+/** In lower case. It can enter HAProxy's configuration, so it must need no quotes. */
+export const headerNameSchema = z
+  .string()
+  .regex(/^[a-z][a-z\d_-]{0,63}$/, "must be a name of up to 64 letters, digits and dashes")
+  .refine((name) => !FRAMING.test(name), "frames the response, so a route cannot change it");
+
+export const headerValueSchema = z
+  .string()
+  .regex(/^[^\p{Cc}\p{Cs}\u2028\u2029]*$/u, "must not have line ends or control characters");
+
+export const headersSchema = z
+  .record(headerNameSchema, headerValueSchema)
+  .refine((all) => Object.keys(all).length <= MAX_HEADERS, `must be at most ${MAX_HEADERS} headers`)
+  .refine(
+    (all) =>
+      new TextEncoder().encode(Object.entries(all).flat().join("")).length <= MAX_HEADER_BYTES,
+    `must have at most ${MAX_HEADER_BYTES} bytes in all names and values`,
+  );
+
+/** The secret with the logins of a route. The fields are those of a service's files. */
+export const passwordSchema = z.strictObject({
+  external: z.boolean(),
+  name: z.string().regex(CONFIG_NAME, CONFIG_NAME_RULE),
+  version: countSchema,
+});
+
+const flag = (meaning: string): z.ZodOptional<z.ZodLiteral<true>> =>
+  since(3, z.literal(true).optional().describe(meaning));
 
 /** Requests for this domain and path go to this port of the service's tasks. */
 export const routeSchema = z.strictObject({
@@ -24,6 +67,14 @@ export const routeSchema = z.strictObject({
     .max(MAX_PATH_CHARACTERS)
     .regex(/^(?:\/|(?:\/[\w.~%@:+=-]+)+)$/, "must be a path such as /api, without a final slash"),
   port,
+  redirect: since(3, domainSchema.optional().describe("The proxy sends visitors to this domain")),
+  headers: since(3, headersSchema.optional().describe("Of responses. An empty value removes one")),
+  password: since(3, passwordSchema.optional().describe("The secret that has the logins")),
+  allow: since(3, z.array(subnetOrAddressSchema).min(1).max(MAX_SUBNETS).optional()),
+  stripsPrefix: flag("Tasks get the path without that of the route"),
+  isSticky: flag("A visitor stays with one task"),
+  protocol: since(3, z.enum(["https", "grpc", "grpcs"]).optional().describe("Absent means HTTP")),
+  hasPlainHttp: flag("The route is also served without TLS"),
 });
 
 /** Who issues the certificates of the domains for which the user has added none. */
@@ -54,7 +105,7 @@ export const ingressSettingsSchema = z.strictObject({
   httpPort: port,
   httpsPort: port,
   loadBalancers: z
-    .array(z.union([z.cidrv4(), z.cidrv6(), z.ipv4(), z.ipv6()], "must be an address or a subnet"))
+    .array(subnetOrAddressSchema)
     .max(32)
     .describe("Connections from these subnets must begin with the PROXY protocol"),
   authority: authoritySchema,

@@ -1,3 +1,4 @@
+import { storedFiles } from "../services/stored-files.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { same } from "../equal.ts";
 import type { Rows } from "../collections/indexed-map.ts";
@@ -33,9 +34,10 @@ export class ServiceRecords {
 
   /** Whether a previous spec in this job has configs or secrets. */
   hasFiles(job: Job | undefined): boolean {
-    return (
-      job?.spec.services.some(({ name }) => this.of(job.name, name)?.previous?.files[0]) ?? false
+    const previous = job?.spec.services.flatMap(
+      ({ name }) => this.of(job.name, name)?.previous ?? [],
     );
+    return previous?.some((spec) => storedFiles(spec).length > 0) ?? false;
   }
 
   get rows(): Rows<string, ServiceRecord> {

@@ -41,6 +41,7 @@ import {
   Table,
   type TableDescriptor,
 } from "../collections/table.ts";
+import { storedFiles } from "../services/stored-files.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { hashedText, taskSections } from "./task-sections.ts";
@@ -451,8 +452,8 @@ function nameOfNode({ name }: NodeRecord): readonly string[] {
   return [name];
 }
 
-function hasFiles({ files }: ServiceSpec): boolean {
-  return files.length > 0;
+function hasFiles(service: ServiceSpec): boolean {
+  return storedFiles(service).length > 0;
 }
 
 function bytesOf({ data, older }: Config): number {

@@ -2,6 +2,7 @@ import { topVolume } from "../../../compose/export/mounts.ts";
 import { topNetwork } from "../../../compose/export/networks.ts";
 import { serviceEntry } from "../../../compose/export/service.ts";
 import { isGlobal } from "../../../state/services/slots.ts";
+import { storedFiles } from "../../../state/services/stored-files.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import type { ServiceDiffView } from "../../../contract/history.ts";
 import { volumeDataKeys } from "../../../compose/export/protection.ts";
@@ -28,12 +29,12 @@ export function diffServices(
 }
 
 function keysOf(service: ServiceSpec): ReadonlyMap<string, string> {
-  const keys = new Map(flatten("", serviceEntry(service, service.files)));
+  const keys = new Map(flatten("", serviceEntry(service, storedFiles(service))));
   if (!isGlobal(service)) keys.set("deploy.replicas", String(service.replicas));
   const pin = service.imagePin?.digest ?? service.imagePin?.id ?? null;
   if (pin !== null) keys.set("image.digest", pin);
   if (service.forceUpdate !== undefined) keys.set("forced updates", String(service.forceUpdate));
-  for (const { kind, name, version } of service.files)
+  for (const { kind, name, version } of storedFiles(service))
     keys.set(`${kind}s.${name}`, `version ${version}`);
   // These keys are at the top of a Compose file, but they change the service too.
   const tops = [

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { OrchError } from "../../../../lib/errors.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
+import { storedFiles } from "../../../../state/services/stored-files.ts";
 import { configKey } from "../../../../state/services/config.ts";
 import { type ConfigKind, maxBytesOf } from "../../../../state/config-content.ts";
 import { same } from "../../../../state/equal.ts";
@@ -110,7 +111,9 @@ const TARGET: Question<z.infer<typeof targetSchema>> = {
     const owners = serviceEntries(state, [jobTerm(job ?? "")])
       .filter((service) => service.job.name === job)
       .filter(({ spec }) =>
-        spec.files.some((file) => !file.external && file.kind === kind && file.name === name),
+        storedFiles(spec).some(
+          (file) => !file.external && file.kind === kind && file.name === name,
+        ),
       )
       .map((service) => service.name);
     const digest = digestOf(shownData(state, kind, entry.config) ?? "");

@@ -1,5 +1,7 @@
 import { countingRules } from "./counters.ts";
 import { logRules, rateRules } from "./logging.ts";
+import { HAS_OPTIONS, splitEntry } from "./route-options.ts";
+import { routeRules } from "./route-rules.ts";
 import {
   HOST,
   ifLogged,
@@ -38,6 +40,7 @@ export function hop(setup: ProxySetup): string {
       http-request set-var(txn.client) req.fhdr(x-real-ip)
       ${ifLogged(setup, logRules("https", "var(txn.client)"))}
       ${gather}
+      use_backend options if ${HAS_OPTIONS}
       default_backend tasks
   `;
 }
@@ -48,10 +51,28 @@ export function hop(setup: ProxySetup): string {
  */
 export function backends(setup: ProxySetup): string {
   return `
-    backend tasks
+    ${taskBackend(setup, "tasks")}
+
+    ${taskBackend(setup, "options")}
+
+    ${innerFrontend("again")}
+      default_backend kernel
+
+    backend kernel
+      retries 3
+      http-request deny deny_status 503 unless { var(txn.pool) -m found }
+      ${splitEntry()}
+      ${destination("txn.pool")}
+      server service 0.0.0.0:0
+  `;
+}
+
+function taskBackend(setup: ProxySetup, name: "tasks" | "options"): string {
+  return `backend ${name}
       balance first
       retries 1
       option redispatch 1
+      ${name === "options" ? splitEntry() : ""}
       ${countingRules()}
       # The id of a client or of a load balancer stays, if it is a plain word.
       http-request set-var(txn.id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9][A-Za-z0-9_.:=+/@|-]{0,199}$ }
@@ -59,6 +80,7 @@ export function backends(setup: ProxySetup): string {
       http-request set-header x-request-id %[var(txn.id)]
       http-after-response set-header x-request-id %[var(txn.id)] if { status ge 500 }
       ${ifLogged(setup, rateRules("http-response", "{ status lt 500 }"))}
+      ${name === "options" ? routeRules(setup) : ""}
       http-request set-var(txn.count) var(txn.pool),map(targets.map,0)
       http-request return status 503 ${text("The service has no healthy task.")} if { var(txn.count) -m str 0 }
       http-request set-var(txn.pick) rand,mod(txn.count)
@@ -68,17 +90,7 @@ export function backends(setup: ProxySetup): string {
       ${ifLogged(setup, "http-request set-var(txn.task) var(txn.target),map(names.map)")}
       ${destination("txn.target")}
       server task 0.0.0.0:0
-      server again ${innerAddress(setup, "again")}
-
-    ${innerFrontend("again")}
-      default_backend kernel
-
-    backend kernel
-      retries 3
-      http-request deny deny_status 503 unless { var(txn.pool) -m found }
-      ${destination("txn.pool")}
-      server service 0.0.0.0:0
-  `;
+      server again ${innerAddress(setup, "again")}`;
 }
 
 /** HAProxy's folder keeps other users away. HAProxy itself gets past it by its chroot. */

@@ -1,4 +1,5 @@
 import { logRules, rateRules } from "./logging.ts";
+import { HAS_OPTIONS } from "./route-options.ts";
 import { CERTIFICATE_LIST, HOST, ifLogged, POOL, type ProxySetup, text } from "./setup.ts";
 
 /* How HAProxy receives a visitor, and finds the route. */
@@ -59,6 +60,7 @@ export function frontends(setup: ProxySetup): string {
       # The maps of a process that was replaced no longer change.
       use_backend hop if { stopping }
       .if version_atleast(3.0)
+        use_backend options if ${HAS_OPTIONS}
         default_backend tasks
       .else
         default_backend hop

@@ -4,6 +4,7 @@ import { routeName } from "../../../../state/ingress/routes.ts";
 import type { Directory } from "../../../../state/overlay/directory.ts";
 import type { ServiceRow } from "../../../../state/overlay/rows.ts";
 import { targetsOf } from "../../../../state/overlay/targets.ts";
+import { entryOf } from "./route-options.ts";
 
 /**
  * The maps of HAProxy. An entry refers only to those before it, so that adding in this order and
@@ -11,7 +12,8 @@ import { targetsOf } from "../../../../state/overlay/targets.ts";
  *
  * - `names`: a key of `routes` has the route's name, and a task's address and port has the task's.
  * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
- * - `routes`: a domain and path has its pool, which is the service's address and port.
+ * - `routes`: a domain and path has its pool, which is the service's address and port, and its
+ *   options (route-options.ts).
  * - `domains`: a domain has the digest of its certificate, or `none`.
  * - `node`: `health` is `up` or `down`, and counts before the Unix time `until`. `thumbprint` is
  *   that of the ACME account.
@@ -25,7 +27,7 @@ export type Routing = Pick<Maps, "names" | "targets" | "routes">;
 export const NO_CERTIFICATE = "none";
 
 /** No such word can end a command of the socket or a line of a file, or begin a comment. */
-const WORD = /^[\w.~%@:+=/-]+$/;
+const WORD = /^[\w.~%@:+=/,|-]+$/;
 
 /** `silent`: the nodes whose tunnel does not answer. */
 export function routingOf(
@@ -37,9 +39,10 @@ export function routingOf(
   const routed = [...directory.services.values()].filter((row) => row.routes !== undefined);
   for (const service of routed.toSorted(byKey)) {
     const tasks = targetsOf(directory.endpointsOf(service.key), silent);
-    for (const { domain, path, port } of service.routes ?? []) {
+    for (const route of service.routes ?? []) {
+      const { domain, path, port } = route;
       const [key, pool] = [`${domain}${path === "/" ? "" : path}/`, `${service.address}:${port}`];
-      if (!routes.has(key)) routes.set(key, pool);
+      if (!routes.has(key)) routes.set(key, entryOf(route, pool));
       names.set(key, routeName({ domain, path }));
       if (targets.has(pool)) continue;
       for (const [i, { address, routePorts, task, slot }] of tasks.entries()) {
