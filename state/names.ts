@@ -74,6 +74,16 @@ export function isDomain(text: string): boolean {
   return text.length <= 253 && DOMAIN.test(text);
 }
 
+/** Whether a text is a wildcard such as `*.example.com`. No client accepts `*.com`. */
+export function isWildcard(text: string): boolean {
+  return /^\*\.[^.]+\./.test(text) && isDomain(text.replace("*", "x"));
+}
+
+/** Whether a route's domain is this host or its wildcard. A `*` stands for exactly one label. */
+export function covers(domain: string, host: string): boolean {
+  return domain === host || domain === host.replace(/^[\w-]+\./, "*.");
+}
+
 /** The configs and secrets of the ingress have names such as `ingress:own:*.example.com`. */
 export const INGRESS_PREFIX = "ingress:";
 /** The config that exists once the ingress has been enabled. */

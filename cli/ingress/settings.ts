@@ -1,6 +1,6 @@
 import type { IngressSettings } from "../../state/ingress/routes.ts";
 import { LABEL_KEY } from "../../state/names.ts";
-import { ingressSettingsSchema } from "../../state/schemas/ingress.ts";
+import { ingressSettingsSchema, MAX_TRUSTED_PROXIES } from "../../state/schemas/ingress.ts";
 import { usageError } from "../errors.ts";
 import { authorityName, LETS_ENCRYPT } from "./views.ts";
 
@@ -17,6 +17,7 @@ export interface EnableFlags {
   readonly httpPort?: string;
   readonly httpsPort?: string;
   readonly loadBalancer?: readonly string[];
+  readonly trustedProxy?: readonly string[];
   readonly accessLog?: boolean;
   readonly address?: string;
   readonly hook?: string;
@@ -37,6 +38,10 @@ const FLAGS: Readonly<Record<string, readonly [flag: string, hint: string]>> = {
   httpPort: ["--http-port", "Give a number from 1 to 65535."],
   httpsPort: ["--https-port", "Give a number from 1 to 65535."],
   loadBalancers: ["--load-balancer", "Give up to 32 addresses or subnets, such as 10.0.0.0/24."],
+  trustedProxies: [
+    "--trusted-proxy",
+    `Give up to ${MAX_TRUSTED_PROXIES} addresses or subnets, such as 10.0.0.0/24. With /0, every visitor could forge an address.`,
+  ],
   url: ["--acme-url", "Give the address of the ACME directory, which begins with https://."],
   email: ["--email", "Give one address, such as ops@example.com."],
   root: ["--acme-root", "Give a file with only the root certificate of the ACME directory."],
@@ -52,6 +57,7 @@ export function enabledSettings(
   root: string | null,
 ): IngressSettings {
   const labels = flags.allNodes === true ? [] : flags.label;
+  const trustedProxies = flags.trustedProxy ? subnetsOf(flags.trustedProxy) : old?.trustedProxies;
   const settings: IngressSettings = {
     isEnabled: true,
     constraints: labels ? constraintsOf(labels) : (old?.constraints ?? []),
@@ -60,6 +66,7 @@ export function enabledSettings(
     loadBalancers: (flags.loadBalancer ?? old?.loadBalancers ?? []).filter((it) => it !== "none"),
     authority: authorityOf(old?.authority, flags, root),
     ...((flags.accessLog ?? old?.hasAccessLog) === false && { hasAccessLog: false }),
+    ...(trustedProxies !== undefined && trustedProxies.length > 0 && { trustedProxies }),
   };
   const path = ingressSettingsSchema.safeParse(settings).error?.issues[0]?.path ?? [];
   const [wrong, hint] = path.flatMap((key) => FLAGS[String(key)] ?? []);
@@ -69,6 +76,12 @@ export function enabledSettings(
     throw usageError(message, "Change --http-port or --https-port.");
   }
   return settings;
+}
+
+/** A value may be a whole list, as a CDN publishes it. An empty one stays, and is refused. */
+function subnetsOf(values: readonly string[]): readonly string[] {
+  const words = values.flatMap((value) => value.trim().split(/[\s,]+/));
+  return [...new Set(words)].filter((word) => word !== "none");
 }
 
 /** A node needs every key. Of several values for one key, it needs one. */

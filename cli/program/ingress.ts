@@ -64,6 +64,11 @@ function withSettings(command: Command): Command {
       "connections from here begin with the PROXY protocol (repeatable); `none` clears the list",
       collect,
     )
+    .option(
+      "--trusted-proxy <subnet>",
+      "believe X-Forwarded-For and X-Forwarded-Proto from this CDN or tunnel (repeatable); `none` clears the list",
+      collect,
+    )
     .option("--access-log", "keep a log of requests for `orch domain logs` (default)")
     .option("--no-access-log", "keep no such log; the metrics still count the requests")
     .option("--address <ip>", "keep this floating address on a healthy proxy; `none` gives it up")

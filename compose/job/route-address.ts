@@ -1,4 +1,4 @@
-import { isDomain } from "../../state/names.ts";
+import { isDomain, isWildcard } from "../../state/names.ts";
 import { MAX_PATH_CHARACTERS, routeSchema } from "../../state/schemas/ingress.ts";
 import { quote } from "../document/tree.ts";
 import { bad, ok, type Parsed } from "./reading.ts";
@@ -14,7 +14,7 @@ const RESERVED = /^\/\.well-known\/(?:orch|acme-challenge)(?=\/|$)/;
 export function parseAddress(text: string): Parsed<{ domain: string; path: string }> {
   const bare = text.replace(/^https:\/\//i, "");
   if (/^[a-z]+:\/\//i.test(bare)) {
-    const hint = "Write only the domain. orch serves HTTPS, and redirects HTTP to it.";
+    const hint = "Write only the domain. For HTTP, write {name: DOMAIN, plain_http: true}.";
     return bad(`${quote(text)} must not begin with a scheme other than https://`, hint);
   }
   if (/[\s,;]/.test(bare)) {
@@ -30,8 +30,7 @@ export function parseAddress(text: string): Parsed<{ domain: string; path: strin
 
 function parseDomain(text: string): Parsed<string> {
   if (text === "") return bad("the domain is empty", `${VARIABLE} For no domain, write [].`);
-  if (text.includes("*"))
-    return bad(`${quote(text)} is a wildcard, which a route cannot have`, "List each domain.");
+  if (text.includes("*")) return parseWildcard(text);
   const [, name, port] = /^([^:]+):(\d+)$/.exec(text) ?? [];
   if (name !== undefined) {
     const hint = `To choose the port of the container, write {name: ${name}, port: ${port}}.`;
@@ -48,6 +47,15 @@ function parseDomain(text: string): Parsed<string> {
   if (isDomain(domain) && !text.includes(":")) return ok(domain);
   const rule = "Its parts have up to 63 letters, digits and dashes.";
   return bad(`${quote(text)} is not a domain`, `${EXAMPLE} ${rule}`);
+}
+
+function parseWildcard(text: string): Parsed<string> {
+  const hint = "Write it as *.example.com. The star stands for one whole part, at the beginning.";
+  const refusal = bad(`${quote(text)} is not a wildcard that a route can have`, hint);
+  if (!/^\*\.[^*]+$/.test(text)) return refusal;
+  const base = parseDomain(text.slice(2));
+  if (base.kind === "bad") return base;
+  return isWildcard(`*.${base.value}`) ? ok(`*.${base.value}`) : refusal;
 }
 
 /** Parses the path of a route. Its first and its last slash are optional. */

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { CONFIG_NAME, CONFIG_NAME_RULE, isDomain } from "../names.ts";
+import { CONFIG_NAME, CONFIG_NAME_RULE, isDomain, isWildcard } from "../names.ts";
 import { countSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 import { constraintSchema } from "./placement.ts";
@@ -23,6 +23,10 @@ const port = z.int().min(1).max(65_535);
 export const domainSchema = z
   .string()
   .refine(isDomain, "must be a domain in lower case and ASCII, such as shop.example.com");
+
+export const routeDomainSchema = domainSchema.or(
+  since(3, z.string().refine(isWildcard, "must be a wildcard such as *.example.com")),
+);
 
 export const subnetOrAddressSchema = z.union(
   [z.cidrv4(), z.cidrv6(), z.ipv4(), z.ipv6()],
@@ -60,7 +64,7 @@ const flag = (meaning: string): z.ZodOptional<z.ZodLiteral<true>> =>
 
 /** Requests for this domain and path go to this port of the service's tasks. */
 export const routeSchema = z.strictObject({
-  domain: domainSchema,
+  domain: routeDomainSchema,
   /** `/` or whole segments, such as `/api/v2`. The longest path that matches a request wins. */
   path: z
     .string()
@@ -96,6 +100,8 @@ const authoritySchema = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("none") }),
 ]);
 
+export const MAX_TRUSTED_PROXIES = 500;
+
 export const ingressSettingsSchema = z.strictObject({
   isEnabled: z.boolean(),
   constraints: z
@@ -110,6 +116,16 @@ export const ingressSettingsSchema = z.strictObject({
     .describe("Connections from these subnets must begin with the PROXY protocol"),
   authority: authoritySchema,
   hasAccessLog: since(3, z.boolean().optional().describe("Absent means true")),
+  trustedProxies: since(
+    3,
+    z
+      .array(
+        subnetOrAddressSchema.refine((it) => !it.endsWith("/0"), "must not include every address"),
+      )
+      .max(MAX_TRUSTED_PROXIES)
+      .optional()
+      .describe("X-Forwarded-For and X-Forwarded-Proto count if a request comes from these"),
+  ),
 });
 
 export const floatingAddressSchema = z.union([z.ipv4(), z.ipv6()], "must be an IP address");

@@ -18,11 +18,14 @@ export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] })
       textOf={({ url, job, service, badge }) => `${url} ${job}.${service} ${badge.text}`}
       columns={{
         // The page's own address is a secret, so the other site must not learn it.
-        Route: ({ url }) => (
-          <a href={url} target="_blank" rel="noreferrer">
-            {url.replace("https://", "")}
-          </a>
-        ),
+        Route: ({ url, name }) =>
+          name.startsWith("*") ? (
+            url.replace("https://", "")
+          ) : (
+            <a href={url} target="_blank" rel="noreferrer">
+              {url.replace("https://", "")}
+            </a>
+          ),
         State: ({ badge }) => <Badge {...badge} />,
         Service: ({ job, service, port }) => (
           <span>
@@ -40,7 +43,7 @@ export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] })
           const ms = traffic.get(name)?.p95Ms ?? null;
           return ms !== null && latency(ms);
         },
-        Log: ({ url }) => <a href={requestsHref(new URL(url).hostname)}>requests</a>,
+        Log: ({ name }) => <a href={requestsHref(name.replace(/\/.*/, ""))}>requests</a>,
         Expiry: ({ expiresAt }) => expiresAt && <FromNow time={expiresAt} />,
         Message: ({ problem, nextAttemptAt }) =>
           problem && (

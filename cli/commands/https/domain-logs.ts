@@ -4,7 +4,7 @@ import type { LoggedRequest, ProxyLog } from "../../../contract/requests.ts";
 import { pause } from "../../../io/waits.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { someInWords } from "../../../lib/words.ts";
-import { isDomain, STATUS_LIST } from "../../../state/names.ts";
+import { covers, isDomain, isWildcard, STATUS_LIST } from "../../../state/names.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { parseFlagMoment, parseSince, requireRange, type Since } from "../../duration.ts";
@@ -116,14 +116,17 @@ async function explain(
   if (off !== null) note(off);
   if (domain === undefined || !isEmpty) return;
   const routes = await client.get<readonly DomainView[]>("/v1/domains");
-  if (routes.some((route) => route.domain === domain)) return;
+  if (routes.some((route) => covers(route.domain, domain))) return;
   const message = `No service has the domain ${domain}, and no request for it matches`;
   throw new OrchError(fault("not-found", message, "`orch domain ls` shows all domains."));
 }
 
 function searchOf(name: string | undefined, flags: RequestFlags): () => RequestSearch {
   const domain = name === undefined ? undefined : domainToASCII(name);
-  if (domain !== undefined && (!isDomain(domain) || name?.includes("/") === true)) {
+  if (
+    domain !== undefined &&
+    (!(isDomain(domain) || isWildcard(domain)) || name?.includes("/") === true)
+  ) {
     const hint = "Give only the domain, such as shop.example.com. --grep finds a path.";
     throw usageError(`Invalid domain "${name}"`, hint);
   }

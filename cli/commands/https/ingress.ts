@@ -183,13 +183,14 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   const word = settings?.isEnabled === true ? "enabled" : "disabled";
   if (quiet) return print(word);
   if (settings === null) return print("Ingress is not enabled. Run `orch ingress enable`.");
-  const { httpPort, httpsPort, loadBalancers, authority } = settings;
+  const { httpPort, httpsPort, loadBalancers, trustedProxies = [], authority } = settings;
   print(`Ingress:         ${word}`);
   print(`Nodes:           ${nodesText(settings)}`);
   print(`Ports:           ${httpPort} for HTTP, ${httpsPort} for HTTPS`);
   if (view.failover) printFailover(view.failover);
   print(`Certificates:    ${authorityText(authority)}`);
   if (loadBalancers.length > 0) print(`PROXY protocol:  from ${loadBalancers.join(", ")}`);
+  if (trustedProxies.length > 0) print(`Trusted proxies: ${trustedProxies.join(", ")}`);
   print(`Access log:      ${settings.hasAccessLog === false ? "off" : "on (`orch domain logs`)"}`);
   const port = httpPort === 80 ? "" : `:${httpPort}`;
   print(`Health address:  http://NODE${port}/.well-known/orch/health`);

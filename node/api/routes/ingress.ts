@@ -30,6 +30,8 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
     await backend.ingress.requireLevel(cluster.left());
     if (body.hasAccessLog !== undefined)
       await backend.ingress.requireLevel(cluster.left(), 3, "Turning off the access log");
+    if (body.trustedProxies !== undefined)
+      await backend.ingress.requireLevel(cluster.left(), 3, "A trusted proxy");
     await checkAuthority(body, cluster);
     return store(cluster, INGRESS_SETTINGS, body, key);
   },

@@ -7,9 +7,9 @@ import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries } from "../../../state/overlay/membership.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
 import {
-  domainSchema,
   floatingAddressSchema,
   ingressSettingsSchema,
+  routeDomainSchema,
 } from "../../../state/schemas/ingress.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import { holds } from "../../../state/services/constraint.ts";
@@ -34,7 +34,7 @@ export const planSchema = z.object({
     .regex(/^[\w-]+$/)
     .nullable(),
   /** Each domain, with the digest of its certificate. */
-  domains: z.array(z.tuple([domainSchema, digestSchema.nullable()])),
+  domains: z.array(z.tuple([routeDomainSchema, digestSchema.nullable()])),
   /** The floating address. With a hook, a provider routes it, so nobody announces it. */
   address: since(3, floatingAddressSchema.optional()),
   hasHook: since(3, z.literal(true).optional()),

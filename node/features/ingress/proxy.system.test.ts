@@ -142,6 +142,9 @@ test("a client cannot forge its address", async () => {
 test("plain HTTP redirects, answers challenges of known domains, and tells the health", async () => {
   await supply({ "shop.test": first, "new.test": null });
   expect(await plain("shop.test", "/a?b=c")).toBe(` 308 https://shop.test:${HTTPS}/a?b=c`);
+  expect(await plain("new.test", "/")).toContain(" 404");
+  const routes = [{ domain: "new.test", path: "/", port: PORT }];
+  await setRows([...ROWS, service("new.web", NOBODY, { routes })]);
   expect(await plain("new.test", "/")).toContain("no certificate yet.\n 503");
   const challenge = "/.well-known/acme-challenge/";
   expect(await plain("new.test", `${challenge}a-B_9`)).toBe("a-B_9.THUMB-print_1 200 ");

@@ -19,11 +19,12 @@ export function openPorts({ settings, node, isAlone, served }: Subject): readonl
   return [...all, ...served].filter(({ port }) => port !== 0);
 }
 
-/** The health address is on these too. A load balancer on loopback needs no open port. */
+/** The health address is on these too. A balancer or a tunnel on loopback needs no open port. */
 export function ingressPorts(settings: IngressSettings | null): readonly OpenPort[] {
-  if (settings === null || settings.loadBalancers.some((each) => /^(?:127\.|::1\b)/.test(each)))
+  if (settings === null) return [];
+  const { httpPort, httpsPort, loadBalancers, trustedProxies = [] } = settings;
+  if ([...loadBalancers, ...trustedProxies].some((each) => /^(?:127\.|::1\b)/.test(each)))
     return [];
-  const { httpPort, httpsPort } = settings;
   return [httpPort, httpsPort].map((port) => ({ use: "ingress", protocol: "tcp", port }));
 }
 

@@ -3,11 +3,12 @@ import { logRules, rateRules } from "./logging.ts";
 import { HAS_OPTIONS, splitEntry } from "./route-options.ts";
 import { routeRules } from "./route-rules.ts";
 import {
-  HOST,
+  ADDRESS_RULES,
   ifLogged,
   INNER_FOLDER,
   innerAddress,
   POOL,
+  PORT_80_SHARE,
   type ProxySetup,
   text,
 } from "./setup.ts";
@@ -36,8 +37,9 @@ export function hop(setup: ProxySetup): string {
       server service 0.0.0.0:0
 
     ${innerFrontend("hop")}
-      maxconn ${setup.maxConnections}
+      maxconn ${Math.ceil(setup.maxConnections * (1 + PORT_80_SHARE))}
       http-request set-var(txn.client) req.fhdr(x-real-ip)
+      http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)
       ${ifLogged(setup, logRules("https", "var(txn.client)"))}
       ${gather}
       use_backend options if ${HAS_OPTIONS}
@@ -97,8 +99,7 @@ function taskBackend(setup: ProxySetup, name: "tasks" | "options"): string {
 function innerFrontend(name: string): string {
   return `frontend ${name}
       bind unix@${INNER_FOLDER}/${name}.sock mode 666
-      http-request set-var(txn.host) ${HOST}
-      http-request set-var(txn.path) path
+      ${ADDRESS_RULES}
       http-request set-var(txn.pool) ${POOL}`;
 }
 

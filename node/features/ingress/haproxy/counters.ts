@@ -1,4 +1,5 @@
 import { LATENCY_BOUNDS_MS } from "../../../../contract/requests.ts";
+import { ROUTE_KEY } from "./setup.ts";
 
 /*
  * HAProxy counts the answers of each route in a stick table, so the counts do not depend on the
@@ -30,7 +31,7 @@ export function countingRules(): string {
     return add(at + 1, `{ var(txn.ms) -m int ${test} }`);
   });
   return [
-    "http-request set-var(txn.route) var(txn.host),concat(,txn.path,/),map_beg(names.map)",
+    `http-request set-var(txn.route) ${ROUTE_KEY},map_beg(names.map)`,
     `http-request track-sc0 var(txn.route) table ${TABLE}`,
     "http-request set-var(txn.began) date(0,ms)",
     "http-after-response set-var(txn.ms) date(0,ms),sub(txn.began)",

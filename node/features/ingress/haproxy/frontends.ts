@@ -1,61 +1,90 @@
 import { logRules, rateRules } from "./logging.ts";
-import { HAS_OPTIONS } from "./route-options.ts";
-import { CERTIFICATE_LIST, HOST, ifLogged, POOL, type ProxySetup, text } from "./setup.ts";
+import { NO_CERTIFICATE } from "./maps.ts";
+import { HAS_OPTIONS, hasOption } from "./route-options.ts";
+import {
+  ADDRESS_RULES,
+  CERTIFICATE_LIST,
+  ifLogged,
+  POOL,
+  PORT_80_SHARE,
+  type ProxySetup,
+  text,
+} from "./setup.ts";
+import { visitorRules } from "./visitor.ts";
 
 /* How HAProxy receives a visitor, and finds the route. */
 
 export const HEALTH_PATH = "/.well-known/orch/health";
-const CHALLENGE_PATH = "/.well-known/acme-challenge/";
+const CHALLENGE = "^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$";
+const UNKNOWN = `http-request return status 404 ${text("No service has this address.")}`;
 
 export function frontends(setup: ProxySetup): string {
-  const { httpPort, httpsPort, loadBalancers, maxConnections } = setup;
-  const proxyProtocol = `tcp-request connection expect-proxy layer4 if { src ${loadBalancers.join(" ")} }`;
-  const common = `${loadBalancers.length === 0 ? "" : proxyProtocol}
-      http-request set-var(txn.client) src
-      http-request set-var(txn.host) ${HOST}
-      http-request set-var(txn.path) path`;
-  const health = `acl health var(txn.path) -m str ${HEALTH_PATH}
-      http-request set-log-level silent if health
-      http-request set-var(txn.until) str(until),map(node.map) if health
-      http-request return status 200 ${text("This node serves.")} if health { str(health),map(node.map) -m str up } { date,sub(txn.until) -m int lt 0 }
-      http-request return status 503 ${text("This node is not to get requests.")} if health`;
-  const unknown = `http-request return status 404 ${text("No service has this address.")}`;
-  const origin = `https://%[var(txn.host)]${httpsPort === 443 ? "" : `:${httpsPort}`}`;
+  const { httpPort, httpsPort, maxConnections, trustedProxies } = setup;
   return `
     frontend http
       ${binds(setup, httpPort, "")}
-      maxconn ${Math.ceil(maxConnections / 4)}
-      ${ifLogged(setup, logRules("http", "src"))}
-      ${common}
-      ${health}
-      ${ifLogged(setup, rateRules("http-request", ""))}
-      ${unknown} unless { var(txn.host),map(domains.map) -m found }
-      http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].%[str(thumbprint),map(node.map)]" if { path_reg ^${CHALLENGE_PATH.replace(".", "[.]")}[A-Za-z0-9_-]+$ }
-      http-request return status 503 ${text("This domain has no certificate yet.")} if { var(txn.host),map(domains.map) -m str none }
-      http-request redirect code 308 prefix ${origin}
+      maxconn ${Math.ceil(maxConnections * PORT_80_SHARE)}
+      ${receive(setup, "http", httpPort)}
+      ${requireHttps(setup)}
+      ${passOn(setup)}
 
     frontend https
       ${binds(setup, httpsPort, ` ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`)}
       maxconn ${maxConnections}
-      ${ifLogged(setup, logRules("https", "src"))}
-      ${common}
-      ${health}
+      ${receive(setup, "https", httpsPort)}
+      ${trustedProxies.length === 0 ? "" : requireHttps(setup)}
+      ${passOn(setup)}
+  `;
+}
+
+/** Answers the health check, and sets `txn.pool` if a route fits. */
+function receive(setup: ProxySetup, scheme: "http" | "https", port: number): string {
+  return `${ifLogged(setup, logRules(scheme, "src"))}
+      ${visitorRules(setup, scheme, port)}
+      ${ADDRESS_RULES}
+      acl health var(txn.path) -m str ${HEALTH_PATH}
+      http-request set-log-level silent if health
+      http-request set-var(txn.until) str(until),map(node.map) if health
+      http-request return status 200 ${text("This node serves.")} if health { str(health),map(node.map) -m str up } { date,sub(txn.until) -m int lt 0 }
+      http-request return status 503 ${text("This node is not to get requests.")} if health
+      acl known var(txn.domain),map(domains.map) -m found
+      acl challenge var(txn.path) -m reg ${CHALLENGE}
       # Tasks build links from the host, resolve dot segments, and drop what Connection names.
-      acl crooked req.fhdr(host) -m reg :.*[^0-9]
+      acl crooked req.fhdr(host) -m reg ^[*]|:.*[^0-9]
       acl crooked path -m reg -i (/|%2f)([.]|%2e){2}(/|%2f|;|$)
       acl crooked req.hdr(connection) -m beg -i x-
       # Without this check, a host with a slash would choose the route of another path.
-      http-request set-var(txn.pool) ${POOL} if !crooked { var(txn.host),map(domains.map) -m found }
-      acl routed var(txn.pool) -m found
-      ${ifLogged(setup, rateRules("http-request", "!routed"))}
+      http-request set-var(txn.pool) ${POOL} if !crooked !challenge known
+      acl routed var(txn.pool) -m found`;
+}
+
+/** Answers a visitor who has used plain HTTP, unless the route allows that. */
+function requireHttps(setup: ProxySetup): string {
+  const { httpsPort, trustedProxies } = setup;
+  const redirect = "http-request redirect code 308 prefix https://%[var(txn.host)]";
+  return `http-request set-var(txn.insecure) bool(1) if { var(txn.scheme) -m str http } !challenge !crooked known !${hasOption("plain_http")}
+      acl insecure var(txn.insecure) -m found
+      ${ifLogged(setup, rateRules("http-request", "insecure"))}
+      # A trusted proxy has its own certificate, and its own port.
+      ${trustedProxies.length === 0 ? "" : `${redirect} if insecure trusted relayed`}
+      acl uncertified var(txn.domain),map(domains.map) -m str ${NO_CERTIFICATE}
+      http-request return status 503 ${text("This domain has no certificate yet.")} if insecure uncertified routed
+      ${UNKNOWN} if insecure uncertified
+      ${redirect}${httpsPort === 443 ? "" : `:${httpsPort}`} if insecure`;
+}
+
+/** Answers challenges, refuses other requests without a route, and sends the rest on. */
+function passOn(setup: ProxySetup): string {
+  return `${ifLogged(setup, rateRules("http-request", "!routed"))}
+      http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].%[str(thumbprint),map(node.map)]" if !routed challenge known
       http-request deny deny_status 400 if !routed crooked
-      ${unknown} unless routed
+      ${UNKNOWN} unless routed
       # CGI and its heirs read an underscore in a name as a dash.
       http-request del-header ^(x.forwarded|forwarded$|x.(real|client).ip$) -m reg
       http-request add-header x-forwarded-for %[var(txn.client)]
       http-request add-header x-real-ip %[var(txn.client)]
-      http-request add-header x-forwarded-proto https
-      http-request add-header x-forwarded-port ${httpsPort}
+      http-request add-header x-forwarded-proto %[var(txn.scheme)]
+      http-request add-header x-forwarded-port %[var(txn.port)]
       http-request add-header x-forwarded-host %[req.fhdr(host)]
       # The maps of a process that was replaced no longer change.
       use_backend hop if { stopping }
@@ -64,8 +93,7 @@ export function frontends(setup: ProxySetup): string {
         default_backend tasks
       .else
         default_backend hop
-      .endif
-  `;
+      .endif`;
 }
 
 function binds({ addresses }: ProxySetup, port: number, options: string): string {

@@ -48,7 +48,7 @@ export function logRules(scheme: "http" | "https", client: string): string {
     "=%ST",
     `%[${client},json]`,
     "%[var(txn.method),bytes(0,32),json]",
-    scheme,
+    `%[var(txn.scheme,${scheme})]`,
     "%[var(txn.host),bytes(0,255),json]",
     "%[var(txn.path),bytes(0,1000),json]",
     "%[var(txn.task)]",

@@ -27,7 +27,7 @@ export type Routing = Pick<Maps, "names" | "targets" | "routes">;
 export const NO_CERTIFICATE = "none";
 
 /** No such word can end a command of the socket or a line of a file, or begin a comment. */
-const WORD = /^[\w.~%@:+=/,|-]+$/;
+const WORD = /^[\w.~%@:+=/,|*-]+$/;
 
 /** `silent`: the nodes whose tunnel does not answer. */
 export function routingOf(

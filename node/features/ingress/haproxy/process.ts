@@ -49,6 +49,7 @@ export function setupOf(settings: IngressSettings, publish: string): ProxySetup 
     httpPort,
     httpsPort,
     loadBalancers,
+    trustedProxies: settings.trustedProxies ?? [],
     hasAccessLog: settings.hasAccessLog !== false,
     addresses: ["0.0.0.0", "::"].includes(publish) ? all : [publish],
     userId: process.getuid?.() === 0 ? NOBODY : null,

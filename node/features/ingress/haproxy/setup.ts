@@ -17,11 +17,23 @@ export interface ProxySetup extends Pick<
   readonly userId: number | null;
   readonly maxConnections: number;
   readonly hasAccessLog: boolean;
+  readonly trustedProxies: readonly string[];
 }
 
-export const HOST = "req.fhdr(host),field(1,:),rtrim(.),lower";
+/** The connections of the port for HTTP, in parts of `maxConnections`. A flood there spares HTTPS. */
+export const PORT_80_SHARE = 0.5;
+
+/**
+ * Sets `txn.host`, `txn.path` and `txn.domain`, which is the host or its wildcard. A domain that a
+ * service has never goes to the wildcard, even if that service is stopped or lacks the path.
+ */
+export const ADDRESS_RULES = `http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
+      http-request set-var(txn.path) path
+      http-request set-var(txn.domain) var(txn.host)
+      http-request set-var(txn.domain) var(txn.host),regsub(^[a-z0-9_-]+[.],*.) unless { var(txn.host),map(domains.map) -m found }`;
 /** With a final slash, the route /api matches /api and /api/x, but not /apix. */
-export const POOL = "var(txn.host),concat(,txn.path,/),map_beg(routes.map)";
+export const ROUTE_KEY = "var(txn.domain),concat(,txn.path,/)";
+export const POOL: string = `${ROUTE_KEY},map_beg(routes.map)`;
 
 export function innerAddress({ userId }: ProxySetup, name: string): string {
   return `unix@${userId === null ? INNER_FOLDER : ""}/${name}.sock`;

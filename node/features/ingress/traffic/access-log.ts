@@ -2,6 +2,7 @@ import { join } from "node:path";
 import type { LoggedRequest } from "../../../../contract/requests.ts";
 import { sum } from "../../../../lib/collections.ts";
 import { momentMs } from "../../../../lib/moment.ts";
+import { covers } from "../../../../state/names.ts";
 import { LineStore } from "../../../storage/lines/line-store.ts";
 import type { TimedLine } from "../../../storage/lines/segments.ts";
 import { droppedIn, requestOf } from "../haproxy/logging.ts";
@@ -110,7 +111,7 @@ export class AccessLog {
 
 /** A test that is much cheaper than parsing the line. */
 function mayMatch(text: string, { statuses, domain }: RequestFilter): boolean {
-  if (domain !== null && !text.includes(domain)) return false;
+  if (domain !== null && !text.includes(domain.replace("*", ""))) return false;
   const hasStatus = (status: string): boolean => text.includes(`\t=${digitsOf(status)}`);
   return statuses.length === 0 || statuses.some(hasStatus) || MAY_BE_499.test(text);
 }
@@ -119,7 +120,7 @@ function matches(request: Omit<LoggedRequest, "node">, filter: RequestFilter): b
   const { client, method, scheme, domain, path, slot, task, id, status } = request;
   const { grep, statuses } = filter;
   return (
-    (filter.domain === null || filter.domain === domain) &&
+    (filter.domain === null || covers(filter.domain, domain)) &&
     (statuses.length === 0 || statuses.some((each) => `${status}`.startsWith(digitsOf(each)))) &&
     (grep === null ||
       [client, method, `${scheme}://${domain}${path}`, slot, `task=${task ?? ""}`, `id=${id ?? ""}`]
@@ -143,5 +144,5 @@ function clueOf({ grep, statuses, domain }: RequestFilter): string | null {
   if (longest !== undefined) return longest;
   const [only = "4", second] = statuses.map((status) => digitsOf(status));
   if (second === undefined && !"499".startsWith(only)) return `\t=${only}`;
-  return domain === null ? null : `\t${domain}\t`;
+  return domain === null ? null : `\t${domain}\t`.replace("\t*", "");
 }
