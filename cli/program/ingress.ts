@@ -43,7 +43,10 @@ function withSettings(command: Command): Command {
       "install HAProxy and keepalived from the distribution without asking, if needed",
     )
     .option("--agree-tos", "get certificates from an ACME authority, and agree to its terms")
-    .option("--email <address>", "the address to which the ACME authority may write")
+    .option(
+      "--email <address>",
+      "a contact for an ACME authority that needs one; Let's Encrypt sends no warnings",
+    )
     .option("--acme-url <url>", "the directory of the ACME authority (default: Let's Encrypt)")
     .option("--acme-root <file>", "the root certificate that a private ACME directory needs")
     .addOption(

@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, onTestFailed, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test, vi } from "vitest";
 import type { CertificateView, DomainView } from "../../contract/ingress.ts";
 import { present } from "../../lib/assert.ts";
 import { newLeaf, newRoot } from "../../node/features/ingress/certificates/signing.ts";
 import { endHaproxy, proxyFolder } from "../../node/features/ingress/haproxy/process.ts";
-import type { Passage } from "../fixtures/acme-gate.ts";
+import type { Passage, Resource } from "../fixtures/acme-gate.ts";
 import type { NodeProcess } from "../fixtures/node-process.ts";
 import { orch } from "../fixtures/orch-process.ts";
 import { Pebble } from "../fixtures/pebble.ts";
@@ -14,7 +14,9 @@ import { patient } from "../fixtures/real-cluster.ts";
 
 /* Three machines with HAProxy get certificates from Pebble. A fourth takes their backup. */
 
-const RARELY = { ...patient, interval: 200 };
+/** A trigger that dies with its manager is repeated only after a minute. */
+const RARELY = { timeout: 100_000, interval: 200 };
+const EMAIL = ["--email", "ops@example.com"];
 
 let pebble: Pebble;
 let cluster: ProcessCluster;
@@ -26,7 +28,7 @@ beforeAll(async () => {
   three = pebble.places.slice(0, 3);
   cluster = await start(three);
   const authority = ["--acme-url", Pebble.DIRECTORY, "--acme-root", pebble.rootFile];
-  await command(await manager(), "ingress", "enable", "--agree-tos", ...authority);
+  await command(await manager(), "ingress", "enable", "--agree-tos", ...authority, ...EMAIL);
 });
 
 afterAll(async () => {
@@ -159,6 +161,72 @@ test.each(STEPS)(
   },
 );
 
+/** Waits until the manager has looked at this resource three more times. */
+async function looksAt(resource: Resource): Promise<void> {
+  const before = pebble.gate.seen(resource).length;
+  await vi.waitUntil(() => pebble.gate.seen(resource).length >= before + 3, patient);
+}
+
+async function transfer(): Promise<void> {
+  const old = await manager();
+  const next = present(
+    cluster.nodes.find((node) => node !== old),
+    "another node",
+  );
+  await command(old, "cluster", "transfer", next.name);
+}
+
+function triggers(): readonly Passage[] {
+  // The status 400 is for a stale nonce.
+  return pebble.gate.seen("chalZ").filter(({ status }) => status !== 400);
+}
+
+test("a slow validation is triggered once, also if the manager changes", async () => {
+  const before = triggers().length;
+  pebble.gate.slowValidation = "validates again";
+  onTestFinished(() => void (pebble.gate.slowValidation = null));
+  await route("once.test");
+  await looksAt("authZ");
+  await transfer();
+  await looksAt("authZ");
+  expect(triggers()).toHaveLength(before + 1);
+  pebble.gate.slowValidation = null;
+  await served("once.test");
+  // No manager has tried to store the contact again.
+  expect(pebble.gate.seen("my-account")).toEqual([]);
+});
+
+test("a validation that an older manager has triggered is no problem", async () => {
+  const before = triggers().length;
+  pebble.gate.slowValidation = "answers 409";
+  onTestFinished(() => void (pebble.gate.slowValidation = null));
+  // A trigger whose answer is an error leaves no note in the order, like that of release 75d1a11.
+  pebble.gate.spoil("chalZ");
+  await route("conflict.test");
+  await vi.waitUntil(() => triggers().at(-1)?.status === 409, patient);
+  await looksAt("authZ");
+  expect((await viewOf("conflict.test"))?.problem).toBeNull();
+  expect(triggers()).toHaveLength(before + 2);
+  pebble.gate.slowValidation = null;
+  await served("conflict.test");
+});
+
+test("an order survives a 404 at each of its steps, and says what it waits for", async () => {
+  const before = pebble.issued;
+  const resources = ["my-order", "authZ", "chalZ", "finalize-order", "certZ"] as const;
+  for (const resource of resources) pebble.gate.lagging.add(resource);
+  onTestFinished(() => pebble.gate.lagging.clear());
+  await route("lagging.test");
+  for (const resource of resources) {
+    await vi.waitUntil(() => pebble.gate.seen(resource).at(-1)?.status === 404, patient);
+    await problemOf("lagging.test", "does not find the order");
+    pebble.gate.lagging.delete(resource);
+  }
+  await served("lagging.test");
+  expect(placed("lagging.test")).toHaveLength(1);
+  expect(pebble.issued).toBe(before + 1);
+});
+
 test("a wrong name is explained, costs no order, and gets its certificate when it is corrected", async () => {
   await route("wrong.test", []);
   await problemOf("wrong.test", "The name wrong.test does not exist in DNS");
@@ -211,12 +279,7 @@ test("a request that hangs delays no other domain, and a limit holds for the nex
   await route("limited.test");
   await problemOf("limited.test", "The authority asks orch to wait: too many");
   await renew("limited.test");
-  const old = await manager();
-  const next = present(
-    cluster.nodes.find((node) => node !== old),
-    "another node",
-  );
-  await command(old, "cluster", "transfer", next.name);
+  await transfer();
   await served("limited.test");
   const [refused, again] = pebble.gate.seen("order-plz", "limited.test");
   expect((again?.atMs ?? 0) - (refused?.atMs ?? 0)).toBeGreaterThanOrEqual(6_000);

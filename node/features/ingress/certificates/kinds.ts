@@ -57,6 +57,8 @@ const orderSchema = z.object({
   key: z.string(),
   /** What the probe had found wrong when the order was placed. */
   doubt: problemSchema.nullable(),
+  /** When the authority was asked to validate, the latest first. Each is stored beforehand. */
+  triggeredAtMs: z.array(z.number()).optional(),
 });
 export interface Order extends DataOf<typeof orderSchema> {}
 

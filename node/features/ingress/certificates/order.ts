@@ -55,13 +55,15 @@ export type Progress =
   | { readonly kind: "issued"; readonly pair: KeyPair }
   /** The authority works. `waitMs` is 0 unless it has asked for a wait. */
   | { readonly kind: "open"; readonly waitMs: number }
-  /** The authority does not know the order, or no longer as this account's. */
+  /** The challenge is pending. Let's Encrypt also says that while it validates. */
+  | { readonly kind: "challenge"; readonly url: string; readonly waitMs: number }
+  /** The authority no longer knows the order as this account's. */
   | { readonly kind: "lost" };
 
-/** Takes the next step of an order. */
+/** Finds out where an order stands, and finishes it if it is ready. */
 export async function advance(acme: Acme, domain: string, order: Order): Promise<Progress> {
   let answer = await acme.post(order.url).catch((error: unknown) => {
-    if (error instanceof Trouble && (error.kind === "refused" || error.status === 404)) return null;
+    if (error instanceof Trouble && error.kind === "refused" && error.status !== 404) return null;
     throw error;
   });
   if (answer === null) return { kind: "lost" };
@@ -74,10 +76,12 @@ export async function advance(acme: Acme, domain: string, order: Order): Promise
     const chain = read(z.string(), await acme.post(state.certificate));
     return { kind: "issued", pair: usable({ key: order.key, chain }, domain) };
   }
-  if (state.status === "pending" || state.status === "invalid")
-    for (const url of state.authorizations) await authorize(acme, url, order);
+  // An order for one name has one authorization.
+  const [authorization] = ["pending", "invalid"].includes(state.status) ? state.authorizations : [];
+  const url = authorization === undefined ? null : await challengeOf(acme, authorization, order);
   if (state.status === "invalid") throw failedValidation(state.error?.detail ?? "", order.doubt);
-  return { kind: "open", waitMs: retryAfterMs(answer, Date.now()) ?? 0 };
+  const waitMs = retryAfterMs(answer, Date.now()) ?? 0;
+  return url === null ? { kind: "open", waitMs } : { kind: "challenge", url, waitMs };
 }
 
 async function finalize(acme: Acme, domain: string, order: Order, url: string): Promise<Answer> {
@@ -91,19 +95,23 @@ async function finalize(acme: Acme, domain: string, order: Order, url: string): 
   });
 }
 
-/** Asks the authority to fetch its token from the proxies, unless it has already been asked. */
-async function authorize(acme: Acme, url: string, order: Order): Promise<void> {
+/** The address of an authorization's challenge, or null if that is no longer pending. */
+async function challengeOf(acme: Acme, url: string, order: Order): Promise<string | null> {
   const { status, challenges } = read(authorizationSchema, await acme.post(url));
   const challenge = challenges.find(({ type }) => type === "http-01");
-  if (status === "valid") return;
+  if (status === "valid") return null;
   if (status !== "pending")
     throw failedValidation(challenge?.error?.detail ?? `its state is "${status}"`, order.doubt);
   if (challenge === undefined) throw failedValidation("it offers no HTTP challenge", null);
-  if (challenge.status !== "pending") return;
-  await acme.post(challenge.url, {}).catch((error: unknown) => {
-    // Some authorities refuse a second request for the same challenge. The next step tells more.
+  return challenge.status === "pending" ? challenge.url : null;
+}
+
+/** Asks the authority to validate a challenge. Each such request can count as a failure. */
+export async function trigger(acme: Acme, url: string): Promise<void> {
+  await acme.post(url, {}).catch((error: unknown) => {
     if (!(error instanceof Trouble && error.kind === "refused")) throw error;
-    throw new Trouble("passing", error.problem);
+    // Let's Encrypt answers 409 while it validates. After other refusals the next step tells more.
+    if (error.status !== 409) throw new Trouble("passing", error.problem, { status: error.status });
   });
 }
 

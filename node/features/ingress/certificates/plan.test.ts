@@ -214,6 +214,38 @@ test("advice moves the renewal into its window once, and never into the last ten
   );
 });
 
+test("a challenge is triggered again only when the earlier request must have been lost", () => {
+  const triggeredAtMs: number[] = [];
+  for (let nowMs = START; nowMs < START + HOUR; nowMs += 1_000)
+    if (plan.isTriggerDue({ url: "", key: "", doubt: null, triggeredAtMs }, nowMs))
+      triggeredAtMs.unshift(nowMs);
+  expect(triggeredAtMs.map((atMs) => (atMs - START) / MINUTE)).toEqual([21, 5, 1, 0]);
+});
+
+test("an order that the authority does not find is explained, and kept for ten minutes", () => {
+  const record = attempted((a) => ({ ...a, order: { url: "", key: "", doubt: null } }));
+  const seen = new Set<string>();
+  let nowMs = START;
+  for (let notes = plan.afterLook({}, "missing", nowMs); notes?.pause !== undefined;) {
+    const now = situation(nowMs, { record, notes });
+    expect(standingOf(now).problem?.message).toContain("does not find the order");
+    seen.add(codeOf(now));
+    nowMs = notes.pause.untilMs;
+    notes = plan.afterLook(notes, "missing", nowMs);
+  }
+  expect(Math.floor((nowMs - START) / MINUTE)).toBe(10);
+  expect([...seen]).toEqual(["certificate-pending", "certificate-failed"]);
+});
+
+test("the wait after four lost orders has a reason and an end", () => {
+  const record = attempted((a) => [0, 1, 2, 3].reduce((b, ms) => plan.afterLoss(b, START + ms), a));
+  const notes = { probed: plan.afterProbe(undefined, PASSED, START) };
+  expect(standingOf(situation(START + 5, { record, notes }))).toMatchObject({
+    problem: { message: expect.stringContaining("four orders") },
+    nextAttemptAtMs: START + HOUR,
+  });
+});
+
 test("a wrong name is promised its order at once, unless a backoff holds", () => {
   const notes = { probed: plan.afterProbe(undefined, ELSEWHERE, START) };
   expect(standingOf(situation(START, { notes }))).toMatchObject({

@@ -1,6 +1,6 @@
 import type { IngressProblem } from "../../../../contract/ingress.ts";
 import { backoffMs } from "../../../../lib/backoff.ts";
-import type { Attempts, DomainRecord, Failure, Issued } from "./kinds.ts";
+import type { Attempts, DomainRecord, Failure, Issued, Order } from "./kinds.ts";
 import type { Facts } from "./pem.ts";
 
 /*
@@ -30,6 +30,10 @@ export const PROBE_PATIENCE_MS: number = 3 * MINUTE_MS;
 const PROXY_PATIENCE_MS = 30_000;
 /** After so many looks at an open order it is slow (a minute), or given up (an hour). */
 export const LOOKS = { slow: 10, stuck: 360 } as const;
+/** Let's Encrypt reads from replicas that can lag, so a 404 ends an order only after this time. */
+const MISSING_PATIENCE_MS = 10 * MINUTE_MS;
+/** No validation takes this long, so a request for one that has had no effect by then was lost. */
+const TRIGGER_PATIENCE_MS = MINUTE_MS;
 /** By how much the clocks of two managers may differ without ending a wait. */
 const CLOCK_SLACK_MS = HOUR_MS;
 
@@ -57,6 +61,8 @@ export interface Notes {
   readonly probed?: Probed | undefined;
   /** A short wait for the authority, or after an error that has cost no validation. */
   readonly pause?: Wait & { readonly count: number; readonly problem: IngressProblem | null };
+  /** Since when the authority answers 404 about the open order. */
+  readonly missingSinceMs?: number | undefined;
   /** The wait before the authority is asked again when to renew. */
   readonly advice?: Wait | undefined;
 }
@@ -168,8 +174,7 @@ function stepToOrder(situation: Situation, authority: string): Step {
 export function allowedAtMs({ nowMs, notes, record }: Situation, attempts: Attempts): number {
   const { probed } = notes;
   const { failure } = attempts;
-  const refusals = within(attempts.refusedAtMs, HOUR_MS, nowMs);
-  const limitMs = (refusals[MAX_REFUSALS_AN_HOUR - 1] ?? -Infinity) + HOUR_MS;
+  const limitMs = hourlyLimitEndsAtMs(attempts, nowMs);
   if (record.isRequested) return limitMs;
   const doubt = probed?.problem?.message ?? null;
   // Some names get other addresses all the time, so a mere change ends only the first backoffs.
@@ -182,6 +187,32 @@ export function allowedAtMs({ nowMs, notes, record }: Situation, attempts: Attem
   if (probed === undefined || doubt === null) return Math.max(limitMs, retryMs);
   const patienceMs = probed.nameExists ? probed.sinceMs + PROBE_PATIENCE_MS : Infinity;
   return Math.max(limitMs, retryMs, patienceMs);
+}
+
+/** When the domain's refused and lost orders of the last hour allow another. */
+export function hourlyLimitEndsAtMs({ refusedAtMs }: Attempts, nowMs: number): number {
+  return (within(refusedAtMs, HOUR_MS, nowMs)[MAX_REFUSALS_AN_HOUR - 1] ?? -Infinity) + HOUR_MS;
+}
+
+/** Whether to ask for the validation of a pending challenge. Each repetition waits longer. */
+export function isTriggerDue({ triggeredAtMs = [] }: Order, nowMs: number): boolean {
+  const [atMs] = triggeredAtMs;
+  if (atMs === undefined) return true;
+  const untilMs = atMs + TRIGGER_PATIENCE_MS * 4 ** (triggeredAtMs.length - 1);
+  return !lasts({ atMs, untilMs }, nowMs);
+}
+
+/** The notes after a look at an order that has not ended. Null if the order is given up. */
+export function afterLook(
+  notes: Notes,
+  found: "missing" | { readonly waitMs: number },
+  nowMs: number,
+): Notes | null {
+  if (notes.pause?.problem === null && notes.pause.count >= LOOKS.stuck) return null;
+  if (found !== "missing") return afterPause(notes, null, nowMs, found.waitMs);
+  const missingSinceMs = Math.min(nowMs, notes.missingSinceMs ?? nowMs);
+  if (nowMs - missingSinceMs >= MISSING_PATIENCE_MS) return null;
+  return { ...afterPause(notes, null, nowMs), missingSinceMs };
 }
 
 /** When the domain needs a new certificate from the authority. */

@@ -1,5 +1,14 @@
 import type { IngressCode, IngressProblem } from "../../../../contract/ingress.ts";
-import { allowedAtMs, attemptsAt, dueAtMs, LOOKS, nextStep, type Situation } from "./plan.ts";
+import {
+  allowedAtMs,
+  attemptsAt,
+  dueAtMs,
+  hourlyLimitEndsAtMs,
+  LOOKS,
+  nextStep,
+  type Notes,
+  type Situation,
+} from "./plan.ts";
 
 export interface Standing {
   /** Why the domain does not get the certificate that it needs. */
@@ -15,18 +24,41 @@ const SLOW: IngressProblem = {
   hint: "orch waits for about an hour, and then orders again.",
 };
 
+const MISSING: IngressProblem = {
+  message: "The authority does not find the order that it has accepted",
+  hint: "That usually passes. orch keeps asking for ten minutes, and then orders again.",
+};
+
+const SPENT: IngressProblem = {
+  message: "The authority has lost or refused four orders for this domain within an hour",
+  hint: "More would reach the authority's limit. orch continues by itself.",
+};
+
 const WATCHED = "orch keeps checking the name, and orders as soon as it is right.";
 
 /** An error that has cost no validation counts as a failure after so many more tries. */
 const RETRIES = 2;
 
 /** Tells a problem that may still pass by itself from a failure. */
-export function codeOf({ authority, record, notes: { pause, probed } }: Situation): IngressCode {
+export function codeOf({ authority, record, notes }: Situation): IngressCode {
+  const { pause, probed } = notes;
   const { order, failure } = attemptsAt(record, authority?.id ?? "");
   const isUnsure =
-    order === null && probed?.problem && (probed.isUnreached || probed.atMs === probed.sinceMs);
+    order === null
+      ? probed?.problem && (probed.isUnreached || probed.atMs === probed.sinceMs)
+      : delayOf(notes) !== null && !isSlow(notes);
   const mayPass = pause?.problem ? pause.count < RETRIES : isUnsure;
   return mayPass && failure === null ? "certificate-pending" : "certificate-failed";
+}
+
+function isSlow({ pause }: Notes): boolean {
+  return (pause?.count ?? 0) >= LOOKS.slow;
+}
+
+/** Why an open order takes longer than usual. */
+function delayOf(notes: Notes): IngressProblem | null {
+  if (notes.missingSinceMs !== undefined) return MISSING;
+  return isSlow(notes) ? SLOW : null;
 }
 
 /** Explains what a domain's certificate waits for. */
@@ -44,10 +76,10 @@ export function standingOf(situation: Situation): Standing {
   const step = nextStep(situation);
   if (step.kind === "wait" && step.problem !== undefined)
     return { problem: step.problem, nextAttemptAtMs: step.untilMs };
-  if (order !== null)
-    return (pause?.count ?? 0) < LOOKS.slow ? FINE : { problem: SLOW, nextAttemptAtMs: null };
+  if (order !== null) return { problem: delayOf(notes), nextAttemptAtMs: null };
   const isNews = failure === null || failure.doubt !== probed?.problem?.message;
-  const problem = (isNews ? probed?.problem : null) ?? failure?.problem ?? null;
+  const spent = hourlyLimitEndsAtMs(attempts, nowMs) > nowMs ? SPENT : null;
+  const problem = (isNews ? probed?.problem : null) ?? failure?.problem ?? spent;
   const atMs = Math.max(nowMs, allowedAtMs(situation, attempts));
   const nextAttemptAtMs = problem === null || atMs === Infinity ? null : atMs;
   if (problem === null || !probed?.problem) return { problem, nextAttemptAtMs };

@@ -1,4 +1,3 @@
-import Transport from "acme-client/src/http.js";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { present } from "../../../../lib/assert.ts";
 import { ingressView } from "../../../../test/fixtures/views.ts";
@@ -6,6 +5,7 @@ import type { RecordKind } from "../records.ts";
 import { ACCOUNT, DOMAIN } from "./kinds.ts";
 import { newKey } from "./pem.ts";
 import { Steps } from "./steps.ts";
+import { Transport } from "./transport.ts";
 
 const URL = "https://localhost/";
 const authority = { kind: "acme", url: URL, email: null, root: null } as const;
@@ -18,11 +18,10 @@ test.each([
   { writes: 2, status: 500, sent: 1, counted: 0 },
 ])("an order counts before it is sent: %j", async ({ writes, status, sent, counted }) => {
   const data = { newNonce: URL, newAccount: `${URL}account`, newOrder: `${URL}order` };
-  const answer = { status: 201, headers: { location: URL }, data };
-  vi.spyOn(Transport.prototype, "request").mockResolvedValue(answer);
+  const answer = { status: 201, headers: { location: URL, "replay-nonce": "1" }, data };
   const posts = vi
-    .spyOn(Transport.prototype, "signedRequest")
-    .mockImplementation(async (url) => (url === data.newOrder ? { ...answer, status } : answer));
+    .spyOn(Transport.prototype, "send")
+    .mockImplementation(async (_, url) => (url === data.newOrder ? { ...answer, status } : answer));
   onTestFinished(() => void vi.restoreAllMocks());
   const rows = new Map<string, unknown>([[ACCOUNT.name, { key: newKey() }]]);
   let version = 0;
@@ -39,6 +38,6 @@ test.each([
   };
   const work = { domain: "a.test", stored: null, notes: {}, settings };
   await new Steps(records, () => {}).take("order", { ...work, nodeAddresses: () => new Set() });
-  expect(posts.mock.calls.filter(([url]) => url === data.newOrder)).toHaveLength(sent);
+  expect(posts.mock.calls.filter(([, url]) => url === data.newOrder)).toHaveLength(sent);
   expect(records.get(DOMAIN)?.value.attempts?.orderedAtMs ?? []).toHaveLength(counted);
 });

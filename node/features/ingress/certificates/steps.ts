@@ -6,7 +6,7 @@ import { type IngressRecords, recordName, type Stored } from "../records.ts";
 import type { Acme, AcmeSettings } from "./acme.ts";
 import { thumbprintOf } from "./choice.ts";
 import * as kinds from "./kinds.ts";
-import type { Attempts, DomainRecord, Issued, KeyPair } from "./kinds.ts";
+import type { Attempts, DomainRecord, Issued, KeyPair, Order } from "./kinds.ts";
 import { factsOf, newKey } from "./pem.ts";
 import * as plan from "./plan.ts";
 import type { Action, Notes } from "./plan.ts";
@@ -29,6 +29,9 @@ export interface Work {
 }
 
 type Records = Pick<IngressRecords, "all" | "get" | "put" | "settings">;
+
+/** Writes a domain's attempts. It may be called again within one step. */
+type Put = (attempts: Attempts, isRequested?: boolean) => Promise<Notes>;
 
 interface Session {
   readonly settings: AcmeSettings;
@@ -58,7 +61,7 @@ export class Steps {
 
   /** Returns the new notes of the domain. Never throws. */
   async take(action: Action, work: Work): Promise<Notes> {
-    const { pause, ...notes } = work.notes;
+    const { pause, missingSinceMs: _, ...notes } = work.notes;
     try {
       return { ...notes, ...(await this.#take(action, work)) };
     } catch (error) {
@@ -143,7 +146,7 @@ export class Steps {
     const attempts = plan.attemptsAt(record, authority);
     const doubt = attempts.order ? attempts.order.doubt : (notes.probed?.problem ?? null);
     let { stored } = work;
-    const put = async (next: Attempts, isRequested = record.isRequested): Promise<Notes> => {
+    const put: Put = async (next, isRequested = record.isRequested) => {
       const value = { ...record, isRequested, attempts: next };
       await this.#records.put(DOMAIN, domain, value, stored);
       // If someone else has written since, the old version stays, and the next write fails.
@@ -152,29 +155,22 @@ export class Steps {
       return {};
     };
     try {
-      const [acme, { advance, place }] = await Promise.all([session.acme, import("./order.ts")]);
-      if (attempts.order === null) {
-        const replaced = record.issued?.authority === authority ? record.issued.pair : null;
-        const recent = plan.within(attempts.orderedAtMs, plan.ORDER_WINDOW_MS, Date.now());
-        // The order counts first, so a write that keeps failing sends none.
-        const counted = { ...attempts, orderedAtMs: [Date.now(), ...recent] };
-        await put(counted);
-        const order = { url: await place(acme, domain, replaced), key: newKey(), doubt };
-        return await put({ ...counted, order });
-      }
-      const progress = await advance(acme, domain, attempts.order);
-      if (progress.kind === "issued")
-        return await this.#store(work, { pair: progress.pair, source: "acme", authority });
-      const isStuck = notes.pause?.problem === null && notes.pause.count >= plan.LOOKS.stuck;
-      if (progress.kind === "open" && !isStuck)
-        return plan.afterPause(notes, null, Date.now(), progress.waitMs);
-      return await put(plan.afterLoss(attempts, Date.now()));
+      const [acme, { place }] = await Promise.all([session.acme, import("./order.ts")]);
+      if (attempts.order !== null)
+        return await this.#continue(work, acme, { ...attempts, order: attempts.order }, put);
+      const replaced = record.issued?.authority === authority ? record.issued.pair : null;
+      const recent = plan.within(attempts.orderedAtMs, plan.ORDER_WINDOW_MS, Date.now());
+      // The order counts first, so a write that keeps failing sends none.
+      const counted = { ...attempts, orderedAtMs: [Date.now(), ...recent] };
+      await put(counted);
+      const order = { url: await place(acme, domain, replaced), key: newKey(), doubt };
+      return await put({ ...counted, order });
     } catch (error) {
       if (!(error instanceof Trouble)) throw error;
       this.#distrust(session, error);
       // An order that the authority has turned down does not count, so an outage uses up nothing.
-      if (error.kind === "passing" && error.status > 0 && stored !== work.stored)
-        await put(attempts);
+      const isCounted = attempts.order === null && stored !== work.stored;
+      if (error.kind === "passing" && error.status > 0 && isCounted) await put(attempts);
       if (error.kind === "passing") throw error;
       const { problem, untilMs } = error;
       const atMs = Date.now();
@@ -185,6 +181,42 @@ export class Steps {
       // A renewal that a user has asked for is tried once. The backoff holds for later ones.
       return put(plan.afterRefusal(attempts, refusal, atMs), false);
     }
+  }
+
+  async #continue(
+    work: Work,
+    acme: Acme,
+    attempts: Attempts & { readonly order: Order },
+    put: Put,
+  ): Promise<Notes> {
+    const { order, authority } = attempts;
+    const { advance, trigger } = await import("./order.ts");
+    const later = (found: Parameters<typeof plan.afterLook>[1]): Notes | Promise<Notes> =>
+      plan.afterLook(work.notes, found, Date.now()) ?? this.#giveUp(work, attempts, put);
+    try {
+      const progress = await advance(acme, work.domain, order);
+      if (progress.kind === "lost") return await this.#giveUp(work, attempts, put);
+      if (progress.kind === "issued")
+        return await this.#store(work, { pair: progress.pair, source: "acme", authority });
+      if (progress.kind === "challenge" && plan.isTriggerDue(order, Date.now())) {
+        const triggeredAtMs = [Date.now(), ...(order.triggeredAtMs ?? [])];
+        await put({ ...attempts, order: { ...order, triggeredAtMs } });
+        await trigger(acme, progress.url).catch(async (error: unknown) => {
+          // A request that was turned down has begun no validation.
+          if (error instanceof Trouble && error.status > 0) await put(attempts);
+          throw error;
+        });
+      }
+      return await later(progress);
+    } catch (error) {
+      if (!(error instanceof Trouble && error.status === 404)) throw error;
+      return later("missing");
+    }
+  }
+
+  #giveUp({ domain }: Work, attempts: Attempts, put: Put): Promise<Notes> {
+    this.#log(`No certificate for ${domain} yet: The authority has lost the order`);
+    return put(plan.afterLoss(attempts, Date.now()));
   }
 
   async #store(work: Work, got: Pick<Issued, "pair" | "source" | "authority">): Promise<Notes> {
@@ -225,8 +257,9 @@ export class Steps {
     const present = this.#session;
     if (present?.settings === settings && present.key === key && Date.now() < present.endsAtMs)
       return present;
+    const hasNewEmail = present !== null && present.settings.email !== settings.email;
     const acme = import("./acme.ts")
-      .then(({ Acme }) => Acme.open(settings, key, this.#stop.signal))
+      .then(({ Acme }) => Acme.open(settings, { key, hasNewEmail }, this.#stop.signal))
       .catch(async (error: unknown) => {
         const trouble = error instanceof Trouble ? error : null;
         session.endsAtMs = Math.max(Date.now() + REOPEN_MS, trouble?.untilMs ?? 0);

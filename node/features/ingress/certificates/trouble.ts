@@ -89,7 +89,7 @@ export function clockTrouble({ headers }: Answer, nowMs: number): Trouble | null
 export function noAnswer(url: string, why: string): Trouble {
   // Node.js adds advice about its own flags, which users of orch cannot follow.
   const reason = why.replace(/; if the root CA is installed locally.*/s, "");
-  const message = `The authority at ${new URL(url).host} cannot be reached: ${shortened(reason)}`;
+  const message = `The authority at ${URL.parse(url)?.host ?? shortened(url)} cannot be reached: ${shortened(reason)}`;
   const hint = /certificate/.test(why)
     ? ROOT_HINT
     : `Check that the manager can connect to it. ${RETRY_HINT}`;
