@@ -33,6 +33,10 @@ test.each<[EnableFlags, object]>([
   [{}, {}],
   [{ agreeTos: true }, {}],
   [{ allNodes: true }, { constraints: [] }],
+  [
+    { trustedProxy: ["10.1.0.0/16\n2001:db8::/32\n", "127.0.0.1, 10.1.0.0/16"] },
+    { trustedProxies: ["10.1.0.0/16", "2001:db8::/32", "127.0.0.1"] },
+  ],
   [{ loadBalancer: ["none"] }, { loadBalancers: [] }],
   [{ email: "" }, { authority: { ...FIRST.authority, email: null } }],
   [{ internalCa: true }, { authority: { kind: "internal" } }],
@@ -59,9 +63,20 @@ test.each<[EnableFlags, string]>([
   [{ httpPort: "eighty" }, "--http-port"],
   [{ httpsPort: "" }, "--https-port"],
   [{ httpPort: "8443" }, "both use port 8443"],
+  [{ trustedProxy: ["cdn.example"] }, "--trusted-proxy"],
+  [{ trustedProxy: ["0.0.0.0/0"] }, "--trusted-proxy"],
+  [{ trustedProxy: [""] }, "--trusted-proxy"],
   [{ loadBalancer: ["lb.example"] }, "--load-balancer"],
   [{ email: "ops" }, "--email"],
   [{ agreeTos: true, acmeUrl: "http://ca.example" }, "--acme-url"],
 ])("%j is refused", (flags, words) => {
   expect(() => enabledSettings(FIRST, flags, null)).toThrow(words);
+});
+
+test("trusted proxies stay until `none`, which leaves no field for an older node to refuse", () => {
+  const old = enabledSettings(null, { ownCerts: true, trustedProxy: ["10.0.0.1"] }, null);
+  expect(enabledSettings(old, {}, null).trustedProxies).toEqual(["10.0.0.1"]);
+  expect(enabledSettings(old, { trustedProxy: ["none"] }, null)).not.toHaveProperty(
+    "trustedProxies",
+  );
 });

@@ -144,3 +144,7 @@ test("an accepted address fits the schema, and means the same when it is read ag
     { numRuns: 1_000 },
   );
 });
+
+test("a wildcard is written like any other domain", () => {
+  expect(routesOf("'*.Bücher.example./api'")).toEqual(["*.xn--bcher-kva.example/api 80"]);
+});

@@ -10,6 +10,9 @@ export interface Failover extends DataOf<typeof failoverSchema> {}
 /** What one node's proxy takes. HAProxy's buffer of 36 KiB leaves this much room for headers. */
 export const PROXY_LIMITS = { connections: 20_000, headersKb: 30 } as const;
 
+/** A proxy adds it to the answer to a challenge. It has the scheme of the visitor. */
+export const SCHEME_HEADER = "orch-scheme";
+
 /** Identifies a route, such as `shop.example.com/api`. Only one running service can have it. */
 export function routeKey({ domain, path }: Pick<Route, "domain" | "path">): string {
   return domain + path;
@@ -31,18 +34,29 @@ export function routesOfJob({ spec }: { readonly spec: JobSpec }): readonly stri
 }
 
 /** The domains of these jobs, sorted. Those of stopped services keep their certificates. */
-export function domainsOf(jobs: Iterable<Job>): readonly string[] {
+export function domainsOf(
+  jobs: Iterable<Job>,
+  isWanted: (route: Route) => boolean = () => true,
+): readonly string[] {
   const domains = new Set<string>();
   for (const { spec } of jobs)
     for (const { routes = [] } of spec.services)
-      for (const { domain } of routes) domains.add(domain);
+      for (const route of routes) if (isWanted(route)) domains.add(route.domain);
   return [...domains].toSorted();
+}
+
+/** The domains that need a certificate, because not all their routes have plain HTTP. */
+export function certifiedDomainsOf(jobs: Iterable<Job>): readonly string[] {
+  return domainsOf(jobs, ({ hasPlainHttp }) => hasPlainHttp !== true);
 }
 
 /** The address of a route for a browser. */
 export function routeUrl(
-  { domain, path }: Pick<Route, "domain" | "path">,
-  httpsPort = 443,
+  { domain, path, hasPlainHttp }: Route,
+  settings: IngressSettings | null,
 ): string {
-  return `https://${domain}${httpsPort === 443 ? "" : `:${httpsPort}`}${path === "/" ? "" : path}`;
+  const [scheme, usual, port = usual] = hasPlainHttp
+    ? ["http", 80, settings?.httpPort]
+    : ["https", 443, settings?.httpsPort];
+  return `${scheme}://${domain}${port === usual ? "" : `:${port}`}${path === "/" ? "" : path}`;
 }

@@ -156,7 +156,13 @@ export async function ingressDisable(context: CommandContext, isSure: boolean): 
   const { client, json, quiet } = context;
   const { settings } = await client.get<IngressView>(PATH);
   if (settings?.isEnabled === true) {
-    if (!isSure && !(await confirmsOffline(client, ({ certificate }) => certificate !== null)))
+    if (
+      !isSure &&
+      !(await confirmsOffline(
+        client,
+        ({ certificate, state }) => certificate !== null || state === "serving",
+      ))
+    )
       return note("Nothing was changed.");
     await client.write("PUT", PATH, { ...settings, isEnabled: false });
   }

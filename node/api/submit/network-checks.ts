@@ -16,6 +16,7 @@ import { jobSpecSchema } from "../../../state/schemas/job.ts";
 import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
 import type { Cluster } from "../call.ts";
 import { hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
+import { wildcardWarnings } from "./wildcard-warnings.ts";
 
 /** Tries the paths of all callers. Returns the steps of one that fails, or else of the first. */
 export async function checkPaths(
@@ -117,6 +118,7 @@ export async function checkNetworking(
     externalWarnings(spec, cluster),
     changeWarnings(spec, cluster),
     hostPortWarnings(spec, cluster),
+    wildcardWarnings(spec, cluster),
   ]);
   return [...networks.flat(), ...traefikWarnings(spec), ...unchecked];
 }

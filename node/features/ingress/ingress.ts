@@ -12,7 +12,7 @@ import {
 } from "../../../contract/ingress.ts";
 import type { RequestEntry, RouteCounts } from "../../../contract/requests.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
+import { certifiedDomainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
 import { INGRESS_PREFIX } from "../../../state/names.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
 import { since } from "../../../state/schemas/levels.ts";
@@ -270,7 +270,7 @@ export class Ingress {
     await catchUp(loop, peers.self, MANAGER_MS);
     switch (about) {
       case "certificates":
-        return certificatesOf(records, domainsOf(loop.node.replica.state.jobs.values()));
+        return certificatesOf(records, certifiedDomainsOf(loop.node.replica.state.jobs.values()));
       case "root":
         return this.#issuer.root();
       case "renew":

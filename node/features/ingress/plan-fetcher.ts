@@ -3,6 +3,7 @@ import type { Node } from "../../core/node.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import type { PlanSource, Supply } from "./plan-source.ts";
 import type { Proxy, ProxyReport } from "./proxy.ts";
+import { withStandIns } from "./stand-in.ts";
 
 /** The wait after a failure doubles. The manager tells a node that it has seen come back. */
 const RETRY_MS = { first: 250, last: 8_000 } as const;
@@ -71,7 +72,7 @@ export class PlanFetcher {
 
   async #take(supply: Supply): Promise<void> {
     this.#supply = supply;
-    await this.#proxy.supply(supply);
+    await this.#proxy.supply(await withStandIns(supply));
     await this.#onPlan();
   }
 }

@@ -111,7 +111,13 @@ export class PlanSource {
     if (digests !== null)
       return { plan: null, pairs: [...offer.pairs].filter(([digest]) => digests.includes(digest)) };
     const isHealthy = whyUnhealthy(replica.state, node) === null;
-    const plan = { settings, isHealthy, thumbprint: offer.thumbprint, domains: [...offer.domains] };
+    const plan = {
+      settings,
+      isHealthy,
+      thumbprint: offer.thumbprint,
+      domains: [...offer.domains],
+      ...(offer.awaited && { awaited: offer.awaited }),
+    };
     return { plan: { ...plan, ...floatingOf(replica.state, this.#records, node) }, pairs: [] };
   }
 }

@@ -2,7 +2,12 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
-import { domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
+import {
+  certifiedDomainsOf,
+  domainsOf,
+  type IngressSettings,
+} from "../../../state/ingress/routes.ts";
+import { isWildcard } from "../../../state/names.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries } from "../../../state/overlay/membership.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
@@ -35,6 +40,8 @@ export const planSchema = z.object({
     .nullable(),
   /** Each domain, with the digest of its certificate. */
   domains: z.array(z.tuple([routeDomainSchema, digestSchema.nullable()])),
+  /** The domains that need a stand-in until an ACME authority has issued their certificate. */
+  awaited: since(3, z.array(routeDomainSchema).optional()),
   /** The floating address. With a hook, a provider routes it, so nobody announces it. */
   address: since(3, floatingAddressSchema.optional()),
   hasHook: since(3, z.literal(true).optional()),
@@ -47,6 +54,7 @@ export interface Plan extends DataOf<typeof planSchema> {}
 export interface Offer {
   readonly thumbprint: string | null;
   readonly domains: ReadonlyMap<string, string | null>;
+  readonly awaited?: readonly string[];
   /** By digest. */
   readonly pairs: ReadonlyMap<string, KeyPair>;
 }
@@ -81,7 +89,10 @@ export class Offers {
   present(): Offer {
     if (this.#offer !== null && performance.now() < this.#untilMs) return this.#offer;
     const [old, next] = [this.#offer, offerOf(this.#state(), this.#records, Date.now())];
-    const isKept = old?.thumbprint === next.thumbprint && same([...old.domains], [...next.domains]);
+    const isKept =
+      old?.thumbprint === next.thumbprint &&
+      same([...old.domains], [...next.domains]) &&
+      same(old.awaited, next.awaited);
     this.#offer = isKept ? old : next;
     this.#untilMs = performance.now() + OFFER_AGE_MS;
     return this.#offer;
@@ -96,7 +107,16 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
     domains.set(domain, pair === undefined ? null : digestOf(pair));
     if (pair !== undefined) pairs.set(digestOf(pair), pair);
   }
-  return { thumbprint: thumbprintOf(records), domains, pairs };
+  const isOrdered = records.settings()?.authority.kind === "acme" && state.featureLevel >= 3;
+  const awaited = certifiedDomainsOf(isOrdered ? state.jobs.values() : []).filter(
+    (domain) => domains.get(domain) === null && !isWildcard(domain),
+  );
+  return {
+    thumbprint: thumbprintOf(records),
+    domains,
+    ...(awaited.length > 0 && { awaited }),
+    pairs,
+  };
 }
 
 /** Whether a node is to run a proxy. Only such a node gets keys. */

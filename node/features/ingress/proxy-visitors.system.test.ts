@@ -25,8 +25,10 @@ import {
 } from "../../../test/fixtures/proxy.ts";
 import { need } from "../../../test/needs/need.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
+import { probeAddresses } from "./certificates/probe.ts";
 import { endHaproxy, proxyFolder } from "./haproxy/process.ts";
 import { Proxy } from "./proxy.ts";
+import { withStandIns } from "./stand-in.ts";
 import { AccessLog } from "./traffic/access-log.ts";
 
 /* How a real HAProxy finds the visitor and the route: behind a CDN, by HTTP, and by a wildcard. */
@@ -71,8 +73,10 @@ function setRoutes(routes: readonly Route[], anyTask: string = ANY_1): Promise<v
   return proxy.followRows();
 }
 
-async function supply(settings: object = { trustedProxies: TRUSTED }): Promise<void> {
-  expect((await proxy.supply(supplyOf(pairs, settings))).problem).toBeNull();
+async function supply(settings: object = { trustedProxies: TRUSTED }, plan = {}): Promise<void> {
+  expect(
+    (await proxy.supply(await withStandIns(supplyOf(pairs, settings, plan)))).problem,
+  ).toBeNull();
 }
 
 function from(sender: string, url: string, ...headers: readonly string[]): Promise<string> {
@@ -98,11 +102,26 @@ function brief({ client, scheme, domain, status }: Omit<LoggedRequest, "node">):
   return `${client} ${scheme} ${domain} ${status}`;
 }
 
-async function cdnTo(scheme: "http" | "https"): Promise<Cdn> {
+async function cdnTo(scheme: "http" | "https", forcesHttps = false): Promise<Cdn> {
   const origin = { scheme, host: HOST, port: scheme === "http" ? HTTP : HTTPS };
-  const cdn = await startCdn(EDGE, origin);
+  const cdn = await startCdn(EDGE, origin, forcesHttps);
   onTestFinished(() => cdn.close());
   return cdn;
+}
+
+/** What the manager's probe says about a domain that points at `EDGE`. Empty if it passes. */
+async function probed(
+  domain: string,
+  { httpPort, httpsPort }: Omit<Cdn, "close">,
+): Promise<string> {
+  const target = {
+    domain,
+    port: httpPort,
+    thumbprint: "THUMB-print_1",
+    nodeAddresses: new Set([HOST]),
+  };
+  const { problem } = await probeAddresses(target, [EDGE], () => Promise.resolve(HOST), httpsPort);
+  return problem === null ? "" : `${problem.message}. ${problem.hint}`;
 }
 
 beforeAll(async () => {
@@ -241,6 +260,41 @@ test("both ports answer the challenges of known domains", async () => {
     expect(await from(EDGE, origin + path, "X-Forwarded-Proto: http")).toContain("THUMB");
     expect(await from(VISITOR, origin + path, "Host: other.test")).toMatch(/ 404$/);
   }
+});
+
+test("a first challenge that a CDN sends to HTTPS passes with a stand-in", async () => {
+  await setRoutes([route("lan.test")]);
+  const cdn = await cdnTo("https", true);
+  expect(await probed("lan.test", cdn)).toMatch(/redirects the challenge to https.* status 525/);
+  await supply({}, { awaited: ["lan.test"] });
+  expect(await probed("lan.test", cdn)).toBe("");
+  expect(await from(VISITOR, `http://lan.test:${HTTP}`)).toContain("no certificate yet");
+  const real = selfSigned("lan.test");
+  await proxy.supply(supplyOf({ ...pairs, "lan.test": real }));
+  const served = await curlVia(HOST, "-w", "%{certs}", `https://lan.test:${HTTPS}`);
+  expect(served).toContain(real.chain.split("\n")[2]);
+});
+
+test("the probe names the flag if a CDN's visitors would end in a loop", async () => {
+  const cdn = await cdnTo("http", true);
+  expect(await probed("lan.test", cdn)).toBe("");
+  await supply({});
+  expect(await probed("lan.test", cdn)).toMatch(/in a loop.*--trusted-proxy/);
+});
+
+test.for([
+  [`http://shop.test:${HTTP}PATH`, /^$/],
+  ["PATH", /redirects in a loop.*--trusted-proxy/],
+  [`http://shop.test:${HTTP}/login`, /to http:..shop.test:\d+, and changes its path/],
+  [`http://${HOST}:${HTTP}PATH`, /changes its path or name/],
+  ["ftp://shop.test/", /another server answers/],
+] as const)("the probe judges a redirect to %s", async ([to, words]) => {
+  const server = createServer(({ url = "" }, response) => {
+    response.writeHead(302, { location: to.replace("PATH", url) }).end();
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(PORT, EDGE), "listening");
+  expect(await probed("lan.test", { httpPort: PORT, httpsPort: PORT })).toMatch(words);
 });
 
 test("a wildcard gets one label, and no domain that a service has", async () => {

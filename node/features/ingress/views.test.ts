@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import type { CertificateView, ProxyView } from "../../../contract/ingress.ts";
 import { present } from "../../../lib/assert.ts";
+import type { Route } from "../../../state/ingress/routes.ts";
 import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
 import { shortageOf } from "./haproxy/process.ts";
@@ -40,9 +41,9 @@ function probed(outcome: ProbeOutcome, isFailing = false, ports: number[] = []) 
   return { resultOf: () => ({ outcome, isFailing, ports }) };
 }
 
-function viewOf(changes: Partial<DomainFacts>, replicas = 2) {
+function viewOf(changes: Partial<DomainFacts>, replicas = 2, more: Partial<Route> = {}) {
   const cluster = overlayShop();
-  const routes = [{ domain: "shop.test", path: "/api", port: 80 }];
+  const routes = [{ domain: "shop.test", path: "/api", port: 80, ...more }];
   cluster.put("site", serviceSpec("web", { routes, replicas }));
   cluster.settle();
   for (const task of cluster.live("site")) cluster.report(task, "running", { attempts: 2 });
@@ -93,6 +94,16 @@ test.for<[string, Partial<DomainFacts>]>([
 ])("%s", ([expected, changes]) => {
   const { state, problem } = viewOf(changes);
   expect(`${state}: ${problem?.message}`).toContain(expected);
+});
+
+test("a route with plain HTTP needs its port and no certificate", () => {
+  const plain = { hasPlainHttp: true } as const;
+  const url = "http://shop.test/api";
+  expect(viewOf({ ...NONE, ...FAILED }, 2, plain)).toMatchObject({ url, state: "serving" });
+  const unknown = fleet({ offers: [{ ...OFFER, domains: new Map() }] });
+  expect(viewOf(unknown, 2, plain).state).toBe("waiting");
+  const blocked = fleet({ proxies: [proxy("serving", { ...PROBLEM, code: "port-blocked" })] });
+  expect([viewOf(blocked).state, viewOf(blocked, 2, plain).state]).toEqual(["serving", "failing"]);
 });
 
 test("the unit's limit of files is not blamed if the whole machine has a low one", () => {

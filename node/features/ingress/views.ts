@@ -115,7 +115,9 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
         const certificate = facts.certificateOf(route.domain);
         const outer =
           serviceVerdict(facts, job, service, route.domain) ??
-          domainVerdict(facts, route.domain, certificate);
+          (route.hasPlainHttp
+            ? plainVerdict(facts.fleet, route.domain)
+            : domainVerdict(facts, route.domain, certificate));
         const inner =
           probes.length === 0
             ? emptyVerdict(facts.state, job, service, facts.nowMs)
@@ -127,7 +129,7 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
               );
         views.push({
           ...route,
-          url: routeUrl(route, facts.settings?.httpsPort),
+          url: routeUrl(route, facts.settings),
           job: job.name,
           service: service.name,
           healthyTasks: probes.length,
@@ -176,6 +178,21 @@ function serviceVerdict(
   if (first === undefined) return { state: "failing", problem: NO_PROXY };
   const { code = "proxy-failing", name, message, hint } = first;
   return failing(code, `No proxy serves. On ${name}: ${message}`, hint);
+}
+
+/** A route with plain HTTP needs no certificate, but it needs the port for HTTP. */
+function plainVerdict({ proxies, offers }: FleetFacts, domain: string): Verdict {
+  const serving = proxies.filter(({ state }) => state === "serving");
+  const [first] = serving;
+  if (first?.problem && serving.every(({ problem }) => problem?.code === "port-blocked"))
+    return failing(
+      "port-blocked",
+      `On ${first.name}: ${first.problem.message}`,
+      first.problem.hint,
+    );
+  return offers.every(({ domains }) => domains.has(domain))
+    ? { state: "serving", problem: null }
+    : waiting("proxy-starting", "Not all proxies know the domain yet");
 }
 
 function domainVerdict(

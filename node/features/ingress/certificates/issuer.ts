@@ -1,6 +1,6 @@
 import { Repeated } from "../../../../io/repeated.ts";
 import { fault, faultOf, OrchError } from "../../../../lib/errors.ts";
-import { domainsOf } from "../../../../state/ingress/routes.ts";
+import { certifiedDomainsOf } from "../../../../state/ingress/routes.ts";
 import type { LocalNode } from "../../../local-node.ts";
 import type { IngressRecords } from "../records.ts";
 import { ownFinder } from "./choice.ts";
@@ -247,7 +247,7 @@ export class Issuer {
 
   #look(): Survey {
     const { records, local } = this.#parts;
-    const routed = new Set(domainsOf(local.node.replica.state.jobs.values()));
+    const routed = new Set(certifiedDomainsOf(local.node.replica.state.jobs.values()));
     const stored = records.all(DOMAIN);
     const ownOf = ownFinder(records);
     const id = this.#authority()?.id ?? "";

@@ -1,14 +1,14 @@
-import { randomBytes } from "node:crypto";
 import { Resolver } from "node:dns/promises";
-import { get } from "node:http";
 import { isIPv6 } from "node:net";
+import type { IngressProblem } from "../../../../contract/ingress.ts";
 import type { Finding } from "./plan.ts";
+import { ANSWER_MS, codeOf, type Errand, type Visit, visit } from "./visit.ts";
 
 /* Tries what the authority will try, because it allows only a few failed validations. */
 
-const ANSWER_MS = 4_000;
 const MAX_ADDRESSES = 16;
-const MAX_BODY_CHARACTERS = 1_000;
+const LOOP_HINT =
+  "If that is your CDN or tunnel, name its addresses with `orch ingress enable --trusted-proxy SUBNET`, or let it fetch over HTTPS.";
 
 export interface Target {
   readonly domain: string;
@@ -16,12 +16,6 @@ export interface Target {
   readonly thumbprint: string;
   /** The IP addresses that the nodes are known to have. */
   readonly nodeAddresses: ReadonlySet<string>;
-}
-
-export interface Visit {
-  readonly address: string;
-  /** `no-route`: this machine has no way to such an address. `other`: it is not a proxy of orch. */
-  readonly outcome: "proxy" | "other" | "refused" | "silent" | "no-route";
 }
 
 /** Never throws. */
@@ -41,7 +35,36 @@ export async function probe(target: Target): Promise<Finding> {
     const hint = "Check the name servers of the domain, and /etc/resolv.conf on the manager.";
     return { problem: { message, hint }, nameExists: true };
   }
-  return explain(target, await Promise.all(addresses.map((address) => visit(target, address))));
+  const lookUp = (other: string): Promise<string | undefined> =>
+    resolver
+      .resolve4(other)
+      .catch(() => resolver.resolve6(other))
+      .then(
+        ([first]) => first,
+        () => undefined,
+      );
+  return probeAddresses(target, addresses, lookUp);
+}
+
+/** `securePort` is where visitors reach a server in front of the nodes. Never throws. */
+export async function probeAddresses(
+  target: Target,
+  addresses: readonly string[],
+  lookUp: Errand["lookUp"],
+  securePort = 443,
+): Promise<Finding> {
+  const { domain, port, thumbprint, nodeAddresses } = target;
+  const at = (origin: string, address: string): Promise<Visit> =>
+    visit({ origin, thumbprint, lookUp }, address);
+  const visits = await Promise.all(addresses.map((each) => at(`http://${domain}:${port}`, each)));
+  const finding = explain(target, visits);
+  const front = visits.find((it) => it.outcome === "proxy" && !nodeAddresses.has(it.address));
+  if (finding.problem !== null || front === undefined) return finding;
+  // The proxies never redirect a challenge, so it passes even if all visitors end in a loop.
+  const { outcome, seemsPlain } = await at(`https://${domain}:${securePort}`, front.address);
+  if (outcome !== "proxy" || seemsPlain !== true) return finding;
+  const message = `The server at ${front.address} passes HTTPS on as plain HTTP, so the proxies redirect its visitors in a loop`;
+  return { ...finding, problem: { message, hint: LOOP_HINT } };
 }
 
 /** Says what is wrong, given what has answered at each address of the name. */
@@ -61,6 +84,8 @@ export function explain(target: Omit<Target, "thumbprint">, visits: readonly Vis
   const bad = (tried.length > 0 ? tried : visits).find(({ outcome }) => outcome !== "proxy");
   if (bad === undefined) return { problem: null, nameExists: true };
   const { address, outcome } = bad;
+  const detour = detourOf(domain, bad);
+  if (detour !== null) return { problem: detour, nameExists: true };
   if (outcome !== "other" && isIPv6(address) && visits.some((each) => each.outcome === "proxy"))
     return found(
       `The name has an AAAA record for ${address}, where nobody answers on port ${port}`,
@@ -69,7 +94,7 @@ export function explain(target: Omit<Target, "thumbprint">, visits: readonly Vis
   if (!nodeAddresses.has(address))
     return found(
       `The name points to an address that is no node: ${address}, where ${outcome === "other" ? "another server" : "nobody"} answers on port ${port}`,
-      `Correct the DNS record of ${domain}. If this is your router or load balancer, let it pass port 80 on to the nodes.`,
+      `Correct the DNS record of ${domain}. If this is your router, load balancer or CDN, let it pass port 80 on to the nodes.`,
     );
   if (outcome === "other")
     return found(
@@ -82,37 +107,26 @@ export function explain(target: Omit<Target, "thumbprint">, visits: readonly Vis
   );
 }
 
-function visit({ domain, port, thumbprint }: Target, address: string): Promise<Visit> {
-  const token = randomBytes(32).toString("base64url");
-  const path = `/.well-known/acme-challenge/${token}`;
-  const signal = AbortSignal.timeout(ANSWER_MS);
-  const options = { host: address, port, path, headers: { host: domain }, agent: false, signal };
-  return new Promise((resolve) => {
-    const request = get(options, (response) => {
-      let body = "";
-      response.setEncoding("utf8").on("data", (text: string) => {
-        body += text;
-        if (body.length > MAX_BODY_CHARACTERS) response.destroy();
-      });
-      response.on("close", () => {
-        const isProxy = response.statusCode === 200 && body.trim() === `${token}.${thumbprint}`;
-        resolve({ address, outcome: isProxy ? "proxy" : "other" });
-      });
-    });
-    request.on("upgrade", (_, socket) => {
-      socket.destroy();
-      resolve({ address, outcome: "other" });
-    });
-    request.on("error", (error) => resolve({ address, outcome: outcomeOf(codeOf(error)) }));
-  });
-}
-
-function outcomeOf(code: string): Visit["outcome"] {
-  if (code === "ECONNREFUSED") return "refused";
-  if (["ENETUNREACH", "EADDRNOTAVAIL", "EAFNOSUPPORT"].includes(code)) return "no-route";
-  return code.startsWith("HPE_") ? "other" : "silent";
-}
-
-function codeOf(error: unknown): string {
-  return error instanceof Error && "code" in error ? String(error.code) : "unknown";
+/** What a CDN or another server in front has done with the challenge. Null if none shows. */
+function detourOf(domain: string, bad: Visit): IngressProblem | null {
+  const { address, outcome, movedTo, status, isRelayed } = bad;
+  const elsewhere = `If it is not yours, correct the DNS record of ${domain}.`;
+  const spare = "Let it pass /.well-known/acme-challenge/ on to the nodes";
+  if (outcome === "loop")
+    return { message: `The server at ${address} redirects in a loop`, hint: LOOP_HINT };
+  if (movedTo === undefined) {
+    if (isRelayed !== true) return null;
+    const message = `A CDN or proxy at ${address} answers the challenge with the status ${status}`;
+    return { message, hint: `${spare}, without a login or a check for bots. ${elsewhere}` };
+  }
+  const moved = `The server at ${address} redirects the challenge to ${movedTo}`;
+  const hint = `${spare} in plain HTTP, without a redirect.`;
+  if (outcome === "astray")
+    return { message: `${moved}, and changes its path or name`, hint: `${hint} ${elsewhere}` };
+  const answer = status === undefined ? "nobody answers" : `it gets the status ${status}`;
+  const strict = "A CDN that verifies the nodes' certificate fails until they have one.";
+  return {
+    message: `${moved}, where ${answer}`,
+    hint: `${hint} ${(status ?? 0) >= 500 ? strict : elsewhere}`,
+  };
 }

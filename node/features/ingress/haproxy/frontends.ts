@@ -1,5 +1,6 @@
+import { SCHEME_HEADER } from "../../../../state/ingress/routes.ts";
 import { logRules, rateRules } from "./logging.ts";
-import { NO_CERTIFICATE } from "./maps.ts";
+import { NO_CERTIFICATE, STAND_IN } from "./maps.ts";
 import { HAS_OPTIONS, hasOption } from "./route-options.ts";
 import {
   ADDRESS_RULES,
@@ -67,7 +68,7 @@ function requireHttps(setup: ProxySetup): string {
       ${ifLogged(setup, rateRules("http-request", "insecure"))}
       # A trusted proxy has its own certificate, and its own port.
       ${trustedProxies.length === 0 ? "" : `${redirect} if insecure trusted relayed`}
-      acl uncertified var(txn.domain),map(domains.map) -m str ${NO_CERTIFICATE}
+      acl uncertified var(txn.domain),map(domains.map) -m str ${NO_CERTIFICATE} ${STAND_IN}
       http-request return status 503 ${text("This domain has no certificate yet.")} if insecure uncertified routed
       ${UNKNOWN} if insecure uncertified
       ${redirect}${httpsPort === 443 ? "" : `:${httpsPort}`} if insecure`;
@@ -76,7 +77,7 @@ function requireHttps(setup: ProxySetup): string {
 /** Answers challenges, refuses other requests without a route, and sends the rest on. */
 function passOn(setup: ProxySetup): string {
   return `${ifLogged(setup, rateRules("http-request", "!routed"))}
-      http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].%[str(thumbprint),map(node.map)]" if !routed challenge known
+      http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].%[str(thumbprint),map(node.map)]" hdr ${SCHEME_HEADER} %[var(txn.scheme)] if !routed challenge known
       http-request deny deny_status 400 if !routed crooked
       ${UNKNOWN} unless routed
       # CGI and its heirs read an underscore in a name as a dash.

@@ -14,7 +14,7 @@ import { entryOf } from "./route-options.ts";
  * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
  * - `routes`: a domain and path has its pool, which is the service's address and port, and its
  *   options (route-options.ts).
- * - `domains`: a domain has the digest of its certificate, or `none`.
+ * - `domains`: a domain has the digest of its certificate, or `none`, or `stand-in`.
  * - `node`: `health` is `up` or `down`, and counts before the Unix time `until`. `thumbprint` is
  *   that of the ACME account.
  */
@@ -25,6 +25,7 @@ export type Maps = Readonly<Record<MapName, Entries>>;
 export type Routing = Pick<Maps, "names" | "targets" | "routes">;
 
 export const NO_CERTIFICATE = "none";
+export const STAND_IN = "stand-in";
 
 /** No such word can end a command of the socket or a line of a file, or begin a comment. */
 const WORD = /^[\w.~%@:+=/,|*-]+$/;

@@ -112,6 +112,8 @@ export async function startHaproxy(
     const hint = "Run `orch ingress enable --install`, or install it there. orch then starts it.";
     throw new OrchError(fault("invalid", "The program haproxy is not installed", hint));
   }
+  const tooOld = whyTooOld(await run("haproxy", ["-v"]).catch(() => ""));
+  if (tooOld !== null) throw new OrchError(fault("invalid", tooOld.message, tooOld.hint));
   if (folder.startsWith(NOWHERE)) {
     const message = "The machine has no file system in memory for the keys";
     throw new OrchError(fault("invalid", message, "Mount a tmpfs at /run."));
@@ -147,6 +149,19 @@ export async function startHaproxy(
   } finally {
     for (const domain of domains) await rm(join(folder, certificateFile(domain)), { force: true });
   }
+}
+
+/** Judges the output of `haproxy -v`. A version that it cannot read may try to start. */
+function whyTooOld(output: string): IngressProblem | null {
+  const [, major, minor] = /^HA-?Proxy version (\d+)\.(\d+)/.exec(output) ?? [];
+  if (major === undefined || Number(major) * 100 + Number(minor) >= 206) return null;
+  const source = output.includes("ubuntu")
+    ? "On that node, run `add-apt-repository ppa:vbernat/haproxy-3.0 && apt-get install haproxy` as root."
+    : "Upgrade the distribution, or get a newer package. For Debian and Ubuntu, see https://haproxy.debian.net.";
+  return {
+    message: `HAProxy ${major}.${minor} is too old, because orch needs 2.6 or later`,
+    hint: `${source} orch then starts it.`,
+  };
 }
 
 /** Returns what HAProxy has complained about, or null if it runs. */

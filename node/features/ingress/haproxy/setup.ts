@@ -20,7 +20,7 @@ export interface ProxySetup extends Pick<
   readonly trustedProxies: readonly string[];
 }
 
-/** The connections of the port for HTTP, in parts of `maxConnections`. A flood there spares HTTPS. */
+/** The port for HTTP takes this part of `maxConnections`, so a flood there spares HTTPS. */
 export const PORT_80_SHARE = 0.5;
 
 /**

@@ -2,7 +2,7 @@ import type { ProxySetup } from "./setup.ts";
 
 /* Who a request is from, and how the visitor has sent it. See decision 0113. */
 
-/** HAProxy has no loops. Behind more trusted proxies than this, one of them counts as the client. */
+/** HAProxy has no loops. Behind more trusted proxies, one of them counts as the client. */
 const MAX_HOPS = 5;
 /** A line of the configuration may have 64 words. */
 const SUBNETS_PER_LINE = 50;
