@@ -25,6 +25,8 @@ export const INGRESS_CODES = [
   "route-port-closed",
   "route-not-http",
   "route-no-answer",
+  "route-closed",
+  "route-unconfirmed",
   "certificate-pending",
   "certificate-missing",
   "certificate-failed",

@@ -17,11 +17,14 @@ export function isUnchecked({ state, desired, healthy }: Task): boolean {
 /** The published TCP ports of an unchecked task, and those of its service's routes. */
 export function portsToWatch(
   task: Task,
-  routes: readonly { readonly port: number }[] = [],
+  routes: readonly { readonly port: number; readonly redirect?: string | undefined }[] = [],
 ): readonly number[] {
   if (!isUnchecked(task)) return [];
   const tcp = task.ports.filter(({ protocol }) => protocol === "tcp");
   return [
-    ...new Set([...tcp.map(({ container }) => container), ...routes.map(({ port }) => port)]),
+    ...new Set([
+      ...tcp.map(({ container }) => container),
+      ...routes.flatMap(({ port, redirect }) => (redirect ? [] : port)),
+    ]),
   ];
 }

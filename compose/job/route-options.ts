@@ -1,3 +1,4 @@
+import { parseLogins } from "../../state/ingress/logins.ts";
 import type { Route } from "../../state/ingress/routes.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import {
@@ -116,8 +117,14 @@ function readPassword(
 ): Route["password"] | null {
   const { tree } = field;
   const declared = tree.kind === "scalar" ? secrets.get(writtenText(tree)) : undefined;
-  if (declared !== undefined && !declared.isFolder)
-    return { external: declared.external, name: declared.name, version: 0 };
+  if (declared !== undefined && !declared.isFolder) {
+    const { external, name, data } = declared;
+    // A file that could not be read has been refused already.
+    const isKnown = data !== null && reading.problems.size === 0;
+    const logins = isKnown ? parseLogins(Buffer.from(data, "base64url").toString()) : [];
+    if (!("message" in logins)) return { external, name, version: 0 };
+    return refuse(reading, field, `the secret ${quote(name)} ${logins.message}`, logins.hint);
+  }
   // The declaration may have been refused already.
   if (reading.problems.size > 0) return null;
   const hint =

@@ -1,12 +1,13 @@
 import { type Fault, fault } from "../../lib/errors.ts";
+import { redirectLoop } from "../ingress/redirects.ts";
 import { type Route, routeKey, routeName, routesOfJob } from "../ingress/routes.ts";
 import type { Job } from "../jobs/job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables/tables.ts";
 
 /**
- * Finds a route that two running services would have. Within one job, stopped services count too,
- * because no Compose file could describe such a job.
+ * Finds a route that two running services would have, or a loop of redirects. Within one job,
+ * stopped services count too, because no Compose file could describe such a job.
  */
 export function routeConflict(
   tables: Tables,
@@ -31,7 +32,21 @@ export function routeConflict(
       }
     }
   }
-  return null;
+  return loopFault(tables, job, services);
+}
+
+function loopFault(tables: Tables, job: string, services: readonly ServiceSpec[]): Fault | null {
+  const own = services.flatMap(({ routes = [] }) => routes);
+  if (own.every(({ redirect }) => redirect === undefined)) return null;
+  const others = [...tables.jobs.rows.values()].flatMap(({ name, spec, stopped }) =>
+    name === job
+      ? []
+      : spec.services.flatMap((each) => (stopped.includes(each.name) ? [] : (each.routes ?? []))),
+  );
+  const loop = redirectLoop(own, others);
+  if (loop === null) return null;
+  const message = `The redirects would form a loop: ${loop.join(" > ")}`;
+  return fault("conflict", message, "Remove `redirect` from one of these routes.", { job });
 }
 
 /**

@@ -13,6 +13,7 @@ import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networ
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { swarmIdentity, swarmTaskName } from "../../../state/tasks/swarm-identity.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";
+import { servedRoutes } from "../../../state/ingress/guards.ts";
 import { routeKey } from "../../../state/ingress/routes.ts";
 import { hasSameTasks } from "../../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
@@ -57,7 +58,8 @@ export function serviceRows(job: Job | undefined, cluster: ClusterState): readon
       })),
       ports,
       ...(taken !== null && left === null && { takenPorts: taken }),
-      ...(service.routes !== undefined && left === null && { routes: service.routes }),
+      ...(service.routes !== undefined &&
+        left === null && { routes: servedRoutes(job, service, cluster.versionsOf(job.name)) }),
     };
   });
 }

@@ -33,6 +33,7 @@ function fleetOf(answers: Record<string, ProxyReport | null>, first = SETTINGS) 
     failover: () => null,
     all: () => new Map(),
     get: () => null,
+    open: () => new Uint8Array(),
   };
   const fleet = new Fleet({
     state: () => cluster.state,

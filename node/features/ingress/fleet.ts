@@ -119,6 +119,7 @@ export class Fleet {
     const proxies: ProxyView[] = [];
     const errors: RecentErrors[] = [];
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
+    const applied = new Map<string, ReadonlyMap<string, string>>();
     for (const node of state.nodes.values()) {
       const { confirmed, report: last, missedAtMs = -Infinity } = this.#members.get(node.id) ?? {};
       const report = performance.now() - missedAtMs < patienceMs ? undefined : last;
@@ -126,12 +127,20 @@ export class Fleet {
       const isSettled = isUnused || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
       proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
       errors.push(...(report?.errors ?? []));
+      if (wish !== null && report?.applied) applied.set(node.id, new Map(report.applied));
       if (!confirmed || !report || report.version === null) continue;
       offers.add(confirmed.offer);
       for (const [digest, reason] of report.refused) refused.set(digest, `${node.name}: ${reason}`);
     }
     proxies.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-    return { proxies, offer: this.#parts.offers.present(), offers: [...offers], refused, errors };
+    return {
+      proxies,
+      offer: this.#parts.offers.present(),
+      offers: [...offers],
+      refused,
+      errors,
+      applied,
+    };
   }
 
   #wishFor(node: NodeRecord): Wish {

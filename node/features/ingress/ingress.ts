@@ -326,7 +326,8 @@ export class Ingress {
 
   #note(events: readonly StateEvent[]): void {
     const isAboutDomains = events.some(
-      ({ type, config }) => type === "job" || config?.startsWith(INGRESS_PREFIX) === true,
+      ({ type, config }) =>
+        type === "job" || type === "secret" || config?.startsWith(INGRESS_PREFIX) === true,
     );
     if (isAboutDomains) this.#offers.outdate();
     if (isAboutDomains || events.some(({ type }) => type === "node")) this.#wake();

@@ -117,6 +117,7 @@ export class PlanSource {
       thumbprint: offer.thumbprint,
       domains: [...offer.domains],
       ...(offer.awaited && { awaited: offer.awaited }),
+      ...(offer.guarding && { guards: offer.guarding.guards }),
     };
     return { plan: { ...plan, ...floatingOf(replica.state, this.#records, node) }, pairs: [] };
   }

@@ -20,16 +20,17 @@ import { since } from "../../../state/schemas/levels.ts";
 import { holds } from "../../../state/services/constraint.ts";
 import { certificateChooser, thumbprintOf } from "./certificates/choice.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
+import { type GuardOffer, guardOffer, guardsSchema } from "./guards/offer.ts";
 import type { IngressRecords } from "./records.ts";
 
 /** The choice of a certificate also changes with the date. */
 const OFFER_AGE_MS = 60_000;
 
-type Records = Pick<IngressRecords, "all" | "get" | "settings">;
+type Records = Pick<IngressRecords, "all" | "get" | "settings" | "open">;
 
 const digestSchema = z.string().regex(/^[0-9a-f]{16}$/);
 
-/** What a node's proxy needs besides the rows of the overlay. It has no keys. */
+/** What a node's proxy needs besides the rows of the overlay. It has no private keys. */
 export const planSchema = z.object({
   settings: ingressSettingsSchema,
   /** Whether load balancers are to send requests to this node. */
@@ -47,6 +48,7 @@ export const planSchema = z.object({
   hasHook: since(3, z.literal(true).optional()),
   /** Another healthy node could take the address. */
   hasHeir: since(3, z.literal(true).optional()),
+  guards: since(3, guardsSchema.optional()),
 });
 export interface Plan extends DataOf<typeof planSchema> {}
 
@@ -57,6 +59,7 @@ export interface Offer {
   readonly awaited?: readonly string[];
   /** By digest. */
   readonly pairs: ReadonlyMap<string, KeyPair>;
+  readonly guarding?: GuardOffer | undefined;
 }
 
 const DIGESTS: WeakMap<KeyPair, string> = new WeakMap();
@@ -92,7 +95,8 @@ export class Offers {
     const isKept =
       old?.thumbprint === next.thumbprint &&
       same([...old.domains], [...next.domains]) &&
-      same(old.awaited, next.awaited);
+      same(old.awaited, next.awaited) &&
+      same(old.guarding, next.guarding);
     this.#offer = isKept ? old : next;
     this.#untilMs = performance.now() + OFFER_AGE_MS;
     return this.#offer;
@@ -116,6 +120,7 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
     domains,
     ...(awaited.length > 0 && { awaited }),
     pairs,
+    guarding: guardOffer(state, (key, data) => records.open(key, data)),
   };
 }
 

@@ -5,15 +5,27 @@ import { recentErrorsSchema, type RouteCounts } from "../../../contract/requests
 import { faultOf, messageOf } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { makeOwnFolder } from "../../../runtime/file-store.ts";
+import type { Route } from "../../../state/ingress/routes.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import { within } from "../../../io/waits.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
+import { type Applied, appliedOf, appliedSchema } from "./guards/applied.ts";
 import { Admin, type Counted, type Running } from "./haproxy/admin.ts";
 import type { ProxySetup } from "./haproxy/setup.ts";
-import { mapCommands, type Maps, NO_CERTIFICATE, type Routing, routingOf } from "./haproxy/maps.ts";
+import {
+  mapCommands,
+  type MapName,
+  type Maps,
+  NO_CERTIFICATE,
+  routesOf,
+  type Routing,
+  routingOf,
+} from "./haproxy/maps.ts";
+import { guardEntry, loginEntries } from "./haproxy/option-maps.ts";
+import { USUAL_HEADERS } from "./haproxy/route-rules.ts";
 import {
   type Content,
   endHaproxy,
@@ -46,6 +58,7 @@ const IDLE_MS = 3_600_000;
 const HEALTHY_S = 60;
 /** New addresses of tasks wait for at most this many certificates. */
 const CERTIFICATES_PER_ROUND = 25;
+const HEADER_KEY = "header:";
 
 const problemSchema = z.object({
   code: z.enum(INGRESS_CODES).optional(),
@@ -63,6 +76,8 @@ export const proxyReportSchema = z.object({
   refused: z.array(z.tuple([z.string(), z.string()])),
   floating: since(3, floatingSchema.optional()),
   errors: since(3, z.array(recentErrorsSchema).optional()),
+  /** Absent if no HAProxy runs. */
+  applied: since(3, appliedSchema.optional()),
 });
 export interface ProxyReport extends DataOf<typeof proxyReportSchema> {}
 
@@ -77,7 +92,7 @@ export interface ProxyParts {
 
 interface Adopted extends Running {
   readonly unwatch: () => void;
-  readonly hasNames: boolean;
+  readonly missingMaps: readonly MapName[];
   /** What the process has now. */
   maps: Maps;
 }
@@ -96,7 +111,12 @@ export class Proxy {
   #problem: IngressProblem | null = null;
   #shortage: IngressProblem | undefined;
   /** Null until the overlay has spoken. Before that, a HAProxy that runs may have newer rows. */
-  #rows: { routing?: Routing } | null = null;
+  #rows: { routing?: Routing; routes?: ReturnType<typeof routesOf> } | null = null;
+  /** It only grows while HAProxy runs, so that the removal of a header needs no reload. */
+  readonly #headerNames: Set<string> = new Set();
+  /** The mark that HAProxy should have, as of the last check. */
+  #mark = "";
+  #applied: Applied | undefined;
   #hasMore = false;
   #isReloadDue = false;
   #checkAtMs = 0;
@@ -158,6 +178,7 @@ export class Proxy {
   async supply(supply: Supply): Promise<ProxyReport> {
     this.#supply = supply;
     this.#checkAtMs = 0;
+    this.#rows &&= {};
     for (const digest of this.#refused.keys())
       if (!supply.pairs.has(digest)) this.#refused.delete(digest);
     do await this.#rounds.now();
@@ -186,7 +207,11 @@ export class Proxy {
     const version = this.#process?.version ?? null;
     const shortage = this.#shortage && { shortage: this.#shortage };
     const errors = this.#counter.recentErrors(performance.now());
-    const rest = { ...shortage, ...(errors.length > 0 && { errors }) };
+    const rest = {
+      ...shortage,
+      ...(errors.length > 0 && { errors }),
+      ...(this.#applied && { applied: this.#applied }),
+    };
     return { version, problem: this.#problem, refused: [...this.#refused], ...rest };
   }
 
@@ -198,6 +223,7 @@ export class Proxy {
       else await this.#tend(plan);
     } catch (error) {
       this.#note({ message: messageOf(error), hint: "The node tries again by itself." });
+      this.#applied &&= [];
       // The process may have a part of the change, so the next round reads it anew.
       this.#forget();
     }
@@ -208,7 +234,7 @@ export class Proxy {
 
   async #end(): Promise<void> {
     this.#forget();
-    this.#problem = null;
+    [this.#problem, this.#applied] = [null, undefined];
     if (!existsSync(this.#parts.folder)) return;
     await endHaproxy(this.#parts.folder, "finish");
     this.#parts.log("HAProxy was stopped, because this node is no longer to run a proxy");
@@ -216,11 +242,20 @@ export class Proxy {
 
   async #tend(plan: Plan | undefined): Promise<void> {
     if (this.#process === null && existsSync(this.#parts.folder)) await this.#adopt();
+    this.#noteHeaderNames();
     if (plan !== undefined && performance.now() >= this.#checkAtMs) await this.#check(plan);
+    this.#applied = this.#process === null ? undefined : (this.#applied ?? []);
     if (this.#process === null) return;
     const adopted = this.#process;
-    const rows = this.#rows === null ? {} : (this.#rows.routing ??= this.#routing());
-    await this.#change(adopted, { ...adopted.maps, ...rows, node: renewed(adopted.maps.node) });
+    const rows = this.#rows === null ? {} : (this.#rows.routing ??= this.#routing(plan));
+    const routes = this.#routes();
+    const logins = plan === undefined ? adopted.maps.logins : new Map(loginEntries(plan.guards));
+    await this.#change(adopted, {
+      ...adopted.maps,
+      ...rows,
+      logins,
+      node: renewed(adopted.maps.node),
+    });
     if (plan === undefined) return;
     const domains = await this.#putCertificates(plan, adopted.maps.domains);
     const gone = [...adopted.maps.domains].filter(
@@ -228,22 +263,56 @@ export class Proxy {
         digest !== NO_CERTIFICATE && (domains.get(domain) ?? NO_CERTIFICATE) === NO_CERTIFICATE,
     );
     for (const [domain] of gone) await this.#admin.removeCertificate(domain);
-    await this.#change(adopted, { ...adopted.maps, domains, node: nodeEntries(plan) });
+    await this.#change(adopted, {
+      ...adopted.maps,
+      domains,
+      node: nodeEntries(plan, this.#headerNames),
+    });
+    const served = routes.filter(
+      ({ route }) => domains.has(route.domain) && !this.#lacksHeader(route),
+    );
+    this.#applied = adopted.mark === this.#mark ? appliedOf(served, plan.guards) : [];
+  }
+
+  #routes(): ReturnType<typeof routesOf> {
+    return this.#rows === null
+      ? []
+      : (this.#rows.routes ??= routesOf(this.#parts.overlay.directory));
+  }
+
+  /** A new name makes a check due, which reloads HAProxy. */
+  #noteHeaderNames(): void {
+    const { size } = this.#headerNames;
+    for (const { route } of this.#routes())
+      for (const name of unusualHeaders(route)) this.#headerNames.add(name);
+    if (this.#headerNames.size > size) this.#checkAtMs = 0;
+  }
+
+  #lacksHeader(route: Route): boolean {
+    return unusualHeaders(route).some((name) => !this.#headerNames.has(name));
   }
 
   async #change(adopted: Adopted, maps: Maps): Promise<void> {
-    const from = adopted.hasNames ? adopted.maps : { ...adopted.maps, names: maps.names };
-    await this.#admin.perform(mapCommands(from, maps));
+    const unchanged = Object.fromEntries(adopted.missingMaps.map((name) => [name, maps[name]]));
+    await this.#admin.perform(mapCommands({ ...adopted.maps, ...unchanged }, maps));
     adopted.maps = maps;
   }
 
   /** Starts HAProxy, or reloads it if its setup or its program has changed. */
   async #check(plan: Plan): Promise<void> {
     this.#checkAtMs = performance.now() + CHECK_MS;
-    const setup = setupOf(plan.settings, this.#parts.publish);
+    const setup = {
+      ...setupOf(plan.settings, this.#parts.publish),
+      headerNames: [...this.#headerNames].toSorted(),
+      userlists:
+        plan.guards?.secrets
+          .filter(({ bcrypt }) => bcrypt.length > 0)
+          .toSorted((a, b) => (a.id < b.id ? -1 : 1)) ?? [],
+    };
+    this.#mark = markOf(setup);
     this.#shortage = shortageOf(setup);
     const running = this.#process === null ? null : this.#count(await this.#admin.counted());
-    if (!this.#isReloadDue && running?.mark === markOf(setup) && !(await isOutdated(running.pid)))
+    if (!this.#isReloadDue && running?.mark === this.#mark && !(await isOutdated(running.pid)))
       return this.#note(null);
     this.#isReloadDue = false;
     this.#startedMs = performance.now();
@@ -264,7 +333,9 @@ export class Proxy {
         domains.set(domain, digest === null || pair === undefined ? NO_CERTIFICATE : digest);
         if (pair !== undefined) pairs.set(domain, pair);
       }
-      const maps = { ...this.#routing(), domains, node: nodeEntries(plan) };
+      const rows = (this.#rows === null && this.#process?.maps) || this.#routing(plan);
+      const logins = new Map(loginEntries(plan.guards));
+      const maps = { ...rows, logins, domains, node: nodeEntries(plan, this.#headerNames) };
       try {
         await this.#launch(setup, { maps, pairs }, isReload);
         return null;
@@ -321,8 +392,13 @@ export class Proxy {
     return { pid, version, mark };
   }
 
-  #routing(): Routing {
-    return routingOf(this.#parts.overlay.directory, this.#parts.overlay.silent);
+  /** Without a plan, only HAProxy knows the guards of stopped services. */
+  #routing(plan: Plan | undefined): Routing {
+    const known =
+      plan === undefined
+        ? this.#process?.maps.guards
+        : new Map(plan.guards?.routes.map(guardEntry));
+    return routingOf(this.#parts.overlay.directory, this.#parts.overlay.silent, known);
   }
 
   /** Takes over the HAProxy that runs, if there is one. One that does not answer is killed. */
@@ -333,7 +409,9 @@ export class Proxy {
     try {
       await retireOthers(folder);
       const running = this.#count(await this.#admin.counted());
-      const [maps, hasNames] = [await this.#admin.maps(), await this.#admin.hasNames()];
+      const [maps, missingMaps] = [await this.#admin.maps(), await this.#admin.missingMaps()];
+      for (const key of maps.node.keys())
+        if (key.startsWith(HEADER_KEY)) this.#headerNames.add(key.slice(HEADER_KEY.length));
       await this.#receiver.listen().catch((error: unknown) => {
         log(`The access log gets no requests: ${messageOf(error)}`);
       });
@@ -341,7 +419,7 @@ export class Proxy {
         this.#forget();
         void this.#rounds.now();
       });
-      this.#process = { ...running, maps, hasNames, unwatch };
+      this.#process = { ...running, maps, missingMaps, unwatch };
     } catch (error) {
       if (this.#problem === null) log(`${messageOf(error)}, so the node starts it anew`);
       await endHaproxy(folder, "kill");
@@ -361,9 +439,17 @@ export class Proxy {
   }
 }
 
-function nodeEntries({ isHealthy, thumbprint }: Plan): Maps["node"] {
+function nodeEntries(
+  { isHealthy, thumbprint }: Plan,
+  headerNames: ReadonlySet<string>,
+): Maps["node"] {
   const health = isHealthy ? "up" : "down";
-  return renewed(new Map(Object.entries({ health, thumbprint: thumbprint ?? "none" })));
+  const headers = Object.fromEntries([...headerNames].map((name) => [HEADER_KEY + name, "1"]));
+  return renewed(new Map(Object.entries({ health, thumbprint: thumbprint ?? "none", ...headers })));
+}
+
+function unusualHeaders({ headers = {} }: Route): readonly string[] {
+  return Object.keys(headers).filter((name) => !USUAL_HEADERS.includes(name));
 }
 
 function renewed(node: Maps["node"]): Maps["node"] {

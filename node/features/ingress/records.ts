@@ -74,6 +74,11 @@ export class IngressRecords {
     return value === null ? null : { value, version: secret.version };
   }
 
+  /** Opens a secret of a user. `key` is its `configKey`. Throws OrchError `key-missing`. */
+  open(key: string, data: string): Uint8Array {
+    return this.#vault.open(key, data);
+  }
+
   /** All records of a kind, by their ids. */
   all<Value>(kind: RecordKind<Value>): ReadonlyMap<string, Stored<Value>> {
     const prefix = recordName(kind, "");

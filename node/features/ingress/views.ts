@@ -7,12 +7,19 @@ import type {
   ProxyView,
 } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { type IngressSettings, routeKey, routeUrl } from "../../../state/ingress/routes.ts";
+import { servedRoutes } from "../../../state/ingress/guards.ts";
+import {
+  type IngressSettings,
+  type Route,
+  routeKey,
+  routeUrl,
+} from "../../../state/ingress/routes.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import { whyNoOverlay } from "../../../state/overlay/membership.ts";
+import { needsAddress, whyNoOverlay } from "../../../state/overlay/membership.ts";
 import { hasChangingSlots } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
+import { type OptionFacts, optionsVerdict } from "./guards/verdict.ts";
 import { type Offer, whyUnhealthy } from "./plan.ts";
 import type { Probe, ProbeResult } from "./probes/prober.ts";
 import { probesOf } from "./probes/route-probes.ts";
@@ -31,7 +38,7 @@ const NO_PROXY: IngressProblem = {
   remedy: ["ingress", "enable", "--all-nodes"],
 };
 
-export interface FleetFacts {
+export interface FleetFacts extends OptionFacts {
   readonly proxies: readonly ProxyView[];
   /** What the proxies are to have, and what those that run have confirmed. */
   readonly offer: Offer;
@@ -109,15 +116,18 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
   const views: DomainView[] = [];
   for (const job of facts.state.jobs.values()) {
     for (const service of job.spec.services) {
-      for (const route of service.routes ?? []) {
+      for (const route of servedRoutes(job, service, facts.state.versionsOf(job.name))) {
         const probes = probesOf(facts.state, job, service, route);
         const { nextAttemptAtMs } = facts.standing(route.domain);
         const certificate = facts.certificateOf(route.domain);
         const outer =
-          serviceVerdict(facts, job, service, route.domain) ??
-          (route.hasPlainHttp
-            ? plainVerdict(facts.fleet, route.domain)
-            : domainVerdict(facts, route.domain, certificate));
+          serviceVerdict(facts, job, service, route) ??
+          worse(
+            route.hasPlainHttp
+              ? plainVerdict(facts.fleet, route.domain)
+              : domainVerdict(facts, route.domain, certificate),
+            optionsVerdict(facts.state, facts.fleet, job.name, route),
+          );
         const inner =
           probes.length === 0
             ? emptyVerdict(facts.state, job, service, facts.nowMs)
@@ -133,7 +143,7 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
           job: job.name,
           service: service.name,
           healthyTasks: probes.length,
-          ...combined(outer, inner),
+          ...(route.redirect && needsAddress(service) ? outer : combined(outer, inner)),
           certificate,
           nextAttemptAt: nextAttemptAtMs === null ? null : new Date(nextAttemptAtMs).toISOString(),
         });
@@ -156,12 +166,12 @@ function serviceVerdict(
   facts: DomainFacts,
   job: Job,
   service: ServiceSpec,
-  domain: string,
+  { domain, redirect }: Route,
 ): Verdict | null {
   const { settings, fleet } = facts;
   if (job.stopped.includes(service.name)) return { state: "stopped", problem: null };
   // Its certificate is still ordered and renewed.
-  if (service.replicas === 0 && !hasChangingSlots(service))
+  if (service.replicas === 0 && redirect === undefined && !hasChangingSlots(service))
     return { state: "stopped", problem: facts.standing(domain).problem };
   if (settings?.isEnabled !== true) {
     const problem = { message: "The ingress is not enabled", hint: "Run `orch ingress enable`." };
@@ -231,6 +241,12 @@ function domainVerdict(
     state: "serving",
     problem: { code: "certificate-expiring", message, hint: "Add a new one with `orch cert add`." },
   };
+}
+
+function worse(domain: Verdict, options: Verdict | null): Verdict {
+  return options !== null && (options.state === "failing" || domain.state === "serving")
+    ? options
+    : domain;
 }
 
 /** A problem of the tasks must not hide that the certificate is not renewed. */

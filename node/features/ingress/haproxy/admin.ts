@@ -7,12 +7,12 @@ import { SOCKET_NAME } from "./config.ts";
 import { CERTIFICATE_LIST } from "./setup.ts";
 import { shownTable, TABLE, type Table } from "./counters.ts";
 import { LINES_TABLE, shownSkipped } from "./logging.ts";
-import { type Entries, type MapName, type Maps, shownEntries } from "./maps.ts";
+import { type Entries, MAP_NAMES, type MapName, type Maps, shownEntries } from "./maps.ts";
 
 /** A HAProxy that says nothing for this long counts as hung. */
 const ANSWER_MS = 10_000;
-/** A line must fit into one buffer, and a command has less than 600 characters. */
-const COMMANDS_PER_LINE = 50;
+/** A line must fit into one buffer, also with a last command of 11,300 characters. */
+const LINE_CHARACTERS = 16_000;
 
 export interface Running {
   readonly pid: number;
@@ -62,9 +62,10 @@ export class Admin {
     };
   }
 
-  /** A HAProxy that an older orch has started lacks the map `names`. */
-  async hasNames(): Promise<boolean> {
-    return (await this.#ask("show map")).includes("(names.map)");
+  /** A HAProxy that an older orch has started lacks some maps. */
+  async missingMaps(): Promise<readonly MapName[]> {
+    const listed = await this.#ask("show map");
+    return MAP_NAMES.filter((name) => !listed.includes(`(${name}.map)`));
   }
 
   async maps(): Promise<Maps> {
@@ -73,6 +74,10 @@ export class Admin {
     return {
       names: await read("names"),
       targets: await read("targets"),
+      headers: await read("headers"),
+      subnets: await read("subnets"),
+      logins: await read("logins"),
+      guards: await read("guards"),
       routes: await read("routes"),
       domains: await read("domains"),
       node: await read("node"),
@@ -81,8 +86,12 @@ export class Admin {
 
   /** Runs commands that answer nothing if they succeed. */
   async perform(commands: readonly string[]): Promise<void> {
-    for (let from = 0; from < commands.length; from += COMMANDS_PER_LINE) {
-      const answer = await this.#ask(commands.slice(from, from + COMMANDS_PER_LINE).join(";"));
+    let line = "";
+    for (const [at, command] of commands.entries()) {
+      line += line === "" ? command : `;${command}`;
+      if (line.length < LINE_CHARACTERS && at < commands.length - 1) continue;
+      const answer = await this.#ask(line);
+      line = "";
       if (answer !== "") throw new Error(`HAProxy refuses a change: ${answer}`);
     }
   }

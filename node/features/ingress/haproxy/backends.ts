@@ -1,7 +1,7 @@
 import { countingRules } from "./counters.ts";
 import { logRules, rateRules } from "./logging.ts";
 import { HAS_OPTIONS, splitEntry } from "./route-options.ts";
-import { routeRules } from "./route-rules.ts";
+import { routeRules, secondAttemptRules, UNSTRIP_RULE } from "./route-rules.ts";
 import {
   ADDRESS_RULES,
   ifLogged,
@@ -36,9 +36,15 @@ export function hop(setup: ProxySetup): string {
       # This process may have stopped, and a next one may be missing or lack that socket.
       server service 0.0.0.0:0
 
+    # The service's address would lead around the rules of a route with options.
+    backend only-hop
+      http-request set-log-level silent
+      ${gather}
+      server hop ${innerAddress(setup, "hop")}
+
     ${innerFrontend("hop")}
       maxconn ${Math.ceil(setup.maxConnections * (1 + PORT_80_SHARE))}
-      http-request set-var(txn.client) req.fhdr(x-real-ip)
+      http-request set-var(txn.client) req.hdr_ip(x-real-ip)
       http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)
       ${ifLogged(setup, logRules("https", "var(txn.client)"))}
       ${gather}
@@ -64,6 +70,7 @@ export function backends(setup: ProxySetup): string {
       retries 3
       http-request deny deny_status 503 unless { var(txn.pool) -m found }
       ${splitEntry()}
+      ${secondAttemptRules()}
       ${destination("txn.pool")}
       server service 0.0.0.0:0
   `;
@@ -100,6 +107,7 @@ function innerFrontend(name: string): string {
   return `frontend ${name}
       bind unix@${INNER_FOLDER}/${name}.sock mode 666
       ${ADDRESS_RULES}
+      ${name === "again" ? UNSTRIP_RULE : ""}
       http-request set-var(txn.pool) ${POOL}`;
 }
 

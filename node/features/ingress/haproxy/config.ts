@@ -1,17 +1,22 @@
+import { MAX_HEADER_BYTES } from "../../../../state/schemas/ingress.ts";
 import { backends, hop } from "./backends.ts";
 import { TABLE_SECTION } from "./counters.ts";
 import { frontends } from "./frontends.ts";
 import { LOG_SOCKET, logSections } from "./logging.ts";
+import { userlistSections } from "./route-rules.ts";
 import { ifLogged, INNER_FOLDER, innerAddress, type ProxySetup, text } from "./setup.ts";
 
 /*
  * The configuration of HAProxy. It has no domain, path or task: these are in maps (maps.ts), which
- * change through the socket. See decisions 0089 and 0098.
+ * change through the socket. See decisions 0089, 0098 and 0114.
  */
 
 export const SOCKET_NAME = "admin.sock";
 /** A client's connection can need an inner one too. Port 80 and second attempts share the rest. */
 export const SLOTS_PER_CONNECTION = 2.5;
+/** The part of each buffer that stays free for the headers of a route, and for HAProxy's own. */
+const REWRITE_BYTES = MAX_HEADER_BYTES + 1_216;
+
 /** `mark` identifies the setup in a running process. */
 export function configText(setup: ProxySetup, mark: string): string {
   const parts = [
@@ -19,6 +24,7 @@ export function configText(setup: ProxySetup, mark: string): string {
     frontends(setup),
     hop(setup),
     backends(setup),
+    userlistSections(setup),
     TABLE_SECTION,
     ifLogged(setup, logSections(innerAddress(setup, LOG_SOCKET))),
   ];
@@ -36,7 +42,8 @@ function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
       noreuseport
       hard-stop-after 1h
       # These leave room for 1,000 headers with 30 kB, and for those that are added here.
-      tune.bufsize 36864
+      tune.bufsize ${35_840 + REWRITE_BYTES}
+      tune.maxrewrite ${REWRITE_BYTES}
       tune.http.maxhdr 1024
       stats socket unix@${SOCKET_NAME} mode 600 level admin expose-fd listeners
       stats timeout 1d

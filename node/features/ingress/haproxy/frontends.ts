@@ -88,11 +88,13 @@ function passOn(setup: ProxySetup): string {
       http-request add-header x-forwarded-port %[var(txn.port)]
       http-request add-header x-forwarded-host %[req.fhdr(host)]
       # The maps of a process that was replaced no longer change.
+      use_backend only-hop if { stopping } ${HAS_OPTIONS}
       use_backend hop if { stopping }
       .if version_atleast(3.0)
         use_backend options if ${HAS_OPTIONS}
         default_backend tasks
       .else
+        use_backend only-hop if ${HAS_OPTIONS}
         default_backend hop
       .endif`;
 }

@@ -8,7 +8,12 @@ import { mapCommands, type Maps, mapText, routingOf, shownEntries } from "./maps
 function mapsOf(rows: Parameters<typeof allRows>[0]): Maps {
   const directory = new Directory();
   directory.apply(allRows(rows), true);
-  return { ...routingOf(directory, new Set()), domains: new Map(), node: new Map() };
+  return {
+    ...routingOf(directory, new Set()),
+    logins: new Map(),
+    domains: new Map(),
+    node: new Map(),
+  };
 }
 
 /** Which of two services has the route, and the hosts of its tasks. */

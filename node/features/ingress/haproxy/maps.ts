@@ -1,9 +1,10 @@
 import { assert } from "../../../../lib/assert.ts";
 import type { NodeId } from "../../../../state/ids.ts";
-import { routeName } from "../../../../state/ingress/routes.ts";
+import { isGuarded, type Route, routeName } from "../../../../state/ingress/routes.ts";
 import type { Directory } from "../../../../state/overlay/directory.ts";
 import type { ServiceRow } from "../../../../state/overlay/rows.ts";
 import { targetsOf } from "../../../../state/overlay/targets.ts";
+import { guardEntry, headerEntries, subnetEntries } from "./option-maps.ts";
 import { entryOf } from "./route-options.ts";
 
 /**
@@ -12,17 +13,31 @@ import { entryOf } from "./route-options.ts";
  *
  * - `names`: a key of `routes` has the route's name, and a task's address and port has the task's.
  * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
+ * - `headers`: `<route>|<name>` has the value of a response header, in base64url.
+ * - `subnets`: `<route>|<digits>|<start>` lets in the addresses that begin so in hexadecimal.
+ * - `logins`: the id of a secret has its stamp, and the digest of each login is a key.
+ * - `guards`: `<domain>/<plain path in hexadecimal>` of a guarded route has that path's length.
  * - `routes`: a domain and path has its pool, which is the service's address and port, and its
  *   options (route-options.ts).
  * - `domains`: a domain has the digest of its certificate, or `none`, or `stand-in`.
  * - `node`: `health` is `up` or `down`, and counts before the Unix time `until`. `thumbprint` is
- *   that of the ACME account.
+ *   that of the ACME account. `header:<name>` is a key for each of `ProxySetup.headerNames`.
  */
-export const MAP_NAMES = ["names", "targets", "routes", "domains", "node"] as const;
+export const MAP_NAMES = [
+  "names",
+  "targets",
+  "headers",
+  "subnets",
+  "logins",
+  "guards",
+  "routes",
+  "domains",
+  "node",
+] as const;
 export type MapName = (typeof MAP_NAMES)[number];
 export type Entries = ReadonlyMap<string, string>;
 export type Maps = Readonly<Record<MapName, Entries>>;
-export type Routing = Pick<Maps, "names" | "targets" | "routes">;
+export type Routing = Omit<Maps, "logins" | "domains" | "node">;
 
 export const NO_CERTIFICATE = "none";
 export const STAND_IN = "stand-in";
@@ -30,11 +45,28 @@ export const STAND_IN = "stand-in";
 /** No such word can end a command of the socket or a line of a file, or begin a comment. */
 const WORD = /^[\w.~%@:+=/,|*-]+$/;
 
-/** `silent`: the nodes whose tunnel does not answer. */
+/** The routes of the rows, each with its job. If two rows have a route, the first one counts. */
+export function routesOf({
+  services,
+}: Pick<Directory, "services">): readonly { readonly job: string; readonly route: Route }[] {
+  const routed = [...services.values()].filter((row) => row.routes !== undefined).toSorted(byKey);
+  const all = routed.flatMap(({ job, routes = [] }) => routes.map((route) => ({ job, route })));
+  return [...new Map(all.toReversed().map((each) => [routeName(each.route), each])).values()];
+}
+
+/** `silent`: the nodes whose tunnel does not answer. `known`: the guards that may have no row. */
 export function routingOf(
   directory: Pick<Directory, "services" | "endpointsOf">,
   silent: ReadonlySet<NodeId>,
+  known: Entries = new Map(),
 ): Routing {
+  const all = routesOf(directory).map(({ route }) => route);
+  const [headers, subnets] = [
+    new Map(all.flatMap(headerEntries)),
+    new Map(all.flatMap(subnetEntries)),
+  ];
+  const guards = new Map([...known, ...all.filter(isGuarded).map(guardEntry)]);
+  const guarded = new Set(guards.keys().map((key) => key.slice(0, key.indexOf("/"))));
   const [targets, routes] = [new Map<string, string>(), new Map<string, string>()];
   const names = new Map<string, string>();
   const routed = [...directory.services.values()].filter((row) => row.routes !== undefined);
@@ -43,7 +75,8 @@ export function routingOf(
     for (const route of service.routes ?? []) {
       const { domain, path, port } = route;
       const [key, pool] = [`${domain}${path === "/" ? "" : path}/`, `${service.address}:${port}`];
-      if (!routes.has(key)) routes.set(key, entryOf(route, pool));
+      if (!routes.has(key))
+        routes.set(key, entryOf(service.job, route, pool, { strict: guarded.has(domain) }));
       names.set(key, routeName({ domain, path }));
       if (targets.has(pool)) continue;
       for (const [i, { address, routePorts, task, slot }] of tasks.entries()) {
@@ -55,7 +88,7 @@ export function routingOf(
       targets.set(pool, String(tasks.length));
     }
   }
-  return { names, targets, routes };
+  return { names, targets, headers, subnets, guards, routes };
 }
 
 function byKey(a: ServiceRow, b: ServiceRow): number {

@@ -1,4 +1,5 @@
 import type { IngressSettings } from "../../../../state/ingress/routes.ts";
+import type { Guards } from "../guards/offer.ts";
 
 /* What the parts of HAProxy's configuration share. */
 
@@ -17,6 +18,10 @@ export interface ProxySetup extends Pick<
   readonly userId: number | null;
   readonly maxConnections: number;
   readonly hasAccessLog: boolean;
+  /** The response headers that routes set, besides the usual ones. */
+  readonly headerNames?: readonly string[];
+  /** The secrets that have logins with bcrypt. */
+  readonly userlists?: Guards["secrets"];
   readonly trustedProxies: readonly string[];
 }
 

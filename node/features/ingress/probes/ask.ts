@@ -39,7 +39,7 @@ export function probeAsker(parts: Parts): (probe: Probe) => Promise<ProbeResult>
       return (await portsOf(probe)).includes(probe.route.port) ? "answered" : "refused";
     },
   });
-  const ask = peers.question(ROUTE_PROBE, (probe) => prober.check(probe));
+  const ask = peers.question<Probe, ProbeResult>(ROUTE_PROBE, (probe) => prober.check(probe));
   return (probe) => {
     if (loop.node.featureLevel < 3) return prober.check(probe);
     const node = { id: probe.node, name: probe.node };

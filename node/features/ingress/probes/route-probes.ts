@@ -18,15 +18,17 @@ export function probesOf(
   service: ServiceSpec,
   route: Probe["route"],
 ): readonly Probe[] {
+  if (route.redirect !== undefined) return [];
   const tasks = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])].flat();
   const rows = tasks.flatMap((task) => endpointRow(task, state) ?? []);
   const down = rows.filter(({ node }) => state.nodes.get(node)?.liveness === "down");
   const domain = route.domain.replace("*", "orch-probe");
+  const path = route.stripsPrefix ? "/" : route.path;
   return targetsOf(rows, new Set(down.map(({ node }) => node))).map(
     ({ task, node, routePorts }) => {
       const port = routePorts?.find(({ wanted }) => wanted === route.port)?.own ?? route.port;
       const attempt = state.tasks.get(task)?.attempts ?? 0;
-      return { kind: "route-probe", task, node, attempt, route: { ...route, domain, port } };
+      return { kind: "route-probe", task, node, attempt, route: { ...route, domain, path, port } };
     },
   );
 }

@@ -1,0 +1,35 @@
+import type { Job } from "../jobs/job.ts";
+import type { JobVersion } from "../jobs/job-history.ts";
+import { openRollout } from "../jobs/rollout.ts";
+import type { ServiceSpec } from "../spec.ts";
+import { isGuarded, type Route, routeKey } from "./routes.ts";
+
+/* The tasks of an earlier version may rely on its guards, so these last until a rollout is done. */
+
+/** The guarded routes of the version that a rollout replaces. `versions` is the job's history. */
+export function outgoingGuards(
+  job: Job,
+  service: string,
+  versions: readonly JobVersion[],
+): readonly Route[] {
+  const rollout = openRollout(job, service);
+  if (rollout === null) return [];
+  const spec = rollout.from?.spec ?? versions.at(-2)?.services.find(({ name }) => name === service);
+  return spec?.routes?.filter(isGuarded) ?? [];
+}
+
+/** The routes of a service as the proxies are to serve them now. */
+export function servedRoutes(
+  job: Job,
+  { name, routes = [] }: ServiceSpec,
+  versions: readonly JobVersion[],
+): readonly Route[] {
+  const outgoing = routes.length === 0 ? [] : outgoingGuards(job, name, versions);
+  if (outgoing.length === 0) return routes;
+  return routes.map((route) => {
+    const { password, allow } = outgoing.find((old) => routeKey(old) === routeKey(route)) ?? {};
+    return isGuarded(route)
+      ? route
+      : { ...route, ...(password && { password }), ...(allow && { allow }) };
+  });
+}

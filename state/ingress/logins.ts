@@ -1,0 +1,69 @@
+/* Reads the secret of a route's `password`. No message quotes it. See decision 0114. */
+
+export const MAX_LOGINS = 100;
+/** HAProxy serves nobody on the thread that checks a hash. At this cost, that takes about 60 ms. */
+export const MAX_BCRYPT_COST = 10;
+
+/** Such a name enters HAProxy's configuration, so it must need no quotes. */
+export const BCRYPT_USER: RegExp = /^\w[\w.@+-]{0,99}$/;
+export const BCRYPT_HASH: RegExp = /^\$2[aby]\$(?:0[4-9]|10)\$[./A-Za-z\d]{53}$/;
+
+export interface Login {
+  readonly user: string;
+  /** `sha1` is in base64. */
+  readonly kind: "plain" | "sha1" | "bcrypt";
+  readonly value: string;
+}
+
+export interface BadLogins {
+  /** Continues a sentence about the secret. */
+  readonly message: string;
+  readonly hint: string;
+}
+
+const FORMS = "Write one `USER:PASSWORD` in each line, or the line of `htpasswd -nB USER`.";
+
+/** One bad line spoils all, because a user who is missing would not know why. */
+export function parseLogins(text: string): readonly Login[] | BadLogins {
+  const logins: Login[] = [];
+  for (const [at, written] of text.split(/\r\n?|\n/).entries()) {
+    const line = written.trim();
+    if (line === "" || line.startsWith("#")) continue;
+    const login = parseLine(line);
+    if ("message" in login) return { ...login, message: `has ${login.message} in line ${at + 1}` };
+    if (logins.some(({ user }) => user === login.user))
+      return { message: `repeats a user in line ${at + 1}`, hint: "Keep one line for each user." };
+    if (logins.push(login) > MAX_LOGINS)
+      return { message: `has more than ${MAX_LOGINS} logins`, hint: "Let the service check them." };
+  }
+  return logins.length > 0 ? logins : { message: "has no login", hint: FORMS };
+}
+
+function parseLine(line: string): Login | BadLogins {
+  if (/[\p{Cc}\uFFFD]/u.test(line))
+    return { message: "a character that is not printable", hint: "Save it as UTF-8 text." };
+  const [, user, value] = /^([^:]+):(.+)$/.exec(line) ?? [];
+  if (user === undefined || value === undefined)
+    return { message: "no user with a password", hint: FORMS };
+  if (/^["']|\s$/.test(user) || /^\s/.test(value))
+    return { message: "quotes, or a space beside the colon,", hint: FORMS };
+  // Otherwise a hash that orch cannot check would itself be the password.
+  if (!/^(?:\$+[\w-]+[$,]|\{[A-Z][\w.-]*\})/.test(value)) return { user, kind: "plain", value };
+  if (/^\{SHA\}[\w+/]{27}=$/.test(value)) return { user, kind: "sha1", value: value.slice(5) };
+  if (!BCRYPT_HASH.test(value)) return whyUnusable(value);
+  if (BCRYPT_USER.test(user)) return { user, kind: "bcrypt", value };
+  const hint = "With bcrypt, a name has only letters, digits and . _ @ + -.";
+  return { message: "an unusual user name", hint };
+}
+
+function whyUnusable(hash: string): BadLogins {
+  if (/^\$+apr1\$/.test(hash))
+    return { message: "an MD5 hash (apr1), which HAProxy cannot check,", hint: FORMS };
+  if (hash.startsWith("$$"))
+    return { message: "doubled dollar signs", hint: "Only a Compose file needs $$. Write $." };
+  if (Number(/^\$2[aby]\$(\d\d)\$/.exec(hash)?.[1]) > MAX_BCRYPT_COST) {
+    const hint = `Use \`htpasswd -nB -C ${MAX_BCRYPT_COST} USER\`, or write \`USER:PASSWORD\`.`;
+    return { message: "a bcrypt hash that is too slow for a proxy", hint };
+  }
+  return { message: "something other than one whole bcrypt or SHA-1 hash", hint: FORMS };
+}
