@@ -150,9 +150,16 @@ function jobFailure(job: JobView, version: number): Failure | null {
     ({ rollout }) => rollout?.state === "paused" && rollout.version >= version,
   );
   const rollout = (paused ?? rolledBackSince(job, version)[0])?.rollout;
-  if (rollout === undefined) return null;
+  if (rollout === undefined) return undecided(job);
   const code = paused === undefined ? "update-rolled-back" : "update-paused";
   return { code, cause: rollout.failure ?? rollout.message, task: rollout.failedTask ?? null };
+}
+
+/** The canary goes on, but nobody knows how long its requests will take to come. */
+function undecided({ services }: JobView): Failure | null {
+  const canaries = services.flatMap(({ rollout }) => rollout?.canary ?? []);
+  const cause = canaries.find(({ state }) => state === "undecided")?.message;
+  return cause === undefined ? null : { code: "canary-undecided", cause, task: null };
 }
 
 /**

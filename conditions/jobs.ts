@@ -269,13 +269,21 @@ function culprit(job: JobView, { name, rollout }: ServiceView): Pick<Draft, "tas
 function* ofRollout(facts: JobFacts, service: ServiceView): Iterable<Draft> {
   const { job } = facts;
   if (service.rollout === undefined) return;
-  const { kind, state, message, failure, version } = service.rollout;
+  const { kind, state, message, failure, version, canary } = service.rollout;
   const [name, cause] = [`${job.name}.${service.name}`, sentences(failure, message)];
   if (state === "paused") {
     const summary = `The ${kind} of ${name} has failed, and is paused`;
     const back = kind === "update" ? wayBack(facts, cause) : { cause };
     const texts = { summary, ...back, ...culprit(job, service) };
     yield { code: "update-paused", severity: "critical", ...texts };
+  } else if (canary?.state === "undecided") {
+    yield {
+      code: "canary-undecided",
+      severity: "warning",
+      summary: `The canary of ${name} has had too few requests to be judged, so its update waits`,
+      cause: sentences(canary.message, `\`orch rollback ${job.name}\` calls the update off`),
+      remedy: advice("Go on without a verdict", "job", "promote", name),
+    };
   } else if (state === "running") {
     const summary = `${name} gets version ${version}`;
     yield failure === null || kind === "rollback"

@@ -40,6 +40,7 @@ export const CONDITION_CODES = [
   "run-failed",
   "starting",
   "updating",
+  "canary-undecided",
   "update-paused",
   "update-rolled-back",
   "server-errors",

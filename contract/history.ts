@@ -129,6 +129,16 @@ export const HISTORY_ROUTES = {
       .nullish(),
     faults: ["not-found", "conflict", "version-mismatch"],
   }),
+  promoteJob: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/promote",
+    summary: "Ends the wait of a job's canaries, so that their updates go on without a verdict",
+    params: jobParams,
+    body: z
+      .strictObject({ service: NAME_SCHEMA.nullish().describe("Promote only this service") })
+      .nullish(),
+    faults: ["not-found", "conflict", "too-old"],
+  }),
   rollBackJob: write({
     method: "POST",
     path: "/v1/jobs/{name}/rollback",

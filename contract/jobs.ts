@@ -2,6 +2,7 @@ import { z } from "zod";
 import { conditionSchema, deploymentSchema } from "./conditions.ts";
 import { runSchema, scheduleSchema } from "../state/schemas/batch.ts";
 import { contentSchema } from "../state/schemas/command.ts";
+import { tallySchema } from "../state/schemas/canary.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import { routeSchema } from "../state/schemas/ingress.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "../state/schemas/job.ts";
@@ -34,6 +35,14 @@ export const dataWarningsSchema = z
   .exactOptional()
   .describe("Where the job's data is less safe than it may seem; absent in lists");
 
+const canaryViewSchema = tallySchema.extend({
+  state: z
+    .enum(["starting", "serving", "undecided", "passed", "promoted"])
+    .describe("undecided: its time is over, and it still has too few requests"),
+  message: z.string(),
+});
+export interface CanaryView extends DataOf<typeof canaryViewSchema> {}
+
 export const rolloutViewSchema = z
   .object({
     kind: z.enum(["update", "rollback"]),
@@ -46,6 +55,7 @@ export const rolloutViewSchema = z
       .nullable()
       .describe("The latest failure, or the one that caused an automatic rollback"),
     failedTask: z.string().optional().describe("The id of the task at which it has failed"),
+    canary: canaryViewSchema.optional().describe("Its figures are recorded at intervals"),
   })
   .describe("The last update or rollback; absent if the service had none or is stopped");
 export interface RolloutView extends DataOf<typeof rolloutViewSchema> {}

@@ -31,6 +31,8 @@ import {
 } from "./replacement-delay.ts";
 import { firstWait, type IsSeenRunning, isWaiting, mayRollOut, releasedAt } from "./start-order.ts";
 import { openRollout, updatesAhead, versionAfter } from "../state/jobs/rollout.ts";
+import type { Tallies } from "../state/jobs/canary.ts";
+import { databasesOf, isLeaving } from "./rollout/canary.ts";
 import { stepFailure } from "./rollout/failed-steps.ts";
 import { Room } from "./rollout/room.ts";
 import { serviceAhead } from "./rollout/sequence.ts";
@@ -66,6 +68,8 @@ export interface PassOptions {
    * after a power failure, it still shows tasks as running on nodes that are not back yet.
    */
   readonly isSeenRunning: IsSeenRunning;
+  /** What the proxies have counted for canaries. Absent until this manager has asked them. */
+  readonly tallies?: Tallies | undefined;
   /**
    * The `lastJob` of the last pass, or null. This pass begins with the job after it. So a job that
    * always needs the whole budget does not keep the others waiting.
@@ -140,6 +144,7 @@ class Pass {
   readonly #hold: MassFailureHold | null;
   readonly #lostSince: LostSince;
   readonly #isSeenRunning: IsSeenRunning;
+  readonly #tallies: Tallies | null;
   readonly #busyNodes: BusyNodes;
   readonly #now: Millis;
   readonly #actions: PlanAction[] = [];
@@ -174,6 +179,7 @@ class Pass {
       : null;
     this.#lostSince = passOptions.lostSince;
     this.#isSeenRunning = passOptions.isSeenRunning;
+    this.#tallies = passOptions.tallies ?? null;
     this.#busyNodes = passOptions.busyNodes;
     this.#now = now;
   }
@@ -408,6 +414,9 @@ class Pass {
       hasLostEngine: (task) =>
         isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node)),
       isHeld: (task) => holdOn(state, task) !== null,
+      isOnLeavingNode: ({ node }) => isLeaving(node === null ? undefined : state.nodes.get(node)),
+      databases: () => databasesOf(state, job, service),
+      tallies: this.#tallies,
       addLast: (action) => (this.#last ??= action),
       add: (action) => this.#add(action),
       wakeAt: (atMs) => this.#wakeAt(atMs),

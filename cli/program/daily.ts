@@ -37,6 +37,20 @@ export function addTrigger(job: Command): void {
     });
 }
 
+export function addPromote(job: Command): void {
+  job
+    .command("promote")
+    .description("end the wait of a canary, and follow the rest of its update")
+    .argument("<target>", "JOB or JOB.SERVICE")
+    .option("--no-wait", "do not wait until the update is complete")
+    .action(async (target: string, flags: { wait: boolean }, command: Command) => {
+      const { promote } = await import("../commands/jobs/job-verbs.ts");
+      await withTarget(command, target, "changes", (context, name) =>
+        promote(context, name, flags.wait),
+      );
+    });
+}
+
 export function addTaskRun(task: Command): void {
   withExecOptions(task.command("run"))
     .summary("run one command in a new task of a service")

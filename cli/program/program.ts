@@ -26,7 +26,7 @@ import { addCert, addDomain, addIngress } from "./ingress.ts";
 import { addStatus, addUi } from "./ui.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
-import { addDown, addTrigger, oneOffHint } from "./daily.ts";
+import { addDown, addPromote, addTrigger, oneOffHint } from "./daily.ts";
 import { addNotify } from "./notify.ts";
 import { addBackup } from "./backup.ts";
 
@@ -291,6 +291,7 @@ function addJob(program: Command): void {
   addJobHistory(job);
   addJobVerbs(job);
   addTrigger(job);
+  addPromote(job);
   job
     .command("rm")
     .description("remove stopped jobs with their tasks, containers and output; volumes stay")

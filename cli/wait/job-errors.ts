@@ -48,7 +48,8 @@ export function failedError(
 ): OrchError {
   const { name, services } = seen.job;
   const { code, cause, task } = failure;
-  const isUpdate = code === "update-paused" || code === "update-rolled-back";
+  const isWaiting = code === "canary-undecided";
+  const isUpdate = isWaiting || code === "update-paused" || code === "update-rolled-back";
   const own = seen.conditions.find((each) =>
     isUpdate ? each.code === code : task !== null && each.task === task,
   );
@@ -67,9 +68,10 @@ export function failedError(
   const commands = own
     ? commandsOf(own).map((each) => `${each.purpose}: \`${each.command}\`.`)
     : [];
-  const next = isUpdate
-    ? "To try again, with the same or a corrected file, repeat `orch run` with the same flags."
-    : nextStep(seen.job);
+  const next =
+    isUpdate && !isWaiting
+      ? "To try again, with the same or a corrected file, repeat `orch run` with the same flags."
+      : nextStep(seen.job);
   const rollouts = services.flatMap((each) =>
     each.rollout?.failure && each.rollout.version >= version
       ? { name: each.name, ...each.rollout }

@@ -10,6 +10,8 @@ import { serviceLines } from "./service-lines.ts";
  */
 export class JobProgress extends Progress {
   readonly #seen: Map<string, string> = new Map();
+  /** The services whose canaries were seen waiting. */
+  readonly #canaries: Set<string> = new Set();
   #told: readonly string[] | null = null;
 
   /** Says at Ctrl-C that only the wait ends. Returns a function that undoes this. */
@@ -23,6 +25,12 @@ export class JobProgress extends Progress {
     const rollouts = job.services.flatMap(({ name, rollout }) =>
       rollout?.state === "running" ? `${name}: ${rollout.message}` : [],
     );
+    for (const { name, rollout } of job.services) {
+      const { state, message } = rollout?.canary ?? {};
+      const hasEnded = state === "passed" || state === "promoted";
+      if (hasEnded && this.#canaries.delete(name)) this.note(`${name}: ${message}`);
+      else if (state !== undefined && !hasEnded) this.#canaries.add(name);
+    }
     // While tasks start, their own lines say enough.
     const isUp =
       rollouts.length === 0 &&

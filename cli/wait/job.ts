@@ -96,8 +96,10 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       if (options.changed === true && job.version !== compared)
         await requireNotReplaced(client, job, version);
       const done = job.services.reduce((sum, { rollout }) => sum + (rollout?.updated ?? 0), 0);
-      if (options.isPatient === true && done !== updated)
-        deadlineMs = performance.now() + timeoutMs;
+      // The cluster ends the wait for a canary itself.
+      const hasCanary = job.services.some(({ rollout }) => rollout?.canary?.state === "serving");
+      if (options.isPatient === true && (done !== updated || hasCanary))
+        [deadlineMs, isTimeUp] = [performance.now() + timeoutMs, isTimeUp && !hasCanary];
       [compared, updated] = [job.version, done];
       const lacksPort = !isRecorded && serving.some((task) => ports.closedPort(task));
       if (failed !== null || (judgement === "in-progress" && !lacksPort)) {

@@ -60,6 +60,9 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly StoredFile
         seeds: service.seeds?.map((seed) => section(seed)),
         swarm_name: service.swarmName,
         progress_deadline: durationText(service.progressDeadlineMs ?? null),
+        canary:
+          service.canary &&
+          section({ share: `${service.canary.percent}%`, for: durationText(service.canary.forMs) }),
         rebalance: service.rebalance,
         replace_after: durationText(service.replaceAfterMs ?? null),
         partition: unless(DEFAULTS.partition, service.partition),

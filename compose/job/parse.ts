@@ -35,6 +35,7 @@ import { readService, type JobScope } from "./service.ts";
 import { readTopVolumes } from "./top-volumes.ts";
 import { quote, type Tree } from "../document/tree.ts";
 import { withPreStart } from "./pre-start.ts";
+import { withCanaries } from "./canary.ts";
 import { withRoutes } from "./routes.ts";
 import { settleSidecars } from "./sidecars.ts";
 import { noteStackRestarts } from "./stack-defaults.ts";
@@ -172,7 +173,8 @@ function readServices(
     secrets: scope.files.secret,
     featureLevel: data.featureLevel,
   });
-  const services = withPreStart(reading, settleDependencies(reading, routed, fields), fields);
+  const judged = withCanaries(reading, routed, fields, data.featureLevel);
+  const services = withPreStart(reading, settleDependencies(reading, judged, fields), fields);
   // The functions that read the fields find common mistakes and say how to correct them. The
   // schema is the last check, so that no other part of orch refuses what was accepted here.
   for (const service of services) {

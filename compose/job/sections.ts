@@ -118,6 +118,7 @@ export const DEPENDENCY: SectionKeys = {
 export const SERVICE_X_ORCH: SectionKeys = {
   supported: [
     "active",
+    "canary",
     "data",
     "domain",
     "driver",
@@ -208,6 +209,7 @@ export const PLACEMENT: SectionKeys = {
 };
 export const AFFINITY: SectionKeys = { supported: ["expr", "weight"], refused: {} };
 export const PREFERENCE: SectionKeys = { supported: ["spread"], refused: {} };
+export const CANARY: SectionKeys = { supported: ["share", "for"], refused: {} };
 export const ROLLOUT: SectionKeys = {
   supported: ["parallelism", "delay", "failure_action", "monitor", "max_failure_ratio", "order"],
   refused: {},

@@ -1,3 +1,4 @@
+import type { Tallies } from "../../state/jobs/canary.ts";
 import type { DataOrder, DataReport } from "../../state/data/records.ts";
 import type { DomainView, FailoverView, ProxyView } from "../../contract/ingress.ts";
 import type { Fault } from "../../lib/errors.ts";
@@ -41,6 +42,7 @@ export interface IngressReport {
   readonly proxies: readonly ProxyView[];
   readonly routes: readonly DomainView[];
   readonly failover?: FailoverView;
+  readonly tallies?: Tallies;
 }
 
 /** Everything that can happen to a node. */

@@ -1,3 +1,4 @@
+import { assert } from "../../lib/assert.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { PlanAction } from "../../state/command.ts";
 import type { RolloutFailure } from "../../state/jobs/rollout.ts";
@@ -25,6 +26,7 @@ export function moveFailed(
   room: Room,
   atMs: Millis,
 ): PlanAction {
+  assert(cause !== "canary" && cause !== "not-beside", "a move has no canary");
   const { id: task, node } = failed;
   const nodes = (current.moveFailure?.nodes ?? []).concat(node ?? []).slice(-MAX_MOVE_TRIES);
   const hasMore = nodes.length < MAX_MOVE_TRIES && room.hasUntried(current, nodes);

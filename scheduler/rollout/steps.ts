@@ -1,7 +1,9 @@
+import { assert } from "../../lib/assert.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { isWorking, passedCheck } from "../../state/tasks/check-task.ts";
 import type { PlanAction } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
+import { type Canary, canaryId, NO_REQUESTS, type Tallies } from "../../state/jobs/canary.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { isAway, outlivesNode } from "../../state/tasks/maintenance.ts";
 import {
@@ -11,6 +13,7 @@ import {
   isStartedBy,
   mayAdvance,
   MONITOR_MS,
+  openCanary,
   openRollout,
   type Rollout,
   type RolloutFailure,
@@ -22,6 +25,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isSuccessor, isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/jobs/update-order.ts";
+import { canaryStep } from "./canary.ts";
 import { moveDueMs, moveFailed, sidecarFailure } from "./failed-moves.ts";
 import { hasWaitedOut, portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
@@ -55,6 +59,11 @@ export interface StepContext {
   readonly hasLostEngine: (task: Task) => boolean;
   /** Whether the other replicas forbid taking the task away now. */
   readonly isHeld: (task: Task) => boolean;
+  readonly isOnLeavingNode: (task: Task) => boolean;
+  /** The current tasks of the job's other services that write data. */
+  readonly databases: () => readonly Task[];
+  /** Null until this manager has asked the proxies. */
+  readonly tallies: Tallies | null;
   /** Adds a step to the plan. Returns false if the plan is full. */
   readonly add: (action: PlanAction) => boolean;
   /** Adds a step after all other steps of the job. */
@@ -82,6 +91,7 @@ export function planReplacements(context: StepContext): void {
 class Replacements {
   readonly #context: StepContext;
   readonly #rollout: Rollout | null;
+  readonly #canary: Canary | null;
   readonly #rules: RolloutRules;
   readonly #terms: Terms;
   readonly #slots: readonly Slot[];
@@ -93,6 +103,7 @@ class Replacements {
   constructor(context: StepContext) {
     this.#context = context;
     this.#rollout = openRollout(context.job, context.service.name);
+    this.#canary = openCanary(this.#rollout);
     this.#rules = rulesOf(context.service, this.#rollout);
     const { job, service, wait, slots, room } = context;
     const hasCompleted = (task: Task): boolean =>
@@ -102,12 +113,17 @@ class Replacements {
       hasOldVersion(job, task);
     const hasWorked = this.#rollout !== null && this.#rollout.from !== null;
     this.#terms = { service, wait, mustLast: hasWorked && !slots.flat().some(hasCompleted) };
+    // The tasks of a canary's earlier attempts were not blamed.
+    const sinceMs = this.#rollout?.canary?.attemptAtMs ?? 0;
     this.#slots = context.slots.flatMap((tasks) => {
       const current = tasks.at(-1);
       if (current === undefined) return [];
       const successor =
         tasks.find(isSuccessor) ??
-        tasks.findLast(({ trial, previous }) => trial === "beside" && previous === current.id);
+        tasks.findLast(
+          ({ trial, previous, createdAtMs }) =>
+            trial === "beside" && previous === current.id && createdAtMs >= sinceMs,
+        );
       const awaitingPoll = tasks.filter(
         (task) => waitsForProxy(task, tasks, service) && !room.lacksMemory(task),
       );
@@ -121,14 +137,46 @@ class Replacements {
   }
 
   plan(): void {
-    const failure = this.#firstFailure();
+    if (this.#canary !== null && this.#stepsCanary(this.#canary)) return;
+    const failure = this.#canary === null ? this.#firstFailure() : null;
     if (failure !== null) return this.#record(failure);
     const isStuck = this.#context.isBehindPause && this.#rollout?.kind === "update";
-    if (isStuck && this.#slots.some((slot) => this.#needsUpdate(slot)))
+    if (isStuck && (this.#canary !== null || this.#slots.some((slot) => this.#needsUpdate(slot))))
       return this.#record("pause");
     if (this.#waitsForNode()) return;
     for (const slot of this.#slots) this.#judge(slot);
     if (!this.#finish()) this.#beginTurns();
+  }
+
+  /** Records the next step of the canary, if it has one. Returns whether it has. */
+  #stepsCanary(canary: Canary): boolean {
+    const { job, service, tallies, mayUpdate, now, isOnLeavingNode } = this.#context;
+    assert(service.canary !== undefined, "a canary ends when its service loses the key");
+    const old = this.#slots.filter(({ current }) => isOutdated(job, current));
+    const slots = old.map((slot) => {
+      const { current, successor } = slot;
+      const fresh = successor && this.#isNew(successor) ? successor : undefined;
+      const failure = fresh ? this.#failureOf(fresh, slot) : null;
+      const isReady = fresh !== undefined && failure === null && this.#hasPassed(fresh, slot);
+      const isLeaving = current.moving !== undefined || (fresh ? isOnLeavingNode(fresh) : false);
+      return { current, fresh, failure, isReady, isLeaving };
+    });
+    const id = canaryId(job.name, service.name, canary.servesAtMs ?? 0);
+    const step = canaryStep(canary, {
+      service,
+      config: service.canary,
+      slots,
+      databases: this.#context.databases(),
+      mayUpdate,
+      tally: tallies && (tallies.get(id) ?? NO_REQUESTS),
+      now,
+      isDue: (atMs) => this.#isDue(atMs),
+    });
+    if (step === null) return false;
+    const which = { job: job.name, service: service.name, version: job.version };
+    if ("cause" in step) this.#record(step);
+    else this.#context.addLast({ kind: "canary", ...which, canary: step });
+    return true;
   }
 
   /** Whether a node of the service has just fallen silent, so it cannot learn new addresses. */
@@ -205,6 +253,7 @@ class Replacements {
       ? !isOutdated(job, successor)
       : isMove && isOutdated(job, successor) === isOutdated(job, current);
     if (isWanted && !isUpdate && isLive(current) && this.#failsMove(successor, slot)) return;
+    if (isWanted && isUpdate && this.#canary !== null) return;
     if (isWanted && this.#failureOf(successor, slot) === null) this.#promote(successor, slot);
     else if (isLive(successor))
       add({ kind: "stop", task: successor.id, reason: { code: "trial-ended" } });
@@ -233,9 +282,14 @@ class Replacements {
     return failure !== null;
   }
 
-  #promote(task: Task, { tasks }: Slot): void {
-    if (task.state === "complete" && (this.#terms.mustLast || task.isCheck === true)) return;
+  #promote(task: Task, slot: Slot): void {
     const { job, add } = this.#context;
+    if (this.#hasPassed(task, slot))
+      add({ kind: "promote", task: task.id, version: job.version, attempts: task.attempts });
+  }
+
+  #hasPassed(task: Task, { tasks }: Slot): boolean {
+    if (task.state === "complete" && (this.#terms.mustLast || task.isCheck === true)) return false;
     const { monitorMs } = this.#rules;
     const isRescue = this.#rollout?.kind === "rollback" && this.#rollout.failure !== null;
     const isProven = this.#promotedAtMs !== null || isRescue;
@@ -243,12 +297,11 @@ class Replacements {
       ? passesAt(task, monitorMs, isProven)
       : passesAt(task, Math.min(monitorMs, MONITOR_MS), true);
     if (atMs === null && isLive(task)) this.#isDue(deadlineOf(task, this.#terms));
-    if (atMs === null || !this.#isDue(atMs)) return;
+    if (atMs === null || !this.#isDue(atMs)) return false;
     const portsAtMs = isUp(task) ? (portWait(task, tasks, this.#proven)?.untilMs ?? 0) : 0;
-    if (!this.#isDue(portsAtMs)) return;
+    if (!this.#isDue(portsAtMs)) return false;
     // The task may have ended while the cluster had no manager to hear it.
-    if (isLive(task) && !this.#isSeen(task)) return;
-    add({ kind: "promote", task: task.id, version: job.version, attempts: task.attempts });
+    return !isLive(task) || this.#isSeen(task);
   }
 
   #hasFailed({ current }: Slot): boolean {
@@ -276,6 +329,8 @@ class Replacements {
   #finish(): boolean {
     const { job, slots } = this.#context;
     if (this.#rollout?.state !== "running" || this.#slots.length < slots.length) return false;
+    if (this.#canary !== null && this.#slots.some(({ current }) => isOutdated(job, current)))
+      return false;
     let watchedMs = 0;
     for (const slot of this.#slots) {
       const { current } = slot;
@@ -296,8 +351,14 @@ class Replacements {
   #isDisposable(slot: Slot): boolean {
     const { current, tasks } = slot;
     if (!this.#needsUpdate(slot) || !isLive(current) || tasks.some(isSuccessor)) return false;
-    if (current.trial !== undefined) return true;
+    if (current.trial !== undefined) return this.#canary === null;
     return this.#rollout?.from === null && !isUp(current) && current.pause !== "unseen";
+  }
+
+  #isCanary(slot: Slot): boolean {
+    const { successor } = slot;
+    if (this.#canary === null || successor === undefined) return false;
+    return this.#needsUpdate(slot) && isUp(successor);
   }
 
   #beginTurns(): void {
@@ -314,8 +375,10 @@ class Replacements {
     );
     for (const { current } of disposable) this.#retire(current, promised);
     if (disposable.length > 0) return;
-    let turns = this.#slots.filter((slot) => this.#hasTurn(slot)).length;
-    let busy = this.#slots.filter((slot) => this.#isBusy(slot)).length;
+    // A canary may serve for hours, and must not keep other tasks from moving.
+    const inTurn = this.#slots.filter((slot) => !this.#isCanary(slot));
+    let turns = inTurn.filter((slot) => this.#hasTurn(slot)).length;
+    let busy = inTurn.filter((slot) => this.#isBusy(slot)).length;
     const awaitingPoll = this.#slots.flatMap((slot) => slot.awaitingPoll);
     const healthy = new Set(
       this.#slots.filter(({ current }) => counts(current) && this.#isSeen(current)),
@@ -387,9 +450,12 @@ class Replacements {
     const { job, service, room, add } = this.#context;
     const { current, successor, tasks } = slot;
     const stop = (): "stopped" | "full" => (this.#retire(current, promised) ? "stopped" : "full");
+    const isUpdate = this.#needsUpdate(slot);
+    const isCanary = isUpdate && this.#canary !== null;
+    if (isCanary && (!counts(current) || this.#canary?.suspectedAtMs !== undefined))
+      return "cannot";
     if (isIdle(current)) return stop();
     if (this.#context.isHeld(current)) return "held";
-    const isUpdate = this.#needsUpdate(slot);
     const { spec } = versionBeside(job, service, current);
     const isRetry = successor?.state === "rejected" && !isOutdated(job, successor);
     if (!isUpdate) {
@@ -400,6 +466,7 @@ class Replacements {
     const isStartFirst = startsFirst(job, current, spec, order);
     if (aheadOf !== null && (!isStartFirst || room.isCrowded(current, spec, aheadOf)))
       return "cannot";
+    if (isCanary && !isStartFirst) return { slot: current.slot, cause: "not-beside", detail: "" };
     if (!isStartFirst && !mayStop) return "held";
     const place = room.place(current, spec);
     const rejections = isRetry ? successor.rejections + 1 : 0;
@@ -414,7 +481,7 @@ class Replacements {
       return add(room.successor(current, place, rejections)) ? "started" : "full";
     }
     if (!isUpdate || aheadOf !== null || place.code === "waits-for") return "cannot";
-    const insists = isStartFirst && order !== null && !hasHostPort(spec);
+    const insists = isCanary || (isStartFirst && order !== null && !hasHostPort(spec));
     if (insists || !room.fitsInstead(current, spec, place))
       return { slot: current.slot, cause: "no-room", detail: place };
     return mayStop ? stopFor(current.node) : "held";

@@ -1,3 +1,4 @@
+import type { Job } from "../jobs/job.ts";
 import type { Command, CommandOf } from "../command.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
@@ -10,6 +11,7 @@ const DEPLOYING: ReadonlySet<Command["kind"]> = new Set([
   "job-scale",
   "job-restart",
   "job-rollback",
+  "job-promote",
   "service-put",
   "service-remove",
   "service-rollback",
@@ -26,9 +28,17 @@ export function beginDeployment(tables: Tables, command: Command, change: Change
   // A one-off command has its exit code instead.
   if (job?.spec.services[0]?.oneOff !== undefined) return;
   if (job === undefined || job.stopped.length === job.spec.services.length) return;
+  begin(tables, job, command.kind !== "job-promote" && job.modifiedIndex === change.index, change);
+}
+
+/** Begins a deployment of the version that the job has already. */
+export function checkAgain(tables: Tables, job: Job, change: Change): void {
+  begin(tables, job, false, change);
+}
+
+function begin(tables: Tables, job: Job, isNew: boolean, change: Change): void {
   const [{ version }, last] = [job, tables.history.rows.get(job.name)?.deployment];
   if (last?.end === null && last.version === version) return;
-  const isNew = job.modifiedIndex === change.index;
   // A version in between is an automatic rollback, so the last deployment has failed.
   const takesOver = isNew && last?.end === null && last.version === version - 1;
   const firstVersion = takesOver ? last.firstVersion : version;

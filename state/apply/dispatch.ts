@@ -51,6 +51,7 @@ import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { applyServiceRemove, applyServiceRollback, applyWithLogin } from "./services.ts";
 import { applyOneOffCreate, applyOneOffStart } from "./one-off.ts";
+import { applyJobPromote } from "./canary.ts";
 import { applyJobTrigger } from "./trigger.ts";
 import { applyStartEmpty } from "./empty-start.ts";
 import {
@@ -121,6 +122,8 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
     case "job-restart":
     case "job-rollback":
       return applyJobVerb(tables, command, change);
+    case "job-promote":
+      return applyJobPromote(tables, command, change);
     case "job-trigger":
       return applyJobTrigger(tables, command, change);
     case "one-off-create":

@@ -26,6 +26,7 @@ import { outlastsRun } from "./one-start.ts";
 import { mayUseData, recordData, updateData, usedVolumes } from "./volumes.ts";
 import { hasOldVersion, type TaskVersion, versionAfter, versionBeside } from "../jobs/rollout.ts";
 import { advanceRollout, promote, retire } from "./rollout-steps.ts";
+import { recordCanary } from "./canary.ts";
 import { failStep } from "./step-failure.ts";
 import { openRuns, runOfSlot, timetableKey } from "../services/timetable.ts";
 import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
@@ -52,6 +53,8 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
       changed = putTimetable(tables, action, change) || changed;
     } else if (action.kind === "rollout") {
       changed = advanceRollout(tables, action, change) || changed;
+    } else if (action.kind === "canary") {
+      changed = recordCanary(tables, action, change) || changed;
     } else if (action.kind === "step-failed") {
       changed = failStep(tables, action, change) || changed;
     } else if (action.kind === "expire") {
@@ -69,7 +72,7 @@ function applyToTask(
   tables: Tables,
   action: Exclude<
     PlanAction,
-    { kind: "create" | "timetable" | "rollout" | "step-failed" | "expire" }
+    { kind: "create" | "timetable" | "rollout" | "canary" | "step-failed" | "expire" }
   >,
   change: Change,
 ): boolean {

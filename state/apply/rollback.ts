@@ -59,7 +59,8 @@ export function rollBack(
   const next = { ...withoutSecondStarts(tables, job), ...times, version, spec, serviceVersions };
   const started = startRollouts(tables, job, next, { kind: "rollback", failure }, change);
   const isJoint = tables.cluster.featureLevel >= 3;
-  const what = failure.step === undefined ? `slot ${failure.slot}` : `the step ${failure.step}`;
+  const part = failure.cause === "canary" ? "its canary" : `slot ${failure.slot}`;
+  const what = failure.step === undefined ? part : `the step ${failure.step}`;
   const who = !isJoint
     ? failure.service
     : names.length > 4

@@ -1,6 +1,13 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { Job } from "../jobs/job.ts";
-import { counts, isOutdated, MONITOR_MS, openRollout, type Rollout } from "../jobs/rollout.ts";
+import {
+  counts,
+  isOutdated,
+  MONITOR_MS,
+  openCanary,
+  openRollout,
+  type Rollout,
+} from "../jobs/rollout.ts";
 import { isStep } from "../jobs/steps.ts";
 import { serviceSchema } from "../schemas/service.ts";
 import { hasSameTasks } from "../services/service-change.ts";
@@ -65,9 +72,25 @@ export function startRollouts(
       from: !isCalledOff && from?.spec.type === service.type ? from : null,
       failedSlots: [],
       failure: intent.failure ?? null,
+      ...(kind === "update" && canaryOf(service, from, isSame ? open : null)),
     };
   });
   return rollouts.length === 0 && job.rollouts === undefined ? next : { ...next, rollouts };
+}
+
+/** A restart needs no canary. `same`: the open rollout, if it has brought the same tasks. */
+function canaryOf(
+  service: ServiceSpec,
+  from: Rollout["from"],
+  same: Rollout | null,
+): Pick<Rollout, "canary"> {
+  if (same?.canary?.outcome !== undefined) return { canary: same.canary };
+  const isNew = from?.spec.type === service.type && !hasSameTasks(from.spec, service);
+  return isNew && hasCanary(service) ? { canary: { slots: [] } } : {};
+}
+
+function hasCanary({ canary, routes, replicas, type }: ServiceSpec): boolean {
+  return canary !== undefined && routes !== undefined && (replicas > 0 || type === "system");
 }
 
 /** Such a service may be a migration, which must neither run twice at once nor be rolled back. */
@@ -86,8 +109,13 @@ function isRunAgain(before: ServiceSpec, service: ServiceSpec): boolean {
 }
 
 /** Returns the rollout of a service whose tasks stay. A rollback will not undo a later scaling. */
-function carriedOver(old: Job, before: ServiceSpec, { replicas }: ServiceSpec): Rollout | null {
-  const rollout = old.rollouts?.find(({ service }) => service === before.name) ?? null;
+function carriedOver(old: Job, before: ServiceSpec, service: ServiceSpec): Rollout | null {
+  const found = old.rollouts?.find((each) => each.service === before.name) ?? null;
+  const { replicas } = service;
+  const canary = hasCanary(service) ? null : openCanary(found);
+  // A user who takes the canary out of the file no longer wants to wait for it.
+  const rollout: Rollout | null =
+    found && canary ? { ...found, canary: { ...canary, outcome: "promoted" } } : found;
   if (rollout === null || rollout.from === null || replicas === before.replicas) return rollout;
   const spec = { ...rollout.from.spec, replicas };
   // A snapshot with a spec that is not valid could not be read again.

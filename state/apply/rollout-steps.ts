@@ -6,6 +6,7 @@ import type { Reason } from "../tasks/reason.ts";
 import {
   counts,
   isOutdated,
+  openCanary,
   openRollout,
   type Rollout,
   rulesOf,
@@ -105,17 +106,21 @@ export function advanceRollout(
   if (rollout.failedSlots.includes(step.slot)) return false;
   const version = serviceVersion(job, service.name);
   const tasks =
-    isLevel3 && step.cause !== "no-room"
+    isLevel3 && step.cause !== "no-room" && step.cause !== "not-beside"
       ? tables.tasks.ofSlot(job.name, service.name, step.slot)
       : [];
   const task = tasks.findLast((each) => !isOutdated(job, each))?.id;
   const failure = { ...step, service: service.name, version, ...(task && { task }) };
   const failed = { failure, failedSlots: [...rollout.failedSlots, step.slot] };
   const { failureAction, maxFailureRatio } = rulesOf(service, rollout);
-  if (failureAction === "continue" || failed.failedSlots.length / action.slots <= maxFailureRatio)
+  const isAccepted =
+    failureAction === "continue" || failed.failedSlots.length / action.slots <= maxFailureRatio;
+  // A canary stands for all slots.
+  if (isAccepted && openCanary(rollout) === null)
     return put(failed, `goes on, although slot ${step.slot} has failed`);
   const from = failureAction === "rollback" ? updatedFrom(job, service.name) : null;
   if (from && rollBack(tables, job, { failure, cause: service, failed: [from] }, change))
     return true;
-  return put({ ...failed, state: "paused" }, `is paused, because slot ${step.slot} has failed`);
+  const what = step.cause === "canary" ? "its canary" : `slot ${step.slot}`;
+  return put({ ...failed, state: "paused" }, `is paused, because ${what} has failed`);
 }

@@ -1,3 +1,4 @@
+import type { Canary } from "./canary.ts";
 import { type Job, serviceVersion } from "./job.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { rolloutFailureSchema, rolloutSchema } from "../schemas/rollout.ts";
@@ -44,6 +45,12 @@ export function openRollout(job: Job, service: string): Rollout | null {
   return job.rollouts?.find((each) => each.service === service && each.state !== "done") ?? null;
 }
 
+/** Returns the canary that holds this rollout back, or null. */
+export function openCanary(rollout: Rollout | null | undefined): Canary | null {
+  const canary = rollout?.state === "running" ? rollout.canary : undefined;
+  return canary === undefined || canary.outcome !== undefined ? null : canary;
+}
+
 /** Returns the open updates of the services that this one depends on. Its own waits for them. */
 export function updatesAhead(job: Job, { dependsOn }: ServiceSpec): readonly Rollout[] {
   return dependsOn
@@ -70,6 +77,7 @@ export function counts(task: Task | undefined): boolean {
 
 /** Whether a rollout may bring its new version to this slot. */
 export function mayAdvance(rollout: Rollout | null, slot: number): boolean {
+  if (openCanary(rollout)?.slots.includes(slot) === false) return false;
   return rollout?.state === "running" && !rollout.failedSlots.includes(slot);
 }
 
@@ -89,8 +97,8 @@ export function versionAfter(job: Job, service: ServiceSpec, last: Task | undefi
   const isReplaced = last?.hasTurn === true || last?.movedFrom !== undefined;
   if (rollout === null || isUpdated) return isReplaced ? { ...current, trial: "alone" } : current;
   const hasTurn = last === undefined || last.hasTurn === true || last.trial === "alone";
-  if (rollout.from === null || (hasTurn && mayAdvance(rollout, last?.slot ?? 0)))
-    return { ...current, trial: "alone" };
+  const advances = hasTurn && openCanary(rollout) === null && mayAdvance(rollout, last?.slot ?? 0);
+  if (rollout.from === null || advances) return { ...current, trial: "alone" };
   return rollout.from;
 }
 

@@ -36,7 +36,7 @@ export function hasHostPort(spec: ServiceSpec): boolean {
 }
 
 /** Even `order: start-first` cannot let two tasks of one slot of such a service run. */
-function mustBeSingle(siblings: readonly ServiceSpec[], spec: ServiceSpec): boolean {
+export function mustBeSingle(siblings: readonly ServiceSpec[], spec: ServiceSpec): boolean {
   const hasAddress = spec.networks?.some(
     (each) => (each.ipv4Address ?? each.ipv6Address ?? each.macAddress) !== undefined,
   );

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { canarySchema } from "./canary.ts";
 import { dataOwnCommands, dataUserCommands } from "./data-operation.ts";
 import { deploymentFailureSchema } from "./deployment.ts";
 import { configLabelsSchema } from "./cluster.ts";
@@ -126,6 +127,16 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     slots: countSchema,
     step: z.union([z.enum(["done", "pause"]), rolloutFailureSchema]),
   }),
+  since(
+    3,
+    z.object({
+      kind: z.literal("canary"),
+      job: text,
+      service: text,
+      version: countSchema,
+      canary: canarySchema,
+    }),
+  ),
   /** Records that a step has failed for good, and fails the rollouts that wait for it. */
   since(3, z.object({ kind: z.literal("step-failed"), job: text, failure: stepFailureSchema })),
   /** Gives up a task whose engine has stopped answering, so that its slot gets another one. */
@@ -386,6 +397,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   ),
   since(2, z.object({ kind: z.literal("one-off-start"), task: text.brand<"task">() })),
   /** Makes the next run of a service with a schedule due now. */
+  since(3, z.object({ kind: z.literal("job-promote"), job: text, service: text.nullable() })),
   since(2, z.object({ kind: z.literal("job-trigger"), job: text, service: text })),
 ]);
 

@@ -123,6 +123,11 @@ export const endpointRowSchema = z.object({
   ),
   /** Set if it has an active check. A `passive` task is reached only by its own names. */
   role: since(3, z.enum(["active", "passive"]).optional()),
+  /** Set while the proxies send it and its like this percentage of its service's requests. */
+  canary: since(
+    3,
+    z.object({ id: z.string().regex(/^[\w.-]+$/), percent: z.int().min(1).max(100) }).optional(),
+  ),
 });
 
 /** What has changed for one node. */

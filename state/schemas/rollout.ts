@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { canarySchema } from "./canary.ts";
 import { countSchema, taskIdSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 import { messageSchema } from "./reason.ts";
@@ -7,7 +8,9 @@ import { serviceNameSchema, serviceSchema } from "./service.ts";
 /** Why a slot could not get the new version. `detail` is the message of its new task. */
 export const rolloutFailureSchema = z.object({
   slot: countSchema,
-  cause: z.enum(["ended", "rejected", "deadline", "no-room"]),
+  cause: z
+    .enum(["ended", "rejected", "deadline", "no-room"])
+    .or(since(3, z.enum(["canary", "not-beside"]))),
   detail: messageSchema,
 });
 
@@ -48,4 +51,5 @@ export const rolloutSchema = z.object({
       step: since(3, serviceNameSchema.optional()),
     })
     .nullable(),
+  canary: since(3, canarySchema.optional()),
 });

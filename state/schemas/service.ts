@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { protectionSchema } from "./protection.ts";
 import { placementFields } from "./placement.ts";
+import { canaryConfigSchema } from "./canary.ts";
 import { countSchema } from "./ids.ts";
 import {
   CONFIG_NAME,
@@ -344,6 +345,7 @@ const fields = z.strictObject({
   active: since(3, activeCheckSchema.optional()),
   /** `recover: empty`: a replica whose node is down for this long starts without its data. */
   startsEmptyAfterMs: since(3, countSchema.optional()),
+  canary: since(3, canaryConfigSchema.optional()),
 });
 
 type Fields = z.infer<typeof fields>;

@@ -23,6 +23,7 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   "update",
   "rollback",
   "progressDeadlineMs",
+  "canary",
   // When tasks move to other nodes.
   "replaceAfterMs",
   "rebalance",

@@ -287,7 +287,7 @@ services:
 function jobWrites(round: Round): void {
   const { job, number } = round;
   round.add("scaleJob", { body: { replicas: { web: 3 } } });
-  round.add("restartJob, rollBackJob");
+  round.add("restartJob, promoteJob, rollBackJob");
   round.add("restartTask, stopTask", () => ({ id: round.task().id }));
   round.add("createOneOff", { body: { service: "web" } });
   const oneOff = (): Task =>

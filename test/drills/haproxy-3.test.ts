@@ -10,3 +10,5 @@ describe("traffic", async () =>
   void (await import("../../node/features/ingress/proxy-traffic.system.test.ts")));
 describe("requests", async () =>
   void (await import("../../node/features/ingress/proxy-requests.system.test.ts")));
+describe("canary", async () =>
+  void (await import("../../node/features/ingress/proxy-canary.system.test.ts")));

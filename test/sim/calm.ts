@@ -35,6 +35,7 @@ export const CALM = {
   hasDevices: false,
   hasOverlay: false,
   hasProxy: false,
+  hasCanary: false,
   losesFolder: false,
   removesJobs: false,
   mixedLevels: false,

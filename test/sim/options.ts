@@ -105,6 +105,8 @@ export interface SimOptions {
   readonly hasOverlay: boolean;
   /** Whether the services have labels for Traefik. This matters only in the overlay. */
   readonly hasProxy: boolean;
+  /** Whether a service with a canary is updated at the end. */
+  readonly hasCanary: boolean;
   /** Whether users also remove jobs. */
   readonly removesJobs: boolean;
   /**
@@ -254,6 +256,7 @@ export function drawOptions(seed: number): SimOptions {
     hasSidecars: new Prng(seed ^ 0x51de).chance(200),
     hasDevices: new Prng(seed ^ 0xde71).chance(200),
     hasOverlay: new Prng(seed ^ 0x0e71).chance(400),
+    hasCanary: new Prng(seed ^ 0xca9b).chance(300),
     hasProxy: new Prng(seed ^ 0x7aef).chance(400),
     hasReleases: new Prng(seed ^ 0x57e9).chance(400),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),

@@ -11,6 +11,7 @@ import { factsOf } from "./facts.ts";
 import { ClockFaults } from "./clocks.ts";
 import { Checkers } from "./checkers.ts";
 import { drainOnPickyEngines } from "./drain-drill.ts";
+import { updateWithCanary } from "./canary-drill.ts";
 import { updateBehindProxy } from "./proxy-drill.ts";
 import { Drills } from "./drills.ts";
 import { troubleEngines } from "./engine-faults.ts";
@@ -128,6 +129,11 @@ export class SimWorld implements HostWorld {
     if (this.options.hasOverlay && this.options.hasProxy) {
       this.until(this.queue.nowMs + STORM_MS);
       updateBehindProxy(this);
+      this.#converge();
+    }
+    if (this.options.hasOverlay && this.options.hasCanary) {
+      this.until(this.queue.nowMs + STORM_MS);
+      updateWithCanary(this);
       this.#converge();
     }
     if (this.options.losesFolder && this.#loseFolder()) this.#converge();

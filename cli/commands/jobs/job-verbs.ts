@@ -115,6 +115,16 @@ export async function rollback(
   );
 }
 
+/** `orch job promote JOB|JOB.SERVICE` */
+export async function promote(context: CommandContext, text: string, wait: boolean): Promise<void> {
+  const target = await findTarget(context.client, text);
+  if (target.kind === "slot")
+    throw usageError("A canary belongs to a service", `Use \`orch job promote ${target.job}\`.`);
+  if (target.kind === "service")
+    return change(context, target.job, "/promote", { service: target.service }, wait);
+  return change(context, target.name, "/promote", {}, wait);
+}
+
 /** Asks for a new version of a job, and follows it as `orch run` does. */
 async function change(
   { client, json, quiet, timeoutMs }: CommandContext,
@@ -129,7 +139,9 @@ async function change(
     body,
   );
   const progress = !json && !quiet;
-  if (progress && changed) {
+  if (progress && verb === "/promote")
+    note(`Job ${name} gets version ${version} without a verdict on its canary.`);
+  else if (progress && changed) {
     const versions = await client.get<readonly VersionView[]>(pathOf("jobs", name, "/history"));
     const cause = versions.find((each) => each.version === version)?.cause ?? "is new";
     note(`Job ${name}: version ${version} ${cause}.`);

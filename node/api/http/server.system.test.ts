@@ -7,11 +7,12 @@ import { Client, Pool } from "undici";
 import { z } from "zod";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
+import { canaried } from "../../../test/fixtures/canary-cluster.ts";
 import { database, DataScene } from "../../../test/fixtures/data-scenes.ts";
 import { withOldFields } from "../../../lib/old-names.ts";
 import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../../lib/errors.ts";
 import { type Answer, shapeOf } from "../../../contract/route.ts";
-import { idOf, jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { idOf, jobPut, jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { ADMIN_TOKEN, ApiServer } from "../../../test/fixtures/api-server.ts";
 import { ingressView } from "../../../test/fixtures/views.ts";
 import { newLeaf, newRoot } from "../../features/ingress/certificates/signing.ts";
@@ -236,6 +237,7 @@ test("every answer matches its schema in the document", async () => {
 
 /** The bodies, in an order in which the requests succeed. */
 const LEVEL_3_EXAMPLES: Record<string, unknown> = {
+  promoteJob: {},
   copyVolume: {},
   moveVolume: { node: "c" },
   planRecovery: undefined,
@@ -288,6 +290,10 @@ test("every answer of feature level 3 matches its schema in the document", async
   await server.stop();
   server = await ApiServer.of(scene.world, scene.a);
   server.backend.featureLevel = 3;
+  for (const image of ["v1", "v2"]) {
+    scene.write(jobPut("t", canaried(image)));
+    scene.world.pass(8_000);
+  }
   for (const [id, body] of Object.entries(LEVEL_3_EXAMPLES)) {
     const route = present(
       ROUTES.find((each) => each.id === id),

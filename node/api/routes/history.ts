@@ -42,6 +42,11 @@ export const HISTORY_HANDLERS = handlersOf(HISTORY_ROUTES, {
     ifVersion,
     ...stamped,
   })),
+  promoteJob: writes(({ params, body }) => ({
+    kind: "job-promote",
+    job: params.name,
+    service: body?.service ?? null,
+  })),
   rollBackJob: writes(async ({ cluster, params, body, ifVersion, stamped }) => {
     const to = body?.to ?? null;
     await requireOldPorts(cluster, params.name, to);

@@ -1,3 +1,4 @@
+import type { IngressReport } from "../effect.ts";
 import { DataOperations } from "./data-operations.ts";
 import { Verdicts } from "./verdicts.ts";
 import { ConditionCache } from "../views/condition-cache.ts";
@@ -108,6 +109,11 @@ export class Manager {
 
   tick(now: Millis): void {
     for (const part of this.#parts) part.tick?.(now);
+  }
+
+  surveyed(report: IngressReport): void {
+    this.conditions.surveyed(report);
+    this.#scheduling.counted(report.tallies ?? new Map());
   }
 
   peerLost(peer: NodeId, now: Millis): void {

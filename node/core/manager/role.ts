@@ -43,7 +43,7 @@ export class ManagerRole {
   }
 
   surveyed(report: IngressReport): void {
-    this.#manager?.conditions.surveyed(report);
+    this.#manager?.surveyed(report);
   }
 
   peerLost(peer: NodeId, now: Millis): void {

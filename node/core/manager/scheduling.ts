@@ -4,6 +4,7 @@ import { PassCache } from "../../../scheduler/pass-cache.ts";
 import { schedule } from "../../../scheduler/schedule.ts";
 import type { IsSeenRunning } from "../../../scheduler/start-order.ts";
 import type { NodeId } from "../../../state/ids.ts";
+import type { Tallies } from "../../../state/jobs/canary.ts";
 import type { AppliedEntry } from "../replica.ts";
 import { PASS_MS, PLAN_ACTIONS } from "../timing.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
@@ -30,6 +31,7 @@ export class Scheduling implements ManagerPart {
    */
   #wakeAtMs: Millis | null = null;
   #lastJob: string | null = null;
+  #tallies: Tallies | undefined;
 
   constructor(
     context: Pick<ManagerContext, "replica" | "settings" | "clock" | "lostSince">,
@@ -43,6 +45,12 @@ export class Scheduling implements ManagerPart {
 
   applied({ outcome }: AppliedEntry): void {
     if (outcome?.kind === "done" && outcome.changed) this.#stateChanged = true;
+  }
+
+  /** Takes what the proxies have counted for canaries. */
+  counted(tallies: Tallies): void {
+    if (tallies.size > 0 || this.#tallies === undefined) this.#stateChanged = true;
+    this.#tallies = tallies;
   }
 
   /** Runs a pass if one is due, at most every PASS_MS. */
@@ -60,6 +68,7 @@ export class Scheduling implements ManagerPart {
       lostSince,
       busyNodes: busy,
       isSeenRunning: this.#known.isSeenRunning,
+      tallies: this.#tallies,
       lastJob: this.#lastJob,
     };
     const pass = schedule(replica.state, timeMs, PLAN_ACTIONS, passOptions, this.#cache);

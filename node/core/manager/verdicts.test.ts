@@ -1,4 +1,6 @@
 import { expect, test } from "vitest";
+import { canaryId } from "../../../state/jobs/canary.ts";
+import { canaried } from "../../../test/fixtures/canary-cluster.ts";
 import { VOLUME } from "../../../test/fixtures/maintenance.ts";
 import type { DomainView, IngressProblem } from "../../../contract/ingress.ts";
 import { present } from "../../../lib/assert.ts";
@@ -327,4 +329,24 @@ test.each([
     return scene.problems;
   });
   expect(seen.flat().includes("keeps-failing")).toBe(isLoop);
+});
+
+test.each(["requests", "a user"])("an undecided canary is no success until %s end it", (who) => {
+  const scene = new Scene("b");
+  const count = (tallies = new Map()): void => {
+    const report = { index: Infinity, proxies: [], routes: [], tallies };
+    scene.manager.deliver({ kind: "ingress-surveyed", report });
+  };
+  count();
+  expect(scene.deploy(canaried("v1"))).toBe("succeeded");
+  scene.write(jobPut("j", canaried("v2")));
+  scene.world.pass(70_000);
+  expect([scene.outcome(), scene.problems]).toEqual(["canary-undecided", ["canary-undecided"]]);
+  const { servesAtMs = 0 } =
+    scene.manager.node.replica.state.jobs.get("j")?.rollouts?.[0]?.canary ?? {};
+  const side = { requests: 500, errors: 0 };
+  if (who === "a user") scene.write({ kind: "job-promote", job: "j", service: "web" });
+  else count(new Map([[canaryId("j", "web", servesAtMs), { canary: side, old: side }]]));
+  scene.world.pass(1_000);
+  expect([scene.outcome(), scene.problems]).toEqual(["succeeded", []]);
 });

@@ -12,8 +12,10 @@ import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { swarmIdentity, swarmTaskName } from "../../../state/tasks/swarm-identity.ts";
-import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { servedRoutes } from "../../../state/ingress/guards.ts";
+import { canaryId } from "../../../state/jobs/canary.ts";
+import { isOutdated, openCanary, openRollout } from "../../../state/jobs/rollout.ts";
+import { isSuccessor, isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { routeKey } from "../../../state/ingress/routes.ts";
 import { hasSameTasks } from "../../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
@@ -119,7 +121,16 @@ export function endpointRow(
     ...(externalLinks === undefined ? {} : { links: externalLinks }),
     ...routePorts(spec, heir ?? service),
     ...(spec.active && { role: roleOf(task, cluster) }),
+    ...(owner && state === "unknown" && shareOf(task, owner, service)),
   };
+}
+
+function shareOf(task: Task, job: Job, service?: ServiceSpec): Pick<EndpointRow, "canary"> {
+  const { servesAtMs } = openCanary(openRollout(job, task.service)) ?? {};
+  if (servesAtMs === undefined || service?.canary === undefined) return {};
+  if (!isSuccessor(task) || isOutdated(job, task) || task.pause !== null) return {};
+  const id = canaryId(job.name, task.service, servesAtMs);
+  return { canary: { id, percent: service.canary.percent } };
 }
 
 /**

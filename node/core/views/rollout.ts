@@ -8,6 +8,7 @@ import type { Job } from "../../../state/jobs/job.ts";
 import {
   counts,
   isOutdated,
+  openCanary,
   type Rollout,
   type RolloutFailure,
   rulesOf,
@@ -15,6 +16,7 @@ import {
 import { waitsForProxy } from "../../../state/overlay/traefik/waiting.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isLive, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
+import { canaryField } from "./canary.ts";
 import { messageText } from "./reason.ts";
 import type { RolloutView } from "../../../contract/jobs.ts";
 import { holdOn, holdText, isReplicaSet } from "../../../state/data/disruption.ts";
@@ -24,6 +26,9 @@ const CAUSES = {
   rejected: "could not start",
   deadline: "was not healthy within the progress deadline",
   "no-room": "has no node",
+  "not-beside":
+    "cannot start beside the old one, as a canary must. If two tasks can share the image's VOLUME, set update_config.order to start-first",
+  canary: "has more errors than the old version",
 } as const;
 
 /** Returns the field `rollout` of a service's view. A stopped service has none. */
@@ -43,11 +48,19 @@ export function rolloutField(
     .filter((task) => task.trial === undefined && !isOutdated(job, task)).length;
   const { kind, failure } = rollout;
   const progress = `${updated} of ${slots.length} done`;
+  const field = canaryField(rollout, service);
+  const canary = openCanary(rollout);
+  // Before its task is ready, the usual texts say more.
+  const isShown =
+    canary !== null &&
+    canary.beganAtMs !== undefined &&
+    (canary.slots.length === 0 || (canary.servesAtMs ?? canary.suspectedAtMs) !== undefined);
   const messages = {
     done: () => (kind === "update" ? "updated" : "rolled back"),
     paused: () => `the ${kind} is paused, ${progress}`,
     running: () => {
       const wait =
+        (isShown ? field.canary?.message : null) ??
         roomText(state, job, service, slots) ??
         stepText(job, service, slots) ??
         (updated === slots.length
@@ -65,6 +78,7 @@ export function rolloutField(
       message: messages[rollout.state](),
       failure: failure === null ? null : failureText(state, failure),
       ...(failure?.task && state.tasks.has(failure.task) && { failedTask: failure.task }),
+      ...field,
     },
   };
 }
@@ -144,6 +158,8 @@ function waitText(
 
 export function failureText(state: ClusterState, failure: NonNullable<Rollout["failure"]>): string {
   const { version, service, slot, step } = failure;
+  if (failure.cause === "canary")
+    return `version ${version} failed, because the canary of ${service} ${messageText(failure.detail, state)}`;
   const what = step === undefined ? `the new task of ${service}.${slot}` : `the step ${step}`;
   return `version ${version} failed, because ${what} ${causeText(state, failure)}`;
 }

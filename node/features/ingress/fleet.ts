@@ -6,6 +6,7 @@ import type { ProxyView } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
+import type { Tally } from "../../../state/jobs/canary.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Asker } from "../../network/peers/request.ts";
@@ -118,6 +119,7 @@ export class Fleet {
     const isUnused = this.#parts.records.settings() === null;
     const proxies: ProxyView[] = [];
     const errors: RecentErrors[] = [];
+    const tallies: (readonly [string, Tally])[] = [];
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
     const applied = new Map<string, ReadonlyMap<string, string>>();
     for (const node of state.nodes.values()) {
@@ -128,6 +130,7 @@ export class Fleet {
       proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
       errors.push(...(report?.errors ?? []));
       if (wish !== null && report?.applied) applied.set(node.id, new Map(report.applied));
+      tallies.push(...(report?.tallies ?? []));
       if (!confirmed || !report || report.version === null) continue;
       offers.add(confirmed.offer);
       for (const [digest, reason] of report.refused) refused.set(digest, `${node.name}: ${reason}`);
@@ -140,6 +143,7 @@ export class Fleet {
       refused,
       errors,
       applied,
+      tallies,
     };
   }
 

@@ -40,6 +40,7 @@ import { catchUp, PlanSource } from "./plan-source.ts";
 import { probeAsker } from "./probes/ask.ts";
 import { RouteProbes } from "./probes/route-probes.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
+import { sumTallies } from "../../../state/jobs/canary.ts";
 import { IngressRecords } from "./records.ts";
 import { type Survey, Surveyor } from "./surveyor.ts";
 import { AccessLog } from "./traffic/access-log.ts";
@@ -155,7 +156,7 @@ export class Ingress {
     });
     this.#askProxy = peers.question(PROXY, async ({ hasNews }) => {
       const [report, floating] = [await reportOf(hasNews), this.#floating.report()];
-      return { ...report, ...(floating && { floating }) };
+      return { ...report, ...(floating && { floating }), ...(await this.#proxy.tallies()) };
     });
     this.askCounts = peers.question(COUNTS, async () => [...(await this.#proxy.freshCounts())]);
     this.#askManager = peers.question(INGRESS, async (asked) => ({
@@ -300,10 +301,16 @@ export class Ingress {
       resultOf: (probes) => this.#probes.resultOf(probes),
       standing: (name) => this.#issuer.standing(name),
     });
-    const { proxies, errors = [] } = fleet;
+    const { proxies, errors = [], tallies = [] } = fleet;
     const { watch, routes } = judgeErrors(this.#errors, views, errors, performance.now());
     this.#errors = watch;
-    return { index: replica.raft.appliedIndex, proxies, routes, ...this.#failover.view(proxies) };
+    return {
+      index: replica.raft.appliedIndex,
+      proxies,
+      routes,
+      tallies: sumTallies(tallies),
+      ...this.#failover.view(proxies),
+    };
   }
 
   get #fleet(): Fleet {

@@ -6,6 +6,7 @@ import { faultOf, messageOf } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { makeOwnFolder } from "../../../runtime/file-store.ts";
 import type { Route } from "../../../state/ingress/routes.ts";
+import { talliesSchema } from "../../../state/schemas/canary.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Overlay } from "../overlay/overlay.ts";
@@ -78,6 +79,7 @@ export const proxyReportSchema = z.object({
   errors: since(3, z.array(recentErrorsSchema).optional()),
   /** Absent if no HAProxy runs. */
   applied: since(3, appliedSchema.optional()),
+  tallies: since(3, talliesSchema.optional()),
 });
 export interface ProxyReport extends DataOf<typeof proxyReportSchema> {}
 
@@ -149,6 +151,18 @@ export class Proxy {
     if (this.#process !== null && this.#problem === null) this.#checkAtMs = 0;
     await within(this.#rounds.now(), STATUS_MS);
     return this.counts;
+  }
+
+  /** The counts of the present canaries. Empty if there is none, or if HAProxy is slow. */
+  async tallies(): Promise<Pick<ProxyReport, "tallies">> {
+    const rows = this.#process === null ? [] : this.#parts.overlay.directory.endpoints.values();
+    const ids = new Set([...rows].flatMap(({ canary }) => canary?.id ?? []));
+    if (ids.size === 0) return {};
+    const tallies = await within(
+      this.#admin.tallies([...ids]).catch(() => null),
+      STATUS_MS / 2,
+    );
+    return tallies === null ? {} : { tallies };
   }
 
   /** Replaces HAProxy. The old one closes each connection after its next response. */

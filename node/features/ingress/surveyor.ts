@@ -1,3 +1,4 @@
+import type { Tallies } from "../../../state/jobs/canary.ts";
 import type { DomainView, FailoverView, ProxyView } from "../../../contract/ingress.ts";
 import { Repeated } from "../../../io/repeated.ts";
 
@@ -13,6 +14,7 @@ export interface Survey {
   readonly proxies: readonly ProxyView[];
   readonly routes: readonly DomainView[];
   readonly failover?: FailoverView;
+  readonly tallies?: Tallies;
 }
 
 interface Parts {

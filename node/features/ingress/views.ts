@@ -15,6 +15,7 @@ import {
   routeUrl,
 } from "../../../state/ingress/routes.ts";
 import type { Job } from "../../../state/jobs/job.ts";
+import type { Tally } from "../../../state/jobs/canary.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { needsAddress, whyNoOverlay } from "../../../state/overlay/membership.ts";
 import { hasChangingSlots } from "../../../state/services/slots.ts";
@@ -46,6 +47,7 @@ export interface FleetFacts extends OptionFacts {
   /** Why a node's HAProxy refuses a certificate, by its digest. */
   readonly refused: ReadonlyMap<string, string>;
   readonly errors?: readonly RecentErrors[];
+  readonly tallies?: readonly (readonly [string, Tally])[];
 }
 
 interface ProxyFacts {

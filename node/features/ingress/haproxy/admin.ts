@@ -3,6 +3,8 @@ import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { dial } from "../../../../runtime/daemon/renewal.ts";
 import type { KeyPair } from "../certificates/kinds.ts";
+import type { Tally } from "../../../../state/jobs/canary.ts";
+import { CANARY_TABLE, shownTallies } from "./canary.ts";
 import { SOCKET_NAME } from "./config.ts";
 import { CERTIFICATE_LIST } from "./setup.ts";
 import { shownTable, TABLE, type Table } from "./counters.ts";
@@ -66,6 +68,11 @@ export class Admin {
   async missingMaps(): Promise<readonly MapName[]> {
     const listed = await this.#ask("show map");
     return MAP_NAMES.filter((name) => !listed.includes(`(${name}.map)`));
+  }
+
+  /** What the process has counted for these canaries. */
+  async tallies(ids: readonly string[]): Promise<[string, Tally][]> {
+    return shownTallies(await this.#ask(`show table ${CANARY_TABLE}`), ids);
   }
 
   async maps(): Promise<Maps> {

@@ -1,3 +1,4 @@
+import { CANARY_COUNT, CANARY_PICK } from "./canary.ts";
 import { countingRules } from "./counters.ts";
 import { logRules, rateRules } from "./logging.ts";
 import { HAS_OPTIONS, splitEntry } from "./route-options.ts";
@@ -96,6 +97,8 @@ function taskBackend(setup: ProxySetup, name: "tasks" | "options"): string {
       http-request set-var(txn.target) var(txn.pool),concat(/,txn.pick),map(targets.map)
       # The list may have become shorter since its length was read.
       http-request set-var(txn.target) var(txn.pool),concat(/0),map(targets.map) unless { var(txn.target) -m found }
+      ${name === "options" ? CANARY_PICK : ""}
+      ${name === "options" ? CANARY_COUNT : ""}
       ${ifLogged(setup, "http-request set-var(txn.task) var(txn.target),map(names.map)")}
       ${destination("txn.target")}
       server task 0.0.0.0:0

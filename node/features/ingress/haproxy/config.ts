@@ -1,5 +1,6 @@
 import { MAX_HEADER_BYTES } from "../../../../state/schemas/ingress.ts";
 import { backends, hop } from "./backends.ts";
+import { CANARY_SECTION } from "./canary.ts";
 import { TABLE_SECTION } from "./counters.ts";
 import { frontends } from "./frontends.ts";
 import { LOG_SOCKET, logSections } from "./logging.ts";
@@ -26,6 +27,7 @@ export function configText(setup: ProxySetup, mark: string): string {
     backends(setup),
     userlistSections(setup),
     TABLE_SECTION,
+    CANARY_SECTION,
     ifLogged(setup, logSections(innerAddress(setup, LOG_SOCKET))),
   ];
   return parts.join("").replaceAll(/^ {4}/gm, "").trimEnd().concat("\n");

@@ -2,9 +2,10 @@ import { assert } from "../../../../lib/assert.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import { isGuarded, type Route, routeName } from "../../../../state/ingress/routes.ts";
 import type { Directory } from "../../../../state/overlay/directory.ts";
-import type { ServiceRow } from "../../../../state/overlay/rows.ts";
+import type { EndpointRow, ServiceRow } from "../../../../state/overlay/rows.ts";
 import { targetsOf } from "../../../../state/overlay/targets.ts";
 import { guardEntry, headerEntries, subnetEntries } from "./option-maps.ts";
+import { canariesOf, canaryEntries } from "./canary.ts";
 import { entryOf } from "./route-options.ts";
 
 /**
@@ -13,6 +14,7 @@ import { entryOf } from "./route-options.ts";
  *
  * - `names`: a key of `routes` has the route's name, and a task's address and port has the task's.
  * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
+ *   canary.ts has more entries.
  * - `headers`: `<route>|<name>` has the value of a response header, in base64url.
  * - `subnets`: `<route>|<digits>|<start>` lets in the addresses that begin so in hexadecimal.
  * - `logins`: the id of a secret has its stamp, and the digest of each login is a key.
@@ -72,20 +74,21 @@ export function routingOf(
   const routed = [...directory.services.values()].filter((row) => row.routes !== undefined);
   for (const service of routed.toSorted(byKey)) {
     const tasks = targetsOf(directory.endpointsOf(service.key), silent);
+    const canaries = canariesOf(directory.endpointsOf(service.key), tasks, silent);
     for (const route of service.routes ?? []) {
       const { domain, path, port } = route;
       const [key, pool] = [`${domain}${path === "/" ? "" : path}/`, `${service.address}:${port}`];
-      if (!routes.has(key))
-        routes.set(key, entryOf(service.job, route, pool, { strict: guarded.has(domain) }));
+      const more = { strict: guarded.has(domain), canary: canaries.length > 0 };
+      if (!routes.has(key)) routes.set(key, entryOf(service.job, route, pool, more));
       names.set(key, routeName({ domain, path }));
       if (targets.has(pool)) continue;
-      for (const [i, { address, routePorts, task, slot }] of tasks.entries()) {
-        const own = routePorts?.find(({ wanted }) => wanted === port)?.own;
-        const target = `${address}:${own ?? port}`;
-        targets.set(`${pool}/${i}`, target);
-        names.set(target, `${service.key}.${slot}/${task}`);
-      }
+      const targetOf = ({ address, routePorts }: EndpointRow): string =>
+        `${address}:${routePorts?.find(({ wanted }) => wanted === port)?.own ?? port}`;
+      for (const row of [...tasks, ...canaries])
+        names.set(targetOf(row), `${service.key}.${row.slot}/${row.task}`);
+      for (const [i, row] of tasks.entries()) targets.set(`${pool}/${i}`, targetOf(row));
       targets.set(pool, String(tasks.length));
+      for (const entry of canaryEntries(pool, canaries, targetOf)) targets.set(...entry);
     }
   }
   return { names, targets, headers, subnets, guards, routes };

@@ -19,6 +19,7 @@ type Option =
   | "password"
   | "allow"
   | "strip"
+  | "canary"
   | "strict";
 
 /** `depth` is the length of the route's `plainPath`. */

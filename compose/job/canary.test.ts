@@ -1,0 +1,33 @@
+import { expect, test } from "vitest";
+import { parseText, problemsOf } from "../../test/fixtures/compose.ts";
+
+function file(canary: string, more = "", domain = "shop.test"): string {
+  return `services:\n  web: {image: a, ${more} x-orch: {domain: ${domain}, canary: ${canary}}}`;
+}
+
+test.each([
+  ["{share: 25%, for: 1h30m}", { percent: 25, forMs: 5_400_000 }],
+  ["{share: 1 %}", { percent: 1, forMs: 300_000 }],
+  ["{}", { percent: 10, forMs: 300_000 }],
+])("canary: %s is read", (text, canary) => {
+  expect(parseText(file(text))).toMatchObject({ spec: { services: [{ canary }] } });
+});
+
+test("a service with a volume has a canary if it starts first", () => {
+  const more = "volumes: [/srv:/srv], deploy: {update_config: {order: start-first}},";
+  expect(parseText(file("{}", more)).kind).toBe("parsed");
+});
+
+test.each([
+  ...["10", "0.1", "0%", "51%", "2.5%", "-1%", "[10%]"].map((share) => file(`{share: ${share}}`)),
+  ...["5", "9s", "8d", "soon"].map((time) => file(`{for: ${time}}`)),
+  file("10%"),
+  file("{duration: 5m}"),
+  file("{}", "", "[]"),
+  file("{}", "", "{name: www.shop.test, redirect: shop.test}"),
+  file("{}", "volumes: [/srv:/srv],"),
+  file("{}", "deploy: {update_config: {order: stop-first}},"),
+  file("{}, partition: at-most-one", "deploy: {update_config: {order: start-first}},"),
+])("%s is refused", (text) => {
+  expect(problemsOf(text)).toHaveLength(1);
+});

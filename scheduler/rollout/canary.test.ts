@@ -1,0 +1,206 @@
+import { expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
+import type { RolloutConfig } from "../../state/spec.ts";
+import { isSuccessor } from "../../state/tasks/task.ts";
+import { rolloutField } from "../../node/core/views/rollout.ts";
+import { CanaryCluster } from "../../test/fixtures/canary-cluster.ts";
+import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
+
+const PROMOTE = { kind: "job-promote", job: "j", service: null } as const;
+const VOLUME = {
+  volumes: [
+    { kind: "named", name: "v", driver: null, shared: false, target: "/v", readOnly: false },
+  ],
+} as const;
+
+function webOf({ state }: CanaryCluster) {
+  const job = present(state.jobs.get("j"), "there is a job");
+  return [job, present(job.spec.services[0], "it has a service")] as const;
+}
+
+function viewOf(cluster: CanaryCluster) {
+  return present(rolloutField(cluster.state, ...webOf(cluster)).rollout, "it has a rollout");
+}
+
+function canaryOf(cluster: CanaryCluster) {
+  return present(cluster.live("j").find(isSuccessor), "a canary runs");
+}
+
+function nodeNamed(fits: (id: string) => boolean): string {
+  return present(
+    ["a", "b", "c"].find((name) => fits(idOf(name))),
+    "a node fits",
+  );
+}
+
+function serving(image = "v2", base = {}) {
+  const cluster = new CanaryCluster(base);
+  cluster.update(image);
+  cluster.serve(7);
+  return cluster;
+}
+
+test("a good canary serves beside all old tasks for its time, and then the update goes on", () => {
+  const cluster = serving();
+  cluster.serve(55);
+  expect(cluster.images).toBe("v1 v2 v1 v1");
+  expect(viewOf(cluster).message).toMatch(/gets 10% of the requests for 1m; it has failed 0 of 2/);
+  cluster.serve(40);
+  expect(cluster).toMatchObject({ images: "v2 v2 v2", fewest: 3, rollout: { state: "done" } });
+  expect(viewOf(cluster).canary).toMatchObject({ state: "passed", canary: { errors: 0 } });
+});
+
+test.each([1, 3, 30])("a bad canary of %i replicas goes back with its figures", (replicas) => {
+  const cluster = new CanaryCluster({ replicas });
+  const { ids } = cluster;
+  cluster.update("bad");
+  cluster.serve(45);
+  expect(cluster).toMatchObject({ ids, most: replicas + Math.ceil(replicas / 10) });
+  expect(cluster.rollout).toMatchObject({ kind: "rollback", state: "done" });
+  expect(viewOf(cluster).failure).toMatch(
+    /^version 2 failed, because the canary of web failed \d of \d+ requests \(\d+ %\), and the old version 0 of \d+$/,
+  );
+  expect(cluster.traffic.failed).toBeLessThan(10);
+});
+
+test.each<RolloutConfig>([
+  { failureAction: "pause" },
+  { failureAction: "continue" },
+  { maxFailureRatio: 1 },
+])("with %j, a bad canary stops, and no other slot gets its version", (update) => {
+  const cluster = serving("bad", { update });
+  cluster.serve(100);
+  expect(cluster.images).toBe("v1 v1 v1");
+  expect(cluster.rollout?.failure?.cause).toBe("canary");
+});
+
+test("too few requests are no pass, and the canary waits for more", () => {
+  const cluster = serving();
+  cluster.perSecond = 1;
+  cluster.serve(70);
+  expect(viewOf(cluster)).toMatchObject({ updated: 0, canary: { state: "undecided" } });
+  cluster.perSecond = 50;
+  cluster.serve(60);
+  expect(cluster.images).toBe("v2 v2 v2");
+  expect(viewOf(cluster).canary?.state).toBe("passed");
+});
+
+test.each([0, 7])("a promotion after %i s ends the wait, and is no pass", (seconds) => {
+  const cluster = new CanaryCluster();
+  expect(cluster.apply(PROMOTE)).toMatchObject({ fault: { code: "conflict" } });
+  cluster.update("v2");
+  cluster.serve(seconds);
+  expect(cluster.apply(PROMOTE)).toMatchObject({ changed: true });
+  cluster.serve(30);
+  expect(cluster.images).toBe("v2 v2 v2");
+  expect(viewOf(cluster).canary?.state).toBe("promoted");
+});
+
+test("a file without the key ends the wait too", () => {
+  const cluster = serving();
+  const { canary: _canary, ...spec } = webOf(cluster)[1];
+  cluster.put("j", spec);
+  cluster.serve(30);
+  expect(cluster.images).toBe("v2 v2 v2");
+});
+
+test("a restart and a rollback have no canary, and a restart does not get around one", () => {
+  const restart = { kind: "job-restart", job: "j", service: null, ifVersion: null } as const;
+  const cluster = new CanaryCluster();
+  cluster.apply(restart);
+  cluster.serve(25);
+  expect(cluster.rollout).toMatchObject({ state: "done" });
+  cluster.update("v2");
+  cluster.serve(10);
+  cluster.apply(restart);
+  cluster.serve(40);
+  expect(cluster.images).toBe("v1 v2 v1 v1");
+  cluster.serve(60);
+  cluster.apply({ kind: "job-rollback", job: "j", to: 1, ifVersion: null });
+  cluster.serve(25);
+  expect(cluster.images).toBe("v1 v1 v1");
+});
+
+test("new slots, and tasks of a lost node, get the old version", () => {
+  const cluster = serving();
+  const { node } = canaryOf(cluster);
+  cluster.update("v2", { replicas: 4 });
+  cluster.liveness(
+    nodeNamed((id) => id !== node),
+    "down",
+  );
+  cluster.serve(40);
+  expect(cluster.images.split(" ").toSorted()).toEqual(["v1", "v1", "v1", "v1", "v2"]);
+  cluster.serve(90);
+  expect(cluster.images).toBe("v2 v2 v2 v2");
+});
+
+test.each(["a", "b", "c"])("a drain of %s does not wait for the canary", (name) => {
+  const cluster = serving();
+  cluster.perSecond = 0;
+  cluster.apply({ kind: "node-availability", node: idOf(name), availability: "draining" });
+  cluster.serve(45);
+  expect(cluster.live("j").map(({ node }) => node)).not.toContain(idOf(name));
+  expect(cluster.images.split(" ").toSorted()).toEqual(["v1", "v1", "v1", "v2"]);
+  expect(cluster.rollout?.canary?.servesAtMs).toBeDefined();
+});
+
+test("a canary that is lost with its node begins again, and is counted from 0", () => {
+  const cluster = serving();
+  const [{ node }, servesAtMs = Infinity] = [
+    canaryOf(cluster),
+    cluster.rollout?.canary?.servesAtMs,
+  ];
+  cluster.liveness(
+    nodeNamed((id) => id === node),
+    "down",
+  );
+  cluster.serve(40);
+  expect(cluster.rollout?.canary?.servesAtMs).toBeGreaterThan(servesAtMs);
+  cluster.serve(90);
+  expect(cluster.images).toBe("v2 v2 v2");
+});
+
+test.each(["dies", "late", "missing"])("a canary of the image %s is blamed", (image) => {
+  const cluster = serving(image);
+  cluster.serve(30);
+  expect(cluster).toMatchObject({ images: "v1 v1 v1", rollout: { kind: "rollback" } });
+});
+
+test("errors of both versions are not blamed on the canary, and do not let it pass", () => {
+  const cluster = serving();
+  cluster.errors = 1_000;
+  cluster.serve(70);
+  expect(viewOf(cluster)).toMatchObject({ failure: null, canary: { state: "undecided" } });
+  cluster.errors = 0;
+  cluster.serve(60);
+  expect(cluster.images).toBe("v2 v2 v2");
+});
+
+test.each(["web", "db"])("a canary that crashes just before %s does is not blamed", (service) => {
+  const [cluster, db] = [new CanaryCluster(), serviceSpec("db", { image: "v1", ...VOLUME })];
+  cluster.update("v1", {}, db);
+  cluster.serve(10);
+  cluster.update("v2", {}, db);
+  cluster.serve(10);
+  const crash = { healthy: false, pause: "restart", message: "exit code 1" } as const;
+  cluster.report(canaryOf(cluster), "running", crash);
+  cluster.serve(3);
+  const other = present(
+    cluster.live("j").find((task) => task.service === service && !task.trial),
+    "it runs",
+  );
+  cluster.report(other, "running", crash);
+  cluster.serve(20);
+  cluster.report(other, "running", { attempts: 2, startedAtMs: cluster.now });
+  cluster.serve(120);
+  expect(cluster).toMatchObject({ images: "v2 v2 v2", rollout: { kind: "update", failure: null } });
+});
+
+test("a canary never stops an old task to get its place", () => {
+  const cluster = new CanaryCluster({ replicas: 1, ...VOLUME });
+  const { ids } = cluster;
+  cluster.update("v2");
+  cluster.serve(30);
+  expect(cluster).toMatchObject({ ids, rollout: { failure: { cause: "not-beside" } } });
+});
