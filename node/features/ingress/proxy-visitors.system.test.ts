@@ -301,7 +301,14 @@ test("a wildcard gets one label, and no domain that a service has", async () => 
   for (const host of ["a.apps.test", "B-1.Apps.Test.:443"])
     expect(await at(host)).toMatch(/^ANY_1 /);
   expect(await at("own.apps.test", "/api")).toMatch(/^WEB_1 /);
-  const taken = ["own.apps.test", "OWN.apps.test.", "stopped.apps.test", "stopped.apps.test:1"];
+  await setRoutes([route("early.apps.test")]);
+  const taken = [
+    "early.apps.test",
+    "own.apps.test",
+    "OWN.apps.test.",
+    "stopped.apps.test",
+    "stopped.apps.test:1",
+  ];
   const odd = ["apps.test", ".apps.test", "a.b.apps.test", "*.apps.test", "own%2eapps.test"];
   for (const host of [...taken, ...odd, "a/b.apps.test", "a@own.apps.test", "a, own.apps.test"])
     expect([host, await at(host)]).toEqual([host, expect.stringMatching(/ 40[04]$/)]);

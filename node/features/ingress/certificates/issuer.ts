@@ -97,7 +97,7 @@ export class Issuer {
     if (!isRouted) {
       const hint =
         "`orch domain ls` lists the domains. `orch cert add` replaces your own certificate.";
-      throw new OrchError(fault("not-found", `No service has the domain "${domain}"`, hint));
+      throw new OrchError(fault("not-found", `No route needs a certificate for "${domain}"`, hint));
     }
     if (authority === null) {
       const message = "The ingress is disabled or has no authority, so orch orders no certificates";

@@ -28,17 +28,19 @@ export interface ProxySetup extends Pick<
 /** The port for HTTP takes this part of `maxConnections`, so a flood there spares HTTPS. */
 export const PORT_80_SHARE = 0.5;
 
-/**
- * Sets `txn.host`, `txn.path` and `txn.domain`, which is the host or its wildcard. A domain that a
- * service has never goes to the wildcard, even if that service is stopped or lacks the path.
- */
-export const ADDRESS_RULES = `http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
-      http-request set-var(txn.path) path
-      http-request set-var(txn.domain) var(txn.host)
-      http-request set-var(txn.domain) var(txn.host),regsub(^[a-z0-9_-]+[.],*.) unless { var(txn.host),map(domains.map) -m found }`;
 /** With a final slash, the route /api matches /api and /api/x, but not /apix. */
 export const ROUTE_KEY = "var(txn.domain),concat(,txn.path,/)";
 export const POOL: string = `${ROUTE_KEY},map_beg(routes.map)`;
+
+/**
+ * Sets `txn.host`, `txn.path` and `txn.domain`, which is the host or its wildcard. A domain that a
+ * service has never goes to the wildcard, even if that service is stopped or lacks the path. A new
+ * route can arrive before its domain, so that counts too.
+ */
+export const ADDRESS_RULES: string = `http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
+      http-request set-var(txn.path) path
+      http-request set-var(txn.domain) var(txn.host)
+      http-request set-var(txn.domain) var(txn.host),regsub(^[a-z0-9_-]+[.],*.) unless { var(txn.host),map(domains.map) -m found } || { ${POOL} -m found }`;
 
 export function innerAddress({ userId }: ProxySetup, name: string): string {
   return `unix@${userId === null ? INNER_FOLDER : ""}/${name}.sock`;
