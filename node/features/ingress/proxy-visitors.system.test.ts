@@ -13,6 +13,7 @@ import type { Route } from "../../../state/ingress/routes.ts";
 import { Directory } from "../../../state/overlay/directory.ts";
 import { MAX_TRUSTED_PROXIES } from "../../../state/schemas/ingress.ts";
 import { type Cdn, startCdn } from "../../../test/fixtures/cdn.ts";
+import { guardsOf, LOGINS, PASSWORD } from "../../../test/fixtures/guards.ts";
 import { ownHost } from "../../../test/fixtures/loopback.ts";
 import { allRows, service, task } from "../../../test/fixtures/named-rows.ts";
 import {
@@ -251,6 +252,29 @@ test("only a route with plain HTTP is served on that port, under the rules of HT
     .poll(() => logged("/plain"))
     .toEqual([`${VISITOR} http lan.test 200`, `${VISITOR} http lan.test 400`]);
   await expect.poll(() => countsOf("lan.test")).toMatchObject({ requests: 4, errors: 2 });
+});
+
+test("guards hold on the port for HTTP, behind a proxy, and beside a wildcard", async () => {
+  const plain = { hasPlainHttp: true } as const;
+  const routes = [
+    route("lan.test", { ...plain, allow: ["203.0.113.0/24"] }),
+    route("own.apps.test", { ...plain, password: PASSWORD }),
+    route("*.apps.test", { ...plain, path: "/admin", allow: [VISITOR] }),
+  ];
+  await setRoutes(routes);
+  await supply({ trustedProxies: TRUSTED }, { guards: guardsOf(routes, LOGINS) });
+  const [lan, claim] = [`http://lan.test:${HTTP}`, "X-Forwarded-For: 203.0.113.7"];
+  expect(await from(EDGE, lan, claim)).toBe(`WEB_1 203.0.113.7 http ${HTTP} 200`);
+  expect(await from(EDGE, lan, `${claim}, 192.0.2.1`)).toMatch(/ 403$/);
+  expect(await from(VISITOR, lan, claim, "X-Real-IP: 203.0.113.7")).toMatch(/ 403$/);
+  const own = `own.apps.test:${HTTP}`;
+  expect(await from(VISITOR, `http://${own}/admin`)).toMatch(/ 401$/);
+  expect(await from(VISITOR, `http://ben:sha@${own}`)).toMatch(/^WEB_1 /);
+  expect(await from(VISITOR, `http://a.apps.test:${HTTP}/admin`)).toMatch(/^WEB_1 /);
+  const answers = ["/admin", "/%61dmin", "//admin"].map((path) =>
+    from(EDGE, `http://a.apps.test:${HTTP}${path}`, "X-Forwarded-Proto: https"),
+  );
+  expect((await Promise.all(answers)).map((it) => it.slice(-3))).toEqual(["403", "403", "400"]);
 });
 
 test("both ports answer the challenges of known domains", async () => {
