@@ -75,6 +75,7 @@ export function buildFeatures(parts: FeatureParts): Features {
   const listenersOf = taskPorts(peers, engines);
   const ingress = new Ingress({
     ...parts,
+    ensureProgram,
     closedPorts: (ports) => closedIngressPorts(settings, ports),
     listenersOf,
     onSurvey: (report) => loop.deliver({ kind: "ingress-surveyed", report }),

@@ -50,6 +50,19 @@ test.each<[EnableFlags, object]>([
   expect(enabledSettings(disabled, flags, null)).toEqual({ ...FIRST, ...changes });
 });
 
+test("the DNS provider stays until it is ended, also with another authority", () => {
+  const flags = { dns: "ovh", dnsSecret: "dns", dnsResolver: ["::1", "10.0.0.2", "10.0.0.3:54"] };
+  const first = enabledSettings(FIRST, flags, null);
+  const other = { agreeTos: true, acmeUrl: "https://b.example", dnsZone: ["Example.com."] };
+  expect(enabledSettings(first, other, null).authority).toHaveProperty("dns", {
+    provider: "ovh",
+    secret: "dns",
+    resolvers: ["[::1]:53", "10.0.0.2:53", "10.0.0.3:54"],
+    zones: ["example.com"],
+  });
+  expect(enabledSettings(first, { dns: "none" }, null)).toStrictEqual(FIRST);
+});
+
 test("the first run needs a choice, and a new authority needs an agreement", () => {
   expect(() => enabledSettings(null, {}, null)).toThrow(/--agree-tos.*--internal-ca.*--own-certs/s);
   expect(() => enabledSettings(null, { email: "a@b.example" }, null)).toThrow("Let's Encrypt");
@@ -68,6 +81,13 @@ test.each<[EnableFlags, string]>([
   [{ trustedProxy: [""] }, "--trusted-proxy"],
   [{ loadBalancer: ["lb.example"] }, "--load-balancer"],
   [{ email: "ops" }, "--email"],
+  [{ dns: "hetzner" }, "needs the credentials"],
+  [{ dnsSecret: "dns" }, "need a DNS provider"],
+  [{ dns: "exec", dnsSecret: "dns" }, "--dns is"],
+  [{ dns: "--help", dnsSecret: "dns" }, "--dns is"],
+  [{ dns: "hetzner", dnsSecret: "ingress:account:acme" }, "--dns-secret"],
+  [{ dns: "hetzner", dnsSecret: "dns", dnsZone: ["*.example.com"] }, "--dns-zone"],
+  [{ dns: "hetzner", dnsSecret: "dns", dnsResolver: ["1.1.1.1,8.8.8.8"] }, "--dns-resolver"],
   [{ agreeTos: true, acmeUrl: "http://ca.example" }, "--acme-url"],
 ])("%j is refused", (flags, words) => {
   expect(() => enabledSettings(FIRST, flags, null)).toThrow(words);

@@ -1,4 +1,6 @@
-import type { IngressSettings } from "../../state/ingress/routes.ts";
+import { isIPv6 } from "node:net";
+import { domainToASCII } from "node:url";
+import type { DnsSettings, IngressSettings } from "../../state/ingress/routes.ts";
 import { LABEL_KEY } from "../../state/names.ts";
 import { ingressSettingsSchema, MAX_TRUSTED_PROXIES } from "../../state/schemas/ingress.ts";
 import { usageError } from "../errors.ts";
@@ -10,6 +12,10 @@ export interface EnableFlags {
   readonly email?: string;
   readonly acmeUrl?: string;
   readonly acmeRoot?: string;
+  readonly dns?: string;
+  readonly dnsSecret?: string;
+  readonly dnsZone?: readonly string[];
+  readonly dnsResolver?: readonly string[];
   readonly internalCa?: boolean;
   readonly ownCerts?: boolean;
   readonly label?: readonly string[];
@@ -45,6 +51,10 @@ const FLAGS: Readonly<Record<string, readonly [flag: string, hint: string]>> = {
   url: ["--acme-url", "Give the address of the ACME directory, which begins with https://."],
   email: ["--email", "Give one address, such as ops@example.com."],
   root: ["--acme-root", "Give a file with only the root certificate of the ACME directory."],
+  provider: ["--dns", "Give a code that `lego dnshelp` lists, but not exec or manual."],
+  secret: ["--dns-secret", "Give the name of a secret from `orch secret ls`."],
+  zones: ["--dns-zone", "Give up to 100 domains, such as example.com."],
+  resolvers: ["--dns-resolver", "Give up to 8 addresses, such as 1.1.1.1 or 10.0.0.2:5353."],
 };
 
 /**
@@ -108,7 +118,8 @@ function authorityOf(
 ): Authority {
   if (flags.internalCa === true) return { kind: "internal" };
   if (flags.ownCerts === true) return { kind: "none" };
-  if ((flags.agreeTos ?? flags.email ?? flags.acmeUrl ?? root) === null) {
+  const aboutDns = flags.dns ?? flags.dnsSecret ?? flags.dnsZone ?? flags.dnsResolver;
+  if ((flags.agreeTos ?? flags.email ?? flags.acmeUrl ?? aboutDns ?? root) === null) {
     if (old !== undefined) return old;
     throw usageError(CHOICES, "With --agree-tos you accept https://letsencrypt.org/repository/.");
   }
@@ -120,5 +131,40 @@ function authorityOf(
     throw usageError(message, "Read its terms of service, and then add --agree-tos.");
   }
   const email = flags.email ?? earlier?.email ?? "";
-  return { kind: "acme", url, email: email || null, root: root ?? known?.root ?? null };
+  const dns = dnsOf(earlier?.dns, flags);
+  return {
+    kind: "acme",
+    url,
+    email: email || null,
+    root: root ?? known?.root ?? null,
+    ...(dns && { dns }),
+  };
+}
+
+function dnsOf(old: DnsSettings | undefined, flags: EnableFlags): DnsSettings | null {
+  const provider = flags.dns ?? old?.provider ?? "none";
+  if (provider === "none") {
+    if ((flags.dnsSecret ?? flags.dnsZone ?? flags.dnsResolver) === undefined) return null;
+    const message = "--dns-secret, --dns-zone and --dns-resolver need a DNS provider";
+    throw usageError(message, "Add --dns PROVIDER, with a code that `lego dnshelp` lists.");
+  }
+  const secret = flags.dnsSecret ?? old?.secret;
+  if (secret === undefined) {
+    const hint =
+      "Store lego's variables with `orch secret set dns FILE`, and add --dns-secret dns.";
+    throw usageError("--dns needs the credentials of the provider", hint);
+  }
+  const zones = flags.dnsZone?.filter((zone) => zone !== "none");
+  const resolvers = flags.dnsResolver?.filter((resolver) => resolver !== "none");
+  return {
+    provider,
+    secret,
+    resolvers: resolvers?.map(withPort) ?? old?.resolvers ?? [],
+    zones: zones?.map((zone) => domainToASCII(zone.replace(/\.$/, ""))) ?? old?.zones ?? [],
+  };
+}
+
+function withPort(address: string): string {
+  if (isIPv6(address)) return `[${address}]:53`;
+  return address.includes(":") ? address : `${address}:53`;
 }

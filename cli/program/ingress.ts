@@ -36,11 +36,20 @@ export function addIngress(program: Command): void {
 }
 
 function withSettings(command: Command): Command {
-  const acme = ["agreeTos", "email", "acmeUrl", "acmeRoot"];
+  const acme = [
+    "agreeTos",
+    "email",
+    "acmeUrl",
+    "acmeRoot",
+    "dns",
+    "dnsSecret",
+    "dnsResolver",
+    "dnsZone",
+  ];
   return command
     .option(
       "--install",
-      "install HAProxy and keepalived from the distribution without asking, if needed",
+      "install HAProxy, keepalived and lego from the distribution without asking, if needed",
     )
     .option("--agree-tos", "get certificates from an ACME authority, and agree to its terms")
     .option(
@@ -49,6 +58,21 @@ function withSettings(command: Command): Command {
     )
     .option("--acme-url <url>", "the directory of the ACME authority (default: Let's Encrypt)")
     .option("--acme-root <file>", "the root certificate that a private ACME directory needs")
+    .option(
+      "--dns <provider>",
+      "prove domains by DNS records, which this provider of lego writes; for wildcards and private networks; `none` ends that",
+    )
+    .option("--dns-secret <secret>", "the secret with lego's variables, as NAME=VALUE on each line")
+    .option(
+      "--dns-zone <domain>",
+      "use --dns only for this domain and those below it (repeatable); `none` clears the list",
+      collect,
+    )
+    .option(
+      "--dns-resolver <address>",
+      "a name server that sees the public DNS (repeatable); `none` clears the list",
+      collect,
+    )
     .addOption(
       new Option("--internal-ca", "let the cluster issue certificates itself").conflicts(acme),
     )

@@ -1,10 +1,16 @@
 import type { Job } from "../jobs/job.ts";
 import type { DataOf } from "../schemas/data.ts";
-import type { failoverSchema, ingressSettingsSchema, routeSchema } from "../schemas/ingress.ts";
+import type {
+  dnsSchema,
+  failoverSchema,
+  ingressSettingsSchema,
+  routeSchema,
+} from "../schemas/ingress.ts";
 import type { JobSpec } from "../spec.ts";
 
 export interface Route extends DataOf<typeof routeSchema> {}
 export interface IngressSettings extends DataOf<typeof ingressSettingsSchema> {}
+export interface DnsSettings extends DataOf<typeof dnsSchema> {}
 export interface Failover extends DataOf<typeof failoverSchema> {}
 
 /** What one node's proxy takes. HAProxy's buffer of 36 KiB leaves this much room for headers. */
@@ -48,6 +54,14 @@ export function domainsOf(
 /** The domains that need a certificate, because not all their routes have plain HTTP. */
 export function certifiedDomainsOf(jobs: Iterable<Job>): readonly string[] {
   return domainsOf(jobs, ({ hasPlainHttp }) => hasPlainHttp !== true);
+}
+
+/** How a domain is validated by the DNS challenge. Null if it is not. */
+export function dnsFor(settings: IngressSettings | null, domain: string): DnsSettings | null {
+  const dns = settings?.authority.kind === "acme" ? settings.authority.dns : undefined;
+  if (dns === undefined) return null;
+  const isInZone = dns.zones.some((zone) => `.${domain}`.endsWith(`.${zone}`));
+  return isInZone || dns.zones.length === 0 ? dns : null;
 }
 
 /** The address of a route for a browser. */

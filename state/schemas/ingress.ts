@@ -81,6 +81,30 @@ export const routeSchema = z.strictObject({
   hasPlainHttp: flag("The route is also served without TLS"),
 });
 
+/** How lego writes the records of ACME's DNS challenge. See decision 0112. */
+export const dnsSchema = z.strictObject({
+  provider: z
+    .string()
+    // One would run a program on the manager, and the other needs a person.
+    .regex(/^(?!(?:exec|manual)$)[a-z\d][a-z\d-]{0,39}$/, "must be the code of a DNS provider")
+    .describe("As `lego dnshelp` lists it, but not exec or manual"),
+  secret: z.string().regex(CONFIG_NAME, CONFIG_NAME_RULE).describe("It has lego's variables"),
+  resolvers: z
+    .array(z.string().refine(isResolver, "must be an address with a port, such as 1.1.1.1:53"))
+    .max(8)
+    .describe("Empty means those of the manager's machine"),
+  zones: z
+    .array(domainSchema)
+    .max(100)
+    .describe("Domains outside these use the HTTP challenge. Empty means all domains"),
+});
+
+function isResolver(text: string): boolean {
+  const [, v6, v4, digits] = /^(?:\[(.+)\]|(.+)):(\d+)$/.exec(text) ?? [];
+  const isAddress = z.ipv6().safeParse(v6).success || z.ipv4().safeParse(v4).success;
+  return isAddress && port.safeParse(Number(digits)).success;
+}
+
 /** Who issues the certificates of the domains for which the user has added none. */
 const authoritySchema = z.discriminatedUnion("kind", [
   z.strictObject({
@@ -95,6 +119,7 @@ const authoritySchema = z.discriminatedUnion("kind", [
       .max(64 * 1024)
       .nullable()
       .describe("In PEM: the root that the directory's own HTTPS needs, if it is a private one"),
+    dns: since(3, dnsSchema.optional()),
   }),
   z.strictObject({ kind: z.literal("internal") }),
   z.strictObject({ kind: z.literal("none") }),

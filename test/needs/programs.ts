@@ -54,6 +54,8 @@ const RARE = {
   "mkfs.btrfs": "btrfs-progs",
   faketime: "faketime",
   socat: "socat",
+  lego: "lego",
+  knotd: "knot",
   tcpdump: "tcpdump",
   jq: "jq",
   python3: "python3",
@@ -106,7 +108,9 @@ export function install(packages: readonly string[]): void {
   process.stderr.write(`Installing Debian packages for the tests: ${names.join(" ")}\n`);
   // A new machine may have no package lists, or outdated ones.
   const apt = 'apt-get update; apt-get install -y --no-install-recommends "$@"';
-  const script = names.includes("prometheus") ? withoutService("prometheus", apt) : apt;
+  const script = ["prometheus", "knot"]
+    .filter((name) => names.includes(name))
+    .reduce((inner, name) => withoutService(name, inner), apt);
   // Several test files may do this at the same time.
   const done = spawnSync("flock", ["/run/orch-test-apt.lock", "sh", "-c", script, "sh", ...names], {
     env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
@@ -124,6 +128,6 @@ export function install(packages: readonly string[]): void {
 function withoutService(unit: string, script: string): string {
   if (!existsSync("/run/systemd/system")) return script;
   const after = `systemctl unmask --runtime ${unit}; systemctl disable --now ${unit}`;
-  const masked = `systemctl mask --runtime ${unit}; ${script}; code=$?; ${after}; exit $code`;
+  const masked = `systemctl mask --runtime ${unit}; (${script}); code=$?; ${after}; exit $code`;
   return `if systemctl cat ${unit} >/dev/null 2>&1; then ${script}; else ${masked}; fi`;
 }

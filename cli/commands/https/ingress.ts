@@ -3,7 +3,11 @@ import type { NodeView } from "../../../contract/nodes.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { someInWords } from "../../../lib/words.ts";
 import { same } from "../../../state/equal.ts";
-import { type IngressSettings, PROXY_LIMITS } from "../../../state/ingress/routes.ts";
+import {
+  type DnsSettings,
+  type IngressSettings,
+  PROXY_LIMITS,
+} from "../../../state/ingress/routes.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import {
@@ -125,10 +129,28 @@ async function prepareNodes(
   const proxies = old.proxies.flatMap(({ node: id, name, state }) =>
     state === "unknown" || chosen?.includes(id) === false ? [] : { id, name, state },
   );
+  if (settings.authority.kind === "acme" && settings.authority.dns !== undefined)
+    await provideLego(context, old, flags);
   if (flags.isAnnounced)
     await provideProgram(context, "keepalived", proxies, flags.install === true);
   const asked = proxies.filter(({ state }) => state !== "serving");
   return provideProgram(context, "haproxy", asked, flags.install === true);
+}
+
+/** Any node can become the manager, which runs lego. */
+async function provideLego(
+  context: CommandContext,
+  { proxies }: IngressView,
+  flags: EnableFlags,
+): Promise<void> {
+  if ((flags.dns ?? flags.install) === undefined) return;
+  const nodes = proxies.flatMap(({ node: id, name, state }) =>
+    state === "unknown" ? [] : { id, name },
+  );
+  const lacking = await provideProgram(context, "lego", nodes, flags.install === true);
+  if (lacking.length === 0) return;
+  const message = `Nothing was changed, because --dns needs lego on ${someInWords(lacking)}`;
+  throw new OrchError(fault("conflict", message, "Run the command again with --install."));
 }
 
 function noNode(settings: IngressSettings, outcome: string): OrchError {
@@ -195,6 +217,8 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   print(`Ports:           ${httpPort} for HTTP, ${httpsPort} for HTTPS`);
   if (view.failover) printFailover(view.failover);
   print(`Certificates:    ${authorityText(authority)}`);
+  if (authority.kind === "acme" && authority.dns)
+    print(`DNS challenge:   ${dnsText(authority.dns)}`);
   if (loadBalancers.length > 0) print(`PROXY protocol:  from ${loadBalancers.join(", ")}`);
   if (trustedProxies.length > 0) print(`Trusted proxies: ${trustedProxies.join(", ")}`);
   print(`Access log:      ${settings.hasAccessLog === false ? "off" : "on (`orch domain logs`)"}`);
@@ -210,6 +234,11 @@ function authorityText(authority: IngressSettings["authority"]): string {
   if (authority.kind === "internal") return "from the internal authority (`orch cert ca`)";
   if (authority.kind === "none") return "only your own (`orch cert add`)";
   return `from ${authorityName(authority.url)}${authority.email ? `, for ${authority.email}` : ""}`;
+}
+
+function dnsText({ provider, secret, zones, resolvers }: DnsSettings): string {
+  const asking = resolvers.length === 0 ? "" : `, asking ${resolvers.join(", ")}`;
+  return `by ${provider} with the secret ${secret}, for ${zones.join(", ") || "all domains"}${asking}`;
 }
 
 function waitWhile(

@@ -8,7 +8,7 @@ import { checkOwn } from "../../features/ingress/certificates/own.ts";
 import { recordName } from "../../features/ingress/records.ts";
 import { type Cluster, handlersOf, json } from "../call.ts";
 import { checkedFailover } from "../submit/failover-checks.ts";
-import { checkAuthority } from "../submit/ingress-checks.ts";
+import { checkAuthority, checkDns } from "../submit/ingress-checks.ts";
 
 async function store(
   cluster: Cluster,
@@ -32,6 +32,7 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
       await backend.ingress.requireLevel(cluster.left(), 3, "Turning off the access log");
     if (body.trustedProxies !== undefined)
       await backend.ingress.requireLevel(cluster.left(), 3, "A trusted proxy");
+    await checkDns(body, cluster, backend.ingress);
     await checkAuthority(body, cluster);
     return store(cluster, INGRESS_SETTINGS, body, key);
   },

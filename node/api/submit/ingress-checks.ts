@@ -3,10 +3,12 @@ import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
+import { same } from "../../../state/equal.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { isIngress } from "../../../state/overlay/networks.ts";
 import { ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
 import type { JobSpec } from "../../../state/spec.ts";
+import type { Backend } from "../backend.ts";
 import type { Cluster } from "../call.ts";
 
 /* Compares what a user submits with the present settings of the ingress. */
@@ -30,6 +32,19 @@ export async function checkAuthority(
   if (old?.kind === "acme" && old.url === authority.url && old.root === authority.root) return;
   const { requireDirectory } = await import("../../features/ingress/certificates/acme.ts");
   await requireDirectory(authority, Math.min(DIRECTORY_MS, Math.ceil(cluster.left() / 2)));
+}
+
+/** Throws OrchError if the settings have something new about DNS that lego refuses. */
+export async function checkDns(
+  { authority }: IngressSettings,
+  cluster: Reader & Pick<Cluster, "left">,
+  ingress: Pick<Backend["ingress"], "requireLevel" | "checkDns">,
+): Promise<void> {
+  if (authority.kind !== "acme" || authority.dns === undefined) return;
+  await ingress.requireLevel(cluster.left(), 3, "The DNS challenge");
+  const old = (await presentSettings(cluster))?.authority;
+  if (old?.kind === "acme" && same(old.dns, authority.dns)) return;
+  await ingress.checkDns(authority.dns, cluster.left());
 }
 
 /** Like the inspector's function, but it names the ingress if that has the port. */

@@ -27,7 +27,9 @@ import type { TaskPorts } from "../streams/task-ports.ts";
 import { pollUntil } from "../../../io/waits.ts";
 import { askManager } from "../../ask-manager.ts";
 import { certificateChooser, certificatesOf } from "./certificates/choice.ts";
+import { type CheckDns, dnsCheck } from "./certificates/dns-check.ts";
 import { Issuer } from "./certificates/issuer.ts";
+import { Lego } from "./certificates/lego.ts";
 import { FloatingAddress } from "./failover/address.ts";
 import { addressCheck } from "./failover/check.ts";
 import { FailoverManager } from "./failover/manager.ts";
@@ -85,6 +87,7 @@ interface Parts {
   readonly vault: Pick<Vault, "open" | "seal">;
   readonly listenersOf: TaskPorts;
   readonly closedPorts: ClosedPorts;
+  readonly ensureProgram: (program: "lego", signal: AbortSignal) => Promise<void>;
   readonly log: (line: string) => void;
   /** Called on the manager after each survey in the background. */
   readonly onSurvey?: (survey: Survey) => void;
@@ -96,6 +99,7 @@ interface Parts {
  */
 export class Ingress {
   readonly checkAddress: ReturnType<typeof addressCheck>;
+  readonly checkDns: CheckDns;
   readonly askCounts: Asker<z.infer<typeof COUNTS.schema>, readonly RouteCounts[]>;
   readonly #parts: Parts;
   readonly #records: IngressRecords;
@@ -144,7 +148,13 @@ export class Ingress {
     this.checkAddress = addressCheck(peers);
     this.#fetcher = new PlanFetcher(local, source, this.#proxy, () => this.#floating.follow());
     const whyUnready = (domain: string): string | null => this.#fleet.whyUnready(domain);
-    this.#issuer = new Issuer({ records, local, log, whyUnready });
+    const lego = new Lego({
+      dataDir: settings.dataDir,
+      records,
+      ensureProgram: parts.ensureProgram,
+    });
+    this.checkDns = dnsCheck(peers, local, lego);
+    this.#issuer = new Issuer({ records, local, lego, log, whyUnready });
     this.#surveyor = new Surveyor({
       term: () => (local.node.isManager ? local.node.replica.raft.term : null),
       survey: () => this.#survey(),
@@ -337,7 +347,9 @@ export class Ingress {
         type === "job" || type === "secret" || config?.startsWith(INGRESS_PREFIX) === true,
     );
     if (isAboutDomains) this.#offers.outdate();
-    if (isAboutDomains || events.some(({ type }) => type === "node")) this.#wake();
+    // The secret of the DNS provider may have been corrected.
+    if (isAboutDomains || events.some(({ type }) => type === "node" || type === "secret"))
+      this.#wake();
     const { isManager, replica } = this.#parts.loop.node;
     const isRouted = ({ job }: StateEvent): boolean =>
       replica.state.jobs.get(job ?? "")?.spec.services.some(({ routes }) => routes) === true;

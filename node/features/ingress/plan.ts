@@ -4,6 +4,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
 import {
   certifiedDomainsOf,
+  dnsFor,
   domainsOf,
   type IngressSettings,
 } from "../../../state/ingress/routes.ts";
@@ -113,7 +114,8 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
   }
   const isOrdered = records.settings()?.authority.kind === "acme" && state.featureLevel >= 3;
   const awaited = certifiedDomainsOf(isOrdered ? state.jobs.values() : []).filter(
-    (domain) => domains.get(domain) === null && !isWildcard(domain),
+    (domain) =>
+      domains.get(domain) === null && !isWildcard(domain) && !dnsFor(records.settings(), domain),
   );
   return {
     thumbprint: thumbprintOf(records),

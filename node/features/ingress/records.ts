@@ -79,6 +79,12 @@ export class IngressRecords {
     return this.#vault.open(key, data);
   }
 
+  /** The content of a user's secret, or null if there is none. Throws OrchError `key-missing`. */
+  secretText(name: string): string | null {
+    const secret = this.#local.node.replica.state.secrets.get(name);
+    return secret ? new TextDecoder().decode(this.#vault.open(name, secret.data)) : null;
+  }
+
   /** All records of a kind, by their ids. */
   all<Value>(kind: RecordKind<Value>): ReadonlyMap<string, Stored<Value>> {
     const prefix = recordName(kind, "");

@@ -1,12 +1,14 @@
 import { once } from "node:events";
+import { createServer as createProxy } from "node:http";
 import { createServer } from "node:https";
-import { expect, onTestFinished, test } from "vitest";
+import { connect } from "node:net";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { faultOf } from "../../../../lib/errors.ts";
 import { requireDirectory } from "./acme.ts";
 import { newLeaf, newRoot } from "./signing.ts";
 
-test("a directory that is untrusted, no ACME, silent or unreachable is refused", async () => {
+test("a directory that is untrusted, no ACME, silent or unreachable is refused, and HTTPS_PROXY counts", async () => {
   const authority = await newRoot(Date.now());
   const { key, chain } = await newLeaf(authority, "localhost", Date.now());
   const server = createServer({ key, cert: chain }, ({ url }, response) => {
@@ -28,6 +30,18 @@ test("a directory that is untrusted, no ACME, silent or unreachable is refused",
   expect(untrusted).not.toContain("Node.js");
   expect(await said("/")).toMatch(/not valid ACME.*--acme-url/);
   expect(await said("/silent", authority.chain, 100)).toContain("no answer in 1 s");
+  const tunnels: unknown[] = [];
+  const proxy = createProxy().on("connect", ({ url }, socket) => {
+    tunnels.push(url);
+    socket.write("HTTP/1.1 200 OK\r\n\r\n");
+    socket.pipe(connect(Number(new URL(base).port), "127.0.0.1")).pipe(socket);
+  });
+  onTestFinished(() => void proxy.close());
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  const { port } = z.object({ port: z.int() }).parse(proxy.address());
+  vi.stubEnv("https_proxy", `http://127.0.0.1:${port}`).stubEnv("no_proxy", "other.test");
+  expect(await said("/directory").finally(() => vi.unstubAllEnvs())).toBe("usable");
+  expect(tunnels).toEqual([new URL(base).host]);
   stop();
   expect(await said("/directory")).toContain("cannot be reached");
 });

@@ -55,3 +55,21 @@ test("valid ones win: the user's exact name, the user's wildcard, and then orch'
     "ingress:domain:www.a.test",
   ]);
 });
+
+const got = async (name: string, day: number): Promise<object> => {
+  const pair = await leaf(name, day);
+  const issued = { pair, source: "acme", authority: "", obtainedAtMs: day, renewAtMs: 0 };
+  return { [`domain:${name}`]: { ...EMPTY_RECORD, issued } };
+};
+
+test("of orch's certificates for a domain and for its wildcard, the newer one serves", async () => {
+  const all = [got("*.a.test", 10), got("old.a.test", 0), got("new.a.test", 20)];
+  const choose = chooser(Object.assign({}, ...(await Promise.all(all))), 30);
+  expect(["old", "new", "other", "*", "x.y"].map((label) => choose(`${label}.a.test`))).toEqual([
+    "ingress:domain:*.a.test",
+    "ingress:domain:new.a.test",
+    "ingress:domain:*.a.test",
+    "ingress:domain:*.a.test",
+    undefined,
+  ]);
+});

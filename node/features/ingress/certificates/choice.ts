@@ -3,7 +3,7 @@ import type { CertificateView } from "../../../../contract/ingress.ts";
 import { isoTime } from "../../../../lib/time.ts";
 import { type IngressRecords, recordName } from "../records.ts";
 import { ACCOUNT, ACCOUNT_ID, DOMAIN, type Issued, type KeyPair, OWN } from "./kinds.ts";
-import { factsOf, namesCovering } from "./pem.ts";
+import { factsOf, namesCovering, wildcardOver } from "./pem.ts";
 import { ownEndsAtMs } from "./plan.ts";
 
 /* Which certificate serves a domain. Any log holder can tell, without a library. */
@@ -43,7 +43,9 @@ export function certificatesOf(records: Records, routed: readonly string[]): Cer
     const { renewAtMs } = value.issued;
     const view = viewOfIssued(records, domain, value.issued);
     const isSpared = ownOf(domain).some(({ pair }) => ownEndsAtMs(factsOf(pair)) > renewAtMs);
-    return domains.has(domain) && !isSpared ? view : { ...view, renewsAt: null };
+    const cover = wildcardOver(domain) ?? "";
+    const isCovered = domains.has(cover) && records.get(DOMAIN, cover)?.value.issued;
+    return domains.has(domain) && !isSpared && !isCovered ? view : { ...view, renewsAt: null };
   });
   return [...own, ...issued].toSorted((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
 }
@@ -76,7 +78,8 @@ export function ownFinder(records: Records): (domain: string) => readonly Chosen
 
 /**
  * Chooses the certificate of a domain: one of the user that is not about to expire, or else a valid
- * one that orch has got, or else any valid one, or else the one that expired last.
+ * one that orch has got, or else any valid one, or else the one that expired last. Of those that
+ * orch has got for the domain and for its wildcard, it prefers the newer.
  */
 export function certificateChooser(
   records: Records,
@@ -84,19 +87,26 @@ export function certificateChooser(
 ): (domain: string) => Chosen | null {
   const ownOf = ownFinder(records);
   return (domain) => {
-    const all = [...ownOf(domain)];
-    const stored = records.get(DOMAIN, domain);
-    if (stored !== null && stored.value.issued !== null) {
-      const { issued } = stored.value;
-      const view = viewOfIssued(records, domain, issued);
-      const id = recordName(DOMAIN, domain);
-      all.push({ id, version: stored.version, pair: issued.pair, view });
-    }
+    const issued = [domain, wildcardOver(domain) ?? []]
+      .flat()
+      .flatMap((name) => {
+        const { value, version = 0 } = records.get(DOMAIN, name) ?? {};
+        return value?.issued ? { name, version, ...value.issued } : [];
+      })
+      .toSorted((a, b) => b.obtainedAtMs - a.obtainedAtMs)
+      .map(({ name, version, ...got }) => {
+        const view = viewOfIssued(records, name, got);
+        return { id: recordName(DOMAIN, name), version, pair: got.pair, view };
+      });
+    const all = [...ownOf(domain), ...issued];
     const valid = all.filter((each) => expiryMs(each) > nowMs);
-    const lasting = valid.find(
-      ({ view, pair }) => view.source !== "own" || ownEndsAtMs(factsOf(pair)) > nowMs,
+    return (
+      valid.find(({ pair }) => ownEndsAtMs(factsOf(pair)) > nowMs) ??
+      valid.find(({ view }) => view.source !== "own") ??
+      valid[0] ??
+      all.toSorted((a, b) => expiryMs(b) - expiryMs(a))[0] ??
+      null
     );
-    return lasting ?? valid[0] ?? all.toSorted((a, b) => expiryMs(b) - expiryMs(a))[0] ?? null;
   };
 }
 

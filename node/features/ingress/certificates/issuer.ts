@@ -1,14 +1,16 @@
 import { Repeated } from "../../../../io/repeated.ts";
 import { fault, faultOf, OrchError } from "../../../../lib/errors.ts";
-import { certifiedDomainsOf } from "../../../../state/ingress/routes.ts";
+import { certifiedDomainsOf, dnsFor } from "../../../../state/ingress/routes.ts";
+import { INGRESS_SETTINGS, isWildcard } from "../../../../state/names.ts";
 import type { LocalNode } from "../../../local-node.ts";
 import type { IngressRecords } from "../records.ts";
 import { ownFinder } from "./choice.ts";
 import { ACCOUNT, ACCOUNT_ID, AUTHORITY, DOMAIN, EMPTY_RECORD, ROOT_ID } from "./kinds.ts";
-import { factsOf } from "./pem.ts";
+import type { Lego } from "./lego.ts";
+import { factsOf, wildcardOver } from "./pem.ts";
 import * as plan from "./plan.ts";
 import type { Action, Notes, Situation } from "./plan.ts";
-import { codeOf, FINE, type Standing, standingOf } from "./standing.ts";
+import { codeOf, FINE, NO_DNS, type Standing, standingOf } from "./standing.ts";
 import { Steps } from "./steps.ts";
 
 /** How many steps run at once. Probes count apart, because those of bad names are slow. */
@@ -25,6 +27,7 @@ const RETRY_MS = 5_000;
 export interface IssuerParts {
   readonly records: IngressRecords;
   readonly local: Pick<LocalNode, "node">;
+  readonly lego: Lego;
   readonly log: (line: string) => void;
   /** Null if a proxy serves, and all that do can answer the domain's challenge. */
   readonly whyUnready: (domain: string) => string | null;
@@ -52,6 +55,8 @@ interface Survey {
   readonly orderedAtMs: number[];
   /** Reads the domain's record and the date anew. */
   readonly situationOf: (domain: string) => Situation;
+  /** The routed wildcard whose certificate is to serve the domain, or null. */
+  readonly coverOf: (domain: string) => string | null;
 }
 
 /** Gets and renews the certificates of all domains, while its node is the manager. */
@@ -93,7 +98,13 @@ export class Issuer {
   /** Makes a domain's order due now, within the authority's limits. Throws OrchError. */
   async renew(domain: string): Promise<void> {
     const { records } = this.#parts;
-    const { isRouted, authority, own, nowMs, record } = this.#look().situationOf(domain);
+    const { situationOf, coverOf } = this.#look();
+    const [situation, cover] = [situationOf(domain), coverOf(domain)];
+    const { isRouted, authority, nowMs, record } = situation;
+    if (cover !== null) {
+      const message = `The domain ${domain} uses the certificate of ${cover}`;
+      throw new OrchError(fault("conflict", message, `Run \`orch cert renew '${cover}'\`.`));
+    }
     if (!isRouted) {
       const hint =
         "`orch domain ls` lists the domains. `orch cert add` replaces your own certificate.";
@@ -103,11 +114,13 @@ export class Issuer {
       const message = "The ingress is disabled or has no authority, so orch orders no certificates";
       throw new OrchError(fault("conflict", message, "Choose one with `orch ingress enable`."));
     }
-    if (own.some((life) => plan.ownEndsAtMs(life) > nowMs)) {
+    if (ownFinder(records)(domain).some(({ pair }) => plan.ownEndsAtMs(factsOf(pair)) > nowMs)) {
       const message = `The domain ${domain} has a certificate that a user has added`;
       const hint = "Replace it with `orch cert add`, or remove it with `orch cert rm`.";
       throw new OrchError(fault("conflict", message, hint));
     }
+    if (plan.lacksDns(situation))
+      throw new OrchError(fault("conflict", NO_DNS.message, NO_DNS.hint));
     if (!record.isRequested)
       await records.put(
         DOMAIN,
@@ -124,7 +137,7 @@ export class Issuer {
     // A list of all domains shares one survey.
     if (this.#survey === null) queueMicrotask(() => (this.#survey = null));
     this.#survey ??= this.#look();
-    const situation = this.#survey.situationOf(domain);
+    const situation = this.#survey.situationOf(this.#survey.coverOf(domain) ?? domain);
     const { problem, nextAttemptAtMs } = standingOf(situation);
     return { problem: problem && { ...problem, code: codeOf(situation) }, nextAttemptAtMs };
   }
@@ -134,9 +147,9 @@ export class Issuer {
   }
 
   get #present(): Term {
-    const { records, log } = this.#parts;
+    const { records, lego, log } = this.#parts;
     this.#term ??= {
-      steps: new Steps(records, log),
+      steps: new Steps(records, lego, log),
       notes: new Map(),
       running: new Map(),
       unreadySinceMs: new Map(),
@@ -220,7 +233,7 @@ export class Issuer {
     const work = {
       domain,
       stored: records.get(DOMAIN, domain),
-      notes: notes.get(domain) ?? {},
+      ...this.#notesOf(domain),
       settings: records.settings(),
       nodeAddresses: () => this.#nodeAddresses(),
     };
@@ -255,25 +268,44 @@ export class Issuer {
       ({ value }) => plan.attemptsAt(value, id).orderedAtMs,
     );
     const orderedAtMs = plan.within(orders, plan.ORDER_WINDOW_MS, Date.now());
-    return {
-      domains: new Set([...routed, ...stored.keys()]),
-      orderedAtMs,
-      situationOf: (domain) => {
-        const [record, nowMs] = [records.get(DOMAIN, domain)?.value ?? EMPTY_RECORD, Date.now()];
-        return {
-          nowMs,
-          authority: this.#authority(),
-          hasAccount: records.get(ACCOUNT, ACCOUNT_ID) !== null,
-          orderedAtMs,
-          record,
-          isRouted: routed.has(domain),
-          life: record.issued && factsOf(record.issued.pair),
-          own: ownOf(domain).map(({ pair }) => factsOf(pair)),
-          notes: this.#term?.notes.get(domain) ?? {},
-          unready: () => this.#unready(domain, nowMs),
-        };
-      },
+    const alone = (domain: string): Situation => {
+      const [record, nowMs] = [records.get(DOMAIN, domain)?.value ?? EMPTY_RECORD, Date.now()];
+      return {
+        nowMs,
+        authority: this.#authority(),
+        hasAccount: records.get(ACCOUNT, ACCOUNT_ID) !== null,
+        orderedAtMs,
+        record,
+        isRouted: routed.has(domain),
+        isWildcard: isWildcard(domain),
+        life: record.issued && factsOf(record.issued.pair),
+        own: ownOf(domain).map(({ pair }) => factsOf(pair)),
+        ...this.#notesOf(domain),
+        unready: () => this.#unready(domain, nowMs),
+      };
     };
+    const coverOf = (domain: string): string | null => {
+      const name = wildcardOver(domain) ?? "";
+      return routed.has(name) && plan.isReliable(alone(name)) ? name : null;
+    };
+    const situationOf = (domain: string): Situation => {
+      const situation = alone(domain);
+      if (coverOf(domain) !== null) return { ...situation, isRouted: false };
+      const held = records.get(DOMAIN, wildcardOver(domain) ?? "")?.value.issued;
+      if (!held || held.authority !== situation.authority?.id) return situation;
+      return { ...situation, own: [...situation.own, factsOf(held.pair)] };
+    };
+    return { domains: new Set([...routed, ...stored.keys()]), orderedAtMs, situationOf, coverOf };
+  }
+
+  /** With the DNS challenge it does not matter where a domain leads, so no probe counts. */
+  #notesOf(domain: string): Pick<Situation, "notes" | "dns"> {
+    const { records, local } = this.#parts;
+    const [notes, dns] = [this.#term?.notes.get(domain) ?? {}, dnsFor(records.settings(), domain)];
+    if (dns === null) return { notes, dns };
+    const { configs, secrets } = local.node.replica.state;
+    const versions = [configs.get(INGRESS_SETTINGS)?.version, secrets.get(dns.secret)?.version];
+    return { notes: { ...notes, probed: undefined }, dns: versions.join() };
   }
 
   #unready(domain: string, nowMs: number): plan.Unready | null {

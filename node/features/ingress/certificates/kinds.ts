@@ -68,6 +68,8 @@ const failureSchema = z.object({
   problem: problemSchema,
   /** The message of the order's doubt. */
   doubt: z.string().nullable(),
+  /** What `Situation.dns` was when the order was refused. Absent for the HTTP challenge. */
+  dns: z.string().optional(),
   /** How many orders were refused in a row. */
   refusals: z.int(),
   atMs: z.number(),

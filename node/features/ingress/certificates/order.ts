@@ -6,7 +6,14 @@ import { canonicalPair } from "./own.ts";
 import { factsOf } from "./pem.ts";
 import type { Life } from "./plan.ts";
 import { renewalId, signingRequest } from "./signing.ts";
-import { type Answer, errorSchema, failedValidation, retryAfterMs, Trouble } from "./trouble.ts";
+import {
+  type Answer,
+  type ChallengeType,
+  errorSchema,
+  failedValidation,
+  retryAfterMs,
+  Trouble,
+} from "./trouble.ts";
 
 /*
  * The steps of an ACME order. Each begins by asking the authority where the order stands, so any
@@ -27,6 +34,10 @@ const authorizationSchema = z.object({
       z.object({
         type: z.string(),
         url: z.string(),
+        token: z
+          .string()
+          .regex(/^[\w-]+$/)
+          .catch(""),
         status: z.string(),
         error: errorSchema.nullish(),
       }),
@@ -51,17 +62,28 @@ export async function place(acme: Acme, domain: string, replaced: KeyPair | null
   }
 }
 
+export interface Pending {
+  readonly url: string;
+  readonly token: string;
+  readonly authorization: string;
+}
+
 export type Progress =
   | { readonly kind: "issued"; readonly pair: KeyPair }
   /** The authority works. `waitMs` is 0 unless it has asked for a wait. */
   | { readonly kind: "open"; readonly waitMs: number }
   /** The challenge is pending. Let's Encrypt also says that while it validates. */
-  | { readonly kind: "challenge"; readonly url: string; readonly waitMs: number }
+  | { readonly kind: "challenge"; readonly challenge: Pending; readonly waitMs: number }
   /** The authority no longer knows the order as this account's. */
   | { readonly kind: "lost" };
 
 /** Finds out where an order stands, and finishes it if it is ready. */
-export async function advance(acme: Acme, domain: string, order: Order): Promise<Progress> {
+export async function advance(
+  acme: Acme,
+  domain: string,
+  order: Order,
+  type: ChallengeType,
+): Promise<Progress> {
   let answer = await acme.post(order.url).catch((error: unknown) => {
     if (error instanceof Trouble && error.kind === "refused" && error.status !== 404) return null;
     throw error;
@@ -78,10 +100,11 @@ export async function advance(acme: Acme, domain: string, order: Order): Promise
   }
   // An order for one name has one authorization.
   const [authorization] = ["pending", "invalid"].includes(state.status) ? state.authorizations : [];
-  const url = authorization === undefined ? null : await challengeOf(acme, authorization, order);
-  if (state.status === "invalid") throw failedValidation(state.error?.detail ?? "", order.doubt);
+  const challenge = authorization && (await challengeOf(acme, authorization, order, type));
+  if (state.status === "invalid")
+    throw failedValidation(state.error?.detail ?? "", order.doubt, type);
   const waitMs = retryAfterMs(answer, Date.now()) ?? 0;
-  return url === null ? { kind: "open", waitMs } : { kind: "challenge", url, waitMs };
+  return challenge ? { kind: "challenge", challenge, waitMs } : { kind: "open", waitMs };
 }
 
 async function finalize(acme: Acme, domain: string, order: Order, url: string): Promise<Answer> {
@@ -95,15 +118,21 @@ async function finalize(acme: Acme, domain: string, order: Order, url: string): 
   });
 }
 
-/** The address of an authorization's challenge, or null if that is no longer pending. */
-async function challengeOf(acme: Acme, url: string, order: Order): Promise<string | null> {
-  const { status, challenges } = read(authorizationSchema, await acme.post(url));
-  const challenge = challenges.find(({ type }) => type === "http-01");
+/** An authorization's challenge of this type, or null if that is no longer pending. */
+async function challengeOf(
+  acme: Acme,
+  authorization: string,
+  { doubt }: Order,
+  type: ChallengeType,
+): Promise<Pending | null> {
+  const { status, challenges } = read(authorizationSchema, await acme.post(authorization));
   if (status === "valid") return null;
+  const detail = challenges.find(({ error }) => error)?.error?.detail;
   if (status !== "pending")
-    throw failedValidation(challenge?.error?.detail ?? `its state is "${status}"`, order.doubt);
-  if (challenge === undefined) throw failedValidation("it offers no HTTP challenge", null);
-  return challenge.status === "pending" ? challenge.url : null;
+    throw failedValidation(detail ?? `its state is "${status}"`, doubt, type);
+  const challenge = challenges.find((each) => each.type === type);
+  if (challenge === undefined) throw failedValidation(`it offers no challenge ${type}`, null, type);
+  return challenge.status === "pending" ? { ...challenge, authorization } : null;
 }
 
 /** Asks the authority to validate a challenge. Each such request can count as a failure. */

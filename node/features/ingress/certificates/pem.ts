@@ -1,6 +1,6 @@
 import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
 import { plain } from "../../../../lib/plain.ts";
-import { isDomain } from "../../../../state/names.ts";
+import { isDomain, isWildcard } from "../../../../state/names.ts";
 
 /** What a certificate says. */
 export interface Facts {
@@ -46,6 +46,12 @@ function readFacts(certificate: X509Certificate): Facts {
 /** The names of which a certificate needs one to cover a domain, the exact one first. */
 export function namesCovering(domain: string): readonly string[] {
   return domain.includes(".") ? [domain, domain.replace(/^[^.]+/, "*")] : [domain];
+}
+
+/** The wildcard that covers a domain. Null for a wildcard itself, and for too short a name. */
+export function wildcardOver(domain: string): string | null {
+  const [, name] = namesCovering(domain);
+  return name !== undefined && name !== domain && isWildcard(name) ? name : null;
 }
 
 /** The PEM blocks of a text whose label ends with `label`, without indentation or empty lines. */

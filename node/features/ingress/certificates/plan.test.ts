@@ -18,6 +18,8 @@ function situation(nowMs: number, parts: Partial<Situation> = {}): Situation {
   return {
     nowMs,
     isRouted: true,
+    isWildcard: false,
+    dns: null,
     authority: { kind: "acme", id: "a" },
     record: EMPTY_RECORD,
     life: null,
@@ -182,6 +184,7 @@ test("the record of a removed domain stays until its certificate expires", () =>
   const parts = { ...issued(), isRouted: false };
   expect(stepAt(START, parts)).toEqual({ kind: "wait", untilMs: LIFE.untilMs });
   expect(stepAt(LIFE.untilMs, parts)).toEqual({ kind: "remove" });
+  expect(stepAt(START, { isRouted: false })).toEqual({ kind: "wait", untilMs: Infinity });
 });
 
 test("a clock that is ahead causes no stream of renewals, and leaves no wait behind", () => {
@@ -244,6 +247,38 @@ test("the wait after four lost orders has a reason and an end", () => {
     problem: { message: expect.stringContaining("four orders") },
     nextAttemptAtMs: START + HOUR,
   });
+});
+
+test("a wildcard without the DNS challenge says what to do, unless a user or the cluster signs it", () => {
+  const wildcard = situation(START, { isWildcard: true });
+  expect(plan.nextStep(wildcard)).toEqual({ kind: "wait", untilMs: Infinity });
+  expect(standingOf(wildcard).problem?.hint).toContain("--dns PROVIDER");
+  expect(codeOf(wildcard)).toBe("certificate-missing");
+  expect(standingOf({ ...wildcard, own: [LIFE] }).problem).toBeNull();
+  const internal = { ...wildcard, authority: { kind: "internal", id: "a" } } as const;
+  expect(plan.nextStep(internal)).toEqual({ kind: "sign" });
+});
+
+test("the DNS challenge needs no probe and no proxy, and other settings end its backoff", () => {
+  const parts = { dns: "1", unready: () => ({ reason: "no proxy serves", sinceMs: 0 }) };
+  expect(stepAt(START, parts)).toEqual({ kind: "order" });
+  const refusal = { problem: PROBLEM, doubt: null, dns: "1" };
+  const record = attempted((a) => plan.afterRefusal(a, refusal, START));
+  expect(stepAt(START, { ...parts, record })).toEqual({
+    kind: "wait",
+    untilMs: START + 2 * MINUTE,
+  });
+  expect(stepAt(START, { record, dns: "2" })).toEqual({ kind: "order" });
+  expect(stepAt(START, { record })).toEqual({ kind: "probe" });
+});
+
+test("domains rely on their wildcard through a wait, but not after a refusal", () => {
+  const isReliable = (parts: Partial<Situation>): boolean =>
+    plan.isReliable(situation(START, { isWildcard: true, dns: "1", ...parts }));
+  const limit = { atMs: START, untilMs: START + DAY };
+  expect(isReliable({ record: attempted((a) => plan.afterLimit(a, PROBLEM, limit)) })).toBe(true);
+  const record = attempted((a) => plan.afterRefusal(a, { problem: PROBLEM, doubt: null }, START));
+  expect([{ record }, { dns: null }, { isRouted: false }].filter(isReliable)).toEqual([]);
 });
 
 test("a wrong name is promised its order at once, unless a backoff holds", () => {

@@ -1,6 +1,13 @@
 import type { IngressProblem } from "../../../../contract/ingress.ts";
 import { backoffMs } from "../../../../lib/backoff.ts";
-import type { Attempts, DomainRecord, Failure, Issued, Order } from "./kinds.ts";
+import {
+  type Attempts,
+  type DomainRecord,
+  EMPTY_RECORD,
+  type Failure,
+  type Issued,
+  type Order,
+} from "./kinds.ts";
 import type { Facts } from "./pem.ts";
 
 /*
@@ -63,6 +70,8 @@ export interface Notes {
   readonly pause?: Wait & { readonly count: number; readonly problem: IngressProblem | null };
   /** Since when the authority answers 404 about the open order. */
   readonly missingSinceMs?: number | undefined;
+  /** Set while lego publishes the record for the open order. */
+  readonly isPublishing?: true | undefined;
   /** The wait before the authority is asked again when to renew. */
   readonly advice?: Wait | undefined;
 }
@@ -76,13 +85,17 @@ export type Life = Pick<Facts, "fromMs" | "untilMs">;
 
 export interface Situation {
   readonly nowMs: number;
+  /** False also if the certificate of a routed wildcard is to serve the domain. */
   readonly isRouted: boolean;
+  readonly isWildcard: boolean;
+  /** Null unless the DNS challenge is used. It changes with the settings and the secret. */
+  readonly dns: string | null;
   /** Null if nothing may be ordered. `id` is what `Issued.authority` must be. */
   readonly authority: { readonly kind: "acme" | "internal"; readonly id: string } | null;
   readonly record: DomainRecord;
   /** Of the certificate in the record. */
   readonly life: Life | null;
-  /** Of the users' certificates that cover the domain. */
+  /** Of the users' certificates that cover the domain, and of a wildcard that orch has got. */
   readonly own: readonly Life[];
   readonly notes: Notes;
   readonly hasAccount: boolean;
@@ -101,7 +114,7 @@ export function nextStep(situation: Situation): Step {
   const { nowMs, authority, record, notes } = situation;
   if (lasts(notes.pause, nowMs)) return wait(notes.pause.untilMs);
   if (!situation.isRouted) return stepOfRemoved(situation);
-  if (authority === null) return wait(Infinity);
+  if (authority === null || lacksDns(situation)) return wait(Infinity);
   const { order, failure } = attemptsAt(record, authority.id);
   if (failure?.kind === "limited" && lasts(failure, nowMs)) return wait(failure.untilMs);
   const dueMs = dueAtMs(situation);
@@ -114,8 +127,20 @@ export function nextStep(situation: Situation): Step {
   if (authority.kind === "internal") return { kind: "sign" };
   if (!situation.hasAccount) return { kind: "account" };
   const step: Step = order === null ? stepToOrder(situation, authority.id) : { kind: "continue" };
-  const unready = step.kind === "wait" ? null : situation.unready();
+  const unready = step.kind === "wait" || situation.dns !== null ? null : situation.unready();
   return unready === null ? step : waitForProxies(unready, nowMs);
+}
+
+/** ACME authorities validate a wildcard only by the DNS challenge. */
+export function lacksDns({ isWildcard, authority, dns }: Situation): boolean {
+  return isWildcard && authority?.kind === "acme" && dns === null;
+}
+
+/** Whether the domains below a wildcard can rely on it. After a refusal they order their own. */
+export function isReliable(wildcard: Situation): boolean {
+  const { isRouted, authority, record } = wildcard;
+  if (!isRouted || authority === null || lacksDns(wildcard)) return false;
+  return (attemptsAt(record, authority.id).failure?.refusals ?? 0) === 0;
 }
 
 /** Proxies need a moment to learn a new domain, so only a long wait is a problem. */
@@ -141,7 +166,10 @@ export function rankOf(action: Action, { notes }: Situation): number {
 }
 
 /** The record of a removed domain stays while it can spare an order, or counts towards a limit. */
-function stepOfRemoved({ record: { attempts }, life, nowMs }: Situation): Step {
+function stepOfRemoved({ record, life, nowMs }: Situation): Step {
+  // A domain under a wildcard may never have had a record.
+  if (record === EMPTY_RECORD) return wait(Infinity);
+  const { attempts } = record;
   const untilMs = Math.max(
     life?.untilMs ?? 0,
     lasts(attempts?.failure, nowMs) ? attempts.failure.untilMs : 0,
@@ -164,6 +192,7 @@ function stepToOrder(situation: Situation, authority: string): Step {
     return { kind: "wait", untilMs: turnMs, problem: { message, hint } };
   }
   const allowedMs = allowedAtMs(situation, attempts);
+  if (situation.dns !== null) return allowedMs > nowMs ? wait(allowedMs) : { kind: "order" };
   // Only a probe that has failed can find something new during a backoff.
   if (allowedMs > nowMs && attempts.failure?.doubt === null) return wait(allowedMs);
   if (!lasts(probed, nowMs)) return { kind: "probe" };
@@ -171,7 +200,7 @@ function stepToOrder(situation: Situation, authority: string): Step {
 }
 
 /** When the last probe and the domain's refusals allow an order. */
-export function allowedAtMs({ nowMs, notes, record }: Situation, attempts: Attempts): number {
+export function allowedAtMs({ nowMs, notes, record, dns }: Situation, attempts: Attempts): number {
   const { probed } = notes;
   const { failure } = attempts;
   const limitMs = hourlyLimitEndsAtMs(attempts, nowMs);
@@ -183,7 +212,8 @@ export function allowedAtMs({ nowMs, notes, record }: Situation, attempts: Attem
     failure !== null &&
     failure.doubt !== null &&
     (doubt === null || (doubt !== failure.doubt && failure.refusals < MAX_REFUSALS_AN_HOUR));
-  const retryMs = lasts(failure, nowMs) && !isMended ? failure.untilMs : 0;
+  const isChanged = failure?.kind === "refused" && (failure.dns ?? null) !== dns;
+  const retryMs = lasts(failure, nowMs) && !isMended && !isChanged ? failure.untilMs : 0;
   if (probed === undefined || doubt === null) return Math.max(limitMs, retryMs);
   const patienceMs = probed.nameExists ? probed.sinceMs + PROBE_PATIENCE_MS : Infinity;
   return Math.max(limitMs, retryMs, patienceMs);
@@ -213,6 +243,12 @@ export function afterLook(
   const missingSinceMs = Math.min(nowMs, notes.missingSinceMs ?? nowMs);
   if (nowMs - missingSinceMs >= MISSING_PATIENCE_MS) return null;
   return { ...afterPause(notes, null, nowMs), missingSinceMs };
+}
+
+/** The notes while lego publishes a record. A look at lego costs no request. */
+export function whilePublishing(nowMs: number): Notes {
+  const pause = { count: 0, problem: null, atMs: nowMs, untilMs: nowMs + 1_000 };
+  return { pause, isPublishing: true };
 }
 
 /** When the domain needs a new certificate from the authority. */
@@ -268,15 +304,15 @@ export function attemptsAt({ attempts }: DomainRecord, authority: string): Attem
 /** The authority has refused the order or its validation. `doubt` is what the probe had found. */
 export function afterRefusal(
   attempts: Attempts,
-  { problem, doubt }: Pick<Failure, "problem" | "doubt">,
+  refusal: Pick<Failure, "problem" | "doubt" | "dns">,
   nowMs: number,
 ): Attempts {
   const before = attempts.failure?.refusals ?? 0;
-  const minutes = BACKOFF_MINUTES[before + (doubt === null ? 0 : 3)] ?? DAY_MS / MINUTE_MS;
+  const minutes = BACKOFF_MINUTES[before + (refusal.doubt === null ? 0 : 3)] ?? DAY_MS / MINUTE_MS;
   const backoff = { atMs: nowMs, untilMs: nowMs + minutes * MINUTE_MS };
   return {
     ...afterLoss(attempts, nowMs),
-    failure: { kind: "refused", problem, doubt, refusals: before + 1, ...backoff },
+    failure: { kind: "refused", ...refusal, refusals: before + 1, ...backoff },
   };
 }
 

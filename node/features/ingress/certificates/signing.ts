@@ -1,4 +1,5 @@
 import { createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
+import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 import type { KeyPair } from "./kinds.ts";
 import { newKey } from "./pem.ts";
@@ -31,7 +32,7 @@ export async function newRoot(nowMs: number): Promise<KeyPair> {
   return { key, chain: `${root.toString("pem")}\n` };
 }
 
-/** Issues a certificate for a domain, or for a wildcard, with a new key. */
+/** Issues a certificate for a domain, a wildcard or an IP address, with a new key. */
 export async function newLeaf(root: KeyPair, domain: string, nowMs: number): Promise<KeyPair> {
   const key = newKey();
   const [{ publicKey }, signer] = await Promise.all([webKeys(key), webKeys(root.key)]);
@@ -45,7 +46,9 @@ export async function newLeaf(root: KeyPair, domain: string, nowMs: number): Pro
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-      new x509.SubjectAlternativeNameExtension([{ type: "dns", value: domain }]),
+      new x509.SubjectAlternativeNameExtension([
+        { type: isIP(domain) ? "ip" : "dns", value: domain },
+      ]),
       await x509.SubjectKeyIdentifierExtension.create(publicKey),
       await x509.AuthorityKeyIdentifierExtension.create(signer.publicKey),
     ],

@@ -4,7 +4,9 @@ import {
   attemptsAt,
   dueAtMs,
   hourlyLimitEndsAtMs,
+  lacksDns,
   LOOKS,
+  ownEndsAtMs,
   nextStep,
   type Notes,
   type Situation,
@@ -29,6 +31,16 @@ const MISSING: IngressProblem = {
   hint: "That usually passes. orch keeps asking for ten minutes, and then orders again.",
 };
 
+const PUBLISHING: IngressProblem = {
+  message: "The DNS record for the authority is being published",
+  hint: "orch continues when the zone's name servers have it. That can take some minutes.",
+};
+
+export const NO_DNS: IngressProblem = {
+  message: "The authority issues a wildcard certificate only after a DNS challenge",
+  hint: "Run `orch ingress enable --dns PROVIDER --dns-secret SECRET`, with this domain in any --dns-zone. Or add a certificate with `orch cert add`.",
+};
+
 const SPENT: IngressProblem = {
   message: "The authority has lost or refused four orders for this domain within an hour",
   hint: "More would reach the authority's limit. orch continues by itself.",
@@ -40,7 +52,9 @@ const WATCHED = "orch keeps checking the name, and orders as soon as it is right
 const RETRIES = 2;
 
 /** Tells a problem that may still pass by itself from a failure. */
-export function codeOf({ authority, record, notes }: Situation): IngressCode {
+export function codeOf(situation: Situation): IngressCode {
+  if (lacksDns(situation)) return "certificate-missing";
+  const { authority, record, notes } = situation;
   const { pause, probed } = notes;
   const { order, failure } = attemptsAt(record, authority?.id ?? "");
   const isUnsure =
@@ -48,6 +62,8 @@ export function codeOf({ authority, record, notes }: Situation): IngressCode {
       ? probed?.problem && (probed.isUnreached || probed.atMs === probed.sinceMs)
       : delayOf(notes) !== null && !isSlow(notes);
   const mayPass = pause?.problem ? pause.count < RETRIES : isUnsure;
+  // An order that runs despite an earlier failure may still succeed.
+  if (order !== null && notes.isPublishing) return "certificate-pending";
   return mayPass && failure === null ? "certificate-pending" : "certificate-failed";
 }
 
@@ -57,6 +73,7 @@ function isSlow({ pause }: Notes): boolean {
 
 /** Why an open order takes longer than usual. */
 function delayOf(notes: Notes): IngressProblem | null {
+  if (notes.isPublishing) return PUBLISHING;
   if (notes.missingSinceMs !== undefined) return MISSING;
   return isSlow(notes) ? SLOW : null;
 }
@@ -65,6 +82,10 @@ function delayOf(notes: Notes): IngressProblem | null {
 export function standingOf(situation: Situation): Standing {
   const { authority, record, notes, nowMs } = situation;
   if (authority === null || !situation.isRouted) return FINE;
+  if (lacksDns(situation)) {
+    const isSpared = situation.own.some((life) => ownEndsAtMs(life) > nowMs);
+    return isSpared ? FINE : { problem: NO_DNS, nextAttemptAtMs: null };
+  }
   const attempts = attemptsAt(record, authority.id);
   const { order, failure } = attempts;
   if (order === null && dueAtMs(situation) > nowMs) return FINE;

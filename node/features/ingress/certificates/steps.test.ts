@@ -36,8 +36,12 @@ test.each([
       rows.set(name, value);
     },
   };
-  const work = { domain: "a.test", stored: null, notes: {}, settings };
-  await new Steps(records, () => {}).take("order", { ...work, nodeAddresses: () => new Set() });
+  const work = { domain: "a.test", stored: null, notes: {}, settings, dns: null };
+  const lego = { publish: () => Promise.reject(new Error("The order needs no DNS")) };
+  await new Steps(records, lego, () => {}).take("order", {
+    ...work,
+    nodeAddresses: () => new Set(),
+  });
   expect(posts.mock.calls.filter(([, url]) => url === data.newOrder)).toHaveLength(sent);
   expect(records.get(DOMAIN)?.value.attempts?.orderedAtMs ?? []).toHaveLength(counted);
 });

@@ -1,16 +1,23 @@
 import { faultOf, fault, OrchError } from "../../../../lib/errors.ts";
 import { isoTime } from "../../../../lib/time.ts";
 import { same } from "../../../../state/equal.ts";
-import type { IngressSettings } from "../../../../state/ingress/routes.ts";
+import {
+  type DnsSettings,
+  dnsFor,
+  type IngressSettings,
+} from "../../../../state/ingress/routes.ts";
 import { type IngressRecords, recordName, type Stored } from "../records.ts";
 import type { Acme, AcmeSettings } from "./acme.ts";
 import { thumbprintOf } from "./choice.ts";
 import * as kinds from "./kinds.ts";
 import type { Attempts, DomainRecord, Issued, KeyPair, Order } from "./kinds.ts";
+import type { Lego } from "./lego.ts";
+import type { Pending } from "./order.ts";
 import { factsOf, newKey } from "./pem.ts";
 import * as plan from "./plan.ts";
 import type { Action, Notes } from "./plan.ts";
 import { probe } from "./probe.ts";
+import { Publisher } from "./publisher.ts";
 import { Trouble } from "./trouble.ts";
 
 const { ACCOUNT, ACCOUNT_ID, AUTHORITY, DOMAIN, EMPTY_RECORD, ROOT_ID } = kinds;
@@ -25,6 +32,8 @@ export interface Work {
   readonly stored: Stored<DomainRecord> | null;
   readonly notes: Notes;
   readonly settings: IngressSettings | null;
+  /** As in `Situation`. */
+  readonly dns: string | null;
   readonly nodeAddresses: () => ReadonlySet<string>;
 }
 
@@ -32,6 +41,16 @@ type Records = Pick<IngressRecords, "all" | "get" | "put" | "settings">;
 
 /** Writes a domain's attempts. It may be called again within one step. */
 type Put = (attempts: Attempts, isRequested?: boolean) => Promise<Notes>;
+
+/** A stored order, with what its next step needs. */
+interface Open {
+  readonly work: Work;
+  readonly acme: Acme;
+  readonly key: string;
+  readonly attempts: Attempts;
+  readonly order: Order;
+  readonly put: Put;
+}
 
 interface Session {
   readonly settings: AcmeSettings;
@@ -46,12 +65,14 @@ export class Steps {
   readonly #records: Records;
   readonly #log: (line: string) => void;
   readonly #stop: AbortController = new AbortController();
+  readonly #publisher: Publisher;
   #session: Session | null = null;
   #creatingRoot: Promise<KeyPair> | null = null;
 
-  constructor(records: Records, log: (line: string) => void) {
+  constructor(records: Records, lego: Pick<Lego, "publish">, log: (line: string) => void) {
     this.#records = records;
     this.#log = log;
+    this.#publisher = new Publisher(lego, this.#stop.signal);
   }
 
   /** Ends all requests to the authority. */
@@ -61,9 +82,13 @@ export class Steps {
 
   /** Returns the new notes of the domain. Never throws. */
   async take(action: Action, work: Work): Promise<Notes> {
-    const { pause, missingSinceMs: _, ...notes } = work.notes;
+    const { pause, probed, advice } = work.notes;
+    const notes = { probed, advice };
     try {
-      return { ...notes, ...(await this.#take(action, work)) };
+      const news = await this.#take(action, work);
+      if (!this.#records.get(DOMAIN, work.domain)?.value.attempts?.order)
+        this.#publisher.end(work.domain);
+      return { ...notes, ...news };
     } catch (error) {
       const { message, hint, code } = faultOf(error);
       const found = error instanceof Trouble ? error.problem : { message, hint };
@@ -157,7 +182,14 @@ export class Steps {
     try {
       const [acme, { place }] = await Promise.all([session.acme, import("./order.ts")]);
       if (attempts.order !== null)
-        return await this.#continue(work, acme, { ...attempts, order: attempts.order }, put);
+        return await this.#continue({
+          work,
+          acme,
+          key: session.key,
+          attempts,
+          order: attempts.order,
+          put,
+        });
       const replaced = record.issued?.authority === authority ? record.issued.pair : null;
       const recent = plan.within(attempts.orderedAtMs, plan.ORDER_WINDOW_MS, Date.now());
       // The order counts first, so a write that keeps failing sends none.
@@ -177,35 +209,31 @@ export class Steps {
       this.#log(`No certificate for ${domain} yet: ${problem.message}`);
       if (error.kind === "limited")
         return put(plan.afterLimit(attempts, problem, { atMs, untilMs }));
-      const refusal = { problem, doubt: doubt?.message ?? null };
+      const refusal = { problem, doubt: doubt?.message ?? null, dns: work.dns ?? undefined };
       // A renewal that a user has asked for is tried once. The backoff holds for later ones.
       return put(plan.afterRefusal(attempts, refusal, atMs), false);
     }
   }
 
-  async #continue(
-    work: Work,
-    acme: Acme,
-    attempts: Attempts & { readonly order: Order },
-    put: Put,
-  ): Promise<Notes> {
-    const { order, authority } = attempts;
-    const { advance, trigger } = await import("./order.ts");
+  async #continue(open: Open): Promise<Notes> {
+    const { work, acme, attempts, order } = open;
+    if (this.#publisher.stateOf(work.domain, publicationId(open)) === "coming")
+      return plan.whilePublishing(Date.now());
+    const { advance } = await import("./order.ts");
+    const dns = dnsFor(work.settings, work.domain);
     const later = (found: Parameters<typeof plan.afterLook>[1]): Notes | Promise<Notes> =>
-      plan.afterLook(work.notes, found, Date.now()) ?? this.#giveUp(work, attempts, put);
+      plan.afterLook(work.notes, found, Date.now()) ?? this.#giveUp(open);
     try {
-      const progress = await advance(acme, work.domain, order);
-      if (progress.kind === "lost") return await this.#giveUp(work, attempts, put);
-      if (progress.kind === "issued")
+      const progress = await advance(acme, work.domain, order, dns ? "dns-01" : "http-01");
+      if (progress.kind === "lost") return await this.#giveUp(open);
+      if (progress.kind === "issued") {
+        const { authority } = attempts;
         return await this.#store(work, { pair: progress.pair, source: "acme", authority });
+      }
       if (progress.kind === "challenge" && plan.isTriggerDue(order, Date.now())) {
-        const triggeredAtMs = [Date.now(), ...(order.triggeredAtMs ?? [])];
-        await put({ ...attempts, order: { ...order, triggeredAtMs } });
-        await trigger(acme, progress.url).catch(async (error: unknown) => {
-          // A request that was turned down has begun no validation.
-          if (error instanceof Trouble && error.status > 0) await put(attempts);
-          throw error;
-        });
+        const unready = dns && (await this.#publish(open, dns, progress.challenge));
+        if (unready !== null) return unready;
+        await this.#trigger(open, progress.challenge);
       }
       return await later(progress);
     } catch (error) {
@@ -214,8 +242,40 @@ export class Steps {
     }
   }
 
-  #giveUp({ domain }: Work, attempts: Attempts, put: Put): Promise<Notes> {
-    this.#log(`No certificate for ${domain} yet: The authority has lost the order`);
+  /** Returns null once the challenge's record is in DNS, and until then the domain's notes. */
+  async #publish(open: Open, dns: DnsSettings, challenge: Pending): Promise<Notes | null> {
+    const { work, acme, key, attempts, put } = open;
+    const state = this.#publisher.stateOf(work.domain, publicationId(open));
+    if (state === "visible") return null;
+    if (state === null)
+      this.#publisher.begin(work.domain, publicationId(open), { dns, key, token: challenge.token });
+    if (state === null || state === "coming") return plan.whilePublishing(Date.now());
+    this.#log(`No certificate for ${work.domain} yet: ${state.message}`);
+    const refusal = { problem: state, doubt: null, dns: work.dns ?? undefined };
+    const refused = plan.afterRefusal(attempts, refusal, Date.now());
+    // The first failure with these settings has cost no validation.
+    if (attempts.failure?.dns !== work.dns)
+      return put({ ...refused, refusedAtMs: attempts.refusedAtMs }, false);
+    // Some providers refuse a record that a dead manager has left, and the next order would have
+    // the same token. Giving up the authorization changes it, but counts as a failed validation.
+    await acme.post(challenge.authorization, { status: "deactivated" }).catch(() => null);
+    return put(refused, false);
+  }
+
+  /** The order notes the trigger first, so the next manager does not repeat it. */
+  async #trigger({ acme, attempts, order, put }: Open, { url }: Pending): Promise<void> {
+    const { trigger } = await import("./order.ts");
+    const triggeredAtMs = [Date.now(), ...(order.triggeredAtMs ?? [])];
+    await put({ ...attempts, order: { ...order, triggeredAtMs } });
+    await trigger(acme, url).catch(async (error: unknown) => {
+      // A request that was turned down has begun no validation.
+      if (error instanceof Trouble && error.status > 0) await put(attempts);
+      throw error;
+    });
+  }
+
+  #giveUp({ work, attempts, put }: Open): Promise<Notes> {
+    this.#log(`No certificate for ${work.domain} yet: The authority has lost the order`);
     return put(plan.afterLoss(attempts, Date.now()));
   }
 
@@ -285,6 +345,11 @@ export class Steps {
     } else if (trouble.kind !== "limited")
       session.endsAtMs = Math.min(session.endsAtMs, Date.now() + REOPEN_MS);
   }
+}
+
+/** With other settings, or another secret, lego begins again. */
+function publicationId({ order, work }: Open): string {
+  return `${order.url} ${work.dns}`;
 }
 
 function askAgainIn(waitMs: number): Notes {

@@ -14,6 +14,12 @@ const RETRY_HINT = "orch tries again by itself. A present certificate stays in u
 export const ROOT_HINT =
   "For a private authority, give its root certificate with `orch ingress enable --acme-root FILE`. Otherwise check the machine's date.";
 
+const VALIDATION_HINTS = {
+  "http-01": "Check that the public DNS names the nodes, and that port 80 is open to the internet.",
+  "dns-01": "Check that the provider of `--dns` serves the domain's public zone.",
+} as const;
+export type ChallengeType = keyof typeof VALIDATION_HINTS;
+
 export interface Answer {
   readonly status: number;
   readonly headers: Readonly<Record<string, unknown>>;
@@ -102,7 +108,11 @@ export function badAnswer(): Trouble {
 }
 
 /** `doubt` is what the probe had found, which is usually the cause. */
-export function failedValidation(detail: string, doubt: IngressProblem | null): Trouble {
+export function failedValidation(
+  detail: string,
+  doubt: IngressProblem | null,
+  type: ChallengeType,
+): Trouble {
   const said = shortened(detail) || "it gave no reason";
   if (doubt !== null)
     return new Trouble("refused", {
@@ -111,7 +121,7 @@ export function failedValidation(detail: string, doubt: IngressProblem | null): 
     });
   return new Trouble("refused", {
     message: `The authority could not validate the domain: ${said}`,
-    hint: "Check that the public DNS names the nodes, and that port 80 is open to the internet. Then run `orch cert renew`.",
+    hint: `${VALIDATION_HINTS[type]} Then run \`orch cert renew\`.`,
   });
 }
 
