@@ -1,5 +1,5 @@
 import { parseLogins } from "../../state/ingress/logins.ts";
-import type { Route } from "../../state/ingress/routes.ts";
+import { PROTOCOLS, type Route } from "../../state/ingress/routes.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import {
   headerNameSchema,
@@ -42,7 +42,6 @@ export interface RouteScope {
 
 type Options = Omit<Route, "domain" | "path" | "port">;
 
-const PROTOCOLS = ["http", "https", "grpc", "grpcs"] as const;
 const EMPTY_HINT = "If it comes from a variable, set that variable. Otherwise remove the key.";
 
 /** Reads the keys of a route besides its name, path and port. */

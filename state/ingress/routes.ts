@@ -19,6 +19,14 @@ export const PROXY_LIMITS = { connections: 20_000, headersKb: 30 } as const;
 /** A proxy adds it to the answer to a challenge. It has the scheme of the visitor. */
 export const SCHEME_HEADER = "orch-scheme";
 
+/** What a task speaks to the proxy. `grpc` is HTTP/2 without TLS, and `grpcs` with it. */
+export const PROTOCOLS = ["http", "https", "grpc", "grpcs"] as const;
+export type Protocol = (typeof PROTOCOLS)[number];
+
+export function protocolOf({ protocol }: Pick<Route, "protocol">): Protocol {
+  return protocol ?? "http";
+}
+
 /** Identifies a route, such as `shop.example.com/api`. Only one running service can have it. */
 export function routeKey({ domain, path }: Pick<Route, "domain" | "path">): string {
   return domain + path;

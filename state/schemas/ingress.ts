@@ -59,6 +59,8 @@ export const passwordSchema = z.strictObject({
   version: countSchema,
 });
 
+export const routeProtocolSchema = z.enum(["https", "grpc", "grpcs"]);
+
 const flag = (meaning: string): z.ZodOptional<z.ZodLiteral<true>> =>
   since(3, z.literal(true).optional().describe(meaning));
 
@@ -77,7 +79,7 @@ export const routeSchema = z.strictObject({
   allow: since(3, z.array(subnetOrAddressSchema).min(1).max(MAX_SUBNETS).optional()),
   stripsPrefix: flag("Tasks get the path without that of the route"),
   isSticky: flag("A visitor stays with one task"),
-  protocol: since(3, z.enum(["https", "grpc", "grpcs"]).optional().describe("Absent means HTTP")),
+  protocol: since(3, routeProtocolSchema.optional().describe("Absent means HTTP")),
   hasPlainHttp: flag("The route is also served without TLS"),
 });
 

@@ -3,7 +3,7 @@ import { blockText, parseBlock } from "../../lib/ip-range.ts";
 import { isLine } from "../names.ts";
 import { changeSchema } from "./data.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
-import { routeSchema } from "./ingress.ts";
+import { routeProtocolSchema, routeSchema } from "./ingress.ts";
 import { since } from "./levels.ts";
 import { portNumberSchema, protocolSchema } from "./service.ts";
 
@@ -127,6 +127,11 @@ export const endpointRowSchema = z.object({
   canary: since(
     3,
     z.object({ id: z.string().regex(/^[\w.-]+$/), percent: z.int().min(1).max(100) }).optional(),
+  ),
+  /** The routes, by `routeKey`, for which an outdated task has another protocol. Null is HTTP. */
+  routeProtocols: since(
+    3,
+    z.array(z.object({ route: z.string(), own: routeProtocolSchema.nullable() })).optional(),
   ),
 });
 

@@ -100,6 +100,14 @@ export function rcloneProgram(): string {
   return fromCondaForge("rclone", "rclone", "rclone");
 }
 
+export function grpcurlProgram(): string {
+  return fromCondaForge("grpcurl", "grpcurl", "grpcurl");
+}
+
+export function traefikProgram(): string {
+  return fromCondaForge("traefik", "traefik", "traefik");
+}
+
 export function restic18Program(): string {
   return fromCondaForge("restic-18", "restic=0.18", "restic");
 }

@@ -5,6 +5,7 @@ import type { Assignment } from "../../../runtime/worker/checkpoint.ts";
 import type { Command, PlanAction } from "../../../state/command.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { Outcome } from "../../../state/outcome.ts";
+import { MONITOR_MS } from "../../../state/jobs/rollout.ts";
 import { Directory } from "../../../state/overlay/directory.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import {
@@ -169,6 +170,23 @@ test.for([
   cluster.put("j", on("a", "web", { routes: [{ ...route, port: 90 }], ...changes }));
   sessions.sync();
   expect(sessions.rows(B).endpoints.get(task)?.routePorts).toEqual(ports);
+});
+
+test("an old task keeps its protocol in an update, also one that was a fix", () => {
+  const route = { domain: "shop.test", path: "/", port: 80 };
+  const { cluster, sessions, task } = running({ routes: [route] });
+  cluster.now += MONITOR_MS;
+  const after = (changes: Partial<ServiceSpec>): unknown => {
+    cluster.put("j", on("a", "web", changes));
+    sessions.sync();
+    return sessions.rows(B).endpoints.get(task)?.routeProtocols;
+  };
+  const secure = [{ ...route, protocol: "https" } as const];
+  expect(after({ routes: secure })).toBeUndefined();
+  expect(after({ routes: secure, image: "next" })).toBeUndefined();
+  expect(after({ routes: [route], image: "plain" })).toEqual([
+    { route: "shop.test/", own: "https" },
+  ]);
 });
 
 test("a process reaches a service of its job, also after that has changed its network", () => {

@@ -119,7 +119,7 @@ export function endpointRow(
     resolvers: spec.options.dns ?? [],
     ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),
     ...(externalLinks === undefined ? {} : { links: externalLinks }),
-    ...routePorts(spec, heir ?? service),
+    ...ownRoutes(task, owner, heir ?? service),
     ...(spec.active && { role: roleOf(task, cluster) }),
     ...(owner && state === "unknown" && shareOf(task, owner, service)),
   };
@@ -147,17 +147,29 @@ function roleOf(task: Task, cluster: ClusterState): NonNullable<EndpointRow["rol
   return others.some(hasTakenOver) ? "passive" : "active";
 }
 
-/** An update may change the image and its port together. A port that changes alone is a fix. */
-function routePorts(
-  own: ServiceSpec,
+/**
+ * An update may change the image together with its port or protocol. If these change alone, that
+ * is a fix. A task's own spec lacks such fixes, but the version that the update replaces has them.
+ */
+function ownRoutes(
+  task: Task,
+  job: Job | undefined,
   service: ServiceSpec | undefined,
-): Pick<EndpointRow, "routePorts"> {
-  if (service?.routes === undefined) return {};
-  const moved = service.routes.flatMap((route) => {
-    const port = own.routes?.find((each) => routeKey(each) === routeKey(route))?.port;
-    return port === undefined || port === route.port ? [] : { wanted: route.port, own: port };
-  });
-  return { routePorts: moved.length === 0 || hasSameTasks(own, service) ? [] : moved };
+): Pick<EndpointRow, "routePorts" | "routeProtocols"> {
+  if (job === undefined || service?.routes === undefined) return {};
+  if (hasSameTasks(task.spec, service)) return { routePorts: [] };
+  const before = openRollout(job, task.service)?.from?.spec;
+  const { routes = [] } = before && hasSameTasks(task.spec, before) ? before : task.spec;
+  const pairs = service.routes.flatMap((wanted) =>
+    routes.filter((own) => routeKey(own) === routeKey(wanted)).map((own) => ({ wanted, own })),
+  );
+  const routePorts = pairs
+    .filter(({ wanted, own }) => wanted.port !== own.port)
+    .map(({ wanted, own }) => ({ wanted: wanted.port, own: own.port }));
+  const routeProtocols = pairs
+    .filter(({ wanted, own }) => wanted.protocol !== own.protocol)
+    .map(({ own }) => ({ route: routeKey(own), own: own.protocol ?? null }));
+  return { routePorts, ...(routeProtocols.length > 0 && { routeProtocols }) };
 }
 
 function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRow["state"] | null {

@@ -31,6 +31,21 @@ test.for([
 test("a program has its full time after the last task of its job has started", () => {
   const db = { ...overlayShop().task("shop", "db", 1), startedAtMs: 0 };
   const result = { outcome: "refused", ports: [], isFailing: true } as const;
-  const states = [59_000, 60_000].map((nowMs) => probedVerdict(80, result, [db], nowMs).state);
+  const states = [59_000, 60_000].map(
+    (nowMs) => probedVerdict({ port: 80 }, result, [db], nowMs).state,
+  );
   expect(states).toEqual(["waiting", "failing"]);
+});
+
+test.for([
+  [{}, "grpc", "plain HTTP/1.1 on port 80. It expects HTTP/2 without TLS", "`protocol: grpc`"],
+  [{ protocol: "https" }, "http", "with TLS on port 80. It expects plain", "`protocol: http`"],
+  [{ protocol: "grpc" }, "not-http", "It answers in another protocol", "a port with HTTP/2"],
+] as const)("the route %j says what helps against %s", ([keys, outcome, message, hint]) => {
+  const result = { outcome, ports: [], isFailing: true };
+  expect(probedVerdict({ port: 80, ...keys }, result, [], 0).problem).toEqual({
+    code: "route-not-http",
+    message: expect.stringContaining(message),
+    hint: expect.stringContaining(hint),
+  });
 });

@@ -1,6 +1,7 @@
 import type { DomainView, IngressProblem } from "../../../contract/ingress.ts";
 import { someInWords } from "../../../lib/words.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { type Protocol, protocolOf, PROTOCOLS, type Route } from "../../../state/ingress/routes.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { needsAddress } from "../../../state/overlay/membership.ts";
 import { isBatch } from "../../../state/services/slots.ts";
@@ -15,11 +16,18 @@ const SCHEDULING_MS = 5_000;
 /** With Docker's defaults, three checks that time out take this long. */
 const HEALTH_MS = 180_000;
 
+const IN_WORDS: Readonly<Record<Protocol, string>> = {
+  http: "plain HTTP/1.1",
+  https: "HTTP/1.1 with TLS",
+  grpc: "HTTP/2 without TLS",
+  grpcs: "HTTP/2 with TLS",
+};
+
 export type Verdict = Pick<DomainView, "state" | "problem">;
 
 /** A program may wait for another task, so its grace counts from the job's last start. */
 export function probedVerdict(
-  port: number,
+  route: Pick<Route, "port" | "protocol">,
   result: ProbeResult,
   tasksOfJob: readonly Task[],
   nowMs: number,
@@ -32,13 +40,16 @@ export function probedVerdict(
     isStarting(task, nowMs) &&
     Math.abs(nowMs - (task.startedAtMs ?? nowMs)) < spanMs;
   const isFailing = result.isFailing && !tasksOfJob.some(isYoung);
-  const problem = probeProblem(port, { ...result, isFailing });
+  const problem = probeProblem(route, { ...result, isFailing });
   if (isFailing) return { state: "failing", problem };
   return { state: "waiting", problem: { ...problem, hint: "orch continues by itself." } };
 }
 
-function probeProblem(port: number, { outcome, ports, isFailing }: ProbeResult): IngressProblem {
-  const where = `on port ${port}${isFailing ? "" : " yet"}`;
+function probeProblem(
+  route: Pick<Route, "port" | "protocol">,
+  { outcome, ports, isFailing }: ProbeResult,
+): IngressProblem {
+  const where = `on port ${route.port}${isFailing ? "" : " yet"}`;
   const slow = "A program that starts slowly needs a `healthcheck`.";
   if (outcome === "silent") {
     const message = `The service has not answered a request ${where}`;
@@ -52,12 +63,22 @@ function probeProblem(port: number, { outcome, ports, isFailing }: ProbeResult):
       hint: `Set \`port\` in \`x-orch.domain\`, and let the program listen on 0.0.0.0. ${slow}`,
     };
   }
-  const other = outcome === "tls" ? "expects TLS" : "answers in another protocol";
-  const what = outcome === "closed" ? "closes the connection without an answer" : other;
+  const wanted = IN_WORDS[protocolOf(route)];
+  const wrong = `The service does not speak ${wanted} ${where}`;
+  const spoken = PROTOCOLS.find((name) => name === outcome);
+  if (spoken !== undefined) {
+    const message = `${wrong}. It expects ${IN_WORDS[spoken]}`;
+    const hint = `Set \`protocol: ${spoken}\` in \`x-orch.domain\`.`;
+    return { code: "route-not-http", message, hint };
+  }
+  const what =
+    outcome === "closed"
+      ? "closes the connection without an answer"
+      : "answers in another protocol";
   return {
     code: "route-not-http",
-    message: `The service does not speak plain HTTP/1.1 ${where}. It ${what}`,
-    hint: "Set `port` in `x-orch.domain` to a port with plain HTTP/1.1, or publish this one with `ports`.",
+    message: `${wrong}. It ${what}`,
+    hint: `Set \`port\` in \`x-orch.domain\` to a port with ${wanted}, or publish this one with \`ports\`.`,
   };
 }
 

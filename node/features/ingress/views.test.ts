@@ -86,7 +86,7 @@ test.for<[string, Partial<DomainFacts>]>([
   ],
   ["waiting: The service has not answered", probed("silent")],
   ["waiting: The service does not listen on port 80 yet", probed("refused")],
-  ["failing: The service does not speak plain HTTP/1.1", { ...NONE, ...probed("tls", true) }],
+  ["failing: The service does not speak plain HTTP/1.1", { ...NONE, ...probed("https", true) }],
   ["waiting: Its certificate is being ordered", lasting(0, null)],
   ["serving: It is broken", FAILED],
   ["serving: The certificate expires on 1970-01-14", lasting(13, null)],

@@ -134,7 +134,7 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
           probes.length === 0
             ? emptyVerdict(facts.state, job, service, facts.nowMs)
             : probedVerdict(
-                route.port,
+                route,
                 facts.resultOf(probes),
                 facts.state.tasksOfJob(job.name),
                 facts.nowMs,

@@ -1,6 +1,7 @@
 import { CANARY_COUNT, CANARY_PICK } from "./canary.ts";
 import { countingRules } from "./counters.ts";
 import { logRules, rateRules } from "./logging.ts";
+import { earlyErrorRules, innerGrpcServer, IS_GRPC, protocolServers } from "./protocols.ts";
 import { HAS_OPTIONS, splitEntry } from "./route-options.ts";
 import { routeRules, secondAttemptRules, UNSTRIP_RULE } from "./route-rules.ts";
 import {
@@ -13,8 +14,26 @@ import {
   type ProxySetup,
   text,
 } from "./setup.ts";
+import { stickyRules } from "./sticky.ts";
 
 /* How HAProxy passes a request on to a task. */
+
+const TO_TASKS = `use_backend tasks unless ${HAS_OPTIONS}
+      use_backend grpc if ${IS_GRPC}
+      default_backend options`;
+
+/** These rules end a frontend for visitors. */
+export const TO_BACKEND: string = `.if version_atleast(3.0)
+      # The maps of a process that was replaced no longer change.
+      use_backend grpc-hop if { stopping } ${IS_GRPC}
+      use_backend only-hop if { stopping } ${HAS_OPTIONS}
+      use_backend hop if { stopping }
+      ${TO_TASKS}
+      .else
+      use_backend hop unless ${HAS_OPTIONS}
+      use_backend grpc-hop if ${IS_GRPC}
+      default_backend only-hop
+      .endif`;
 
 /**
  * If a task closes without an answer, HAProxy before 3.0 sends a 502 only for the first request of
@@ -43,14 +62,18 @@ export function hop(setup: ProxySetup): string {
       ${gather}
       server hop ${innerAddress(setup, "hop")}
 
+    backend grpc-hop
+      http-request set-log-level silent
+      ${earlyErrorRules()}
+      ${innerGrpcServer("hop", innerAddress(setup, "hop"))}
+
     ${innerFrontend("hop")}
       maxconn ${Math.ceil(setup.maxConnections * (1 + PORT_80_SHARE))}
       http-request set-var(txn.client) req.hdr_ip(x-real-ip)
       http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)
       ${ifLogged(setup, logRules("https", "var(txn.client)"))}
       ${gather}
-      use_backend options if ${HAS_OPTIONS}
-      default_backend tasks
+      ${TO_TASKS}
   `;
 }
 
@@ -64,6 +87,8 @@ export function backends(setup: ProxySetup): string {
 
     ${taskBackend(setup, "options")}
 
+    ${taskBackend(setup, "grpc")}
+
     ${innerFrontend("again")}
       default_backend kernel
 
@@ -73,16 +98,17 @@ export function backends(setup: ProxySetup): string {
       ${splitEntry()}
       ${secondAttemptRules()}
       ${destination("txn.pool")}
-      server service 0.0.0.0:0
+      ${protocolServers()}
   `;
 }
 
-function taskBackend(setup: ProxySetup, name: "tasks" | "options"): string {
+function taskBackend(setup: ProxySetup, name: "tasks" | "options" | "grpc"): string {
+  const [hasOptions, again] = [name !== "tasks", innerAddress(setup, "again")];
   return `backend ${name}
       balance first
       retries 1
       option redispatch 1
-      ${name === "options" ? splitEntry() : ""}
+      ${hasOptions ? splitEntry() : ""}
       ${countingRules()}
       # The id of a client or of a load balancer stays, if it is a plain word.
       http-request set-var(txn.id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9][A-Za-z0-9_.:=+/@|-]{0,199}$ }
@@ -90,19 +116,20 @@ function taskBackend(setup: ProxySetup, name: "tasks" | "options"): string {
       http-request set-header x-request-id %[var(txn.id)]
       http-after-response set-header x-request-id %[var(txn.id)] if { status ge 500 }
       ${ifLogged(setup, rateRules("http-response", "{ status lt 500 }"))}
-      ${name === "options" ? routeRules(setup) : ""}
+      ${hasOptions ? routeRules(setup) : ""}
       http-request set-var(txn.count) var(txn.pool),map(targets.map,0)
       http-request return status 503 ${text("The service has no healthy task.")} if { var(txn.count) -m str 0 }
       http-request set-var(txn.pick) rand,mod(txn.count)
       http-request set-var(txn.target) var(txn.pool),concat(/,txn.pick),map(targets.map)
       # The list may have become shorter since its length was read.
       http-request set-var(txn.target) var(txn.pool),concat(/0),map(targets.map) unless { var(txn.target) -m found }
-      ${name === "options" ? CANARY_PICK : ""}
-      ${name === "options" ? CANARY_COUNT : ""}
+      ${hasOptions ? [CANARY_PICK, stickyRules(), CANARY_COUNT].join("\n      ") : ""}
       ${ifLogged(setup, "http-request set-var(txn.task) var(txn.target),map(names.map)")}
       ${destination("txn.target")}
-      server task 0.0.0.0:0
-      server again ${innerAddress(setup, "again")}`;
+      ${hasOptions ? protocolServers() : "server task 0.0.0.0:0"}
+      ${name === "grpc" ? innerGrpcServer("again", again) : `server again ${again}`}
+      # With only one server that has a weight, HAProxy would wait a second before that attempt.
+      ${hasOptions ? `server unused ${again}` : ""}`;
 }
 
 /** HAProxy's folder keeps other users away. HAProxy itself gets past it by its chroot. */

@@ -60,6 +60,8 @@ function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
       # whether it was executed, so each request gets a new connection.
       option http-server-close
       http-reuse never
+      # Otherwise a connection with HTTP/2 would stay open for as long as that of its client.
+      max-session-srv-conns 0
       # A peer whose machine has died must not hold a connection until the long timeouts below.
       option tcpka
       clitcpka-idle 120s

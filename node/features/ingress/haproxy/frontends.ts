@@ -1,7 +1,8 @@
 import { SCHEME_HEADER } from "../../../../state/ingress/routes.ts";
+import { TO_BACKEND } from "./backends.ts";
 import { logRules, rateRules } from "./logging.ts";
 import { NO_CERTIFICATE, STAND_IN } from "./maps.ts";
-import { HAS_OPTIONS, hasOption } from "./route-options.ts";
+import { hasOption } from "./route-options.ts";
 import {
   ADDRESS_RULES,
   CERTIFICATE_LIST,
@@ -87,16 +88,7 @@ function passOn(setup: ProxySetup): string {
       http-request add-header x-forwarded-proto %[var(txn.scheme)]
       http-request add-header x-forwarded-port %[var(txn.port)]
       http-request add-header x-forwarded-host %[req.fhdr(host)]
-      # The maps of a process that was replaced no longer change.
-      use_backend only-hop if { stopping } ${HAS_OPTIONS}
-      use_backend hop if { stopping }
-      .if version_atleast(3.0)
-        use_backend options if ${HAS_OPTIONS}
-        default_backend tasks
-      .else
-        use_backend only-hop if ${HAS_OPTIONS}
-        default_backend hop
-      .endif`;
+      ${TO_BACKEND}`;
 }
 
 function binds({ addresses }: ProxySetup, port: number, options: string): string {

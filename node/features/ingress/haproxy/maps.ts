@@ -1,12 +1,15 @@
 import { assert } from "../../../../lib/assert.ts";
 import type { NodeId } from "../../../../state/ids.ts";
+import { targetOf } from "../../../../state/ingress/route-at.ts";
 import { isGuarded, type Route, routeName } from "../../../../state/ingress/routes.ts";
 import type { Directory } from "../../../../state/overlay/directory.ts";
 import type { EndpointRow, ServiceRow } from "../../../../state/overlay/rows.ts";
 import { targetsOf } from "../../../../state/overlay/targets.ts";
 import { guardEntry, headerEntries, subnetEntries } from "./option-maps.ts";
 import { canariesOf, canaryEntries } from "./canary.ts";
+import { protocolEntries } from "./protocols.ts";
 import { entryOf } from "./route-options.ts";
+import { stickyEntries } from "./sticky.ts";
 
 /**
  * The maps of HAProxy. An entry refers only to those before it, so that adding in this order and
@@ -14,7 +17,7 @@ import { entryOf } from "./route-options.ts";
  *
  * - `names`: a key of `routes` has the route's name, and a task's address and port has the task's.
  * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
- *   canary.ts has more entries.
+ *   canary.ts, protocols.ts and sticky.ts have more entries.
  * - `headers`: `<route>|<name>` has the value of a response header, in base64url.
  * - `subnets`: `<route>|<digits>|<start>` lets in the addresses that begin so in hexadecimal.
  * - `logins`: the id of a secret has its stamp, and the digest of each login is a key.
@@ -78,17 +81,23 @@ export function routingOf(
     for (const route of service.routes ?? []) {
       const { domain, path, port } = route;
       const [key, pool] = [`${domain}${path === "/" ? "" : path}/`, `${service.address}:${port}`];
-      const more = { strict: guarded.has(domain), canary: canaries.length > 0 };
+      const others = protocolEntries(route, [...tasks, ...canaries]);
+      const more = {
+        strict: guarded.has(domain),
+        canary: canaries.length > 0,
+        mixed: others.length > 0,
+      };
       if (!routes.has(key)) routes.set(key, entryOf(service.job, route, pool, more));
       names.set(key, routeName({ domain, path }));
+      for (const entry of [...others, ...stickyEntries(route, pool, [...tasks, ...canaries])])
+        targets.set(...entry);
       if (targets.has(pool)) continue;
-      const targetOf = ({ address, routePorts }: EndpointRow): string =>
-        `${address}:${routePorts?.find(({ wanted }) => wanted === port)?.own ?? port}`;
+      const at = (row: EndpointRow): string => targetOf(row, route);
       for (const row of [...tasks, ...canaries])
-        names.set(targetOf(row), `${service.key}.${row.slot}/${row.task}`);
-      for (const [i, row] of tasks.entries()) targets.set(`${pool}/${i}`, targetOf(row));
+        names.set(at(row), `${service.key}.${row.slot}/${row.task}`);
+      for (const [i, row] of tasks.entries()) targets.set(`${pool}/${i}`, at(row));
       targets.set(pool, String(tasks.length));
-      for (const entry of canaryEntries(pool, canaries, targetOf)) targets.set(...entry);
+      for (const entry of canaryEntries(pool, canaries, at)) targets.set(...entry);
     }
   }
   return { names, targets, headers, subnets, guards, routes };

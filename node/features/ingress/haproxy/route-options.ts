@@ -9,7 +9,7 @@ import { plainPath } from "./spellings.ts";
  * has no task, and so it closes a route whose options it does not know.
  */
 
-/** `strict`: the route's domain has a guarded route. */
+/** `strict`: the route's domain has a guarded route. `mixed`: a task has another protocol. */
 type Option =
   | `protocol=${NonNullable<Route["protocol"]>}`
   | "plain_http"
@@ -20,6 +20,7 @@ type Option =
   | "allow"
   | "strip"
   | "canary"
+  | "mixed"
   | "strict";
 
 /** `depth` is the length of the route's `plainPath`. */

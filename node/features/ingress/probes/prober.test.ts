@@ -57,7 +57,7 @@ test("each attempt gets one request, and a late one is no success", async () => 
 });
 
 test("a port with another protocol is tried ever more rarely", async () => {
-  const { request, second } = site("tls");
+  const { request, second } = site("https");
   for (let i = 0; i < 120; i++) await second();
   expect(request.mock.calls.length).toBeLessThan(10);
 });

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { within } from "../../../../io/waits.ts";
+import { protocolOf, PROTOCOLS } from "../../../../state/ingress/routes.ts";
 import type { DataOf } from "../../../../state/schemas/data.ts";
 import { nodeIdSchema, taskIdSchema } from "../../../../state/schemas/ids.ts";
 import { routeSchema } from "../../../../state/schemas/ingress.ts";
@@ -39,7 +40,7 @@ export interface ProbeResult extends DataOf<typeof ROUTE_PROBE.answer> {}
 export const UNANSWERED: ProbeResult = { outcome: "silent", ports: [], isFailing: false };
 
 export function probeKey({ task, attempt, route }: Probe): string {
-  return `${task} ${attempt} ${route.port}`;
+  return `${task} ${attempt} ${route.port} ${protocolOf(route)}`;
 }
 
 interface Parts {
@@ -104,6 +105,6 @@ export class Prober {
 }
 
 export function graceMs(outcome: ProbeOutcome, ports: readonly number[]): number {
-  if (outcome === "tls" || outcome === "not-http") return 0;
+  if (outcome === "not-http" || PROTOCOLS.some((name) => name === outcome)) return 0;
   return outcome === "closed" || ports.length > 0 ? GRACE_MS.wrong : GRACE_MS.starting;
 }

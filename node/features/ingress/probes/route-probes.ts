@@ -1,6 +1,7 @@
 import { mapParallel } from "../../../../io/parallel.ts";
 import { within } from "../../../../io/waits.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
+import { routeAt } from "../../../../state/ingress/route-at.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import { targetsOf } from "../../../../state/overlay/targets.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
@@ -24,13 +25,17 @@ export function probesOf(
   const down = rows.filter(({ node }) => state.nodes.get(node)?.liveness === "down");
   const domain = route.domain.replace("*", "orch-probe");
   const path = route.stripsPrefix ? "/" : route.path;
-  return targetsOf(rows, new Set(down.map(({ node }) => node))).map(
-    ({ task, node, routePorts }) => {
-      const port = routePorts?.find(({ wanted }) => wanted === route.port)?.own ?? route.port;
-      const attempt = state.tasks.get(task)?.attempts ?? 0;
-      return { kind: "route-probe", task, node, attempt, route: { ...route, domain, path, port } };
-    },
-  );
+  return targetsOf(rows, new Set(down.map(({ node }) => node))).map((row) => {
+    const { task, node } = row;
+    const attempt = state.tasks.get(task)?.attempts ?? 0;
+    return {
+      kind: "route-probe",
+      task,
+      node,
+      attempt,
+      route: { ...routeAt(row, route), domain, path },
+    };
+  });
 }
 
 /** On the manager, has the tasks of each route probed until one of them has answered. */

@@ -1,0 +1,39 @@
+import { createHash } from "node:crypto";
+import type { Route } from "../../../../state/ingress/routes.ts";
+import type { EndpointRow } from "../../../../state/overlay/rows.ts";
+import { targetOf } from "../../../../state/ingress/route-at.ts";
+import { hasOption } from "./route-options.ts";
+
+/* A cookie keeps a visitor with one task. No proxy remembers anything. See decision 0115. */
+
+const COOKIE = "orch-task";
+
+/** The entries of `targets` that lead from a cookie to a task of the pool, and back. */
+export function stickyEntries(
+  route: Route,
+  pool: string,
+  tasks: readonly EndpointRow[],
+): readonly (readonly [string, string])[] {
+  if (route.isSticky !== true) return [];
+  return tasks.flatMap((row) => {
+    const token = createHash("sha256").update(row.task).digest("hex").slice(0, 16);
+    const target = targetOf(row, route);
+    return [
+      [`${token}@${pool}`, target],
+      [`${target}/cookie`, token],
+    ] as const;
+  });
+}
+
+/** Replaces `txn.target` by the task that a cookie names, or names that target in a new cookie. */
+export function stickyRules(): string {
+  const isSticky = hasOption("sticky", "txn.entry");
+  // A browser also sends the cookies of the routes above this one. The test tries each of them.
+  const isKnown = `{ req.cook(${COOKIE}),concat(@,txn.pool),map(targets.map,none),set-var(txn.named) -m sub : }`;
+  const cookie = `${COOKIE}=%[var(txn.cookie)]; Path=/%[var(txn.route),field(2,/,0)]; HttpOnly; SameSite=Lax%[var(txn.secure)]`;
+  return `http-request set-var(txn.cookie) var(txn.target),concat(/cookie),map(targets.map) if ${isSticky} !${isKnown}
+      http-request set-var(txn.target) var(txn.named) if { var(txn.named) -m sub : }
+      http-request set-var-fmt(txn.secure) "; Secure" if { var(txn.cookie) -m found } { req.fhdr(x-forwarded-proto) -m str https }
+      # After a second attempt, another task has answered.
+      http-response add-header set-cookie "${cookie}" if { var(txn.cookie) -m found } !{ srv_name -m str again }`;
+}
