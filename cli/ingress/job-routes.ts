@@ -59,9 +59,10 @@ async function printRoutes(
   routes: readonly DomainView[],
   explained: readonly DomainView[],
 ): Promise<void> {
-  for (const { url, job, service, state } of routes) {
+  for (const { url, job, service, state, redirect } of routes) {
     const mark = state === "waiting" ? ", not served yet" : ", not served";
-    print(`${url}  ${job}.${service}${state === "serving" ? "" : mark}`);
+    const goal = redirect === undefined ? `${job}.${service}` : `redirects to ${redirect}`;
+    print(`${url}  ${goal}${state === "serving" ? "" : mark}`);
   }
   for (const line of routeProblems(explained, client.dateMs)) note(line);
   await noteProxies(client, routes);

@@ -8,6 +8,7 @@ import {
   MAX_SUBNETS,
   subnetOrAddressSchema,
 } from "../../state/schemas/ingress.ts";
+import { decodeText } from "../document/encoding.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
 import { requireLevel } from "./data-keys.ts";
@@ -120,7 +121,7 @@ function readPassword(
     const { external, name, data } = declared;
     // A file that could not be read has been refused already.
     const isKnown = data !== null && reading.problems.size === 0;
-    const logins = isKnown ? parseLogins(Buffer.from(data, "base64url").toString()) : [];
+    const logins = isKnown ? parseLogins(decodeText(Buffer.from(data, "base64url"))?.text) : [];
     if (!("message" in logins)) return { external, name, version: 0 };
     return refuse(reading, field, `the secret ${quote(name)} ${logins.message}`, logins.hint);
   }

@@ -70,6 +70,18 @@ test.each([
   expect(routesOf(cluster, "j")).toEqual(routes);
 });
 
+test("redirects that would form a loop are refused, also across jobs", () => {
+  const cluster = clusterAtLevel(3, "n");
+  const put = (job: string, domain: string, path: string, redirect: string) =>
+    cluster.put(job, serviceSpec("web", { routes: [{ domain, path, port: 80, redirect }] }));
+  expect(put("one", "a", "/x", "b").kind).toBe("done");
+  expect(put("two", "b", "/y", "a").kind).toBe("done");
+  expect(put("two", "b", "/", "a")).toMatchObject({
+    fault: { message: "The redirects would form a loop: a/x > b > a/x" },
+  });
+  expect(put("two", "*.c.test", "/", "www.c.test").kind).toBe("refused");
+});
+
 test("a one-off command does not get the routes of its service", () => {
   const cluster = clusterAtLevel(2, "n");
   cluster.put("j", routed("web", "a"));

@@ -24,7 +24,8 @@ export interface BadLogins {
 const FORMS = "Write one `USER:PASSWORD` in each line, or the line of `htpasswd -nB USER`.";
 
 /** One bad line spoils all, because a user who is missing would not know why. */
-export function parseLogins(text: string): readonly Login[] | BadLogins {
+export function parseLogins(text: string | undefined): readonly Login[] | BadLogins {
+  if (text === undefined) return { message: "is not text", hint: FORMS };
   const logins: Login[] = [];
   for (const [at, written] of text.split(/\r\n?|\n/).entries()) {
     const line = written.trim();
@@ -40,8 +41,7 @@ export function parseLogins(text: string): readonly Login[] | BadLogins {
 }
 
 function parseLine(line: string): Login | BadLogins {
-  if (/[\p{Cc}\uFFFD]/u.test(line))
-    return { message: "a character that is not printable", hint: "Save it as UTF-8 text." };
+  if (/\p{Cc}/u.test(line)) return { message: "a character that is not printable", hint: FORMS };
   const [, user, value] = /^([^:]+):(.+)$/.exec(line) ?? [];
   if (user === undefined || value === undefined)
     return { message: "no user with a password", hint: FORMS };

@@ -12,15 +12,26 @@ export async function domainLs({ client, json, quiet }: CommandContext): Promise
     for (const domain of new Set(routes.map((route) => route.domain))) print(domain);
     return;
   }
+  const options = routes.map((route) => optionWords(route).join(", "));
+  const hasOptions = options.some((words) => words !== "");
   printTable(
-    ["ADDRESS", "SERVICE", "PORT", "HEALTHY", "STATE", "EXPIRES"],
-    routes.map(({ url, job, service, port, healthyTasks, state, certificate }) => [
+    [
+      "ADDRESS",
+      "SERVICE",
+      "PORT",
+      "HEALTHY",
+      "STATE",
+      "EXPIRES",
+      ...(hasOptions ? ["OPTIONS"] : []),
+    ],
+    routes.map(({ url, job, service, port, healthyTasks, state, certificate, redirect }, row) => [
       url,
       `${job}.${service}`,
-      String(port),
-      String(healthyTasks),
+      redirect ? "-" : String(port),
+      redirect ? "-" : String(healthyTasks),
       state,
       timeText(certificate?.expiresAt, client.dateMs, "expired"),
+      ...(hasOptions ? [options[row] || "-"] : []),
     ]),
     (row) => STATE_STYLES[routes[row]?.state ?? "serving"],
   );
@@ -28,4 +39,18 @@ export async function domainLs({ client, json, quiet }: CommandContext): Promise
   await noteProxies(client, routes);
   if (routes.length === 0)
     note("A service gets a domain with `x-orch: {domain: shop.example.com}`.");
+}
+
+/** The keys of the Compose file. `orch job inspect` has the lists of addresses and headers. */
+function optionWords(route: DomainView): readonly string[] {
+  return [
+    route.redirect && `redirect ${route.redirect}`,
+    route.password && `password ${route.password.name}`,
+    route.allow && "allow",
+    route.headers && "headers",
+    route.stripsPrefix && "strip_prefix",
+    route.isSticky && "sticky",
+    route.protocol,
+    route.hasPlainHttp && "plain_http",
+  ].filter((word) => word !== undefined);
 }

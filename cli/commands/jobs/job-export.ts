@@ -2,6 +2,7 @@ import { MAX_FILE_BYTES } from "../../../compose/document/limits.ts";
 import { exportJob } from "../../../compose/export/job.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { JobSpecView } from "../../../contract/jobs.ts";
+import { storedFiles } from "../../../state/services/stored-files.ts";
 import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, printJson } from "../../output/output.ts";
@@ -17,7 +18,7 @@ export async function jobExport(
   process.stdout.write(compose);
   if (quiet) return;
   const written = new Set(configs.map(({ name }) => `config ${name}`));
-  const own = spec.services.flatMap(({ files }) => files.filter(({ external }) => !external));
+  const own = spec.services.flatMap(storedFiles).filter(({ external }) => !external);
   const kept = new Set(
     own.map(({ kind, name }) => `${kind} ${name}`).filter((each) => !written.has(each)),
   );

@@ -6,7 +6,12 @@ import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
 import { failed } from "../../core/views/check-step.ts";
 import { listNetworks } from "../../core/views/overlay.ts";
 import { findPath } from "../../core/views/path.ts";
-import { changeWarnings, checkPaths, externalWarnings } from "./network-checks.ts";
+import {
+  changeWarnings,
+  checkPaths,
+  externalWarnings,
+  middlewareWarnings,
+} from "./network-checks.ts";
 import { pathSchema } from "../../../contract/overlay.ts";
 
 const { state } = overlayShop();
@@ -57,4 +62,15 @@ test("a job is accepted if its present version cannot be read", async () => {
   const error = new OrchError(fault("too-large", "The answer is too large", "Ask for less."));
   const spec = jobSpec("j", serviceSpec("db", { networks: [{ name: "n" }] }));
   expect(await changeWarnings(spec, { read: () => Promise.reject(error) })).toEqual([]);
+});
+
+test.each([
+  ["routers.a.middlewares", "auth@file", {}, 1],
+  ["middlewares.a.ipAllowList.sourceRange", "10.0.0.0/8", {}, 1],
+  ["routers.a.middlewares", "auth@file", { allow: ["::1"] }, 0],
+  ["routers.auth.rule", "Host(`auth.test`)", {}, 0],
+])("the label %s=%s beside a route with %j gets %i warnings", (key, value, guard, count) => {
+  const routes = [{ domain: "a.test", path: "/", port: 80, ...guard }];
+  const services = [serviceSpec("web", { labels: { [`traefik.http.${key}`]: value }, routes })];
+  expect(middlewareWarnings({ services })).toHaveLength(count);
 });

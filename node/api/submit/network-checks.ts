@@ -11,6 +11,8 @@ import { didYouMean } from "../../../lib/suggest.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { same } from "../../../state/equal.ts";
 import { needsEngine, networkKey, networksOf } from "../../../state/overlay/networks.ts";
+import { isGuarded } from "../../../state/ingress/routes.ts";
+import { traefikLabels } from "../../../state/overlay/traefik/labels.ts";
 import { labelWarning, proxiedService } from "../../../state/overlay/traefik/configuration.ts";
 import { jobSpecSchema } from "../../../state/schemas/job.ts";
 import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
@@ -120,7 +122,7 @@ export async function checkNetworking(
     hostPortWarnings(spec, cluster),
     wildcardWarnings(spec, cluster),
   ]);
-  return [...networks.flat(), ...traefikWarnings(spec), ...unchecked];
+  return [...networks.flat(), ...traefikWarnings(spec), ...middlewareWarnings(spec), ...unchecked];
 }
 
 /** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */
@@ -140,6 +142,23 @@ function traefikWarnings({ name, services }: JobSpec): readonly ProblemView[] {
     const message = proxied && labelWarning(proxied);
     if (message === null) return [];
     const hint = "This matters only if Traefik reads its configuration from orch.";
+    return problemAt(`services.${service.name}`, message, hint);
+  });
+}
+
+/** Someone who moves a service from Traefik to the ingress must not lose its guard unawares. */
+export function middlewareWarnings({
+  services,
+}: Pick<JobSpec, "services">): readonly ProblemView[] {
+  return services.flatMap((service) => {
+    const labels = Object.entries(traefikLabels(service)).filter(([key]) =>
+      /\.middlewares\b/i.test(key),
+    );
+    const hasGuard = labels.some((label) => /auth|(?:allow|white)list/i.test(label.join(" ")));
+    if (!hasGuard || service.routes === undefined || service.routes.some(isGuarded)) return [];
+    const message =
+      "its labels seem to guard it behind Traefik, but `x-orch.domain` is open to all";
+    const hint = "Give the route `password` or `allow`: see docs/guides/routes.md.";
     return problemAt(`services.${service.name}`, message, hint);
   });
 }

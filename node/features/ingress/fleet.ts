@@ -62,6 +62,8 @@ interface Member {
 export class Fleet {
   readonly #parts: Parts;
   readonly #members: Map<NodeId, Member> = new Map();
+  /** It outlasts a member, because the HAProxy of a silent node may go on. */
+  readonly #applied: Map<NodeId, ReadonlyMap<string, string>> = new Map();
   readonly #madeAtMs: number = performance.now();
   #survey: { readonly done: Promise<void>; untilMs: number } | null = null;
 
@@ -121,7 +123,6 @@ export class Fleet {
     const errors: RecentErrors[] = [];
     const tallies: (readonly [string, Tally])[] = [];
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
-    const applied = new Map<string, ReadonlyMap<string, string>>();
     for (const node of state.nodes.values()) {
       const { confirmed, report: last, missedAtMs = -Infinity } = this.#members.get(node.id) ?? {};
       const report = performance.now() - missedAtMs < patienceMs ? undefined : last;
@@ -129,7 +130,8 @@ export class Fleet {
       const isSettled = isUnused || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
       proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
       errors.push(...(report?.errors ?? []));
-      if (wish !== null && report?.applied) applied.set(node.id, new Map(report.applied));
+      if (wish !== null && report?.applied) this.#applied.set(node.id, new Map(report.applied));
+      else if (wish === null || report) this.#applied.delete(node.id);
       tallies.push(...(report?.tallies ?? []));
       if (!confirmed || !report || report.version === null) continue;
       offers.add(confirmed.offer);
@@ -142,7 +144,7 @@ export class Fleet {
       offers: [...offers],
       refused,
       errors,
-      applied,
+      applied: this.#applied,
       tallies,
     };
   }

@@ -15,7 +15,8 @@ import { BCRYPT, guardsOf, LOGINS, PASSWORD } from "../../../test/fixtures/guard
 import { ownHost } from "../../../test/fixtures/loopback.ts";
 import { allRows, service, task } from "../../../test/fixtures/named-rows.ts";
 import { launchBrowser } from "../../../test/fixtures/page.ts";
-import { curlVia, HTTPS, selfSigned, supplyOf } from "../../../test/fixtures/proxy.ts";
+import { curlVia, HTTP, HTTPS, selfSigned, supplyOf } from "../../../test/fixtures/proxy.ts";
+import { releaseFolder } from "../../../test/fixtures/releases.ts";
 import { need } from "../../../test/needs/need.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { Admin } from "./haproxy/admin.ts";
@@ -37,6 +38,7 @@ const accessLog = {
 };
 const overlay = { directory, silent: new Set<never>() };
 const parts = { folder, publish: HOST, overlay, accessLog, log() {} };
+const LONG = { timeout: 20_000 };
 const SEEN = ["x-forwarded-prefix", "x-forwarded-user", "authorization", "x-original-url"];
 let proxy: Proxy;
 let pairs: Record<string, KeyPair>;
@@ -127,6 +129,9 @@ test("a redirect keeps the path and the query, and needs no task", async () => {
   expect(await raw("GET //a HTTP/1.1\r\nHost: www.shop.test")).toContain(
     "location: https://shop.test//a\r\n",
   );
+  await setRows([{ ...WWW, hasPlainHttp: true }]);
+  const plain = await curlVia(HOST, "-i", `http://www.shop.test:${HTTP}/`);
+  expect(plain).toContain(`location: http://shop.test:${HTTP}/\r\n`);
 });
 
 const shown = async (path: string): Promise<string | undefined> =>
@@ -263,6 +268,24 @@ test("a guard outlasts its service's row, and a restart of the node without a ma
   await expected();
 });
 
+test("the HAProxy of an older release closes a domain with a guard, until it is replaced", async () => {
+  const released: { Proxy: typeof Proxy } = await import(
+    join(await releaseFolder("75d1a11"), "node/ingress/proxy.ts")
+  );
+  await proxy.close(true);
+  proxy = new released.Proxy(parts);
+  await expect.poll(async () => (await proxy.supply(supplyOf(pairs))).problem, LONG).toBeNull();
+  await proxy.close(false);
+  proxy = new Proxy(parts);
+  const routes = [{}, ADMIN, { domain: "www.shop.test" }];
+  await setRows(routes);
+  expect([await status("/admin"), await status("/Admin")]).toEqual([503, 503]);
+  expect(await curlVia(HOST, `https://www.shop.test:${HTTPS}/`)).toBe("/ 200");
+  expect(await proxy.report()).toMatchObject({ problem: null, applied: [] });
+  await setPlan(routes);
+  expect([await status("/admin"), await status("/")]).toEqual([401, 200]);
+});
+
 test("only the allowed addresses get in", async () => {
   const allow = [
     "192.0.2.7",
@@ -366,9 +389,7 @@ test("a task gets the path without the prefix, also at the second attempt", asyn
   }
   const counts = await proxy.freshCounts();
   expect(counts.find(({ route }) => route === "shop.test/a.pi/v+1")?.requests).toBe(24);
-  await expect
-    .poll(() => logged.filter((line) => line.includes("v+1")).length, { timeout: 20_000 })
-    .toBe(24);
+  await expect.poll(() => logged.filter((line) => line.includes("v+1")).length, LONG).toBe(24);
 });
 
 test("Chromium follows a redirect, logs in, and obeys a header", async () => {
@@ -380,6 +401,6 @@ test("Chromium follows a redirect, logs in, and obeys a header", async () => {
   const page = await browser.newPage({ ignoreHTTPSErrors: true, httpCredentials });
   const open = () =>
     page.goto(`https://www.shop.test:${HTTPS}/script`).then((got) => got?.status(), String);
-  await expect.poll(open, { timeout: 20_000 }).toBe(200);
+  await expect.poll(open, LONG).toBe(200);
   expect([page.url(), await page.title()]).toEqual([`${SHOP}/script`, "safe"]);
 });

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
+import { decodeText } from "../../../../compose/document/encoding.ts";
 import { faultOf } from "../../../../lib/errors.ts";
 import { dataOf } from "../../../../state/apply/pins.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
@@ -90,7 +91,7 @@ function readSecret(
   if (data === null) return { message: "does not exist", hint: "Set it, and run the job again." };
   let logins: ReturnType<typeof parseLogins>;
   try {
-    logins = parseLogins(Buffer.from(open(key, data)).toString());
+    logins = parseLogins(decodeText(open(key, data))?.text);
   } catch (error) {
     const { message, hint } = faultOf(error);
     return { message: `cannot be read: ${message}`, hint };

@@ -13,7 +13,7 @@ import { type GuardOffer, secretId } from "./offer.ts";
 export interface OptionFacts {
   readonly proxies: readonly ProxyView[];
   readonly offer: { readonly guarding?: GuardOffer | undefined };
-  /** By node, the digests of the routes that its HAProxy has. A node without one is missing. */
+  /** By node, the digests of the routes that its HAProxy had at its last report, if one ran. */
   readonly applied?: ReadonlyMap<string, ReadonlyMap<string, string>>;
 }
 
@@ -52,7 +52,7 @@ function behindVerdict(
   // Such a proxy reaches no task.
   if (record === undefined || !carries(record)) return null;
   if (record.liveness === "down") {
-    if (!isNewGuard(state, job, route, record.livenessAtMs)) return null;
+    if (!isGuarded(route) || !isNewGuard(state, job, route, record.livenessAtMs)) return null;
     return failing({
       message: `The node ${name} is down, and its HAProxy may still serve the route without this guard`,
       hint: `Bring the node back. If its machine is off for good, run \`orch node rm ${name}\`.`,
@@ -79,9 +79,19 @@ const UNHEARD_MS = 10_000;
 
 /** Whether a proxy that is down since `downAtMs` may know the route's domain, but not its guard. */
 function isNewGuard(state: ClusterState, job: string, route: Route, downAtMs: number): boolean {
-  const heard = state.versionsOf(job).findLast((each) => each.createdAtMs < downAtMs - UNHEARD_MS);
-  const known = (heard ?? state.versionsOf(job)[0])?.services.flatMap(({ routes }) => routes ?? []);
-  const old = known?.find((each) => routeKey(each) === routeKey(route));
-  if (old === undefined) return known?.some(({ domain }) => domain === route.domain) === true;
-  return !same(old.password, route.password) || !same(old.allow, route.allow);
+  const versions = state.versionsOf(job);
+  const heard = versions.findLast(({ createdAtMs }) => createdAtMs < downAtMs - UNHEARD_MS);
+  const isNewJob = heard === undefined && (state.jobs.get(job)?.createdAtMs ?? 0) >= downAtMs;
+  const own = isNewJob ? [] : ((heard ?? versions[0])?.services ?? []);
+  const old = own
+    .flatMap(({ routes = [] }) => routes)
+    .find((it) => routeKey(it) === routeKey(route));
+  if (old !== undefined)
+    return !same(old.password, route.password) || !same(old.allow, route.allow);
+  const others = [...state.jobs.values()].flatMap(({ name, spec }) =>
+    name === job ? [] : spec.services,
+  );
+  return [...own, ...others].some(({ routes }) =>
+    routes?.some(({ domain }) => domain === route.domain),
+  );
 }

@@ -66,6 +66,19 @@ test("whatever the schema takes as a route stays two words of one line", () => {
   );
 });
 
+test("after each single command of a change, a new guarded path is closed", () => {
+  const home = { domain: "a.test", path: "/", port: 80 };
+  const routes = [home, { ...home, path: "/admin", allow: ["::1"] }];
+  const commands = mapCommands(mapsOf([]), mapsOf([service("j.s", "10.0.0.1", { routes })]));
+  const lines = commands.filter((line) => / (?:subnets|guards|routes)[.]map/.test(line));
+  expect(lines.map((line) => line.replace(/^add map (\w+)\S+ \S+ (,\S*,)?.*/, "$1$2"))).toEqual([
+    "subnets",
+    "guards",
+    "routes,strict,",
+    "routes,allow,strict,",
+  ]);
+});
+
 test("an outdated task gets its requests on its own port", () => {
   const { targets } = mapsOf([
     service("j.s", "10.0.0.1", { routes: [{ domain: "a.test", path: "/", port: 90 }] }),

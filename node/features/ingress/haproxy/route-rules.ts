@@ -40,7 +40,7 @@ export function routeRules(setup: ProxySetup): string {
     answer(308, has("redirect")),
     ifLogged(setup, rateRules("http-request", "answered")),
     ...refusals,
-    ...redirectRules(setup),
+    redirectRule(),
     ...forwardRules(),
     ...[...USUAL_HEADERS, ...(setup.headerNames ?? [])].flatMap(headerRules),
   ].join("\n      ");
@@ -109,14 +109,10 @@ export function userlistSections({ userlists = [] }: ProxySetup): string {
   return `\n${lines.map((line) => `    ${line}\n`).join("")}`;
 }
 
-/** A visitor who has come with TLS keeps the port, which may be that of a load balancer. */
-function redirectRules({ httpsPort }: ProxySetup): readonly string[] {
-  const redirect = `http-request redirect code 308 prefix https://%[${entryField("redirect")}]`;
-  const isSecure = "{ req.fhdr(x-forwarded-proto) -m str https }";
-  return [
-    `${redirect}%[req.fhdr(host),regsub(^[^:]*,)] if ${has("redirect")} ${isSecure}`,
-    `${redirect}${httpsPort === 443 ? "" : `:${httpsPort}`} if ${has("redirect")}`,
-  ];
+/** The visitor keeps the scheme and the port, which may be that of a load balancer. */
+function redirectRule(): string {
+  const origin = `%[var(txn.scheme)]://%[${entryField("redirect")}]%[req.fhdr(host),regsub(^[^:]*,)]`;
+  return `http-request redirect code 308 prefix ${origin} if ${has("redirect")}`;
 }
 
 function forwardRules(): readonly string[] {
