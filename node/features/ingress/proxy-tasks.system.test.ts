@@ -279,6 +279,11 @@ describe("sticky", () => {
     expect(await visit(old)).toEqual({ tasks: [A], cookies: [] });
     await setRows([...web([STICKY], A), canary(1)]);
     expect(await visit(young)).toEqual({ tasks: [B], cookies: [] });
+    // The canary is promoted, or rolled back.
+    await setRows(web([STICKY], A, B));
+    expect(await visit(young)).toEqual({ tasks: [B], cookies: [] });
+    await setRows(web([STICKY], A));
+    expect(await visit(young)).toEqual({ tasks: [A], cookies: [expect.stringContaining(old)] });
   });
 
   test("any other cookie reaches the route's own tasks, and is replaced", async () => {
