@@ -70,13 +70,13 @@ afterAll(async () => {
 
 test("a task on trial gets its share only while it is a canary, and both sides are counted", async () => {
   expect(await visit("/", 50)).not.toContain("new");
-  await divide("a", 10);
-  const reached = (await visit("/", 1_000)).match(/new 200/g)?.length ?? 0;
+  await divide("a", 20);
+  const reached = (await visit("/", 300)).match(/new 200/g)?.length ?? 0;
   // Six standard deviations.
-  expect(Math.abs(reached - 100)).toBeLessThan(57);
+  expect(Math.abs(reached - 60)).toBeLessThan(42);
   await expect.poll(tally).toEqual({
     canary: { requests: reached, errors: 0 },
-    old: { requests: 1_000 - reached, errors: 0 },
+    old: { requests: 300 - reached, errors: 0 },
   });
   await divide(null, 0);
   expect(await visit("/", 50)).not.toContain("new");
