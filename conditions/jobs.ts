@@ -280,7 +280,7 @@ function* ofRollout(facts: JobFacts, service: ServiceView): Iterable<Draft> {
     yield {
       code: "canary-undecided",
       severity: "warning",
-      summary: `The canary of ${name} has had too few requests to be judged, so its update waits`,
+      summary: `The canary of ${name} has no verdict, so its update waits`,
       cause: sentences(canary.message, `\`orch rollback ${job.name}\` calls the update off`),
       remedy: advice("Go on without a verdict", "job", "promote", name),
     };

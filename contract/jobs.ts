@@ -38,7 +38,7 @@ export const dataWarningsSchema = z
 const canaryViewSchema = tallySchema.extend({
   state: z
     .enum(["starting", "serving", "undecided", "passed", "promoted"])
-    .describe("undecided: its time is over, and it still has too few requests"),
+    .describe("undecided: its time is over, and it has no verdict"),
   message: z.string(),
 });
 export interface CanaryView extends DataOf<typeof canaryViewSchema> {}

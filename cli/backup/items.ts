@@ -2,6 +2,7 @@ import { hash } from "node:crypto";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { ConfigView } from "../../contract/configs.ts";
+import { withoutCanaries } from "../../state/jobs/rollout.ts";
 import type { JobSpecView, JobView } from "../../contract/jobs.ts";
 import type { NetworkView } from "../../contract/overlay.ts";
 import { withoutOverlay } from "../../state/apply/job-overlay.ts";
@@ -126,7 +127,7 @@ function itemsOf({ state }: Backup, key: string | null, records: readonly Volume
   const kept = [...state.jobs.values()].filter(
     ({ removing, spec }) => !removing && spec.services[0]?.oneOff === undefined,
   );
-  const jobs = kept.map(({ name, version, spec, stopped, origin }): Item => ({
+  const jobs = kept.map(withoutCanaries).map(({ name, version, spec, stopped, origin }): Item => ({
     kind: "job",
     name,
     version,

@@ -18,14 +18,25 @@ function deeds(cluster: CanaryCluster, prng: Prng): readonly (() => unknown)[] {
     () => cluster.apply({ kind: "job-restart", ...WEB }),
     () => cluster.apply({ kind: "job-promote", job: "j", service: null }),
     () => cluster.apply({ kind: "job-rollback", job: "j", to: null, ifVersion: null }),
-    () => cluster.apply({ kind: "job-scale", job: "j", ifVersion: null, replicas: { web: prng.between(0, 4) } }),
+    () =>
+      cluster.apply({
+        kind: "job-scale",
+        job: "j",
+        ifVersion: null,
+        replicas: { web: prng.between(0, 4) },
+      }),
     () => cluster.apply({ kind: "job-stop", job: "j", service: null }),
     () => cluster.apply({ kind: "job-start", job: "j", service: null }),
     () => cluster.apply({ kind: "node-availability", node, availability: "draining" }),
     () => cluster.apply({ kind: "node-availability", node, availability: "active" }),
     () => cluster.liveness(name, "down"),
     () => cluster.liveness(name, "ready"),
-    () => cluster.live("j").slice(0, 1).filter((task) => task.state === "running").map((task) => cluster.report(task, "running", crash)),
+    () =>
+      cluster
+        .live("j")
+        .slice(0, 1)
+        .filter((task) => task.state === "running")
+        .map((task) => cluster.report(task, "running", crash)),
   ];
 }
 

@@ -18,6 +18,7 @@ test.each([
   ["a rare page that is broken", tally(30, 10_000, 2, 90_000), "worse"],
   ["an outage that has lasted all the time", tally(500, 500, 4_500, 4_500), "too-few"],
   ["an outage that has ended", tally(510, 1_000, 4_490, 9_000), "no-worse"],
+  ["more errors than a broken version", tally(2_800, 3_000, 21_600, 27_000), "worse"],
   ["a fix", tally(0, 100, 900, 900), "no-worse"],
   ["sticky visitors, and a robot without cookies", tally(50, 300, 450, 29_700), "no-worse"],
   ["huge figures", tally(4e8, 2e9, 0, 18e9), "worse"],

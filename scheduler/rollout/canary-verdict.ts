@@ -9,10 +9,10 @@ const ENOUGH_ERRORS = 5;
 /** However often it is looked at, a canary that is no worse reaches this once in so many runs. */
 const PROOF = 200;
 /** Above this, a canary whose rate of errors is higher by DOUBTFUL_RATE needs more requests. */
-const DOUBT = 10;
+const DOUBT = 3;
 const DOUBTFUL_RATE = 0.01;
 /** By how much a bad release may multiply the chance of an error. */
-const FACTORS = [1.5, 3, 10, 100] as const;
+const FACTORS = [1.1, 1.5, 3, 10, 100] as const;
 
 export function verdictOn(tally: Tally, percent: number): "worse" | "no-worse" | "too-few" {
   const { canary, old } = tally;
@@ -21,6 +21,15 @@ export function verdictOn(tally: Tally, percent: number): "worse" | "no-worse" |
   if (Math.min(canary.requests - canary.errors, old.requests) < ENOUGH_REQUESTS) return "too-few";
   const excess = canary.errors / canary.requests - old.errors / old.requests;
   return evidence >= ln(DOUBT) && excess > DOUBTFUL_RATE ? "too-few" : "no-worse";
+}
+
+/** Whether both versions have failed most of the requests between two tallies. */
+export function isOutage(before: Tally, after: Tally): boolean {
+  const failsMost = (side: keyof Tally): boolean =>
+    2 * (after[side].errors - before[side].errors) >= after[side].requests - before[side].requests;
+  return (
+    after.old.errors - before.old.errors >= ENOUGH_ERRORS && failsMost("old") && failsMost("canary")
+  );
 }
 
 /**

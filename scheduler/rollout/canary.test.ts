@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
+import { withoutCanaries } from "../../state/jobs/rollout.ts";
 import type { RolloutConfig } from "../../state/spec.ts";
 import { isSuccessor } from "../../state/tasks/task.ts";
 import { rolloutField } from "../../node/core/views/rollout.ts";
@@ -170,9 +171,11 @@ test.each(["dies", "late", "missing"])("a canary of the image %s is blamed", (im
 test("errors of both versions are not blamed on the canary, and do not let it pass", () => {
   const cluster = serving();
   cluster.errors = 1_000;
-  cluster.serve(70);
-  expect(viewOf(cluster)).toMatchObject({ failure: null, canary: { state: "undecided" } });
+  cluster.serve(120);
+  expect(viewOf(cluster)).toMatchObject({ failure: null, canary: { state: "serving" } });
   cluster.errors = 0;
+  cluster.serve(45);
+  expect(viewOf(cluster).canary?.old.errors).toBeLessThan(500);
   cluster.serve(60);
   expect(cluster.images).toBe("v2 v2 v2");
 });
@@ -193,7 +196,7 @@ test.each(["web", "db"])("a canary that crashes just before %s does is not blame
   cluster.report(other, "running", crash);
   cluster.serve(20);
   cluster.report(other, "running", { attempts: 2, startedAtMs: cluster.now });
-  cluster.serve(120);
+  cluster.serve(150);
   expect(cluster).toMatchObject({ images: "v2 v2 v2", rollout: { kind: "update", failure: null } });
 });
 
@@ -203,4 +206,68 @@ test("a canary never stops an old task to get its place", () => {
   cluster.update("v2");
   cluster.serve(30);
   expect(cluster).toMatchObject({ ids, rollout: { failure: { cause: "not-beside" } } });
+});
+
+test("an old task that is always in trouble does not excuse a crashing canary for ever", () => {
+  const cluster = new CanaryCluster();
+  const sick = present(cluster.live("j").at(-1), "a task runs");
+  cluster.report(sick, "running", { healthy: false });
+  cluster.update("late");
+  cluster.serve(200);
+  expect(cluster.rollout).toMatchObject({ kind: "rollback", failure: { cause: "ended" } });
+});
+
+test("a fix for a service that has broken during a canary needs none", () => {
+  const cluster = serving();
+  for (const task of cluster.live("j")) cluster.report(task, "running", { healthy: false });
+  cluster.update("v3");
+  cluster.serve(40);
+  expect(cluster.images).toBe("v3 v3 v3");
+});
+
+const SCALE = { kind: "job-scale", job: "j", ifVersion: null } as const;
+const DETOURS: Record<string, (cluster: CanaryCluster) => unknown> = {
+  "another release": (cluster) => cluster.update("v3"),
+  "another share": (cluster) => cluster.update("v2", { canary: { percent: 20, forMs: 60_000 } }),
+  "a restart": (cluster) => cluster.apply({ ...SCALE, kind: "job-restart", service: null }),
+  "0 replicas": (cluster) => {
+    cluster.apply({ ...SCALE, replicas: { web: 0 } });
+    cluster.serve(10);
+    cluster.apply({ ...SCALE, replicas: { web: 3 } });
+  },
+  "a stop and the same file": (cluster) => {
+    cluster.apply({ kind: "job-stop", job: "j", service: null });
+    cluster.serve(1_000);
+    cluster.update("v2");
+  },
+};
+
+test.each(Object.keys(DETOURS))("after %s the canary serves, and a rollback ends it", (name) => {
+  const cluster = serving();
+  DETOURS[name]?.(cluster);
+  cluster.serve(25);
+  expect(viewOf(cluster)).toMatchObject({ updated: 0, canary: { state: "serving" } });
+  cluster.apply({ kind: "job-rollback", job: "j", to: null, ifVersion: null });
+  cluster.serve(25);
+  expect(cluster.images).toBe("v1 v1 v1");
+});
+
+test("a service that stops first does not wait for a canary that serves", () => {
+  const [cluster, worker] = [new CanaryCluster(), { image: "v1", ...VOLUME }];
+  cluster.update("v1", {}, serviceSpec("worker", worker));
+  cluster.serve(5);
+  cluster.update("v2", {}, serviceSpec("worker", worker));
+  cluster.serve(10);
+  cluster.update("v2", {}, serviceSpec("worker", { ...worker, image: "v2" }));
+  cluster.serve(20);
+  const running = cluster.live("j").filter(({ service }) => service === "worker");
+  expect([cluster.images, running]).toMatchObject(["v1 v2 v1 v1", [{ spec: { image: "v2" } }]]);
+});
+
+test("a backup restores the new version only after its canary", () => {
+  const cluster = serving();
+  const restored = () => withoutCanaries(webOf(cluster)[0]).spec.services[0]?.image;
+  expect(restored()).toBe("v1");
+  cluster.apply(PROMOTE);
+  expect(restored()).toBe("v2");
 });

@@ -9,7 +9,8 @@ import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { wantedSlots } from "../slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
-import { verdictOn } from "./canary-verdict.ts";
+import { same } from "../../state/equal.ts";
+import { isOutage, verdictOn } from "./canary-verdict.ts";
 import { patienceMs, startOf } from "./trial.ts";
 
 /* The step of a rollout in which new tasks serve beside the old ones. See decision 0111. */
@@ -18,6 +19,10 @@ import { patienceMs, startOf } from "./trial.ts";
 const SPREAD_MS = 5_000;
 /** Docker's default, which an image's own health check probably has. */
 const HEALTH_INTERVAL_MS = 30_000;
+/** After an excuse, an old task must have run this long before the next attempt. */
+const STEADY_MS = 30_000;
+/** A task that is always in trouble must not excuse the canary for ever. */
+const MAX_EXCUSES = 3;
 /** The log gets a canary's figures at most this often, and at most so many times in its `for`. */
 const RECORDS = { everyMs: 10_000, most: 60 } as const;
 
@@ -37,8 +42,8 @@ export interface CanaryFacts {
   readonly config: NonNullable<ServiceSpec["canary"]>;
   /** Those with the old version. */
   readonly slots: readonly CanarySlot[];
-  /** The other tasks that show an outage: those of the job's services with data. */
-  readonly databases: readonly Task[];
+  /** See `databasesOf`. */
+  readonly databases: readonly (readonly Task[])[];
   readonly mayUpdate: boolean;
   /** Null until this manager has asked the proxies. */
   readonly tally: Tally | null;
@@ -49,57 +54,79 @@ export interface CanaryFacts {
 /** Returns the canary's next record, or how it has failed. Null if nothing is to be recorded. */
 export function canaryStep(canary: Canary, facts: CanaryFacts): Canary | RolloutFailure | null {
   const next = canary.slots.length === 0 ? begin(canary, facts) : watch(canary, facts);
-  if (next !== null || canary.isOverdue === true || canary.beganAtMs === undefined) return next;
-  const isLate =
-    canary.servesAtMs !== undefined && facts.tally !== null
-      ? facts.isDue(canary.servesAtMs + facts.config.forMs)
-      : facts.isDue(canary.beganAtMs + patienceMs(facts.service) + facts.config.forMs);
+  const { isOverdue, attemptAtMs, servesAtMs } = canary;
+  if (next !== null || isOverdue === true || attemptAtMs === undefined) return next;
+  const { forMs } = facts.config;
+  // The canary may find no place, or an outage may begin its time again and again.
+  const latestMs = attemptAtMs + patienceMs(facts.service) + 2 * forMs;
+  const endMs = servesAtMs === undefined || facts.tally === null ? Infinity : servesAtMs + forMs;
+  const isLate = facts.slots.length > 0 && facts.isDue(Math.min(latestMs, endMs));
   return isLate ? { ...withTally(canary, facts), isOverdue: true } : null;
 }
 
+function attempt(
+  { excuses }: Pick<Canary, "excuses">,
+  slots: readonly number[],
+  now: Millis,
+): Canary {
+  return { slots, attemptAtMs: now, ...(excuses && { excuses }) };
+}
+
 /** Chooses so many slots that a new task gets no more requests than an old one. */
-function begin(canary: Canary, { config, slots, mayUpdate, now }: CanaryFacts): Canary | null {
+function begin(canary: Canary, facts: CanaryFacts): Canary | null {
+  const { config, slots, mayUpdate, now, isDue } = facts;
   if (!mayUpdate || slots.some(({ fresh }) => fresh !== undefined && isLive(fresh))) return null;
   const wanted = Math.min(Math.ceil((slots.length * config.percent) / 100), config.percent);
+  const isSteady = (task: Task): boolean => !canary.excuses || isDue(startOf(task) + STEADY_MS);
   const chosen = slots
-    .filter((slot) => counts(slot.current) && !slot.isLeaving)
-    .slice(0, wanted)
+    .filter((slot) => counts(slot.current) && !slot.isLeaving && isSteady(slot.current))
+    .slice(0, lacksDatabase(facts) ? 0 : wanted)
     .map(({ current }) => current.slot);
-  if (chosen.length === 0 && canary.beganAtMs !== undefined) return null;
-  return { ...canary, slots: chosen, beganAtMs: canary.beganAtMs ?? now, attemptAtMs: now };
+  return chosen.length > 0 || canary.attemptAtMs === undefined
+    ? attempt(canary, chosen, now)
+    : null;
 }
 
 function watch(canary: Canary, facts: CanaryFacts): Canary | RolloutFailure | null {
   const chosen = facts.slots.filter(({ current }) => canary.slots.includes(current.slot));
-  const { servesAtMs, suspectedAtMs, tally: _tally, ...rest } = canary;
-  const anew = { ...rest, slots: [] };
+  const { servesAtMs, suspectedAtMs, tally: _tally, isOverdue: _isOverdue, ...rest } = canary;
   const failures = chosen.flatMap((slot) => slot.failure ?? []);
   // A task that has served was healthy in time, so a restart of its engine does not make it late.
   const failure = failures.find(({ cause }) => cause !== "deadline" || !servesAtMs) ?? null;
   if (failure?.cause === "rejected") return failure;
-  if (suspectedAtMs !== undefined) {
-    if (failure === null || hasOutage(canary, facts)) return anew;
-    const intervalMs = facts.service.health?.intervalMs ?? HEALTH_INTERVAL_MS;
-    const isChecked = facts.slots.some(({ current }) => current.healthy !== null);
-    const spreadMs = SPREAD_MS + (isChecked ? intervalMs : 0);
-    return facts.isDue(suspectedAtMs + spreadMs) ? failure : null;
-  }
+  if (failure !== null && suspectedAtMs !== undefined) return blame(canary, failure, facts);
   if (failure !== null) return { ...rest, suspectedAtMs: facts.now };
   const hasLostTask = (slot: CanarySlot): boolean =>
     !isLive(slot.current) || (servesAtMs !== undefined && !(slot.fresh && isLive(slot.fresh)));
-  if (chosen.length === 0 || chosen.some((slot) => slot.isLeaving || hasLostTask(slot)))
-    return anew;
+  const isBroken =
+    chosen.length === 0 || chosen.some((slot) => slot.isLeaving || hasLostTask(slot));
+  if (isBroken || suspectedAtMs !== undefined) return attempt(canary, [], facts.now);
   if (!chosen.every(({ isReady }) => isReady)) return null;
   return servesAtMs === undefined
     ? { ...rest, servesAtMs: facts.now }
     : judge(canary, servesAtMs, facts);
 }
 
-/** Whether a task that the update has not touched is down, or was during this attempt. */
-function hasOutage({ attemptAtMs = 0 }: Canary, { slots, databases }: CanaryFacts): boolean {
-  return [...slots.map(({ current }) => current), ...databases].some(
-    (task) => !isUp(task) || task.pause === "restart" || startOf(task) > attemptAtMs,
-  );
+/** Waits for an outage to show in the tasks that the update has not touched. */
+function blame(
+  { excuses = 0, attemptAtMs = 0, suspectedAtMs = 0 }: Canary,
+  failure: RolloutFailure,
+  facts: CanaryFacts,
+): Canary | RolloutFailure | null {
+  const old = facts.slots.map(({ current }) => current);
+  const isHurt = (task: Task): boolean =>
+    task.state === "running" &&
+    (!isUp(task) || task.pause === "restart" || startOf(task) > attemptAtMs);
+  const hasOutage =
+    lacksDatabase(facts) || !old.some(isUp) || [...old, ...facts.databases.flat()].some(isHurt);
+  if (hasOutage && excuses < MAX_EXCUSES) return attempt({ excuses: excuses + 1 }, [], facts.now);
+  const intervalMs = facts.service.health?.intervalMs ?? HEALTH_INTERVAL_MS;
+  const spreadMs = SPREAD_MS + (old.some(({ healthy }) => healthy !== null) ? intervalMs : 0);
+  return facts.isDue(suspectedAtMs + spreadMs) ? failure : null;
+}
+
+function lacksDatabase({ databases }: CanaryFacts): boolean {
+  return databases.some((tasks) => tasks.length > 0 && !tasks.some(isUp));
 }
 
 function judge(
@@ -107,17 +134,18 @@ function judge(
   servesAtMs: Millis,
   facts: CanaryFacts,
 ): Canary | RolloutFailure | null {
-  const { config, tally, isDue } = facts;
+  const { config, tally, isDue, now } = facts;
   if (tally === null) return null;
   const verdict = verdictOn(tally, config.percent);
   if (verdict === "worse")
     return { slot: canary.slots[0] ?? 0, cause: "canary", detail: tallyText(tally) };
-  if (isDue(servesAtMs + config.forMs) && verdict === "no-worse")
-    return { ...withTally(canary, facts), outcome: "passed" };
-  const { atMs, ...shown } = canary.tally ?? { ...NO_REQUESTS, atMs: servesAtMs };
-  const isNews = tallyText(shown) !== tallyText(tally);
+  const { tally: { atMs, ...shown } = { ...NO_REQUESTS, atMs: servesAtMs }, ...rest } = canary;
+  const isOver = verdict === "no-worse" && isDue(servesAtMs + config.forMs);
   const everyMs = Math.max(RECORDS.everyMs, config.forMs / RECORDS.most);
-  return isNews && isDue(atMs + everyMs) ? withTally(canary, facts) : null;
+  if (!isOver && (same(shown, tally) || !isDue(atMs + everyMs))) return null;
+  // The errors of an outage would drown those of the canary.
+  if (isOutage(shown, tally)) return { ...rest, servesAtMs: now };
+  return { ...withTally(canary, facts), ...(isOver && { outcome: "passed" }) };
 }
 
 function withTally(canary: Canary, { tally, now }: CanaryFacts): Canary {
@@ -126,17 +154,20 @@ function withTally(canary: Canary, { tally, now }: CanaryFacts): Canary {
     : { ...canary, tally: { ...tally, atMs: now } };
 }
 
-/** The current tasks of the job's other services that write data. */
-export function databasesOf(state: ClusterState, job: Job, own: ServiceSpec): readonly Task[] {
+/** For each other service of the job that writes data, its current tasks. */
+export function databasesOf(
+  state: ClusterState,
+  job: Job,
+  own: ServiceSpec,
+): CanaryFacts["databases"] {
   return job.spec.services
     .filter((each) => each !== own && each.type === "service" && writesData(each))
     .filter(({ name }) => !job.stopped.includes(name) && !isStep(job.spec, name))
-    .flatMap((each) =>
-      [...wantedSlots(state, job, each)].flatMap((slot) =>
-        state.tasksOfSlot(job.name, each.name, slot).slice(-1),
-      ),
-    )
-    .filter((task) => task.state !== "complete");
+    .map((each) =>
+      [...wantedSlots(state, job, each)]
+        .flatMap((slot) => state.tasksOfSlot(job.name, each.name, slot).slice(-1))
+        .filter((task) => task.state !== "complete"),
+    );
 }
 
 /** Nothing else moves a task that is on trial. */

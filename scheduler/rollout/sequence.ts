@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { isOutdated, openRollout, rulesOf } from "../../state/jobs/rollout.ts";
+import { isOutdated, openCanary, openRollout, rulesOf } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, type Task } from "../../state/tasks/task.ts";
 import { wantedSlots } from "../slots.ts";
@@ -41,6 +41,8 @@ function entryOf(state: ClusterState, job: Job, service: ServiceSpec, now: Milli
   const { name } = service;
   const rollout = openRollout(job, name);
   if (rollout?.state !== "running" || job.stopped.includes(name)) return null;
+  // A canary may serve for days, and is not blamed for an outage.
+  if (openCanary(rollout)?.servesAtMs !== undefined) return null;
   // A service that did not work may need the other updates to become healthy.
   if (rollout.kind === "update" && rollout.from === null) return null;
   if (!mayRollOut(state, job, service, now)) return null;

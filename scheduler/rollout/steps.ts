@@ -25,7 +25,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isSuccessor, isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/jobs/update-order.ts";
-import { canaryStep } from "./canary.ts";
+import { type CanaryFacts, canaryStep } from "./canary.ts";
 import { moveDueMs, moveFailed, sidecarFailure } from "./failed-moves.ts";
 import { hasWaitedOut, portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
@@ -60,8 +60,7 @@ export interface StepContext {
   /** Whether the other replicas forbid taking the task away now. */
   readonly isHeld: (task: Task) => boolean;
   readonly isOnLeavingNode: (task: Task) => boolean;
-  /** The current tasks of the job's other services that write data. */
-  readonly databases: () => readonly Task[];
+  readonly databases: () => CanaryFacts["databases"];
   /** Null until this manager has asked the proxies. */
   readonly tallies: Tallies | null;
   /** Adds a step to the plan. Returns false if the plan is full. */
@@ -329,8 +328,9 @@ class Replacements {
   #finish(): boolean {
     const { job, slots } = this.#context;
     if (this.#rollout?.state !== "running" || this.#slots.length < slots.length) return false;
-    if (this.#canary !== null && this.#slots.some(({ current }) => isOutdated(job, current)))
-      return false;
+    const isOld = ({ current }: Slot): boolean => isOutdated(job, current);
+    // Without replicas a canary waits for the next one.
+    if (this.#canary !== null && (slots.length === 0 || this.#slots.some(isOld))) return false;
     let watchedMs = 0;
     for (const slot of this.#slots) {
       const { current } = slot;

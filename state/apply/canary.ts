@@ -18,8 +18,8 @@ export function recordCanary(
   const before = job?.version === version ? openCanary(openRollout(job, service)) : null;
   if (job === undefined || before === null) return false;
   const next = put(tables, job, service, canary, news(before, canary), change);
-  // The deployment has ended without a success, and should not stay the last word.
-  if (canary.outcome !== undefined && before.isOverdue === true) checkAgain(tables, next, change);
+  // A deployment that has ended without a verdict must not stay the last word.
+  if (canary.outcome !== undefined) checkAgain(tables, next, change);
   return true;
 }
 
@@ -64,9 +64,10 @@ function put(
 function news(before: Canary, canary: Canary): string | null {
   const figures = canary.tally === undefined ? "" : `: it has ${tallyText(canary.tally)}`;
   if (canary.outcome !== undefined) return `has passed${figures}`;
-  if (canary.isOverdue !== before.isOverdue) return `has too few requests to be judged${figures}`;
+  if (canary.isOverdue && !before.isOverdue) return `has no verdict in time${figures}`;
   if (canary.suspectedAtMs !== undefined) return "gets no requests, because its task has failed";
   if (canary.slots.length === 0) return before.slots.length === 0 ? null : "begins again";
   if (canary.servesAtMs === undefined) return "starts";
-  return before.servesAtMs === undefined ? "gets requests" : `serves${figures}`;
+  if (before.servesAtMs === undefined) return "gets requests";
+  return canary.tally ? `serves${figures}` : "is counted from 0, because both versions fail";
 }

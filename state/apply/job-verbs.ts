@@ -154,7 +154,7 @@ function isStopped(job: string, service: string | null): Fault {
 
 function rolledBack(tables: Tables, job: Job, to: number | null): Draft | Fault {
   const versions = tables.history.of(job.name);
-  const target = to === null ? rollbackTarget(versions) : findVersion(job.name, versions, to);
+  const target = to === null ? rollbackTarget(versions, job) : findVersion(job.name, versions, to);
   if (target === undefined) {
     const message = `Job "${job.name}" has no earlier version that differs and has not failed`;
     const hint = `\`orch job history ${job.name}\` lists its versions, and --to chooses any of them.`;

@@ -1,4 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
+import { same } from "../equal.ts";
 import type { Job } from "../jobs/job.ts";
 import {
   counts,
@@ -44,6 +45,10 @@ export function startRollouts(
     const before = earlier.get(name);
     if (before === undefined) return [];
     if (job.serviceVersions[name] !== job.version) return carriedOver(old, before, service) ?? [];
+    const open = openRollout(old, name);
+    const isSame = hasSameTasks(before, service);
+    const isHeld = open !== null && openCanary(open) !== null && isSame && hasCanary(service);
+    if (isHeld && old.stopped.includes(name)) return { ...open, canary: { slots: [] } };
     if (old.stopped.includes(name) || runsToEnd(job, service)) return [];
     if (intent.kind === "update" && isRunAgain(before, service)) return [];
     const since = tables.serviceRecords.of(job.name, name)?.createdVersion ?? 0;
@@ -51,11 +56,9 @@ export function startRollouts(
       tasks.filter(({ version }) => version >= since),
     );
     const current = slots.flatMap((tasks) => tasks.slice(-1));
-    const open = openRollout(old, name);
     if (open === null && !current.some((task) => isLive(task) && task.state === "running"))
       return [];
     const from = lastWorking(old, before, current, change.timeMs);
-    const isSame = hasSameTasks(before, service);
     const isBack = !isSame && from !== null && hasSameTasks(from.spec, service);
     const kind = intent.kind === "rollback" || isBack ? "rollback" : "update";
     const isResumed = open?.state === "paused" && intent.kind === "update";
@@ -72,25 +75,36 @@ export function startRollouts(
       from: !isCalledOff && from?.spec.type === service.type ? from : null,
       failedSlots: [],
       failure: intent.failure ?? null,
-      ...(kind === "update" && canaryOf(service, from, isSame ? open : null)),
+      ...(kind === "update" &&
+        current.some(counts) &&
+        canaryOf(service, from, isSame ? open : null)),
     };
   });
   return rollouts.length === 0 && job.rollouts === undefined ? next : { ...next, rollouts };
 }
 
-/** A restart needs no canary. `same`: the open rollout, if it has brought the same tasks. */
+/** A restart needs no canary. `alike`: the open rollout, if it has brought the same tasks. */
 function canaryOf(
   service: ServiceSpec,
   from: Rollout["from"],
-  same: Rollout | null,
+  alike: Rollout | null,
 ): Pick<Rollout, "canary"> {
-  if (same?.canary?.outcome !== undefined) return { canary: same.canary };
+  if (alike?.canary?.outcome !== undefined) return { canary: alike.canary };
   const isNew = from?.spec.type === service.type && !hasSameTasks(from.spec, service);
   return isNew && hasCanary(service) ? { canary: { slots: [] } } : {};
 }
 
-function hasCanary({ canary, routes, replicas, type }: ServiceSpec): boolean {
-  return canary !== undefined && routes !== undefined && (replicas > 0 || type === "system");
+function hasCanary({ canary, routes }: ServiceSpec): boolean {
+  return canary !== undefined && routes !== undefined;
+}
+
+/** A canary with other terms begins again. Without the key, its user no longer wants to wait. */
+function withTerms(rollout: Rollout, before: ServiceSpec, service: ServiceSpec): Rollout {
+  const canary = openCanary(rollout);
+  if (canary === null || (hasCanary(service) && same(before.canary, service.canary)))
+    return rollout;
+  const next = hasCanary(service) ? { slots: [] } : ({ ...canary, outcome: "promoted" } as const);
+  return { ...rollout, canary: next };
 }
 
 /** Such a service may be a migration, which must neither run twice at once nor be rolled back. */
@@ -112,10 +126,7 @@ function isRunAgain(before: ServiceSpec, service: ServiceSpec): boolean {
 function carriedOver(old: Job, before: ServiceSpec, service: ServiceSpec): Rollout | null {
   const found = old.rollouts?.find((each) => each.service === before.name) ?? null;
   const { replicas } = service;
-  const canary = hasCanary(service) ? null : openCanary(found);
-  // A user who takes the canary out of the file no longer wants to wait for it.
-  const rollout: Rollout | null =
-    found && canary ? { ...found, canary: { ...canary, outcome: "promoted" } } : found;
+  const rollout = found && withTerms(found, before, service);
   if (rollout === null || rollout.from === null || replicas === before.replicas) return rollout;
   const spec = { ...rollout.from.spec, replicas };
   // A snapshot with a spec that is not valid could not be read again.

@@ -5,7 +5,8 @@ import { hasSameTasks } from "../services/service-change.ts";
 import { same } from "../equal.ts";
 import { fileTerms } from "./file-users.ts";
 import type { Rows } from "../collections/indexed-map.ts";
-import type { Job } from "./job.ts";
+import { type Job, serviceVersion } from "./job.ts";
+import { openCanary } from "./rollout.ts";
 import type { DataOf } from "../schemas/data.ts";
 import { historyRowSchema, type versionRowSchema } from "../schemas/job-history.ts";
 import type { commitSchema, stampSchema } from "../schemas/stamp.ts";
@@ -250,9 +251,14 @@ function isGood({ hasFailed, undone, isMixed }: JobVersion): boolean {
 /**
  * The newest good version that differs from the present one. After an automatic rollback it need
  * not differ, because the user wants to be rid of the failed release, and not of the one before.
+ * It is older than each canary of `job` that waits.
  */
-export function rollbackTarget(versions: readonly JobVersion[]): JobVersion | undefined {
-  const present = versions.at(-1);
+export function rollbackTarget(all: readonly JobVersion[], job?: Job): JobVersion | undefined {
+  const present = all.at(-1);
+  const untried = (job?.rollouts ?? []).flatMap((each) =>
+    job && openCanary(each) ? serviceVersion(job, each.service) : [],
+  );
+  const versions = all.filter(({ version }) => version < Math.min(...untried));
   if (present?.undone !== undefined) return versions.findLast(isGood);
   return versions.findLast((each) => isGood(each) && !same(each.services, present?.services));
 }

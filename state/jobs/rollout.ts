@@ -1,6 +1,7 @@
 import type { Canary } from "./canary.ts";
 import { type Job, serviceVersion } from "./job.ts";
 import type { DataOf } from "../schemas/data.ts";
+import { jobSpecSchema } from "../schemas/job.ts";
 import type { rolloutFailureSchema, rolloutSchema } from "../schemas/rollout.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import type { ServiceSpec } from "../spec.ts";
@@ -107,4 +108,14 @@ export function versionBeside(job: Job, service: ServiceSpec, task: Task): TaskV
   const staysOld = isOutdated(job, task) && !mayAdvance(openRollout(job, service.name), task.slot);
   const { version, spec } = staysOld ? task : { version: job.version, spec: service };
   return { version, spec, trial: "beside" };
+}
+
+/** Returns the job for a restore. That has no rollout, so a canary would get all requests. */
+export function withoutCanaries(job: Job): Job {
+  const services = job.spec.services.map((service) => {
+    const rollout = openRollout(job, service.name);
+    return (rollout?.canary && !rollout.canary.outcome && rollout.from?.spec) || service;
+  });
+  const spec = { ...job.spec, services };
+  return jobSpecSchema.safeParse(spec).success ? { ...job, spec } : job;
 }

@@ -24,16 +24,17 @@ export const talliesSchema = z.array(z.tuple([z.string(), tallySchema]));
 export const canarySchema = z.object({
   /** Only these slots get a new task, beside their old one. Empty before and between attempts. */
   slots: z.array(countSchema),
-  /** When the first attempt began, and when the present one did. */
-  beganAtMs: countSchema.optional(),
+  /** When this attempt began, or the wait for it. Absent while the rollout waits for others. */
   attemptAtMs: countSchema.optional(),
   /** Set while the proxies send the new tasks their share. */
   servesAtMs: countSchema.optional(),
   /** When a new task failed. It is blamed only if the old tasks do not fail soon after. */
   suspectedAtMs: countSchema.optional(),
-  /** For display. The proxies have the present figures. */
+  /** How many failures of its tasks an outage has excused. */
+  excuses: countSchema.optional(),
+  /** For display, and to notice an outage. The proxies have the present figures. */
   tally: tallySchema.extend({ atMs: countSchema }).optional(),
-  /** Set when its time is over, and its requests do not suffice for a verdict. */
+  /** Set when its time is over, and there is no verdict. */
   isOverdue: z.literal(true).optional(),
   outcome: z.enum(["passed", "promoted"]).optional(),
 });

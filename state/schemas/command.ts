@@ -396,8 +396,9 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     }),
   ),
   since(2, z.object({ kind: z.literal("one-off-start"), task: text.brand<"task">() })),
-  /** Makes the next run of a service with a schedule due now. */
+  /** Ends the wait of a job's canaries, or of that of one service. */
   since(3, z.object({ kind: z.literal("job-promote"), job: text, service: text.nullable() })),
+  /** Makes the next run of a service with a schedule due now. */
   since(2, z.object({ kind: z.literal("job-trigger"), job: text, service: text })),
 ]);
 

@@ -1,5 +1,5 @@
 import { type Job, serviceVersion } from "../jobs/job.ts";
-import { isOutdated, rulesOf } from "../jobs/rollout.ts";
+import { isOutdated, openCanary, openRollout, rulesOf } from "../jobs/rollout.ts";
 import type { Task } from "../tasks/task.ts";
 import type { TaskTable } from "./task-table.ts";
 
@@ -14,8 +14,13 @@ export function* failedVersions(
 ): Generator<readonly [first: number, last: number]> {
   for (const service of job.spec.services) {
     const since = serviceVersion(job, service.name);
+    // No rollback may choose a version whose canary has not passed.
+    const isUntried = (): boolean => openCanary(openRollout(old, service.name)) !== null;
     // The first version of a service has no rollout, so only its tasks show that it was broken.
-    if (since > old.version && isBroken(old, tasks.services(job.name).get(service.name)))
+    if (
+      since > old.version &&
+      (isUntried() || isBroken(old, tasks.services(job.name).get(service.name)))
+    )
       yield [serviceVersion(old, service.name), old.version];
     const rollout = job.rollouts?.find((each) => each.service === service.name);
     if (rollout === undefined || rollout.failure === null) continue;

@@ -40,6 +40,11 @@ async function canary() {
   return job.services.find(({ name }) => name === "web")?.rollout?.canary;
 }
 
+function admitClients(isOpen: boolean): Promise<string> {
+  const sql = `ALTER DATABASE postgres ALLOW_CONNECTIONS ${isOpen}`;
+  return operator.sh(`orch exec --user postgres shop.db psql template1 --command '${sql}'`);
+}
+
 /** Returns the statuses that ten requests a second to each server get while `work` runs. */
 async function underLoad(work: () => Promise<unknown>): Promise<readonly string[]> {
   const loads = lab.servers.map(
@@ -77,13 +82,14 @@ test("a release that fails a fifth of its requests goes back by itself", LONG, a
 });
 
 test("a good release passes, although its database and its manager fail", LONG, async () => {
-  await writeRelease("good", "{ share: 30%, for: 1m }");
+  await writeRelease("good", "{ share: 30%, for: 40s }");
   const statuses = await underLoad(async () => {
     await type("orch run -d");
     await expect.poll(canary, SOON).toMatchObject({ state: "serving" });
-    await operator.sh("orch stop shop.db");
-    await expect.poll(async () => (await canary())?.canary.errors, SOON).toBeGreaterThan(10);
-    await operator.sh("orch start shop.db --no-wait");
+    await admitClients(false);
+    const refused = async () => Number(await lab.laptop.sh("cat /tmp/load-* | grep -c 503; true"));
+    await expect.poll(refused, SOON).toBeGreaterThan(400);
+    await admitClients(true);
     const nodes: NodeView[] = JSON.parse(await operator.sh("orch node ls --json"));
     const name = nodes.find(({ manager }) => manager)?.name;
     const leader = lab.servers.find((server) => server.name === name);
@@ -91,7 +97,7 @@ test("a good release passes, although its database and its manager fail", LONG, 
     await expect.poll(canary, SOON).toMatchObject({ state: "passed" });
     await type("orch run");
   });
-  expect(new Set(statuses)).toContain("503");
+  expect(new Set(statuses)).toEqual(new Set(["200", "503"]));
   expect((await visitors.visit("page")).text).toContain("good");
 });
 

@@ -37,7 +37,7 @@ export function updateWithCanary(world: SimWorld): void {
     if (world.queue.nowMs < nextMs) return false;
     [second, nextMs] = [second + 1, world.queue.nowMs + SECOND_MS];
     const errorsOf = (task: Task): number => {
-      if (kind === "outage") return second % 10 < 5 ? 1_000 : 0;
+      if (kind === "outage") return second > 3 && second < 20 ? 1_000 : 0;
       return kind === "bad" && versionOf(task) === "new" ? 200 : 0;
     };
     traffic.visit(state, JOB, kind === "unvisited" ? 0 : 100, errorsOf);

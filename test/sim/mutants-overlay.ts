@@ -3,6 +3,13 @@ import type { Mutant } from "./mutant.ts";
 /** Planted bugs in the addresses, rows and drains of the overlay. */
 export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
+    rule: "decision 0111",
+    name: "a canary is promoted like any task on trial",
+    file: "scheduler/rollout/steps.ts",
+    find: "if (isWanted && isUpdate && this.#canary !== null) return;",
+    replace: "",
+  },
+  {
     rule: "decision 0042",
     name: "a task of the overlay stops without a drain",
     file: "node/core/overlay/feed.ts",

@@ -149,7 +149,8 @@ export class SimOverlay {
       live.filter(({ node }) => node === id).map(({ job, spec }) => ownerOf(job, spec)),
     );
     const needed = live.filter(
-      ({ job, spec, ports }) => jobs.has(ownerOf(job, spec)) || ports.length > 0,
+      ({ job, spec, ports }) =>
+        jobs.has(ownerOf(job, spec)) || ports.length > 0 || spec.routes !== undefined,
     );
     const wrong = needed.find((task) => {
       const row = endpoints.get(task.id);

@@ -20,19 +20,19 @@ export function canaryField(
   }
   if (state !== "running" || config === undefined) return {};
   const { servesAtMs, isOverdue } = canary;
-  const share = `the canary gets ${config.percent}% of the requests`;
-  const term = isOverdue
-    ? `until it has answered ${ENOUGH_REQUESTS}, and enough to tell its errors from chance`
-    : `for ${shortDuration(config.forMs)}`;
-  const message = servesAtMs === undefined ? idleText(canary) : `${share} ${term}; ${figures}`;
+  const share = `${config.percent}% of the requests`;
+  const serving = isOverdue
+    ? `the canary has had too few requests for a verdict: ${figures}. It needs ${ENOUGH_REQUESTS} good answers, and more to explain errors. Until then it gets ${share}`
+    : `the canary gets ${share} for ${shortDuration(config.forMs)}; ${figures}`;
+  const message = servesAtMs === undefined ? idleText(canary) : serving;
   const usual = servesAtMs === undefined ? "starting" : "serving";
   return { canary: { state: isOverdue ? "undecided" : usual, ...tally, message } };
 }
 
-function idleText({ slots, suspectedAtMs, beganAtMs }: Canary): string {
+function idleText({ slots, suspectedAtMs, attemptAtMs }: Canary): string {
   if (suspectedAtMs !== undefined)
     return "the canary's task has failed, and is blamed unless the old tasks fail too";
-  return slots.length === 0 && beganAtMs !== undefined
-    ? "the canary waits until the old version and the services that it needs are healthy"
+  return slots.length === 0 && attemptAtMs !== undefined
+    ? "the canary waits until an old task and the job's services with volumes are healthy"
     : "the canary gets no requests until its task is ready";
 }

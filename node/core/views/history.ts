@@ -1,5 +1,6 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
+import type { Job } from "../../../state/jobs/job.ts";
 import { findVersion, type JobVersion, rollbackTarget } from "../../../state/jobs/job-history.ts";
 import { imageKeyOf } from "../../../state/services/image.ts";
 import type { HistoryQuery } from "../request.ts";
@@ -10,7 +11,8 @@ import type { QueryResult } from "./answer.ts";
 /** Answers a query about the versions of a job that exists. */
 export function answerHistory(state: ClusterState, query: HistoryQuery): QueryResult {
   const versions = state.versionsOf(query.job);
-  if (query.kind === "job-history") return { kind: "ok", body: listVersions(state, versions) };
+  if (query.kind === "job-history")
+    return { kind: "ok", body: listVersions(state, versions, state.jobs.get(query.job)) };
   const to = findVersion(query.job, versions, query.to ?? versions.at(-1)?.version ?? 0);
   if ("code" in to) return { kind: "refused", fault: to };
   const from =
@@ -27,8 +29,9 @@ const MAX_NAMES = 20;
 function listVersions(
   state: ClusterState,
   versions: readonly JobVersion[],
+  job: Job | undefined,
 ): readonly VersionView[] {
-  const target = rollbackTarget(versions);
+  const target = rollbackTarget(versions, job);
   const views = versions.map(
     ({ version, services, cause, hasFailed, createdAtMs, stamp }, at): VersionView => {
       const before = new Map(versions[at - 1]?.services.map((each) => [each.name, each]));

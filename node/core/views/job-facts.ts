@@ -170,7 +170,7 @@ function delicate(
   job: Job,
   steps: ReadonlySet<string>,
 ): readonly string[] | null {
-  const target = rollbackTarget(state.versionsOf(job.name));
+  const target = rollbackTarget(state.versionsOf(job.name), job);
   const risky = target?.services.filter(
     (each) => writesData(each) || steps.has(each.name) || (isBatch(each) && !each.schedule),
   );

@@ -43,6 +43,7 @@ export function rolloutField(
   const slots = [...wantedSlots(state, job, service)].map((slot) =>
     state.tasksOfSlot(job.name, name, slot),
   );
+  if (slots.length === 0 && openCanary(rollout) !== null) return {};
   const updated = slots
     .flatMap((tasks) => tasks.slice(-1))
     .filter((task) => task.trial === undefined && !isOutdated(job, task)).length;
@@ -53,7 +54,7 @@ export function rolloutField(
   // Before its task is ready, the usual texts say more.
   const isShown =
     canary !== null &&
-    canary.beganAtMs !== undefined &&
+    canary.attemptAtMs !== undefined &&
     (canary.slots.length === 0 || (canary.servesAtMs ?? canary.suspectedAtMs) !== undefined);
   const messages = {
     done: () => (kind === "update" ? "updated" : "rolled back"),
