@@ -95,6 +95,8 @@ function checkEnd(state: ClusterState, job: Job, seen: Witness, what: string): v
   const isPaused = job.rollouts?.some((each) => each.state === "paused") === true;
   const isStopped = job.stopped.length === job.spec.services.length;
   if (hasGoneBack || isPaused || isStopped || seen.troubled.has(failure.task ?? "")) return;
+  const isOverdue = job.rollouts?.some(({ canary }) => canary?.isOverdue && !canary.outcome);
+  if (failure.code === "canary-undecided" && isOverdue === true) return;
   const task = state.tasks.get(taskId(failure.task ?? ""));
   throw new Violation(
     "no false failure",
