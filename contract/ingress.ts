@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
 import { failoverSchema, ingressSettingsSchema, routeSchema } from "../state/schemas/ingress.ts";
 import { count, shape, time, writeSchema } from "./common.ts";
-import { NAME_SCHEMA, WRITE_QUERY } from "./input.ts";
+import { flag, NAME_SCHEMA, WRITE_QUERY } from "./input.ts";
 import { listOf, one, route, write } from "./route.ts";
 
 /** HAProxy takes a key with its chain in one buffer of 32 KiB. */
@@ -153,6 +153,11 @@ export const INGRESS_ROUTES = {
     method: "PUT",
     path: "/v1/ingress",
     summary: "Enables, changes or disables the ingress; an ACME authority's terms count as agreed",
+    query: WRITE_QUERY.extend({
+      replace: flag
+        .optional()
+        .describe("Remove the optional settings that the body lacks; otherwise they stay"),
+    }),
     body: ingressSettingsSchema,
     faults: ["too-old"],
   }),

@@ -82,3 +82,22 @@ test("a dry run of a restore fails for a stopped job only if it differs", async 
   expect((await dryRunAfter("a.example")).stdout).toContain("would restore job web");
   expect((await dryRunAfter("b.example")).stdout).toMatch(/^failed job web.*differs/);
 });
+
+test("a secret that would close a route is refused, and the old logins stay", async () => {
+  const server = await start(3);
+  server.backend.featureLevel = 3;
+  const [file, logins] = [join(server.folder, "compose.yaml"), join(server.folder, "logins")];
+  const setTo = (text: string): Promise<OrchFinished> => {
+    writeFileSync(logins, text);
+    return run(server, "secret", "set", "logins", logins);
+  };
+  const web = "{image: web, x-orch: {domain: {name: a.example, password: logins}}}";
+  writeFileSync(file, `name: a\nservices: {web: ${web}}\nsecrets: {logins: {external: true}}`);
+  expect([(await setTo("no login")).code, (await setTo("anna:one")).code]).toEqual([0, 0]);
+  expect(await run(server, "run", "-d", "-f", file)).toMatchObject({ code: 0 });
+  const version = () => server.machine.node.replica.state.secrets.get("logins")?.version;
+  const before = version();
+  expect((await setTo("anna:one\nben")).stderr).toMatch(/guards a.example.* line 2/);
+  expect(version()).toBe(before);
+  expect(await setTo("ben:two")).toMatchObject({ code: 0 });
+});

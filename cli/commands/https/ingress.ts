@@ -47,7 +47,8 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   const settings = enabledSettings(old.settings, flags, root);
   const failover = failoverOf(old.failover, flags);
   if (failover !== null) await client.write("PUT", `${PATH}/failover`, failover);
-  await client.write("PUT", PATH, settings);
+  const path = replacePath(old.settings, settings);
+  await client.write("PUT", path, settings);
   // Equal settings count as new, so a failed proxy is `starting` until it has tried again.
   let view = await waitWhile(context, ["starting"], "applies the settings");
   if (view.failover && namesOf(view, ["serving"]) !== "") view = await waitForFailover(context);
@@ -55,7 +56,7 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   else if (!quiet) printProxies(view);
   const hasStopped = namesOf(old, ["serving"]) !== "" && namesOf(view, ["serving"]) === "";
   if (hasStopped && old.settings !== null && !same(old.settings, settings))
-    throw await putBack(context, old.settings, lacking);
+    throw await putBack(context, path, old.settings, lacking);
   requireServing(view, settings, lacking);
   requireFailover(view);
   if (json || quiet) return;
@@ -72,13 +73,25 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   for (const line of NEXT_STEPS[settings.authority.kind]) note(line);
 }
 
+/** Older nodes refuse the query, but they have no optional settings either. */
+function replacePath(...all: readonly (IngressSettings | null)[]): string {
+  const hasOptional = all.some(
+    (each) =>
+      (each?.hasAccessLog ??
+        each?.trustedProxies ??
+        (each?.authority.kind === "acme" ? each.authority.dns : undefined)) !== undefined,
+  );
+  return hasOptional ? `${PATH}?replace=true` : PATH;
+}
+
 /** Returns to the settings that served, and returns the error that says so. */
 async function putBack(
   context: CommandContext,
+  path: string,
   settings: IngressSettings,
   lacking: readonly string[],
 ): Promise<OrchError> {
-  await context.client.write("PUT", PATH, settings);
+  await context.client.write("PUT", path, settings);
   const view = await waitWhile(context, ["starting"], "returns to the earlier settings");
   const serving = namesOf(view, ["serving"]);
   const message = "No proxy served with the new settings, so the earlier ones were put back";

@@ -8,7 +8,7 @@ import { checkOwn } from "../../features/ingress/certificates/own.ts";
 import { recordName } from "../../features/ingress/records.ts";
 import { type Cluster, handlersOf, json } from "../call.ts";
 import { checkedFailover } from "../submit/failover-checks.ts";
-import { checkAuthority, checkDns } from "../submit/ingress-checks.ts";
+import { checkAuthority, checkDns, withNewerSettings } from "../submit/ingress-checks.ts";
 
 async function store(
   cluster: Cluster,
@@ -24,7 +24,8 @@ async function store(
 export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
   getIngress: async ({ cluster }, { backend }) =>
     json(await backend.ingress.status(cluster.left())),
-  putIngress: async ({ cluster, body, key }, { backend }) => {
+  putIngress: async ({ cluster, body: given, query, key }, { backend }) => {
+    const body = query.replace === true ? given : await withNewerSettings(given, cluster);
     if (body.httpPort === body.httpsPort)
       throw new OrchError(fault("invalid", "HTTP and HTTPS cannot have the same port", ""));
     await backend.ingress.requireLevel(cluster.left());

@@ -1,22 +1,20 @@
 import { SECRET_ROUTES } from "../../../contract/secrets.ts";
 import { openBackup } from "../../../runtime/local/sealing.ts";
 import { handlersOf, reads, writes } from "../call.ts";
+import { checkLogins, requireNotForDns } from "../submit/ingress-checks.ts";
 import { removable } from "./reserved.ts";
 
 export const SECRET_HANDLERS = handlersOf(SECRET_ROUTES, {
   listSecrets: reads(() => ({ kind: "secrets" })),
   getSecret: reads(({ params: { name } }) => ({ kind: "secret", secret: name })),
-  putSecret: writes(async ({ cluster, params: { name }, bytes, ifVersion }) => ({
-    kind: "secret-put",
-    name,
-    data: await cluster.seal(name, bytes),
-    ifVersion,
-  })),
-  deleteSecret: writes(({ params, ifVersion }) => ({
-    kind: "secret-remove",
-    name: removable(params.name),
-    ifVersion,
-  })),
+  putSecret: writes(async ({ cluster, params: { name }, bytes, ifVersion }) => {
+    await checkLogins(name, bytes, cluster);
+    return { kind: "secret-put", name, data: await cluster.seal(name, bytes), ifVersion };
+  }),
+  deleteSecret: writes(async ({ cluster, params, ifVersion }) => {
+    await requireNotForDns(params.name, cluster);
+    return { kind: "secret-remove", name: removable(params.name), ifVersion };
+  }),
   restoreSecret: writes(async ({ cluster, params: { name }, body: { key, ...body } }) => {
     const data = await cluster.seal(name, openBackup(key, name, body.data));
     return { kind: "secret-restore", ...body, name, data };

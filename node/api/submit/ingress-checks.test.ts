@@ -5,7 +5,12 @@ import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { tcpPort } from "../../../test/fixtures/overlay-shop.ts";
 import { ingressView } from "../../../test/fixtures/views.ts";
-import { hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
+import {
+  hostPortWarnings,
+  requireFreePorts,
+  requireNotForDns,
+  withNewerSettings,
+} from "./ingress-checks.ts";
 
 function clusterWith(changes: Partial<IngressSettings>) {
   const settings = { ...present(ingressView().settings, "it is enabled"), ...changes };
@@ -38,4 +43,28 @@ test.for<readonly [number, Partial<IngressSettings>, number]>([
 ])("the host port %i with %j gets %i warnings", async ([port, changes, count]) => {
   const spec = jobSpec("shop", serviceSpec("web", { ports: [{ ...tcpPort(port), mode: "host" }] }));
   expect(await hostPortWarnings(spec, clusterWith(changes))).toHaveLength(count);
+});
+
+const ACME = { kind: "acme", url: "https://ca.test/", email: null, root: null } as const;
+const DNS = { provider: "desec", secret: "dns", resolvers: [], zones: [] };
+
+test("the settings of a released client leave the newer ones as they are", async () => {
+  const newer = {
+    hasAccessLog: false,
+    trustedProxies: ["10.0.0.0/8"],
+    authority: { ...ACME, dns: DNS },
+  };
+  const given = {
+    ...present(ingressView().settings, "it is enabled"),
+    httpPort: 81,
+    authority: ACME,
+  };
+  expect(await withNewerSettings(given, clusterWith(newer))).toEqual({ ...given, ...newer });
+  expect(await withNewerSettings(given, clusterWith({}))).toEqual(given);
+});
+
+test("the secret of the DNS challenge cannot be removed", async () => {
+  const cluster = clusterWith({ authority: { ...ACME, dns: DNS } });
+  await expect(requireNotForDns("dns", cluster)).rejects.toThrow("to renew certificates");
+  await expect(requireNotForDns("other", cluster)).resolves.toBeUndefined();
 });

@@ -1,6 +1,9 @@
 import { z } from "zod";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
+import { decodeText } from "../../../compose/document/encoding.ts";
+import { configSchema } from "../../../contract/configs.ts";
+import { parseLogins } from "../../../state/ingress/logins.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { same } from "../../../state/equal.ts";
@@ -45,6 +48,41 @@ export async function checkDns(
   const old = (await presentSettings(cluster))?.authority;
   if (old?.kind === "acme" && same(old.dns, authority.dns)) return;
   await ingress.checkDns(authority.dns, cluster.left());
+}
+
+/** A released client would drop the settings that it does not know. */
+export async function withNewerSettings(
+  given: IngressSettings,
+  cluster: Reader,
+): Promise<IngressSettings> {
+  const { hasAccessLog, trustedProxies, authority: old } = (await presentSettings(cluster)) ?? {};
+  const dns = old?.kind === "acme" && given.authority.kind === "acme" ? old.dns : undefined;
+  const authority = { ...(dns && { dns }), ...given.authority };
+  const kept = {
+    ...(hasAccessLog === false && { hasAccessLog }),
+    ...(trustedProxies && { trustedProxies }),
+  };
+  return { ...kept, ...given, authority };
+}
+
+/** Throws OrchError `invalid` if this content of a secret would close a route. */
+export async function checkLogins(name: string, bytes: Uint8Array, cluster: Reader): Promise<void> {
+  const logins = parseLogins(decodeText(bytes)?.text);
+  if (!("message" in logins)) return;
+  const read = await cluster.read({ kind: "secret", secret: name }).catch(nullIfMissing);
+  const [route] = (read && configSchema.parse(read.body).guards) ?? [];
+  if (route === undefined) return;
+  const message = `The secret ${name} was not changed. It guards ${route}, but the new content ${logins.message}`;
+  throw new OrchError(fault("invalid", message, logins.hint, { secret: name }));
+}
+
+/** Throws OrchError `conflict` if renewals need this secret. */
+export async function requireNotForDns(name: string, cluster: Reader): Promise<void> {
+  const authority = (await presentSettings(cluster))?.authority;
+  if (authority?.kind !== "acme" || authority.dns?.secret !== name) return;
+  const message = `The ingress needs the secret ${name} to renew certificates`;
+  const hint = "First run `orch ingress enable` with another --dns-secret, or with --dns none.";
+  throw new OrchError(fault("conflict", message, hint, { secret: name }));
 }
 
 /** Like the inspector's function, but it names the ingress if that has the port. */
@@ -93,14 +131,16 @@ function portsOf(settings: IngressSettings | null): readonly string[] {
 async function presentSettings(cluster: Reader): Promise<IngressSettings | null> {
   const read = await cluster
     .read({ kind: "config", config: INGRESS_SETTINGS })
-    .catch((error: unknown) => {
-      if (faultOf(error).code !== "not-found") throw error;
-      return null;
-    });
+    .catch(nullIfMissing);
   if (read === null) return null;
   const { data } = z.object({ data: z.string() }).parse(read.body);
   return (
     ingressSettingsSchema.safeParse(parseJson(Buffer.from(data, "base64url").toString())).data ??
     null
   );
+}
+
+function nullIfMissing(error: unknown): null {
+  if (faultOf(error).code !== "not-found") throw error;
+  return null;
 }
