@@ -28,8 +28,10 @@ async function type(command: string, exit = 0): Promise<string> {
   return stdout;
 }
 
+/** The shop gets no copies of its data here, because a late one would be a problem of its own. */
 async function writeRelease(name: string, keys: string, code = ""): Promise<void> {
   await operator.sh(`git checkout --quiet app compose.yaml
+    sed -i '/^x-orch:/,+1d' compose.yaml
     sed -i 's/the shop</${name}</' app/web.py
     sed -i 's/in .env}" }/in .env}", canary: ${keys} }/' compose.yaml`);
   await lab.laptop.sh("cat >>shop/app/web.py", code);
