@@ -54,6 +54,7 @@ function setSecret(key: string): Promise<string> {
     "RFC2136_TSIG_KEY=orch",
     `RFC2136_TSIG_SECRET=${key}`,
     "RFC2136_POLLING_INTERVAL=1",
+    "RFC2136_TTL=1",
   ];
   return command(["secret", "set", "dns", "-"], lines.join("\n"));
 }

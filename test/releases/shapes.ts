@@ -41,7 +41,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/artifacts/transfers.ts": ["BLOB"],
   "node/host/doctor/node-doctor.ts": ["CHECKUP"],
   "node/features/images/survey.ts": ["IMAGE"],
-  "node/features/ingress/certificates/dns-check.ts": ["DNS_CHECK"],
+  "node/features/ingress/certificates/dns-check.ts": ["DNS_CHECK", "LEGO_CHECK"],
   "node/features/ingress/failover/check.ts": ["ADDRESS_CHECK"],
   "node/features/ingress/fleet.ts": ["PROXY"],
   "node/features/ingress/ingress.ts": ["INGRESS"],

@@ -33,15 +33,21 @@ test("a directory that is untrusted, no ACME, silent or unreachable is refused, 
   const tunnels: unknown[] = [];
   const proxy = createProxy().on("connect", ({ url }, socket) => {
     tunnels.push(url);
-    socket.write("HTTP/1.1 200 OK\r\n\r\n");
-    socket.pipe(connect(Number(new URL(base).port), "127.0.0.1")).pipe(socket);
+    const open = (): void => {
+      socket.write("HTTP/1.1 200 OK\r\n\r\n");
+      socket.pipe(connect(Number(new URL(base).port), "127.0.0.1")).pipe(socket);
+    };
+    // The first tunnel takes longer than an idle connection may last.
+    setTimeout(open, tunnels.length === 1 ? 2_500 : 0);
   });
   onTestFinished(() => void proxy.close());
   await once(proxy.listen(0, "127.0.0.1"), "listening");
   const { port } = z.object({ port: z.int() }).parse(proxy.address());
-  vi.stubEnv("https_proxy", `http://127.0.0.1:${port}`).stubEnv("no_proxy", "other.test");
-  expect(await said("/directory").finally(() => vi.unstubAllEnvs())).toBe("usable");
-  expect(tunnels).toEqual([new URL(base).host]);
+  for (const scheme of ["http://", ""]) {
+    vi.stubEnv("https_proxy", `${scheme}127.0.0.1:${port}`).stubEnv("no_proxy", "other.test");
+    expect(await said("/directory").finally(() => vi.unstubAllEnvs())).toBe("usable");
+  }
+  expect(tunnels).toEqual([new URL(base).host, new URL(base).host]);
   stop();
   expect(await said("/directory")).toContain("cannot be reached");
 });

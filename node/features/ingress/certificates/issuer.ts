@@ -179,6 +179,7 @@ export class Issuer {
       this.#restUntilMs = performance.now() + domains.size * REST_PER_DOMAIN_MS;
       for (const known of [term.notes, term.unreadySinceMs])
         for (const domain of known.keys()) if (!domains.has(domain)) known.delete(domain);
+      term.steps.keepRecords((domain) => plan.needsRecord(survey.situationOf(domain)));
       const due = [...domains].flatMap((domain) => {
         if (term.running.has(domain)) return [];
         // Asking about the proxies is slow, so it waits until the domain has its turn.

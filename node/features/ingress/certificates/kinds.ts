@@ -70,6 +70,8 @@ const failureSchema = z.object({
   doubt: z.string().nullable(),
   /** What `Situation.dns` was when the order was refused. Absent for the HTTP challenge. */
   dns: z.string().optional(),
+  /** Set if lego has failed, and not the authority. */
+  isUnpublished: z.boolean().optional(),
   /** How many orders were refused in a row. */
   refusals: z.int(),
   atMs: z.number(),

@@ -97,11 +97,11 @@ export class LegoServer {
         { newNonce: `${at}/nonce`, newAccount: `${at}/account`, newOrder: `${at}/order` },
       ];
     if (asked.url === "/account") return [201, { status: "valid" }];
-    if (asked.url === "/order") this.onOrder();
-    if (challenge === null) return REFUSAL;
     // With another key the record would be wrong. This also keeps out other users of the machine.
-    await flattenedVerify(signedSchema.parse(body), createPublicKey(challenge.key));
-    return this.#show(asked.url, challenge);
+    if (challenge !== null)
+      await flattenedVerify(signedSchema.parse(body), createPublicKey(challenge.key));
+    if (asked.url === "/order") this.onOrder();
+    return challenge === null ? REFUSAL : this.#show(asked.url, challenge);
   }
 
   async #show(path: string | undefined, challenge: Challenge): Promise<Reply> {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { lastWords, runWords, variablesOf } from "./lego-text.ts";
+import { cachedMs, lastWords, runWords, variablesOf } from "./lego-text.ts";
 
 const DNS = { provider: "route53", secret: "dns", resolvers: [], zones: [] };
 const HELP = ["AWS_REGION", "AWS_SECRET_ACCESS_KEY", "AWS_SHARED_CREDENTIALS_FILE"]
@@ -49,4 +49,14 @@ test("the flags stand before the command until version 5", () => {
   const versions = ["dev", "4.35.2", "5.6.0", "v5.2.2+dev-release"];
   const firsts = versions.map((it) => runWords(`lego version ${it} linux/amd64`, ["-a"])[0]);
   expect(firsts).toEqual(["-a", "-a", "run", "run"]);
+});
+
+test("version 5 is told not to wait for recursive resolvers, like version 4", () => {
+  expect(runWords("lego version 5.6.0", [])).toContain("--dns.propagation.disable-rns");
+  expect(runWords("lego version 4.35.2", [])).toEqual(["run"]);
+});
+
+test("a record may be cached for a minute, unless the secret gives it a shorter life", () => {
+  const all = [{}, { A_TTL: "5" }, { A_TTL: "3600" }, { A_TTL: "soon" }];
+  expect(all.map((it) => cachedMs(it as Record<string, string>) / 1_000)).toEqual([60, 5, 60, 60]);
 });

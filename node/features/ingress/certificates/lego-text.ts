@@ -7,6 +7,8 @@ import type { DnsSettings } from "../../../../state/ingress/routes.ts";
 /** Shorter values, such as a number of seconds, are no credentials. */
 const MIN_HIDDEN_CHARACTERS = 5;
 const MAX_ERROR_CHARACTERS = 400;
+/** Let's Encrypt caches no record for longer. */
+const MAX_CACHED_S = 60;
 /** Variables that lego's help of a provider does not list. */
 const GENERAL = ["HTTPS_PROXY", "NO_PROXY", "LEGO_DISABLE_CNAME_SUPPORT"];
 /** A file of the node may hold other secrets, and some configuration files name programs. */
@@ -74,5 +76,12 @@ function formsOf(value: string): readonly string[] {
 export function runWords(version: string, flags: readonly string[]): readonly string[] {
   // Debian's version 4.9 calls itself "dev".
   const major = Number(/version v?(\d+)\./.exec(version)?.[1] ?? 4);
-  return major >= 5 ? ["run", ...flags] : [...flags, "run"];
+  // Version 5 also waits for recursive resolvers, which may cache the record's absence for long.
+  return major >= 5 ? ["run", ...flags, "--dns.propagation.disable-rns"] : [...flags, "run"];
+}
+
+/** How long the authority's resolver may still have a record that lego has removed. */
+export function cachedMs(variables: Variables): number {
+  const [, ttl] = Object.entries(variables).find(([name]) => name.endsWith("_TTL")) ?? [];
+  return 1_000 * (Number(ttl) > 0 ? Math.min(Number(ttl), MAX_CACHED_S) : MAX_CACHED_S);
 }

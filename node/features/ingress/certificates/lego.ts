@@ -9,7 +9,7 @@ import type { DnsSettings } from "../../../../state/ingress/routes.ts";
 import { PROGRAM_PATH } from "../../overlay/command.ts";
 import type { IngressRecords } from "../records.ts";
 import type { Challenge, LegoServer } from "./lego-server.ts";
-import { lastWords, runWords, type Variables, variablesOf } from "./lego-text.ts";
+import { cachedMs, lastWords, runWords, type Variables, variablesOf } from "./lego-text.ts";
 
 /** Some providers take an hour to publish a record. */
 const LIMIT_MINUTES = 75;
@@ -24,9 +24,16 @@ interface Parts {
   readonly ensureProgram: (program: "lego", signal: AbortSignal) => Promise<void>;
 }
 
+export interface Trial {
+  readonly dns: DnsSettings;
+  /** The content of the secret. */
+  readonly text: string;
+}
+
 interface Prepared {
   readonly server: LegoServer;
   readonly folder: string;
+  readonly variables: Variables;
   /** Runs lego to its end, and returns its last words. */
   readonly run: () => Promise<string>;
 }
@@ -47,14 +54,33 @@ export class Lego {
   }
 
   /** Checks that lego has the provider, and accepts the secret. It changes no record. */
-  check(dns: DnsSettings, signal: AbortSignal): Promise<void> {
-    return this.#prepared(dns, "orch.invalid", signal, () => Promise.resolve());
+  check(trial: Trial, signal: AbortSignal): Promise<void> {
+    return this.#prepared(trial, "orch.invalid", signal, () => Promise.resolve());
   }
 
-  /** Publishes a challenge's record, and returns when lego has removed it. `signal` kills lego. */
-  async publish(dns: DnsSettings, challenge: Challenge, signal: AbortSignal): Promise<void> {
+  /** What lego says about its version. */
+  async version(signal: AbortSignal): Promise<string> {
+    return (await lego(["--version"], {}, signal)).stdout;
+  }
+
+  /** Adds the text of the secret, which only a node with the log can open. */
+  trialOf(dns: DnsSettings): Trial {
+    const text = this.#parts.records.secretText(dns.secret);
+    if (text !== null) return { dns, text };
+    const message = `There is no secret "${dns.secret}" for the DNS provider`;
+    const hint = `Create it with \`orch secret set ${dns.secret} FILE\`. The file has lego's variables, as NAME=VALUE on each line.`;
+    throw new OrchError(fault("invalid", message, hint));
+  }
+
+  /**
+   * Publishes a challenge's record until it is released. Returns for how many milliseconds
+   * resolvers may have it after that. `signal` kills lego.
+   */
+  async publish(dns: DnsSettings, challenge: Challenge, signal: AbortSignal): Promise<number> {
     await this.#parts.ensureProgram("lego", signal);
-    await this.#prepared(dns, challenge.name, signal, async ({ server, folder, run }) => {
+    return this.#prepared(this.trialOf(dns), challenge.name, signal, async (prepared) => {
+      const { server, folder, variables, run } = prepared;
+      if (challenge.release.aborted) return 0;
       // The place of the account's key depends on lego's version, so its first run has shown it.
       const files = globSync("accounts/**/*.key", { cwd: folder }).map((it) => join(folder, it));
       const key = createPrivateKey(challenge.key).export({ type: "sec1", format: "pem" });
@@ -62,7 +88,7 @@ export class Lego {
       server.onOrder = () => files.forEach((file) => rmSync(file, { force: true }));
       server.challenge = challenge;
       const said = await run();
-      if (challenge.release.aborted) return;
+      if (challenge.release.aborted) return cachedMs(variables);
       const hint = `Check the secret "${dns.secret}", and that ${dns.provider} has the domain's zone. If the nodes see another zone than the internet does, run \`orch ingress enable --dns-resolver ADDRESS\`.`;
       throw new OrchError(
         fault("conflict", `The DNS record was not published. lego says: ${said}`, hint),
@@ -71,21 +97,21 @@ export class Lego {
   }
 
   /** Has lego go as far as an order, which is refused, and then calls `work`. */
-  async #prepared(
-    dns: DnsSettings,
+  async #prepared<Result>(
+    { dns, text }: Trial,
     name: string,
     signal: AbortSignal,
-    work: (prepared: Prepared) => Promise<void>,
-  ): Promise<void> {
-    const version = await lego(["--version"], {}, signal);
-    const variables = await this.#variables(dns, signal);
+    work: (prepared: Prepared) => Promise<Result>,
+  ): Promise<Result> {
+    const version = await this.version(signal);
+    const variables = variablesOf(text, await helpOf(dns.provider, signal), dns);
     const folder = this.#newFolder();
     let server: LegoServer | undefined;
     try {
       server = await (await import("./lego-server.ts")).LegoServer.start();
       const root = join(folder, "root.pem");
       writeFileSync(root, server.root);
-      const words = runWords(version.stdout, [
+      const words = runWords(version, [
         "--accept-tos",
         `--email=${EMAIL}`,
         "--key-type=ec256",
@@ -109,7 +135,7 @@ export class Lego {
         const hint = `\`lego dnshelp -c ${dns.provider}\` explains the variables for the secret "${dns.secret}". ${OWN_RELEASE}`;
         throw new OrchError(fault("invalid", message, hint));
       }
-      await work({ server, folder, run });
+      return await work({ server, folder, variables, run });
     } finally {
       server?.close();
       rmSync(folder, { recursive: true, force: true });
@@ -117,28 +143,22 @@ export class Lego {
     }
   }
 
-  async #variables(dns: DnsSettings, signal: AbortSignal): Promise<Variables> {
-    const help = await lego(["dnshelp", "-c", dns.provider], {}, signal);
-    if (help.end !== 0) {
-      const message = `The manager's lego has no DNS provider "${dns.provider}"`;
-      throw new OrchError(fault("invalid", message, `\`lego dnshelp\` lists them. ${OWN_RELEASE}`));
-    }
-    const text = this.#parts.records.secretText(dns.secret);
-    if (text !== null) return variablesOf(text, help.stdout, dns);
-    const message = `There is no secret "${dns.secret}" for the DNS provider`;
-    const hint = `Create it with \`orch secret set ${dns.secret} FILE\`. The file has lego's variables, as NAME=VALUE on each line.`;
-    throw new OrchError(fault("invalid", message, hint));
-  }
-
   #newFolder(): string {
     const folder = this.#folder;
     if (folder === null) {
-      const message = "The manager has no file system in memory for the files of lego";
+      const message = "The node has no file system in memory for the files of lego";
       throw new OrchError(fault("conflict", message, "Mount a tmpfs at /dev/shm."));
     }
     makeOwnFolder(folder);
     return mkdtempSync(join(folder, "run-"));
   }
+}
+
+async function helpOf(provider: string, signal: AbortSignal): Promise<string> {
+  const help = await lego(["dnshelp", "-c", provider], {}, signal);
+  if (help.end === 0) return help.stdout;
+  const message = `The program lego has no DNS provider "${provider}"`;
+  throw new OrchError(fault("invalid", message, `\`lego dnshelp\` lists them. ${OWN_RELEASE}`));
 }
 
 async function lego(
@@ -153,6 +173,7 @@ async function lego(
       fault("unreachable", "The program lego has not ended in time", "Try again."),
     );
   if (done.end !== 127) return done;
-  const hint = "Run `orch ingress enable` with --install, or install the package lego there.";
-  throw new OrchError(fault("conflict", "The manager lacks the program lego", hint));
+  const hint =
+    "Run `orch ingress enable` with --install, or install the package lego on each node.";
+  throw new OrchError(fault("conflict", "The node lacks the program lego", hint));
 }

@@ -272,13 +272,45 @@ test("the DNS challenge needs no probe and no proxy, and other settings end its 
   expect(stepAt(START, { record })).toEqual({ kind: "probe" });
 });
 
-test("domains rely on their wildcard through a wait, but not after a refusal", () => {
-  const isReliable = (parts: Partial<Situation>): boolean =>
-    plan.isReliable(situation(START, { isWildcard: true, dns: "1", ...parts }));
-  const limit = { atMs: START, untilMs: START + DAY };
-  expect(isReliable({ record: attempted((a) => plan.afterLimit(a, PROBLEM, limit)) })).toBe(true);
-  const record = attempted((a) => plan.afterRefusal(a, { problem: PROBLEM, doubt: null }, START));
-  expect([{ record }, { dns: null }, { isRouted: false }].filter(isReliable)).toEqual([]);
+const isReliable = (parts: Partial<Situation>): boolean =>
+  plan.isReliable(situation(START, { isWildcard: true, dns: "1", ...parts }));
+const ORDER = { url: "", key: "", doubt: null };
+
+test("domains rely on their wildcard through a short wait, but not through a long one", () => {
+  const limited = (forMs: number): DomainRecord =>
+    attempted((a) => plan.afterLimit(a, PROBLEM, { atMs: START, untilMs: START + forMs }));
+  expect(isReliable({ record: limited(10 * MINUTE) })).toBe(true);
+  expect(isReliable({ record: limited(DAY) })).toBe(false);
+  expect(isReliable({ record: limited(DAY), nowMs: START + DAY })).toBe(true);
+  expect([{ dns: null }, { isRouted: false }].filter(isReliable)).toEqual([]);
+});
+
+test("domains order their own only while the authority's refusal of the wildcard stands", () => {
+  const refusal = { problem: PROBLEM, doubt: null, dns: "1" };
+  const record = attempted((a) => plan.afterRefusal(a, refusal, START));
+  expect(isReliable({ record })).toBe(false);
+  expect(isReliable({ record, dns: "2" })).toBe(true);
+  const again = attempted((a) => ({ ...plan.afterRefusal(a, refusal, START), order: ORDER }));
+  expect(isReliable({ record: again })).toBe(true);
+  const ofLego = attempted((a) => plan.afterRefusal(a, { ...refusal, isUnpublished: true }, START));
+  expect(isReliable({ record: ofLego })).toBe(true);
+});
+
+test("no record is needed without a route, an authority or the DNS challenge", () => {
+  const all = [{}, { isRouted: false }, { authority: null }, { dns: null }];
+  expect(all.filter((it) => plan.needsRecord(situation(START, { dns: "1", ...it })))).toEqual([{}]);
+});
+
+test("an order is looked at every minute and explained, although the authority asks for a day", () => {
+  const record = attempted((a) => ({ ...a, order: ORDER }));
+  let [nowMs, silentMs] = [START, 0];
+  for (let notes = plan.afterLook({}, { waitMs: DAY }, nowMs); notes?.pause !== undefined;) {
+    expect(notes.pause.untilMs - nowMs).toBe(MINUTE);
+    if (standingOf(situation(nowMs, { record, notes })).problem === null) silentMs += MINUTE;
+    nowMs = notes.pause.untilMs;
+    notes = plan.afterLook(notes, { waitMs: DAY }, nowMs);
+  }
+  expect([silentMs, nowMs - START]).toEqual([MINUTE, HOUR + MINUTE]);
 });
 
 test("a wrong name is promised its order at once, unless a backoff holds", () => {

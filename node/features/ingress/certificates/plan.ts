@@ -37,6 +37,11 @@ export const PROBE_PATIENCE_MS: number = 3 * MINUTE_MS;
 const PROXY_PATIENCE_MS = 30_000;
 /** After so many looks at an open order it is slow (a minute), or given up (an hour). */
 export const LOOKS = { slow: 10, stuck: 360 } as const;
+const LOOK_MS = 10_000;
+/** An authority may ask for a day between two looks, although it finishes the order much sooner. */
+const MAX_ASKED_MS = MINUTE_MS;
+/** If the authority makes a wildcard wait for longer, the domains below it order their own. */
+const WILDCARD_PATIENCE_MS = 30 * MINUTE_MS;
 /** Let's Encrypt reads from replicas that can lag, so a 404 ends an order only after this time. */
 const MISSING_PATIENCE_MS = 10 * MINUTE_MS;
 /** No validation takes this long, so a request for one that has had no effect by then was lost. */
@@ -136,11 +141,21 @@ export function lacksDns({ isWildcard, authority, dns }: Situation): boolean {
   return isWildcard && authority?.kind === "acme" && dns === null;
 }
 
-/** Whether the domains below a wildcard can rely on it. After a refusal they order their own. */
+/** Whether the domains below a wildcard wait for it. Otherwise they order their own. */
 export function isReliable(wildcard: Situation): boolean {
-  const { isRouted, authority, record } = wildcard;
+  const { isRouted, authority, record, dns, nowMs } = wildcard;
   if (!isRouted || authority === null || lacksDns(wildcard)) return false;
-  return (attemptsAt(record, authority.id).failure?.refusals ?? 0) === 0;
+  const { order, failure } = attemptsAt(record, authority.id);
+  if (failure === null) return true;
+  if (failure.kind === "limited")
+    return !lasts(failure, nowMs) || failure.untilMs - failure.atMs <= WILDCARD_PATIENCE_MS;
+  // The domains have the same provider, so lego would fail for them too.
+  return order !== null || failure.dns !== dns || failure.isUnpublished === true;
+}
+
+/** Whether lego may go on with the record of the domain's order. */
+export function needsRecord({ isRouted, authority, dns }: Situation): boolean {
+  return isRouted && authority !== null && dns !== null;
 }
 
 /** Proxies need a moment to learn a new domain, so only a long wait is a problem. */
@@ -304,7 +319,7 @@ export function attemptsAt({ attempts }: DomainRecord, authority: string): Attem
 /** The authority has refused the order or its validation. `doubt` is what the probe had found. */
 export function afterRefusal(
   attempts: Attempts,
-  refusal: Pick<Failure, "problem" | "doubt" | "dns">,
+  refusal: Pick<Failure, "problem" | "doubt" | "dns" | "isUnpublished">,
   nowMs: number,
 ): Attempts {
   const before = attempts.failure?.refusals ?? 0;
@@ -344,9 +359,12 @@ export function afterPause(
   askedMs = 0,
 ): Notes {
   const count = pause && (pause.problem === null) === (problem === null) ? pause.count + 1 : 0;
-  const [firstMs, mostMs] = problem === null ? [250, 10_000] : [2_000, 5 * MINUTE_MS];
-  const untilMs = nowMs + Math.max(askedMs, backoffMs(firstMs, count, mostMs));
-  return { pause: { count, problem, atMs: nowMs, untilMs } };
+  const waitMs = Math.min(askedMs, MAX_ASKED_MS);
+  const [firstMs, mostMs] = problem === null ? [250, LOOK_MS] : [2_000, 5 * MINUTE_MS];
+  const untilMs = nowMs + Math.max(waitMs, backoffMs(firstMs, count, mostMs));
+  // A long wait counts as the looks that it replaces, so LOOKS stands for the same times.
+  const skipped = Math.max(0, Math.floor(waitMs / LOOK_MS) - 1);
+  return { pause: { count: count + skipped, problem, atMs: nowMs, untilMs } };
 }
 
 /** The times within the last `spanMs`, the latest first. */

@@ -80,6 +80,11 @@ export class Steps {
     this.#stop.abort();
   }
 
+  /** Ends the DNS records of orders that no step will continue. */
+  keepRecords(isNeeded: (domain: string) => boolean): void {
+    this.#publisher.keep(isNeeded);
+  }
+
   /** Returns the new notes of the domain. Never throws. */
   async take(action: Action, work: Work): Promise<Notes> {
     const { pause, probed, advice } = work.notes;
@@ -251,7 +256,12 @@ export class Steps {
       this.#publisher.begin(work.domain, publicationId(open), { dns, key, token: challenge.token });
     if (state === null || state === "coming") return plan.whilePublishing(Date.now());
     this.#log(`No certificate for ${work.domain} yet: ${state.message}`);
-    const refusal = { problem: state, doubt: null, dns: work.dns ?? undefined };
+    const refusal = {
+      problem: state,
+      doubt: null,
+      dns: work.dns ?? undefined,
+      isUnpublished: true,
+    };
     const refused = plan.afterRefusal(attempts, refusal, Date.now());
     // The first failure with these settings has cost no validation.
     if (attempts.failure?.dns !== work.dns)

@@ -21,7 +21,7 @@ export class Transport {
     const secureContext = createSecureContext(
       root === null ? {} : { ca: [...rootCertificates, root] },
     );
-    const proxyEnv = process.env;
+    const proxyEnv = { ...process.env, https_proxy: proxyUrl() };
     this.#agent = new Agent({ secureContext, keepAlive: true, timeout: IDLE_MS, proxyEnv });
     this.#stop = stop;
     this.#limitMs = limitMs;
@@ -35,7 +35,9 @@ export class Transport {
     const headers = { "user-agent": "orch", ...type };
     try {
       const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-        request(url, { method, headers, signal, agent: this.#agent }, resolve)
+        // Without a timeout of its own, the request gives a proxy only IDLE_MS for the tunnel.
+        const options = { method, headers, signal, agent: this.#agent, timeout: 2 * this.#limitMs };
+        request(url, options, resolve)
           .on("error", reject)
           .end(body && JSON.stringify(body));
       });
@@ -46,6 +48,12 @@ export class Transport {
       throw noAnswer(url, timeout.aborted ? late : messageOf(error));
     }
   }
+}
+
+/** Node.js ignores a proxy without a scheme, which curl and lego take as HTTP. */
+function proxyUrl(): string {
+  const given = process.env["https_proxy"] || process.env["HTTPS_PROXY"] || "";
+  return !given.includes("://") && URL.canParse(`http://${given}`) ? `http://${given}` : given;
 }
 
 /** Returns the JSON of a message, or else its text. Throws if it is too long or incomplete. */
