@@ -27,6 +27,7 @@ export const INGRESS_CODES = [
   "route-no-answer",
   "route-closed",
   "route-unconfirmed",
+  "route-loop",
   "certificate-pending",
   "certificate-missing",
   "certificate-failed",

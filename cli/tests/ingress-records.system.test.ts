@@ -1,7 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
-import { ApiServer } from "../../test/fixtures/api-server.ts";
+import { guardOffer } from "../../node/features/ingress/guards/offer.ts";
+import { ApiServer, memoryVault } from "../../test/fixtures/api-server.ts";
 import { orch, type OrchFinished } from "../../test/fixtures/orch-process.ts";
 
 /* The real commands against the real API of a node in memory. */
@@ -100,4 +101,44 @@ test("a secret that would close a route is refused, and the old logins stay", as
   expect((await setTo("anna:one\nben")).stderr).toMatch(/guards a.example.* line 2/);
   expect(version()).toBe(before);
   expect(await setTo("ben:two")).toMatchObject({ code: 0 });
+});
+
+test("a backup brings back the logins of routes", async () => {
+  const [old, fresh] = [await start(3), await start(3)];
+  for (const { backend } of [old, fresh]) backend.featureLevel = 3;
+  const write = (name: string, text: string): string => {
+    writeFileSync(join(old.folder, name), text);
+    return join(old.folder, name);
+  };
+  const domain = ["own", "shared"].map((name) => ({ name: `${name}.example`, password: name }));
+  const services = { web: { image: "web", "x-orch": { domain } } };
+  await run(old, "secret", "set", "shared", write("shared", "ben:b"));
+  for (const content of ["anna:first", "anna:second"]) {
+    const secrets = { own: { content }, shared: { external: true } };
+    const compose = write("compose.yaml", JSON.stringify({ name: "shop", services, secrets }));
+    expect(await run(old, "run", "-d", "-f", compose)).toMatchObject({ code: 0 });
+  }
+  const words = [
+    join(old.folder, "backup"),
+    "--passphrase-file",
+    write("phrase", "a long and secret passphrase"),
+  ];
+  await run(old, "cluster", "backup", ...words);
+  expect(await run(fresh, "cluster", "restore", ...words)).toMatchObject({ code: 0 });
+  const opened: string[] = [];
+  const offer = guardOffer(fresh.machine.node.replica.state, (key, data) => {
+    const bytes = memoryVault().open(key, data);
+    opened.push(Buffer.from(bytes).toString());
+    return bytes;
+  });
+  expect([opened, offer?.unusable]).toEqual([["anna:second", "ben:b"], []]);
+});
+
+test("a trusted proxy needs feature level 3", async () => {
+  const words = ["ingress", "enable", "--json", "--internal-ca", "--trusted-proxy", "10.0.0.0/8"];
+  const { stderr } = await run(await start(2), ...words);
+  expect(JSON.parse(stderr)).toMatchObject({
+    code: "too-old",
+    message: expect.stringContaining("trusted proxy"),
+  });
 });

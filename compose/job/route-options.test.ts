@@ -66,6 +66,8 @@ test.each([
   [`a:${BCRYPT},hidden:${BCRYPT}`, "one whole bcrypt or SHA-1 hash"],
   [`hidden:${BCRYPT.replaceAll("$", () => "$$")}`, "doubled dollar signs"],
   [`hidden:${BCRYPT.replace("10", "12")}`, "too slow"],
+  [`a:hidden:${"0f".repeat(16)}`, "htdigest"],
+  [Array.from({ length: 21 }, (_, i) => `hidden${i}:${BCRYPT}`).join("\n"), "too many bcrypt"],
   [`hidden #:${BCRYPT}`, "unusual user name"],
 ])("refuses the logins %j, and does not show them", (logins, words) => {
   const refusal = refusalOf(file("password: logins", logins));

@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
+import type { Route } from "../ingress/routes.ts";
 import { present } from "../../lib/assert.ts";
 import { jobPut, jobSpec, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import { clusterAtLevel } from "../../test/fixtures/node-names.ts";
@@ -80,6 +81,24 @@ test("redirects that would form a loop are refused, also across jobs", () => {
     fault: { message: "The redirects would form a loop: a/x > b > a/x" },
   });
   expect(put("two", "*.c.test", "/", "www.c.test").kind).toBe("refused");
+});
+
+const GUARD = { allow: ["10.0.0.0/8"] };
+const V1 = { path: "/v1", stripsPrefix: true } as const;
+const ADMIN = { path: "/admin", ...GUARD };
+
+test.each<[string, ...Partial<Route>[]]>([
+  ["refused", V1, ADMIN],
+  ["refused", V1, GUARD],
+  ["refused", { ...V1, allow: ["::1"] }, ADMIN],
+  ["refused", V1, { ...ADMIN, stripsPrefix: true }],
+  ["done", { ...V1, ...GUARD }, ADMIN],
+  ["done", { ...V1, ...GUARD }, {}],
+  ["done", V1, { ...ADMIN, port: 81 }],
+  ["done", V1, { ...ADMIN, redirect: "b" }],
+])("a stripped prefix must not lead around a guard: %s for %j and %j", (kind, ...parts) => {
+  const routes = parts.map((part) => ({ domain: "a", path: "/", port: 80, ...part }));
+  expect(clusterAtLevel(3, "n").put("j", serviceSpec("web", { routes })).kind).toBe(kind);
 });
 
 test("a one-off command does not get the routes of its service", () => {

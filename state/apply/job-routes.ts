@@ -1,13 +1,14 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import { redirectLoop } from "../ingress/redirects.ts";
+import { strippedAlias } from "../ingress/guards.ts";
+import { redirectLoops } from "../ingress/redirects.ts";
 import { type Route, routeKey, routeName, routesOfJob } from "../ingress/routes.ts";
 import type { Job } from "../jobs/job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables/tables.ts";
 
 /**
- * Finds a route that two running services would have, or a loop of redirects. Within one job,
- * stopped services count too, because no Compose file could describe such a job.
+ * Finds a route that two running services would have, a way around a guard, or a loop of redirects.
+ * Within one job, stopped services count too, because no Compose file could describe such a job.
  */
 export function routeConflict(
   tables: Tables,
@@ -32,20 +33,26 @@ export function routeConflict(
       }
     }
   }
-  return loopFault(tables, job, services);
+  return aliasFault(job, services) ?? loopFault(tables, job, services);
+}
+
+function aliasFault(job: string, services: readonly ServiceSpec[]): Fault | null {
+  const [open, guarded] = services
+    .flatMap(({ routes = [] }) => strippedAlias(routes) ?? [])
+    .map(routeName);
+  if (open === undefined) return null;
+  const message = `${open} strips its prefix, so it would lead around the guard of ${guarded}`;
+  const hint = `Give ${open} the same \`password\` and \`allow\`, or remove \`strip_prefix\`.`;
+  return fault("conflict", message, hint, { job });
 }
 
 function loopFault(tables: Tables, job: string, services: readonly ServiceSpec[]): Fault | null {
   const own = services.flatMap(({ routes = [] }) => routes);
   if (own.every(({ redirect }) => redirect === undefined)) return null;
-  const others = [...tables.jobs.rows.values()].flatMap(({ name, spec, stopped }) =>
-    name === job
-      ? []
-      : spec.services.flatMap((each) => (stopped.includes(each.name) ? [] : (each.routes ?? []))),
-  );
-  const loop = redirectLoop(own, others);
-  if (loop === null) return null;
-  const message = `The redirects would form a loop: ${loop.join(" > ")}`;
+  const others = [...tables.jobs.rows.values()].filter(({ name }) => name !== job);
+  const loop = redirectLoops(others, own).find((routes) => routes.some((it) => own.includes(it)));
+  if (loop === undefined) return null;
+  const message = `The redirects would form a loop: ${loop.map(routeName).join(" > ")}`;
   return fault("conflict", message, "Remove `redirect` from one of these routes.", { job });
 }
 

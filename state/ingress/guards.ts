@@ -1,3 +1,4 @@
+import { same } from "../equal.ts";
 import type { Job } from "../jobs/job.ts";
 import type { JobVersion } from "../jobs/job-history.ts";
 import { openRollout } from "../jobs/rollout.ts";
@@ -28,8 +29,21 @@ export function servedRoutes(
   if (outgoing.length === 0) return routes;
   return routes.map((route) => {
     const { password, allow } = outgoing.find((old) => routeKey(old) === routeKey(route)) ?? {};
-    return isGuarded(route)
-      ? route
-      : { ...route, ...(password && { password }), ...(allow && { allow }) };
+    return { ...(password && { password }), ...(allow && { allow }), ...route };
   });
+}
+
+/** Finds a route whose stripped prefix leads to what a guard of the same service covers. */
+export function strippedAlias(routes: readonly Route[]): readonly [Route, Route] | null {
+  for (const open of routes.filter(({ stripsPrefix }) => stripsPrefix)) {
+    const guarded = routes.find(
+      ({ domain, port, redirect, password = open.password, allow = open.allow }) =>
+        domain === open.domain &&
+        port === open.port &&
+        redirect === undefined &&
+        !same([password, allow], [open.password, open.allow]),
+    );
+    if (guarded !== undefined) return [open, guarded];
+  }
+  return null;
 }

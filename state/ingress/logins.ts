@@ -3,6 +3,10 @@
 export const MAX_LOGINS = 100;
 /** HAProxy serves nobody on the thread that checks a hash. At this cost, that takes about 60 ms. */
 export const MAX_BCRYPT_COST = 10;
+/** HAProxy computes each hash whenever it starts. The unit is a hash of the highest cost. */
+export const MAX_BCRYPT_WORK = { secret: 20, cluster: 60 } as const;
+export const LESS_BCRYPT: string =
+  "Use a lower cost, as with `htpasswd -nB -C 5 USER`, or write `USER:PASSWORD`.";
 
 /** Such a name enters HAProxy's configuration, so it must need no quotes. */
 export const BCRYPT_USER: RegExp = /^\w[\w.@+-]{0,99}$/;
@@ -37,7 +41,21 @@ export function parseLogins(text: string | undefined): readonly Login[] | BadLog
     if (logins.push(login) > MAX_LOGINS)
       return { message: `has more than ${MAX_LOGINS} logins`, hint: "Let the service check them." };
   }
+  const hashes = logins.flatMap(({ kind, value }) => (kind === "bcrypt" ? value : []));
+  if (bcryptWork(hashes) > MAX_BCRYPT_WORK.secret) {
+    const message = `has too many bcrypt hashes: the limit is ${MAX_BCRYPT_WORK.secret} of cost ${MAX_BCRYPT_COST}`;
+    return { message, hint: LESS_BCRYPT };
+  }
   return logins.length > 0 ? logins : { message: "has no login", hint: FORMS };
+}
+
+export function bcryptCost(hash: string): number {
+  return Number(hash.slice(4, 6));
+}
+
+/** In the unit of `MAX_BCRYPT_WORK`. */
+export function bcryptWork(hashes: readonly string[]): number {
+  return hashes.reduce((sum, hash) => sum + (1 << bcryptCost(hash)) / (1 << MAX_BCRYPT_COST), 0);
 }
 
 function parseLine(line: string): Login | BadLogins {
@@ -48,6 +66,7 @@ function parseLine(line: string): Login | BadLogins {
   if (/^["']|\s$/.test(user) || /^\s/.test(value))
     return { message: "quotes, or a space beside the colon,", hint: FORMS };
   // Otherwise a hash that orch cannot check would itself be the password.
+  if (/:[\da-f]{32}$/i.test(value)) return { message: "a hash of htdigest", hint: FORMS };
   if (!/^(?:\$+[\w-]+[$,]|\{[A-Z][\w.-]*\})/.test(value)) return { user, kind: "plain", value };
   if (/^\{SHA\}[\w+/]{27}=$/.test(value)) return { user, kind: "sha1", value: value.slice(5) };
   if (!BCRYPT_HASH.test(value)) return whyUnusable(value);

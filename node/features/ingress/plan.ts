@@ -107,7 +107,10 @@ export class Offers {
 function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
   const choose = certificateChooser(records, nowMs);
   const [domains, pairs] = [new Map<string, string | null>(), new Map<string, KeyPair>()];
-  for (const domain of domainsOf(state.jobs.values())) {
+  const guarding = guardOffer(state, (key, data) => records.open(key, data));
+  // A guarded domain that an update removes must not go to a wildcard while its old tasks run.
+  const guarded = guarding?.guards.routes.map(({ domain }) => domain) ?? [];
+  for (const domain of new Set([...domainsOf(state.jobs.values()), ...guarded].toSorted())) {
     const pair = choose(domain)?.pair;
     domains.set(domain, pair === undefined ? null : digestOf(pair));
     if (pair !== undefined) pairs.set(digestOf(pair), pair);
@@ -122,7 +125,7 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
     domains,
     ...(awaited.length > 0 && { awaited }),
     pairs,
-    guarding: guardOffer(state, (key, data) => records.open(key, data)),
+    guarding,
   };
 }
 

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import { connect as connectHttp2, constants } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -134,6 +135,34 @@ test("a redirect keeps the path and the query, and needs no task", async () => {
   expect(plain).toContain(`location: http://shop.test:${HTTP}/\r\n`);
 });
 
+test("a redirect leads to plain HTTP only if its target has no HTTPS", async () => {
+  const domains = { "lan.test": null, "*.lan.test": null, "new.test": null };
+  const plain = ["lan.test", "*.lan.test", "shop.test"].map((domain) => ({
+    domain,
+    hasPlainHttp: true as const,
+  }));
+  await proxy.supply(supplyOf({ ...pairs, ...domains }));
+  for (const [redirect, origin] of Object.entries({
+    "lan.test": `http://lan.test:${HTTP}`,
+    "a.lan.test": `http://a.lan.test:${HTTP}`,
+    "new.test": `https://new.test:${HTTPS}`,
+    "shop.test": SHOP,
+  })) {
+    await setRows([...plain, { domain: "new.test" }, { ...WWW, redirect }]);
+    const got = await curlVia(HOST, "-i", `https://www.shop.test:${HTTPS}/a?b`);
+    expect(got).toContain(`location: ${origin}/a?b\r\n`);
+  }
+});
+
+test("a route that sets or removes cookies stays sticky", async () => {
+  for (const value of ["a=b", ""]) {
+    await serve([{ isSticky: true, headers: { "set-cookie": value } }]);
+    expect((await head("/")).match(/(?<=^set-cookie: )[^=]+/gm)).toEqual(
+      value === "" ? ["orch-task"] : ["a", "orch-task"],
+    );
+  }
+});
+
 const shown = async (path: string): Promise<string | undefined> =>
   (await head(path)).match(/^(?:x-frame-options|server): [^\r]*| \d+(?![^])/gm)?.join("");
 
@@ -239,6 +268,17 @@ test("bcrypt is checked once for a login, and wrong passwords pause only new log
   expect(readFileSync(join(folder, "logins.map"), "utf8")).not.toMatch(/anna|#ü/);
 });
 
+test("an unknown name starts no pause, and a known one does not pause all users", async () => {
+  const fast = Array.from({ length: 95 }, (_, i) => `u${i}:${BCRYPT.replace("10", "04")}`);
+  await setPlan([ADMIN], [LOGINS, `cleo:${BCRYPT}`, `dora:${BCRYPT}`, ...fast].join("\n"));
+  await setRows([ADMIN]);
+  const logins = ["nobody:a", "nobody:a", "ben:a", "cleo:wrong", "dora:slow"];
+  const urls = logins.map((login) => `https://${login}@shop.test:${HTTPS}/admin`);
+  expect(await curlVia(HOST, ...urls.flatMap((url) => ["-o", "/dev/null", url]))).toBe(
+    " 401 401 401 401 200",
+  );
+});
+
 test("a route is closed until its secret has arrived, and the report says what is applied", async () => {
   await serve([{}]);
   await setRows([{}, ADMIN]);
@@ -327,7 +367,27 @@ const SPELLINGS =
 const codeOf = async (path: string): Promise<string> =>
   `${path} ${(await raw(`GET ${path} HTTP/1.1\r\nHost: shop.test`)).slice(9, 12)}`;
 
-test("no other spelling of a path gets around a guard", async () => {
+/** A path that HTTP/2 forbids gets a reset, which counts as a 400. */
+async function http2CodeOf(path: string): Promise<string> {
+  const options = { servername: "shop.test", rejectUnauthorized: false };
+  const session = connectHttp2(`https://${HOST}:${HTTPS}`, options).on("error", () => {});
+  const stream = session.request({
+    ":authority": "shop.test",
+    ":path": Buffer.from(path).toString("latin1"),
+  });
+  const code = await once(stream, "response").then(
+    ([headers]) => String(headers[":status"]),
+    (error: unknown) =>
+      stream.rstCode === constants.NGHTTP2_PROTOCOL_ERROR ? "400" : String(error),
+  );
+  session.destroy();
+  return `${path} ${code}`;
+}
+
+test.for([
+  ["HTTP/1.1", codeOf],
+  ["HTTP/2", http2CodeOf],
+] as const)("no other spelling of a path gets around a guard over %s", async ([, ask]) => {
   await serve([
     {},
     ADMIN,
@@ -335,16 +395,21 @@ test("no other spelling of a path gets around a guard", async () => {
     { path: "/x" },
     { path: "/gr%C3%B6%C3%9Fe", password: PASSWORD },
   ]);
-  const got = await Promise.all(SPELLINGS.map(codeOf));
+  // Over HTTP/2, HAProxy turns `*` into `/`, for its rules and for the task.
+  const got = await Promise.all(
+    SPELLINGS.filter((path) => path !== "*" || ask === codeOf).map(ask),
+  );
   expect(got.filter((line) => !/ 40[013]$/.test(line))).toEqual([]);
   const open =
     "/ /administrator /x/admin /admin/open /admin/open/A%20b /100%25 /a%2Fb /a//b /a;b /a..b /?/admin /%C3%B6".split(
       " ",
     );
-  expect(await Promise.all(open.map(codeOf))).toEqual(open.map((path) => `${path} 200`));
+  expect(await Promise.all(open.map(ask))).toEqual(open.map((path) => `${path} 200`));
   expect(await get("/admin/A;b", "-u", "ben:sha", "-H", "X-Original-URL: /")).toBe(
     "/admin/A;b ben 200",
   );
+  await serve([{ password: PASSWORD }, { path: "/x" }]);
+  expect(await ask("*")).toMatch(/ 40[01]$/);
 });
 
 test("no other spelling of the host gets around a guard", async () => {

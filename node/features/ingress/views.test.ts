@@ -47,8 +47,12 @@ function viewOf(changes: Partial<DomainFacts>, replicas = 2, more: Partial<Route
   cluster.put("site", serviceSpec("web", { routes, replicas }));
   cluster.settle();
   for (const task of cluster.live("site")) cluster.report(task, "running", { attempts: 2 });
+  return firstView(cluster.state, changes);
+}
+
+function firstView(state: DomainFacts["state"], changes: Partial<DomainFacts>) {
   const [view] = domainViews({
-    state: cluster.state,
+    state,
     settings: SETTINGS,
     nowMs: 0,
     ...probed("answered"),
@@ -104,6 +108,20 @@ test("a route with plain HTTP needs its port and no certificate", () => {
   expect(viewOf(unknown, 2, plain).state).toBe("waiting");
   const blocked = fleet({ proxies: [proxy("serving", { ...PROBLEM, code: "port-blocked" })] });
   expect([viewOf(blocked).state, viewOf(blocked, 2, plain).state]).toEqual(["serving", "failing"]);
+});
+
+test("a redirect fails once another job's change has made it loop", () => {
+  const cluster = overlayShop();
+  const www = { domain: "www.x.test", path: "/", port: 80 };
+  const wildcard = { ...www, domain: "*.x.test", redirect: www.domain };
+  cluster.apply({ kind: "feature-level", level: 3 });
+  cluster.put("www", serviceSpec("web", { routes: [www] }));
+  cluster.put("rest", serviceSpec("web", { routes: [wildcard] }));
+  const view = () => firstView(cluster.state, fleet({ offers: [] }));
+  cluster.apply({ kind: "job-stop", job: "www", service: null });
+  expect(view()).toMatchObject({ domain: "*.x.test", state: "serving" });
+  cluster.put("www", serviceSpec("web"));
+  expect(view()).toMatchObject({ state: "failing", problem: { code: "route-loop" } });
 });
 
 test("the unit's limit of files is not blamed if the whole machine has a low one", () => {

@@ -8,10 +8,12 @@ import type {
 } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { servedRoutes } from "../../../state/ingress/guards.ts";
+import { redirectLoops } from "../../../state/ingress/redirects.ts";
 import {
   type IngressSettings,
   type Route,
   routeKey,
+  routeName,
   routeUrl,
 } from "../../../state/ingress/routes.ts";
 import type { Job } from "../../../state/jobs/job.ts";
@@ -116,6 +118,7 @@ export interface DomainFacts {
 /** Sorted by domain and path. */
 export function domainViews(facts: DomainFacts): readonly DomainView[] {
   const views: DomainView[] = [];
+  const loops = loopVerdicts(facts.state);
   for (const job of facts.state.jobs.values()) {
     for (const service of job.spec.services) {
       for (const route of servedRoutes(job, service, facts.state.versionsOf(job.name))) {
@@ -124,6 +127,7 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
         const certificate = facts.certificateOf(route.domain);
         const outer =
           serviceVerdict(facts, job, service, route) ??
+          loops.get(routeKey(route)) ??
           worse(
             route.hasPlainHttp
               ? plainVerdict(facts.fleet, route.domain)
@@ -153,6 +157,17 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
     }
   }
   return views.toSorted((a, b) => Number(routeKey(a) > routeKey(b)) * 2 - 1);
+}
+
+/** By `routeKey`. A loop can form when a job drops a domain, which orch does not refuse. */
+function loopVerdicts({ jobs }: ClusterState): ReadonlyMap<string, Verdict> {
+  const hint = "Give the redirect's target a route of its own, or remove `redirect`.";
+  return new Map(
+    redirectLoops([...jobs.values()]).flatMap((loop) => {
+      const message = `The redirects form a loop: ${loop.map(routeName).join(" > ")}`;
+      return loop.map((route) => [routeKey(route), failing("route-loop", message, hint)] as const);
+    }),
+  );
 }
 
 function failing(code: IngressCode, message: string, hint: string): Verdict {

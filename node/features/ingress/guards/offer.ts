@@ -9,7 +9,11 @@ import {
   type BadLogins,
   BCRYPT_HASH,
   BCRYPT_USER,
+  bcryptWork,
+  LESS_BCRYPT,
   type Login,
+  MAX_BCRYPT_COST,
+  MAX_BCRYPT_WORK,
   parseLogins,
 } from "../../../../state/ingress/logins.ts";
 import { isGuarded, type Route } from "../../../../state/ingress/routes.ts";
@@ -46,6 +50,13 @@ export interface GuardOffer {
 type Password = NonNullable<Route["password"]>;
 /** Opens a secret by its `configKey`. Throws OrchError. */
 type Open = (key: string, data: string) => Uint8Array;
+/** `index` is that of the secret's last change. */
+type ReadSecret = Guards["secrets"][number] & { readonly index: number };
+
+const OVER_BUDGET: BadLogins = {
+  message: `has bcrypt hashes beyond the cluster's limit, which is ${MAX_BCRYPT_WORK.cluster} of cost ${MAX_BCRYPT_COST}`,
+  hint: LESS_BCRYPT,
+};
 
 export function shortDigest(text: string): string {
   return createHash("sha256").update(text).digest("hex").slice(0, 16);
@@ -59,7 +70,7 @@ export function secretId(job: string, { external, name }: Password): string {
 /** Undefined if no route has a guard. */
 export function guardOffer(state: ClusterState, open: Open): GuardOffer | undefined {
   const routes: Pick<Route, "domain" | "path">[] = [];
-  const read = new Map<string, Guards["secrets"][number] | BadLogins>();
+  const read = new Map<string, ReadSecret | BadLogins>();
   for (const job of state.jobs.values()) {
     const [{ services }, versions] = [job.spec, state.versionsOf(job.name)];
     const present = services.flatMap((service) => service.routes?.filter(isGuarded) ?? []);
@@ -71,10 +82,20 @@ export function guardOffer(state: ClusterState, open: Open): GuardOffer | undefi
     }
   }
   if (routes.length === 0) return undefined;
-  return {
-    guards: { routes, secrets: [...read.values()].filter((each) => "id" in each) },
-    unusable: [...read].flatMap(([id, each]) => ("id" in each ? [] : [[id, each] as const])),
-  };
+  const unusable = [...read].flatMap(([id, each]) => ("id" in each ? [] : [[id, each] as const]));
+  const usable = [...read.values()].filter((each) => "id" in each);
+  const secrets: Guards["secrets"][number][] = [];
+  let left: number = MAX_BCRYPT_WORK.cluster;
+  // The oldest come first, so a change of one secret closes no route of another.
+  for (const { index: _index, ...secret } of usable.toSorted((a, b) => a.index - b.index)) {
+    const work = bcryptWork(secret.bcrypt.map(([, hash]) => hash));
+    if (work > left) unusable.push([secret.id, OVER_BUDGET]);
+    else {
+      secrets.push(secret);
+      left -= work;
+    }
+  }
+  return { guards: { routes, secrets }, unusable };
 }
 
 function readSecret(
@@ -82,7 +103,7 @@ function readSecret(
   open: Open,
   job: string,
   password: Password,
-): Guards["secrets"][number] | BadLogins {
+): ReadSecret | BadLogins {
   const key = configKey(password.external ? null : job, password.name);
   const secret = state.secrets.get(key);
   // `orch secret set` must lock a user out at once, and no rollback may let that user in again.
@@ -100,6 +121,7 @@ function readSecret(
   const stamp = shortDigest(`${key} ${version}`);
   return {
     id: secretId(job, password),
+    index: secret?.modifiedIndex ?? 0,
     stamp,
     digests: logins.flatMap((login) => (login.kind === "bcrypt" ? [] : loginDigest(stamp, login))),
     bcrypt: logins.flatMap(({ kind, user, value }) => (kind === "bcrypt" ? [[user, value]] : [])),

@@ -3,12 +3,13 @@ import type { ProxyView } from "../../../../contract/ingress.ts";
 import { present } from "../../../../lib/assert.ts";
 import { type Route, routeName } from "../../../../state/ingress/routes.ts";
 import { idOf, jobPut, serviceSpec } from "../../../../test/fixtures/cluster.ts";
-import { PASSWORD } from "../../../../test/fixtures/guards.ts";
+import { BCRYPT, PASSWORD } from "../../../../test/fixtures/guards.ts";
 import { OVERLAY_ON } from "../../../../test/fixtures/overlay-facts.ts";
 import { RollingCluster } from "../../../../test/fixtures/rolling-cluster.ts";
 import { serviceRows } from "../../../core/overlay/state-rows.ts";
+import { Offers } from "../plan.ts";
 import { appliedOf } from "./applied.ts";
-import { guardOffer } from "./offer.ts";
+import { guardOffer, secretId } from "./offer.ts";
 import { optionsVerdict } from "./verdict.ts";
 
 const OPEN = { domain: "a.test", path: "/", port: 80 };
@@ -21,9 +22,9 @@ class Site extends RollingCluster {
     this.run(20);
   }
 
-  setSecret(text: string): void {
+  setSecret(text: string, name: string = PASSWORD.name): void {
     const data = Buffer.from(text).toString("base64url");
-    this.apply({ kind: "secret-put", name: PASSWORD.name, data, ifVersion: null });
+    this.apply({ kind: "secret-put", name, data, ifVersion: null });
   }
 
   get offer() {
@@ -142,4 +143,66 @@ test("a new content of the job's own secret restarts nothing, and gives other di
   });
   expect(seen[0]?.ids).toEqual(seen[1]?.ids);
   expect(new Set(seen.flatMap(({ digests }) => digests)).size).toBe(2);
+});
+
+test.each([ALLOW, LOCKED])("an update to %j keeps the other guard until it is done", (to) => {
+  const site = new Site(OPEN);
+  site.setSecret("a:b");
+  const guards = () => [site.route.allow, site.route.password].filter(Boolean).length;
+  site.update("v1", { routes: [{ ...ALLOW, ...LOCKED }] });
+  site.run(20);
+  site.update("v2", { routes: [to] });
+  site.run(1);
+  expect([site.images, guards()]).toEqual([expect.stringContaining("v1"), 2]);
+  site.run(60);
+  expect([site.images, guards()]).toEqual(["v2 v2 v2", 1]);
+});
+
+test("a guarded domain that an update removes stays away from a wildcard until it is done", () => {
+  const site = new Site(ALLOW);
+  const records = {
+    all: () => new Map(),
+    get: () => null,
+    settings: () => null,
+    open: () => Buffer.of(),
+  };
+  const domains = () => [...new Offers(() => site.state, records).present().domains.keys()];
+  site.update("v2", { routes: [{ ...OPEN, domain: "*.test" }] });
+  site.run(1);
+  expect(domains()).toEqual(["*.test", "a.test"]);
+  site.run(60);
+  expect(domains()).toEqual(["*.test"]);
+});
+
+test.each([
+  ["*.x.test", ["admin.x.test", "*.x.test"], "failing route-unconfirmed"],
+  ["*.x.test", ["a.admin.x.test"], "applied"],
+  ["admin.x.test", ["*.x.test"], "failing route-unconfirmed"],
+  ["admin.x.test", ["*.x.test", "admin.x.test"], "applied"],
+])("a down node has %s, and the first of %j gets a guard: %s", (old, domains, verdict) => {
+  const site = new Site({ ...OPEN, domain: old });
+  site.liveness("c", "down");
+  site.run(20);
+  const routes = domains.map((domain, i) => ({ ...(i === 0 ? ALLOW : OPEN), domain }));
+  site.update("v1", { routes });
+  expect(site.verdict(null, { state: "unknown" })).toBe(verdict);
+});
+
+test("beyond the cluster's budget for bcrypt, only the newest secrets are unusable", () => {
+  const site = new Site(OPEN);
+  const slow = Array.from({ length: 20 }, (_, i) => `u${i}:${BCRYPT}`).join("\n");
+  for (const name of ["d", "c", "b", "a"]) site.setSecret(slow, name);
+  site.setSecret("a:b", "plain");
+  const passwords = ["a", "b", "c", "d", "plain"].map((name) => ({ ...PASSWORD, name }));
+  const routes = passwords.map((password) => ({ ...OPEN, path: `/${password.name}`, password }));
+  site.update("v1", { routes });
+  expect(site.offer?.guards.secrets.map(({ id }) => id).toSorted()).toEqual(
+    passwords
+      .slice(1)
+      .map((password) => secretId("j", password))
+      .toSorted(),
+  );
+  expect(site.verdict(site.applied)).toBe("failing route-closed");
+  site.setSecret("a:b", "d");
+  expect(site.verdict(site.applied)).toBe("applied");
 });

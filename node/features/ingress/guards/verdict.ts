@@ -2,7 +2,14 @@ import type { IngressProblem, ProxyView } from "../../../../contract/ingress.ts"
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { same } from "../../../../state/equal.ts";
 import { nodeId } from "../../../../state/ids.ts";
-import { isGuarded, type Route, routeKey, routeName } from "../../../../state/ingress/routes.ts";
+import {
+  domainsOf,
+  isGuarded,
+  type Route,
+  routeKey,
+  routeName,
+} from "../../../../state/ingress/routes.ts";
+import { covers } from "../../../../state/names.ts";
 import { carries } from "../../../../state/overlay/membership.ts";
 import type { Verdict } from "../task-verdict.ts";
 import { optionsDigest } from "./applied.ts";
@@ -91,7 +98,8 @@ function isNewGuard(state: ClusterState, job: string, route: Route, downAtMs: nu
   const others = [...state.jobs.values()].flatMap(({ name, spec }) =>
     name === job ? [] : spec.services,
   );
-  return [...own, ...others].some(({ routes }) =>
-    routes?.some(({ domain }) => domain === route.domain),
-  );
+  const present = new Set(domainsOf(state.jobs.values()));
+  const overlaps = ({ domain }: Route): boolean =>
+    covers(domain, route.domain) || (covers(route.domain, domain) && !present.has(domain));
+  return [...own, ...others].some(({ routes }) => routes?.some(overlaps));
 }

@@ -1,4 +1,7 @@
+import { bcryptCost } from "../../../../state/ingress/logins.ts";
+import type { Guards } from "../guards/offer.ts";
 import { rateRules } from "./logging.ts";
+import { NO_CERTIFICATE } from "./maps.ts";
 import { MAPPED, NO_VALUE } from "./option-maps.ts";
 import { entryField, hasOption } from "./route-options.ts";
 import { ifLogged, type ProxySetup, text } from "./setup.ts";
@@ -40,7 +43,7 @@ export function routeRules(setup: ProxySetup): string {
     answer(308, has("redirect")),
     ifLogged(setup, rateRules("http-request", "answered")),
     ...refusals,
-    redirectRule(),
+    ...redirectRules(setup),
     ...forwardRules(),
     ...[...USUAL_HEADERS, ...(setup.headerNames ?? [])].flatMap(headerRules),
   ].join("\n      ");
@@ -78,16 +81,6 @@ function allowRules(): readonly string[] {
 function passwordRules({ userlists = [] }: ProxySetup): readonly string[] {
   const password = has("password");
   const digest = "var(txn.stamp),concat(:,txn.user),concat(:,txn.sha),sha2(256),hex";
-  const slow = userlists.flatMap(({ stamp, bcrypt }) => {
-    const isDue = `{ var(txn.stamp) -m str ${stamp} } { var(txn.login) -m found } !admitted !answered`;
-    // Wrong passwords then take about 6 % of a thread.
-    const pauseMs = 2 ** Math.max(...bcrypt.map(([, hash]) => Number(hash.slice(4, 6))));
-    return [
-      answer(429, `${isDue} { date(0,ms),sub(proc.wrong_${stamp}) -m int 0:${pauseMs} }`),
-      `http-request set-map(logins.map) %[var(txn.login)] 1 if ${isDue} { http_auth(${stamp}) }`,
-      `http-request set-var(proc.wrong_${stamp}) date(0,ms) if ${isDue}`,
-    ];
-  });
   return [
     "acl admitted var(txn.login),map(logins.map) -m found",
     `http-request set-var(txn.stamp) ${entryField("secret")},map(logins.map) if ${password}`,
@@ -95,9 +88,28 @@ function passwordRules({ userlists = [] }: ProxySetup): readonly string[] {
     `http-request set-var(txn.user) http_auth_user if ${password}`,
     `http-request set-var(txn.sha) http_auth_pass,sha1,base64 if ${password}`,
     `http-request set-var(txn.login) ${digest} if { var(txn.sha) -m found }`,
-    ...slow,
+    ...userlists.flatMap(bcryptRules),
     answer(401, `${password} !admitted`),
   ];
+}
+
+/** A pause for each user would let a guesser who knows many names block a thread. */
+const PAUSE_GROUPS = 4;
+
+/** A wrong password pauses the checks for its user's group. Other names cost no check. */
+function bcryptRules({ stamp, bcrypt }: Guards["secrets"][number]): readonly string[] {
+  return [...Map.groupBy(bcrypt, (_, i) => i % PAUSE_GROUPS)].flatMap(([group, logins]) => {
+    const users = logins.map(([user]) => user).join(" ");
+    const isDue = `{ var(txn.stamp) -m str ${stamp} } { var(txn.user) -m str ${users} } { var(txn.login) -m found } !admitted !answered`;
+    const wrong = `proc.wrong_${stamp}_${group}`;
+    // The wrong passwords of a group then take about 6 % of a thread.
+    const pauseMs = 2 ** Math.max(...logins.map(([, hash]) => bcryptCost(hash)));
+    return [
+      answer(429, `${isDue} { date(0,ms),sub(${wrong}) -m int 0:${pauseMs} }`),
+      `http-request set-map(logins.map) %[var(txn.login)] 1 if ${isDue} { http_auth(${stamp}) }`,
+      `http-request set-var(${wrong}) date(0,ms) if ${isDue}`,
+    ];
+  });
 }
 
 /** The sections that the rules for bcrypt refer to. The plan's schema lets no line need quotes. */
@@ -109,10 +121,25 @@ export function userlistSections({ userlists = [] }: ProxySetup): string {
   return `\n${lines.map((line) => `    ${line}\n`).join("")}`;
 }
 
-/** The visitor keeps the scheme and the port, which may be that of a load balancer. */
-function redirectRule(): string {
-  const origin = `%[var(txn.scheme)]://%[${entryField("redirect")}]%[req.fhdr(host),regsub(^[^:]*,)]`;
-  return `http-request redirect code 308 prefix ${origin} if ${has("redirect")}`;
+/**
+ * The visitor keeps the scheme and the port, which may be that of a load balancer. But a target
+ * with only plain HTTP has no certificate. If the route has none either, a tunnel serves both.
+ */
+function redirectRules({ httpPort }: ProxySetup): readonly string[] {
+  const [redirect, target] = [has("redirect"), entryField("redirect")];
+  const prefix = "http-request redirect code 308 prefix";
+  const isPlain = "{ var(txn.to),concat(,txn.path,/),map_beg(routes.map) -m sub ,plain_http, }";
+  const losesTls = `{ var(txn.scheme) -m str https } ${uncertified("txn.to")} !${uncertified("txn.domain")}`;
+  return [
+    `http-request set-var(txn.to) ${target} if ${redirect}`,
+    `http-request set-var(txn.to) var(txn.to),regsub(^[^.]+,*) if ${redirect} !{ var(txn.to),map(domains.map) -m found }`,
+    `${prefix} http://%[${target}]${httpPort === 80 ? "" : `:${httpPort}`} if ${redirect} ${isPlain} ${losesTls}`,
+    `${prefix} %[var(txn.scheme)]://%[${target}]%[req.fhdr(host),regsub(^[^:]*,)] if ${redirect}`,
+  ];
+}
+
+function uncertified(variable: string): string {
+  return `{ var(${variable}),map(domains.map) -m str ${NO_CERTIFICATE} }`;
 }
 
 function forwardRules(): readonly string[] {

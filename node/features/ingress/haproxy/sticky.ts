@@ -35,5 +35,7 @@ export function stickyRules(): string {
       http-request set-var(txn.target) var(txn.named) if { var(txn.named) -m sub : }
       http-request set-var-fmt(txn.secure) "; Secure" if { var(txn.cookie) -m found } { req.fhdr(x-forwarded-proto) -m str https }
       # After a second attempt, another task has answered.
-      http-response add-header set-cookie "${cookie}" if { var(txn.cookie) -m found } !{ srv_name -m str again }`;
+      http-response set-var(txn.sticks) bool(1) if { var(txn.cookie) -m found } !{ srv_name -m str again }
+      # The route's headers come first, because they may replace all cookies.
+      http-after-response add-header set-cookie "${cookie}" if { var(txn.sticks) -m found }`;
 }
