@@ -3,6 +3,7 @@ import { parseArgs } from "node:util";
 import { Machines } from "../test/fixtures/machines.ts";
 import { bound } from "../test/fixtures/process-cluster.ts";
 import { need } from "../test/needs/need.ts";
+import { haproxy3Folder } from "../test/needs/newer.ts";
 import { count, refuse } from "./arguments.ts";
 import { measureChanges } from "./ingress/changes.ts";
 import { measureRequests } from "./ingress/requests.ts";
@@ -10,13 +11,13 @@ import { imageAdditions } from "./network/image.ts";
 import { say } from "./runtime/machine.ts";
 
 /**
- * Measures the ingress on three machines: requests with and without the access log, beside a plain
- * HAProxy and Traefik, and the cost of one change with 10 and with 1,000 domains. Fails if a goal
- * is missed. Needs root, and installs Debian packages.
+ * Measures the ingress on three machines: requests to a plain route and to one with all keys,
+ * beside an earlier orch, a plain HAProxy and Traefik, and the cost of one change with 10 and with
+ * 1,000 domains. Fails if a goal is missed. Needs root and micromamba, and installs packages.
  *
- *     npm run bench:ingress -- [requests] [changes] [--rounds 5] [--seconds 4]
+ *     npm run bench:ingress -- [requests] [changes] [--rounds 5] [--seconds 4] [--haproxy-3]
  *
- * It uses the first `haproxy` and `traefik` in PATH. Debian has no Traefik, but conda-forge has.
+ * It uses the first `haproxy` in PATH, or that of Debian 13 with --haproxy-3.
  */
 const LIMIT_MS = 1_800_000;
 
@@ -25,6 +26,7 @@ const { values, positionals } = parseArgs({
   options: {
     rounds: { type: "string", default: "5" },
     seconds: { type: "string", default: "4" },
+    "haproxy-3": { type: "boolean", default: false },
   },
 });
 const [rounds, seconds] = [count(values.rounds, "--rounds"), count(values.seconds, "--seconds")];
@@ -37,6 +39,7 @@ if (!positionals.every((name) => name in PARTS)) refuse("The parts are requests 
 if (process.getuid?.() !== 0) refuse("This benchmark needs root, because it starts engines");
 bound(LIMIT_MS);
 need("haproxy", "wrk", "openssl");
+if (values["haproxy-3"]) process.env["PATH"] = `${haproxy3Folder()}:${process.env["PATH"]}`;
 
 const machines = new Machines(3);
 const goals: Record<string, boolean> = {};

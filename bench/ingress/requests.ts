@@ -1,20 +1,26 @@
 import type { Machine } from "../../test/fixtures/machine.ts";
 import { on, server } from "../../test/fixtures/machine-image.ts";
 import type { Machines } from "../../test/fixtures/machines.ts";
-import { pathOf } from "../../test/needs/programs.ts";
+import { traefikProgram } from "../../test/needs/newer.ts";
 import { median } from "../consensus/numbers.ts";
 import { NGINX } from "../network/image.ts";
 import { heading, row } from "../network/table.ts";
+import { BEFORE, BEFORE_PORT, startBefore } from "./before.ts";
 import { daemonPid, type Goals, ORCH_HAPROXY, usageOf } from "./usage.ts";
 
 const DOMAIN = "speed.example.com";
+const KEYS_DOMAIN = "keys.example.com";
+const LOGIN = "visitor:open-sesame";
 const CONNECTIONS = 64;
 const SHARE_OF_HAPROXY = 0.9;
 const SHARE_WITH_LOG = 0.9;
+const SHARE_OF_BEFORE = 0.9;
 
 interface Proxy {
   readonly name: string;
   readonly port: number;
+  /** Whether it gets the requests for the route with all keys. */
+  readonly hasKeys?: true;
   /** See `usageOf`. */
   readonly pid: string;
   readonly rounds: Round[];
@@ -55,15 +61,22 @@ async function startTraefik(machine: Machine, tasks: readonly string[]): Promise
   await machine.sh("cat >routes.yml", JSON.stringify(config));
   const silent = "--global.checkNewVersion=false --global.sendAnonymousUsage=false";
   const flags = "--entryPoints.https.address=:9443 --providers.file.filename=routes.yml";
-  await machine.daemon("traefik", `traefik ${silent} ${flags}`);
+  await machine.daemon("traefik", `${traefikProgram()} ${silent} ${flags}`);
   return { name: "Traefik", port: 9443, pid: daemonPid("traefik"), rounds: [] };
 }
 
-async function load(machines: Machines, { port, pid }: Proxy, seconds: number): Promise<Round> {
+/** The last words of curl and wrk. */
+function requestOf({ port, hasKeys }: Proxy): string {
+  if (hasKeys === undefined) return `https://${DOMAIN}:${port}/`;
+  return `-H 'Authorization: Basic ${btoa(LOGIN)}' https://${KEYS_DOMAIN}:${port}/api/`;
+}
+
+async function load(machines: Machines, proxy: Proxy, seconds: number): Promise<Round> {
+  const { pid } = proxy;
   const before = await usageOf(machines.at(1), pid);
   const nodeBefore = await usageOf(machines.at(1), daemonPid("node"));
   const flags = `-t1 -c${CONNECTIONS} -d${seconds}`;
-  const report = await machines.client.sh(`wrk ${flags} https://${DOMAIN}:${port}/`);
+  const report = await machines.client.sh(`wrk ${flags} ${requestOf(proxy)}`);
   const { cpuMs, mib } = await usageOf(machines.at(1), pid);
   const node = await usageOf(machines.at(1), daemonPid("node"));
   const requests = Number(/(\d+) requests in/.exec(report)?.[1]);
@@ -85,6 +98,27 @@ function errorsOf({ rounds }: Proxy): number {
   return rounds.reduce((sum, { errors }) => sum + errors, 0);
 }
 
+/** Returns the addresses of the tasks. The keys `redirect` and `protocol` would change their work. */
+async function startTasks(machines: Machines): Promise<readonly string[]> {
+  const [one, { client }] = [machines.at(1), machines];
+  const keys = {
+    name: `${KEYS_DOMAIN}/api`,
+    headers: { "Strict-Transport-Security": "max-age=31536000", "X-Frame-Options": "DENY" },
+    password: "logins",
+    allow: [client.host],
+    strip_prefix: true,
+    sticky: true,
+    plain_http: true,
+  };
+  const deploy = { ...on(one), replicas: 2 };
+  const web = server(one, { command: NGINX, deploy, "x-orch": { domain: [DOMAIN, keys] } });
+  await one.sh(`echo ${LOGIN} >logins`);
+  await one.run("speed", { services: { web }, secrets: { logins: { file: "logins" } } });
+  const hosts = `${one.host} ${DOMAIN} ${KEYS_DOMAIN}`;
+  await client.sh(`echo ${hosts} >/run/hosts; mount --bind /run/hosts /etc/hosts`);
+  return (await machines.containers("speed.web", 2)).map(({ address }) => address);
+}
+
 /** The proxies and both tasks share the first machine, so that the tunnel hides no difference. */
 export async function measureRequests(
   machines: Machines,
@@ -92,27 +126,30 @@ export async function measureRequests(
   seconds: number,
 ): Promise<Goals> {
   const [one, { client }] = [machines.at(1), machines];
-  const deploy = { ...on(one), replicas: 2 };
-  const web = server(one, { command: NGINX, deploy, "x-orch": { domain: DOMAIN } });
-  await one.run("speed", { services: { web } });
-  const tasks = (await machines.containers("speed.web", 2)).map(({ address }) => address);
-  await client.sh(`echo ${one.host} ${DOMAIN} >/run/hosts; mount --bind /run/hosts /etc/hosts`);
+  const tasks = await startTasks(machines);
   await one.sh(`openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \\
     -subj /CN=${DOMAIN} -addext subjectAltName=DNS:${DOMAIN} -keyout - >both.pem`);
-  const orch: Proxy = { name: "orch", port: 443, pid: ORCH_HAPROXY, rounds: [] };
-  const hand = await startHaproxy(one, tasks);
-  const traefik = pathOf("traefik") === null ? null : await startTraefik(one, tasks);
+  const orch: Proxy = { name: "orch, a plain route", port: 443, pid: ORCH_HAPROXY, rounds: [] };
+  const keyed: Proxy = { ...orch, name: "orch, a route with all keys", hasKeys: true, rounds: [] };
   const unlogged: Proxy = { ...orch, name: "orch without its access log", rounds: [] };
-  const proxies = [orch, unlogged, hand, ...(traefik === null ? [] : [traefik])];
+  await startBefore(one, DOMAIN, tasks);
+  const before: Proxy = {
+    name: `orch at ${BEFORE}`,
+    port: BEFORE_PORT,
+    pid: daemonPid("before"),
+    rounds: [],
+  };
+  const [hand, traefik] = [await startHaproxy(one, tasks), await startTraefik(one, tasks)];
+  const proxies = [before, orch, keyed, unlogged, hand, traefik];
   for (const proxy of proxies) {
     const patient = "--retry 30 --retry-delay 1 --retry-all-errors";
-    await client.sh(`curl -ksSf -m 3 ${patient} https://${DOMAIN}:${proxy.port}/`);
+    await client.sh(`curl -ksSf -m 3 ${patient} ${requestOf(proxy)}`);
     await load(machines, proxy, 1);
   }
   for (let i = 0; i < rounds; i++)
     for (const proxy of i % 2 === 0 ? proxies : proxies.toReversed()) {
       if (proxy.port === orch.port) {
-        await one.sh(`orch ingress enable --${proxy === orch ? "" : "no-"}access-log`);
+        await one.sh(`orch ingress enable --${proxy === unlogged ? "no-" : ""}access-log`);
         await load(machines, proxy, 1);
       }
       proxy.rounds.push(await load(machines, proxy, seconds));
@@ -128,19 +165,17 @@ export async function measureRequests(
     ];
     row(proxy.name, middle(proxy, "perSecond"), ...cells, errorsOf(proxy));
   }
-  await one.end("hand", "KILL");
-  if (traefik !== null) await one.end("traefik", "KILL");
+  for (const name of ["hand", "traefik", "before", "before-log"]) await one.end(name, "KILL");
   await one.sh("orch stop speed --yes");
   const goal = (text: string, other: Proxy, least: number): Goals => {
     const ratio = middle(orch, "perSecond") / middle(other, "perSecond");
-    const isMet = ratio >= least && errorsOf(orch) + errorsOf(other) === 0;
+    const isMet = ratio >= least && errorsOf(orch) + errorsOf(keyed) + errorsOf(other) === 0;
     return { [`${text}, without errors (${ratio.toFixed(2)} x)`]: isMet };
   };
   return {
     ...goal(`${SHARE_WITH_LOG} x the requests without the access log`, unlogged, SHARE_WITH_LOG),
     ...goal(`${SHARE_OF_HAPROXY} x the requests of HAProxy by hand`, hand, SHARE_OF_HAPROXY),
-    ...(traefik === null
-      ? { "ahead of Traefik (not checked, because `traefik` is not in PATH)": false }
-      : goal("ahead of Traefik", traefik, 1)),
+    ...goal(`${SHARE_OF_BEFORE} x the requests of ${BEFORE}`, before, SHARE_OF_BEFORE),
+    ...goal("ahead of Traefik", traefik, 1),
   };
 }
