@@ -11,9 +11,10 @@ import type { DataOf } from "../../../state/schemas/data.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import { Repeated } from "../../../io/repeated.ts";
-import { within } from "../../../io/waits.ts";
+import { pollUntil, within } from "../../../io/waits.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { type Applied, appliedOf, appliedSchema } from "./guards/applied.ts";
+import { secretId } from "./guards/offer.ts";
 import { Admin, type Counted, type Running } from "./haproxy/admin.ts";
 import type { ProxySetup } from "./haproxy/setup.ts";
 import {
@@ -53,6 +54,8 @@ const HUNG: IngressProblem = {
 };
 /** A HAProxy that keeps crashing is started at most this often. */
 const RESTART_MS = 500;
+/** Rows with a new password usually come just before the plan that has its secret. */
+const SECRET_MS = 2_000;
 /** A node without a proxy is woken by its plan. */
 const IDLE_MS = 3_600_000;
 /** Without its node a proxy learns of no new tasks, so it is healthy for one or two such spans. */
@@ -119,6 +122,8 @@ export class Proxy {
   /** The mark that HAProxy should have, as of the last check. */
   #mark = "";
   #applied: Applied | undefined;
+  /** The secrets that the last round has lacked. No round waits for them again. */
+  #lacked: readonly string[] = [];
   #hasMore = false;
   #isReloadDue = false;
   #checkAtMs = 0;
@@ -260,6 +265,13 @@ export class Proxy {
     if (plan !== undefined && performance.now() >= this.#checkAtMs) await this.#check(plan);
     this.#applied = this.#process === null ? undefined : (this.#applied ?? []);
     if (this.#process === null) return;
+    const [lacked, lacking] = [this.#lacked, this.#lackingSecrets(plan)];
+    this.#lacked = lacking;
+    const isNew = (id: string): boolean => !lacked.includes(id);
+    if (lacking.some(isNew)) {
+      await pollUntil(() => !this.#lackingSecrets(this.plan).some(isNew), SECRET_MS, 20);
+      return this.#tend(this.plan ?? plan);
+    }
     const adopted = this.#process;
     const rows = this.#rows === null ? {} : (this.#rows.routing ??= this.#routing(plan));
     const routes = this.#routes();
@@ -407,6 +419,14 @@ export class Proxy {
   }
 
   /** Without a plan, only HAProxy knows the guards of stopped services. */
+  /** The ids of those that the rows name. Their routes would be closed. */
+  #lackingSecrets(plan: Plan | null | undefined): readonly string[] {
+    if (!plan) return [];
+    return this.#routes()
+      .flatMap(({ job, route }) => (route.password ? secretId(job, route.password) : []))
+      .filter((id) => plan.guards?.secrets.some((each) => each.id === id) !== true);
+  }
+
   #routing(plan: Plan | undefined): Routing {
     const known =
       plan === undefined
