@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
+import type { TaskView } from "../../contract/tasks.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { server } from "../fixtures/machine-image.ts";
 import { selfSigned } from "../fixtures/proxy.ts";
@@ -132,10 +133,12 @@ async function apply(change: Change, isOn: boolean): Promise<void> {
     expect([keys, answer, sign.test(answer)]).toEqual([keys, expect.stringMatching(wanted), isOn]);
 }
 
+async function tasks(): Promise<readonly string[]> {
+  return (await one.get<TaskView[]>("/v1/tasks?job=shop")).map(({ id }) => id).toSorted();
+}
+
 test("thirty changes of keys hold at once, and disturb nobody", { timeout: 600_000 }, async () => {
   await client.sh(`ip address add ${stranger()}/32 dev eth0`);
-  const tasks = async (): Promise<readonly string[]> =>
-    (await one.get<{ id: string }[]>("/v1/tasks?job=shop")).map(({ id }) => id).toSorted();
   const before = await tasks();
   const targets = machines.all.map(({ host }) => `wss://${SHOP}@${host}/`);
   const chat = new Traffic(client, { targets, everyMs: 100, timeoutMs: 30_000 });
@@ -179,5 +182,6 @@ test("no POST fails in updates that change the protocol", { timeout: 600_000 }, 
   const failed = await orders.stop();
   say(`2 changes of the protocol: ${failed.length} of ${orders.samples.length} POSTs failed`);
   expect(failed).toEqual([]);
-  expect(one.log("node") + machines.at(2).log("node")).not.toContain("open request");
+  // No idle connection has made a task wait for its whole grace.
+  expect(machines.logs()).not.toContain("open request");
 });
