@@ -111,7 +111,9 @@ async function startTasks(machines: Machines): Promise<readonly string[]> {
     plain_http: true,
   };
   const deploy = { ...on(one), replicas: 2 };
-  const web = server(one, { command: NGINX, deploy, "x-orch": { domain: [DOMAIN, keys] } });
+  // A domain whose routes all have plain HTTP would get no certificate.
+  const domain = [DOMAIN, KEYS_DOMAIN, keys];
+  const web = server(one, { command: NGINX, deploy, "x-orch": { domain } });
   await one.sh(`echo ${LOGIN} >logins`);
   await one.run("speed", { services: { web }, secrets: { logins: { file: "logins" } } });
   const hosts = `${one.host} ${DOMAIN} ${KEYS_DOMAIN}`;
