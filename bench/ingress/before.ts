@@ -9,7 +9,7 @@ export const BEFORE_PORT = 7443;
 
 /**
  * Starts the daemon `before`: HAProxy with the configuration of that commit, and with one route to
- * these tasks. It needs both.pem. The daemon `before-log` takes the node's place as its log's reader.
+ * these tasks. It needs both.pem. The daemon `before-log` reads its access log.
  */
 export async function startBefore(
   machine: Machine,

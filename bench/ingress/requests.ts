@@ -98,7 +98,7 @@ function errorsOf({ rounds }: Proxy): number {
   return rounds.reduce((sum, { errors }) => sum + errors, 0);
 }
 
-/** Returns the addresses of the tasks. The keys `redirect` and `protocol` would change their work. */
+/** Returns the addresses of the tasks. `redirect` and `protocol` would change their work. */
 async function startTasks(machines: Machines): Promise<readonly string[]> {
   const [one, { client }] = [machines.at(1), machines];
   const keys = {

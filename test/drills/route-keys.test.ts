@@ -36,7 +36,6 @@ const APP = `
 /** The keys of each route, by its name. */
 const routes: Record<string, object> = {
   [SHOP]: {},
-  [`${SHOP}/api`]: {},
   [`${SHOP}/team`]: {},
   [WWW]: {},
 };
@@ -98,12 +97,12 @@ interface Change {
 /** Each is made, and later taken back. */
 function changes(round: number): readonly Change[] {
   const header = round === 0 ? "x-frame-options" : "x-unusual";
-  const [api, team] = [`${SHOP}/api`, `${SHOP}/team`];
+  const [team, login] = [`${SHOP}/team`, `-u visitor:${PASSWORD}`];
   const allow = [client.host];
   return [
     { route: SHOP, keys: { headers: { [header]: "a b" } }, sign: new RegExp(`${header}: a b`) },
     { route: team, keys: { password: "logins" }, sign: /^HTTP\S+ 401/ },
-    { route: api, keys: { strip_prefix: true }, sign: /http \/$/ },
+    { route: team, keys: { strip_prefix: true }, flags: login, sign: /http \/$/ },
     { route: SHOP, keys: { sticky: true }, sign: /set-cookie: orch-task=/ },
     { route: WWW, keys: { redirect: SHOP }, sign: /location: https:\/\/shop/ },
     {
@@ -113,8 +112,8 @@ function changes(round: number): readonly Change[] {
       sign: /http \/$/,
       plain: 308,
     },
-    { route: api, keys: { allow }, flags: `--interface ${stranger()}`, sign: /^HTTP\S+ 403/ },
-    { route: team, keys: { sticky: true }, flags: `-u visitor:${PASSWORD}`, sign: /Path=\/team;/ },
+    { route: team, keys: { allow }, flags: `--interface ${stranger()}`, sign: /^HTTP\S+ 403/ },
+    { route: team, keys: { sticky: true }, flags: login, sign: /Path=\/team;/ },
   ].slice(0, round === 0 ? undefined : -1);
 }
 
@@ -142,7 +141,7 @@ test("thirty changes of keys hold at once, and disturb nobody", { timeout: 600_0
   const before = await tasks();
   const targets = machines.all.map(({ host }) => `wss://${SHOP}@${host}/`);
   const chat = new Traffic(client, { targets, everyMs: 100, timeoutMs: 30_000 });
-  const orders = posts(["/", "/slow", "/api/x", "/team"]);
+  const orders = posts(["/", "/slow", "/team", "/team/x"]);
   await Promise.all([chat.next(3), orders.next(24)]);
   const steps = [0, 1].flatMap((round) =>
     [true, false].flatMap((isOn) => changes(round).map((change) => ({ change, isOn }))),
