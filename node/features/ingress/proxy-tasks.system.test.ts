@@ -23,7 +23,14 @@ import { answerCall, type Call, startCall } from "../../../test/fixtures/grpc.ts
 import { ownHost } from "../../../test/fixtures/loopback.ts";
 import { allRows, service, task } from "../../../test/fixtures/named-rows.ts";
 import { launchBrowser } from "../../../test/fixtures/page.ts";
-import { curlVia, HTTPS, NO_LOG, selfSigned, supplyOf } from "../../../test/fixtures/proxy.ts";
+import {
+  curlVia,
+  HTTP,
+  HTTPS,
+  NO_LOG,
+  selfSigned,
+  supplyOf,
+} from "../../../test/fixtures/proxy.ts";
 import { need } from "../../../test/needs/need.ts";
 import { endHaproxy, proxyFolder } from "./haproxy/process.ts";
 import { Proxy } from "./proxy.ts";
@@ -295,6 +302,11 @@ describe("sticky", () => {
     const others = ["", foreign, `${foreign}@${NOBODY}:18000`];
     for (const sent of [...others, ...values.map((value) => `orch-task=${value}`)])
       expect(await visit(sent)).toEqual({ tasks: [A, B].toSorted(), cookies: [cookie, cookie] });
+  });
+
+  test("over plain HTTP, the cookie is not Secure", async () => {
+    await setRows(web([{ ...STICKY, hasPlainHttp: true }], A));
+    expect(await curlVia(HOST, "-i", `http://shop.test:${HTTP}/`)).toMatch(/SameSite=Lax\r\n/);
   });
 
   test("no cookie names a task that has refused, or one of a route that is not sticky", async () => {
