@@ -1,4 +1,6 @@
 import { createPrivateKey, KeyObject } from "node:crypto";
+// oxlint-disable-next-line import/no-unassigned-import -- x509 needs this polyfill loaded first
+import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
 import { expect, test } from "vitest";
 import { checkOwn } from "./own.ts";

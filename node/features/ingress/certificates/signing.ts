@@ -1,5 +1,7 @@
 import { createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
 import { isIP } from "node:net";
+// oxlint-disable-next-line import/no-unassigned-import -- x509 needs this polyfill loaded first
+import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
 import type { KeyPair } from "./kinds.ts";
 import { newKey } from "./pem.ts";
