@@ -6,6 +6,7 @@ import { mustBeSingle, usualOrder } from "../../state/jobs/update-order.ts";
 import { readDurationMs, requireLevel } from "./data-keys.ts";
 import { below } from "./demand.ts";
 import {
+  asksForNothing,
   bad,
   type Field,
   ok,
@@ -29,7 +30,8 @@ export function withCanaries(
   return services.map((service, i) => {
     const extension = fields[i] && below(fields[i], "x-orch");
     const field = extension && below(extension, "canary");
-    if (!field) return service;
+    // Releases have accepted an empty value, and ignored it.
+    if (!field || asksForNothing(field.tree)) return service;
     requireLevel(reading, field, featureLevel);
     // A route that was refused would look like a missing one.
     const obstacle = reading.problems.size > 0 ? null : obstacleOf(service, services);

@@ -142,7 +142,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "priority",
     "strategy",
   ],
-  refused: refused("canary shared"),
+  refused: refused("shared"),
   mistaken: misplacedData("x-orch.data"),
 };
 

@@ -6,7 +6,7 @@ const REFUSED: readonly (readonly [string, string])[] = [
   ["services.web", "models provider"],
   ["services.web", "cpu_count cpu_percent credential_spec isolation"],
   ["services.web.deploy.resources.reservations", "pids"],
-  ["services.web.x-orch", "canary shared"],
+  ["services.web.x-orch", "shared"],
   ["", "models"],
 ];
 

@@ -66,7 +66,7 @@ async function underLoad(work: () => Promise<unknown>): Promise<readonly string[
 test("the shop opens", LONG, async () => {
   await operator.sh("orch node add root@s1 root@s2 root@s3");
   await operator.sh("orch ingress enable --install --internal-ca; orch cert ca >/root/root.crt");
-  await writeRelease("first", "{}");
+  await writeRelease("first", "{ for: 5m }");
   await type("orch run");
   expect((await visitors.visit("page")).text).toContain("first");
 });
