@@ -31,6 +31,8 @@ export interface JobFacts {
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
+  /** The routes whose new guards it has undone. */
+  readonly unguarded?: readonly string[];
   /** The flags of the last `orch run` that has made a version. */
   readonly flags?: readonly string[] | undefined;
   /** Whether the present version is marked as failed. */
@@ -300,7 +302,8 @@ export function rolledBackSince({ services }: JobView, version: number): readonl
   );
 }
 
-function* ofRollback({ job, rollback, failedSteps }: JobFacts, clock: Clock): Iterable<Draft> {
+function* ofRollback(facts: JobFacts, clock: Clock): Iterable<Draft> {
+  const { job, rollback, failedSteps, unguarded = [] } = facts;
   const back = rolledBackSince(job, job.deployment?.firstVersion ?? job.version - 1);
   const [first] = back;
   if (first === undefined || clock.isPast(parseIsoTime(job.updatedAt) + ROLLED_BACK_MS)) return;
@@ -317,6 +320,9 @@ function* ofRollback({ job, rollback, failedSteps }: JobFacts, clock: Clock): It
       first.rollout?.failure ?? null,
       `The rollback covers ${listInWords(wentBack)}`,
       staysNew.length === 0 ? null : `The new version stays in ${listInWords(staysNew)}`,
+      unguarded.length === 0
+        ? null
+        : `It also undoes the new logins or allowed addresses of ${listInWords(unguarded)}`,
     ),
     since: job.updatedAt,
     // A failed step has its own condition and remedy.

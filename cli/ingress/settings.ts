@@ -80,7 +80,9 @@ export function enabledSettings(
   };
   const path = ingressSettingsSchema.safeParse(settings).error?.issues[0]?.path ?? [];
   const [wrong, hint] = path.flatMap((key) => FLAGS[String(key)] ?? []);
-  if (wrong !== undefined) throw usageError(`The value of ${wrong} is not valid`, hint);
+  const item = path[0] === "trustedProxies" ? trustedProxies?.[Number(path[1])] : undefined;
+  const which = item ? ` ${JSON.stringify(item.slice(0, 60))}` : "";
+  if (wrong !== undefined) throw usageError(`The value${which} of ${wrong} is not valid`, hint);
   if (settings.httpPort === settings.httpsPort) {
     const message = `HTTP and HTTPS cannot both use port ${settings.httpPort}`;
     throw usageError(message, "Change --http-port or --https-port.");

@@ -17,7 +17,10 @@ test.each(["", "{}", "[]"])(
   "the empty value %s means no canary, as in earlier releases",
   (text) => {
     const outcome = parseText(file(text, "", "[]"));
-    expect(outcome.kind).toBe("parsed");
+    expect(outcome).toMatchObject({
+      kind: "parsed",
+      warnings: [{ path: "services.web.x-orch.canary" }],
+    });
     expect(outcome).not.toHaveProperty("spec.services.0.canary");
   },
 );

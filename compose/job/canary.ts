@@ -1,7 +1,7 @@
 import { CANARY_MS, MAX_CANARY_PERCENT } from "../../state/schemas/canary.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
-import { quote } from "../document/tree.ts";
+import { quote, valueAt } from "../document/tree.ts";
 import { mustBeSingle, usualOrder } from "../../state/jobs/update-order.ts";
 import { readDurationMs, requireLevel } from "./data-keys.ts";
 import { below } from "./demand.ts";
@@ -15,6 +15,7 @@ import {
   readParsed,
   readSection,
   refuse,
+  warn,
 } from "./reading.ts";
 import { CANARY } from "./sections.ts";
 
@@ -29,9 +30,19 @@ export function withCanaries(
 ): readonly ServiceSpec[] {
   return services.map((service, i) => {
     const extension = fields[i] && below(fields[i], "x-orch");
-    const field = extension && below(extension, "canary");
+    const tree = extension && valueAt(extension.tree, "canary");
+    if (!extension || !tree) return service;
+    const field: Field = { path: `${extension.path}.canary`, at: tree.at, tree };
     // Releases have accepted an empty value, and ignored it.
-    if (!field || asksForNothing(field.tree)) return service;
+    if (asksForNothing(tree)) {
+      warn(
+        reading,
+        field,
+        "is empty, so the service has no canary",
+        "Write {share: 10%, for: 5m}.",
+      );
+      return service;
+    }
     requireLevel(reading, field, featureLevel);
     // A route that was refused would look like a missing one.
     const obstacle = reading.problems.size > 0 ? null : obstacleOf(service, services);

@@ -22,7 +22,7 @@ test.each<[string, object]>([
   ["allow: 10.0.0.0/8", { allow: ["10.0.0.0/8"] }],
   ["password: logins", { password: { external: false, name: "logins", version: 0 } }],
   [
-    String.raw`headers: {B: 0, A: true, C: , D: "x\n"}`,
+    String.raw`headers: {B: 0, A: true, C: "", D: "x\n"}`,
     { headers: { a: "true", b: "0", c: "", d: "x" } },
   ],
   ["strip_prefix: yes, sticky: false, protocol: http, headers: {}", { stripsPrefix: true }],
@@ -100,4 +100,8 @@ test.each([
 ])("the published port %s gets %i warnings about a guard", (port, count) => {
   const warnings = warningsOf(file("port: 80, password: logins", "a:b", `ports: ['${port}']`));
   expect(warnings.filter((line) => line.includes("around the guard"))).toHaveLength(count);
+});
+
+test("a header's value that a comma has cut off is refused", () => {
+  expect(refusalOf(file("headers: {Cache-Control: no-cache, no-store}"))).toContain("in quotes");
 });

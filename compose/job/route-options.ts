@@ -155,7 +155,11 @@ function readHeaders(reading: Reading, field: Field): Route["headers"] | null {
 }
 
 function readHeaderValue(reading: Reading, field: Field): string {
-  if (isNothing(field)) return "";
+  // In `{Cache-Control: no-cache, no-store}`, YAML takes the last word for another header.
+  if (isNothing(field)) {
+    const hint = 'Put a value with a comma in quotes. To remove a header, write "".';
+    return refuse(reading, field, "has no value", hint) ?? "";
+  }
   const { tree } = field;
   const text = tree.kind === "scalar" ? writtenText(tree) : readString(reading, field);
   // A folded block of YAML ends with a line end.

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
+import { undoneGuards } from "../../state/ingress/guards.ts";
 import { withoutCanaries } from "../../state/jobs/rollout.ts";
 import type { RolloutConfig } from "../../state/spec.ts";
 import { isSuccessor } from "../../state/tasks/task.ts";
@@ -270,4 +271,28 @@ test("a backup restores the new version only after its canary", () => {
   expect(restored()).toBe("v1");
   cluster.apply(PROMOTE);
   expect(restored()).toBe("v2");
+});
+
+test("a canary that is not ready at the end of its time is waited for, and not undecided", () => {
+  const cluster = serving();
+  cluster.serve(50);
+  const { tallies } = cluster.traffic;
+  cluster.report(canaryOf(cluster), "running", { healthy: false });
+  cluster.traffic.tallies = new Map();
+  cluster.run(20);
+  cluster.report(canaryOf(cluster), "running", { healthy: true });
+  cluster.run(10);
+  expect(viewOf(cluster).canary?.state).toBe("serving");
+  cluster.traffic.tallies = tallies;
+  cluster.run(1);
+  expect(viewOf(cluster).canary?.state).toBe("passed");
+});
+
+test("a rollback says which guards it has undone", () => {
+  const route = { domain: "shop.test", path: "/", port: 80 };
+  const admin = { ...route, path: "/admin", allow: ["10.0.0.1"] };
+  const cluster = new CanaryCluster({ routes: [route, admin] });
+  cluster.update("bad", { routes: [{ ...route, allow: ["10.0.0.2"] }, admin] });
+  cluster.serve(45);
+  expect(undoneGuards(cluster.state.versionsOf("j"))).toEqual(["shop.test"]);
 });

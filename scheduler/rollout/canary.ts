@@ -45,7 +45,7 @@ export interface CanaryFacts {
   /** See `databasesOf`. */
   readonly databases: readonly (readonly Task[])[];
   readonly mayUpdate: boolean;
-  /** Null until this manager has asked the proxies. */
+  /** Null while the proxies' counts are not known. */
   readonly tally: Tally | null;
   readonly now: Millis;
   readonly isDue: (atMs: Millis) => boolean;
@@ -54,13 +54,11 @@ export interface CanaryFacts {
 /** Returns the canary's next record, or how it has failed. Null if nothing is to be recorded. */
 export function canaryStep(canary: Canary, facts: CanaryFacts): Canary | RolloutFailure | null {
   const next = canary.slots.length === 0 ? begin(canary, facts) : watch(canary, facts);
-  const { isOverdue, attemptAtMs, servesAtMs } = canary;
+  const { isOverdue, attemptAtMs } = canary;
   if (next !== null || isOverdue === true || attemptAtMs === undefined) return next;
-  const { forMs } = facts.config;
   // The canary may find no place, or an outage may begin its time again and again.
-  const latestMs = attemptAtMs + patienceMs(facts.service) + 2 * forMs;
-  const endMs = servesAtMs === undefined || facts.tally === null ? Infinity : servesAtMs + forMs;
-  const isLate = facts.slots.length > 0 && facts.isDue(Math.min(latestMs, endMs));
+  const latestMs = attemptAtMs + patienceMs(facts.service) + 2 * facts.config.forMs;
+  const isLate = facts.slots.length > 0 && facts.isDue(latestMs);
   return isLate ? { ...withTally(canary, facts), isOverdue: true } : null;
 }
 
@@ -140,12 +138,15 @@ function judge(
   if (verdict === "worse")
     return { slot: canary.slots[0] ?? 0, cause: "canary", detail: tallyText(tally) };
   const { tally: { atMs, ...shown } = { ...NO_REQUESTS, atMs: servesAtMs }, ...rest } = canary;
-  const isOver = verdict === "no-worse" && isDue(servesAtMs + config.forMs);
+  const isNews = verdict === "no-worse" || canary.isOverdue !== true;
+  const isOver = isNews && isDue(servesAtMs + config.forMs);
   const everyMs = Math.max(RECORDS.everyMs, config.forMs / RECORDS.most);
   if (!isOver && (same(shown, tally) || !isDue(atMs + everyMs))) return null;
   // The errors of an outage would drown those of the canary.
   if (isOutage(shown, tally)) return { ...rest, servesAtMs: now };
-  return { ...withTally(canary, facts), ...(isOver && { outcome: "passed" }) };
+  const end =
+    verdict === "no-worse" ? ({ outcome: "passed" } as const) : ({ isOverdue: true } as const);
+  return { ...withTally(canary, facts), ...(isOver && end) };
 }
 
 function withTally(canary: Canary, { tally, now }: CanaryFacts): Canary {

@@ -167,7 +167,8 @@ class Replacements {
       slots,
       databases: this.#context.databases(),
       mayUpdate,
-      tally: tallies && (tallies.get(id) ?? NO_REQUESTS),
+      // A proxy does not report a canary whose task is not ready just then.
+      tally: tallies?.get(id) ?? (tallies && !canary.tally?.old.requests ? NO_REQUESTS : null),
       now,
       isDue: (atMs) => this.#isDue(atMs),
     });

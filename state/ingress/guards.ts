@@ -3,7 +3,7 @@ import type { Job } from "../jobs/job.ts";
 import type { JobVersion } from "../jobs/job-history.ts";
 import { openRollout } from "../jobs/rollout.ts";
 import type { ServiceSpec } from "../spec.ts";
-import { isGuarded, type Route, routeKey } from "./routes.ts";
+import { isGuarded, type Route, routeKey, routeName } from "./routes.ts";
 
 /* The tasks of an earlier version may rely on its guards, so these last until a rollout is done. */
 
@@ -46,4 +46,21 @@ export function strippedAlias(routes: readonly Route[]): readonly [Route, Route]
     if (guarded !== undefined) return [open, guarded];
   }
   return null;
+}
+
+/** The routes whose new `password` or `allow` the last automatic rollbacks have undone. */
+export function undoneGuards(versions: readonly JobVersion[]): readonly string[] {
+  if (versions.at(-1)?.undone === undefined) return [];
+  const kept = guardsIn(versions.at(-1));
+  return guardsIn(versions.findLast(({ undone }) => undone === undefined))
+    .filter((guard) => !kept.some((each) => same(each, guard)))
+    .map(({ name }) => name);
+}
+
+function guardsIn(version: JobVersion | undefined): readonly { name: string; keys: unknown }[] {
+  const routes = version?.services.flatMap((service) => service.routes ?? []) ?? [];
+  return routes.filter(isGuarded).map((route) => ({
+    name: routeName(route),
+    keys: [route.password ?? null, route.allow ?? null],
+  }));
 }

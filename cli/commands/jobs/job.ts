@@ -46,8 +46,9 @@ export async function jobStatus(
   );
   const { deployment } = job;
   const cause = deployment?.failure ? `: ${deployment.failure.cause}` : "";
-  if (deployment)
-    print(`Deployment of version ${deployment.version}: ${deployment.outcome}${cause}`);
+  const isWaiting = deployment?.failure?.code === "canary-undecided";
+  const outcome = isWaiting ? "undecided" : deployment?.outcome;
+  if (deployment) print(`Deployment of version ${deployment.version}: ${outcome}${cause}`);
   print("");
   printServices(job);
   showConditions(job.conditions ?? (await olderJobConditions(client, job)), nowMs, print);

@@ -7,6 +7,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import { replaceAt } from "../../../scheduler/reconcile.ts";
 import { wantedSlots } from "../../../scheduler/slots.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { undoneGuards } from "../../../state/ingress/guards.ts";
 import { differing, rollbackTarget, automaticRollback } from "../../../state/jobs/job-history.ts";
 import { hasFailedStep, serviceVersion, type Job, retryVersion } from "../../../state/jobs/job.ts";
 import { isOutdated, openRollout } from "../../../state/jobs/rollout.ts";
@@ -34,10 +35,7 @@ export function jobFacts(
   clock: Clock = new Clock(timeMs + state.dateOffsetMs),
 ): Omit<JobFacts, "routes"> {
   const services = new Map(job.spec.services.map((service) => [service.name, service]));
-  const awaited = job.spec.services.flatMap(({ dependsOn }) => dependsOn);
-  const steps = new Set(
-    awaited.flatMap((each) => (each.condition === "completed" ? each.service : [])),
-  );
+  const steps = awaitedSteps(job);
   const tasks: TaskFacts[] = [];
   for (const [name, slots] of state.slotsOfJob(job.name)) {
     const service = job.stopped.includes(name) ? undefined : services.get(name);
@@ -89,6 +87,7 @@ export function jobFacts(
       return { ...task, reason: { ...reason, trouble: reason.trouble || "it has failed" } };
     }),
     rollback: automaticRollback(versions),
+    unguarded: undoneGuards(versions),
     flags: versions.findLast(({ stamp }) => stamp?.flags)?.stamp?.flags,
     hasFailed,
     delicate: hasFailed || isPaused(job) ? delicate(state, job, steps) : [],
@@ -97,6 +96,11 @@ export function jobFacts(
     vacancies: vacanciesOf(state, job),
     volumes: volumeFacts(state, job, timeMs, clock),
   };
+}
+
+function awaitedSteps({ spec }: Job): ReadonlySet<string> {
+  const awaited = spec.services.flatMap(({ dependsOn }) => dependsOn);
+  return new Set(awaited.flatMap((each) => (each.condition === "completed" ? each.service : [])));
 }
 
 function failedRunsOf(state: ClusterState, job: Job): readonly TaskFacts[] {

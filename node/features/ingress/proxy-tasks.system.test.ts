@@ -304,6 +304,11 @@ describe("sticky", () => {
       expect(await visit(sent)).toEqual({ tasks: [A, B].toSorted(), cookies: [cookie, cookie] });
   });
 
+  test("a cookie also counts for the service's sticky route above its own", async () => {
+    await setRows(web([STICKY, { ...STICKY, path: "/admin" }], A));
+    expect(await curlVia(HOST, "-i", `${SHOP}/admin`)).toMatch(/orch-task=\w+; Path=\/;/);
+  });
+
   test("over plain HTTP, the cookie is not Secure", async () => {
     await setRows(web([{ ...STICKY, hasPlainHttp: true }], A));
     expect(await curlVia(HOST, "-i", `http://shop.test:${HTTP}/`)).toMatch(/SameSite=Lax\r\n/);

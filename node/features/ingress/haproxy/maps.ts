@@ -89,8 +89,8 @@ export function routingOf(
       };
       if (!routes.has(key)) routes.set(key, entryOf(service.job, route, pool, more));
       names.set(key, routeName({ domain, path }));
-      for (const entry of [...others, ...stickyEntries(route, pool, [...tasks, ...canaries])])
-        targets.set(...entry);
+      const sticky = stickyEntries(route, service.routes ?? [], pool, [...tasks, ...canaries]);
+      for (const entry of [...others, ...sticky]) targets.set(...entry);
       if (targets.has(pool)) continue;
       const at = (row: EndpointRow): string => targetOf(row, route);
       for (const row of [...tasks, ...canaries])
