@@ -86,6 +86,19 @@ async function pointAt(page: Page, plot: string, minute: number): Promise<void> 
   await page.mouse.move(x + (width * (minute + 0.5)) / 60, y + 40);
 }
 
+/** A part of the page that comes late can move the plot away, so the gesture is repeated. */
+async function drag(page: Page, plot: string, from: number, to: number): Promise<void> {
+  const attempt = async (): Promise<string> => {
+    if (page.url().includes("since=")) return page.url();
+    await pointAt(page, plot, from);
+    await page.mouse.down();
+    await pointAt(page, plot, to);
+    await page.mouse.up();
+    return page.evaluate<string>("location.href");
+  };
+  await expect.poll(attempt, { timeout: 30_000 }).toContain("since=");
+}
+
 test("a click and a drag lead to the logs of that time, and a gap has no value", async () => {
   const page = await open("jobs/hello");
   const caption = textOf(page, "section[aria-label=Usage] figcaption >> nth=0");
@@ -94,15 +107,11 @@ test("a click and a drag lead to the logs of that time, and a gap has no value",
   await expect.poll(caption).toContain("not measured");
   await pointAt(page, "CPU of web", 10);
   await expect.poll(caption).toContain("0.1 cores");
-  await page.mouse.down();
-  await page.mouse.up();
+  await drag(page, "CPU of web", 10, 10);
   expect(await destination(page)).toEqual(["/logs/hello.web", 9.5, 11.5]);
   await page.goBack();
   await page.getByRole("slider", { name: "Requests of" }).waitFor();
-  await pointAt(page, "Memory of web", 50);
-  await page.mouse.down();
-  await pointAt(page, "Memory of web", 35);
-  await page.mouse.up();
+  await drag(page, "Memory of web", 50, 35);
   expect(await destination(page)).toEqual(["/logs/hello.web", 35, 51]);
 });
 
