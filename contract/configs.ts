@@ -20,10 +20,6 @@ export const configSchema = shape("Config", {
   createdAt: time,
   updatedAt: time,
   modifiedIndex: count.describe("The log index of the last write"),
-  guards: z
-    .array(z.string())
-    .optional()
-    .describe("Only for a single secret: the routes that have it as an external `password`"),
 });
 export interface ConfigView extends DataOf<typeof configSchema> {}
 

@@ -55,6 +55,8 @@ export type Query =
   | { readonly kind: "job-spec"; readonly job: string }
   /** Asks for the spec of a job that need not exist. No similar names are searched for. */
   | { readonly kind: "present-spec"; readonly job: string }
+  | { readonly kind: "guarded-by"; readonly secret: string }
+  | { readonly kind: "overlapping-jobs"; readonly domains: readonly string[] }
   | HistoryQuery
   /** Asks what this command would do. */
   | { readonly kind: "job-plan"; readonly command: CommandOf<"job-put"> }

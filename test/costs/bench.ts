@@ -9,7 +9,7 @@ import type { UserCommand } from "../../node/core/request.ts";
 import { TICK_MS } from "../../node/core/timing.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { openRollout } from "../../state/jobs/rollout.ts";
+import { openCanary, openRollout } from "../../state/jobs/rollout.ts";
 import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import { memoryBackend, MemoryNode } from "../fixtures/api-server.ts";
 import { dockerRequest } from "../fixtures/docker-api.ts";
@@ -134,7 +134,8 @@ function stopping({ desired, state }: Task): readonly string[] {
 }
 
 function rolling(job: Job): readonly string[] {
-  return job.spec.services.some(({ name }) => openRollout(job, name) !== null) ? ["yes"] : [];
+  const open = job.spec.services.flatMap(({ name }) => openRollout(job, name) ?? []);
+  return open.some((rollout) => openCanary(rollout)?.servesAtMs === undefined) ? ["yes"] : [];
 }
 
 function fillingOf(number: number): readonly UserCommand[] {

@@ -287,7 +287,7 @@ services:
 function jobWrites(round: Round): void {
   const { job, number } = round;
   round.add("scaleJob", { body: { replicas: { web: 3 } } });
-  round.add("restartJob, promoteJob, rollBackJob");
+  round.add("restartJob, rollBackJob");
   round.add("restartTask, stopTask", () => ({ id: round.task().id }));
   round.add("createOneOff", { body: { service: "web" } });
   const oneOff = (): Task =>
@@ -301,6 +301,14 @@ function jobWrites(round: Round): void {
   round.add("putJob", { ...cron, body: { compose: SCHEDULED } }, "scheduled");
   round.add("triggerJob", { ...cron, body: { service: "work" } });
   round.add("removeJob", { ...cron, query: { force: "true" } }, "scheduled");
+  const tried = { id: `canary${number}` };
+  for (const image of ["a", "b"]) {
+    const keys = `x-orch: {domain: ${tried.id}.test, canary: {for: 1h}}`;
+    const compose = `services: {web: {image: ${image}, deploy: {placement: {constraints: [node.name == a]}}, ${keys}}}`;
+    round.add("putJob", { ...tried, body: { compose } }, `canary ${image}`);
+  }
+  round.add("promoteJob", tried);
+  round.add("removeJob", { ...tried, query: { force: "true" } }, "canary");
   round.add("stopJob, startJob");
   round.add("removeJob", { query: { force: "true" } });
   const volume = `${job}_data`;

@@ -7,14 +7,15 @@ import { CONDITION_CODES } from "../../contract/conditions.ts";
 import { INGRESS_CODES } from "../../contract/ingress.ts";
 import { present } from "../../lib/assert.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isUp } from "../../state/tasks/task.ts";
+import { isUp, type Task } from "../../state/tasks/task.ts";
 import { ApiServer } from "../fixtures/api-server.ts";
 import { orch } from "../fixtures/api.ts";
 import { every } from "../fixtures/calendar.ts";
-import { idOf, serviceSpec } from "../fixtures/cluster.ts";
+import { idOf, jobPut, serviceSpec } from "../fixtures/cluster.ts";
 import { database, DataScene, FULL } from "../fixtures/data-scenes.ts";
 import { VOLUME } from "../fixtures/maintenance.ts";
 import { NEVER, type Scene } from "../fixtures/scenes.ts";
+import { canaried } from "../fixtures/canary-cluster.ts";
 import { read } from "../fixtures/sources.ts";
 
 // Causes each condition that has a remedy in a simulated cluster, and runs the command that
@@ -52,6 +53,11 @@ function copyWith(scene: DataScene, result: DataResult) {
     isScheduled: false,
   });
   scene.world.pass(10_000);
+}
+
+/** The promotion of a canary is meant to replace its old tasks. */
+function stays({ spec }: Task): boolean {
+  return spec.canary === undefined || spec.image === "v2";
 }
 
 const CAUSES: Record<
@@ -147,6 +153,14 @@ const CAUSES: Record<
     endOnce(scene, "exit 1", { type: "batch", schedule: every(1e6), command: ["exit", "0"] });
     scene.write({ kind: "job-trigger", job: "j", service: "other" });
   },
+  "canary-undecided": (scene) => {
+    const report = { index: Infinity, proxies: [], routes: [] };
+    scene.manager.deliver({ kind: "ingress-surveyed", report });
+    for (const image of ["v1", "v2"]) {
+      scene.write(jobPut("j", canaried(image)));
+      scene.world.pass(image === "v1" ? 5_000 : 60_000);
+    }
+  },
   "update-paused": (scene) => breakUpdate(scene, { update: { failureAction: "pause" } }),
   "update-rolled-back": (scene) => breakUpdate(scene, {}),
 };
@@ -180,7 +194,11 @@ test.each(Object.entries(CAUSES))(
     const codes = () => scene.conditions().map((each): string => each.code);
     expect(codes()).toContain(code);
     const { remedy, severity } = present(scene.conditions()[codes().indexOf(code)], "it is there");
-    const healthy = () => scene.tasks.filter(isUp).map(({ id, attempts }) => `${id} ${attempts}`);
+    const healthy = () =>
+      scene.tasks
+        .filter(isUp)
+        .filter(stays)
+        .map(({ id, attempts }) => `${id} ${attempts}`);
     const before = healthy();
     expect(before).not.toEqual([]);
 

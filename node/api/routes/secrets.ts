@@ -1,16 +1,18 @@
 import { SECRET_ROUTES } from "../../../contract/secrets.ts";
 import { openBackup } from "../../../runtime/local/sealing.ts";
-import { handlersOf, reads, writes } from "../call.ts";
+import { handlersOf, json, reads, writes } from "../call.ts";
 import { checkLogins, requireNotForDns } from "../submit/ingress-checks.ts";
 import { removable } from "./reserved.ts";
 
 export const SECRET_HANDLERS = handlersOf(SECRET_ROUTES, {
   listSecrets: reads(() => ({ kind: "secrets" })),
   getSecret: reads(({ params: { name } }) => ({ kind: "secret", secret: name })),
-  putSecret: writes(async ({ cluster, params: { name }, bytes, ifVersion }) => {
-    await checkLogins(name, bytes, cluster);
-    return { kind: "secret-put", name, data: await cluster.seal(name, bytes), ifVersion };
-  }),
+  putSecret: async ({ cluster, params: { name }, bytes, ifVersion, key }, { backend }) => {
+    if (backend.featureLevel >= 3) await checkLogins(name, bytes, cluster);
+    const data = await cluster.seal(name, bytes);
+    const done = await cluster.write({ kind: "secret-put", name, data, ifVersion }, key);
+    return json(done.body, { ...done.headers, "idempotency-key": key });
+  },
   deleteSecret: writes(async ({ cluster, params, ifVersion }) => {
     await requireNotForDns(params.name, cluster);
     return { kind: "secret-remove", name: removable(params.name), ifVersion };

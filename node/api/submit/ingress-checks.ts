@@ -2,7 +2,6 @@ import { z } from "zod";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
 import { decodeText } from "../../../compose/document/encoding.ts";
-import { configSchema } from "../../../contract/configs.ts";
 import { parseLogins } from "../../../state/ingress/logins.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
@@ -69,8 +68,8 @@ export async function withNewerSettings(
 export async function checkLogins(name: string, bytes: Uint8Array, cluster: Reader): Promise<void> {
   const logins = parseLogins(decodeText(bytes)?.text);
   if (!("message" in logins)) return;
-  const read = await cluster.read({ kind: "secret", secret: name }).catch(nullIfMissing);
-  const [route] = (read && configSchema.parse(read.body).guards) ?? [];
+  const { body } = await cluster.read({ kind: "guarded-by", secret: name });
+  const [route] = z.array(z.string()).parse(body);
   if (route === undefined) return;
   const message = `The secret ${name} was not changed. It guards ${route}, but the new content ${logins.message}`;
   throw new OrchError(fault("invalid", message, logins.hint, { secret: name }));
@@ -131,16 +130,14 @@ function portsOf(settings: IngressSettings | null): readonly string[] {
 async function presentSettings(cluster: Reader): Promise<IngressSettings | null> {
   const read = await cluster
     .read({ kind: "config", config: INGRESS_SETTINGS })
-    .catch(nullIfMissing);
+    .catch((error: unknown) => {
+      if (faultOf(error).code !== "not-found") throw error;
+      return null;
+    });
   if (read === null) return null;
   const { data } = z.object({ data: z.string() }).parse(read.body);
   return (
     ingressSettingsSchema.safeParse(parseJson(Buffer.from(data, "base64url").toString())).data ??
     null
   );
-}
-
-function nullIfMissing(error: unknown): null {
-  if (faultOf(error).code !== "not-found") throw error;
-  return null;
 }

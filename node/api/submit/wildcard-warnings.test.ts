@@ -1,4 +1,6 @@
 import { expect, test } from "vitest";
+import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
+import { overlappingJobs } from "../../core/views/routes.ts";
 import type { Cluster } from "../call.ts";
 import { wildcardWarnings } from "./wildcard-warnings.ts";
 
@@ -8,8 +10,20 @@ function job(name: string, ...domains: readonly string[]) {
 
 async function warned(wanted: ReturnType<typeof job>, ...jobs: (typeof wanted)[]): Promise<string> {
   const spec = jobs.find(({ name }) => name === wanted.name);
-  const read: Cluster["read"] = ({ kind }) =>
-    Promise.resolve({ body: kind === "jobs" ? jobs : { spec }, headers: {} });
+  const cluster = new TestCluster();
+  cluster.admitWith("a", { featureLevel: 3 });
+  cluster.apply({ kind: "feature-level", level: 3 });
+  for (const { name, services } of jobs) {
+    const routes = services.flatMap((web) =>
+      web.routes.map(({ domain }) => ({ domain, path: "/", port: 80 })),
+    );
+    cluster.put(name, serviceSpec("web", { routes }));
+  }
+  const read: Cluster["read"] = (query) => {
+    const isNear = query.kind === "overlapping-jobs";
+    const body = isNear ? overlappingJobs(cluster.state, query.domains) : { spec };
+    return Promise.resolve({ body, headers: {} });
+  };
   return (await wildcardWarnings(wanted, { read })).map(({ message }) => message).join("\n");
 }
 

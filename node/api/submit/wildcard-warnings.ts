@@ -26,8 +26,11 @@ export async function wildcardWarnings(
   const old = claimsOf(presentSchema.safeParse(present?.body).data?.spec.services ?? []);
   const added = claimsOf(services).filter((it) => !old.some(({ domain }) => domain === it.domain));
   if (added.length === 0) return [];
+  const domains = added.map(({ domain }) => domain);
+  // A cluster below feature level 3 refuses the question, and has no wildcards.
+  const near = await cluster.read({ kind: "overlapping-jobs", domains }).catch(() => null);
   const others = jobsSchema
-    .parse((await cluster.read({ kind: "jobs" })).body)
+    .parse(near?.body ?? [])
     .flatMap(({ name, services: all }) => (name === job ? [] : claimsOf(all, `${name}.`)));
   return added.flatMap(({ service, domain }) => {
     const place = `services.${service}.x-orch.domain`;

@@ -2,8 +2,7 @@ import type { ConfigContentView, ConfigView } from "../../../contract/configs.ts
 import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { routeName } from "../../../state/ingress/routes.ts";
-import { filesOfJob, fileTerm } from "../../../state/jobs/file-users.ts";
+import { isIngressName } from "../../../state/names.ts";
 import type { Config } from "../../../state/services/config.ts";
 import { type ConfigKind, contentBytes } from "../../../state/config-content.ts";
 import { inOrder, ok, type QueryResult } from "./answer.ts";
@@ -12,14 +11,11 @@ import { type ClusterDate, dateOf } from "./date.ts";
 export function showConfig(kind: ConfigKind, state: ClusterState, name: string): QueryResult {
   const config = state[`${kind}s`].get(name);
   if (config === undefined || config.isRemoved === true)
-    return noSuchConfig(kind, configsOf(kind, state), name);
+    return noSuchConfig(kind, isIngressName(name) ? new Map() : configsOf(kind, state), name);
   const view = configView(kind, config, state);
-  if (kind === "config") return ok({ ...view, data: config.data } satisfies ConfigContentView);
-  const guards = state.jobs
-    .where(filesOfJob, fileTerm(kind, name))
-    .flatMap(({ spec }) => spec.services.flatMap(({ routes = [] }) => routes))
-    .filter(({ password }) => password?.external === true && password.name === name);
-  return ok({ ...view, ...(guards.length > 0 && { guards: guards.map(routeName) }) });
+  return ok(
+    kind === "secret" ? view : ({ ...view, data: config.data } satisfies ConfigContentView),
+  );
 }
 
 export function listConfigs(kind: ConfigKind, state: ClusterState): QueryResult {

@@ -20,6 +20,7 @@ import { clusterView } from "./cluster.ts";
 import { listConfigs, showConfig } from "./config.ts";
 import { answerHistory } from "./history.ts";
 import { pathSearch } from "./host-paths.ts";
+import { guardedBy, overlappingJobs } from "./routes.ts";
 import { jobSpecView, jobView } from "./job.ts";
 import { drainView, rebalanceView } from "./maintenance.ts";
 import { architecturesFor, eligibleNodes, nodeView } from "./node.ts";
@@ -44,6 +45,8 @@ import { listReboots, planReboots, rebootFacts } from "./reboots.ts";
 /** These need nothing but the state. */
 const OF_STATE = [
   "present-spec",
+  "guarded-by",
+  "overlapping-jobs",
   "job-history",
   "job-versions",
   "task",
@@ -121,6 +124,10 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
   switch (query.kind) {
     case "present-spec":
       return ok({ spec: state.jobs.get(query.job)?.spec });
+    case "guarded-by":
+      return ok(guardedBy(state, query.secret));
+    case "overlapping-jobs":
+      return ok(overlappingJobs(state, query.domains));
     case "job-history":
     case "job-versions":
       return state.jobs.has(query.job) ? answerHistory(state, query) : noSuchJob(state, query.job);
