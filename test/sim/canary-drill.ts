@@ -53,6 +53,8 @@ export function updateWithCanary(world: SimWorld): void {
     return rollout?.state === "done" && serving(state, kind === "bad" ? "old" : "new") === REPLICAS;
   });
   if (!isDone) throw new Violation("liveness", `the ${kind} canary of ${JOB} does not end`);
+  // The crash may have come at the very end.
+  world.until(world.queue.nowMs + DOWN_MS);
 }
 
 function check(
