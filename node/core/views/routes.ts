@@ -14,7 +14,7 @@ export function guardedBy(state: ClusterState, secret: string): readonly string[
     .map(routeName);
 }
 
-/** The jobs that have one of these domains, its wildcard, or a host below it, with their domains. */
+/** The jobs that have one of these domains, its wildcard, or a host below it. */
 export function overlappingJobs(
   state: ClusterState,
   domains: readonly string[],
