@@ -21,7 +21,7 @@ const SPREAD_MS = 5_000;
 const HEALTH_INTERVAL_MS = 30_000;
 /** After an excuse, an old task must have run this long before the next attempt. */
 const STEADY_MS = 30_000;
-/** A task that is always in trouble must not excuse the canary for ever. */
+/** Without a limit, an old task that keeps crashing would excuse every crash of the canary. */
 const MAX_EXCUSES = 3;
 /** The log gets a canary's figures at most this often, and at most so many times in its `for`. */
 const RECORDS = { everyMs: 10_000, most: 60 } as const;
@@ -70,7 +70,7 @@ function attempt(
   return { slots, attemptAtMs: now, ...(excuses && { excuses }) };
 }
 
-/** Chooses so many slots that a new task gets no more requests than an old one. */
+/** Chooses enough slots to keep the load of a new task near that of an old one. */
 function begin(canary: Canary, facts: CanaryFacts): Canary | null {
   const { config, slots, mayUpdate, now, isDue } = facts;
   if (!mayUpdate || slots.some(({ fresh }) => fresh !== undefined && isLive(fresh))) return null;
