@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { base32, CHECKSUM_LENGTH, checksum, unbase32 } from "../../../io/token-words.ts";
 import { fault, type Fault } from "../../../lib/errors.ts";
 
 /** The content of a join token. */
@@ -8,8 +8,6 @@ export interface JoinToken {
 }
 
 const SECRET_BYTES = 32;
-const CHECKSUM_LENGTH = 8;
-const ALPHABET = "abcdefghijklmnopqrstuvwxyz234567";
 const SHAPE = /^orch1-([a-z0-9]{16})-([a-z2-7]{52})-([a-z2-7]{8})$/;
 
 /**
@@ -39,38 +37,4 @@ function malformed(): Fault {
     "The token is cut off or mistyped",
     "Copy the whole token again from `orch node token`.",
   );
-}
-
-function checksum(body: string): string {
-  return base32(createHash("sha256").update(body).digest()).slice(0, CHECKSUM_LENGTH);
-}
-
-function base32(bytes: Uint8Array): string {
-  let text = "";
-  let bits = 0;
-  let held = 0;
-  for (const byte of bytes) {
-    held = ((held << 8) | byte) & 0xfff;
-    bits += 8;
-    while (bits >= 5) {
-      bits -= 5;
-      text += ALPHABET.charAt((held >> bits) & 31);
-    }
-  }
-  return bits === 0 ? text : text + ALPHABET.charAt((held << (5 - bits)) & 31);
-}
-
-function unbase32(text: string): Uint8Array {
-  const bytes = new Uint8Array(Math.floor((text.length * 5) / 8));
-  let bits = 0;
-  let held = 0;
-  let at = 0;
-  for (const letter of text) {
-    held = ((held << 5) | ALPHABET.indexOf(letter)) & 0xfff;
-    bits += 5;
-    if (bits < 8) continue;
-    bits -= 8;
-    bytes[at++] = (held >> bits) & 0xff;
-  }
-  return bytes;
 }
