@@ -6,7 +6,7 @@ import type { NodeId } from "../../state/ids.ts";
 import { diskAt, forgedOrders, forgedRaft } from "../../test/fixtures/forged-messages.ts";
 import { anyMessage, JSON_KINDS, RAFT } from "../../test/fixtures/messages.ts";
 import { type Machine, SECRET, NodeWorld } from "../../test/fixtures/node-world.ts";
-import type { IncomingMessage } from "./authority.ts";
+import type { IncomingMessage } from "./access/messages.ts";
 import type { Member, NodeMessage } from "./message.ts";
 import { LOST_MS, MAX_ENTRY_BYTES, SESSION_SILENT_MS, SUCCESSION_MS, TICK_MS } from "./timing.ts";
 
@@ -35,7 +35,6 @@ function cast(): Cast {
 
 /** Returns an example message of the given kind. */
 function some(kind: string): IncomingMessage {
-  if (kind === "snapshot-request" || kind === "stream-request") return { kind };
   const isIt = (m: IncomingMessage): boolean =>
     kind === (m.kind === "raft" ? m.message.kind : m.kind);
   const [message] = fc.sample(anyMessage.filter(isIt), 1);
@@ -55,9 +54,6 @@ function heardOf(
   return heard.map(([name]) => name).join(" ");
 }
 
-/** The requests that come on separate streams. */
-const STREAMS = ["snapshot-request", "stream-request"];
-
 /** For each kind: the nodes that may send it to a node that has a session with the manager. */
 const MAY_SEND: Readonly<Record<string, string>> = {
   append: "manager voter",
@@ -70,7 +66,6 @@ const MAY_SEND: Readonly<Record<string, string>> = {
   "vote-reply": "manager voter",
   "append-reply": "manager voter standby",
   "heartbeat-reply": "manager voter standby",
-  "snapshot-request": "manager voter standby",
   "state-mark": "manager voter standby",
   "state-differs": "manager",
   "disk-at": "manager voter standby worker",
@@ -86,7 +81,6 @@ const MAY_SEND: Readonly<Record<string, string>> = {
   "session-reports-ack": "manager",
   forward: "manager voter standby worker",
   forwarded: "",
-  "stream-request": "manager voter standby worker",
   probe: "manager voter standby worker",
   "probe-reply": "manager voter standby worker",
   "probe-indirect": "manager voter standby worker",
@@ -102,7 +96,7 @@ describe("the nodes that may send", () => {
   others.manager.write({ kind: "node-remove", node: removed.id, force: true }, "remove-f");
   world.until("it is removed", () => receiver.node.memberList.isDeparting(removed.id));
 
-  const kinds = [...Object.keys(RAFT), ...Object.keys(JSON_KINDS), ...STREAMS];
+  const kinds = [...Object.keys(RAFT), ...Object.keys(JSON_KINDS)];
   it.each(kinds)("%s", (kind) => {
     const before = receiver.node.authority.refused;
     const allowed = heardOf(receiver, { ...others, removed }, some(kind));

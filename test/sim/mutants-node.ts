@@ -283,7 +283,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0028",
     name: "any member can send messages of a leader",
-    file: "node/core/authority.ts",
+    file: "node/core/access/messages.ts",
     find: 'heartbeat: "voter",',
     replace: 'heartbeat: "member",',
     quick: true,
@@ -291,7 +291,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0028",
     name: "any member can send messages of the manager",
-    file: "node/core/authority.ts",
+    file: "node/core/access/messages.ts",
     find: '"session-update": "asked for the session",',
     replace: '"session-update": "member",',
   },

@@ -44,7 +44,6 @@ export const HOLDINGS = {
     }),
   ),
   answer: holdingsSchema.extend({ mayHold: z.boolean() }),
-  callers: "members",
 } as const;
 type HoldingsQuestion = Omit<z.infer<typeof HOLDINGS.schema>, "kind">;
 type Holdings = DataOf<typeof HOLDINGS.answer>;
@@ -56,7 +55,6 @@ export const TAKE = {
     z.object({ kind: z.literal("take"), manifest: manifestSchema, sources: z.array(z.string()) }),
   ),
   answer: z.object({ doneBytes: z.number(), totalBytes: z.number() }),
-  callers: "members",
   relayed: null,
 } as const;
 

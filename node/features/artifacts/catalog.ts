@@ -15,7 +15,6 @@ import type { Keeper, KeeperParts } from "./keeper.ts";
 export const CATALOG = {
   schema: since(2, z.object({ kind: z.literal("catalog"), remove: z.string().nullable() })),
   answer: imageRemovalSchema,
-  callers: "members",
 } as const;
 
 type CatalogParts = Pick<KeeperParts, "peers" | "artifacts" | "inventory" | "carryOut"> & {

@@ -29,7 +29,6 @@ export const PROVIDE = {
     z.object({ kind: z.literal("provide"), key: z.string(), architecture: z.string().nullable() }),
   ),
   answer: z.object({ isComing: z.boolean(), message: z.string() }),
-  callers: "members",
 } as const;
 type Wanted = z.infer<typeof PROVIDE.schema>;
 type Outlook = z.infer<typeof PROVIDE.answer>;

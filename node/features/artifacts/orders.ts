@@ -29,7 +29,6 @@ export const ORDER = {
     ]),
   ),
   answer: z.never(),
-  callers: "log-holders",
   relayed: null,
 } as const;
 type OrderRequest = z.infer<typeof ORDER.schema>;

@@ -33,7 +33,6 @@ export const BLOB = {
       isSuspect: z.boolean(),
     }),
   ),
-  callers: "members",
 } as const;
 type BlobRequest = z.infer<typeof BLOB.schema>;
 

@@ -22,7 +22,6 @@ export type BackupTask = DataOf<typeof taskSchema>;
 export const BACKUP_TASK = {
   schema: since(3, z.object({ kind: z.literal("backup-task"), task: taskSchema })),
   answer: stepSchema(z.unknown()),
-  callers: "members",
   relayed: null,
 } as const;
 
@@ -30,7 +29,6 @@ export const BACKUP_TASK = {
 export const BACKUP_CREDENTIALS = {
   schema: since(3, z.object({ kind: z.literal("backup-credentials"), target: z.string() })),
   answer: credentialsSchema,
-  callers: "members",
   relayed: null,
 } as const;
 
@@ -45,5 +43,4 @@ export const BACKUP_PROBE = {
     }),
   ),
   answer: z.object({}),
-  callers: "log-holders",
 } as const;

@@ -60,7 +60,6 @@ type Answer = z.infer<typeof answerSchema>;
 const DIGEST = {
   schema: z.object({ kind: z.literal("image-digest"), image: imageSchema }),
   answer: answerSchema,
-  callers: "members",
   relayed: null,
 } as const;
 

@@ -27,7 +27,6 @@ export const IMAGE = {
     }),
   ),
   answer: z.object({ tagged: localImageSchema.nullable(), pinned: localImageSchema.nullable() }),
-  callers: "members",
 } as const;
 type ImageQuestion = z.infer<typeof IMAGE.schema>;
 

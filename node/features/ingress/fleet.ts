@@ -29,7 +29,6 @@ const REPORT_AGE_MS = 20;
 export const PROXY = {
   schema: since(2, z.object({ kind: z.literal("proxy"), hasNews: z.boolean() })),
   answer: proxyReportSchema,
-  callers: "members",
 } as const;
 
 interface Parts {

@@ -75,7 +75,6 @@ export const INGRESS = {
     }),
   ),
   answer: z.object({ body: z.unknown() }),
-  callers: "members",
 } as const;
 type Asked = z.infer<typeof INGRESS.schema>;
 

@@ -27,7 +27,6 @@ export const PLAN = {
     plan: planSchema.nullable(),
     pairs: z.array(z.tuple([z.string(), keyPairSchema])),
   }),
-  callers: "members",
   relayed: null,
 } as const;
 type Asked = z.infer<typeof PLAN.schema>;

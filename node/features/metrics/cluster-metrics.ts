@@ -25,7 +25,6 @@ const conditionsSchema = z.array(conditionSchema.extend({ code: z.string() }));
 export const CENSUS = {
   schema: since(2, z.object({ kind: z.literal("census") })),
   answer: z.array(serviceFiguresSchema).nullable(),
-  callers: "members",
 } as const;
 
 /**

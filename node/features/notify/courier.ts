@@ -32,7 +32,6 @@ export const RECEIVER_TEST = {
     }),
   ),
   answer: z.object({ reason: z.string().nullable() }),
-  callers: "members",
 } as const;
 type Test = z.infer<typeof RECEIVER_TEST.schema>;
 

@@ -39,7 +39,6 @@ export const OUTPUT_EXTENT = {
     lostUntilMs: z.number().nullable(),
     diskFullAtMs: z.number().nullable(),
   }),
-  callers: "members",
 } as const;
 
 const ofTask = { task: z.string(), slot: z.string() };
@@ -57,7 +56,6 @@ export const OUTPUT_SEARCH = {
     lines: z.array(logLineSchema.extend(ofTask)).readonly(),
     missing: z.array(z.object({ ...ofTask, why: z.string() })).readonly(),
   }),
-  callers: "members",
   relayed: () => "The output",
 } as const;
 

@@ -13,7 +13,6 @@ const RETRY_MS = 10_000;
 export const OUTPUT_CHECK = {
   schema: since(3, z.object({ kind: z.literal("output-check"), job: z.string().nullable() })),
   answer: z.null(),
-  callers: "members",
 } as const;
 
 /**

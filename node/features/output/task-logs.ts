@@ -37,7 +37,6 @@ export const logLineSchema = z.object({
 const LOGS = {
   schema: z.object({ kind: z.literal("logs"), task: z.string(), options: logOptionsSchema }),
   answer: logLineSchema,
-  callers: "members",
   relayed: ({ task }: { task: string }) => `The output of ${task}`,
 } as const;
 

@@ -40,7 +40,7 @@ export const VaultRequest = z.discriminatedUnion("kind", [
 export type VaultRequest = z.infer<typeof VaultRequest>;
 
 /** `Vault.answer` has further rules for each kind. */
-const VAULT = { schema: VaultRequest, callers: "members" } as const;
+const VAULT = { schema: VaultRequest } as const;
 
 interface VaultSurroundings {
   readonly node: Pick<Node, "authority" | "holdsLog" | "manager" | "memberList" | "replica">;
@@ -212,7 +212,7 @@ export class Vault {
     if (!node.holdsLog) throw new OrchError(fault("unreachable", "This node holds no log", ""));
     switch (request.kind) {
       case "sealing-key":
-        if (!node.authority.allows(from, { kind: "snapshot-request" })) {
+        if (!node.authority.admits(from, "log-holders")) {
           const message = `Node ${from} may not have the sealing key, because it holds no log`;
           throw new OrchError(fault("forbidden", message, ""));
         }

@@ -37,7 +37,6 @@ const BACKUP = {
     secrets: z.object({ key: z.string(), salt: z.string() }).nullable(),
     timeoutMs: z.number(),
   }),
-  callers: "members",
 } as const;
 
 const utf8 = new TextDecoder();

@@ -38,7 +38,6 @@ const EVENTS = {
     isSwarmPast: z.boolean().default(false),
   }),
   answer: fedEventSchema,
-  callers: "members",
   relayed: null,
 } as const;
 

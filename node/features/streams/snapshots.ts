@@ -3,7 +3,7 @@ import type { Peers } from "../../network/peers/peers.ts";
 import { serveSnapshot, SnapshotRequest } from "../../storage/snapshot-transfer.ts";
 
 /** A snapshot holds the whole state, so only a node that holds the log may fetch one. */
-const SNAPSHOT = { schema: SnapshotRequest, callers: "log-holders" } as const;
+const SNAPSHOT = { schema: SnapshotRequest } as const;
 
 export function serveSnapshots(
   peers: Peers,

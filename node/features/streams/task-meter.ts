@@ -28,7 +28,6 @@ const usageSchema = z.object({
 const MEASURE = {
   schema: z.object({ kind: z.literal("measure"), tasks: z.array(z.string()) }),
   answer: usageSchema,
-  callers: "members",
   relayed: () => "The task",
 } as const;
 

@@ -17,7 +17,6 @@ export const PROBE = {
     z.object({ kind: z.literal("probe"), tasks: z.array(z.string()).max(MAX_PROBED) }),
   ),
   answer: z.array(z.array(z.int()).nullable()),
-  callers: "members",
 } as const;
 
 /** Asks the nodes of at most `MAX_PROBED` tasks on which ports these listen. Never throws. */

@@ -58,7 +58,6 @@ type Answer = z.infer<typeof partSchema>;
 export const USAGE = {
   schema: since(3, askedSchema),
   answer: partSchema,
-  callers: "members",
 } as const;
 
 /** Collects the history from the nodes that hold it. Throws OrchError `invalid` or `not-found`. */

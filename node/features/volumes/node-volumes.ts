@@ -17,13 +17,11 @@ export const VOLUME_LIST = {
     )
     .readonly()
     .nullable(),
-  callers: "members",
 } as const;
 
 export const VOLUME_REMOVAL = {
   schema: since(2, z.object({ kind: z.literal("volume-remove"), name: z.string().max(255) })),
   answer: z.literal(true),
-  callers: "members",
 } as const;
 
 /** The volumes in the engines of all nodes. */

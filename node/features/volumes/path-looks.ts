@@ -25,7 +25,6 @@ export const PATHS = {
     z.object({ kind: z.literal("paths"), paths: z.array(pathSchema).max(MAX_FOUND_PATHS) }),
   ),
   answer: z.array(lookSchema),
-  callers: "members",
 } as const;
 
 /** Returns a look for each path, by the id of each node that answers in time. Never throws. */

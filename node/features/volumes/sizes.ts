@@ -23,7 +23,6 @@ export const VOLUME_SIZES = {
     z.object({ kind: z.literal("volume-sizes"), parts: z.array(partSchema).readonly() }),
   ),
   answer: z.record(z.string(), z.int().min(0)),
-  callers: "members",
 } as const;
 
 const answerSchema = volumeDataSchema.extend({

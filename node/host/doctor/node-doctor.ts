@@ -31,7 +31,6 @@ const INGRESS_MS = 10_000;
 export const CHECKUP = {
   schema: since(2, z.object({ kind: z.literal("checkup"), peers: z.array(z.string()).max(16) })),
   answer: checkupSchema,
-  callers: "members",
 } as const;
 
 type LocalIngress = Surveyed & Pick<Ingress, "proxySettings">;

@@ -14,7 +14,6 @@ export const PROGRAM = {
     z.object({ kind: z.literal("program"), program: z.enum(PROGRAM_NAMES), install: z.boolean() }),
   ),
   answer: programSchema,
-  callers: "members",
 } as const;
 
 export function nodePrograms(peers: Peers): Inspector["askProgram"] {

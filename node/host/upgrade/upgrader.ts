@@ -48,7 +48,6 @@ import { kindOf, unfitBuild, unsafeMoment } from "./rules.ts";
 export const UPGRADE = {
   schema: since(2, z.object({ kind: z.literal("upgrade"), order: upgradeOrderSchema.nullable() })),
   answer: nodeUpgradeSchema,
-  callers: "members",
 } as const;
 
 /** The package, the new version, and two copies of the old one. */

@@ -10,11 +10,10 @@ import { answerOf, peersOf, silence } from "../../../test/fixtures/peers.ts";
 import type { Peers } from "./peers.ts";
 
 const NAME = {
-  schema: z.object({ kind: z.literal("name"), greeting: z.string() }),
+  schema: z.object({ kind: z.literal("status"), greeting: z.string() }),
   answer: z.string(),
-  callers: "members",
 } as const;
-const ASKED = { kind: "name", greeting: "hi" } as const;
+const ASKED = { kind: "status", greeting: "hi" } as const;
 const { signal } = new AbortController();
 
 /** The manager `a` is connected to `b` and `c`, which have no connection to each other. */
@@ -52,11 +51,11 @@ test("a question reaches this node, a peer, and a node behind a log holder", asy
   const nodes = [a, b, c].map(({ self }) => ({ id: self, name: self }));
   const answers = await ask?.all(nodes, ASKED, 5_000);
   expect(answers).toEqual(new Map(nodes.map(({ id }) => [id, `hi from ${id}`])));
-  const envelope = '{"kind":"inspect","question":{"kind":"name","greeting":"hi"},"node":';
+  const envelope = '{"kind":"inspect","question":{"kind":"status","greeting":"hi"},"node":';
   expect(sent).toEqual([
     `id-a ${envelope}null}`,
     `id-a ${envelope}"id-c"}`,
-    `id-c ${envelope}null}`,
+    `id-c ${envelope}null,"origin":"id-b"}`,
   ]);
 });
 
@@ -67,8 +66,8 @@ test("a stream is passed on only if its request allows it", async () => {
       peers.stream({ ...NAME, relayed }, () => [peers.self]),
     );
     expect(await text(present(read, "b reads")(c.self, ASKED, signal))).toBe(c.self);
-    const head = '{"kind":"name","greeting":"hi"';
-    const viaA = [`id-a ${head},"node":"id-c"}`, `id-c ${head},"node":null}`];
+    const head = '{"kind":"status","greeting":"hi"';
+    const viaA = [`id-a ${head},"node":"id-c"}`, `id-c ${head},"node":null,"origin":"id-b"}`];
     expect(sent).toEqual(relayed === null ? [`id-c ${head}}`] : viaA);
     const answer = await serve(a, b.self, { ...ASKED, node: c.self });
     expect(answer).toBe(relayed === null ? '"id-a"\n' : '"id-c"\n');
@@ -76,16 +75,16 @@ test("a stream is passed on only if its request allows it", async () => {
 });
 
 test.each([
-  ["members", ["served", "served", "forbidden"]],
-  ["log-holders", ["served", "forbidden", "forbidden"]],
-] as const)("a request for %s is served only to them", async (callers, expected) => {
+  ["status", ["served", "served", "forbidden"]],
+  ["snapshot", ["served", "forbidden", "forbidden"]],
+] as const)("the request %s is served only to the callers of its rule", async (kind, expected) => {
   const { world, a } = NodeWorld.founded();
   const [holder, worker] = [world.join("b", a), world.join("c", a, { mayVote: false })];
   world.pass(30_000);
   const peers = peersOf(a.id, new MemoryNode(world, a));
-  peers.bytes({ ...NAME, callers }, () => [Uint8Array.of(1)]);
+  peers.bytes({ schema: z.object({ kind: z.literal(kind) }) }, () => [Uint8Array.of(1)]);
   const outcomes = [holder.id, worker.id, nodeId("stranger")].map((from) =>
-    serve(peers, from, ASKED).then(
+    serve(peers, from, { kind }).then(
       () => "served",
       (error: unknown) => faultOf(error).code,
     ),
@@ -105,7 +104,7 @@ test.each([ASKED, { kind: "inspect", question: ASKED, node: null }])(
   },
 );
 
-test.each([null, { kind: "name" }])("a malformed request is invalid: %o", async (request) => {
+test.each([null, { kind: "status" }])("a malformed request is invalid: %o", async (request) => {
   const { a, b } = star();
   a.bytes(NAME, () => []);
   await expect(serve(a, b.self, request)).rejects.toMatchObject({ fault: { code: "invalid" } });
@@ -122,14 +121,30 @@ test("a channel reaches the handler of its kind, which learns who is behind the 
   const plain = z.object({ node: z.string().nullable() });
   const [, open] = [a, b, c].map((peers) => ({
     plain: peers.channel(plain, () => answerOf("plain")),
-    who: peers.channel(plain.extend({ kind: z.literal("who") }), (_asked, _input, { from }) =>
+    who: peers.channel(plain.extend({ kind: z.literal("data") }), (_asked, _input, { from }) =>
       answerOf([from, peers.self]),
     ),
   }));
   const { who, plain: withoutKind } = present(open, "b has channels");
-  expect(await json(who({ kind: "who", node: c.self }, "It", silence(), signal))).toEqual([
+  expect(await json(who({ kind: "data", node: c.self }, "It", silence(), signal))).toEqual([
     b.self,
     c.self,
   ]);
   expect(await json(withoutKind({ node: c.self }, "It", silence(), signal))).toBe("plain");
+});
+
+test("a kind without a rule cannot be registered", () => {
+  const { a } = star();
+  const schema = z.object({ kind: z.literal("new"), node: z.string().nullable() });
+  expect(() => a.bytes({ schema }, () => [])).toThrow("has a rule for new");
+  expect(() => a.question({ schema, answer: z.null() }, async () => null)).toThrow("has a rule");
+  expect(() => a.channel(schema, silence)).toThrow("has a rule");
+});
+
+test("the handler of a question learns who is behind the relay", async () => {
+  const { a, b, c } = star();
+  const [, ask] = [a, b, c].map((peers) => peers.question(NAME, async (_asked, { from }) => from));
+  const nodes = [a, b, c].map(({ self }) => ({ id: self, name: self }));
+  const answers = await present(ask, "b asks").all(nodes, ASKED, 5_000);
+  expect([...answers.values()]).toEqual([b.self, b.self, b.self]);
 });

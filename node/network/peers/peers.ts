@@ -6,15 +6,16 @@ import { fault, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { LineDecoder } from "../../../lib/line-buffer.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
+import { PEER_REQUESTS, TASK_CHANNEL } from "../../core/access/peer-requests.ts";
 import type { Network } from "../../core/ports/network.ts";
 import type { LocalNode } from "../../local-node.ts";
+import { Gate } from "./gate.ts";
 import { joinedTexts } from "./joined-texts.ts";
 import { PeerPaths } from "./paths.ts";
 import {
   type Asker,
   type BytesRequest,
   type Call,
-  type Callers,
   kindsOf,
   type OpenPeerChannel,
   type Question,
@@ -27,6 +28,7 @@ const PARALLEL_NODES = 24;
 
 type Bytes = AsyncIterable<Uint8Array>;
 type Items<T> = AsyncIterable<T> | Iterable<T>;
+type Handler = (request: unknown, call: Call) => Items<Uint8Array>;
 
 /** `node` is the node to which the receiver must pass the request on; null if it answers itself. */
 const onwardSchema = z.object({ node: z.string().nullable() });
@@ -34,21 +36,19 @@ const questionHeadSchema = z.object({
   kind: z.literal("inspect"),
   question: z.object({ kind: z.string() }),
 });
-const headSchema = z.object({ kind: z.string() });
-/** Channels to tasks have no `kind`. A relay names the node that asks as `origin`. */
-const channelHeadSchema = headSchema.extend({ origin: z.string() }).partial();
+/** A relay names the node that asks as `origin`. */
+const originSchema = z.object({ origin: z.string().optional() });
+const headSchema = originSchema.extend({ kind: z.string() });
+const channelHeadSchema = originSchema.extend({ kind: z.string().default(TASK_CHANNEL) });
 
 /** Serves the requests of other nodes, and sends those of this node. */
 export class Peers {
   readonly self: NodeId;
-  readonly #local: Pick<LocalNode, "node" | "request">;
+  readonly #gate: Gate;
   readonly #network: Pick<Network, "bulk" | "channel">;
   readonly #paths: PeerPaths;
-  readonly #handlers = new Map<string, (request: unknown, call: Call) => Bytes>();
-  readonly #channels = new Map<
-    string | undefined,
-    (request: unknown, input: Bytes, call: Call) => Bytes
-  >();
+  readonly #handlers = new Map<string, Handler>();
+  readonly #channels = new Map<string, (request: unknown, input: Bytes, call: Call) => Bytes>();
   #isComplete = false;
 
   constructor(
@@ -56,36 +56,31 @@ export class Peers {
     network: Pick<Network, "self" | "isConnected" | "bulk" | "channel">,
   ) {
     this.self = network.self;
-    this.#local = local;
+    this.#gate = new Gate(local);
     this.#network = network;
     this.#paths = new PeerPaths(local, network);
   }
 
   /** Registers the handler of a request, and returns the function that sends the request. */
   bytes<Asked>(
-    { schema, callers }: BytesRequest<Asked>,
+    { schema }: BytesRequest<Asked>,
     handle: (asked: Asked, call: Call) => Items<Uint8Array>,
   ): Read<Asked, Uint8Array> {
-    this.#register(kindsOf(schema), (request, call) => {
-      const asked = parse(schema, request);
-      return this.#guarded(callers, call.from, () => handle(asked, call));
-    });
+    this.#register(kindsOf(schema), (request, call) => handle(parse(schema, request), call));
     return (node, asked, signal) => this.#send(node, asked, signal);
   }
 
   /** Registers the handler of a request, and returns the function that sends the request. */
   stream<Asked extends object, Answer>(
-    { schema, callers, answer, relayed }: StreamRequest<Asked, Answer>,
+    { schema, answer, relayed }: StreamRequest<Asked, Answer>,
     handle: (asked: Asked, call: Call) => Items<Answer> | Promise<Iterable<Answer>>,
   ): Read<Asked, Answer> {
     this.#register(kindsOf(schema), (request, call) => {
       const asked = parse(schema, request);
       const onward = relayed === null ? null : parse(onwardSchema, request).node;
-      return this.#guarded(callers, call.from, () =>
-        onward === null
-          ? jsonLines(handle(asked, call))
-          : this.#send(this.#paths.relayTo(onward), { ...asked, node: null }, call.signal),
-      );
+      if (onward === null) return jsonLines(handle(asked, call));
+      const passed = { ...asked, node: null, origin: call.from };
+      return this.#send(this.#paths.relayTo(onward), passed, call.signal);
     });
     return (node, asked, signal) => {
       if (relayed === null) return values(this.#send(node, asked, signal), answer);
@@ -97,20 +92,19 @@ export class Peers {
 
   /** Registers the handler of a question, and returns the functions that ask it. */
   question<Asked, Answer>(
-    { schema, callers, answer }: Question<Asked, Answer>,
-    handle: (asked: Asked) => Promise<Answer>,
+    { schema, answer }: Question<Asked, Answer>,
+    handle: (asked: Asked, call: Call) => Promise<Answer>,
   ): Asker<Asked, Answer> {
     const send = (peer: NodeId, question: Asked, node: string | null, signal: AbortSignal): Bytes =>
       this.#send(peer, { kind: "inspect", question, node }, signal);
     const envelope = onwardSchema.extend({ question: schema });
-    this.#register(kindsOf(schema).map(questionKey), (request, { from, signal }) => {
+    const answering: Handler = (request, call) => {
       const { question, node } = parse(envelope, request);
-      return this.#guarded(callers, from, () =>
-        node === null
-          ? jsonLines(handle(question).then((value) => [value]))
-          : send(this.#paths.relayTo(node), question, null, signal),
-      );
-    });
+      if (node === null) return jsonLines(handle(question, call).then((value) => [value]));
+      const passed = { kind: "inspect", question, node: null, origin: call.from };
+      return this.#send(this.#paths.relayTo(node), passed, call.signal);
+    };
+    this.#register(kindsOf(schema), answering, questionKey);
     const one: Asker<Asked, Answer>["one"] = async ({ id, name }, asked, signal, unfit) => {
       const hint = "`orch node ls` shows whether it is up.";
       const message = `Node ${name} did not answer in time`;
@@ -122,7 +116,7 @@ export class Peers {
         return values(send(peer, asked, onward, signal), answer);
       };
       const ask = async (): Promise<Answer> => {
-        if (id === this.self) return answer.parse(await handle(asked));
+        if (id === this.self) return answer.parse(await handle(asked, { from: this.self, signal }));
         for await (const value of this.#paths.read(nodeId(id), "The answer", open, signal))
           return value;
         throw late;
@@ -136,20 +130,21 @@ export class Peers {
   }
 
   /**
-   * Registers the handler of a kind of channel, and returns the function that opens one. Only
-   * members may open channels, and a log holder may pass them on.
+   * Registers the handler of a kind of channel, and returns the function that opens one. A log
+   * holder may pass a channel on.
    */
   channel<Asked extends z.infer<typeof onwardSchema>>(
     schema: z.ZodType<Asked>,
     handle: (asked: Asked, input: Bytes, call: Call) => Bytes,
   ): OpenPeerChannel<Asked> {
-    const [kind] = kindsOf(schema);
+    const [kind = TASK_CHANNEL] = kindsOf(schema);
+    assert(Object.hasOwn(PEER_REQUESTS, kind), `the table of callers has a rule for ${kind}`);
     assert(!this.#channels.has(kind), "a kind of channel has one handler");
     this.#channels.set(kind, (request, input, call) => {
       const asked = parse(schema, request, "channel");
       if (asked.node === null) return handle(asked, input, call);
       const to = this.#paths.relayTo(asked.node);
-      const onward = { ...asked, node: null, ...(kind !== undefined && { origin: call.from }) };
+      const onward = { ...asked, node: null, origin: call.from };
       return this.#network.channel(to, encode(onward), input, call.signal);
     });
     return (asked, what, input, signal) => {
@@ -168,53 +163,34 @@ export class Peers {
   async *serve(from: NodeId, payload: Uint8Array, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const request = decode(payload, "request");
     const question = questionHeadSchema.safeParse(request).data?.question;
-    const key = question ? questionKey(question.kind) : parse(headSchema, request).kind;
-    const handler = this.#handlers.get(key);
-    if (handler === undefined)
-      throw this.#isComplete ? notKnown("request") : stillStarting(this.self);
-    yield* handler(request, { from, signal });
+    const { kind, origin } = parse(headSchema, request);
+    const handler = this.#handlers.get(question ? questionKey(question.kind) : kind);
+    if (handler === undefined) throw this.#missing("request");
+    const arrival = { kind: question?.kind ?? kind, peer: from, origin, signal };
+    yield* this.#gate.serve(arrival, (call) => handler(request, call));
   }
 
   /** Answers another node that opens a channel. See `NetworkHandlers.onChannel`. */
-  serveChannel(from: NodeId, payload: Uint8Array, input: Bytes, signal: AbortSignal): Bytes {
-    return this.#guarded("members", from, () => {
-      const request = decode(payload, "channel");
-      const { kind, origin } = parse(channelHeadSchema, request, "channel");
-      const handler = this.#channels.get(kind);
-      if (handler === undefined)
-        throw this.#isComplete ? notKnown("channel") : stillStarting(this.self);
-      const isRelayed =
-        origin !== undefined && this.#local.node.memberList.others("holders").includes(from);
-      return handler(request, input, { from: isRelayed ? nodeId(origin) : from, signal });
-    });
+  async *serveChannel(from: NodeId, payload: Uint8Array, input: Bytes, signal: AbortSignal): Bytes {
+    const request = decode(payload, "channel");
+    const { kind, origin } = parse(channelHeadSchema, request, "channel");
+    const handler = this.#channels.get(kind);
+    if (handler === undefined) throw this.#missing("channel");
+    yield* this.#gate.serve({ kind, peer: from, origin, signal }, (call, checked) =>
+      handler(request, checked(input), call),
+    );
   }
 
-  #register(keys: readonly string[], handler: (request: unknown, call: Call) => Bytes): void {
-    assert(keys.length > 0, "a request has a kind");
-    for (const key of keys) {
-      assert(!this.#handlers.has(key), "a kind of request has one handler");
-      this.#handlers.set(key, handler);
-    }
+  #missing(what: "request" | "channel"): OrchError {
+    return this.#isComplete ? notKnown(what) : stillStarting(this.self);
   }
 
-  async *#guarded(callers: Callers, from: NodeId, answer: () => Items<Uint8Array>): Bytes {
-    this.#require(callers, from);
-    for await (const piece of answer()) {
-      // The node may have been removed in the meantime.
-      if (callers === "members") this.#require(callers, from);
-      yield piece;
-    }
-  }
-
-  #require(callers: Callers, node: NodeId): void {
-    const { authority } = this.#local.node;
-    if (callers === "log-holders" && !authority.allows(node, { kind: "snapshot-request" })) {
-      const message = `Node ${node} may not read snapshots, because it holds no log`;
-      throw new OrchError(fault("forbidden", message, ""));
-    }
-    if (callers === "members" && !authority.allows(node, { kind: "stream-request" })) {
-      const message = `Node ${node} may not read this, because it is not a member of the cluster`;
-      throw new OrchError(fault("forbidden", message, "", { node }));
+  #register(kinds: readonly string[], handler: Handler, keyOf = (kind: string) => kind): void {
+    assert(kinds.length > 0, "a request has a kind");
+    for (const kind of kinds) {
+      assert(Object.hasOwn(PEER_REQUESTS, kind), `the table of callers has a rule for ${kind}`);
+      assert(!this.#handlers.has(keyOf(kind)), "a kind of request has one handler");
+      this.#handlers.set(keyOf(kind), handler);
     }
   }
 

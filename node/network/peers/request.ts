@@ -3,14 +3,13 @@ import type { NodeId } from "../../../state/ids.ts";
 
 /* How a feature defines a request between nodes. `Peers` serves and sends it. */
 
-/** Who may send a request. A member is checked again for each piece of the answer. */
-export type Callers = "members" | "log-holders";
-
 /** A request that is answered with plain bytes. */
 export interface BytesRequest<Asked> {
-  /** An object with a literal `kind`, or a union of such. List it in test/releases/shapes.ts. */
+  /**
+   * An object with a literal `kind`, or a union of such. Give each kind a rule in
+   * node/core/access/peer-requests.ts, and list the request in test/releases/shapes.ts.
+   */
   readonly schema: z.ZodType<Asked>;
-  readonly callers: Callers;
 }
 
 /** A request that is answered with any number of JSON values. */
@@ -28,9 +27,11 @@ export interface Question<Asked, Answer> extends BytesRequest<Asked> {
   readonly answer: z.ZodType<Answer>;
 }
 
-/** What a handler knows about a request. `signal` aborts when the caller has gone. */
+/** What a handler knows about a request. */
 export interface Call {
+  /** The node that asks, even if another node has passed the request on. */
   readonly from: NodeId;
+  /** Aborts when the caller has gone, or has lost the right to ask. */
   readonly signal: AbortSignal;
 }
 

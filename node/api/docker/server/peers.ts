@@ -11,7 +11,6 @@ import { mapInSlices } from "./pace.ts";
 export const DOCKER = {
   schema: z.object({ kind: z.literal("docker"), asked: z.unknown() }),
   answer: z.unknown(),
-  callers: "members",
   relayed: null,
 } as const;
 

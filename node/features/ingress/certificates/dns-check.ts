@@ -17,7 +17,6 @@ const VERSION_MS = 5_000;
 export const DNS_CHECK = {
   schema: since(3, z.object({ kind: z.literal("dns-check"), dns: dnsSchema })),
   answer: z.object({}),
-  callers: "members",
 } as const;
 
 /** The manager asks a node for the version of its lego, and may have it try settings. */
@@ -30,7 +29,6 @@ export const LEGO_CHECK = {
     }),
   ),
   answer: z.object({ version: z.string() }),
-  callers: "members",
 } as const;
 
 type LegoAsker = Asker<z.infer<typeof LEGO_CHECK.schema>, z.infer<typeof LEGO_CHECK.answer>>;

@@ -27,7 +27,6 @@ export const ADDRESS_CHECK = {
     /** The MAC address of a machine that answers for it. */
     neighbour: z.string().max(64).nullable(),
   }),
-  callers: "members",
 } as const;
 export type Sighting = DataOf<typeof ADDRESS_CHECK.answer>;
 

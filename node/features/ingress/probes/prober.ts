@@ -32,7 +32,6 @@ export const ROUTE_PROBE = {
     /** Whether its grace period is over. */
     isFailing: z.boolean(),
   }),
-  callers: "members",
 } as const;
 export interface Probe extends DataOf<typeof ROUTE_PROBE.schema> {}
 export interface ProbeResult extends DataOf<typeof ROUTE_PROBE.answer> {}

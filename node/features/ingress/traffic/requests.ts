@@ -6,7 +6,6 @@ import { since } from "../../../../state/schemas/levels.ts";
 export const COUNTS = {
   schema: since(3, z.object({ kind: z.literal("route-counts") })),
   answer: z.array(routeCountsSchema),
-  callers: "members",
 } as const;
 
 const moment = z.object({ kind: z.enum(["ago", "at"]), ms: z.number() }).nullable();
@@ -36,6 +35,5 @@ export type LogPiece = z.infer<typeof pieceSchema>;
 export const ACCESS_LOG = {
   schema: since(3, z.object({ kind: z.literal("access-log"), filter: filterSchema })),
   answer: pieceSchema,
-  callers: "members",
   relayed: (): string => "The access log",
 } as const;

@@ -18,17 +18,14 @@ const SURVEY_MS = 5_000;
 export const STATUS = {
   schema: z.object({ kind: z.literal("status") }),
   answer: liveOverlaySchema,
-  callers: "members",
 } as const;
 export const TRIAL = {
   schema: z.object({ kind: z.literal("trial"), trial: trialSchema }),
   answer: stepsSchema,
-  callers: "members",
 } as const;
 export const LISTENERS = {
   schema: z.object({ kind: z.literal("listeners"), ports: z.array(z.string()) }),
   answer: z.array(z.object({ port: z.string(), program: z.string() })),
-  callers: "members",
 } as const;
 
 const newPortsSchema = z.object({ ports: z.array(z.string()), nodes: namedNodesSchema });

@@ -1,0 +1,74 @@
+/**
+ * Who may send a request to another node:
+ * - `log-holders`: voters and standbys
+ * - `full-members`: every member that is not a worker
+ * - `members`: workers too. The handler must confine a worker to what is its own.
+ */
+export type Callers = "log-holders" | "full-members" | "members";
+
+/** The text is for docs/reference/access.md. For `members`, it says what a worker gets. */
+type Rule = readonly [callers: Callers, text: string];
+
+/** A channel to a task has no `kind`, so it has this name here. */
+export const TASK_CHANNEL = "task-channel";
+
+/** The rule for each kind of request, question and channel between nodes. */
+export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
+  snapshot: ["log-holders", "Reads the whole state."],
+  backup: ["full-members", "Reads a backup of the state."],
+  events: ["full-members", "Follows the events of the cluster."],
+  census: ["full-members", "Reads the metrics of all services."],
+  usage: ["full-members", "Reads a node's usage history."],
+  "receiver-test": ["full-members", "Sends a test notification."],
+  docker: ["full-members", "Asks a node's engine on behalf of the Docker API."],
+
+  "sealing-key": ["log-holders", "Fetches the sealing key."],
+  seal: ["full-members", "Has a secret sealed."],
+  content: ["full-members", "Fetches a secret or config of one of the caller's tasks."],
+  login: ["full-members", "Fetches the login for a registry."],
+
+  [TASK_CHANNEL]: ["full-members", "Runs a command in a task, attaches to it or copies files."],
+  logs: ["full-members", "Reads the output of a task."],
+  measure: ["full-members", "Reads the usage of tasks."],
+  probe: ["full-members", "Asks on which ports tasks listen."],
+  "output-extent": ["full-members", "Asks which output a node has saved."],
+  "output-search": ["full-members", "Searches the saved output."],
+  "output-check": ["full-members", "Makes a node delete the output of removed jobs."],
+
+  image: ["full-members", "Asks whether a node's engine has an image."],
+  "image-digest": ["full-members", "Has a node look up an image in its registry."],
+  catalog: ["full-members", "Lists or removes the cluster's images."],
+  holdings: ["full-members", "Asks which images a node stores."],
+  provide: ["full-members", "Asks the manager where an image is."],
+  blob: ["full-members", "Reads a part of an image or package."],
+  take: ["full-members", "Makes a node fetch an image or package."],
+  capture: ["log-holders", "Makes a node export an image from its engine."],
+  drop: ["log-holders", "Makes a node delete a stored image."],
+
+  data: ["full-members", "Reads the files of a volume for a move or copy."],
+  paths: ["full-members", "Asks whether paths exist on a node."],
+  "volume-list": ["full-members", "Lists a node's volumes."],
+  "volume-sizes": ["full-members", "Measures a node's volumes."],
+  "volume-remove": ["full-members", "Deletes a volume."],
+  "backup-task": ["full-members", "Adds a backup target, lists its snapshots or restores one."],
+  "backup-credentials": ["full-members", "Fetches the credentials of a backup target."],
+  "backup-probe": ["log-holders", "Makes a node try a backup target."],
+
+  ingress: ["full-members", "Asks the manager about routes and certificates."],
+  proxy: ["full-members", "Asks about a node's proxy, or makes it fetch its plan."],
+  "proxy-plan": ["full-members", "Fetches the plan of the caller's proxy, with its keys."],
+  "route-probe": ["full-members", "Makes a node try a route."],
+  "route-counts": ["full-members", "Reads what a node's proxy has counted."],
+  "access-log": ["full-members", "Reads a node's access log."],
+  "address-check": ["full-members", "Asks whether a floating address is free."],
+  "dns-check": ["full-members", "Has the manager try the settings of a DNS provider."],
+  "lego-check": ["full-members", "Makes a node try the settings of a DNS provider."],
+
+  status: ["full-members", "Reads the state of a node's overlay."],
+  trial: ["full-members", "Makes a node try a path through the overlay."],
+  listeners: ["full-members", "Asks which programs listen on a node's ports."],
+
+  checkup: ["full-members", "Runs the doctor on a node."],
+  program: ["full-members", "Asks for a program on a node, or installs it."],
+  upgrade: ["full-members", "Asks for a node's version, or installs a package of orch."],
+};
