@@ -25,6 +25,7 @@ export const eventSchema = shape("Event", {
     .describe("The state before; null if it did not change or there was none"),
   to: z.string().nullable().describe("The state after; null if it did not change"),
   message: z.string(),
+  by: z.string().optional().describe("The user who caused it: `token NAME` or `admin on NODE`"),
 });
 export interface EventView extends DataOf<typeof eventSchema> {}
 

@@ -26,6 +26,7 @@ export const versionSchema = shape("Version", {
     .optional()
     .describe("What the names of the first 20 images stood for, where that is known"),
   commit: commitSchema.optional().describe("The git commit of its code, as the client claimed"),
+  by: text.optional().describe("The user who made it: `token NAME` or `admin on NODE`"),
   sender: text.optional().describe("Who sent it, as the client claimed"),
   flags: z.array(text).optional().describe("How `orch run` chose the job, as the client claimed"),
   createdAt: z.iso.datetime(),

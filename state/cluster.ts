@@ -18,8 +18,10 @@ import type { Job } from "./jobs/job.ts";
 import type { Deployment, JobVersion } from "./jobs/job-history.ts";
 import type { ServiceRecord } from "./jobs/service-record.ts";
 import type { NodeRecord } from "./nodes/node-record.ts";
-import { CHANGED, type Outcome, type StateEvent } from "./outcome.ts";
+import { CHANGED, type Outcome, refused, type StateEvent } from "./outcome.ts";
 import type { Receiver } from "./receivers.ts";
+import type { Token } from "./tokens.ts";
+import { authorOf, refuseToken } from "./apply/tokens.ts";
 import { isPatch, patched } from "./tables/patch.ts";
 import { type Change, type FrozenState, Tables } from "./tables/tables.ts";
 import type { Task, TaskState } from "./tasks/task.ts";
@@ -187,6 +189,11 @@ export class ClusterState {
     return this.#tables.receivers.rows;
   }
 
+  /** The tokens for the API, by id. */
+  get tokens(): Rows<string, Token> {
+    return this.#tables.tokens.rows;
+  }
+
   get backupTargets(): Rows<string, BackupTarget> {
     return this.#tables.backupTargets.rows;
   }
@@ -344,10 +351,13 @@ export class ClusterState {
       since,
       timeMs: cluster.timeMs,
       joinSecret: envelope.joinSecret ?? null,
+      by: authorOf(this.#tables, envelope),
       events: [],
       forgottenOn: [],
     };
-    const outcome = dispatch(this.#tables, envelope.command, change);
+    const { token, command } = envelope;
+    const refusal = token === undefined ? null : refuseToken(this.#tables, token, command);
+    const outcome = refusal === null ? dispatch(this.#tables, command, change) : refused(refusal);
     if (outcome.kind === "done") beginDeployment(this.#tables, envelope.command, change);
     if (this.#tables.takeMayHaveUnused()) dropUnused(this.#tables, change);
     if (envelope.key !== null) this.#remember(envelope.key, envelope.command, outcome, index);

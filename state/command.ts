@@ -41,6 +41,10 @@ export interface Envelope {
   readonly joinSecret?: string;
   /** The new difference between the date and the cluster clock. Missing if it has not changed. */
   readonly dateOffsetMs?: number;
+  /** The id of the token with which a user sent the command. `apply` checks its rights. */
+  readonly token?: string;
+  /** The name of the node whose admin sent the command without such a token. */
+  readonly adminOn?: string;
   /** Set if the entry is a patch. The other fields then have no meaning. */
   readonly patch?: Patch;
 }

@@ -10,6 +10,11 @@ export const NAME: RegExp = /^[a-z0-9][a-z0-9_-]{0,62}$/;
 export const NAME_RULE =
   "must have 1 to 63 characters (a-z, 0-9, - and _) and start with a letter or digit";
 
+/** The jobs of a token: a name, in which each `*` stands for any text. */
+export const JOB_PATTERN: RegExp = /^[a-z0-9*][a-z0-9_*-]{0,62}$/;
+export const JOB_PATTERN_RULE = "must be the name of a job, in which * stands for any text";
+export const TOKEN_ROLES = ["admin", "deploy", "view"] as const;
+
 /** The name of a service: what Docker Compose allows, within the length of a name in DNS. */
 export const SERVICE_NAME: RegExp = /^[\w.-]{0,62}[\w-]$/;
 export const SERVICE_NAME_RULE =

@@ -54,6 +54,8 @@ export interface StateEvent {
   /** The state of the task or node after the event. Null if the state did not change. */
   readonly to: string | null;
   readonly message: TaskMessage;
+  /** The user whose command caused it. See `Change`. */
+  readonly by?: string;
   /** What the clients of the Docker API are told. */
   readonly swarm?: readonly SwarmEvent[] | undefined;
   /** Set if the job was removed since. Only the clients of the Docker API still get the event. */

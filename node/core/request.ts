@@ -5,12 +5,23 @@ import type { DataOf } from "../../state/schemas/data.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 
 /** The requests of users. Users may ask any node, and the manager answers. */
-export type Request =
+export type Request = Wish & {
+  /** The id of the user's token. The manager limits the request to the token's rights. */
+  readonly token?: string | undefined;
+};
+
+type Wish =
   /**
    * A write, which is answered when its command is applied. The idempotency key makes it safe to
-   * retry: the command is applied once, and every retry gets the same answer.
+   * retry: the command is applied once, and every retry gets the same answer. `isByAdmin`:
+   * it comes from the node's admin, and not from the node itself.
    */
-  | { readonly kind: "write"; readonly key: string; readonly command: UserCommand }
+  | {
+      readonly kind: "write";
+      readonly key: string;
+      readonly command: UserCommand;
+      readonly isByAdmin?: true | undefined;
+    }
   /**
    * A linearizable read. `stale`: the asked node answers at once from its own knowledge, which may
    * be out of date.

@@ -129,11 +129,19 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   }),
 ]);
 
+const token = since(3, text.optional());
+
 export const requestSchema: z.ZodType<Request> = z.discriminatedUnion("kind", [
-  z.object({ kind: z.literal("write"), key: text, command: userCommandSchema }),
-  z.object({ kind: z.literal("read"), query, stale: z.boolean() }),
-  z.object({ kind: z.literal("transfer"), node: text.nullable() }),
-  since(2, z.object({ kind: z.literal("finalize") })),
+  z.object({
+    kind: z.literal("write"),
+    key: text,
+    command: userCommandSchema,
+    token,
+    isByAdmin: since(3, z.literal(true).optional()),
+  }),
+  z.object({ kind: z.literal("read"), query, stale: z.boolean(), token }),
+  z.object({ kind: z.literal("transfer"), node: text.nullable(), token }),
+  since(2, z.object({ kind: z.literal("finalize"), token })),
 ]);
 
 const response: z.ZodType<Response> = z.discriminatedUnion("kind", [

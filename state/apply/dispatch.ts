@@ -61,6 +61,7 @@ import {
   applyReceiverTold,
   withReceiver,
 } from "./receivers.ts";
+import { applyTokenCreate, applyTokenRevoke } from "./tokens.ts";
 import { applyHandedOver } from "./shutdowns.ts";
 import { applyReboot, applyRebootCancel, applyRebootStep } from "./reboots.ts";
 
@@ -188,6 +189,10 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyReceiverDelivery(tables, command, change);
     case "receiver-told":
       return applyReceiverTold(tables, command, change);
+    case "token-create":
+      return applyTokenCreate(tables, command, change);
+    case "token-revoke":
+      return applyTokenRevoke(tables, command, change);
     case "notify":
       return applyNotify(tables, command, change);
     case "network-create":

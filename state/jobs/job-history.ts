@@ -66,8 +66,9 @@ function hashedVersion({
   stamp,
   undone,
   isMixed,
+  by,
 }: JobVersion): string {
-  const extras = [stamp, undone, isMixed].map((each) => (each ? JSON.stringify(each) : ""));
+  const extras = [stamp, undone, isMixed, by].map((each) => (each ? JSON.stringify(each) : ""));
   return `${version} ${hasFailed} ${ownBytes}${extras.join("")}`;
 }
 
@@ -124,7 +125,7 @@ export class JobHistory {
   }
 
   /** Adds the job's version if it is new. Returns the services of the versions that made room. */
-  record(job: Job, cause: string, stamp?: Stamp): readonly ServiceSpec[] {
+  record(job: Job, cause: string, stamp?: Stamp, by?: string): readonly ServiceSpec[] {
     const { name, version, updatedAtMs: createdAtMs } = job;
     const known = this.of(name);
     const last = known.at(-1);
@@ -139,7 +140,8 @@ export class JobHistory {
       each === last ? { ...each, ownBytes: this.#ownBytes(name, each, services) } : each,
     );
     const next = { version, services, cause, hasFailed: false, ownBytes: 0, createdAtMs };
-    this.#put(name, [...earlier, { ...next, ...(stamp && { stamp }), ...marksOf(job, known) }]);
+    const origin = { ...(stamp && { stamp }), ...(by !== undefined && { by }) };
+    this.#put(name, [...earlier, { ...next, ...origin, ...marksOf(job, known) }]);
     const dropped = known.length < MAX_VERSIONS ? [] : [...this.#dropOldest(name)];
     // The largest history gives way, so that one job cannot push out the versions of the others.
     while (this.#total() > MAX_HISTORY_BYTES) {

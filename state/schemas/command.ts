@@ -22,6 +22,7 @@ import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
 import { rolloutFailureSchema, stepFailureSchema } from "./rollout.ts";
 import { notifyCommandSchema, receiverUserCommands } from "./receiver.ts";
+import { tokenUserCommands } from "./token.ts";
 import { rebootStepSchema, rebootTermsSchema } from "./reboot.ts";
 
 const text = z.string();
@@ -291,6 +292,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("volume-gone"), volume: text, slot: slotNumber, node: nodeIdSchema }),
   ...dataUserCommands,
   ...receiverUserCommands,
+  ...tokenUserCommands,
   z.object({ kind: z.literal("config-put"), ...put }),
   z.object({ kind: z.literal("config-remove"), name: text, ifVersion }),
   /**

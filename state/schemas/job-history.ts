@@ -21,6 +21,8 @@ export const versionRowSchema = z.object({
   undone: since(3, undoneSchema.optional()),
   /** Set if it has services of several versions, which nobody has submitted together. */
   isMixed: since(3, z.literal(true).optional()),
+  /** The user who made it, as the cluster has checked. The stamp is only a claim. */
+  by: since(3, z.string().optional()),
 });
 
 export const historyRowSchema = z.object({

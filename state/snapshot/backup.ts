@@ -25,6 +25,8 @@ const LEFT_OUT: ReadonlySet<string> = new Set([
   "keptData",
   "backupTargets",
   "receivers",
+  // A restore would bring back the tokens that were revoked since.
+  "tokens",
 ]);
 
 /** What precedes each chunk in a backup for the first CLI (runtime/format-1/backup.ts). */

@@ -11,6 +11,7 @@ import {
   type VolumeId,
 } from "../data/records.ts";
 import { type Receiver, RECEIVERS } from "../receivers.ts";
+import { type Token, TOKENS } from "../tokens.ts";
 import { ChangeLog } from "../../lib/change-log.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
@@ -64,6 +65,8 @@ export interface Change {
   readonly timeMs: Millis;
   /** The new join secret that comes with the removal of a node. See `Envelope`. */
   readonly joinSecret: string | null;
+  /** The user who has sent the command, such as `token ci` or `admin on a`. */
+  readonly by?: string | undefined;
   readonly events: StateEvent[];
   /** The nodes of the tasks whose records were removed. Their workers still have the containers. */
   readonly forgottenOn: NodeId[];
@@ -131,6 +134,7 @@ export class Tables {
   readonly keptData: Table<string, KeptData> = this.#table(KEPT_DATA);
   readonly backupTargets: Table<string, BackupTarget> = this.#table(BACKUP_TARGETS);
   readonly receivers: Table<string, Receiver> = this.#table(RECEIVERS);
+  readonly tokens: Table<string, Token> = this.#table(TOKENS);
   readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
   readonly formerAddresses: Table<string, FormerAddress> = this.#table(FORMER_ADDRESSES);
   readonly configs: Table<string, Config> = this.#table(CONFIGS);
@@ -265,7 +269,8 @@ export class Tables {
     if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, old?.spec, job.spec);
     const swarm = this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
-    if (this.history.record(job, cause, stamp).some(hasFiles)) this.#mayHaveUnused = true;
+    if (this.history.record(job, cause, stamp, change.by).some(hasFiles))
+      this.#mayHaveUnused = true;
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
       this.history.mark(job.name, first, last, true);
     this.jobChanges.add(job.name);
@@ -476,5 +481,6 @@ export function blank(change: Change, type: StateEvent["type"]): StateEvent {
     from: null,
     to: null,
     message: "",
+    ...(change.by !== undefined && { by: change.by }),
   };
 }

@@ -12,8 +12,8 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
  */
 export type Settled = (outcome: Outcome | null, events: readonly StateEvent[]) => void;
 
-/** The idempotency key of the request that caused a command. */
-export type RequestKey = Pick<Envelope, "key" | "since">;
+/** The idempotency key of the request that caused a command, and who has sent it. */
+export type RequestKey = Pick<Envelope, "key" | "since" | "token" | "adminOn">;
 
 /** The refusal of a command that needs a higher feature level than the cluster has. */
 const TOO_EARLY = { kind: "refused", reason: "too-early" } as const;
@@ -44,15 +44,15 @@ export class Proposals implements ManagerPart {
     wanted: Command,
     now: Millis,
     settled: Settled = () => {},
-    { key, since }: RequestKey = NO_KEY,
+    request: RequestKey = NO_KEY,
   ): ReturnType<Replica["propose"]> | typeof TOO_EARLY {
     const { replica, settings, clock } = this.#context;
     const { featureLevel } = replica.state;
     const command = withoutNewer<Command>(commandSchema, wanted, featureLevel);
-    if (command === null || (key !== null && command !== wanted)) return TOO_EARLY;
+    if (command === null || (request.key !== null && command !== wanted)) return TOO_EARLY;
     const renewal = command.kind === "node-remove" ? { joinSecret: settings.newJoinSecret() } : {};
     const stamp = clock.stamp(replica.state, now);
-    const outcome = replica.propose({ command, key, since, ...stamp, ...renewal });
+    const outcome = replica.propose({ command, ...request, ...stamp, ...renewal });
     if (outcome.kind === "proposed") {
       clock.proposed(stamp, replica.state);
       this.#waiting.set(outcome.index, { term: outcome.term, settled });

@@ -90,10 +90,14 @@ export class UserRequests implements ManagerPart {
 
   #write(
     { from, id, since }: ForwardedRequest,
-    { key, command }: Extract<Request, { kind: "write" }>,
+    request: Extract<Request, { kind: "write" }>,
     now: Millis,
   ): void {
     const { state } = this.#context.replica;
+    const { command, token } = request;
+    // Each token has its own keys, so that it cannot take those of other users.
+    const key = token === undefined ? request.key : `${token}:${request.key}`;
+    const author = authorOf(request, from, state);
     const before = state.cachedOutcome(key, command);
     if (before !== undefined) {
       this.#answer(from, id, this.#writeResponse(before, command));
@@ -102,9 +106,9 @@ export class UserRequests implements ManagerPart {
     } else if (command.kind === "node-admit") {
       const admission = admissionFor(command, state, this.#parts.liveness, now);
       if (admission === null) this.#tryAgain(from, id, false);
-      else this.#propose({ from, id }, command, admission, now, { key, since });
+      else this.#propose({ from, id }, command, admission, now, { key, since, ...author });
     } else if (command.kind !== "node-remove" || !this.#mayHoldLog(command.node)) {
-      this.#propose({ from, id }, command, command, now, { key, since });
+      this.#propose({ from, id }, command, command, now, { key, since, ...author });
     } else {
       // Removing two log holders at once could destroy the quorum. So the node is only told to
       // leave, and the voter manager removes it when it no longer holds the log. Nobody waits for
@@ -112,8 +116,9 @@ export class UserRequests implements ManagerPart {
       // needs no idempotency key, because telling a node twice has the same effect as once.
       const { node, force } = command;
       const refusal = refuseRemoval(state.nodes.get(node), force);
+      const leave = { kind: "node-leave", node, force: true } as const;
       if (refusal !== null) this.#answer(from, id, { kind: "refused", fault: refusal });
-      else this.#propose({ from, id }, command, { kind: "node-leave", node, force: true }, now);
+      else this.#propose({ from, id }, command, leave, now, { key: null, since: null, ...author });
     }
   }
 
@@ -145,7 +150,7 @@ export class UserRequests implements ManagerPart {
     asked: UserCommand,
     command: Command,
     now: Millis,
-    key?: RequestKey,
+    key: RequestKey,
   ): void {
     const settled = (outcome: Outcome | null, events: readonly unknown[]): void => {
       this.#removals.delete(command);
@@ -209,6 +214,16 @@ export class UserRequests implements ManagerPart {
   #tryAgain(from: NodeId, id: number, mayHaveApplied: boolean): void {
     this.#context.send(from, tryAgain(id, { manager: null, mayHaveApplied }));
   }
+}
+
+function authorOf(
+  { token, isByAdmin }: Extract<Request, { kind: "write" }>,
+  from: NodeId,
+  state: ClusterState,
+): Pick<RequestKey, "token" | "adminOn"> {
+  if (token !== undefined) return { token };
+  if (isByAdmin !== true || state.featureLevel < 3) return {};
+  return { adminOn: state.nodes.get(from)?.name ?? from };
 }
 
 function runningFault(node: NodeId): Fault {

@@ -33,7 +33,7 @@ function listVersions(
 ): readonly VersionView[] {
   const target = rollbackTarget(versions, job);
   const views = versions.map(
-    ({ version, services, cause, hasFailed, createdAtMs, stamp }, at): VersionView => {
+    ({ version, services, cause, hasFailed, createdAtMs, stamp, by }, at): VersionView => {
       const before = new Map(versions[at - 1]?.services.map((each) => [each.name, each]));
       const after = new Map(services.map((each) => [each.name, each]));
       const names = [...new Set([...after.keys(), ...before.keys()])];
@@ -48,6 +48,7 @@ function listVersions(
         images: [...new Set(services.flatMap(({ image }) => image ?? []))].slice(0, MAX_NAMES),
         pins: pinsOf(services).slice(0, MAX_NAMES),
         ...stamp,
+        ...(by !== undefined && { by }),
         createdAt: dateOf(createdAtMs, state),
       };
     },
