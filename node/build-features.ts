@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { type Engines, runtimeFolder } from "../runtime/engines.ts";
 import type { Backend } from "./api/backend.ts";
+import { ApiAuthority } from "./features/api-tls/authority.ts";
 import { Artifacts } from "./features/artifacts/artifacts.ts";
 import { Catalog } from "./features/artifacts/catalog.ts";
 import { Folders } from "./features/artifacts/folders.ts";
@@ -128,6 +129,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
     clusterMetrics: clusterMetrics(peers, loop, ingress, withSizes),
+    apiAuthority: new ApiAuthority(peers, loop, vault),
     ingress,
     usageRecorder: usage.recorder,
     ...ownFigures(parts),

@@ -2,10 +2,9 @@ import { type Fault, fault } from "../lib/errors.ts";
 import {
   CONFIG_NAME,
   CONFIG_NAME_RULE,
-  isBackupName,
   isIngressName,
   isLoginName,
-  isReceiverName,
+  isLevel3Name,
 } from "./names.ts";
 
 /* What a config or secret may contain. The CLI checks this too, without loading the schemas. */
@@ -55,7 +54,7 @@ export function checkConfig(
   const isReserved =
     (kind === "secret" && isLoginName(name)) ||
     (featureLevel >= 2 && isIngressName(name)) ||
-    (kind === "secret" && featureLevel >= 3 && (isBackupName(name) || isReceiverName(name)));
+    (kind === "secret" && featureLevel >= 3 && isLevel3Name(name));
   if (!CONFIG_NAME.test(name) && !isReserved) {
     const message = `${titleOf(kind)} "${name.slice(0, 100)}": the name ${CONFIG_NAME_RULE}`;
     return fault("invalid", message, "Choose another name.", details);

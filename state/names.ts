@@ -118,9 +118,17 @@ export function isReceiverName(name: string): boolean {
   return name.startsWith(RECEIVER_PREFIX) && RECEIVER_NAME.test(name.slice(RECEIVER_PREFIX.length));
 }
 
+/** The secret with the key and the certificate of the API's CA. */
+export const API_CA_SECRET = "api:ca";
+
+/** Whether a secret has one of the reserved names that came with feature level 3. */
+export function isLevel3Name(name: string): boolean {
+  return isBackupName(name) || isReceiverName(name) || name === API_CA_SECRET;
+}
+
 /** Whether orch itself keeps this config or secret, so that no service can use it. */
 export function isReservedName(name: string): boolean {
-  return isLoginName(name) || isIngressName(name) || isBackupName(name) || isReceiverName(name);
+  return isLoginName(name) || isIngressName(name) || isLevel3Name(name);
 }
 
 /** The name of the engine's driver for a volume. A plugin has a name like that of an image. */

@@ -6,6 +6,7 @@ import type { HistogramView } from "../../lib/histogram.ts";
 import type { Request, Response } from "../core/request.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
+import type { ApiAuthority } from "../features/api-tls/authority.ts";
 import type { Catalog } from "../features/artifacts/catalog.ts";
 import type { Uploads } from "../features/artifacts/uploads.ts";
 import type { ImageResolver } from "../features/images/resolver.ts";
@@ -66,6 +67,7 @@ export interface Backend {
   readonly uploads: Pick<Uploads, "find" | "write" | "put">;
   readonly images: Pick<Catalog, "list" | "remove">;
   readonly courier: Pick<Courier, "test">;
+  readonly apiAuthority: Pick<ApiAuthority, "fingerprint" | "root" | "requireLevel">;
   readonly inspector: Inspector;
   readonly clusterMetrics: ClusterMetrics;
   readonly ingress: Omit<Ingress, "start" | "beforeStop" | "untilHookHasRun" | "proxySettings">;

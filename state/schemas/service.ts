@@ -6,9 +6,8 @@ import { countSchema } from "./ids.ts";
 import {
   CONFIG_NAME,
   CONFIG_NAME_RULE,
-  isBackupName,
   isIngressName,
-  isReceiverName,
+  isLevel3Name,
   isLoginName,
   isPlainServiceName,
   isServiceName,
@@ -89,10 +88,7 @@ export const storedNameSchema = z.union(
   [
     z.string().refine((name) => CONFIG_NAME.test(name) || isLoginName(name)),
     since(2, z.string().refine(isIngressName)),
-    since(
-      3,
-      z.string().refine((name) => isBackupName(name) || isReceiverName(name)),
-    ),
+    since(3, z.string().refine(isLevel3Name)),
   ],
   CONFIG_NAME_RULE,
 );

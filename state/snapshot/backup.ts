@@ -6,7 +6,7 @@ import { freezeRows } from "../collections/table.ts";
 import type { FrozenState } from "../tables/tables.ts";
 import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
-import { isBackupName } from "../names.ts";
+import { API_CA_SECRET, isBackupName } from "../names.ts";
 import { withLevel1Tasks } from "../tables/task-sections.ts";
 
 /*
@@ -72,7 +72,7 @@ export function* backupLines(
       section.name === "secrets"
         ? freezeRows(
             section.name,
-            secrets?.rows.filter(({ name }) => !isBackupName(name)) ?? [],
+            secrets?.rows.filter(({ name }) => !isBackupName(name) && name !== API_CA_SECRET) ?? [],
             (row) => row,
           )
         : section,

@@ -72,6 +72,8 @@ export const EVERYTHING: readonly string[] = [
   "listSnapshots",
   "planVolumeRestore",
   "restoreVolume",
+  "getApiCa",
+  "rotateApiCa",
   "listReceivers",
   "putReceiver",
   "deleteReceiver",

@@ -1,7 +1,7 @@
 import type { WriteView } from "../../../contract/common.ts";
 import type { ConfigView } from "../../../contract/configs.ts";
 import { ask } from "../../../runtime/local/prompt.ts";
-import { isBackupName, isIngressName, isReceiverName } from "../../../state/names.ts";
+import { isIngressName, isLevel3Name } from "../../../state/names.ts";
 import { pathOf } from "../../client/client.ts";
 import { readContent } from "../../submit/content.ts";
 import type { CommandContext } from "../../context.ts";
@@ -35,9 +35,7 @@ export async function secretSet(
 /** `orch secret ls` */
 export async function secretLs({ client, json, quiet }: CommandContext): Promise<void> {
   const all = await client.get<readonly ConfigView[]>("/v1/secrets");
-  const secrets = all.filter(
-    ({ name }) => !isIngressName(name) && !isBackupName(name) && !isReceiverName(name),
-  );
+  const secrets = all.filter(({ name }) => !isIngressName(name) && !isLevel3Name(name));
   if (json) return printJson(secrets);
   if (!quiet) return printConfigs(secrets, client.dateMs);
   for (const secret of secrets) print(secret.name);

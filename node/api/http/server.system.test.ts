@@ -263,6 +263,8 @@ const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   listReboots: undefined,
   cancelReboots: {},
   getWhatIf: undefined,
+  getApiCa: undefined,
+  rotateApiCa: {},
   putReceiver: { url: "http://127.0.0.1:9/", skipsTest: true },
   listReceivers: undefined,
   muteReceivers: { forMs: 1_000 },

@@ -1,4 +1,5 @@
 import type { Route } from "../call.ts";
+import { API_CA_HANDLERS } from "./api-ca.ts";
 import { ARTIFACT_HANDLERS } from "./artifacts.ts";
 import { CHANNEL_HANDLERS } from "./channels.ts";
 import { CLUSTER_HANDLERS } from "./cluster.ts";
@@ -43,6 +44,7 @@ export const ROUTES: readonly Route[] = [
   ...BACKUP_HANDLERS,
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,
+  ...API_CA_HANDLERS,
   ...REGISTRY_HANDLERS,
   ...RECEIVER_HANDLERS,
   ...ARTIFACT_HANDLERS,

@@ -1,5 +1,10 @@
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { isBackupName, isIngressName, isReceiverName } from "../../../state/names.ts";
+import {
+  API_CA_SECRET,
+  isBackupName,
+  isIngressName,
+  isReceiverName,
+} from "../../../state/names.ts";
 import { AUTHORITY, ROOT_ID } from "../../features/ingress/certificates/kinds.ts";
 import { recordName } from "../../features/ingress/records.ts";
 
@@ -12,6 +17,10 @@ export function removable(name: string): string {
   if (isReceiverName(name)) {
     const message = `"${name}" belongs to a receiver of notifications`;
     throw new OrchError(fault("conflict", message, "Use `orch notify rm`.", { name }));
+  }
+  if (name === API_CA_SECRET) {
+    const hint = "It cannot be removed, but only replaced.";
+    throw new OrchError(fault("conflict", `"${name}" is the CA of the API`, hint, { name }));
   }
   // This is how a user replaces an internal root that has leaked or expires.
   if (!isIngressName(name) || name === recordName(AUTHORITY, ROOT_ID)) return name;

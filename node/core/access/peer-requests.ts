@@ -19,6 +19,7 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   events: ["full-members", "Follows the events of the cluster."],
   census: ["full-members", "Reads the metrics of all services."],
   usage: ["full-members", "Reads a node's usage history."],
+  "api-ca": ["full-members", "Has the CA of the API sign a certificate for the caller."],
   "receiver-test": ["full-members", "Sends a test notification."],
   docker: ["full-members", "Asks a node's engine on behalf of the Docker API."],
 

@@ -1,4 +1,4 @@
-import { createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
+import { createPrivateKey, createPublicKey, type KeyObject, randomBytes } from "node:crypto";
 import { isIP } from "node:net";
 // oxlint-disable-next-line import/no-unassigned-import -- x509 needs this polyfill loaded first
 import "reflect-metadata";
@@ -17,13 +17,13 @@ const MAX_COMMON_NAME = 64;
 const ECDSA = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 
 /** Creates an internal authority. Its name is unique, so that a client can trust several. */
-export async function newRoot(nowMs: number): Promise<KeyPair> {
+export async function newRoot(nowMs: number, title = "internal authority"): Promise<KeyPair> {
   const key = newKey();
   const keys = await webKeys(key);
   const { keyCertSign, cRLSign } = x509.KeyUsageFlags;
   const root = await x509.X509CertificateGenerator.createSelfSigned({
     ...particulars(nowMs, ROOT_MS),
-    name: [{ O: ["orch"] }, { CN: [`orch internal authority ${randomBytes(4).toString("hex")}`] }],
+    name: [{ O: ["orch"] }, { CN: [`orch ${title} ${randomBytes(4).toString("hex")}`] }],
     keys,
     extensions: [
       new x509.BasicConstraintsExtension(true, 0, true),
@@ -37,9 +37,30 @@ export async function newRoot(nowMs: number): Promise<KeyPair> {
 /** Issues a certificate for a domain, a wildcard or an IP address, with a new key. */
 export async function newLeaf(root: KeyPair, domain: string, nowMs: number): Promise<KeyPair> {
   const key = newKey();
-  const [{ publicKey }, signer] = await Promise.all([webKeys(key), webKeys(root.key)]);
+  const publicKey = createPublicKey(key);
+  return { key, chain: await certify(root, { publicKey, names: [domain] }, nowMs) };
+}
+
+interface Applicant {
+  readonly publicKey: KeyObject;
+  /** Domains, wildcards or IP addresses. The first is also the common name. */
+  readonly names: readonly [string, ...string[]];
+}
+
+/** Issues a server's certificate for a key that stays with its owner. Returns it in PEM. */
+export async function certify(
+  root: KeyPair,
+  applicant: Applicant,
+  nowMs: number,
+  validForMs: number = LEAF_MS - BACKDATE_MS,
+): Promise<string> {
+  const [domain] = applicant.names;
+  const [publicKey, signer] = await Promise.all([
+    webPublicKey(applicant.publicKey),
+    webKeys(root.key),
+  ]);
   const leaf = await x509.X509CertificateGenerator.create({
-    ...particulars(nowMs, LEAF_MS),
+    ...particulars(nowMs, BACKDATE_MS + validForMs),
     subject: [{ O: ["orch"] }, ...(domain.length > MAX_COMMON_NAME ? [] : [{ CN: [domain] }])],
     issuer: new x509.X509Certificate(root.chain).subjectName,
     publicKey,
@@ -48,14 +69,17 @@ export async function newLeaf(root: KeyPair, domain: string, nowMs: number): Pro
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-      new x509.SubjectAlternativeNameExtension([
-        { type: isIP(domain) ? "ip" : "dns", value: domain },
-      ]),
+      new x509.SubjectAlternativeNameExtension(
+        applicant.names.map((value): x509.JsonGeneralName => ({
+          type: isIP(value) ? "ip" : "dns",
+          value,
+        })),
+      ),
       await x509.SubjectKeyIdentifierExtension.create(publicKey),
       await x509.AuthorityKeyIdentifierExtension.create(signer.publicKey),
     ],
   });
-  return { key, chain: `${leaf.toString("pem")}\n` };
+  return `${leaf.toString("pem")}\n`;
 }
 
 /** The request for a certificate, as ACME takes it: DER in base64url. */
@@ -93,9 +117,13 @@ function particulars(
 
 async function webKeys(key: string): Promise<CryptoKeyPair> {
   const secret = createPrivateKey(key).export({ type: "pkcs8", format: "der" });
-  const open = createPublicKey(key).export({ type: "spki", format: "der" });
   return {
     privateKey: await crypto.subtle.importKey("pkcs8", secret, ECDSA, false, ["sign"]),
-    publicKey: await crypto.subtle.importKey("spki", open, ECDSA, true, ["verify"]),
+    publicKey: await webPublicKey(createPublicKey(key)),
   };
+}
+
+function webPublicKey(key: KeyObject): Promise<CryptoKey> {
+  const open = key.export({ type: "spki", format: "der" });
+  return crypto.subtle.importKey("spki", open, ECDSA, true, ["verify"]);
 }

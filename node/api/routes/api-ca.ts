@@ -1,0 +1,16 @@
+import { API_CA_ROUTES } from "../../../contract/api-ca.ts";
+import { API_CA_SECRET } from "../../../state/names.ts";
+import { newApiCa } from "../../features/api-tls/authority.ts";
+import { handlersOf, json } from "../call.ts";
+
+export const API_CA_HANDLERS = handlersOf(API_CA_ROUTES, {
+  getApiCa: async ({ cluster }, { backend }) =>
+    json(await backend.apiAuthority.root(cluster.left())),
+  rotateApiCa: async ({ cluster, key }, { backend }) => {
+    backend.apiAuthority.requireLevel();
+    const name = API_CA_SECRET;
+    const data = await cluster.seal(name, await newApiCa(Date.parse(backend.local().date)));
+    const done = await cluster.write({ kind: "secret-put", name, data, ifVersion: null }, key);
+    return json(done.body, { ...done.headers, "idempotency-key": key });
+  },
+});
