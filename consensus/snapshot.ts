@@ -1,4 +1,4 @@
-import type { Membership } from "./membership.ts";
+import { EMPTY_MEMBERSHIP, type Membership } from "./membership.ts";
 
 /** Identifies a snapshot by the last entry that it includes. */
 export interface SnapshotId {
@@ -12,6 +12,15 @@ export interface SnapshotId {
  */
 export interface SnapshotMeta extends SnapshotId {
   readonly membership: Membership;
+}
+
+/** The snapshot of a node that has erased its state. No entry has its term. */
+export function blankSnapshot(index: number): SnapshotMeta {
+  return { index, term: 0, membership: EMPTY_MEMBERSHIP };
+}
+
+export function isBlank(snapshot: SnapshotId | null | undefined): boolean {
+  return snapshot?.term === 0;
 }
 
 /**

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { NODE_NAME, NODE_NAME_RULE } from "../state/names.ts";
 import type { DataOf } from "../state/schemas/data.ts";
-import { diskPressureSchema, labelChangeSchema } from "../state/schemas/node.ts";
+import { diskPressureSchema, labelChangeSchema, roleSchema } from "../state/schemas/node.ts";
 import { count, shape, time } from "./common.ts";
 import { EMPTY_BODY, nodeParams, QUERY, WRITE_QUERY } from "./input.ts";
 import { nodeOverlaySchema } from "./overlay.ts";
@@ -52,6 +52,10 @@ export const nodeSchema = shape("Node", {
     ),
   role: z.enum(["voter", "standby", "member"]).nullable().describe(UNKNOWN),
   holdsLog: z.boolean().describe("Whether the node is a voter or a standby"),
+  worker: z
+    .enum(["demoting", "confined"])
+    .exactOptional()
+    .describe("Absent for a full member. A node is demoting until it no longer holds the log"),
   architecture: z
     .string()
     .optional()
@@ -144,6 +148,14 @@ export const NODE_ROUTES = {
     summary: "Gives a node another name, which outlasts its restarts",
     params: nodeParams,
     body: z.strictObject({ name: z.string().regex(NODE_NAME, NODE_NAME_RULE) }),
+    faults: ["not-found", "conflict", "too-old"],
+  }),
+  setNodeRole: write({
+    method: "POST",
+    path: "/v1/nodes/{id}/role",
+    summary: "Promotes a node to a full member, or begins to demote it to a worker",
+    params: nodeParams,
+    body: z.strictObject({ role: roleSchema }),
     faults: ["not-found", "conflict", "too-old"],
   }),
   putJoinToken: write({

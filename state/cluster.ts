@@ -8,7 +8,7 @@ import type { Millis } from "../lib/millis.ts";
 import { RollingHash } from "../lib/rolling-hash.ts";
 import type { Allocation } from "./jobs/allocation.ts";
 import { dropUnused } from "./apply/config-use.ts";
-import type { Command, Envelope } from "./command.ts";
+import { type Command, type Envelope, renewsJoinSecret } from "./command.ts";
 import { type Timetable, timetableKey } from "./services/timetable.ts";
 import type { GpuShape } from "./services/gpu-mix.ts";
 import type { Config } from "./services/config.ts";
@@ -111,6 +111,11 @@ export class ClusterState {
   /** The log index at which the mass-failure hold was last released, or 0 if it never was. */
   get holdReleasedIndex(): Index {
     return this.#tables.cluster.holdReleasedIndex;
+  }
+
+  /** No log holder keeps the entries up to this index. */
+  get purgedIndex(): Index {
+    return this.#tables.cluster.purgedIndex ?? 0;
   }
 
   /** The time of the last command. All times in the state are times of the cluster clock. */
@@ -451,8 +456,8 @@ function assertEnvelope(value: unknown): asserts value is Envelope {
   );
   const hasSecret = typeof value["joinSecret"] === "string";
   assert(
-    hasSecret === (kind === "node-remove"),
-    "a log entry has a join secret if it removes a node, and only then",
+    hasSecret === renewsJoinSecret(kind),
+    "a log entry has a join secret if it removes or demotes a node, and only then",
   );
 }
 

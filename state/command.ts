@@ -34,9 +34,8 @@ export interface Envelope {
    */
   readonly since: Index | null;
   /**
-   * The new join secret of the cluster. It comes only with `node-remove`, because the removed
-   * machine knows the old secret. The manager creates it, because a random value would differ
-   * between the nodes that apply the entry.
+   * The new join secret of the cluster. The manager creates it, because a random value would
+   * differ between the nodes that apply the entry.
    */
   readonly joinSecret?: string;
   /** The new difference between the date and the cluster clock. Missing if it has not changed. */
@@ -47,4 +46,9 @@ export interface Envelope {
   readonly adminOn?: string;
   /** Set if the entry is a patch. The other fields then have no meaning. */
   readonly patch?: Patch;
+}
+
+/** Whether a command ends the trust in a machine, which knows the old join secret. */
+export function renewsJoinSecret(kind: unknown): boolean {
+  return kind === "node-remove" || kind === "node-demoted";
 }

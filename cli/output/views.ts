@@ -67,9 +67,10 @@ function driverText({ driver, engineLostAt }: NodeView): string {
   return [driver ?? "-", ...(engineLostAt === null ? [] : ["no docker"])].join(", ");
 }
 
-function roleText({ role, holdsLog, manager, undialable }: NodeView): string {
-  const known = role ?? (holdsLog ? "log holder" : "member");
-  return [known, ...(manager ? ["manager"] : []), ...(undialable ? ["undialable"] : [])].join(", ");
+function roleText({ role, holdsLog, manager, undialable, worker }: NodeView): string {
+  const known = worker === "confined" ? "worker" : (role ?? (holdsLog ? "log holder" : "member"));
+  const marks = [manager && "manager", undialable && "undialable", worker === "demoting" && worker];
+  return [known, ...marks.filter((mark) => mark !== false)].join(", ");
 }
 
 function usedTexts({ usage }: NodeView): readonly string[] {

@@ -57,6 +57,7 @@ export function addMaintenance(program: Command, node: Command): void {
       const { nodeRename } = await import("../commands/cluster/node-rename.ts");
       await withContext(command, (context) => nodeRename(context, wanted, name));
     });
+  addRoleCommands(node);
   program
     .command("rebalance")
     .summary("move tasks to emptier nodes")
@@ -93,5 +94,24 @@ function addReboot(node: Command): void {
     .action(async (names: string[], flags: RebootFlags, command: Command) => {
       const { nodeReboot } = await import("../commands/cluster/node-reboot.ts");
       await withContext(command, (context) => nodeReboot(context, names, flags));
+    });
+}
+
+function addRoleCommands(node: Command): void {
+  node
+    .command("promote")
+    .description("make a worker a full member, which may hold the log and read every secret")
+    .argument("<node>", "name or id")
+    .action(async (wanted: string, _flags: unknown, command: Command) => {
+      const { nodePromote } = await import("../commands/cluster/node-role.ts");
+      await withContext(command, (context) => nodePromote(context, wanted));
+    });
+  node
+    .command("demote")
+    .description("make a node a worker, which gets only what its own tasks need")
+    .argument("<node>", "name or id")
+    .action(async (wanted: string, _flags: unknown, command: Command) => {
+      const { nodeDemote } = await import("../commands/cluster/node-role.ts");
+      await withContext(command, (context) => nodeDemote(context, wanted));
     });
 }

@@ -19,6 +19,8 @@ export interface Member {
   readonly holdsLog: boolean;
   /** Whether the node is a voter. Only voters can lead Raft and manage the cluster. */
   readonly votes: boolean;
+  /** Set if the node is confined to its own tasks. Absent for a full member. */
+  readonly isWorker?: true | undefined;
 }
 
 /** The answer to a node that has lost its cluster. The sender has proved the member secret. */

@@ -190,6 +190,11 @@ export class Node {
     return this.#role.isManager;
   }
 
+  /** Whether this node is confined to its own tasks. */
+  get isWorker(): boolean {
+    return this.#memberList.isWorker;
+  }
+
   get holdsLog(): boolean {
     return this.#replica.holdsLog && !this.#memberList.isWithoutLog;
   }
@@ -342,6 +347,8 @@ export class Node {
 
   #tick(): void {
     this.diskGuard.tick();
+    if (this.isWorker && this.#memberList.index > this.#replica.raft.commitIndex)
+      this.#replica.erase();
     this.#replica.tick(this.#now - this.#lastTickMs > LATE_TICK_MS);
     this.#lastTickMs = this.#now;
     this.#requests.tick(this.#now);
@@ -439,7 +446,7 @@ export class Node {
     this.#memberList.learnRoute(message.from, from);
     if (!this.diskGuard.mayTalk(from)) return;
     if (!this.diskGuard.accepts(from, message.from, disk)) return;
-    this.#replica.raft.step(message);
+    this.#replica.step(message);
   }
 
   #onManagerMessage(m: ManagerMessage): void {
@@ -538,7 +545,8 @@ export class Node {
 
   #sendRaft(message: Extract<NodeMessage, { kind: "raft" }>["message"]): void {
     const to = this.#memberList.nodeOf(message.to);
-    if (to === null || !this.diskGuard.mayTalk(to)) return;
+    if (to === null || this.#memberList.find(to)?.isWorker === true) return;
+    if (!this.diskGuard.mayTalk(to)) return;
     const { clusterId } = this.#setup.identity;
     this.#send(to, { kind: "raft", clusterId, disk: this.diskGuard.position, message });
   }

@@ -1,7 +1,13 @@
 import { assert, present } from "../../lib/assert.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { Prng } from "../../lib/prng.ts";
-import type { LogCompaction, SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
+import {
+  blankSnapshot,
+  isBlank,
+  type LogCompaction,
+  type SnapshotId,
+  type SnapshotMeta,
+} from "../../consensus/snapshot.ts";
 import {
   type ConfChange,
   type Membership,
@@ -13,7 +19,7 @@ import { type ProposeOutcome, Raft } from "../../consensus/raft.ts";
 import type { Ready, WriteMark } from "../../consensus/ready.ts";
 import type { RaftSettings } from "../../consensus/raft-state.ts";
 import type { WorkerCheckpoint } from "../../runtime/worker/checkpoint.ts";
-import { type ClusterState, decodeEnvelope, encodeEnvelope } from "../../state/cluster.ts";
+import { ClusterState, decodeEnvelope, encodeEnvelope } from "../../state/cluster.ts";
 import type { Envelope } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Outcome, StateEvent } from "../../state/outcome.ts";
@@ -107,12 +113,16 @@ function hasWrite(batch: Batch): boolean {
  * one (group commit without a timer). Messages that depend on a write wait for it.
  */
 export class Replica {
-  readonly raft: Raft;
+  /** Do not keep this object, because `erase` replaces it. */
+  raft: Raft;
   readonly raftId: number;
   /** The state's hash at some of the newest log indices, oldest first. */
   readonly marks: Map<number, string> = new Map();
   readonly #bounds: typeof LOG_BOUNDS;
+  readonly #prng: Prng;
   #state: ClusterState;
+  /** The blank snapshot, from `erase` until it is durable. */
+  #erasure: SnapshotMeta | null = null;
   #inFlight: { write: number; batch: Batch; ticks: number } | null = null;
   #next: Batch = emptyBatch();
   /** The number of the last write. It continues from the earlier processes of this node. */
@@ -142,6 +152,7 @@ export class Replica {
     };
     this.raftId = raftId;
     this.#bounds = bounds;
+    this.#prng = prng;
     this.#policy = new SnapshotPolicy(bounds);
     if (image.snapshot !== null) this.#policy.restored();
     this.#state = state;
@@ -313,11 +324,50 @@ export class Replica {
     return (this.#inFlight?.ticks ?? 0) * TICK_MS;
   }
 
+  /**
+   * Replaces the log and the state by a blank snapshot, unless there is nothing to erase. Call this
+   * only after the node's demotion. It may have to be called again (decision 0116).
+   */
+  erase(): void {
+    const { settings, term, vote, commitIndex, lastIndex, snapshot } = this.raft;
+    if (lastIndex === 0 || isBlank(snapshot) || this.#saving !== null) return;
+    const meta = blankSnapshot(Math.max(commitIndex, 1));
+    const hardState = { term, vote, commit: meta.index };
+    this.raft = new Raft(settings, this.#prng, {
+      hardState,
+      snapshot: meta,
+      base: meta,
+      entries: [],
+    });
+    this.#state = new ClusterState();
+    this.#erasure = meta;
+    this.marks.clear();
+    for (const batch of [this.#next, this.#inFlight?.batch])
+      if (batch !== undefined) Object.assign(batch, { mark: null, messages: [] });
+  }
+
+  /**
+   * Handles a message of another node's Raft. A node that has erased its log takes only what leads
+   * to a new snapshot. It must not vote, because it has forgotten entries that it acknowledged.
+   */
+  step(message: Message): void {
+    const { raft } = this;
+    const isHarmless =
+      message.kind === "snapshot" ||
+      message.kind === "heartbeat" ||
+      (message.kind === "append" && message.prevIndex > raft.lastIndex);
+    if (this.#erasure === null && (isHarmless || !isBlank(raft.snapshot))) raft.step(message);
+  }
+
   /** Begins a snapshot of the state if one is due. */
   #save(): ReplicaOutput["save"] {
     const { raft } = this;
+    if (this.#erasure !== null && this.#saving === null) {
+      this.#saving = this.#erasure;
+      return { meta: this.#erasure, chunks: snapshotChunks(this.#state.freeze()) };
+    }
     const index = raft.appliedIndex;
-    if (this.#saving !== null || !this.#policy.isDue(raft)) return null;
+    if (this.#saving !== null || !this.#policy.isDue(raft, this.#state.purgedIndex)) return null;
     const term = present(raft.termAt(index), "what was applied last is in the log");
     const meta = { index, term, membership: raft.membership };
     this.#saving = meta;
@@ -332,7 +382,16 @@ export class Replica {
     assert(this.#saving?.index === meta.index, "a snapshot is saved when it was asked for");
     this.#saving = null;
     this.#snapshotAtMs = now;
-    this.raft.compact(meta, this.#policy.keepAfter(this.raft, meta.index));
+    if (this.#erasure !== null) {
+      this.#erasure = null;
+      const { term, vote } = this.raft;
+      const compaction = { meta, base: { index: meta.index, term: meta.term }, dropLog: true };
+      const hardState = { term, vote, commit: meta.index };
+      this.#next = { ...this.#next, hardState, compaction, entries: [] };
+      return;
+    }
+    const purged = Math.min(this.#state.purgedIndex, meta.index);
+    this.raft.compact(meta, Math.max(purged, this.#policy.keepAfter(this.raft, meta.index)));
   }
 
   /**
@@ -355,7 +414,7 @@ export class Replica {
    * state is newer by now.
    */
   fetched(meta: SnapshotMeta, state: ClusterState, now: Millis): void {
-    if (!this.raft.restore(meta)) return;
+    if (this.#erasure !== null || !this.raft.restore(meta)) return;
     this.#state = state;
     this.#snapshotAtMs = now;
     this.#policy.restored();

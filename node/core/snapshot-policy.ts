@@ -42,7 +42,9 @@ export class SnapshotPolicy {
     this.#savedBytes = Number.MAX_SAFE_INTEGER;
   }
 
-  isDue(log: Log): boolean {
+  /** `purgedIndex`: the entries up to this index must go. */
+  isDue(log: Log, purgedIndex: number = 0): boolean {
+    if (purgedIndex > (log.snapshot?.index ?? 0)) return true;
     const since = log.appliedIndex - (log.snapshot?.index ?? 0);
     const { snapshotEntries } = this.#bounds;
     // A large state is not worth writing again after small changes.

@@ -59,6 +59,7 @@ export const memberSchema: z.ZodType<Member> = z.object({
   addresses: addressesSchema,
   holdsLog: z.boolean(),
   votes: z.boolean(),
+  isWorker: since(3, z.literal(true).optional()),
 });
 
 const query: z.ZodType<Query> = z.discriminatedUnion("kind", [

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
+import { isBlank, type SnapshotId, type SnapshotMeta } from "../../consensus/snapshot.ts";
 import { assert } from "../../lib/assert.ts";
 import { dataFormatAt } from "../../lib/data-format.ts";
 import { changesBetween } from "../../runtime/worker/checkpoint.ts";
@@ -163,6 +163,7 @@ class LogDisk implements Disk {
     const isShort = workerChanges !== null && segments.takesChanges;
     const encoded = encodeRecord(isShort ? { ...record, worker: null, workerChanges } : record);
     if (workerChanges !== null && encoded.bytes > LARGE_RECORD_BYTES) segments.allowChanges();
+    if (isBlank(write.compaction?.meta)) segments.turnNext();
     const segment = await segments
       .append(encoded, () => encodeRecord(beginningOf(record, begin, next, kept)))
       .catch((error: unknown) => {

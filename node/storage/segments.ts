@@ -106,6 +106,7 @@ export class Segments {
   #nextFormat: SegmentFormat = 1;
   #keepsAll = false;
   #isEnding = false;
+  #mustTurn = false;
 
   /**
    * Prepares the log for new records after it was read. Clears what an unfinished write has left,
@@ -130,6 +131,11 @@ export class Segments {
     this.#blank = tail.blankBytes === null ? this.#prepare() : Promise.resolve(tail.blankBytes);
   }
 
+  /** Makes the next record begin a segment, so that all bytes before it can be removed. */
+  turnNext(): void {
+    this.#mustTurn = true;
+  }
+
   /** Whether the next record may have changes of the worker's checkpoint. */
   get takesChanges(): boolean {
     return this.#format === 2;
@@ -147,7 +153,9 @@ export class Segments {
    */
   async append(record: EncodedRecord, beginning: () => EncodedRecord): Promise<number> {
     const room = this.#bytes - this.#at - SECTOR_BYTES;
-    if (this.#isClosed || frameBytes(record.bytes) > room) await this.#turn(beginning());
+    const turns = this.#mustTurn || this.#isClosed || frameBytes(record.bytes) > room;
+    this.#mustTurn = false;
+    if (turns) await this.#turn(beginning());
     else await this.#write(this.#at, record);
     return this.#number;
   }

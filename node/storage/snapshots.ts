@@ -142,7 +142,10 @@ export class SnapshotFolder {
    * removed, the next start removes it.
    */
   async prune(marker: Marker): Promise<void> {
-    const older = [...this.#saved].filter(([, { meta }]) => meta.index < marker.meta.index);
+    const { index, term } = marker.meta;
+    const older = [...this.#saved].filter(
+      ([, { meta }]) => meta.index < index || (meta.index === index && meta.term !== term),
+    );
     for (const [name] of older) this.#saved.delete(name);
     for (const [name] of older) await removeIfPossible(join(this.#path, name));
   }

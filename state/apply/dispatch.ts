@@ -42,6 +42,7 @@ import {
 } from "./nodes.ts";
 import { applyAvailability, applyLabels, applyNodeUpdate, applyRebalance } from "./maintenance.ts";
 import { applyNetworkCreate, applyNetworkRemove } from "./networks.ts";
+import { applyDemoted, applyRole } from "./roles.ts";
 import { applyPlan } from "./plan.ts";
 import { applyReports } from "./reports.ts";
 import { applyVolumeAdopt } from "./volume-adopt.ts";
@@ -79,6 +80,10 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyFeatureLevel(tables, command, change);
     case "node-admit":
       return applyAdmit(tables, command, change);
+    case "node-role":
+      return applyRole(tables, command, change);
+    case "node-demoted":
+      return applyDemoted(tables, command, change);
     case "node-facts":
       return applyFacts(tables, command, change);
     case "node-liveness":

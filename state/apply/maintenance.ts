@@ -17,6 +17,7 @@ import type { Change, Tables } from "../tables/tables.ts";
 import { retryMoves } from "./moves.ts";
 import { noSuchNode } from "./nodes.ts";
 import { markMoving } from "./plan.ts";
+import { applyRole, refuseDemotion } from "./roles.ts";
 
 const MAX_LABELS = 200;
 
@@ -66,10 +67,10 @@ function isLeaving({ id, name }: NodeRecord): Outcome {
   return refused(fault("conflict", `Node ${name} is leaving the cluster`, hint, { node: id }));
 }
 
-/** Changes the labels and the availability of a node. A refusal changes neither. */
+/** Changes the labels, the availability and the role of a node. A refusal changes nothing. */
 export function applyNodeUpdate(
   tables: Tables,
-  { node, ifIndex, labels, availability, title }: CommandOf<"node-update">,
+  { node, ifIndex, labels, availability, title, role }: CommandOf<"node-update">,
   change: Change,
 ): Outcome {
   const old = tables.nodes.rows.get(node);
@@ -79,6 +80,8 @@ export function applyNodeUpdate(
     return refused(fault("version-mismatch", message, "Read the node again.", { node }));
   }
   if (old.leaving && availability !== null) return isLeaving(old);
+  const refusal = role === "worker" ? refuseDemotion(tables, old) : null;
+  if (refusal !== null) return refused(refusal);
   const outcome = applyLabels(
     tables,
     { kind: "node-labels", node, labels, datacenter: null },
@@ -87,6 +90,7 @@ export function applyNodeUpdate(
   if (outcome.kind === "refused") return outcome;
   if (availability !== null)
     applyAvailability(tables, { kind: "node-availability", node, availability }, change);
+  if (role !== undefined) applyRole(tables, { kind: "node-role", node, role }, change);
   const now = tables.nodes.rows.get(node) ?? old;
   if (now === old || now.edit?.title !== title)
     tables.putNode(edited(now, change, title), change, `${old.name} was updated`);

@@ -8,6 +8,14 @@ import { edited, EMPTYING_MS, userSettings, withoutDeadline } from "../tasks/mai
 import { describePressure, type NodeFacts, type NodeRecord } from "../nodes/node-record.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { whyNoOverlay } from "../overlay/membership.ts";
+import {
+  asWorker,
+  credited,
+  hasOtherKeeper,
+  isWorker,
+  roleFields,
+  workerFacts,
+} from "../nodes/role.ts";
 import { inheritance } from "../nodes/reinstall.ts";
 import { nodeFactsSchema, nodeRecordSchema } from "../schemas/node.ts";
 import { slotOfNode } from "../services/slots.ts";
@@ -33,11 +41,14 @@ export function applyAdmit(
   command: CommandOf<"node-admit">,
   change: Change,
 ): Outcome {
-  const facts = bareFacts(tables, command.facts);
+  const old = tables.nodes.rows.get(command.node);
+  const said = bareFacts(tables, command.facts);
+  const isConfined = old === undefined ? command.role === "worker" : isWorker(old);
+  const facts = isConfined ? workerFacts(old, said) : said;
   if (command.joinSecret !== tables.cluster.joinSecret) return refused(secretFault());
   const problem = checkFacts(tables, facts);
   if (problem !== null) return refused(problem);
-  const old = tables.nodes.rows.get(command.node);
+  if (command.role === "worker" && old !== undefined && !isConfined) return refused(roleFault(old));
   // This admission request is out of date. Perhaps an earlier process of the same node sent it.
   // Applying it would invalidate the raft id that the node has received since.
   if (old !== undefined && change.since !== null && change.since < old.admittedIndex) {
@@ -58,7 +69,8 @@ export function applyAdmit(
     ...(command.guessed === undefined ? {} : { guessed: command.guessed }),
     id: command.node,
     raftId: tables.nextRaftId(),
-    ...(old === undefined ? {} : { firstRaftId: slotOfNode(old) }),
+    ...(old === undefined ? {} : { firstRaftId: slotOfNode(old), ...roleFields(old) }),
+    ...(old === undefined && isConfined && asWorker(facts)),
     ...since("ready", change),
     downs: old?.downs ?? 0,
     leaving: false,
@@ -91,10 +103,10 @@ function bareFacts(tables: Tables, facts: NodeFacts): NodeFacts {
 /** Returns the node that an admission replaces, if it is still down and may be removed. */
 function replacedNode(
   tables: Tables,
-  { replaces }: CommandOf<"node-admit">,
+  { replaces, role }: CommandOf<"node-admit">,
 ): NodeRecord | undefined {
   const node = replaces === undefined ? undefined : tables.nodes.rows.get(replaces);
-  if (node?.liveness !== "down") return undefined;
+  if (node?.liveness !== "down" || (role === "worker" && !isWorker(node))) return undefined;
   // No lease ends such a task, so its slot waits until a user removes the node.
   const mayRunTwice = ({ state, spec, job, service }: Task): boolean =>
     (state === "lost" || !isTerminal(state)) &&
@@ -132,6 +144,12 @@ function staleAdmissionFault({ id, name }: NodeRecord): Fault {
   return fault("conflict", message, hint, { node: id });
 }
 
+function roleFault({ id, name }: NodeRecord): Fault {
+  const message = `Node ${name} is a full member, but this token is for workers`;
+  const hint = `Use the token of \`orch node token\`, or first run \`orch node demote ${name}\`.`;
+  return fault("token-refused", message, hint, { node: id });
+}
+
 function removalFault({ id, name }: NodeRecord): Fault {
   const message = `Node ${name} is being removed from the cluster`;
   const hint = "To use this machine again, join with an empty folder as --data-dir.";
@@ -164,22 +182,19 @@ export function applyFacts(
   if (problem !== null) return refused(problem);
   const { id, raftId, liveness, livenessAtMs, livenessIndex, downs } = old;
   const { leaving, removing, joinedAtMs, admittedIndex, modifiedIndex } = old;
-  const names = naming(tables, id, old, command.facts.name);
+  const said = credited(old, bareFacts(tables, command.facts));
+  const names = naming(tables, id, old, said.name);
   // While its engine does not answer, a node cannot report the engine's id. Keep the old id, which
   // is still valid.
-  const engineId = command.facts.engineId ?? old.engineId;
-  const facts = withSubnet(tables, old, {
-    ...bareFacts(tables, command.facts),
-    ...names,
-    engineId,
-  });
+  const engineId = said.engineId ?? old.engineId;
+  const facts = withSubnet(tables, old, { ...said, ...names, engineId });
   const first = old.firstRaftId === undefined ? {} : { firstRaftId: old.firstRaftId };
   const lives = { ...first, liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
   const guessed = old.guessed === undefined ? {} : { guessed: old.guessed };
   const kept = { ...knownVolumes(old, facts, change), ...userSettings(old, facts), ...guessed };
-  const own = { id, raftId, ...lives, ...departure, ...times };
+  const own = { id, raftId, ...lives, ...departure, ...times, ...roleFields(old) };
   const next: NodeRecord = { ...facts, ...kept, ...own, ...shutdownFields(old, facts, change) };
   if (same(old, next)) return UNCHANGED;
   const message =
@@ -310,11 +325,7 @@ export function applyLeave(
   const old = tables.nodes.rows.get(command.node);
   if (old === undefined) return noSuchNode(command.node);
   if (old.leaving && (old.removing || !command.force)) return UNCHANGED;
-  const canKeepLog = [...tables.nodes.rows.values()].some(
-    ({ id, leaving, mayVote, liveness }) =>
-      id !== old.id && !leaving && mayVote && liveness === "ready",
-  );
-  if (!canKeepLog) {
+  if (!hasOtherKeeper(tables.nodes.rows, old.id)) {
     const message = `Node ${old.name} cannot leave, because no other node could keep the cluster's log`;
     const hint =
       "Join another machine first. To end the cluster, run `orch node uninstall` on its machines.";

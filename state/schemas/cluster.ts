@@ -2,6 +2,7 @@ import { z } from "zod";
 import { BASE64URL, MAX_CONFIG_BYTES, SEAL_BYTES } from "../config-content.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 import { keySchema, textSchema } from "./options.ts";
 import { rangeSchema } from "./overlay.ts";
 import { storedNameSchema, nameSchema } from "./service.ts";
@@ -36,6 +37,8 @@ export const clusterRecordSchema = z.object({
   forgottenIndex: countSchema,
   /** The log index at which the mass-failure hold was last released, or 0 if it never was. */
   holdReleasedIndex: countSchema,
+  /** No log holder keeps the entries up to this index. Absent if none must go. */
+  purgedIndex: since(3, countSchema.optional()),
   /** The time of the last command, by the cluster clock. */
   timeMs: countSchema,
   /** The offset that converts a time of the cluster clock to the date that people see. */

@@ -9,7 +9,13 @@ import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { foundPathsSchema, jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { since } from "./levels.ts";
 import { moveFailureSchema } from "./move.ts";
-import { addressesSchema, labelChangeSchema, nodeFactsSchema, nodeTitleSchema } from "./node.ts";
+import {
+  addressesSchema,
+  labelChangeSchema,
+  nodeFactsSchema,
+  nodeTitleSchema,
+  roleSchema,
+} from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
 import { timetableSchema } from "./batch.ts";
 import { claimSchema } from "./device.ts";
@@ -333,7 +339,14 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     guessed: since(2, addressesSchema.optional()),
     /** The node that ran on this machine before it was reinstalled. The manager sets this. */
     replaces: since(2, nodeIdSchema.optional()),
+    /** Set if the node has proved only the secret for workers. */
+    role: since(3, z.literal("worker").optional()),
   }),
+  /** Promotes a node to a full member, or demotes it to a worker. */
+  since(
+    3,
+    z.object({ kind: z.literal("node-role"), node: text.brand<"node">(), role: roleSchema }),
+  ),
   since(
     2,
     z.object({
@@ -359,6 +372,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     labels: labelChangeSchema.shape.labels,
     availability: availability.nullable(),
     title: nodeTitleSchema,
+    role: since(3, roleSchema.optional()),
   }),
   /** Reboots the machines of these nodes, one after the other. */
   since(
@@ -444,6 +458,8 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     /** If the node is `down`: a text for users that says what was observed. */
     reason: text,
   }),
+  /** A node that is being demoted no longer holds the log. */
+  since(3, z.object({ kind: z.literal("node-demoted"), node: nodeIdSchema })),
   /** A node that shuts down has waited long enough for moves, and may stop its other tasks. */
   since(3, z.object({ kind: z.literal("node-handed-over"), node: nodeIdSchema })),
   since(

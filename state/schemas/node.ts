@@ -109,6 +109,9 @@ export const labelChangeSchema = z.object({
 /** The name that a client of the Docker API gave to a node, or empty. Nothing else reads it. */
 export const nodeTitleSchema = line;
 
+/** What a user can make of a node. `member` is a full member. */
+export const roleSchema = z.enum(["member", "worker"]);
+
 /** A member of the cluster, in the replicated state. */
 export const nodeRecordSchema = nodeFactsSchema.extend({
   name: uniqueNodeNameSchema,
@@ -186,6 +189,13 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   /** From when replicas are spread again, because the machine is back from its last reboot. */
   spreadFromMs: since(3, countSchema.optional()),
   reboot: since(3, rebootSchema.optional()),
+  /** Absent for a full member. A node is `demoting` until it has left Raft. */
+  role: since(3, z.enum(["demoting", "worker"]).optional()),
+  /** A worker's addresses when it became one. Constraints on `node.ip` believe no later ones. */
+  trustedAddresses: since(
+    3,
+    nodeFactsSchema.pick({ publishAddress: true, addresses: true }).optional(),
+  ),
   /** The node's part of the overlay. Absent if it has never carried the overlay. */
   subnet: subnetSchema.optional(),
   joinedAtMs: countSchema,

@@ -352,6 +352,7 @@ function nodes(round: Round): void {
     query: { version: String(editIndex(present(state.findNode(job), "the node exists"))) },
     body: { Role: "manager", Availability: "pause" },
   }));
+  round.add("setNodeRole", { body: { role: "member" } });
   round.add("renameNode", { body: { name: `renamed${number}` } });
   round.add("leaveCluster", { id: `renamed${number}` });
   for (const [i, route] of ["removeNode", "DELETE /nodes/{id}"].entries()) {

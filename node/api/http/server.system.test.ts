@@ -238,6 +238,7 @@ test("every answer matches its schema in the document", async () => {
 /** The bodies, in an order in which the requests succeed. */
 const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   promoteJob: {},
+  setNodeRole: { role: "member" },
   copyVolume: {},
   moveVolume: { node: "c" },
   planRecovery: undefined,
@@ -303,6 +304,7 @@ test("every answer of feature level 3 matches its schema in the document", async
     );
     const path = route.path
       .replace("volumes/{name}", "volumes/j_files")
+      .replace("{id}/role", "a/role")
       .replace(/^.v1.output.*/, (whole) => `${whole.replace("{id}", "a")}?job=j`)
       .replace(/{\w+}/, "t");
     await expectDeclared(route, {

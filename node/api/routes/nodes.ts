@@ -18,6 +18,11 @@ export const NODE_HANDLERS = handlersOf(NODE_ROUTES, {
     node: await idOf(cluster, params.id),
     name,
   })),
+  setNodeRole: writes(async ({ cluster, params, body: { role } }) => ({
+    kind: "node-role",
+    node: await idOf(cluster, params.id),
+    role,
+  })),
   putJoinToken: writes(({ body }) => ({ kind: "join-secret-put", joinSecret: body.secret })),
   leaveCluster: writes(async ({ cluster, params }) => ({
     kind: "node-leave",

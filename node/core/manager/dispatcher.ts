@@ -1,5 +1,6 @@
 import type { Millis } from "../../../lib/millis.ts";
 import { type NodeId, slotName, type TaskId } from "../../../state/ids.ts";
+import { credited } from "../../../state/nodes/role.ts";
 import type { Task, TaskReport } from "../../../state/tasks/task.ts";
 import type { NodeMessage } from "../message.ts";
 import type { AppliedEntry } from "../replica.ts";
@@ -152,7 +153,8 @@ export class Dispatcher implements ManagerPart {
     const inFlight = this.#factsInFlight.get(from) ?? 0;
     // A subnet may have become free since the node last asked for one.
     const lacksSubnet = facts.overlay?.kind === "on" && record.subnet === undefined;
-    if (inFlight > 0 || lacksSubnet || !sameFacts(record, facts, replica.state.featureLevel)) {
+    const isKnown = sameFacts(record, credited(record, facts), replica.state.featureLevel);
+    if (inFlight > 0 || lacksSubnet || !isKnown) {
       const outcome = proposals.propose({ kind: "node-facts", node: from, facts }, now, () =>
         this.#factsInFlight.set(from, (this.#factsInFlight.get(from) ?? 0) - 1),
       );

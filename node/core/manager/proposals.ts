@@ -1,5 +1,5 @@
 import type { Millis } from "../../../lib/millis.ts";
-import type { Command, Envelope } from "../../../state/command.ts";
+import { type Command, type Envelope, renewsJoinSecret } from "../../../state/command.ts";
 import type { Outcome, StateEvent } from "../../../state/outcome.ts";
 import { commandSchema } from "../../../state/schemas/command.ts";
 import { withoutNewer } from "../../../state/schemas/levels.ts";
@@ -50,7 +50,7 @@ export class Proposals implements ManagerPart {
     const { featureLevel } = replica.state;
     const command = withoutNewer<Command>(commandSchema, wanted, featureLevel);
     if (command === null || (request.key !== null && command !== wanted)) return TOO_EARLY;
-    const renewal = command.kind === "node-remove" ? { joinSecret: settings.newJoinSecret() } : {};
+    const renewal = renewsJoinSecret(command.kind) ? { joinSecret: settings.newJoinSecret() } : {};
     const stamp = clock.stamp(replica.state, now);
     const outcome = replica.propose({ command, ...request, ...stamp, ...renewal });
     if (outcome.kind === "proposed") {

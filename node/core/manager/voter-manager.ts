@@ -8,6 +8,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import type { Command } from "../../../state/command.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 import { isTerminal } from "../../../state/tasks/task.ts";
 import type { Replica } from "../replica.ts";
 import type { ManagerPart } from "./part.ts";
@@ -103,7 +104,7 @@ export class VoterManager implements ManagerPart {
     const before = this.#liveness;
     this.#liveness = new Map();
     return [...state.nodes.values()].map((node) => {
-      const { raftId, mayVote, leaving, datacenter } = node;
+      const { raftId, leaving, datacenter } = node;
       const progress = raft.progressOf(raftId);
       // A log holder counts as caught up only if Raft has heard from it lately.
       const inTouch = progress === undefined || progress.isActive || node.id === self;
@@ -115,8 +116,8 @@ export class VoterManager implements ManagerPart {
         raftId,
         alive,
         sinceMs: seen.sinceMs,
-        mayVote,
-        leaving: leaving || isBeingRemoved(node.id),
+        mayVote: node.mayVote && !isWorker(node),
+        leaving: leaving || node.role === "demoting" || isBeingRemoved(node.id),
         isUndialable: isUndialable(node.id),
         caughtUp: progress !== undefined && inTouch && progress.match >= this.#committed,
         datacenter,
@@ -191,15 +192,19 @@ export class VoterManager implements ManagerPart {
 
   /**
    * Removes leaving nodes that no longer hold the log. Waits until their tasks have moved, unless a
-   * user asked for the removal.
+   * user asked for the removal. Demotions end in the same way.
    */
   #removeLeaving(now: Millis): void {
     const { replica, propose, awaitsReplacement } = this.#context;
     const { state, membership } = replica;
+    // The change that was just proposed may have been decided before the demotion began.
+    const isSettled = !replica.raft.changePending;
     const holders = new Set(logHolderIds(membership));
     for (const node of state.nodes.values()) {
       const { id, leaving, removing, liveness, raftId } = node;
-      if (!leaving || holders.has(raftId)) continue;
+      if (holders.has(raftId)) continue;
+      if (node.role === "demoting" && isSettled) propose({ kind: "node-demoted", node: id }, now);
+      if (!leaving) continue;
       const isAwaited = !removing && liveness === "ready";
       const isBusy = isAwaited && state.tasksOfNode(id).some((task) => !isTerminal(task.state));
       if (isBusy || (isAwaited && awaitsReplacement(node, now))) continue;

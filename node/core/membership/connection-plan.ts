@@ -1,6 +1,7 @@
 import { isVoter, type Membership, logHolderIds } from "../../../consensus/membership.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 import { type Neighbours, neighboursOf } from "./rings.ts";
 import type { Member } from "../message.ts";
 import { FULL_MESH_NODES } from "../timing.ts";
@@ -9,13 +10,14 @@ import { FULL_MESH_NODES } from "../timing.ts";
 export function membersOf(state: ClusterState, membership: Membership): Member[] {
   const holders = new Set(logHolderIds(membership));
   return [...state.nodes.values()]
-    .map(({ id, raftId, name, addresses }) => ({
+    .map(({ id, raftId, name, addresses, role }) => ({
       id,
       raftId,
       name,
       addresses,
       holdsLog: holders.has(raftId),
       votes: isVoter(membership, raftId),
+      ...(isWorker({ role }) && { isWorker: true as const }),
     }))
     .toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }

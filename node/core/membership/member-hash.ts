@@ -46,9 +46,11 @@ function hashed({
   addresses,
   holdsLog,
   votes,
+  isWorker,
 }: Member): readonly [number, number] {
   const hash = new RollingHash();
   hash.add(JSON.stringify([id, raftId, name, addresses, holdsLog, votes]));
+  if (isWorker === true) hash.add("worker");
   const bits = hash.number();
   return [Math.floor(bits / 0x20_0000), bits % 0x20_0000];
 }

@@ -14,8 +14,8 @@ import { type Neighbours, neighboursOf } from "./rings.ts";
  */
 type Learned = "old" | "same" | "new";
 
-/** Some of the members: those that vote, those that hold the log, or all. */
-export type Circle = "voters" | "holders" | "all";
+/** Some of the members: those that vote, those that hold the log, full members, or all. */
+export type Circle = "voters" | "holders" | "full" | "all";
 
 /** The members that a node knows, with their raft ids, and the nodes that its network accepts. */
 export class MemberList {
@@ -30,7 +30,12 @@ export class MemberList {
    * The other members of each circle. They are computed only when the list changes, because every
    * tick reads them.
    */
-  #others: Readonly<Record<Circle, readonly NodeId[]>> = { voters: [], holders: [], all: [] };
+  #others: Readonly<Record<Circle, readonly NodeId[]>> = {
+    voters: [],
+    holders: [],
+    full: [],
+    all: [],
+  };
   readonly #hash: MemberHash = new MemberHash();
   #joinSecret: string;
   #revision = 0;
@@ -87,6 +92,7 @@ export class MemberList {
     const others = members.filter(({ id }) => id !== this.#self);
     this.#others = {
       all: idsOf(others),
+      full: idsOf(others.filter(({ isWorker }) => isWorker !== true)),
       holders: idsOf(others.filter(({ holdsLog }) => holdsLog)),
       voters: idsOf(others.filter(({ votes }) => votes)),
     };
@@ -138,6 +144,11 @@ export class MemberList {
     return this.#byId.get(this.#self)?.holdsLog === false;
   }
 
+  /** Whether this node is a worker according to the list. */
+  get isWorker(): boolean {
+    return this.#byId.get(this.#self)?.isWorker === true;
+  }
+
   /** The members of a circle, without this node. */
   others(circle: Circle): readonly NodeId[] {
     return this.#others[circle];
@@ -146,6 +157,7 @@ export class MemberList {
   isIn(circle: Circle, id: NodeId): boolean {
     const member = this.find(id);
     if (circle === "voters") return member?.votes === true;
+    if (circle === "full") return member !== undefined && member.isWorker !== true;
     return circle === "holders" ? member?.holdsLog === true : member !== undefined;
   }
 
@@ -308,6 +320,7 @@ function isSame(a: Member, b: Member): boolean {
     a.raftId === b.raftId &&
     a.holdsLog === b.holdsLog &&
     a.votes === b.votes &&
+    a.isWorker === b.isWorker &&
     a.name === b.name &&
     a.addresses.length === b.addresses.length &&
     a.addresses.every((address, i) => address === b.addresses[i])

@@ -34,6 +34,7 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
     status: statusOf(node, allocated.tasks, suspectedBy.length > 0, role),
     role,
     holdsLog: role !== "member",
+    ...(node.role && { worker: node.role === "worker" ? "confined" : "demoting" }),
     architecture: node.arch,
     manager: context.manager === node.id,
     undialable: context.isUndialable(node.id),

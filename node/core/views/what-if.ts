@@ -17,6 +17,7 @@ import {
 } from "../../../scheduler/node-loss.ts";
 import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { mayHoldLog } from "../../../state/nodes/role.ts";
 import { isReplicaSet, otherReplicas } from "../../../state/data/disruption.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { isStep, reachedFrom } from "../../../state/jobs/steps.ts";
@@ -110,7 +111,7 @@ function lostQuorum(
     away.length > 0 ? `Down already: ${someInWords(away)}` : null,
     "Nothing is replaced or changed until it is back, or until `orch cluster recover`",
   );
-  const able = 1 + others.filter((node) => node.mayVote && node.liveness === "ready").length;
+  const able = 1 + others.filter((node) => mayHoldLog(node) && node.liveness === "ready").length;
   const lacking = Math.max(1, SAFE_VOTERS - able);
   const purpose =
     away.length > 0 ? `Bring back ${someInWords(away)}, or add a machine` : "Have three voters";

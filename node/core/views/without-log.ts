@@ -41,7 +41,8 @@ export function knownNodeOf(node: string, knowledge: LocalKnowledge): QueryResul
   );
 }
 
-function knownNode({ id, name, addresses, holdsLog }: Member, knowledge: LocalKnowledge): NodeView {
+function knownNode(member: Member, knowledge: LocalKnowledge): NodeView {
+  const { id, name, addresses, holdsLog, isWorker } = member;
   const { self, memberList, manager, detector, digests, now } = knowledge;
   const suspicion = detector.suspicionOf(id);
   const isHere = id === self || detector.isConnected(id);
@@ -54,6 +55,7 @@ function knownNode({ id, name, addresses, holdsLog }: Member, knowledge: LocalKn
     // only a guess until the first update.
     role: holdsLog ? null : "member",
     holdsLog,
+    ...(isWorker && { worker: "confined" }),
     manager: manager === id,
     undialable: detector.isUndialable(id),
     datacenter: null,

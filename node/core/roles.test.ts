@@ -1,0 +1,71 @@
+import { expect, test } from "vitest";
+import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
+import { DataScene } from "../../test/fixtures/data-scenes.ts";
+
+const recordOf = (scene: DataScene, name: string) =>
+  scene.manager.node.replica.state.nodes.get(idOf(name));
+
+function setRole(scene: DataScene, name: string, role: "member" | "worker"): void {
+  scene.write({ kind: "node-role", node: idOf(name), role });
+  scene.world.pass(30_000);
+}
+
+test.each(["a", "b"])("the log holder %s erases its state, and gets it back", (name) => {
+  const scene = new DataScene("bcd", true);
+  expect(scene.deploy(serviceSpec("web", { replicas: 4 }))).toBe("succeeded");
+  const [tasks, { joinSecret }] = [scene.tasks, scene.manager.node.replica.state];
+  const machine = scene.machine(name);
+  expect(machine.node.holdsLog).toBe(true);
+
+  setRole(scene, name, "worker");
+  expect(recordOf(scene, name)?.role).toBe("worker");
+  expect(scene.manager.node.replica.state.joinSecret).not.toBe(joinSecret);
+  expect([machine.node.isWorker, machine.node.replica.state.jobs.size]).toEqual([true, 0]);
+  expect(scene.tasks).toEqual(tasks);
+  scene.kill(name);
+  scene.revive(name);
+  expect([machine.node.isWorker, machine.node.replica.state.jobs.size]).toEqual([true, 0]);
+
+  setRole(scene, name, "member");
+  expect([machine.node.isWorker, machine.node.holdsLog]).toEqual([false, true]);
+  expect(machine.node.replica.state.hash()).toBe(scene.manager.node.replica.state.hash());
+});
+
+test("a node that was off at its demotion erases its state when it returns", () => {
+  const scene = new DataScene("bcd", true);
+  scene.lose("b");
+  setRole(scene, "b", "worker");
+  expect(recordOf(scene, "b")?.role).toBe("worker");
+  scene.revive("b");
+  expect(scene.machine("b").node.replica.state.nodes.size).toBe(0);
+});
+
+test("workers never get the log, and the last node that can hold it stays a full member", () => {
+  const scene = new DataScene("bc", true);
+  for (const name of "ab") setRole(scene, name, "worker");
+  expect(() => setRole(scene, "c", "worker")).toThrow("no other node could keep");
+  expect(scene.manager.node.replica.membership).toMatchObject({
+    voters: [recordOf(scene, "c")?.raftId],
+    learners: [],
+  });
+});
+
+test("a worker's later facts do not change what attracts tasks", () => {
+  const scene = new DataScene("bc");
+  setRole(scene, "b", "worker");
+  const { name, labels, datacenter } = scene.machine("b").facts;
+  const { engineId } = scene.machine("c").facts;
+  const facts = { name: "db", labels: { db: "yes" }, datacenter: "vault", engineId: "of-c" };
+  for (const each of "bc") scene.machine(each).deliver({ kind: "new-facts", facts });
+  scene.world.pass(5_000);
+  expect(engineId).not.toBe("of-c");
+  expect(recordOf(scene, "c")).toMatchObject(facts);
+  expect(recordOf(scene, "b")).toMatchObject({ name, datacenter });
+  expect(recordOf(scene, "b")?.labels).toEqual(labels);
+  expect(recordOf(scene, "b")?.engineId).not.toBe("of-c");
+  scene.write({ kind: "node-labels", node: idOf("b"), labels: { db: "no" }, datacenter: null });
+  const more = { ...facts, labels: { db: "yes", ssd: "yes" } };
+  scene.machine("b").deliver({ kind: "new-facts", facts: more });
+  scene.world.pass(5_000);
+  expect(recordOf(scene, "b")?.labels).toEqual({ ...labels, db: "no" });
+});
