@@ -139,8 +139,9 @@ export function buildFeatures(parts: FeatureParts): Features {
 function ownFigures({
   loop,
   network,
-}: FeatureParts): Pick<Backend, "local" | "counters" | "histograms"> {
+}: FeatureParts): Pick<Backend, "local" | "counters" | "histograms" | "hasWorkers"> {
   return {
+    hasWorkers: () => loop.node.memberList.members.some(({ isWorker }) => isWorker),
     local: () => loop.node.local(),
     counters: () => ({
       ...network.counters(),

@@ -71,6 +71,10 @@ function machineOf(
   }
   if (node === null)
     notes.push("It will run no tasks and answer no ports. Run `orch node join` there.");
+  else if (ManagerStatus === undefined && node.worker === undefined)
+    notes.push(
+      `It is a worker in Swarm, but a full member here, which may read every secret. \`orch node demote ${node.name}\` confines it.`,
+    );
   const isReady = node?.status === "ready";
   const action = isReady ? (ACTIONS[Spec.Availability] ?? null) : null;
   // Users drain a machine in Swarm to give it to orch.

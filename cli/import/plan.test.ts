@@ -336,3 +336,18 @@ test("the plan says that workers will be able to read every secret", () => {
   );
   expect(notes([manager])).not.toContain("workers");
 });
+
+test("only a Swarm's worker that is a full member here gets a warning", () => {
+  const swarm = [
+    swarmNode(1, { ManagerStatus: { Addr: "10.0.0.1:2377" } }),
+    swarmNode(2),
+    swarmNode(3),
+  ];
+  const machines = matchMachines(swarm, [
+    orchNode(1),
+    orchNode(2),
+    orchNode(3, { worker: "confined" }),
+  ]);
+  const warning = expect.stringContaining("orch node demote m2");
+  expect(machines.map(({ notes }) => notes)).toEqual([[], [warning], []]);
+});

@@ -191,7 +191,7 @@ function mustStay(spec: Spec, hasHostNetwork: boolean): boolean {
   const data = (spec.TaskTemplate.ContainerSpec?.Mounts ?? []).filter(
     ({ Source = "" }) => Source !== "" && hostPath(Source) !== null,
   );
-  // orch has no roles, and it ties neither global services nor read-only paths to their machines.
+  // Roles may differ here, and orch ties no global service or read-only path to its machines.
   const hasRole = has(/node\.role/i);
   if (spec.Mode.Global) return hasRole && (usesHost || data.length > 0);
   return (

@@ -104,7 +104,7 @@ export interface Swarm extends Inventory {
 
 export type OrchNode = Pick<
   NodeView,
-  "id" | "name" | "status" | "addresses" | "labels" | "overlay" | "tasks"
+  "id" | "name" | "status" | "addresses" | "labels" | "overlay" | "tasks" | "worker"
 >;
 
 export interface Orch extends Inventory {

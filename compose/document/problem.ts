@@ -130,6 +130,8 @@ function describeProblem(file: string, problem: Problem): string {
  * problem here and returns null.
  */
 export interface Reading {
+  /** What `node.role` can demand in this cluster. Without it, the constraint excludes no node. */
+  readonly roles?: readonly ("manager" | "worker")[] | undefined;
   readonly problems: ProblemList;
   readonly warnings: ProblemList;
 }

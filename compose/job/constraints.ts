@@ -25,6 +25,7 @@ const ATTRIBUTES = [
   "node.platform.os",
   "node.platform.arch",
 ];
+const ROLES = ["manager", "worker"] as const;
 const LABEL = "node.labels.";
 const ENGINE_LABEL = "engine.labels.";
 const CONSTRAINT_HINT =
@@ -66,17 +67,28 @@ function translate(
   item: Field,
   { attribute, operator, value }: Constraint,
 ): Parsed<Constraint | null> {
-  if (attribute.toLowerCase() === "node.role") {
-    if (!valuesOf(operator, value).every((role) => /^(?:manager|worker)$/i.test(role)))
-      return bad(`there is no role ${quote(value)}`, "Valid values: manager, worker.");
-    const message =
-      "this constraint excludes no node, because every node of orch can be the manager";
-    const hint = "If the data is on one node, name that node, such as `node.hostname == n1`.";
-    warn(reading, item, message, hint);
-    return ok(null);
-  }
+  if (attribute.toLowerCase() === "node.role") return readRole(reading, item, operator, value);
   const named = parseAttribute(reading, item, attribute);
   return named.kind === "bad" ? named : checkValue({ attribute: named.value, operator, value });
+}
+
+function readRole(
+  reading: Reading,
+  item: Field,
+  operator: Constraint["operator"],
+  value: string,
+): Parsed<Constraint | null> {
+  const named = valuesOf(operator, value.toLowerCase());
+  if (!named.every((role) => ROLES.some((each) => each === role)))
+    return bad(`there is no role ${quote(value)}`, "Valid values: manager, worker.");
+  const [isListed, isOrder] = [operator === "==" || operator === "in", /^[<>]/.test(operator)];
+  const [role, other] = ROLES.filter((each) => isOrder || named.includes(each) === isListed);
+  if (role !== undefined && other === undefined && reading.roles?.includes(role) === true)
+    return ok({ attribute: "node.role", operator: "==", value: role });
+  const why = other === undefined ? "the cluster has no workers" : "it allows both roles";
+  const hint = "If the data is on one node, name that node, such as `node.hostname == n1`.";
+  warn(reading, item, `this constraint excludes no node, because ${why}`, hint);
+  return ok(null);
 }
 
 /** Checks the value of a constraint, and writes it in its shortest form. */

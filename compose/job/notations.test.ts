@@ -105,12 +105,20 @@ function read(text: string): { constraints: unknown; warnings: readonly string[]
 }
 
 describe("constraints in Swarm's words", () => {
-  test.each(["node.role == manager", "node.role==Worker", "node.role != manager"])(
-    "%s always holds, and a warning says so",
+  test.each(["node.role==Worker", "node.role != manager"])(
+    "%s always holds without workers, and a warning says so",
     (text) => {
       const { constraints, warnings } = read(text);
       expect(constraints).toEqual([]);
-      expect(warnings).toEqual([expect.stringContaining("every node of orch can be the manager")]);
+      expect(warnings).toEqual([expect.stringContaining("the cluster has no workers")]);
+    },
+  );
+
+  test.each(["node.role == manager", "node.role != Worker", "node.role in manager"])(
+    "%s means the full members",
+    (text) => {
+      const constraints = [{ attribute: "node.role", operator: "==", value: "manager" }];
+      expect(read(text)).toEqual({ constraints, warnings: [] });
     },
   );
 

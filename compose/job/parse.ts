@@ -1,3 +1,4 @@
+import { demandableRoles } from "../../state/services/constraint.ts";
 import {
   isPlainServiceName,
   isServiceName,
@@ -50,6 +51,7 @@ export interface DocumentOptions {
   readonly defaultName: string;
   /** The cluster's feature level. Without it, the file has its newest meaning. */
   readonly featureLevel?: number | undefined;
+  readonly hasWorkers?: boolean | undefined;
 }
 
 export interface ParseOptions extends DocumentOptions {
@@ -85,13 +87,15 @@ export function parseCompose(text: string, options: ParseOptions): ParseOutcome 
 
 /**
  * Makes a job of a document. Refuses keys that orch does not support, instead of ignoring them.
- * Reports all problems, together with those that `reading` already has.
+ * Reports all problems, together with those that `earlier` already has.
  */
 export function parseDocument(
   tree: Tree,
   options: DocumentOptions,
-  reading: Reading = newReading(),
+  earlier: Reading = newReading(),
 ): ParseOutcome {
+  const roles = demandableRoles(options.featureLevel ?? Infinity, options.hasWorkers ?? false);
+  const reading = { ...earlier, roles };
   const root: Field = { path: "", at: tree.at, tree };
   if (isNothing(root)) refuse(reading, root, `${options.file} is empty`, "Add services.");
   const fields = readSection(reading, root, TOP);

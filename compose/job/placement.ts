@@ -80,6 +80,6 @@ function readAffinity(reading: Reading, item: Field): NonNullable<Placement["aff
   const given = fields?.get("weight");
   const bounds = { min: -MAX_WEIGHT, max: MAX_WEIGHT };
   const weight = (given && readInteger(reading, given, bounds)) ?? USUAL_WEIGHT;
-  const [condition] = readConstraints(reading, [expression]);
+  const [condition] = readConstraints({ ...reading, roles: [] }, [expression]);
   return condition === undefined ? null : [{ ...condition, weight }];
 }

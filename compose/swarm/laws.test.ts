@@ -36,13 +36,16 @@ const RECORDED = fixture("recorded.jsonl")
   .map((line): Recorded => JSON.parse(line));
 
 const thing = (name: string): { id: string; name: string } => ({ id: `id-of-${name}`, name });
-const THINGS: References = listedReferences(
-  [
-    ...["spec-net", "spec_default", "host", "bridge"].map(thing),
-    { ...thing("spec_back"), settings: { isInternal: true } },
-  ],
-  { config: [thing("spec-conf")], secret: [thing("spec-key")] },
-);
+const THINGS: References = {
+  ...listedReferences(
+    [
+      ...["spec-net", "spec_default", "host", "bridge"].map(thing),
+      { ...thing("spec_back"), settings: { isInternal: true } },
+    ],
+    { config: [thing("spec-conf")], secret: [thing("spec-key")] },
+  ),
+  roles: () => ["manager"],
+};
 
 function unspelled({ spelling: _spelling, ...service }: ServiceSpec): ServiceSpec {
   return service;

@@ -30,7 +30,11 @@ export const PLACEMENT_ROW: Row<Placement | undefined> = {
 
 function readPlacement(placement: Placement, context: Context): Fields {
   const { Constraints = [], Preferences = [] } = placement;
-  const reading = { problems: new ProblemList(), warnings: new ProblemList() };
+  const reading = {
+    problems: new ProblemList(),
+    warnings: new ProblemList(),
+    roles: context.roles,
+  };
   const constraints = readConstraints(reading, Constraints.map(fieldOf));
   const spread = Preferences.flatMap(({ Spread }) => {
     if (Spread === undefined) return [];

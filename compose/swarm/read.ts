@@ -1,3 +1,4 @@
+import { demandableRoles, isOfRole } from "../../state/services/constraint.ts";
 import { DEFAULTS } from "../document/limits.ts";
 import { OrchError } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
@@ -92,7 +93,10 @@ export function examineSpec(all: References, body: unknown, present: OldService 
     type: typeOf(sent.Mode),
     old: old?.spec ?? null,
   };
-  const [before, after] = [shown && translate(shown, context), translate(sent, context)];
+  // A role that was only spelled so far counts as new.
+  const stored = old?.spec.constraints.some(isOfRole) === true ? demandableRoles(3, true) : [];
+  const before = shown && translate(shown, { ...context, roles: stored });
+  const after = translate(sent, { ...context, roles: [...stored, ...(all.roles?.() ?? [])] });
   // A service from a Compose file may already have what Swarm refuses, such as no image.
   const known = new Set(before?.refusals.map(({ message }) => message));
   refusals.push(...after.refusals.filter(({ message }) => !known.has(message)));

@@ -1,4 +1,5 @@
 import type { ConfigKind } from "../../state/config-content.ts";
+import type { SwarmRole } from "../../state/services/constraint.ts";
 import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import { swarmNetworkId } from "../../state/swarm/ids.ts";
 import { swarmConfigName } from "../../state/swarm/names.ts";
@@ -36,6 +37,8 @@ export interface ServiceReference {
  * returns at least those things that the name or id may mean.
  */
 export interface References {
+  /** What `node.role` can demand. */
+  readonly roles?: () => readonly SwarmRole[];
   readonly networks: (reference: string) => readonly NetworkReference[];
   /** The id of the network with exactly this name. */
   readonly networkId: (name: string) => string;

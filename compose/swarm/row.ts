@@ -1,4 +1,5 @@
 import type { OrchError } from "../../lib/errors.ts";
+import type { SwarmRole } from "../../state/services/constraint.ts";
 import type { Options, ServiceSpec } from "../../state/spec.ts";
 import { dockerError } from "./errors.ts";
 import type { References } from "./references.ts";
@@ -13,6 +14,8 @@ export interface Context extends Identity {
   readonly type: ServiceSpec["type"];
   /** The present service. Null if the service is new. */
   readonly old: ServiceSpec | null;
+  /** See `Reading`. */
+  readonly roles?: readonly SwarmRole[];
   readonly refuse: (error: OrchError) => void;
   readonly warn: (message: string) => void;
 }

@@ -31,6 +31,8 @@ import type { Repositories } from "../features/backups/repositories.ts";
 export interface Backend {
   /** The cluster's feature level is at least this. */
   readonly featureLevel: number;
+  /** Whether any member is a worker. */
+  hasWorkers?(): boolean;
   /**
    * Forwards a request to the manager. If another node becomes the manager meanwhile, forwards the
    * request to that node. If no answer arrives within `timeoutMs`, returns a fault: `no-manager` if

@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
-import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
-import { DataScene } from "../../test/fixtures/data-scenes.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { isUp } from "../../state/tasks/task.ts";
+import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
+import { database, DataScene } from "../../test/fixtures/data-scenes.ts";
 
 const recordOf = (scene: DataScene, name: string) =>
   scene.manager.node.replica.state.nodes.get(idOf(name));
@@ -68,4 +70,56 @@ test("a worker's later facts do not change what attracts tasks", () => {
   scene.machine("b").deliver({ kind: "new-facts", facts: more });
   scene.world.pass(5_000);
   expect(recordOf(scene, "b")?.labels).toEqual({ ...labels, db: "no" });
+});
+
+const nodesOf = (scene: DataScene) =>
+  scene.tasks
+    .filter(isUp)
+    .map(({ node }) => scene.manager.node.replica.state.nodes.get(node ?? idOf(""))?.name);
+
+test("`node.role == manager` moves only the tasks of workers, also if it comes later", () => {
+  const scene = new DataScene("bc");
+  const web = serviceSpec("web", { replicas: 3 });
+  scene.deploy(web);
+  const stay = scene.tasks.filter(({ node }) => node === idOf("a")).map(({ id }) => id);
+  setRole(scene, "b", "worker");
+  expect(new Set(nodesOf(scene))).toEqual(new Set("abc"));
+  scene.deploy({
+    ...web,
+    constraints: [{ attribute: "node.role", operator: "==", value: "manager" }],
+  });
+  scene.world.pass(60_000);
+  expect(nodesOf(scene)).toHaveLength(3);
+  expect(nodesOf(scene)).not.toContain("b");
+  setRole(scene, "c", "worker");
+  scene.world.pass(60_000);
+  expect(nodesOf(scene)).toEqual(["a", "a", "a"]);
+  expect(scene.tasks.filter(isUp).map(({ id }) => id)).toEqual(expect.arrayContaining(stay));
+});
+
+test.each<Partial<ServiceSpec>>([
+  { spelling: '{"TaskTemplate":{"Placement":{"Constraints":["node.role==manager"]}}}' },
+  { constraints: [{ attribute: "node.ip", operator: "==", value: "10.9.9.0/24" }] },
+])("a worker cannot get a task with %j", (changes) => {
+  const scene = new DataScene("b");
+  scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
+  const becomes = (role: "member" | "worker") => (setRole(scene, "b", role), nodesOf(scene));
+  becomes("worker");
+  const facts = { addresses: ["/ip4/10.9.9.9/tcp/7400"] };
+  scene.machine("b").deliver({ kind: "new-facts", facts });
+  scene.write(jobPut("j", serviceSpec("web", changes)));
+  expect([becomes("worker"), becomes("member")]).toEqual([[], ["b"]]);
+});
+
+test.each([
+  ["member", "b"],
+  ["worker", "a"],
+] as const)("a %s that reports a new volume: its task runs on %s", (role, expected) => {
+  const scene = new DataScene("b");
+  setRole(scene, "b", role);
+  scene.machine("b").deliver({ kind: "new-facts", facts: { volumes: ["j_files"] } });
+  scene.world.pass(30_000);
+  const affinity = [{ attribute: "node.name", operator: "==", value: "a", weight: 100 }] as const;
+  scene.deploy(database(undefined, { affinity }));
+  expect(nodesOf(scene)).toEqual([expected]);
 });

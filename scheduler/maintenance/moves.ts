@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
-import { constraintsOf, holds } from "../../state/services/constraint.ts";
+import { constraintsOf, holds, isOfRole } from "../../state/services/constraint.ts";
 import { isUnknown } from "../../state/tasks/engine.ts";
 import { same } from "../../state/equal.ts";
 import type { Job } from "../../state/jobs/job.ts";
@@ -84,7 +84,11 @@ export class Moves {
 
   #causeOf(job: Job, task: Task, node: NodeRecord): Cause | null {
     const { spec, moving } = task;
-    const matches = constraintsOf(spec).every((each) => holds(each, node));
+    // A change of `node.role` restarts no task, so the task's own spec may lack it.
+    const service = job.spec.services.find(({ name }) => name === task.service) ?? spec;
+    const matches =
+      constraintsOf(spec).every((each) => isOfRole(each) || holds(each, node)) &&
+      constraintsOf(service).every((each) => !isOfRole(each) || holds(each, node));
     const cause = emptyingCause(node) ?? (matches ? shutdownCause(job, task, node) : "mismatch");
     if (cause === null) {
       const isRebalanced = moving?.code === "moves" && moving.cause === "rebalance";

@@ -1,5 +1,6 @@
 import type { NodeId } from "../ids.ts";
 import type { NodeFacts, NodeRecord } from "../nodes/node-record.ts";
+import { isWorker } from "../nodes/role.ts";
 import { MAX_NODE_VOLUMES } from "../schemas/node.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { engineKey, type VolumeRecord } from "../tasks/volume.ts";
@@ -59,6 +60,11 @@ export function knownVolumes(
       ? volumes?.includes(name) === true
       : timeMs - sinceMs < REPORT_MS,
   );
+  // A worker could name any volume to attract its tasks.
+  if (old !== undefined && isWorker(old))
+    for (const name of new Set(volumes).difference(new Set(old.volumes)))
+      if (!ignoredVolumes.some((each) => each.name === name))
+        ignoredVolumes.push({ name, sinceMs: timeMs });
   const outdatedVolumes = (old?.outdatedVolumes ?? []).filter((name) => volumes?.includes(name));
   return {
     ...(volumes === undefined ? {} : { volumes }),

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { isPlain } from "../../lib/plain.ts";
 import { LABEL_KEY } from "../names.ts";
+import { since } from "./levels.ts";
 
 export const MAX_CONSTRAINTS = 100;
 export const MAX_PREFERENCES = 8;
@@ -22,6 +23,13 @@ export const constraintSchema = z.strictObject({
   value: z.string().min(1).max(256).refine(isPlain, "must be a single line"),
 });
 
+/** As in Swarm, `manager` means every node that may manage: a full member. */
+export const roleConstraintSchema = z.strictObject({
+  attribute: z.literal("node.role"),
+  operator: z.literal("=="),
+  value: z.enum(["manager", "worker"]),
+});
+
 const affinitySchema = constraintSchema.extend({
   weight: z.int().min(-MAX_WEIGHT).max(MAX_WEIGHT),
 });
@@ -29,7 +37,7 @@ const affinitySchema = constraintSchema.extend({
 /** The fields of a service that say where its tasks should run. */
 export const placementFields = {
   /** A node gets tasks of the service only if it meets all constraints. */
-  constraints: z.array(constraintSchema).max(MAX_CONSTRAINTS),
+  constraints: z.array(constraintSchema.or(since(3, roleConstraintSchema))).max(MAX_CONSTRAINTS),
   /** The most tasks of the service that one node may have. Absent if there is no limit. */
   maxPerNode: z.int().min(1).optional(),
   /** Tasks spread evenly over the values of the first attribute, and within each over the next. */

@@ -2,14 +2,43 @@ import { isInRange } from "../../lib/ip-range.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Constraint, ServiceSpec } from "../spec.ts";
 import { swarmNodeId } from "../swarm/ids.ts";
+import { isGlobal } from "./slots.ts";
+
+export type SwarmRole = "manager" | "worker";
+
+const ON_FULL_MEMBERS: Constraint = { attribute: "node.role", operator: "==", value: "manager" };
+/** Before feature level 3, only the spelling of a service from the Docker API kept its role. */
+const SPELLED_ROLE = /"\s*node\.role\s*(?:==\s*manager|!=\s*worker)\s*"/i;
 
 /** All that a node must meet to get a task of the service. */
-export function constraintsOf({ constraints, architectures }: ServiceSpec): readonly Constraint[] {
-  if (architectures === undefined) return constraints;
+export function constraintsOf(service: ServiceSpec): readonly Constraint[] {
+  const { constraints, architectures, dockerApi, spelling = "" } = service;
+  const needsCluster =
+    (dockerApi !== undefined && !isGlobal(service)) || SPELLED_ROLE.test(spelling);
+  const all =
+    needsCluster && !constraints.some(isOfRole) ? [...constraints, ON_FULL_MEMBERS] : constraints;
+  if (architectures === undefined) return all;
   return [
-    ...constraints,
+    ...all,
     { attribute: "node.platform.arch", operator: "in", value: architectures.join(",") },
   ];
+}
+
+export function isOfRole({ attribute }: Constraint): boolean {
+  return attribute === "node.role";
+}
+
+export function swarmRoleOf({ role }: NodeRecord): SwarmRole {
+  return role === undefined ? "manager" : "worker";
+}
+
+/**
+ * The roles that a new constraint can demand. Without workers, files that keep a service off
+ * Swarm's managers must still run.
+ */
+export function demandableRoles(featureLevel: number, hasWorkers: boolean): readonly SwarmRole[] {
+  if (featureLevel < 3) return [];
+  return hasWorkers ? ["manager", "worker"] : ["manager"];
 }
 
 /** Writes a constraint as a Compose file may have it: `node.labels.zone==eu`. */
@@ -76,7 +105,8 @@ function isAlike(a: string | null, b: string): boolean {
 }
 
 /** Whether a node has an address that is equal to `range` or lies in it. */
-function hasAddress({ publishAddress, addresses }: NodeRecord, range: string): boolean {
+function hasAddress(node: NodeRecord, range: string): boolean {
+  const { publishAddress, addresses } = node.trustedAddresses ?? node;
   return (
     isInRange(publishAddress, range) ||
     addresses.some((address) => isInRange(/^\/ip[46]\/([^/]+)/.exec(address)?.[1] ?? "", range))
@@ -91,7 +121,9 @@ export function attributeOf(node: NodeRecord, name: string): string | null {
     case "node.id":
       return node.id;
     case "node.ip":
-      return node.publishAddress;
+      return (node.trustedAddresses ?? node).publishAddress;
+    case "node.role":
+      return swarmRoleOf(node);
     case "node.name":
       return node.name;
     case "node.datacenter":

@@ -1,5 +1,6 @@
 import { hasSameField, same } from "../equal.ts";
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
+import { isOfRole } from "./constraint.ts";
 
 /** The fields of a service whose change restarts nothing, because containers do not have them. */
 const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
@@ -44,8 +45,14 @@ export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
   const keys = taskFields(a);
   const isSame = (key: string): boolean =>
     hasSameField(a, b, key) ||
-    (key === "volumes" && same(a.volumes.map(withoutOwn), b.volumes.map(withoutOwn)));
+    (key === "volumes" && same(a.volumes.map(withoutOwn), b.volumes.map(withoutOwn))) ||
+    (key === "constraints" && same(withoutRoles(a), withoutRoles(b)));
   return keys.length === taskFields(b).length && keys.every(isSame);
+}
+
+/** Older releases dropped `node.role`. Only the tasks on a node with the wrong role move. */
+function withoutRoles({ constraints }: ServiceSpec): ServiceSpec["constraints"] {
+  return constraints.filter((each) => !isOfRole(each));
 }
 
 /** `replicas: own` only says what holds without it. */

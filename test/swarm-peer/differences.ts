@@ -27,11 +27,6 @@ export const INGRESS_VERSION: Difference = {
   lines: /^. \.0\.NetworksAttachments\.0\.Network\.Version/,
 };
 
-export const ROLE_WARNING: Difference = {
-  how: "orch warns that `node.role == manager` excludes no node.",
-  lines: /^\+ stderr: node\.role ?== ?manager: this constraint excludes no node/,
-};
-
 export const MDNS_PORT: Difference = {
   how: "A port on which a program of a node listens cannot be published. orch itself uses 5353/udp.",
   lines: /^- (<id>|one|exit 0)$|^\+ (exit 1|stderr: .* cannot publish port 5353\/udp.*)$/,

@@ -30,7 +30,7 @@ export async function nodeRename(
   for (const warning of warnings) note(paint("yellow", "Warning:"), ` ${warning}`);
 }
 
-async function jobSpecs(client: Client): Promise<readonly JobSpec[]> {
+export async function jobSpecs(client: Client): Promise<readonly JobSpec[]> {
   const specs: JobSpec[] = [];
   for (const { name } of await client.get<readonly JobView[]>("/v1/jobs")) {
     const job = await client.find<JobSpecView>(pathOf("jobs", name, "/spec"));

@@ -1,4 +1,6 @@
 import type { ClusterState } from "../../../state/cluster.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
+import { demandableRoles } from "../../../state/services/constraint.ts";
 import { swarmNetworkId } from "../../../state/swarm/ids.ts";
 import { swarmConfigName } from "../../../state/swarm/names.ts";
 import type { NetworkReference, References } from "../../../compose/swarm/references.ts";
@@ -16,6 +18,7 @@ import { nameTerm, referenceSearch, stackTerm } from "./search.ts";
 export function referencesOf(state: ClusterState): References {
   const builtIn = [...PREDEFINED, INGRESS];
   return {
+    roles: () => demandableRoles(state.featureLevel, [...state.nodes.values()].some(isWorker)),
     networks: (reference) => {
       const all = [...networkEntries(state, referenceSearch(reference)), ...builtIn];
       return [...new Map(all.map((each) => [each.name, networkReference(each)])).values()];

@@ -26,7 +26,9 @@ export async function adviseOnImages(
   { featureLevel }: Pick<Backend, "featureLevel">,
 ): Promise<readonly ImageAdvice[]> {
   requireTravel(featureLevel);
-  const { spec } = submissionOf(params.name === "-" ? null : params.name, body.job, featureLevel);
+  const { spec } = submissionOf(params.name === "-" ? null : params.name, body.job, {
+    featureLevel,
+  });
   const only = onlyOf(spec, body.job);
   const answer = await cluster.read({ kind: "architectures", spec });
   const architectures = architecturesSchema

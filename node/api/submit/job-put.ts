@@ -19,7 +19,8 @@ export async function prepareJobPut(
   backend: Backend,
 ): Promise<Admitted> {
   const name = params.name === "-" ? null : params.name;
-  const { warnings, contents: plain, ...read } = submissionOf(name, body, backend.featureLevel);
+  const facts = { featureLevel: backend.featureLevel, hasWorkers: backend.hasWorkers?.() };
+  const { warnings, contents: plain, ...read } = submissionOf(name, body, facts);
   const chosen = body.images ?? [];
   if (chosen.length > 0) requireTravel(backend.featureLevel);
   const { spec, pinned, unresolved } = withChosenImages(read.spec, chosen);

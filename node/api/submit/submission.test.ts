@@ -19,7 +19,9 @@ test("the name in the URL comes before the name in the file and the default", ()
 
 test("batch work with deploy keeps the released restart policy until the cluster is finalized", () => {
   const compose = "services: {work: {image: a, restart: 'no', deploy: {mode: replicated-job}}}";
-  const [before, after] = [1, 2].map((level) => submissionOf("a", { compose }, level));
+  const [before, after] = [1, 2].map((featureLevel) =>
+    submissionOf("a", { compose }, { featureLevel }),
+  );
   expect(before?.spec.services[0]?.restart.condition).toBe("on-failure");
   expect(before?.warnings).toHaveLength(1);
   expect(after?.spec.services[0]?.restart.condition).toBe("none");

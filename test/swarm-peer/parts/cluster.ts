@@ -46,11 +46,9 @@ export const NODE: readonly Step[] = [
   ),
   setup("remove_services"),
   works("docker node promote m2"),
-  refused("docker node demote m2"),
+  works("docker node demote m2"),
   // Swarm removes only workers, and it demotes a node in the background.
-  setup(
-    "docker node demote m2 || exit 0; eventually '<nil>' docker node inspect -f '{{.ManagerStatus}}' m2",
-  ),
+  setup("eventually '<nil>' docker node inspect -f '{{.ManagerStatus}}' m2"),
   fails("docker node rm m2"),
   fails("docker node rm nothing"),
   works("docker node rm --force m2; docker node ls"),

@@ -58,7 +58,6 @@ export const SERVICE: readonly Step[] = [
     works(
       `docker service create -d --name one --replicas 0 ${flags} $IDLE >&2
       api /services/one | jq .Spec; docker service rm one >&2`,
-      known.ROLE_WARNING,
     ),
   ),
   setup("docker service create -d --name one --replicas 0 $IDLE"),
@@ -66,7 +65,6 @@ export const SERVICE: readonly Step[] = [
   ...UPDATE_FLAGS.map((flags) =>
     works(
       `docker service update -d ${flags} one >&2; api /services/one | jq '{Spec, PreviousSpec}'`,
-      known.ROLE_WARNING,
     ),
   ),
   works("docker service rm one"),

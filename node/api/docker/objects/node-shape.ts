@@ -1,6 +1,8 @@
 import { engineArchitecture } from "../../../../lib/architecture.ts";
 import { editIndex } from "../../../../state/tasks/maintenance.ts";
 import { isEmptying, type NodeRecord } from "../../../../state/nodes/node-record.ts";
+import { isWorker } from "../../../../state/nodes/role.ts";
+import { swarmRoleOf } from "../../../../state/services/constraint.ts";
 import { dateOf } from "../../../core/views/date.ts";
 import type { NodeEntry } from "../catalog.ts";
 import type { World } from "../endpoint.ts";
@@ -36,7 +38,7 @@ export function showNode({ state, manager }: World, { id, node }: NodeEntry): ob
     Spec: {
       Name: edit?.title === "" ? undefined : edit?.title,
       Labels: node.labels,
-      Role: "manager",
+      Role: swarmRoleOf(node),
       Availability: availabilityOf(node),
     },
     Description: {
@@ -59,10 +61,12 @@ export function showNode({ state, manager }: World, { id, node }: NodeEntry): ob
       Message: liveness === "down" ? "heartbeat failure" : undefined,
       Addr: address.host,
     },
-    ManagerStatus: {
-      Leader: node.id === manager ? true : undefined,
-      Reachability: liveness === "ready" ? "reachable" : "unreachable",
-      Addr: address.withPort,
-    },
+    ManagerStatus: isWorker(node)
+      ? undefined
+      : {
+          Leader: node.id === manager ? true : undefined,
+          Reachability: liveness === "ready" ? "reachable" : "unreachable",
+          Addr: address.withPort,
+        },
   };
 }

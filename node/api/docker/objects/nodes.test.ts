@@ -53,7 +53,7 @@ test("one of two updates wins, and the node's own facts neither prevent nor undo
 });
 
 test.each([
-  [501, { Role: "worker" }],
+  [400, { Role: "leader" }],
   [400, { Availability: "" }],
   [501, { Labels: { "a b": "" } }],
   [413, { Labels: Object.fromEntries(Array.from({ length: 201 }, (_, n) => [`k${n}`, ""])) }],
@@ -62,6 +62,19 @@ test.each([
   const before = cluster.state.findNode("beta");
   expect(await send(cluster, UPDATE, { ...SPEC, ...changes })).toMatchObject({ status });
   expect(cluster.state.findNode("beta")).toBe(before);
+});
+
+test("a demotion is answered when the node is a worker, and a promotion undoes it", async () => {
+  const cluster = two();
+  cluster.apply({ kind: "feature-level", level: 3 });
+  const demotion = send(cluster, UPDATE, { ...SPEC, Role: "worker" });
+  await expect.poll(() => cluster.state.findNode("beta")?.role).toBe("demoting");
+  cluster.apply({ kind: "node-demoted", node: idOf("beta") });
+  expect((await demotion).status).toBe(200);
+  const [worker, other] = (await send(cluster, 'GET /nodes?filters={"role":["worker"]}')).body;
+  expect([worker.Spec.Role, worker.ManagerStatus, other]).toEqual(["worker", undefined, undefined]);
+  await send(cluster, `POST /nodes/beta/update?version=${worker.Version.Index}`, SPEC);
+  expect((await send(cluster, "GET /nodes/beta")).body.Spec).toEqual(SPEC);
 });
 
 test("a node that is up is removed only by force", async () => {

@@ -4,6 +4,8 @@ import { nodeId } from "../../../../state/ids.ts";
 import { editIndex } from "../../../../state/tasks/maintenance.ts";
 import { isLine, LABEL_KEY, MAX_LINE } from "../../../../state/names.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
+import { isWorker } from "../../../../state/nodes/role.ts";
+import { swarmRoleOf } from "../../../../state/services/constraint.ts";
 import { nodeRecordSchema, nodeTitleSchema } from "../../../../state/schemas/node.ts";
 import { swarmNodeId } from "../../../../state/swarm/ids.ts";
 import { nodeEntries, type NodeEntry, pickNode } from "../catalog.ts";
@@ -26,6 +28,10 @@ const REMOVAL_MS = 10_000;
 const RETRY_MS = 100;
 /** Swarm's drain also stops the tasks that cannot move. */
 const AVAILABILITIES = { active: "active", pause: "cordoned", drain: "forced" } as const;
+const ROLES: ReadonlyMap<string, "member" | "worker"> = new Map([
+  ["manager", "member"],
+  ["worker", "worker"],
+]);
 const availabilitySchema = z.enum(["active", "pause", "drain"]);
 
 const specSchema = struct({
@@ -41,16 +47,19 @@ const FILTERS: Readonly<Record<string, Filter<NodeEntry>>> = {
   // As in constraints, the labels of the engine mean those of the node.
   label: byLabels(({ node }) => node.labels),
   "node.label": byLabels(({ node }) => node.labels),
-  role: allOrNone("role", "manager", "worker"),
-  membership: allOrNone("membership", "accepted", "pending"),
+  role: byChoice("role", ["manager", "worker"], ({ node }) => swarmRoleOf(node)),
+  membership: byChoice("membership", ["accepted", "pending"], () => "accepted"),
 };
 
-/** A filter with one value that matches all nodes, and one that matches none. */
-function allOrNone(name: string, all: string, none: string): Filter<NodeEntry> {
-  return (_node, values) => {
-    const wrong = values.find((value) => ![all, none].includes(value.toLowerCase()));
+function byChoice(
+  name: string,
+  choices: readonly string[],
+  valueOf: (node: NodeEntry) => string,
+): Filter<NodeEntry> {
+  return (node, values) => {
+    const wrong = values.find((value) => !choices.includes(value.toLowerCase()));
     if (wrong !== undefined) throw dockerError(500, `Invalid ${name} filter: '${wrong}'`);
-    return values.some((value) => value.toLowerCase() === all);
+    return values.some((value) => value.toLowerCase() === valueOf(node));
   };
 }
 
@@ -86,13 +95,8 @@ function labelChanges(
 async function update(call: DockerCall): Promise<Reply> {
   const { Name: title, Labels, Role, Availability } = bodyOf(call, specSchema);
   const ifIndex = versionOf(call.request, "node");
-  if (Role.toLowerCase() === "worker")
-    throw unsupported(
-      "the Role worker (docker node demote)",
-      "it chooses its voters itself, and every node answers as a manager",
-      "`docker node rm` works without this step. To keep a node from voting, start it with --no-vote.",
-    );
-  if (Role.toLowerCase() !== "manager") throw dockerError(400, `invalid Role: "${Role}"`);
+  const role = ROLES.get(Role.toLowerCase());
+  if (role === undefined) throw dockerError(400, `invalid Role: "${Role}"`);
   const wanted = availabilitySchema.safeParse(Availability.toLowerCase()).data;
   if (wanted === undefined) throw dockerError(400, `invalid Availability: "${Availability}"`);
   const old = await call.askOne(TARGET);
@@ -105,8 +109,19 @@ async function update(call: DockerCall): Promise<Reply> {
       "Start it without this option.",
     );
   const labels = labelChanges(old.labels, Labels);
-  await write(call, { kind: "node-update", node: old.id, ifIndex, labels, availability, title });
+  const isNewRole = Role.toLowerCase() !== swarmRoleOf(old);
+  const changes = { labels, availability, title, ...(isNewRole && { role }) };
+  await write(call, { kind: "node-update", node: old.id, ifIndex, ...changes });
+  // A node that demotes itself can no longer ask the manager.
+  if (isNewRole && role === "worker" && old.id !== call.backend.local().id) await untilWorker(call);
   return UPDATED;
+}
+
+async function untilWorker(call: DockerCall): Promise<void> {
+  if (await pollUntil(async () => isWorker(await call.askOne(TARGET)), REMOVAL_MS, RETRY_MS))
+    return;
+  const message = "the node still holds the log, and becomes a worker when others have taken over";
+  throw dockerError(504, message);
 }
 
 async function remove(call: DockerCall): Promise<Reply> {
