@@ -102,16 +102,13 @@ export function buildFeatures(parts: FeatureParts): Features {
     ...notifyFeatures(parts, startingAll(images, output)),
     takeOrders: dataOrders({ ...parts, ...images, ensureProgram, repositories }),
     askRepository: (task, signal) => repositories.ask(task, signal),
+    get isWorker() {
+      return loop.node.isWorker;
+    },
     get featureLevel() {
       return loop.node.featureLevel;
     },
-    request: async (request, timeoutMs) => {
-      const response = await loop.request(request, timeoutMs);
-      const isToken = request.kind === "read" && request.query.kind === "token";
-      return isToken && response.kind === "ok"
-        ? { ...response, body: tokenView(response.body) }
-        : response;
-    },
+    request: requestsThrough(loop),
     seal: (name, content) => vault.seal(name, content),
     events: (since, signal, isSwarmPast) => events.follow(since, signal, isSwarmPast),
     open: taskChannels(peers, engines),
@@ -133,6 +130,16 @@ export function buildFeatures(parts: FeatureParts): Features {
     ingress,
     usageRecorder: usage.recorder,
     ...ownFigures(parts),
+  };
+}
+
+function requestsThrough(loop: FeatureParts["loop"]): Features["request"] {
+  return async (request, timeoutMs) => {
+    const response = await loop.request(request, timeoutMs);
+    const isToken = request.kind === "read" && request.query.kind === "token";
+    return isToken && response.kind === "ok"
+      ? { ...response, body: tokenView(response.body) }
+      : response;
   };
 }
 

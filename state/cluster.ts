@@ -18,10 +18,10 @@ import type { Job } from "./jobs/job.ts";
 import type { Deployment, JobVersion } from "./jobs/job-history.ts";
 import type { ServiceRecord } from "./jobs/service-record.ts";
 import type { NodeRecord } from "./nodes/node-record.ts";
-import { CHANGED, type Outcome, refused, type StateEvent } from "./outcome.ts";
+import { CHANGED, type Outcome, type StateEvent } from "./outcome.ts";
 import type { Receiver } from "./receivers.ts";
 import type { Token } from "./tokens.ts";
-import { authorOf, refuseToken } from "./apply/tokens.ts";
+import { authorOf, withToken } from "./apply/tokens.ts";
 import { isPatch, patched } from "./tables/patch.ts";
 import { type Change, type FrozenState, Tables } from "./tables/tables.ts";
 import type { Task, TaskState } from "./tasks/task.ts";
@@ -361,8 +361,8 @@ export class ClusterState {
       forgottenOn: [],
     };
     const { token, command } = envelope;
-    const refusal = token === undefined ? null : refuseToken(this.#tables, token, command);
-    const outcome = refusal === null ? dispatch(this.#tables, command, change) : refused(refusal);
+    const run = (): Outcome => dispatch(this.#tables, command, change);
+    const outcome = token === undefined ? run() : withToken(this.#tables, token, command, run);
     if (outcome.kind === "done") beginDeployment(this.#tables, envelope.command, change);
     if (this.#tables.takeMayHaveUnused()) dropUnused(this.#tables, change);
     if (envelope.key !== null) this.#remember(envelope.key, envelope.command, outcome, index);

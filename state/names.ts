@@ -13,6 +13,7 @@ export const NAME_RULE =
 /** The jobs of a token: a name, in which each `*` stands for any text. */
 export const JOB_PATTERN: RegExp = /^[a-z0-9*][a-z0-9_*-]{0,62}$/;
 export const JOB_PATTERN_RULE = "must be the name of a job, in which * stands for any text";
+/** Each role has all rights of those after it. */
 export const TOKEN_ROLES = ["admin", "deploy", "view"] as const;
 
 /** The name of a service: what Docker Compose allows, within the length of a name in DNS. */

@@ -449,6 +449,7 @@ export function pathOf(
     | "secrets"
     | "certificates"
     | "receivers"
+    | "tokens"
     | "registries",
   name: string,
   rest: string = "",

@@ -28,6 +28,7 @@ import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
 import { addDown, addPromote, addTrigger, oneOffHint } from "./daily.ts";
 import { addNotify } from "./notify.ts";
+import { addToken } from "./token.ts";
 import { addBackup } from "./backup.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
@@ -131,6 +132,7 @@ function addCommands(program: Command): void {
   program.commandsGroup("Cluster:");
   addStatus(program);
   addNotify(program);
+  addToken(program);
   addNode(program);
   addCluster(program);
   addBackup(program);

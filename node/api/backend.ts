@@ -33,6 +33,7 @@ export interface Backend {
   readonly featureLevel: number;
   /** Whether any member is a worker. */
   hasWorkers?(): boolean;
+  readonly isWorker: boolean;
   /**
    * Forwards a request to the manager. If another node becomes the manager meanwhile, forwards the
    * request to that node. If no answer arrives within `timeoutMs`, returns a fault: `no-manager` if

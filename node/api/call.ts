@@ -7,6 +7,7 @@ import {
   inputFault,
 } from "../../contract/input.ts";
 import { type RouteDefinition, shapeOf } from "../../contract/route.ts";
+import type { TokenHolder } from "../../contract/tokens.ts";
 import { keysOf } from "../../lib/collections.ts";
 import { type ErrorCode, fault, OrchError } from "../../lib/errors.ts";
 import { withOldFields } from "../../lib/old-names.ts";
@@ -82,7 +83,11 @@ export interface HttpStream {
 /** A route of the contract together with its handler. */
 export interface Route extends RouteDefinition {
   readonly id: string;
-  readonly run: (raw: RawCall, context: RouteContext) => Promise<HttpResult>;
+  readonly run: (
+    raw: RawCall,
+    context: RouteContext,
+    token: TokenHolder | null,
+  ) => Promise<HttpResult>;
 }
 
 /** What the server gives to every route that it runs. */
@@ -117,6 +122,8 @@ export interface Call<P = unknown, Q = unknown, B = unknown> {
  * OrchError when the cluster refuses.
  */
 export interface Cluster {
+  /** Null for the node's admin. The manager limits all reads and writes to the token's rights. */
+  readonly token: TokenHolder | null;
   /** The milliseconds that are left of the client's timeout, at least 1. */
   left(): number;
   read(query: Query): Promise<ClusterReply>;
@@ -189,7 +196,7 @@ function withHandler<D extends RouteDefinition>(
   return {
     ...route,
     id,
-    run: async (raw, context) => {
+    run: async (raw, context, token) => {
       const { stamp, ...headers } = headersOf(route.headers, raw.headers);
       const params = parse<D["params"]>("path", route.params, raw.params);
       const query = parse<D["query"]>("query", route.query, raw.query);
@@ -198,7 +205,7 @@ function withHandler<D extends RouteDefinition>(
       const common = commonQuery.parse(query);
       const timeoutMs = common.timeout ?? headers.timeoutMs ?? DEFAULT_TIMEOUT_MS;
       const stale = common.consistency === "stale";
-      const cluster = clusterOf(context.backend, timeoutMs, stale);
+      const cluster = clusterOf(context.backend, timeoutMs, stale, token);
       const parts = { route, params, query, body, bytes, ...headers, rawHeaders: raw.headers };
       const stamped = stamp !== null && context.backend.featureLevel >= 3 ? { stamp } : {};
       return handler({ ...parts, stamped, cluster }, context);
@@ -269,7 +276,14 @@ function headersOf(
 }
 
 /** Access to the cluster, with one deadline for all calls. */
-export function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): Cluster {
+export function clusterOf(
+  backend: Backend,
+  timeoutMs: number,
+  stale: boolean,
+  token: TokenHolder | null = null,
+): Cluster {
+  const caller = token && { token: token.id };
+  const author = caller ?? (backend.featureLevel >= 3 && ({ isByAdmin: true } as const));
   const deadlineMs = performance.now() + timeoutMs;
   const left = (): number => Math.max(1, Math.ceil(deadlineMs - performance.now()));
   const ask = async (
@@ -293,19 +307,20 @@ export function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): 
     return { body: response.body, headers };
   };
   return {
+    token,
     left,
     registries: backend.registries,
     inspector: backend.inspector,
     seal: (name, content) => backend.seal(name, content),
     read: async (query) =>
       ask(
-        { kind: "read", query, stale },
+        { kind: "read", query, stale, ...caller },
         "no-manager",
         "Try again, or read what this node knows with ?consistency=stale.",
       ),
     write: async (command, key) =>
       ask(
-        { kind: "write", key, command },
+        { kind: "write", key, command, ...author },
         "unknown",
         "The write may have been done. Send it again with the same Idempotency-Key, so that it is not done twice.",
       ),

@@ -394,7 +394,8 @@ export class Node {
   }
 
   #request(id: number, request: Request, timeoutMs: number): void {
-    if (request.kind !== "read" || !request.stale) {
+    // Only the manager limits an answer to the rights of a token.
+    if (request.kind !== "read" || !request.stale || request.token !== undefined) {
       this.#requests.submit(id, request, timeoutMs, this.#now);
       return;
     }

@@ -136,6 +136,9 @@ export type Query =
   | { readonly kind: "secret"; readonly secret: string }
   | { readonly kind: "conditions" }
   | { readonly kind: "receivers" }
+  | { readonly kind: "tokens" }
+  /** Asks whose token has a secret with this digest. It is refused unless the token is valid. */
+  | { readonly kind: "token-holder"; readonly digest: string }
   | { readonly kind: "cluster" }
   | { readonly kind: "token" };
 

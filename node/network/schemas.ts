@@ -115,6 +115,8 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   ),
   since(3, z.object({ kind: z.literal("conditions") })),
   since(3, z.object({ kind: z.literal("receivers") })),
+  since(3, z.object({ kind: z.literal("tokens") })),
+  since(3, z.object({ kind: z.literal("token-holder"), digest: text })),
   since(3, z.object({ kind: z.literal("what-if"), node: text })),
   since(3, z.object({ kind: z.literal("backup-targets") })),
   since(3, z.object({ kind: z.literal("reboots") })),

@@ -4,7 +4,15 @@ import { refuseDeploy } from "../access/deploy.ts";
 import type { Command, CommandOf, Envelope } from "../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { blank, type Change, type Tables } from "../tables/tables.ts";
-import { MAX_TOKENS, roleFault, tokenIdOf, tokenStatus, validToken } from "../tokens.ts";
+import {
+  MAX_TOKENS,
+  roleFault,
+  type Token,
+  tokenIdOf,
+  tokenStatus,
+  validToken,
+  withoutForeignNames,
+} from "../tokens.ts";
 
 /** Who has sent an entry, as events and histories name them. Undefined if no user has. */
 export function authorOf(tables: Tables, { token, adminOn }: Envelope): string | undefined {
@@ -13,12 +21,24 @@ export function authorOf(tables: Tables, { token, adminOn }: Envelope): string |
 }
 
 /**
- * Returns why the token with this id may not send a command, or null. The node that took the
- * request has checked the token too, but it may have been revoked since.
+ * Applies a command if the token with this id may send it. The node that took the request has
+ * checked the token too, but it may have been revoked since.
  */
-export function refuseToken(tables: Tables, id: string, command: Command): Fault | null {
+export function withToken(
+  tables: Tables,
+  id: string,
+  command: Command,
+  apply: () => Outcome,
+): Outcome {
   const token = validToken(tables.tokens.rows.get(id), dateMsOf(tables));
-  if ("code" in token) return token;
+  if ("code" in token) return refused(token);
+  const refusal = refuseCommand(tables, token, command);
+  const outcome = refusal === null ? apply() : refused(refusal);
+  if (outcome.kind === "done") return outcome;
+  return refused(withoutForeignNames(token, outcome.fault, tables.jobs.rows));
+}
+
+function refuseCommand(tables: Tables, token: Token, command: Command): Fault | null {
   if (token.role === "admin") return null;
   if (token.role === "view") return roleFault(token, "change anything");
   return refuseDeploy(tables, token, command);

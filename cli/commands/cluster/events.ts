@@ -94,6 +94,7 @@ function eventLine(event: EventView, names: ReadonlyMap<string, string>): Part[]
   const parts = [`#${index}`.padEnd(6), eventSubject(event, names)];
   if (to !== null) parts.push(from === null ? to : `${from} → ${to}`);
   if (event.type === "task" && node !== null) parts.push(`on ${names.get(node) ?? node}`);
+  if (event.by !== undefined) parts.push(`by ${event.by}`);
   const line = [paint("dim", time), `  ${parts.join("  ")}`];
   return message === "" ? line : [...line, "  ", paint("dim", message)];
 }

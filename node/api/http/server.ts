@@ -10,7 +10,9 @@ import type { Fault } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { Backend } from "../backend.ts";
 import type { HttpResult, RouteContext, Route, HttpStream } from "../call.ts";
-import { checkOrigin, tokenCheck } from "./guard.ts";
+import { type Bearer, Gate, type Listener } from "./gate.ts";
+import { tokenCheck } from "./guard.ts";
+import { whileValid } from "./while-valid.ts";
 import { onlyJson } from "./json-body.ts";
 import { listenOnTcp, refuseForeign } from "./listen.ts";
 import { metricsText, processSamples } from "./metrics.ts";
@@ -78,13 +80,16 @@ interface Shared {
   readonly context: RouteContext;
   readonly counters: ApiCounters;
   readonly closing: AbortController;
+  readonly gate: Gate;
+  /** The callers of the requests that have a token. */
+  readonly bearers: WeakMap<FastifyRequest, Bearer>;
   waiting: number;
   streams: number;
   channels: number;
 }
 
-/** Checks the Authorization header of a request over TCP. */
-type TokenCheck = (authorization: string | undefined) => Fault | null;
+/** The routes by their method and their path in the syntax of Fastify. */
+const ROUTE_AT = new Map(ROUTES.map((route) => [`${route.method} ${urlOf(route)}`, route]));
 
 /**
  * Starts the API. Throws OrchError `invalid` if the address is not a loopback address,
@@ -97,6 +102,7 @@ export async function startApi(options: ApiOptions): Promise<Api> {
   if (tcp !== null) refuseForeign(tcp.host);
   const counters: ApiCounters = { requests: 0, refused: 0, tooLarge: 0, unauthorized: 0 };
   let document: string | undefined;
+  const check = tokenCheck(adminToken, join(dirname(socketPath), "admin.token"), socketPath);
   const shared: Shared = {
     context: {
       backend,
@@ -114,13 +120,14 @@ export async function startApi(options: ApiOptions): Promise<Api> {
     },
     counters,
     closing: new AbortController(),
+    gate: new Gate(backend, check),
+    bearers: new WeakMap(),
     waiting: 0,
     streams: 0,
     channels: 0,
   };
-  const check = tokenCheck(adminToken, join(dirname(socketPath), "admin.token"), socketPath);
-  const local = buildServer(shared, null);
-  const remote = tcp === null ? null : buildServer(shared, check);
+  const local = buildServer(shared, "socket");
+  const remote = tcp === null ? null : buildServer(shared, "loopback");
   await Promise.all([local.ready(), remote?.ready()]);
   const release = await listenOnSocket(local.server, socketPath);
   const servers = remote === null ? [local] : [local, remote];
@@ -138,8 +145,8 @@ export async function startApi(options: ApiOptions): Promise<Api> {
   }
 }
 
-/** Builds the server of a listener. `check` is null for the unix socket, which needs no token. */
-function buildServer(shared: Shared, check: TokenCheck | null): FastifyInstance {
+/** Builds the server of a listener. It checks each caller before it reads the body. */
+function buildServer(shared: Shared, listener: Listener): FastifyInstance {
   const app = Fastify({
     bodyLimit: MAX_BODY_BYTES,
     requestTimeout: REQUEST_TIMEOUT_MS,
@@ -164,20 +171,14 @@ function buildServer(shared: Shared, check: TokenCheck | null): FastifyInstance 
   app.server.maxConnections = MAX_CONNECTIONS;
   routeUpgrades(app);
   onlyJson(app);
-  const open = new Set(ROUTES.filter((route) => route.open).map((route) => route.path));
   app.addHook("onRequest", async (request, reply) => {
     shared.counters.requests++;
     reply.headers({ "cache-control": "no-store", "x-content-type-options": "nosniff" });
-    if (check === null) return;
-    const { host, origin, authorization } = request.headers;
-    const foreign = checkOrigin(host, origin);
-    if (foreign !== null) throw new OrchError(foreign);
-    if (open.has(request.routeOptions.url ?? "")) return;
-    const refusal = check(authorization);
-    if (refusal !== null) throw new OrchError(refusal);
+    const bearer = await shared.gate.admit(listener, routeOf(request), request.headers);
+    if (bearer !== null) shared.bearers.set(request, bearer);
   });
   app.setErrorHandler((error: FastifyError, request, reply) => {
-    refuse(shared.counters, reply, frameworkFault(error, maxBytesOf(request)));
+    refuse(shared.counters, reply, frameworkFault(error, routeOf(request)?.maxBytes));
   });
   app.setNotFoundHandler((request, reply) => refuse(shared.counters, reply, noRoute(request)));
   for (const route of ROUTES) {
@@ -216,7 +217,9 @@ function serve(app: FastifyInstance, route: Route, shared: Shared): void {
       shared.waiting++;
       let answer: HttpResult;
       try {
-        answer = await route.run(request, shared.context);
+        const bearer = shared.bearers.get(request);
+        answer = await route.run(request, shared.context, bearer?.holder ?? null);
+        if (bearer !== undefined) answer = whileValid(answer, bearer);
       } finally {
         shared.waiting--;
       }
@@ -307,10 +310,8 @@ function sinkOf(raw: ServerResponse): {
   };
 }
 
-/** The size limit of the body if the request's route takes raw bytes; null for all other routes. */
-function maxBytesOf({ method, routeOptions: { url } }: FastifyRequest): number | null {
-  const found = ROUTES.find((route) => route.method === method && urlOf(route) === url);
-  return found?.maxBytes ?? null;
+function routeOf({ method, routeOptions: { url } }: FastifyRequest): Route | undefined {
+  return ROUTE_AT.get(`${method} ${url}`);
 }
 
 /** The fault for an error that a route, a hook or the framework threw. */

@@ -18,6 +18,7 @@ import { RECEIVER_HANDLERS } from "./receivers.ts";
 import { REGISTRY_HANDLERS } from "./registries.ts";
 import { SECRET_HANDLERS } from "./secrets.ts";
 import { TASK_HANDLERS } from "./tasks.ts";
+import { TOKEN_HANDLERS } from "./tokens.ts";
 import { PROGRAM_HANDLERS } from "./programs.ts";
 import { UPGRADE_HANDLERS } from "./upgrade.ts";
 import { USAGE_HANDLERS } from "./usage.ts";
@@ -45,6 +46,7 @@ export const ROUTES: readonly Route[] = [
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,
   ...API_CA_HANDLERS,
+  ...TOKEN_HANDLERS,
   ...REGISTRY_HANDLERS,
   ...RECEIVER_HANDLERS,
   ...ARTIFACT_HANDLERS,

@@ -4,6 +4,8 @@ import { fault, OrchError } from "../../../lib/errors.ts";
 import { momentMs } from "../../../lib/moment.ts";
 import { backupForFirstCli, isFirstCli } from "../../../runtime/format-1/backup.ts";
 import { SCRAPE_MS } from "../../features/metrics/cluster-metrics.ts";
+import type { FedEvent } from "../../features/streams/events.ts";
+import { seesJob } from "../own-jobs.ts";
 import { handlersOf, json, metricsAnswer, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { backupStream, eventStream } from "./streams.ts";
@@ -21,19 +23,23 @@ export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
   getCluster: reads(() => ({ kind: "cluster" })),
   getClusterMetrics: async ({ cluster }, { backend }) =>
     metricsAnswer(await backend.clusterMetrics(Math.min(cluster.left(), SCRAPE_MS))),
-  watchEvents: ({ query, lastEventId }, { backend }) => {
+  watchEvents: ({ cluster: { token }, query, lastEventId }, { backend }) => {
+    const events = async function* (since: number, signal: AbortSignal): AsyncGenerator<FedEvent> {
+      for await (const event of backend.events(since, signal))
+        if (event.type === "node" || seesJob(token, event.owner ?? event.job)) yield event;
+    };
     const local = backend.local();
     const headers = { "orch-index": String(local.appliedIndex), "orch-date": local.date };
     if (lastEventId !== null) {
       // The client may not have received all events of this log entry, so the entry is read
       // again.
       const before = Math.max(0, lastEventId.index - 1);
-      return eventStream((signal) => backend.events(before, signal), lastEventId, null, headers);
+      return eventStream((signal) => events(before, signal), lastEventId, null, headers);
     }
     const from = query.since ?? { kind: "after", index: 0 };
     const sinceMs = from.kind === "since" ? momentMs(from.moment, Date.parse(local.date)) : null;
     const after = from.kind === "after" ? from.index : 0;
-    return eventStream((signal) => backend.events(after, signal), null, sinceMs, headers);
+    return eventStream((signal) => events(after, signal), null, sinceMs, headers);
   },
   transferManager: async ({ cluster, body }) => {
     const node = body?.node ?? null;

@@ -7,6 +7,8 @@ import { OWN } from "../../features/ingress/certificates/kinds.ts";
 import { checkOwn } from "../../features/ingress/certificates/own.ts";
 import { recordName } from "../../features/ingress/records.ts";
 import { type Cluster, handlersOf, json } from "../call.ts";
+import { withoutHeaders } from "../../core/views/for-token.ts";
+import { isLimited, seesJob } from "../own-jobs.ts";
 import { checkedFailover } from "../submit/failover-checks.ts";
 import { checkAuthority, checkDns, withNewerSettings } from "../submit/ingress-checks.ts";
 
@@ -22,8 +24,11 @@ async function store(
 }
 
 export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
-  getIngress: async ({ cluster }, { backend }) =>
-    json(await backend.ingress.status(cluster.left())),
+  getIngress: async ({ cluster }, { backend }) => {
+    const status = await backend.ingress.status(cluster.left());
+    // The hook of the failover is a foreign job.
+    return json(isLimited(cluster.token) ? { ...status, failover: undefined } : status);
+  },
   putIngress: async ({ cluster, body: given, query, key }, { backend }) => {
     const body = query.replace === true ? given : await withNewerSettings(given, cluster);
     if (body.httpPort === body.httpsPort)
@@ -41,8 +46,11 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
     store(cluster, INGRESS_FAILOVER, await checkedFailover(body, cluster, backend.ingress), key),
   getAuthorityRoot: async ({ cluster }, { backend }) =>
     json({ pem: await backend.ingress.root(cluster.left()) }),
-  listDomains: async ({ cluster }, { backend }) =>
-    json(await backend.ingress.domains(cluster.left())),
+  listDomains: async ({ cluster }, { backend }) => {
+    const all = await backend.ingress.domains(cluster.left());
+    const own = all.filter(({ job }) => seesJob(cluster.token, job));
+    return json(cluster.token?.role === "view" ? withoutHeaders(own) : own);
+  },
   listCertificates: async ({ cluster }, { backend }) =>
     json(await backend.ingress.certificates(cluster.left())),
   addCertificate: async ({ cluster, body, key }, { backend }) => {

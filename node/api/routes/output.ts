@@ -7,7 +7,9 @@ import type { Extent, Found } from "../../features/output/local-output.ts";
 import type { Scope } from "../../features/output/scope.ts";
 import type { Backend } from "../backend.ts";
 import { type Cluster, handlersOf, json } from "../call.ts";
+import { isLimited } from "../own-jobs.ts";
 import { outputStream } from "./streams.ts";
+import { readTask } from "./tasks.ts";
 
 /** How long a node may take to say what it has. */
 const EXTENT_MS = 10_000;
@@ -57,6 +59,8 @@ async function scopeOf(cluster: Cluster, backend: Backend, query: ScopeQuery): P
   }
   if (job === null && task === null)
     throw new OrchError(fault("invalid", "The query names no output", "Give `job` or `task`."));
+  // The manager refuses a foreign task. One that it has forgotten can be found only with its job.
+  if (job === null && isLimited(cluster.token)) await readTask(cluster, task ?? "");
   const view = job === null ? {} : (await cluster.read({ kind: "job", job })).body;
   const { createdIndex = 0 } = z.object({ createdIndex: z.number().optional() }).parse(view);
   return { job, service, slot, task, fromIndex: createdIndex };

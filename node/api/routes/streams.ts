@@ -46,7 +46,7 @@ async function* eventPieces(
   skip: EventPosition | null,
   sinceMs: number | null,
 ): AsyncGenerator<string> {
-  for await (const { swarm: _forDocker, isSwarmOnly, ...event } of events) {
+  for await (const { swarm: _forDocker, owner: _forTokens, isSwarmOnly, ...event } of events) {
     if (isSwarmOnly === true) continue;
     const { index, nth } = event;
     if (skip !== null && index === skip.index && nth <= skip.seen) continue;

@@ -17,6 +17,7 @@ import { labelWarning, proxiedService } from "../../../state/overlay/traefik/con
 import { jobSpecSchema } from "../../../state/schemas/job.ts";
 import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
 import type { Cluster } from "../call.ts";
+import { isLimited } from "../own-jobs.ts";
 import { hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
 import { wildcardWarnings } from "./wildcard-warnings.ts";
 
@@ -45,8 +46,10 @@ export async function checkPaths(
 /** Warns about each external network that no other job has, because its name may be mistyped. */
 export async function externalWarnings(
   { name: job, services }: JobSpec,
-  cluster: Pick<Cluster, "read">,
+  cluster: Pick<Cluster, "read"> & Partial<Pick<Cluster, "token">>,
 ): Promise<readonly ProblemView[]> {
+  // The networks of other jobs are hidden from such a token.
+  if (isLimited(cluster.token ?? null)) return [];
   const external = services.flatMap(networksOf).filter(({ isExternal }) => isExternal === true);
   if (external.length === 0) return [];
   const read = await cluster.read({ kind: "networks", network: null });

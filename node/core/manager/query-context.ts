@@ -39,6 +39,9 @@ export function queryContextOf(
     get timeMs() {
       return clock.at(lastTickMs());
     },
+    get dateOffsetMs() {
+      return clock.stamp(replica.state, lastTickMs()).dateOffsetMs;
+    },
     get term() {
       return replica.raft.term;
     },

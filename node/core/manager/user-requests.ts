@@ -13,11 +13,12 @@ import type { Outcome } from "../../../state/outcome.ts";
 import { commandSchema } from "../../../state/schemas/command.ts";
 import { newerPart } from "../../../state/schemas/levels.ts";
 import { answered, type ForwardedRequest, tryAgain } from "../message.ts";
-import type { Query, Request, Response, UserCommand } from "../request.ts";
+import type { Request, Response, UserCommand } from "../request.ts";
 import { removedFault } from "../shutdown.ts";
 import { MAX_ENTRY_BYTES, SESSION_MISSED_MS } from "../timing.ts";
 import { answerQuery } from "../views/query.ts";
-import type { QueryContext } from "../views/answer.ts";
+import { dateMsOf, ok, type QueryContext, type QueryResult } from "../views/answer.ts";
+import { answerToken } from "../views/for-token.ts";
 import type { LeadershipTransfers } from "./leadership-transfers.ts";
 import type { NodeLiveness } from "./liveness.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
@@ -75,7 +76,7 @@ export class UserRequests implements ManagerPart {
       this.#write(forwarded, request, now);
     } else if (request.kind === "read") {
       this.#parts.reads.ask({
-        confirmed: () => this.#answer(from, id, this.#queryResponse(from, request.query)),
+        confirmed: () => this.#answer(from, id, this.#queryResponse(from, request)),
         failed: () => this.#tryAgain(from, id, false),
       });
     } else if (request.kind === "finalize") {
@@ -192,19 +193,28 @@ export class UserRequests implements ManagerPart {
     return { kind: "ok", index: replica.raft.appliedIndex, manager: self, body };
   }
 
-  #queryResponse(from: NodeId, query: Query): Response {
+  #queryResponse(from: NodeId, { query, token }: Extract<Request, { kind: "read" }>): Response {
     const { replica, self } = this.#context;
     // The node may have been removed since it sent the query. It must not learn what only members
     // may know, such as the join secret that was renewed to keep it out.
     if (!replica.state.nodes.has(from)) return { kind: "refused", fault: removedFault() };
-    const index = replica.raft.appliedIndex;
-    if (query.kind === "token") {
-      const { clusterId, joinSecret } = replica.state;
-      return { kind: "ok", index, manager: self, body: { clusterId, joinSecret } };
-    }
-    const result = answerQuery(replica.state, query, this.queryContext, this.#parts.conditions);
+    const { state } = replica;
+    const { clusterId, joinSecret } = state;
+    const answer = (): QueryResult =>
+      query.kind === "token"
+        ? ok({ clusterId, joinSecret })
+        : answerQuery(state, query, this.queryContext, this.#parts.conditions);
+    const result =
+      token === undefined
+        ? answer()
+        : answerToken(
+            state,
+            { id: token, dateMs: dateMsOf(state, this.queryContext) },
+            query,
+            answer,
+          );
     if (result.kind === "refused") return result;
-    return { kind: "ok", index, manager: self, body: result.body };
+    return { kind: "ok", index: replica.raft.appliedIndex, manager: self, body: result.body };
   }
 
   #answer(from: NodeId, id: number, response: Response): void {

@@ -37,7 +37,8 @@ export interface QueryContext extends ViewContext {
   readonly quorum: boolean;
   readonly log: LogView;
   readonly orchVersion: string;
-  /** Only the manager knows these three. */
+  /** Only the manager knows these four. */
+  readonly dateOffsetMs?: number | undefined;
   readonly isHeard?: (node: NodeId) => boolean;
   readonly dataReports?: (node: NodeId) => readonly DataReport[];
   readonly upgrade?: ClusterView["upgrade"];
@@ -49,6 +50,11 @@ export type QueryResult =
 
 export function ok(body: unknown): QueryResult {
   return { kind: "ok", body };
+}
+
+/** The cluster's date. The state's own offset is corrected only by the next log entry. */
+export function dateMsOf(state: ClusterState, { timeMs, dateOffsetMs }: QueryContext): number {
+  return timeMs + (dateOffsetMs ?? state.dateOffsetMs);
 }
 
 export function inOrder<Row extends { readonly name: string }>(

@@ -7,6 +7,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { taskId } from "../../../state/ids.ts";
 import type { Query } from "../request.ts";
 import {
+  dateMsOf,
   inOrder,
   noSuchJob,
   noSuchNode,
@@ -40,6 +41,7 @@ import { listBackupTargets } from "./backup-targets.ts";
 import { dataWarnings } from "./data-warnings.ts";
 import { forgetPlan } from "./forget-plan.ts";
 import { listReceivers } from "./receivers.ts";
+import { findHolder, listTokens } from "./tokens.ts";
 import { listReboots, planReboots, rebootFacts } from "./reboots.ts";
 
 /** These need nothing but the state. */
@@ -93,6 +95,10 @@ export function answerQuery(
       return ok(conditions.all(context));
     case "receivers":
       return ok(listReceivers(state, context.timeMs));
+    case "tokens":
+      return ok(listTokens(state, dateMsOf(state, context)));
+    case "token-holder":
+      return findHolder(state, query.digest, dateMsOf(state, context));
     case "reboots":
       return ok(listReboots(rebootFacts(state, context, conditions.all(context))));
     case "reboot-plan":

@@ -22,12 +22,17 @@ const RETRY_MS = 500;
 const MAX_QUEUED = 10_000;
 
 /** An event with the parts that only the Docker API shows. */
-export type FedEvent = EventView & Pick<StateEvent, "swarm" | "isSwarmOnly">;
+export type FedEvent = EventView &
+  Pick<StateEvent, "swarm" | "isSwarmOnly"> & {
+    /** If its job is a one-off command: the job to which that belongs. */
+    readonly owner?: string | undefined;
+  };
 
 const fedEventSchema: z.ZodType<FedEvent> = eventSchema.and(
   z.object({
     swarm: z.array(swarmEventSchema).optional(),
     isSwarmOnly: z.literal(true).optional(),
+    owner: z.string().optional(),
   }),
 );
 
@@ -112,7 +117,9 @@ export class ClusterEvents {
       : eventFeed(this.#local, since, signal);
     for await (const event of events) {
       const { swarm, isSwarmOnly } = event;
-      yield { ...eventView(event, this.#local.node.replica.state), swarm, isSwarmOnly };
+      const { state } = this.#local.node.replica;
+      const owner = state.jobs.get(event.job ?? "")?.spec.services[0]?.oneOff?.job;
+      yield { ...eventView(event, state), swarm, isSwarmOnly, owner };
     }
   }
 }

@@ -1,0 +1,95 @@
+import { createHash, randomBytes } from "node:crypto";
+import type { WriteView } from "../../../contract/common.ts";
+import type { ApiTokenView, TokenCreatedView } from "../../../contract/tokens.ts";
+import { formatApiToken } from "../../../io/api-token.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { JOB_PATTERN, JOB_PATTERN_RULE, NAME, NAME_RULE } from "../../../state/names.ts";
+import { type Client, pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { formatAge, parseFlagDurationMs } from "../../duration.ts";
+import { usageError } from "../../errors.ts";
+import { note, print, printJson, printTable } from "../../output/output.ts";
+
+export interface CreateFlags {
+  readonly role: string;
+  readonly job?: readonly string[];
+  readonly expires?: string;
+}
+
+/** `orch token create NAME`. The secret is made here, so no node learns it before it is used. */
+export async function tokenCreate(
+  { client, json, quiet }: CommandContext,
+  name: string,
+  { role, job: jobs = [], expires }: CreateFlags,
+): Promise<void> {
+  if (!NAME.test(name)) throw usageError(`Invalid name "${name}"`, `A token's name ${NAME_RULE}.`);
+  const wrong = jobs.find((pattern) => !JOB_PATTERN.test(pattern));
+  if (wrong !== undefined) throw usageError(`Invalid --job "${wrong}"`, `It ${JOB_PATTERN_RULE}.`);
+  const lifetimeMs = expires === undefined ? null : readLifetimeMs(expires);
+  await readTokens(client);
+  const secret = randomBytes(32);
+  const digest = createHash("sha256").update(secret).digest("hex");
+  const { fingerprint } = await client
+    .write<TokenCreatedView>("PUT", pathOf("tokens", name), { digest, role, jobs, lifetimeMs })
+    .catch((error: unknown) => {
+      if (faultOf(error).code !== "unknown") throw error;
+      const hint = `Nobody has its secret. If \`orch token ls\` shows ${name}, revoke it. Then create it again.`;
+      throw new OrchError({ ...faultOf(error), hint }, error);
+    });
+  // No further request follows, because its failure would lose the secret.
+  const token = formatApiToken({ secret, fingerprint });
+  if (json) return printJson({ name, role, jobs, token });
+  print(token);
+  if (quiet) return;
+  note("This is the only time that the token is shown. A client takes it from ORCH_TOKEN.");
+  if (lifetimeMs === null) note(`It is valid until \`orch token revoke ${name}\`.`);
+}
+
+/** A number without a unit is refused, because `--expires 30` hardly means seconds. */
+function readLifetimeMs(text: string): number {
+  const lifetimeMs = /\D$/.test(text) ? parseFlagDurationMs(text) : null;
+  if (lifetimeMs !== null && lifetimeMs >= 1_000) return lifetimeMs;
+  throw usageError(`Invalid --expires "${text}"`, "Give a duration of 1s or more, such as 30d.");
+}
+
+async function readTokens(client: Client): Promise<readonly ApiTokenView[]> {
+  const tokens = await client.find<readonly ApiTokenView[]>("/v1/tokens");
+  if (tokens !== null) return tokens;
+  const hint = "Run `orch cluster upgrade`, and then `orch cluster finalize`.";
+  throw new OrchError(fault("too-old", "The cluster is too old for tokens", hint));
+}
+
+/** `orch token ls` */
+export async function tokenLs({ client, json, quiet }: CommandContext): Promise<void> {
+  const tokens = await readTokens(client);
+  if (json) return printJson(tokens);
+  if (quiet) return tokens.forEach(({ name, status }) => status === "active" && print(name));
+  if (tokens.length === 0) return note("There is no token. Make one with `orch token create`.");
+  const rows = tokens.map(({ name, role, jobs, grants, status, expiresAt, ...made }) => [
+    name,
+    role,
+    jobs.join(",") || "*",
+    grants.join(",") || "-",
+    status === "active" && expiresAt !== null
+      ? `expires in ${formatAge(Date.parse(expiresAt) - client.dateMs)}`
+      : status,
+    formatAge(client.dateMs - Date.parse(made.createdAt)),
+    made.createdBy,
+  ]);
+  printTable(["NAME", "ROLE", "JOBS", "GRANTS", "STATUS", "AGE", "CREATED BY"], rows);
+}
+
+/** `orch token revoke NAME` */
+export async function tokenRevoke(
+  { client, json, quiet }: CommandContext,
+  name: string,
+): Promise<void> {
+  const made = (await readTokens(client)).filter(
+    (each) => each.createdBy === `token ${name}` && each.status === "active" && each.name !== name,
+  );
+  const written = await client.remove<WriteView>(pathOf("tokens", name));
+  if (json) return printJson(written);
+  if (quiet) return print(name);
+  note(`Token ${name} ${written.changed ? "is revoked" : "was revoked already"}.`);
+  for (const each of made) note(`Warning: it has created the token ${each.name}, which is valid.`);
+}

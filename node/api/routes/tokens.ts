@@ -1,0 +1,14 @@
+import { writeSchema } from "../../../contract/common.ts";
+import { TOKEN_ROUTES } from "../../../contract/tokens.ts";
+import { handlersOf, json, reads, writes } from "../call.ts";
+
+export const TOKEN_HANDLERS = handlersOf(TOKEN_ROUTES, {
+  listTokens: reads(() => ({ kind: "tokens" })),
+  createToken: async ({ cluster, params, body, key }, { backend }) => {
+    const fingerprint = await backend.apiAuthority.fingerprint(cluster.left());
+    const done = await cluster.write({ kind: "token-create", ...params, ...body }, key);
+    const headers = { ...done.headers, "idempotency-key": key };
+    return json({ ...writeSchema.parse(done.body), fingerprint }, headers);
+  },
+  revokeToken: writes(({ params }) => ({ kind: "token-revoke", ...params })),
+});
