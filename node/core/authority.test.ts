@@ -115,6 +115,32 @@ describe("the nodes that may send", () => {
   });
 });
 
+describe("a confined worker", () => {
+  it("may only speak for itself, however long the receiver is without a manager", () => {
+    const { world, a } = NodeWorld.founded(3);
+    const [receiver, worker] = [world.join("b", a), world.join("c", a)];
+    a.write({ kind: "node-role", node: worker.id, role: "worker" }, "demote");
+    world.until(
+      "it is a worker",
+      () => receiver.node.memberList.find(worker.id)?.isWorker === true,
+    );
+    const heard = (): readonly string[] =>
+      [...Object.keys(RAFT), ...Object.keys(JSON_KINDS)]
+        .filter((kind) => receiver.node.authority.allows(worker.id, some(kind)))
+        .toSorted();
+    const probes = ["probe", "probe-indirect", "probe-indirect-reply", "probe-reply"];
+    const sessions = ["session-beat", "session-open", "session-reports"];
+    const own = ["alerts", "forward", ...probes, "restarting", ...sessions];
+    expect(heard()).toEqual(own);
+    a.isUp = false;
+    receiver.deliver({ kind: "peer-lost", peer: a.id });
+    for (let ms = 0; ms < 3 * LOST_MS; ms += LOST_MS / 5) {
+      world.pass(LOST_MS / 5);
+      expect(heard()).toEqual(own);
+    }
+  });
+});
+
 const HEARTBEAT = some("heartbeat");
 
 describe("a node whose knowledge may be old", () => {

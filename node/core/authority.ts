@@ -53,21 +53,25 @@ export class Authority {
 
   #is(sender: Sender, from: NodeId, incoming?: IncomingMessage): boolean {
     const { memberList, memberSync, session, requests, manager } = this.#context;
+    // This node's log may be older than its list, and still count a demoted node.
+    const isWorker = memberList.find(from)?.isWorker === true;
     switch (sender) {
       case "anyone":
         return true;
       case "member":
-      case "full member":
         return memberList.isIn("all", from);
+      case "full member":
+        return memberList.isIn("full", from);
       case "holder": {
-        const circle = memberSync.possibleVoters === "all" ? "all" : "holders";
-        return memberList.isIn(circle, from) || this.#isCounted(from, isLogHolder);
+        const circle = memberSync.isLost ? "full" : "holders";
+        return !isWorker && (memberList.isIn(circle, from) || this.#isCounted(from, isLogHolder));
       }
       case "voter":
         return (
-          memberList.isIn(memberSync.possibleVoters, from) ||
-          this.#isCounted(from, isVoter) ||
-          this.#isMadeVoter(from)
+          !isWorker &&
+          (memberList.isIn(memberSync.possibleVoters, from) ||
+            this.#isCounted(from, isVoter) ||
+            this.#isMadeVoter(from))
         );
       case "manager":
         return from === manager();

@@ -160,7 +160,15 @@ export class Requests {
     }
     if (waiting === undefined) return;
     this.#waiting.delete(id);
-    this.#context.reply(id, outcome.response);
+    const { response } = outcome;
+    // An earlier attempt may have done the write, before this node was demoted.
+    const isInDoubt =
+      waiting.mayHaveApplied && response.kind === "refused" && "isWorker" in response.fault.details;
+    const isWrite = waiting.request.kind === "write";
+    this.#context.reply(
+      id,
+      isInDoubt && isWrite ? { ...response, fault: overdue(waiting) } : response,
+    );
   }
 }
 

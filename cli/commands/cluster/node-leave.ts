@@ -28,6 +28,9 @@ const WAIT_MS = 300_000;
  */
 const GATHER_MS = 250;
 
+const DATA_STAYS =
+  "If this machine has volumes, their data stays here. `orch volume ls` on a full member shows them.";
+
 /** The messages that a command prints while it waits for a node to leave the cluster. */
 interface Departure {
   /** Describes what must still happen. */
@@ -51,10 +54,11 @@ export async function nodeLeave(
   }
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
   const node = await client.get<NodeView>(pathOf("nodes", wanted));
-  if (yes !== true && !json && !quiet && canAsk() && !(await mayLeaveData(client, node)))
+  const asks = yes !== true && !json && !quiet && canAsk();
+  if (asks && !(await mayLeaveData(client, node).catch(onWorker(true))))
     return note("Nothing was changed.");
-  const data = await dataNotes(client, node);
-  const members = (await client.find<readonly NodeView[]>("/v1/nodes")) ?? [];
+  const data = await dataNotes(client, node).catch(onWorker([DATA_STAYS]));
+  const members = (await client.find<readonly NodeView[]>("/v1/nodes").catch(onWorker([]))) ?? [];
   const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
   const before = await find<DrainView>(client, node, "/drain");
   const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
@@ -82,6 +86,14 @@ export async function nodeLeave(
   if (json) return printJson({ id: node.id, name: node.name, left: true });
   if (quiet) return print(node.id);
   note(`Node ${node.name} has left the cluster.`);
+}
+
+/** A worker may leave without a token, but it may not read about volumes or other nodes. */
+function onWorker<T>(instead: T): (error: unknown) => T {
+  return (error) => {
+    if (error instanceof OrchError && error.fault.details["isWorker"] === true) return instead;
+    throw error;
+  };
 }
 
 /** Asks if the node has data that could still move. */

@@ -49,7 +49,11 @@ export interface EngineVersion {
 
 /** What the node with the client's connection can tell without a manager. */
 export interface AskedNode {
-  readonly members: readonly { readonly id: string; readonly addresses: readonly string[] }[];
+  readonly members: readonly {
+    readonly id: string;
+    readonly addresses: readonly string[];
+    readonly isWorker?: true | undefined;
+  }[];
   /** Null if no engine has answered yet. */
   engineVersion(): Promise<EngineVersion | null>;
   /** Asks a registry, for a few seconds at most. `auth` is X-Registry-Auth. Throws OrchError. */

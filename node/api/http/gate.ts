@@ -5,6 +5,7 @@ import { isApiToken, parseApiToken } from "../../../io/api-token.ts";
 import { within } from "../../../io/waits.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import { hasRole, limitFault, roleFault, UNKNOWN_TOKEN } from "../../../state/tokens.ts";
+import { WORKER_REFUSAL } from "../../core/access/forwarded.ts";
 import { ROUTE_RULES } from "../../core/access/routes.ts";
 import type { Backend } from "../backend.ts";
 import type { Route } from "../call.ts";
@@ -55,7 +56,7 @@ export class Gate {
     if (rule?.role === "anyone" && listener !== "tls") return null;
     const { isWorker } = this.#backend;
     if (isWorker && (listener === "tls" || (route !== undefined && rule?.worker !== true)))
-      throw new OrchError(ON_WORKER);
+      throw new OrchError(WORKER_REFUSAL);
     const sent = isWorker ? "" : (/^Bearer +(.*)$/i.exec(headers.authorization ?? "")?.[1] ?? "");
     if (isApiToken(sent)) {
       const bearer = await this.#identify(sent, Number(headers["orch-timeout"]));
@@ -114,9 +115,4 @@ const UNCHECKED = fault(
   "no-manager",
   "No manager answered in time, so the token cannot be checked",
   "Try again. Without a manager, only the socket and the admin token of a node work.",
-);
-const ON_WORKER = fault(
-  "forbidden",
-  "This node is a worker, so its own API serves only what is about its machine",
-  "Run the command on a full member, or put a token of `orch token create` into ORCH_TOKEN.",
 );

@@ -39,9 +39,9 @@ export const SENDERS: Readonly<Record<Kind, Sender>> = {
   "state-differs": "manager",
 
   // The receiver may not know yet that the sender holds the log.
-  "disk-at": "member",
+  "disk-at": "full member",
   // A log holder ignores answers from nodes that it has not asked.
-  "disk-seen": "member",
+  "disk-seen": "full member",
 
   "session-open": "anyone",
   "session-beat": "anyone",
@@ -64,6 +64,6 @@ export const SENDERS: Readonly<Record<Kind, Sender>> = {
   alerts: "member",
   restarting: "member",
   // Only log holders send this message, but the receiver may not know yet that the sender holds the
-  // log. So any member may send it.
-  undialable: "member",
+  // log. So any full member may send it.
+  undialable: "full member",
 };

@@ -16,7 +16,7 @@ export const TASK_CHANNEL = "task-channel";
 export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   snapshot: ["log-holders", "Reads the whole state."],
   backup: ["full-members", "Reads a backup of the state."],
-  events: ["full-members", "Follows the events of the cluster."],
+  events: ["members", "Follows events. A worker gets only those of itself and its tasks."],
   census: ["full-members", "Reads the metrics of all services."],
   usage: ["full-members", "Reads a node's usage history."],
   "api-ca": ["full-members", "Has the CA of the API sign a certificate for the caller."],

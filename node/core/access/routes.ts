@@ -137,7 +137,7 @@ export const ROUTE_RULES: Readonly<Record<string, RouteRule>> = {
   listConditions: VIEW_OWN,
   getCluster: VIEW_CLUSTER,
   getClusterMetrics: VIEW_ALL,
-  watchEvents: VIEW_OWN,
+  watchEvents: { ...VIEW_OWN, worker: true },
   transferManager: ADMIN,
   finalizeUpgrade: ADMIN,
   releaseHold: ADMIN,

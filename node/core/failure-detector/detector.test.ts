@@ -40,7 +40,7 @@ class Bench {
     this.learn(ids, holders);
   }
 
-  learn(ids: readonly NodeId[], holders = 3): void {
+  learn(ids: readonly NodeId[], holders = 3, workers: readonly NodeId[] = []): void {
     this.#index += 1;
     const members = ids.map((id, i): Member => ({
       id,
@@ -49,6 +49,7 @@ class Bench {
       addresses: [],
       holdsLog: i < holders,
       votes: i < holders,
+      ...(workers.includes(id) && { isWorker: true }),
     }));
     this.memberList.learn(members, "", this.#index, this.now);
   }
@@ -249,5 +250,38 @@ describe("a node that cannot be dialled", () => {
     bench.learn(FIVE);
     bench.tick();
     expect(bench.watch.isUndialable(B)).toBe(false);
+  });
+});
+
+function afterWorkersSpoke(): Bench {
+  const bench = new Bench(FIVE);
+  bench.learn(FIVE, 1, [C, D]);
+  for (const worker of [C, D]) bench.says(worker, ...FIVE);
+  return bench;
+}
+
+describe("the word of workers", () => {
+  it("alone makes no node suspect, and discredits no observer", () => {
+    const bench = afterWorkersSpoke();
+    expect([bench.of(E), bench.missing(E)]).toEqual([[4, []], []]);
+  });
+
+  it("counts when a full member has lost the node too", () => {
+    const [told, broken] = [afterWorkersSpoke(), afterWorkersSpoke()];
+    told.says(B, E);
+    expect(told.of(E)).toEqual([4, [C, D, B]]);
+    broken.watch.peerLost(E, broken.now);
+    expect(broken.of(E)).toEqual([4, [C, D]]);
+  });
+
+  it("has only their own subjects probed", () => {
+    const ids = Array.from({ length: 30 }, (_, i) => idOf(`n${i}`));
+    const bench = new Bench(ids);
+    const worker = idOf("n9");
+    bench.learn(ids, 3, [worker]);
+    for (const [n, subject] of ids.entries())
+      bench.watch.message(worker, { kind: "probe-indirect", n, subject }, bench.now);
+    const probed = bench.sent.map(({ to }) => to);
+    expect(probed.toSorted()).toEqual(neighboursOf(worker, ids).subjects.toSorted());
   });
 });

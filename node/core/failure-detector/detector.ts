@@ -144,6 +144,9 @@ export class FailureDetector {
       this.#restarting.set(from, { untilMs: now + RESTART_GRACE_MS, isBack: false });
       return;
     }
+    if (m.kind === "probe-indirect" && !this.#isFull(from)) {
+      if (!this.#neighbours(from).subjects.includes(m.subject)) return;
+    }
     if (m.kind !== "alerts") {
       this.#observer.message(from, m, now);
       return;
@@ -182,9 +185,22 @@ export class FailureDetector {
     return this.#rings.of(node);
   }
 
-  /** All suspicions about a node, including those from observers that other nodes can't reach. */
+  #isFull(node: NodeId): boolean {
+    return this.#memberList.isIn("full", node);
+  }
+
+  /**
+   * Whether a full member has lost the node: this node, or the observer of one of the suspicions.
+   * Otherwise the suspicions do not count, because workers may lie.
+   */
+  #isConfirmed(node: NodeId, suspicions: readonly Suspicion[]): boolean {
+    return this.lost.has(node) || suspicions.some(({ observer }) => this.#isFull(observer));
+  }
+
+  /** The suspicions about a node, including those from observers that other nodes can't reach. */
   suspicionsOf(node: NodeId, now: Millis): readonly Suspicion[] {
-    return this.#suspicions.of(node, now);
+    const suspicions = this.#suspicions.of(node, now);
+    return this.#isConfirmed(node, suspicions) ? suspicions : [];
   }
 
   /**
@@ -193,14 +209,18 @@ export class FailureDetector {
    * it may be cut off itself.
    */
   tallyOf(node: NodeId, isThere: (observer: NodeId) => boolean, now: Millis): ObserverTally {
-    const observers = this.#neighbours(node).observers.filter(
+    const all = this.#neighbours(node).observers;
+    const observers = all.filter(
       (observer) =>
         isThere(observer) &&
-        this.#suspicions.of(observer, now).every((suspicion) => suspicion.observer === node),
+        this.suspicionsOf(observer, now).every((suspicion) => suspicion.observer === node),
     );
     const suspicions = this.#suspicions
       .of(node, now)
       .filter(({ observer }) => observers.includes(observer));
-    return { observers: observers.length, suspicions };
+    return {
+      observers: observers.length,
+      suspicions: this.#isConfirmed(node, suspicions) ? suspicions : [],
+    };
   }
 }

@@ -9,9 +9,11 @@ import type { Command, CommandOf } from "../../../state/command.ts";
 import { tooEarlyFault } from "../../../state/feature-level.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { findPredecessor } from "../../../state/nodes/reinstall.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 import type { Outcome } from "../../../state/outcome.ts";
 import { commandSchema } from "../../../state/schemas/command.ts";
 import { newerPart } from "../../../state/schemas/levels.ts";
+import { mayWorkerSend, WORKER_REFUSAL } from "../access/forwarded.ts";
 import { answered, type ForwardedRequest, tryAgain } from "../message.ts";
 import type { Request, Response, UserCommand } from "../request.ts";
 import { removedFault } from "../shutdown.ts";
@@ -72,11 +74,17 @@ export class UserRequests implements ManagerPart {
    */
   handle(forwarded: ForwardedRequest, now: Millis): void {
     const { from, id, request } = forwarded;
-    if (request.kind === "write") {
+    const refusal = this.#refuseSender(forwarded);
+    if (refusal !== null) {
+      this.#answer(from, id, refusal);
+    } else if (request.kind === "write") {
       this.#write(forwarded, request, now);
     } else if (request.kind === "read") {
       this.#parts.reads.ask({
-        confirmed: () => this.#answer(from, id, this.#queryResponse(from, request)),
+        // The node may have been removed or demoted since it sent the query. It must not learn the
+        // join secret that was renewed to keep it out.
+        confirmed: () =>
+          this.#answer(from, id, this.#refuseSender(forwarded) ?? this.#queryResponse(request)),
         failed: () => this.#tryAgain(from, id, false),
       });
     } else if (request.kind === "finalize") {
@@ -87,6 +95,14 @@ export class UserRequests implements ManagerPart {
     } else {
       this.#parts.transfers.ask(from, id, request.node);
     }
+  }
+
+  #refuseSender({ from, request }: ForwardedRequest): Response | null {
+    const { state } = this.#context.replica;
+    const record = state.nodes.get(from);
+    if (record === undefined) return { kind: "refused", fault: removedFault() };
+    if (!isWorker(record) || mayWorkerSend(request, from, state)) return null;
+    return { kind: "refused", fault: WORKER_REFUSAL };
   }
 
   #write(
@@ -193,11 +209,8 @@ export class UserRequests implements ManagerPart {
     return { kind: "ok", index: replica.raft.appliedIndex, manager: self, body };
   }
 
-  #queryResponse(from: NodeId, { query, token }: Extract<Request, { kind: "read" }>): Response {
+  #queryResponse({ query, token }: Extract<Request, { kind: "read" }>): Response {
     const { replica, self } = this.#context;
-    // The node may have been removed since it sent the query. It must not learn what only members
-    // may know, such as the join secret that was renewed to keep it out.
-    if (!replica.state.nodes.has(from)) return { kind: "refused", fault: removedFault() };
     const { state } = replica;
     const { clusterId, joinSecret } = state;
     const answer = (): QueryResult =>

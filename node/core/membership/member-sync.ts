@@ -50,7 +50,7 @@ export class MemberSync {
    * may have been replaced.
    */
   get isLost(): boolean {
-    return this.#possibleVoters === "all";
+    return this.#possibleVoters === "full";
   }
 
   /**
@@ -74,7 +74,7 @@ export class MemberSync {
     const aloneMs = now - (this.#aloneSinceMs ?? now);
     const wasLost = this.isLost;
     this.#possibleVoters =
-      aloneMs >= LOST_MS ? "all" : aloneMs >= SUCCESSION_MS ? "holders" : "voters";
+      aloneMs >= LOST_MS ? "full" : aloneMs >= SUCCESSION_MS ? "holders" : "voters";
     if (this.isLost !== wasLost) this.#context.effect({ kind: "find-cluster", on: this.isLost });
   }
 

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { OrchError } from "../../../lib/errors.ts";
+import type { NodeId } from "../../../state/ids.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
 import { swarmEventSchema } from "../../../state/schemas/swarm.ts";
 import type { EventView } from "../../../contract/cluster.ts";
@@ -53,8 +54,8 @@ export class ClusterEvents {
 
   constructor(peers: Peers, local: LocalNode) {
     this.#local = local;
-    this.#read = peers.stream(EVENTS, ({ since, isSwarmPast }, { signal }) =>
-      this.#ownEvents(since, signal, isSwarmPast),
+    this.#read = peers.stream(EVENTS, ({ since, isSwarmPast }, { from, signal }) =>
+      this.#shownTo(from, this.#ownEvents(since, signal, isSwarmPast)),
     );
   }
 
@@ -104,6 +105,14 @@ export class ClusterEvents {
       if (!either.aborted && !isTransient) throw error;
     } finally {
       clearInterval(check);
+    }
+  }
+
+  /** A worker gets only the events of itself and its tasks. */
+  async *#shownTo(reader: NodeId, events: AsyncIterable<FedEvent>): AsyncGenerator<FedEvent> {
+    for await (const event of events) {
+      if (this.#local.node.memberList.isIn("full", reader)) yield event;
+      else if (event.node === reader) yield { ...event, swarm: [] };
     }
   }
 

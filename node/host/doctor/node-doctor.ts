@@ -3,7 +3,7 @@ import { OrchError } from "../../../lib/errors.ts";
 import { nodeId } from "../../../state/ids.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
-import type { DoctorView } from "../../../contract/doctor.ts";
+import type { DoctorView, Finding } from "../../../contract/doctor.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 import type { Ingress } from "../../features/ingress/ingress.ts";
 import { type Surveyed, surveyIngress } from "../../features/ingress/survey.ts";
@@ -62,20 +62,20 @@ export class NodeDoctor {
 
   /** What `orch doctor` reports. */
   check(isQuick: boolean, leftMs: number): Promise<DoctorView> {
-    return isQuick ? this.#checkQuickly() : this.#checkCluster(leftMs);
+    if (isQuick) return this.#checkMachine("quick");
+    // A worker may not have other nodes checked.
+    return this.#local.node.isWorker ? this.#checkMachine("full") : this.#checkCluster(leftMs);
   }
 
-  async #checkQuickly(): Promise<DoctorView> {
-    const { name } = this.#local.node.local();
+  async #checkMachine(depth: keyof typeof CHECK_MS): Promise<DoctorView> {
+    const { name, manager } = this.#local.node.local();
     // A node that has just made a cluster is alone, but others are about to join.
-    const { findings } = await checkMachine(
-      { ...(await this.#subject()), isAlone: false },
-      "quick",
-    );
+    const { findings } = await checkMachine({ ...(await this.#subject()), isAlone: false }, depth);
+    const alone = depth === "full" && manager === null ? [noManager()] : [];
     return doctorView(
       "machine",
       [name],
-      findings.map((finding) => ({ node: name, ...finding })),
+      [...alone, ...findings].map((finding) => ({ node: name, ...finding })),
     );
   }
 
@@ -98,12 +98,7 @@ export class NodeDoctor {
       fresh.kind === "ok" ? surveyIngress(this.#ingress, Math.min(INGRESS_MS, restMs)) : null,
     ]);
     const ofIngress = survey === null ? [] : judgeIngress(survey);
-    const hint =
-      "Most of the voters must run and reach each other. `orch cluster status` names them.";
-    const alone =
-      fresh.kind === "ok"
-        ? []
-        : [{ node: name, ...problem("node", "No manager answers", null, hint) }];
+    const alone = fresh.kind === "ok" ? [] : [{ node: name, ...noManager() }];
     const checked = visits.flatMap(({ node, outcome }) =>
       outcome.kind === "answered" ? node.name : [],
     );
@@ -181,4 +176,10 @@ export class NodeDoctor {
       facts.unreachable.includes(id) || row.unreachable.includes(nodeId(node.local().id));
     return isCut ? "relayed" : "direct";
   }
+}
+
+function noManager(): Finding {
+  const hint =
+    "Most of the voters must run and reach each other. `orch cluster status` names them.";
+  return problem("node", "No manager answers", null, hint);
 }

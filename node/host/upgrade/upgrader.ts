@@ -253,6 +253,8 @@ export class Upgrader {
   }
 
   async #refuseUnsafeMoment(): Promise<void> {
+    // A worker may not ask the log holders, and its restart cannot end the quorum.
+    if (this.#local.node.isWorker) return;
     const read = { kind: "read", query: { kind: "nodes" }, stale: false } as const;
     const response = await this.#local.request(read, HOLDERS_MS);
     if (response.kind === "refused") throw new OrchError(response.fault);

@@ -32,7 +32,7 @@ export class Gate {
   /** Yields the answer. Throws OrchError `forbidden` as soon as the caller has no right to it. */
   async *serve({ kind, peer, origin, signal }: Arrival, answer: Answer): Bytes {
     const [callers] = present(PEER_REQUESTS[kind], "a registered kind has a rule");
-    const isRelayed = origin !== undefined && this.#local.node.memberList.isIn("all", peer);
+    const isRelayed = origin !== undefined && this.#local.node.memberList.isIn("full", peer);
     const from = isRelayed ? nodeId(origin) : peer;
     const refused = new AbortController();
     const check = (): AbortSignal => {
@@ -64,7 +64,7 @@ export class Gate {
     const { authority, memberList } = this.#local.node;
     if (authority.admits(node, callers)) return null;
     const member = memberList.find(node);
-    const role = "holds no log";
+    const role = member?.isWorker === true ? "is a worker" : "holds no log";
     const reason = member === undefined ? "is not a member of the cluster" : role;
     const message = `Node ${node} may not send the request "${kind}", because it ${reason}`;
     return new OrchError(fault("forbidden", message, "", { node, request: kind }));

@@ -60,11 +60,15 @@ export class PeerPaths {
 
   /**
    * Returns the target node of a relayed request. Throws OrchError `unreachable` if there is no
-   * connection to the target. This node never dials the target, because the sender can do that
-   * itself.
+   * connection to the target, or if this node is a worker. This node never dials the target,
+   * because the sender can do that itself.
    */
   relayTo(node: string): NodeId {
     const to = nodeId(node);
+    if (this.#local.node.isWorker) {
+      const message = `Node ${this.#network.self} is a worker, so it passes no request on`;
+      throw new OrchError(fault("unreachable", message, "", { node: to }));
+    }
     if (this.#network.isConnected(to)) return to;
     const message = `Node ${this.#network.self} has no connection to node ${to}`;
     const hint = "Check with `orch node ls` whether the node is up.";

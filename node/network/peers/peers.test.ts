@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { json, text } from "node:stream/consumers";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -17,8 +18,11 @@ const ASKED = { kind: "status", greeting: "hi" } as const;
 const { signal } = new AbortController();
 
 /** The manager `a` is connected to `b` and `c`, which have no connection to each other. */
-function star(): Record<"a" | "b" | "c", Peers> & { sent: string[] } {
-  const { world, a } = NodeWorld.founded();
+function star(): Record<"a" | "b" | "c", Peers> & {
+  sent: string[];
+  demote: (node: NodeId) => void;
+} {
+  const { world, a } = NodeWorld.founded(3);
   const machines = [a, world.join("b", a), world.join("c", a)];
   world.pass(30_000);
   const sent: string[] = [];
@@ -36,7 +40,13 @@ function star(): Record<"a" | "b" | "c", Peers> & { sent: string[] } {
     ),
   );
   const at = (index: number): Peers => present(all[index], "the node exists");
-  return { a: at(0), b: at(1), c: at(2), sent };
+  const demote = (node: NodeId): void => {
+    a.write({ kind: "node-role", node, role: "worker" }, node);
+    world.until("a worker", () =>
+      machines.every((each) => !each.node.memberList.isIn("full", node)),
+    );
+  };
+  return { a: at(0), b: at(1), c: at(2), sent, demote };
 }
 
 function serve(peers: Peers, from: NodeId, request: unknown): Promise<string> {
@@ -147,4 +157,57 @@ test("the handler of a question learns who is behind the relay", async () => {
   const nodes = [a, b, c].map(({ self }) => ({ id: self, name: self }));
   const answers = await present(ask, "b asks").all(nodes, ASKED, 5_000);
   expect([...answers.values()]).toEqual([b.self, b.self, b.self]);
+});
+
+test("a worker gains nothing from a relay or a forged origin, and does not relay", async () => {
+  const { a, b, c, sent, demote } = star();
+  const events = { schema: z.object({ kind: z.literal("events") }), answer: z.string() };
+  for (const peers of [a, b, c]) {
+    peers.stream({ ...NAME, relayed: () => "It" }, () => ["served"]);
+    peers.stream({ ...events, relayed: () => "It" }, (_asked, { from }) => [from]);
+  }
+  demote(b.self);
+  for (const node of [null, c.self]) {
+    const forged = { node, origin: a.self };
+    await expect(serve(a, b.self, { ...ASKED, ...forged })).rejects.toThrow("it is a worker");
+    expect(await serve(a, b.self, { kind: "events", ...forged })).toBe('"id-b"\n');
+  }
+  expect(sent).toHaveLength(1);
+  // The target checks the origin too, in case the relay's member list is old.
+  const passed = { ...ASKED, node: null, origin: b.self };
+  await expect(serve(c, a.self, passed)).rejects.toThrow("it is a worker");
+  await expect(serve(b, c.self, { ...ASKED, node: a.self })).rejects.toThrow(
+    "passes no request on",
+  );
+  expect(await serve(b, a.self, { ...ASKED, node: null })).toBe('"served"\n');
+});
+
+test("a silent stream ends when its caller is demoted", async () => {
+  const { a, b, demote } = star();
+  a.bytes(NAME, async function* (_asked, call) {
+    yield Uint8Array.of(1);
+    await once(call.signal, "abort");
+  });
+  const stream = a.serve(b.self, Buffer.from(JSON.stringify(ASKED)), signal);
+  await stream.next();
+  const next = stream.next();
+  demote(b.self);
+  await expect(next).rejects.toThrow("it is a worker");
+});
+
+test("a channel takes no input after its caller is demoted", async () => {
+  const { a, b, demote } = star();
+  const taken: number[] = [];
+  a.channel(z.object({ node: z.string().nullable() }), async function* (_asked, input) {
+    for await (const message of input) taken.push(...message);
+    yield Uint8Array.of(0);
+  });
+  async function* typed(): AsyncGenerator<Uint8Array> {
+    yield Uint8Array.of(1);
+    demote(b.self);
+    yield Uint8Array.of(2);
+  }
+  const output = a.serveChannel(b.self, Buffer.from('{"node":null}'), typed(), signal);
+  await expect(text(output)).rejects.toThrow("it is a worker");
+  expect(taken).toEqual([1]);
 });

@@ -69,7 +69,8 @@ export class ImageLookup {
     const own = await this.own(image, auth, signal);
     // A node without the log may not be allowed to read the cluster's login.
     if (own !== null && (own.status === 200 || holdsLog || hasLogin(auth))) return own;
-    const peers = new Set([...memberList.others("holders"), ...memberList.others("all")]);
+    // A worker must not get the client's login, or choose the digest.
+    const peers = new Set([...memberList.others("holders"), ...memberList.others("full")]);
     const asked = { kind: "image", image, auth } as const;
     for (const peer of [...peers].filter((id) => network.isConnected(id)).slice(0, MAX_PEERS)) {
       const [answer] = await askPeer(network, peer, asked, signal).catch(() => []);

@@ -1,13 +1,15 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { messageOf } from "../../../../lib/errors.ts";
+import { DOCKER_ENDPOINTS } from "../../../core/access/docker.ts";
+import { ENDPOINTS } from "../endpoints.ts";
 import { refuseNewer } from "./old-engine.ts";
 import { route } from "./route.ts";
 import { engineTarget, offeredMinor } from "../versions.ts";
 
-function outcome(method: string, target: string): string {
+function outcome(method: string, target: string, isWorker = false): string {
   try {
-    return route(method, target).kind;
+    return route(method, target, isWorker).kind;
   } catch (error) {
     return messageOf(error);
   }
@@ -71,4 +73,19 @@ test.each([
   expect(() => refuseNewer(`/v1.54${path}`, body, old)).toThrow(named);
   expect(() => refuseNewer(`/v1.41${path}`, body, old)).not.toThrow();
   expect(() => refuseNewer(`/v1.54${path}`, body, { ...old, newest: 50 })).not.toThrow();
+});
+
+test("each endpoint has a rule for workers", () => {
+  const names = ENDPOINTS.map(({ method, path }) => `${method} ${path}`);
+  expect(Object.keys(DOCKER_ENDPOINTS).toSorted()).toEqual(names.toSorted());
+});
+
+test("a worker refuses the cluster's endpoints, and leaves the others to its engine", () => {
+  expect(outcome("GET", "/v1.41/services", true)).toMatch(/^This node is not a swarm manager\./);
+  const others = ["/containers/json", "/images/json", "/info"];
+  expect(others.map((path) => outcome("GET", path, true))).toEqual([
+    "engine",
+    "engine",
+    "endpoint",
+  ]);
 });

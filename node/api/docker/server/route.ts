@@ -1,5 +1,6 @@
 import { posix } from "node:path";
 import { unescape } from "node:querystring";
+import { DOCKER_ENDPOINTS } from "../../../core/access/docker.ts";
 import type { DockerRequest, Endpoint } from "../endpoint.ts";
 import { ENDPOINTS } from "../endpoints.ts";
 import { dockerError } from "../../../../compose/swarm/errors.ts";
@@ -8,13 +9,18 @@ import { acceptedMinor, NEWEST_MINOR } from "../versions.ts";
 /** The engine never gets these paths, because it may still belong to an old Swarm. */
 const SWARM_PATH = /^(\/v[\d.]+)*\/(swarm|nodes|services|tasks|secrets|configs)\b/i;
 
+/** Scripts search for the first sentence. */
+const NOT_A_MANAGER =
+  "This node is not a swarm manager. It is a worker, so it cannot show or change the cluster. Run the command on a full member, or promote this node with `orch node promote`.";
+
 /** Far more than any name needs. It limits the time that patterns can take. */
 const MAX_PATH_BYTES = 2_048;
 const MAX_PARAMETERS = 100;
 
 const ROUTES = ENDPOINTS.map((endpoint) => {
   const source = endpoint.path.replace("{id}", "([^/]+)").replace("{id...}", "(.+)");
-  return { endpoint, pattern: new RegExp(`^${source}$`) };
+  const onWorker = DOCKER_ENDPOINTS[`${endpoint.method} ${endpoint.path}`] ?? "refused";
+  return { endpoint, onWorker, pattern: new RegExp(`^${source}$`) };
 });
 
 export type Destination =
@@ -24,7 +30,7 @@ export type Destination =
   | { readonly kind: "engine" };
 
 /** Decides who answers a request. Reads the path as Docker does. Throws OrchError. */
-export function route(method: string, target: string): Destination {
+export function route(method: string, target: string, isWorker = false): Destination {
   const [escaped = ""] = target.split("?", 1);
   if (escaped.length > MAX_PATH_BYTES) throw dockerError(414, "the path is too long");
   const search = target.slice(escaped.length);
@@ -41,9 +47,11 @@ export function route(method: string, target: string): Destination {
   // Docker allows a final slash only here.
   const path = rest === "/networks/" ? "/networks" : rest;
   if (path === "/_ping" && (method === "GET" || method === "HEAD")) return { kind: "ping" };
-  for (const { endpoint, pattern } of ROUTES) {
+  for (const { endpoint, onWorker, pattern } of ROUTES) {
     const match = endpoint.method === method ? pattern.exec(path) : null;
     if (match === null) continue;
+    if (isWorker && onWorker === "refused") throw dockerError(503, NOT_A_MANAGER);
+    if (isWorker && onWorker === "engine") return { kind: "engine" };
     const parameters = new URLSearchParams(search);
     if (parameters.size > MAX_PARAMETERS) throw dockerError(414, "there are too many parameters");
     // If a parameter is repeated, its first value counts.

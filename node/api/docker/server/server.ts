@@ -28,7 +28,6 @@ const LINGER_MS = 500;
 const LOOP =
   "this is the Docker API of orch, which a node cannot use as its engine. Start the node with DOCKER_HOST set to the engine's own socket.";
 const PING_LINES = [
-  "Swarm: active/manager",
   "Cache-Control: no-cache, no-store, must-revalidate",
   "Pragma: no-cache",
   "Content-Type: text/plain; charset=utf-8",
@@ -124,7 +123,8 @@ export class DockerServer {
       "Server: orch",
     );
     const { method, target } = exchange.request;
-    const to = route(method, target);
+    const { isWorker } = this.#parts.loop.node;
+    const to = route(method, target, isWorker);
     const text = to.kind === "endpoint" ? await exchange.text() : "";
     const body = method === "POST" || method === "PUT" ? bodyOf(text) : null;
     refuseNewer(target, body, version);
@@ -133,7 +133,8 @@ export class DockerServer {
     if (to.kind === "ping") {
       const { builder } = this.#engine;
       const lines = builder === undefined ? [] : [`Builder-Version: ${builder}`];
-      return exchange.answer(200, [...PING_LINES, ...lines], "OK");
+      const swarm = `Swarm: active/${isWorker ? "worker" : "manager"}`;
+      return exchange.answer(200, [swarm, ...PING_LINES, ...lines], "OK");
     }
     const reply = await to.endpoint.run(this.#callOf(exchange, to.request, body));
     switch (reply.kind) {

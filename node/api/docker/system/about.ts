@@ -38,6 +38,8 @@ async function info(call: DockerCall): Promise<Reply> {
   const { data: engine } = infoSchema.safeParse(answer?.status === 200 ? answer.body : null);
   const { id, clusterId, addresses, manager } = call.backend.local();
   const { members } = call.node;
+  const managers = members.filter((member) => member.isWorker !== true);
+  const isWorker = members.some((member) => member.id === id && member.isWorker === true);
   const warnings = [
     ...(engine?.Warnings ?? []),
     ...(engine === undefined ? ["WARNING: No container engine answers on this orch node"] : []),
@@ -49,15 +51,17 @@ async function info(call: DockerCall): Promise<Reply> {
       NodeID: swarmNodeId(id),
       NodeAddr: addressOf({ addresses }).host,
       LocalNodeState: "active",
-      ControlAvailable: true,
+      ControlAvailable: !isWorker,
       Error: "",
-      RemoteManagers: members.map((member) => ({
+      RemoteManagers: managers.map((member) => ({
         NodeID: swarmNodeId(member.id),
         Addr: addressOf(member).withPort,
       })),
-      Nodes: members.length,
-      Managers: members.length,
-      Cluster: clusterInfo(clusterId),
+      ...(!isWorker && {
+        Nodes: members.length,
+        Managers: managers.length,
+        Cluster: clusterInfo(clusterId),
+      }),
     },
     Warnings: warnings.length === 0 ? null : warnings,
   });

@@ -1,0 +1,61 @@
+/**
+ * What the Docker socket of a worker does with an endpoint:
+ * - `refused`: it answers as a worker of Swarm does, with status 503
+ * - `engine`: the machine's own engine answers
+ * - `answered`: orch answers without the cluster
+ */
+type OnWorker = "refused" | "engine" | "answered";
+
+/** On a full member, whoever can open the socket may use every endpoint. */
+export const DOCKER_ENDPOINTS: Readonly<Record<string, OnWorker>> = {
+  "GET /events": "engine",
+  "GET /version": "answered",
+  "GET /info": "answered",
+  "GET /distribution/{id...}/json": "engine",
+  "GET /orch/nodes/{id}/containers": "refused",
+  "GET /containers/json": "engine",
+  "GET /containers/{id}/json": "engine",
+  "GET /swarm": "refused",
+  "POST /swarm/update": "refused",
+  "GET /swarm/unlockkey": "refused",
+  "POST /swarm/init": "answered",
+  "POST /swarm/join": "answered",
+  "POST /swarm/unlock": "answered",
+  "POST /swarm/leave": "answered",
+  "GET /services": "refused",
+  "GET /services/{id}": "refused",
+  "GET /tasks": "refused",
+  "GET /tasks/{id}": "refused",
+  "GET /services/{id}/logs": "refused",
+  "GET /tasks/{id}/logs": "refused",
+  "POST /services/create": "refused",
+  "POST /services/{id}/update": "refused",
+  "DELETE /services/{id}": "refused",
+  "GET /nodes": "refused",
+  "GET /nodes/{id}": "refused",
+  "POST /nodes/{id}/update": "refused",
+  "DELETE /nodes/{id}": "refused",
+  "GET /configs": "refused",
+  "GET /configs/{id}": "refused",
+  "POST /configs/create": "refused",
+  "POST /configs/{id}/update": "refused",
+  "DELETE /configs/{id}": "refused",
+  "GET /secrets": "refused",
+  "GET /secrets/{id}": "refused",
+  "POST /secrets/create": "refused",
+  "POST /secrets/{id}/update": "refused",
+  "DELETE /secrets/{id}": "refused",
+  "GET /networks": "engine",
+  "GET /networks/{id}": "engine",
+  "POST /networks/create": "engine",
+  "POST /networks/prune": "engine",
+  "POST /networks/{id}/connect": "engine",
+  "POST /networks/{id}/disconnect": "engine",
+  "DELETE /networks/{id}": "engine",
+  "POST /containers/create": "engine",
+  "GET /volumes": "engine",
+  "POST /volumes/create": "engine",
+  "PUT /volumes/{id}": "refused",
+  "DELETE /volumes/{id}": "engine",
+  "POST /volumes/prune": "engine",
+};
