@@ -51,7 +51,7 @@ export function exitUnlessThisMachine(words: readonly string[]): void {
 
 /** A node's machine may have ORCH_HOST for its own socket or its own http address. */
 function isElsewhere({ by, hosts }: Extract<Choice, { kind: "hosts" }>): boolean {
-  return hosts.includes("ssh://") || (by === "--host" && !hosts.startsWith("unix:"));
+  return /(ssh|https):\/\//.test(hosts) || (by === "--host" && !hosts.startsWith("unix:"));
 }
 
 /** A damaged file of contexts must not keep a node from starting. */

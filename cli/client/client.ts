@@ -9,7 +9,7 @@ import type { Endpoint } from "./endpoint.ts";
 import { splitLines } from "../streams.ts";
 import { ownSocketConnector } from "./own-socket.ts";
 import { ownSender, stampHeaders } from "./stamp.ts";
-import { type Logins, streamConnector, Tunnels } from "./tunnels.ts";
+import { isTunnelled, type Logins, streamConnector, Tunnels } from "./tunnels.ts";
 import { newPool, type RequestPool } from "./undici.ts";
 import {
   parseFault,
@@ -155,9 +155,9 @@ export class Client {
     this.#tunnels = new Tunnels({ timeoutMs: options.timeoutMs, hasOthers: this.hasOthers });
   }
 
-  /** A new connection through the ssh that the calls use. Null for other kinds of endpoints. */
-  async dial({ ssh }: Endpoint): Promise<Duplex | null> {
-    return ssh === undefined ? null : this.#tunnels.dial(ssh);
+  /** A new connection through the ssh or TLS that the calls use. Null for other endpoints. */
+  async dial(endpoint: Endpoint): Promise<Duplex | null> {
+    return isTunnelled(endpoint) ? this.#tunnels.dial(endpoint) : null;
   }
 
   /** Sends a read and returns the body of the answer. */
@@ -380,6 +380,9 @@ export class Client {
         retryAfterMs: Math.min(retryAfterMs || 0, 1_000),
       };
     } catch (error) {
+      // The node has refused a channel for TLS, but may open one later.
+      if (error instanceof OrchError && ["overloaded", "no-manager"].includes(error.fault.code))
+        return { kind: "unavailable", fault: error.fault, retryAfterMs: ROUND_WAIT_MS.last };
       const code = codeOf(error);
       const unreachable = this.#tunnels.threw(error) || CONNECT_ERRORS.has(code ?? "");
       return { kind: unreachable ? "unreachable" : "lost", reason: reasonOf(error) };
@@ -396,12 +399,12 @@ export class Client {
   #pool(endpoint: Endpoint): RequestPool {
     const known = this.#pools.get(endpoint);
     if (known !== undefined) return known;
-    const { socketPath, ssh } = endpoint;
+    const { socketPath } = endpoint;
     const direct =
       socketPath === null
         ? { timeout: CONNECT_TIMEOUT_MS }
         : ownSocketConnector(socketPath, CONNECT_TIMEOUT_MS);
-    const connect = ssh === undefined ? direct : streamConnector(() => this.#tunnels.dial(ssh));
+    const connect = isTunnelled(endpoint) ? streamConnector(() => this.#tunnels.dial(endpoint)) : direct;
     const pool = newPool(endpoint.origin, { connect });
     this.#pools.set(endpoint, pool);
     return pool;

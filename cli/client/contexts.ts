@@ -13,6 +13,8 @@ export interface Context {
   readonly hosts: readonly string[];
   /** The cluster's id. If it is known, an ssh host of another cluster is not used. */
   readonly cluster?: string;
+  /** The path of a file with an API token. */
+  readonly tokenFile?: string;
 }
 
 export interface Contexts {
@@ -57,18 +59,22 @@ export function readContexts(): Contexts {
  */
 export function changeContexts(change: (contexts: Contexts) => Contexts): Contexts {
   const changed = change(readContexts());
-  const path = contextsFile();
+  writeOwnFile(contextsFile(), "contexts", `${JSON.stringify(changed, null, 2)}\n`);
+  return changed;
+}
+
+/** Replaces a file that only this user can read. Throws OrchError `usage`. */
+export function writeOwnFile(path: string, what: string, content: string): void {
   try {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     // sudo may keep the user's home folder, and the user must still be able to read the file.
     const folder = statSync(dirname(path));
     const owner = process.geteuid?.() === 0 && folder.uid !== 0 ? folder : null;
-    replaceFileNow(path, `${JSON.stringify(changed, null, 2)}\n`, { isShared: true, owner });
+    replaceFileNow(path, content, { isShared: true, owner });
   } catch (error) {
-    const message = `Cannot write the contexts to ${path}: ${messageOf(error)}`;
+    const message = `Cannot write the ${what} to ${path}: ${messageOf(error)}`;
     throw usageError(message, "Set XDG_CONFIG_HOME to a folder that you may write to.", error);
   }
-  return changed;
 }
 
 /**
@@ -118,7 +124,7 @@ function isContexts(value: unknown): value is Contexts {
 
 function isContext(value: unknown): value is Context {
   if (!isRecord(value)) return false;
-  const { name, hosts } = value;
+  const { name, hosts, tokenFile = "" } = value;
   const hasHosts = Array.isArray(hosts) && hosts.every((host) => typeof host === "string");
-  return typeof name === "string" && hasHosts && hosts.length > 0;
+  return typeof name === "string" && typeof tokenFile === "string" && hasHosts && hosts.length > 0;
 }

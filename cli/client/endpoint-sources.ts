@@ -1,9 +1,11 @@
 import { existsSync, lstatSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
+import { isApiToken } from "../../io/api-token.ts";
 import { codeOf, orNull } from "../../lib/errors.ts";
 import { isRecord } from "../boundary.ts";
 import { type Choice, chooseCluster } from "./choice.ts";
+import { readContextToken } from "./context-token.ts";
 import { readContexts } from "./contexts.ts";
 import type { DevPointer, EndpointSources } from "./endpoint.ts";
 
@@ -28,7 +30,10 @@ export function findEndpointSources(choice: Choice): EndpointSources {
   if (choice.kind === "context") {
     const { name, hosts, cluster } = choice.context;
     const context = cluster === undefined ? null : { name, cluster };
-    return { ...none, hosts: hosts.join(","), context };
+    // The admin token in ORCH_TOKEN is for other addresses.
+    const isGiven = none.token !== null && isApiToken(none.token);
+    const token = isGiven ? none.token : (readContextToken(choice.context) ?? none.token);
+    return { ...none, hosts: hosts.join(","), context, token };
   }
   const sockets = choice.kind === "dev" ? [] : defaultSockets().filter(isSocket);
   return { ...none, sockets, dev: readDevPointer() };

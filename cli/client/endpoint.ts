@@ -1,4 +1,6 @@
-import type { OrchError } from "../../lib/errors.ts";
+import { isApiToken, parseApiToken } from "../../io/api-token.ts";
+import { OrchError } from "../../lib/errors.ts";
+import { isLoopbackHost } from "../../lib/loopback.ts";
 import { usageError } from "../errors.ts";
 import { parseSshTarget, sshUrl } from "../ssh/target.ts";
 import type { SshEndpoint } from "../ssh/tunnel.ts";
@@ -13,8 +15,13 @@ export interface Endpoint {
    * The address as `http://address:port`. For a unix socket, this is only used in the Host header.
    */
   readonly origin: string;
-  /** The admin token, if it is known. A socket needs no token. */
+  /** An API token, or the admin token for an address on TCP. */
   readonly token: string | null;
+  /**
+   * The CA of an API token. Such a token travels only inside TLS, so another node than the one at
+   * this address may answer.
+   */
+  readonly fingerprint?: string;
   /** The pid of the `orch dev` that runs the node; null for other nodes. */
   readonly devPid: number | null;
   /** Only an `ssh` address has this. */
@@ -34,7 +41,7 @@ export interface EndpointSources {
   readonly context?: SshEndpoint["context"];
   /**
    * The value of ORCH_TOKEN. It includes the token of `--token`, because hide-token.ts moves that
-   * token into ORCH_TOKEN. It is sent only to the addresses in `hosts`.
+   * token into ORCH_TOKEN. An admin token is sent only to the addresses in `hosts`.
    */
   readonly token: string | null;
   /** The existing sockets in the default data folders. */
@@ -55,22 +62,41 @@ export function chooseEndpoints(sources: EndpointSources): readonly Endpoint[] {
     if (named.length === 0) throw badHost(hosts);
     return named.map((host) => parseHost(host, token, sources.context));
   }
-  const found = sockets.map((path) => parseHost(`unix://${path}`, null));
+  const own = token !== null && isApiToken(token) ? token : null;
+  const found = sockets.map((path) => parseHost(`unix://${path}`, own));
   for (const host of dev?.hosts ?? []) {
-    found.push({ ...parseHost(host, null), devPid: dev?.pid ?? null });
+    found.push({ ...parseHost(host, own), devPid: dev?.pid ?? null });
   }
   return found;
 }
 
 /**
- * Parses `ssh://[user@]host[:port][/path]`, `unix:///path` or `http://address[:port]`. The default
- * port of the last is 7401.
+ * Parses `ssh://[user@]host[:port][/path]`, `unix:///path` or `http[s]://address[:port]`. The
+ * default port of the last is 7401. Throws OrchError if the token is damaged, or would cross a
+ * network as plain text.
  */
 export function parseHost(
   text: string,
   token: string | null,
   context: SshEndpoint["context"] = null,
 ): Endpoint {
+  const endpoint = parseAddress(text, context);
+  if (token === null) return endpoint;
+  if (isApiToken(token)) {
+    const parsed = parseApiToken(token);
+    if ("code" in parsed) throw new OrchError(parsed);
+    return { ...endpoint, token: token.trim(), fingerprint: parsed.fingerprint };
+  }
+  if (endpoint.ssh !== undefined || endpoint.socketPath !== null) return endpoint;
+  const { protocol, hostname } = new URL(endpoint.origin);
+  if (protocol === "https:" || isLoopbackHost(hostname)) return { ...endpoint, token };
+  throw usageError(
+    `The token was not sent, because ${endpoint.host} is neither encrypted nor on this machine`,
+    "Use an ssh address, or an https address with a token of `orch token create`.",
+  );
+}
+
+function parseAddress(text: string, context: SshEndpoint["context"]): Endpoint {
   if (text.startsWith("ssh://")) {
     const target = parseSshTarget(text);
     const ssh = { target, context };
@@ -92,12 +118,14 @@ export function parseHost(
   const url = new URL(text);
   if (url.hostname === "" || url.pathname !== "/" || url.search !== "") throw badHost(text);
   if (url.port === "" && !/:\d+\/?$/.test(text)) url.port = "7401";
-  return { host: url.origin, socketPath: null, origin: url.origin, token, devPid: null };
+  // A context stores `host`, which must keep a port that URLs leave out.
+  const host = url.port === "" ? `${url.origin}:${url.protocol === "https:" ? 443 : 80}` : url.origin;
+  return { host, socketPath: null, origin: url.origin, token: null, devPid: null };
 }
 
 function badHost(text: string): OrchError {
   return usageError(
     `Invalid address "${text}"`,
-    "Use an address such as ssh://root@node, unix:///var/lib/orch/orch.sock or http://127.0.0.1:7401.",
+    "Use an address such as ssh://root@node, https://node:7443, unix:///var/lib/orch/orch.sock or http://127.0.0.1:7401.",
   );
 }

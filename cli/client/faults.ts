@@ -43,7 +43,7 @@ export function parseFault(status: number, body: string, endpoint: Pick<Endpoint
   );
 }
 
-/** `logins`: why ssh has failed, for each address of that kind. */
+/** `logins`: why ssh or TLS has failed, for each address of that kind. */
 export function nobodyFault(
   failures: Readonly<Record<string, string>>,
   logins: readonly Fault[] = [],

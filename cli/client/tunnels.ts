@@ -5,23 +5,38 @@ import { type Fault, OrchError } from "../../lib/errors.ts";
 import type { Patience } from "../ssh/patience.ts";
 import type { SshEndpoint, Tunnel } from "../ssh/tunnel.ts";
 import type { Endpoint } from "./endpoint.ts";
+import type { TlsDialer } from "./tls.ts";
+
+/** The time for a TLS connection. A silent node must leave time for the others. */
+const TLS_MS = { alone: 20_000, withOthers: 6_000 } as const;
+
+/** Whether the connections to an endpoint come from `Tunnels.dial`. */
+export function isTunnelled(endpoint: Endpoint): boolean {
+  return endpoint.ssh !== undefined || needsTls(endpoint);
+}
+
+/** No node's word about its role counts, so an API token is encrypted even for a socket. */
+function needsTls({ fingerprint, origin }: Endpoint): boolean {
+  return fingerprint !== undefined || origin.startsWith("https:");
+}
 
 /** What the logins of a client have shown. */
 export type Logins = Pick<Tunnels, "faults" | "clusterOf">;
 
-/** The ssh connections of one client. Their code is loaded when the first one is needed. */
+/** The ssh and TLS connections of one client. Their code is loaded when it is first needed. */
 export class Tunnels {
   readonly #patience: Patience;
   readonly #tunnels = new Map<SshEndpoint, Tunnel>();
-  readonly #faults = new Map<SshEndpoint, Fault>();
+  readonly #dialers = new Map<Endpoint, TlsDialer>();
+  readonly #faults = new Map<Endpoint, Fault>();
   readonly #thrown = new WeakSet<Error>();
-  #isClosed = false;
+  readonly #closed = new AbortController();
 
   constructor(patience: Patience) {
     this.#patience = patience;
   }
 
-  /** Why the last login has failed, for each endpoint where it has. */
+  /** Why the last login or handshake has failed, for each endpoint where it has. */
   get faults(): readonly Fault[] {
     return [...this.#faults.values()];
   }
@@ -36,14 +51,12 @@ export class Tunnels {
     return error instanceof Error && this.#thrown.has(error);
   }
 
-  /** See `Tunnel.dial`. */
-  async dial(endpoint: SshEndpoint): Promise<Duplex> {
-    const { Tunnel } = await import("../ssh/tunnel.ts");
+  /** See `Tunnel.dial` and `TlsDialer.dial`. */
+  async dial(endpoint: Endpoint): Promise<Duplex> {
     try {
-      if (this.#isClosed) throw new Error("the command has ended");
-      const tunnel = this.#tunnels.get(endpoint) ?? new Tunnel(endpoint, this.#patience);
-      this.#tunnels.set(endpoint, tunnel);
-      const stream = await tunnel.dial();
+      const { ssh } = endpoint;
+      const isPlain = ssh !== undefined && !needsTls(endpoint);
+      const stream = await (isPlain ? this.#dialSsh(ssh) : this.#dialTls(endpoint));
       this.#faults.delete(endpoint);
       return stream;
     } catch (error) {
@@ -53,8 +66,27 @@ export class Tunnels {
     }
   }
 
+  async #dialSsh(endpoint: SshEndpoint): Promise<Duplex> {
+    const { Tunnel } = await import("../ssh/tunnel.ts");
+    if (this.#closed.signal.aborted) throw new Error("the command has ended");
+    const tunnel = this.#tunnels.get(endpoint) ?? new Tunnel(endpoint, this.#patience);
+    this.#tunnels.set(endpoint, tunnel);
+    return tunnel.dial();
+  }
+
+  async #dialTls(endpoint: Endpoint): Promise<Duplex> {
+    const { TlsDialer } = await import("./tls.ts");
+    const { ssh } = endpoint;
+    const { timeoutMs, hasOthers } = this.#patience;
+    const limitMs = Math.min(timeoutMs, hasOthers ? TLS_MS.withOthers : TLS_MS.alone);
+    const dialSsh = ssh === undefined ? null : (): Promise<Duplex> => this.#dialSsh(ssh);
+    const dialer = this.#dialers.get(endpoint) ?? new TlsDialer(endpoint, dialSsh, limitMs);
+    this.#dialers.set(endpoint, dialer);
+    return dialer.dial(this.#closed.signal);
+  }
+
   close(): void {
-    this.#isClosed = true;
+    this.#closed.abort();
     for (const tunnel of this.#tunnels.values()) tunnel.close();
   }
 }

@@ -82,7 +82,7 @@ export function buildProgram(): Command {
     .helpCommand(false)
     .option(
       "--host <addresses>",
-      "the nodes to talk to, separated by commas, each as ssh://user@node, unix:///path or http://address:port",
+      "the nodes to talk to, separated by commas, each as ssh://user@node, https://node:port, unix:///path or http://address:port",
     )
     .option(
       "--context <name>",
@@ -90,9 +90,9 @@ export function buildProgram(): Command {
     )
     .option(
       "--token <token>",
-      "the admin token, which an http address in --host needs; use - to read it from stdin (also ORCH_TOKEN)",
+      "a token of `orch token create`, or the admin token for an http address; use - to read it from stdin (also ORCH_TOKEN)",
     )
-    .option("--token-file <file>", "a file that contains the admin token")
+    .option("--token-file <file>", "a file that contains the token")
     .option("--json", "print results and errors as JSON")
     .option("-q, --quiet", "print only ids or names")
     .option(

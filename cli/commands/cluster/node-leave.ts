@@ -48,8 +48,11 @@ export async function nodeLeave(
   { wait, yes }: { readonly wait: boolean; readonly yes?: boolean },
 ): Promise<void> {
   const { client, json, quiet } = context;
-  if (name === null && client.endpoint.ssh !== undefined) {
-    const message = "Through ssh, `orch node leave` needs the name of the node";
+  const { ssh, fingerprint } = client.endpoint;
+  // With a token, the node that answers may not be the one of this machine.
+  if (name === null && (ssh !== undefined || fingerprint !== undefined)) {
+    const how = ssh === undefined ? "With a token" : "Through ssh";
+    const message = `${how}, \`orch node leave\` needs the name of the node`;
     throw usageError(message, "`orch node ls` lists the nodes.");
   }
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;

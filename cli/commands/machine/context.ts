@@ -1,7 +1,9 @@
+import { isApiToken } from "../../../io/api-token.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { HealthView } from "../../../contract/local.ts";
 import type { Choice } from "../../client/choice.ts";
 import { Client } from "../../client/client.ts";
+import { readContextToken, removeContextToken, storeContextToken } from "../../client/context-token.ts";
 import {
   changeContexts,
   checkContextName,
@@ -25,8 +27,11 @@ export async function contextAdd(
   flags: GlobalFlags,
 ): Promise<void> {
   checkContextName(name);
-  const endpoints = endpointsOf(addresses);
-  let cluster = readContexts().contexts.find((each) => each.name === name)?.cluster;
+  const known = readContexts().contexts.find((each) => each.name === name);
+  const variable = process.env["ORCH_TOKEN"] ?? "";
+  const given = isApiToken(variable) ? variable : null;
+  const endpoints = endpointsOf(addresses, given ?? (known ? readContextToken(known) : null));
+  let cluster = known?.cluster;
   // One after the other, because each login may ask something.
   for (const endpoint of endpoints) {
     const found = await clusterOf(endpoint, timeoutOf(flags));
@@ -37,15 +42,17 @@ export async function contextAdd(
     throw new OrchError(fault("wrong-cluster", message, hint));
   }
   const hosts = endpoints.map(({ host }) => host);
+  const token = given === null ? null : { tokenFile: storeContextToken(name, given) };
   const all = changeContexts((before) => {
     const added = withHosts(before, name, hosts);
     if (cluster === undefined) return added;
-    return putContext(added, { ...contextNamed(added, name), cluster });
+    return putContext(added, { ...contextNamed(added, name), cluster, ...token });
   });
+  const stored = token === null ? "" : ` Its token is in ${token.tokenFile}.`;
   const next = all.current === name ? "" : ` To use it, run \`orch context use ${name}\`.`;
   report(
     name,
-    `The context ${name} has ${contextNamed(all, name).hosts.join(", ")}.${next}`,
+    `The context ${name} has ${contextNamed(all, name).hosts.join(", ")}.${stored}${next}`,
     flags,
   );
 }
@@ -88,7 +95,7 @@ export function contextLs(flags: GlobalFlags): void {
 /** `orch context rm NAME [ADDRESS…]` */
 export function contextRm(name: string, addresses: readonly string[], flags: GlobalFlags): void {
   if (name === LOCAL) throw usageError(`The context ${LOCAL} cannot be removed`);
-  const hosts = endpointsOf(addresses).map(({ host }) => host);
+  const hosts = endpointsOf(addresses, null).map(({ host }) => host);
   if (hosts.length > 0) {
     const all = changeContexts((before) => withoutHosts(before, name, hosts));
     return report(
@@ -103,6 +110,7 @@ export function contextRm(name: string, addresses: readonly string[], flags: Glo
     const contexts = all.contexts.filter((each) => each !== removed);
     return { ...all, current: wasCurrent ? null : all.current, contexts };
   });
+  removeContextToken(name);
   const next = wasCurrent ? " Commands now go to this machine's node." : "";
   report(name, `The context ${name} was removed.${next}`, flags);
 }
@@ -121,10 +129,10 @@ function withoutHosts(all: Contexts, name: string, hosts: readonly string[]): Co
   throw usageError(`The context ${name} would have no node`, hint);
 }
 
-function endpointsOf(addresses: readonly string[]): readonly Endpoint[] {
+function endpointsOf(addresses: readonly string[], token: string | null): readonly Endpoint[] {
   return addresses
     .flatMap((each) => each.split(","))
-    .map((each) => parseHost(/^unix:|:\/\//.test(each) ? each : `ssh://${each}`, null));
+    .map((each) => parseHost(/^unix:|:\/\//.test(each) ? each : `ssh://${each}`, token));
 }
 
 async function clusterOf(endpoint: Endpoint, timeoutMs: number): Promise<string> {

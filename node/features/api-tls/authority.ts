@@ -1,6 +1,7 @@
 import { createPublicKey, X509Certificate } from "node:crypto";
 import { z } from "zod";
 import type { ApiCaView } from "../../../contract/api-ca.ts";
+import { API_NAME } from "../../../contract/api-tunnel.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { API_CA_SECRET } from "../../../state/names.ts";
@@ -12,8 +13,6 @@ import type { Asker } from "../../network/peers/request.ts";
 import { type KeyPair, keyPairSchema } from "../ingress/certificates/kinds.ts";
 import type { Vault } from "../secrets/vault.ts";
 
-/** Every node's certificate has this name, so a client can verify it at any address. */
-const COMMON_NAME = "api.orch.internal";
 /** A node that is removed or demoted can pose as the API for so long. */
 const CERTIFICATE_MS = 24 * 3_600_000;
 export const MAX_NAMES = 32;
@@ -112,7 +111,7 @@ export class ApiAuthority {
     if (root === null || application === null) return { root: root?.chain ?? null, leaf: null };
     const { certify } = await import("../ingress/certificates/signing.ts");
     const publicKey = createPublicKey(application.publicKey);
-    const names = [COMMON_NAME, ...application.names] as const;
+    const names = [API_NAME, ...application.names] as const;
     const leaf = await certify(root, { publicKey, names }, node.dateMs, CERTIFICATE_MS);
     return { root: root.chain, leaf };
   }
