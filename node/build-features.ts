@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { type Engines, runtimeFolder } from "../runtime/engines.ts";
 import type { Backend } from "./api/backend.ts";
-import { ApiAuthority } from "./features/api-tls/authority.ts";
+import { type ApiTls, apiTlsFeatures } from "./features/api-tls/api-tls.ts";
 import { Artifacts } from "./features/artifacts/artifacts.ts";
 import { Catalog } from "./features/artifacts/catalog.ts";
 import { Folders } from "./features/artifacts/folders.ts";
@@ -62,6 +62,7 @@ export interface Features extends Backend, Supplies {
   /** Begins the work that no request asks for. Returns a function that ends it. */
   start(): () => void;
   readonly ingress: Ingress;
+  readonly apiTls: ApiTls;
   readonly fullDisks: FullDisks;
   readonly usageRecorder: Pick<UsageRecorder, "start">;
 }
@@ -126,7 +127,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
     clusterMetrics: clusterMetrics(peers, loop, ingress, withSizes),
-    apiAuthority: new ApiAuthority(peers, loop, vault),
+    ...apiTlsFeatures(parts),
     ingress,
     usageRecorder: usage.recorder,
     ...ownFigures(parts),

@@ -14,15 +14,17 @@ const SECOND_NODE =
 export async function refuseTakenPorts({
   listen,
   api,
-}: Pick<NodeSettings, "listen" | "api">): Promise<void> {
+  apiTls,
+}: Pick<NodeSettings, "listen" | "api" | "apiTls">): Promise<void> {
   for (const address of listen) {
     const match = /^\/ip[46]\/([^/]+)\/tcp\/(\d+)$/.exec(address);
     if (match !== null) await probe("--listen", match[1] ?? "", Number(match[2]));
   }
   await probe("--api", api.host, api.port);
+  if (apiTls !== null) await probe("--api-tls", apiTls.address.host, apiTls.address.port);
 }
 
-async function probe(flag: "--listen" | "--api", host: string, port: number): Promise<void> {
+async function probe(flag: "--listen" | "--api" | "--api-tls", host: string, port: number): Promise<void> {
   const server = createServer();
   try {
     server.listen({ host, port, exclusive: true, ipv6Only: true });

@@ -35,6 +35,7 @@ const SHARED: Readonly<Record<string, readonly string[]>> = {
 /** The questions between nodes (node/network/peers/request.ts), by the file that exports them. */
 const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/api-tls/authority.ts": ["API_CA"],
+  "node/features/api-tls/relay.ts": ["API_CHANNEL"],
   "node/features/artifacts/artifacts.ts": ["HOLDINGS", "TAKE"],
   "node/features/artifacts/catalog.ts": ["CATALOG"],
   "node/features/artifacts/keeper.ts": ["PROVIDE"],

@@ -9,8 +9,8 @@ export function refuseForeign(host: string): void {
   throw new OrchError(
     fault(
       "invalid",
-      `The API cannot listen on ${host}, because this version has no TLS`,
-      "Use --api 127.0.0.1:7401, and an SSH tunnel from other machines.",
+      `The API cannot listen on ${host} without TLS`,
+      "Use --api 127.0.0.1:7401. For other machines, add --api-tls 0.0.0.0:7443, or use ssh.",
       { host },
     ),
   );
@@ -35,15 +35,15 @@ export async function listenOnTcp(
   return `http://${bound.family === "IPv6" ? `[${bound.address}]` : bound.address}:${bound.port}`;
 }
 
-function listenFault(address: string, error: unknown): OrchError {
+export function listenFault(address: string, error: unknown, flag = "--api"): OrchError {
   const code = codeOf(error);
   if (code === "EADDRINUSE") {
     return new OrchError(
       fault(
         "port-in-use",
         `The API cannot listen on ${address}, because another process uses it`,
-        "Choose another address with --api HOST:PORT, or stop that process.",
-        { address, flag: "--api" },
+        `Choose another address with ${flag} HOST:PORT, or stop that process.`,
+        { address, flag },
       ),
       error,
     );
@@ -53,8 +53,8 @@ function listenFault(address: string, error: unknown): OrchError {
     fault(
       "invalid",
       `The API cannot listen on ${address}: ${reason}`,
-      "Choose another address with --api HOST:PORT.",
-      { address, flag: "--api" },
+      `Choose another address with ${flag} HOST:PORT.`,
+      { address, flag },
     ),
     error,
   );

@@ -19,6 +19,7 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   events: ["members", "Follows events. A worker gets only those of itself and its tasks."],
   census: ["full-members", "Reads the metrics of all services."],
   usage: ["full-members", "Reads a node's usage history."],
+  "api-channel": ["members", "Passes on a user's TLS connection to the API, which it cannot read."],
   "api-ca": ["full-members", "Has the CA of the API sign a certificate for the caller."],
   "receiver-test": ["full-members", "Sends a test notification."],
   docker: ["full-members", "Asks a node's engine on behalf of the Docker API."],

@@ -6,7 +6,7 @@ import type { NodeSettings } from "../../machine/settings/settings.ts";
 export interface OpenPort {
   readonly protocol: "tcp" | "udp";
   readonly port: number;
-  readonly use: "peers" | "discovery" | "ingress" | "tasks";
+  readonly use: "peers" | "discovery" | "api" | "ingress" | "tasks";
 }
 
 /** The machine that is checked, and what is known about its node. */

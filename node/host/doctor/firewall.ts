@@ -40,6 +40,7 @@ const KEEP_NFT = "To keep this after a reboot, add it to the file from which the
 const CALLERS = {
   peers: "other nodes",
   discovery: "nodes that look for this one in the local network",
+  api: "the clients of the API",
   ingress: "the clients of the ingress",
   tasks: "the clients of this node's tasks",
 } as const;

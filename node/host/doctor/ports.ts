@@ -1,3 +1,4 @@
+import { isLoopbackHost } from "../../../lib/loopback.ts";
 import type { Assignment } from "../../../runtime/worker/checkpoint.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { tunnelPort } from "../../features/overlay/requirements.ts";
@@ -6,8 +7,8 @@ import type { OpenPort, Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
 
 /**
- * Every port that orch opens to other machines. The API, with its metrics and the page, listens
- * only on loopback. `dropsOverlay` checks the ports inside the overlay.
+ * Every port that orch opens to other machines. `dropsOverlay` checks the ports inside the
+ * overlay.
  */
 export function openPorts({ settings, node, isAlone, served }: Subject): readonly OpenPort[] {
   const ports = new Set(settings.listen.map((address) => tunnelPort([address])));
@@ -16,6 +17,9 @@ export function openPorts({ settings, node, isAlone, served }: Subject): readonl
     all.push({ use: "peers", protocol: "udp", port: tunnelPort(settings.listen) });
   if (settings.discovery && node === "runs" && !isAlone)
     all.push({ use: "discovery", protocol: "udp", port: MDNS_PORT });
+  const api = settings.apiTls?.address;
+  if (api !== undefined && !isLoopbackHost(api.host))
+    all.push({ use: "api", protocol: "tcp", port: api.port });
   return [...all, ...served].filter(({ port }) => port !== 0);
 }
 

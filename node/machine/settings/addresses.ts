@@ -60,18 +60,18 @@ export function apiAddress(word: string): { host: string; port: number } {
   if (isLoopbackHost(address.host)) return address;
   throw usage(
     "api",
-    `the API cannot listen on ${address.host}: that needs TLS, which this version does not have`,
-    "Use --api 127.0.0.1:7401. From another machine, use an SSH tunnel.",
+    `the API cannot listen on ${address.host} without TLS`,
+    "Use --api 127.0.0.1:7401. For other machines, add --api-tls 0.0.0.0:7443, or use ssh.",
   );
 }
 
-function hostPort(flag: string, word: string): { host: string; port: number } {
+export function hostPort(flag: string, word: string): { host: string; port: number } {
   const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(word);
   const host = match?.[1] ?? match?.[2];
   const port = Number(match?.[3]);
   if (host === undefined || port > 65_535) {
     const form = flag === "advertise" ? "a host or host:port" : "host:port";
-    const example = flag === "advertise" ? "192.0.2.1 or [2001:db8::1]:7400" : "127.0.0.1:7400";
+    const example = flag === "advertise" ? "192.0.2.1 or [2001:db8::1]:7400" : flag === "api-tls" ? "0.0.0.0:7443" : "127.0.0.1:7400";
     throw usage(flag, `"${word}" is not ${form}`, `Write it as in --${flag} ${example}.`);
   }
   return { host, port };

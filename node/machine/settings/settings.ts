@@ -7,6 +7,7 @@ import { plain, plainJson } from "../../../lib/plain.ts";
 import type { DriverName } from "../../../state/spec.ts";
 import { type DeviceSettings, readDeviceSettings } from "./devices.ts";
 import { apiAddress, multiaddrOf, usableAdvertise, withPort } from "./addresses.ts";
+import { type ApiTlsSettings, apiTlsSettings, checkCertificateFiles } from "./api-tls.ts";
 import { messageOf } from "../../../lib/errors.ts";
 import { withNewSettings } from "../../../lib/old-names.ts";
 import { isLine, LABEL_KEY, MAX_LINE, NODE_NAME } from "../../../state/names.ts";
@@ -23,6 +24,7 @@ export interface NodeSettings {
   /** Whether this node looks for other nodes by multicast DNS, and can be found by them. */
   readonly discovery: boolean;
   readonly api: { readonly host: string; readonly port: number };
+  readonly apiTls: ApiTlsSettings | null;
   readonly dockerApi: DockerSettings;
   readonly dataDir: string;
   readonly datacenter: string;
@@ -126,6 +128,8 @@ export function readSettings(
     raw.set(flag, words ?? byDefault(setting));
   }
   const settings = settingsOf(raw);
+  const typed = [flags["api-tls-cert"], flags["api-tls-key"]].flatMap((words) => words ?? []);
+  if (typed.some((word) => word !== "none")) checkCertificateFiles(settings.apiTls);
   // The release 42d1f2c must be able to read the stored value, and it needs a port.
   if (explicit["advertise"] !== undefined)
     explicit["advertise"] = explicit["advertise"].map((word) => withPort(word, settings.listen));
@@ -172,6 +176,7 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit" | "corrections"> {
     advertise: all("advertise").map((word) => multiaddrOf("advertise", withPort(word, listen))),
     discovery: !isOn("no-discovery", one("no-discovery")),
     api: apiAddress(one("api")),
+    apiTls: apiTlsSettings(one),
     dockerApi: dockerSettings(one),
     dataDir: one("data-dir"),
     datacenter: one("datacenter"),

@@ -1,0 +1,77 @@
+import { createPublicKey } from "node:crypto";
+import { Repeated } from "../../../io/repeated.ts";
+import { within } from "../../../io/waits.ts";
+import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { noManager } from "../../ask-manager.ts";
+import type { KeyPair } from "../ingress/certificates/kinds.ts";
+import { factsOf, newKey } from "../ingress/certificates/pem.ts";
+import type { ApiAuthority } from "./authority.ts";
+
+/** A certificate is valid for a day. So it is renewed after an hour, and outlasts 23 h of trouble. */
+const RENEW_LEFT_MS = 23 * 3_600_000;
+const LOOK_MS = 600_000;
+/** How long a connection waits for the news of another CA, if the node has a certificate. */
+const CHECK_MS = 1_000;
+
+interface CertificateParts {
+  readonly authority: Pick<ApiAuthority, "certificates">;
+  readonly node: { readonly dateMs: number; readonly isWorker: boolean };
+  /** The host names and IP addresses of this node. */
+  readonly names: () => readonly string[];
+}
+
+/** This node's certificate from the API's CA. Its key is only in memory. Nothing runs until needed. */
+export class NodeCertificate {
+  readonly #parts: CertificateParts;
+  readonly #renewal: Repeated;
+  #held: (KeyPair & { readonly root: string }) | null = null;
+  #failure: Fault | null = null;
+
+  constructor(parts: CertificateParts) {
+    this.#parts = parts;
+    this.#renewal = new Repeated(async () => {
+      this.#failure = await this.#renew().then(() => null, faultOf);
+      return LOOK_MS;
+    });
+  }
+
+  /** The key, and the chain with the root. Throws OrchError if there is no valid certificate. */
+  async current(): Promise<KeyPair> {
+    const renewed = this.#renewal.now();
+    await (this.#leftMs() > 0 ? within(renewed, CHECK_MS) : renewed);
+    if (this.#held !== null && this.#leftMs() > 0) return this.#held;
+    throw this.#failure === null ? noManager() : new OrchError(this.#failure);
+  }
+
+  stop(): void {
+    this.#renewal.stop();
+  }
+
+  #leftMs(): number {
+    if (this.#held === null) return 0;
+    const [{ fromMs, untilMs }, { dateMs }] = [factsOf(this.#held), this.#parts.node];
+    // The cluster's date may have been set back.
+    return dateMs < fromMs ? 0 : untilMs - dateMs;
+  }
+
+  async #renew(): Promise<void> {
+    const { authority, node, names } = this.#parts;
+    if (node.isWorker) {
+      this.#held = null;
+      return;
+    }
+    const present = await authority.certificates(null);
+    if (present.root === null) throw noTokens();
+    if (present.root === this.#held?.root && this.#leftMs() > RENEW_LEFT_MS) return;
+    const key = newKey();
+    const publicKey = createPublicKey(key).export({ type: "spki", format: "pem" }).toString();
+    const { root, leaf } = await authority.certificates({ publicKey, names: [...names()] });
+    if (root === null || leaf === null) throw noTokens();
+    this.#held = { key, chain: leaf + root, root };
+  }
+}
+
+function noTokens(): OrchError {
+  const hint = "Create one with `orch token create`.";
+  return new OrchError(fault("unauthorized", "This cluster has no API tokens", hint));
+}
