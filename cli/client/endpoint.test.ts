@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { formatApiToken } from "../../io/api-token.ts";
 import { chooseEndpoints, parseHost } from "./endpoint.ts";
 import type { EndpointSources } from "./endpoint.ts";
 
@@ -33,13 +34,36 @@ test("a TCP address is used only if it is named", () => {
   }
 });
 
-test("the token is sent only to the http addresses that the user names", () => {
+test("the admin token is sent only to the http addresses that the user names", () => {
   const named = chooseEndpoints({ ...NOTHING, hosts: "unix:///a,http://127.0.0.1:1", token: "t" });
   expect(named.map(({ token }) => token)).toEqual([null, "t"]);
   const dev = { hosts: ["http://127.0.0.1:2"], pid: 7 };
   const found = chooseEndpoints({ ...NOTHING, sockets: ["/a"], dev, token: "t" });
   expect(found.map(({ token }) => token)).toEqual([null, null]);
   expect(found.map(({ devPid }) => devPid)).toEqual([null, 7]);
+});
+
+test("the admin token never crosses a network as plain text", () => {
+  expect(() => parseHost("http://10.0.0.1:7401", "t")).toThrow(/The token was not sent/);
+  expect(parseHost("https://10.0.0.1:7401", "t").token).toBe("t");
+});
+
+test("an API token goes to every kind of address with its CA, and a damaged one to none", () => {
+  const fingerprint = "ab".repeat(32);
+  const token = formatApiToken({ secret: new Uint8Array(32), fingerprint });
+  const named = { hosts: "unix:///a,ssh://b,http://c,https://d:1" };
+  for (const sources of [named, { sockets: ["/a"], dev: DEV }]) {
+    const found = chooseEndpoints({ ...NOTHING, ...sources, token });
+    expect(found.length).toBeGreaterThan(1);
+    for (const each of found) expect(each).toMatchObject({ token, fingerprint });
+    const cut = { ...NOTHING, ...sources, token: token.slice(0, -1) };
+    expect(() => chooseEndpoints(cut)).toThrow(/cut off/);
+  }
+});
+
+test("an address means the same after a context has stored it", () => {
+  for (const text of ["https://a:443", "http://a:80", "https://a", "https://[::1]:7443"])
+    expect(parseHost(parseHost(text, null).host, null)).toEqual(parseHost(text, null));
 });
 
 test("the default port is 7401", () => {

@@ -1,9 +1,10 @@
 import { isIP } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
-import { parseTcp, type TcpAddress } from "../../../lib/tcp-address.ts";
+import { parseTcp } from "../../../lib/tcp-address.ts";
 import { isDomain } from "../../../state/names.ts";
 import type { Network } from "../../core/ports/network.ts";
 import type { LocalNode } from "../../local-node.ts";
+import type { ApiTlsSettings } from "../../machine/settings/api-tls.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { KeyPair } from "../ingress/certificates/kinds.ts";
@@ -16,7 +17,7 @@ import { UserFiles } from "./user-files.ts";
 /** What the API's server needs to speak TLS. The pairs throw OrchError. */
 export interface ApiTls {
   /** The address of `--api-tls`. */
-  readonly address: TcpAddress | null;
+  readonly address: ApiTlsSettings["address"] | null;
   readonly relay: ApiRelay;
   /** The node's certificate from the cluster's CA. */
   readonly ownPair: () => Promise<KeyPair>;
@@ -38,7 +39,7 @@ interface ApiTlsParts {
 export function apiTlsFeatures(parts: ApiTlsParts): { apiAuthority: ApiAuthority; apiTls: ApiTls } {
   const { settings, loop, peers } = parts;
   const authority = new ApiAuthority(peers, loop, parts.vault);
-  const own = new NodeCertificate({ authority, node: loop.node, names: () => namesOf(settings) });
+  const own = new NodeCertificate({ authority, local: loop, names: () => namesOf(settings) });
   const files = settings.apiTls?.files ? new UserFiles(settings.apiTls.files, parts.log) : null;
   const apiTls: ApiTls = {
     address: settings.apiTls?.address ?? null,

@@ -3,6 +3,7 @@ import { Repeated } from "../../../io/repeated.ts";
 import { within } from "../../../io/waits.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { noManager } from "../../ask-manager.ts";
+import type { Node } from "../../core/node.ts";
 import type { KeyPair } from "../ingress/certificates/kinds.ts";
 import { factsOf, newKey } from "../ingress/certificates/pem.ts";
 import type { ApiAuthority } from "./authority.ts";
@@ -15,7 +16,7 @@ const CHECK_MS = 1_000;
 
 interface CertificateParts {
   readonly authority: Pick<ApiAuthority, "certificates">;
-  readonly node: { readonly dateMs: number; readonly isWorker: boolean };
+  readonly local: { readonly node: Pick<Node, "dateMs" | "isWorker"> };
   /** The host names and IP addresses of this node. */
   readonly names: () => readonly string[];
 }
@@ -49,14 +50,14 @@ export class NodeCertificate {
 
   #leftMs(): number {
     if (this.#held === null) return 0;
-    const [{ fromMs, untilMs }, { dateMs }] = [factsOf(this.#held), this.#parts.node];
+    const [{ fromMs, untilMs }, { dateMs }] = [factsOf(this.#held), this.#parts.local.node];
     // The cluster's date may have been set back.
     return dateMs < fromMs ? 0 : untilMs - dateMs;
   }
 
   async #renew(): Promise<void> {
-    const { authority, node, names } = this.#parts;
-    if (node.isWorker) {
+    const { authority, local, names } = this.#parts;
+    if (local.node.isWorker) {
       this.#held = null;
       return;
     }

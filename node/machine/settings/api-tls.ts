@@ -2,7 +2,6 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isAbsolute } from "node:path";
 import { messageOf } from "../../../lib/errors.ts";
-import type { TcpAddress } from "../../../lib/tcp-address.ts";
 import { hostPort } from "./addresses.ts";
 import { type Flag, usage } from "./flags.ts";
 
@@ -13,7 +12,7 @@ export interface CertificateFiles {
 }
 
 export interface ApiTlsSettings {
-  readonly address: TcpAddress;
+  readonly address: { readonly host: string; readonly port: number };
   readonly files: CertificateFiles | null;
 }
 
