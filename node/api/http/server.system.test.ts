@@ -650,7 +650,7 @@ test.each(["0.0.0.0", "::", "192.0.2.1", "node.example"])(
     });
     const reason = await faultOfStart(second);
     expect(reason.code).toBe("invalid");
-    expect(reason.message).toContain("because this version has no TLS");
+    expect(reason.message).toContain("without TLS");
   },
 );
 

@@ -34,6 +34,7 @@ describe("without any settings", () => {
       advertise: [],
       discovery: true,
       api: { host: "127.0.0.1", port: 7401 },
+      apiTls: null,
       dockerApi: { link: root ? "/run/orch/docker.sock" : null, group: null },
       dataDir: root ? "/var/lib/orch" : `${homedir()}/.local/share/orch`,
       datacenter: "dc1",
@@ -235,5 +236,25 @@ describe("a value that is not valid is refused with the name of its flag", () =>
     ["reserve-memory", `${Math.floor(totalmem() / 1024 / 1024)}m`],
   ])("--%s %s", (flag, word) => {
     expect(refusal({ [flag]: [word] })).toBe(`usage ${flag}`);
+  });
+});
+
+describe("the API with TLS", () => {
+  const port = { "api-tls": ["[::]:7443"] };
+  const files = { "api-tls-cert": ["/nonexistent/a.pem"], "api-tls-key": ["/nonexistent/a.key"] };
+
+  it("has an address until it is set to none", () => {
+    expect(read(port).apiTls).toEqual({ address: { host: "::", port: 7443 }, files: null });
+    expect(read({ "api-tls": ["none"], ...files }).apiTls).toBeNull();
+  });
+
+  it.each([
+    [{ "api-tls": ["7443"] }, "api-tls"],
+    [{ ...port, "api-tls-cert": ["/a.pem"] }, "api-tls-key"],
+    [{ ...port, ...files, "api-tls-key": ["a.key"] }, "api-tls-key"],
+    [{ ...port, ...files }, "api-tls-cert"],
+    [files, "api-tls-cert"],
+  ])("refuses %j", (flags, flag) => {
+    expect(refusal(flags)).toBe(`usage ${flag}`);
   });
 });
