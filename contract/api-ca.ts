@@ -19,7 +19,7 @@ export const API_CA_ROUTES = {
   rotateApiCa: write({
     method: "POST",
     path: "/v1/api-ca/rotate",
-    summary: "Replaces the API's CA; all tokens must then be created again",
+    summary: "Replaces the API's CA, and revokes all tokens",
     faults: ["too-old", "key-missing", "unreachable"],
   }),
 };

@@ -144,6 +144,7 @@ async function start(
     tcp: settings.api,
     adminToken: await adminToken(join(dataDir.path, "admin.token")),
     orchVersion: orchVersion(),
+    tls: backend.apiTls,
   });
   closers.add(() => api.close());
   const overlayBuilt = overlay.start(loop);
@@ -209,9 +210,10 @@ async function end({ engines, files, watchdog, loop }: Parts, api: Api | undefin
 }
 
 function apiLines(api: Apis): string[] {
-  const { socketPath, url } = api.addresses;
+  const { socketPath, url, tlsUrl } = api.addresses;
   return [
     `  API: unix://${socketPath}${url === null ? "" : `, ${url} (token in admin.token)`}`,
+    ...(tlsUrl === null ? [] : [`  API with TLS: ${tlsUrl} (for tokens of \`orch token create\`)`]),
     `  Docker API: export DOCKER_HOST=unix://${api.dockerPath}`,
   ];
 }

@@ -37,6 +37,12 @@ export function addToken(program: Command): void {
       await withContext(command, (await commands()).tokenLs);
     });
   token
+    .command("ca")
+    .description("print the root certificate of the API, for clients such as curl")
+    .action(async (_flags: unknown, command: Command) => {
+      await withContext(command, (await commands()).tokenCa);
+    });
+  token
     .command("revoke")
     .description("refuse a token from now on, and end its open streams")
     .argument("<name>")

@@ -43,6 +43,8 @@ import {
 import { applyAvailability, applyLabels, applyNodeUpdate, applyRebalance } from "./maintenance.ts";
 import { applyNetworkCreate, applyNetworkRemove } from "./networks.ts";
 import { applyDemoted, applyRole } from "./roles.ts";
+import { API_CA_SECRET } from "../names.ts";
+import { applyApiCa } from "./api-ca.ts";
 import { applyPlan } from "./plan.ts";
 import { applyReports } from "./reports.ts";
 import { applyVolumeAdopt } from "./volume-adopt.ts";
@@ -149,6 +151,7 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
     case "config-restore":
       return applyConfigRestore(tables, "config", command, change);
     case "secret-put":
+      if (command.name === API_CA_SECRET) return applyApiCa(tables, command, change);
       return withReceiver(tables, command, () => applyConfigPut(tables, "secret", command, change));
     case "secret-remove":
       return withReceiver(tables, command, () =>

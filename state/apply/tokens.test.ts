@@ -119,3 +119,15 @@ test("a pattern fits the same names as its regular expression", () => {
     { numRuns: 3_000 },
   );
 });
+
+test("a new CA revokes all tokens, but one that is refused does not", () => {
+  const cluster = founded();
+  const put = { kind: "secret-put", name: "api:ca", data: "A".repeat(80) } as const;
+  cluster.apply({ ...put, ifVersion: 0 });
+  cluster.apply(tokenCreate("ops"));
+  const other = { ...put, data: "B".repeat(80) };
+  expect(cluster.apply({ ...other, ifVersion: 0 }).kind).toBe("refused");
+  expect(cluster.apply({ ...other, ifVersion: null }, null, withToken("ops"))).toMatchObject(DONE);
+  const revoked = refusal("unauthorized", { reason: "revoked" });
+  expect(cluster.apply(SHOP, null, withToken("ops"))).toMatchObject(revoked);
+});

@@ -1,4 +1,5 @@
 import { createHash, randomBytes } from "node:crypto";
+import type { ApiCaView } from "../../../contract/api-ca.ts";
 import type { WriteView } from "../../../contract/common.ts";
 import type { ApiTokenView, TokenCreatedView } from "../../../contract/tokens.ts";
 import { formatApiToken } from "../../../io/api-token.ts";
@@ -77,6 +78,13 @@ export async function tokenLs({ client, json, quiet }: CommandContext): Promise<
     made.createdBy,
   ]);
   printTable(["NAME", "ROLE", "JOBS", "GRANTS", "STATUS", "AGE", "CREATED BY"], rows);
+}
+
+/** `orch token ca` */
+export async function tokenCa({ client, json }: CommandContext): Promise<void> {
+  const view = await client.get<ApiCaView>("/v1/api-ca");
+  if (json) return printJson(view);
+  for (const line of view.pem.trimEnd().split("\n")) print(line);
 }
 
 /** `orch token revoke NAME` */

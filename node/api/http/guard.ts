@@ -39,7 +39,7 @@ function foreign(message: string): Fault {
   return fault(
     "forbidden",
     message,
-    "Call the API as localhost, 127.0.0.1 or [::1]. From another machine, use an SSH tunnel.",
+    "Call the API as localhost, 127.0.0.1 or [::1]. From another machine, use ssh or --api-tls.",
   );
 }
 

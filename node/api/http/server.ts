@@ -8,22 +8,24 @@ import { assert } from "../../../lib/assert.ts";
 import { ERRORS, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { Fault } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
+import type { ApiTls } from "../../features/api-tls/api-tls.ts";
 import type { Backend } from "../backend.ts";
 import type { HttpResult, RouteContext, Route, HttpStream } from "../call.ts";
 import { type Bearer, Gate, type Listener } from "./gate.ts";
 import { tokenCheck } from "./guard.ts";
 import { whileValid } from "./while-valid.ts";
 import { onlyJson } from "./json-body.ts";
-import { listenOnTcp, refuseForeign } from "./listen.ts";
+import { listenOnTcp, refuseForeign } from "../listen.ts";
 import { metricsText, processSamples } from "./metrics.ts";
 import type { ApiCounters } from "./metrics.ts";
 import { openapiDocument } from "./openapi.ts";
 import { ROUTES } from "../routes/all.ts";
 import { listenOnSocket } from "../socket.ts";
 import { begin, send } from "../routes/streams.ts";
+import { TlsEntrances } from "../tls/entrances.ts";
 import { answerChannel, isWebSocket, routeUpgrades } from "./websocket.ts";
 
-/** The HTTP server of a node. It serves the same routes on a unix socket and on loopback TCP. */
+/** The HTTP server of a node. It serves the same routes on a unix socket, on loopback and in TLS. */
 
 /** A job may bring 2 MB of files, which are a third longer in base64. */
 const MAX_BODY_BYTES = 4 * 1024 * 1024;
@@ -66,16 +68,17 @@ export interface ApiOptions {
   readonly tcp: { readonly host: string; readonly port: number } | null;
   readonly adminToken: string;
   readonly orchVersion: string;
+  readonly tls: ApiTls;
 }
 
 export interface Api {
-  readonly addresses: { readonly socketPath: string; readonly url: string | null };
+  readonly addresses: { readonly socketPath: string; readonly url: string | null; readonly tlsUrl: string | null };
   readonly counters: Readonly<ApiCounters>;
   /** Ends streams, waits briefly for open requests, closes the listeners and removes the socket. */
   close(): Promise<void>;
 }
 
-/** The state that both listeners share. */
+/** The state that the socket and loopback share. Callers over TLS have counts of their own. */
 interface Shared {
   readonly context: RouteContext;
   readonly counters: ApiCounters;
@@ -128,17 +131,24 @@ export async function startApi(options: ApiOptions): Promise<Api> {
   };
   const local = buildServer(shared, "socket");
   const remote = tcp === null ? null : buildServer(shared, "loopback");
+  const secure: Shared = { ...shared };
+  const entrances = new TlsEntrances(options.tls, {
+    build: (prepare) => buildServer(secure, "tls", prepare),
+    onRefused: () => void counters.refused++,
+  });
+  entrances.offerOn(local.server, "socket");
+  if (remote !== null) entrances.offerOn(remote.server, "loopback");
   await Promise.all([local.ready(), remote?.ready()]);
   const release = await listenOnSocket(local.server, socketPath);
   const servers = remote === null ? [local] : [local, remote];
   let closed: Promise<void> | null = null;
   const close = async (): Promise<void> => {
-    closed ??= closeAll(shared, servers, release);
+    closed ??= closeAll([shared, secure], servers, release, entrances);
     return closed;
   };
   try {
     const url = remote === null || tcp === null ? null : await listenOnTcp(remote, tcp);
-    return { addresses: { socketPath, url }, counters, close };
+    return { addresses: { socketPath, url, tlsUrl: await entrances.listen() }, counters, close };
   } catch (error) {
     await close();
     throw error;
@@ -146,7 +156,7 @@ export async function startApi(options: ApiOptions): Promise<Api> {
 }
 
 /** Builds the server of a listener. It checks each caller before it reads the body. */
-function buildServer(shared: Shared, listener: Listener): FastifyInstance {
+function buildServer(shared: Shared, listener: Listener, prepare?: (app: FastifyInstance) => void): FastifyInstance {
   const app = Fastify({
     bodyLimit: MAX_BODY_BYTES,
     requestTimeout: REQUEST_TIMEOUT_MS,
@@ -171,6 +181,7 @@ function buildServer(shared: Shared, listener: Listener): FastifyInstance {
   app.server.maxConnections = MAX_CONNECTIONS;
   routeUpgrades(app);
   onlyJson(app);
+  prepare?.(app);
   app.addHook("onRequest", async (request, reply) => {
     shared.counters.requests++;
     reply.headers({ "cache-control": "no-store", "x-content-type-options": "nosniff" });
@@ -440,16 +451,18 @@ function refuseConnection(
 }
 
 async function closeAll(
-  shared: Shared,
+  all: readonly Shared[],
   servers: readonly FastifyInstance[],
   release: () => Promise<void>,
+  entrances: TlsEntrances,
 ): Promise<void> {
-  shared.closing.abort();
+  for (const { closing } of all) closing.abort();
   const untilMs = performance.now() + CLOSE_MS;
   await release();
-  while (shared.waiting + shared.streams > 0 && performance.now() < untilMs) {
+  while (all.some(({ waiting, streams }) => waiting + streams > 0) && performance.now() < untilMs) {
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
+  await entrances.close();
   await Promise.all(
     servers.map(async (app) => {
       app.server.close();

@@ -7,7 +7,7 @@ import { REASON_HEADER } from "../../../contract/api-tunnel.ts";
 import { assert } from "../../../lib/assert.ts";
 import { type ErrorCode, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { ApiTls } from "../../features/api-tls/api-tls.ts";
-import { listenFault } from "../http/listen.ts";
+import { listenFault } from "../listen.ts";
 import { LIMITS, sourceOf } from "./admission.ts";
 import { type SessionParts, TlsSessions } from "./sessions.ts";
 
