@@ -144,7 +144,6 @@ async function start(
     tcp: settings.api,
     adminToken: await adminToken(join(dataDir.path, "admin.token")),
     orchVersion: orchVersion(),
-    tls: backend.apiTls,
   });
   closers.add(() => api.close());
   const overlayBuilt = overlay.start(loop);

@@ -404,7 +404,9 @@ export class Client {
       socketPath === null
         ? { timeout: CONNECT_TIMEOUT_MS }
         : ownSocketConnector(socketPath, CONNECT_TIMEOUT_MS);
-    const connect = isTunnelled(endpoint) ? streamConnector(() => this.#tunnels.dial(endpoint)) : direct;
+    const connect = isTunnelled(endpoint)
+      ? streamConnector(() => this.#tunnels.dial(endpoint))
+      : direct;
     const pool = newPool(endpoint.origin, { connect });
     this.#pools.set(endpoint, pool);
     return pool;

@@ -119,7 +119,8 @@ function parseAddress(text: string, context: SshEndpoint["context"]): Endpoint {
   if (url.hostname === "" || url.pathname !== "/" || url.search !== "") throw badHost(text);
   if (url.port === "" && !/:\d+\/?$/.test(text)) url.port = "7401";
   // A context stores `host`, which must keep a port that URLs leave out.
-  const host = url.port === "" ? `${url.origin}:${url.protocol === "https:" ? 443 : 80}` : url.origin;
+  const host =
+    url.port === "" ? `${url.origin}:${url.protocol === "https:" ? 443 : 80}` : url.origin;
   return { host, socketPath: null, origin: url.origin, token: null, devPid: null };
 }
 

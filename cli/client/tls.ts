@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
-import { connect as connectPlain, isIP, type Socket } from "node:net";
+import { connect as connectPlain, isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { API_NAME, REASON_HEADER } from "../../contract/api-tunnel.ts";
@@ -108,9 +108,7 @@ function rootOf(socket: TLSSocket, fingerprint: string | undefined): string | nu
 
 async function askForTunnel(socket: Duplex, address: string, signal: AbortSignal): Promise<void> {
   const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- any stream will do
-    const createConnection = (): Socket => socket as Socket;
-    request({ method: "CONNECT", path: `${API_NAME}:443`, createConnection, signal })
+    request({ method: "CONNECT", path: `${API_NAME}:443`, createConnection: () => socket, signal })
       .once("connect", resolve)
       .on("error", reject)
       .end();
@@ -121,7 +119,9 @@ async function askForTunnel(socket: Duplex, address: string, signal: AbortSignal
   const message = `${address} cannot pass on a command with a token: ${reason}`;
   const code = REFUSALS[answer.statusCode ?? 0] ?? "unreachable";
   const hint =
-    code === "unauthorized" ? "Check the address and ORCH_TOKEN." : "Try again, or use another node.";
+    code === "unauthorized"
+      ? "Check the address and ORCH_TOKEN."
+      : "Try again, or use another node.";
   throw new OrchError(fault(code, message, hint));
 }
 

@@ -24,7 +24,11 @@ export async function refuseTakenPorts({
   if (apiTls !== null) await probe("--api-tls", apiTls.address.host, apiTls.address.port);
 }
 
-async function probe(flag: "--listen" | "--api" | "--api-tls", host: string, port: number): Promise<void> {
+async function probe(
+  flag: "--listen" | "--api" | "--api-tls",
+  host: string,
+  port: number,
+): Promise<void> {
   const server = createServer();
   try {
     server.listen({ host, port, exclusive: true, ipv6Only: true });

@@ -4,7 +4,11 @@ import { blank, type Change, type Tables } from "../tables/tables.ts";
 import { applyConfigPut } from "./configs.ts";
 
 /** Stores the API's CA. Whoever knew the key of the old one could have read any token. */
-export function applyApiCa(tables: Tables, command: CommandOf<"secret-put">, change: Change): Outcome {
+export function applyApiCa(
+  tables: Tables,
+  command: CommandOf<"secret-put">,
+  change: Change,
+): Outcome {
   const outcome = applyConfigPut(tables, "secret", command, change);
   if (outcome.kind !== "done" || !outcome.changed) return outcome;
   const open = [...tables.tokens.rows.values()].filter((row) => row.revokedIndex === null);

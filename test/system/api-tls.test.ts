@@ -30,6 +30,7 @@ const servers: Server[] = [];
 
 const urlOf = (n: number): string => `https://${cluster.node(n).publish}:${PORT}`;
 const socketOf = (n: number): string => `unix://${cluster.node(n).socketPath}`;
+const tls = (node: RealNode): string[] => ["--api-tls", `${node.publish}:${PORT}`];
 const file = (name: string): string => join(cluster.folder, name);
 
 beforeAll(async () => {
@@ -38,7 +39,6 @@ beforeAll(async () => {
   userRoot = await newRoot(Date.now());
   writeFileSync(file("user-root.pem"), userRoot.chain);
   await writeUserFiles();
-  const tls = (node: RealNode): string[] => ["--api-tls", `${node.publish}:${PORT}`];
   n1.spawn("init", ...tls(n1));
   await n1.ready();
   const joining = await n1.get<{ token: string }>("/v1/nodes/token");
@@ -116,6 +116,14 @@ async function slowUpload(): Promise<string> {
   return answer;
 }
 
+/** The certificate on the port of n2. */
+async function served(): Promise<string | undefined> {
+  const socket = await open(2, userRoot.chain);
+  const pem = socket.getPeerX509Certificate()?.toString();
+  socket.destroy();
+  return pem;
+}
+
 async function listen(server: Server, name: string): Promise<string> {
   servers.push(server);
   await once(server.listen(file(name)), "listening");
@@ -174,12 +182,6 @@ test("the user's certificate is verified in the ordinary way, and can be replace
   const trusting = { NODE_EXTRA_CA_CERTS: file("user-root.pem") };
   expect(await run(urlOf(2), "job ls -q", trusting)).toMatchObject({ code: 0, stdout: "shop\n" });
   expect((await run(urlOf(2), "job ls -q")).stderr).toMatch(NOT_SENT);
-  const served = async (): Promise<string | undefined> => {
-    const socket = await open(2, userRoot.chain);
-    const pem = socket.getPeerX509Certificate()?.toString();
-    socket.destroy();
-    return pem;
-  };
   const before = await served();
   writeFileSync(file("key.pem"), newKey());
   expect(await served()).toBe(before);

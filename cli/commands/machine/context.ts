@@ -3,7 +3,11 @@ import { fault, OrchError } from "../../../lib/errors.ts";
 import type { HealthView } from "../../../contract/local.ts";
 import type { Choice } from "../../client/choice.ts";
 import { Client } from "../../client/client.ts";
-import { readContextToken, removeContextToken, storeContextToken } from "../../client/context-token.ts";
+import {
+  readContextToken,
+  removeContextToken,
+  storeContextToken,
+} from "../../client/context-token.ts";
 import {
   changeContexts,
   checkContextName,

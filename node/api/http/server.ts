@@ -61,18 +61,21 @@ const CLOSE_MS = 3_000;
 const MAX_PARAM_CHARACTERS = 512;
 
 export interface ApiOptions {
-  readonly backend: Backend;
+  readonly backend: Backend & { readonly apiTls: ApiTls };
   /** The path of the unix socket, which is in the data folder beside admin.token. */
   readonly socketPath: string;
   /** The loopback address to listen on, where port 0 means any free port; null for no TCP. */
   readonly tcp: { readonly host: string; readonly port: number } | null;
   readonly adminToken: string;
   readonly orchVersion: string;
-  readonly tls: ApiTls;
 }
 
 export interface Api {
-  readonly addresses: { readonly socketPath: string; readonly url: string | null; readonly tlsUrl: string | null };
+  readonly addresses: {
+    readonly socketPath: string;
+    readonly url: string | null;
+    readonly tlsUrl: string | null;
+  };
   readonly counters: Readonly<ApiCounters>;
   /** Ends streams, waits briefly for open requests, closes the listeners and removes the socket. */
   close(): Promise<void>;
@@ -132,7 +135,7 @@ export async function startApi(options: ApiOptions): Promise<Api> {
   const local = buildServer(shared, "socket");
   const remote = tcp === null ? null : buildServer(shared, "loopback");
   const secure: Shared = { ...shared };
-  const entrances = new TlsEntrances(options.tls, {
+  const entrances = new TlsEntrances(backend.apiTls, {
     build: (prepare) => buildServer(secure, "tls", prepare),
     onRefused: () => void counters.refused++,
   });
@@ -156,7 +159,11 @@ export async function startApi(options: ApiOptions): Promise<Api> {
 }
 
 /** Builds the server of a listener. It checks each caller before it reads the body. */
-function buildServer(shared: Shared, listener: Listener, prepare?: (app: FastifyInstance) => void): FastifyInstance {
+function buildServer(
+  shared: Shared,
+  listener: Listener,
+  prepare?: (app: FastifyInstance) => void,
+): FastifyInstance {
   const app = Fastify({
     bodyLimit: MAX_BODY_BYTES,
     requestTimeout: REQUEST_TIMEOUT_MS,

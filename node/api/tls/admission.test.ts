@@ -3,7 +3,12 @@ import { expect, test } from "vitest";
 import { Admission, LIMITS, sourceOf } from "./admission.ts";
 
 /** Whether a connection is admitted. It ends at once, with or without a valid token. */
-function visit(admission: Admission<object>, source: string, atMs: number, isValid = false): boolean {
+function visit(
+  admission: Admission<object>,
+  source: string,
+  atMs: number,
+  isValid = false,
+): boolean {
   const connection = {};
   const { kind } = admission.admit(connection, source, atMs);
   if (isValid) admission.prove(connection, atMs);

@@ -71,7 +71,12 @@ export function hostPort(flag: string, word: string): { host: string; port: numb
   const port = Number(match?.[3]);
   if (host === undefined || port > 65_535) {
     const form = flag === "advertise" ? "a host or host:port" : "host:port";
-    const example = flag === "advertise" ? "192.0.2.1 or [2001:db8::1]:7400" : flag === "api-tls" ? "0.0.0.0:7443" : "127.0.0.1:7400";
+    const example =
+      flag === "advertise"
+        ? "192.0.2.1 or [2001:db8::1]:7400"
+        : flag === "api-tls"
+          ? "0.0.0.0:7443"
+          : "127.0.0.1:7400";
     throw usage(flag, `"${word}" is not ${form}`, `Write it as in --${flag} ${example}.`);
   }
   return { host, port };

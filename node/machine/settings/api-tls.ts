@@ -38,7 +38,10 @@ export function apiTlsSettings(one: (flag: Flag) => string): ApiTlsSettings | nu
  * Throws OrchError usage unless the files can be used. Only new settings are checked, because a
  * lost certificate must not keep a node from starting.
  */
-export function checkCertificateFiles(settings: ApiTlsSettings | null, isPortChosen: boolean): void {
+export function checkCertificateFiles(
+  settings: ApiTlsSettings | null,
+  isPortChosen: boolean,
+): void {
   if (!isPortChosen)
     throw usage("api-tls-cert", "the API has no port with TLS", "Add --api-tls 0.0.0.0:7443.");
   if (!settings?.files) return;

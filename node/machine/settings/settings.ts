@@ -129,7 +129,8 @@ export function readSettings(
   }
   const settings = settingsOf(raw);
   const typed = [flags["api-tls-cert"], flags["api-tls-key"]].flatMap((words) => words ?? []);
-  if (typed.some((word) => word !== "none")) checkCertificateFiles(settings.apiTls, explicit["api-tls"] !== undefined);
+  if (typed.some((word) => word !== "none"))
+    checkCertificateFiles(settings.apiTls, explicit["api-tls"] !== undefined);
   // The release 42d1f2c must be able to read the stored value, and it needs a port.
   if (explicit["advertise"] !== undefined)
     explicit["advertise"] = explicit["advertise"].map((word) => withPort(word, settings.listen));
