@@ -25,7 +25,7 @@ import { begin, send } from "../routes/streams.ts";
 import { TlsEntrances } from "../tls/entrances.ts";
 import { answerChannel, isWebSocket, routeUpgrades } from "./websocket.ts";
 
-/** The HTTP server of a node. It serves the same routes on a unix socket, on loopback and in TLS. */
+/** The HTTP server of a node. It has the same routes on its socket, loopback and TLS. */
 
 /** A job may bring 2 MB of files, which are a third longer in base64. */
 const MAX_BODY_BYTES = 4 * 1024 * 1024;

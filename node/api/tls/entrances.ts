@@ -49,7 +49,7 @@ export class TlsEntrances {
     });
   }
 
-  /** Opens the port of `--api-tls`, and returns its URL. Null if there is none. Throws OrchError. */
+  /** Opens the port of `--api-tls`, if any, and returns its URL. Throws OrchError. */
   async listen(): Promise<string | null> {
     const { address, portPair } = this.#tls;
     if (address === null) return null;

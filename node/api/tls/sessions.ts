@@ -6,7 +6,7 @@ import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { KeyPair } from "../../features/ingress/certificates/kinds.ts";
 import { Admission } from "./admission.ts";
 
-/** The time for the handshake and the headers with a valid token. A slow link needs a few seconds. */
+/** The time for the handshake and the headers with a valid token. Slow links need seconds. */
 const PROOF_MS = 20_000;
 /** A body may take any time, unless it pauses for this long. */
 const PAUSE_MS = 60_000;

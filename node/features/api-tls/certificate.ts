@@ -8,7 +8,7 @@ import type { KeyPair } from "../ingress/certificates/kinds.ts";
 import { factsOf, newKey } from "../ingress/certificates/pem.ts";
 import type { ApiAuthority } from "./authority.ts";
 
-/** A certificate is valid for a day. So it is renewed after an hour, and outlasts 23 h of trouble. */
+/** A certificate lasts a day. It is renewed after an hour, so it outlasts 23 h of trouble. */
 const RENEW_LEFT_MS = 23 * 3_600_000;
 const LOOK_MS = 600_000;
 /** How long a connection waits for the news of another CA, if the node has a certificate. */
@@ -21,7 +21,7 @@ interface CertificateParts {
   readonly names: () => readonly string[];
 }
 
-/** This node's certificate from the API's CA. Its key is only in memory. Nothing runs until needed. */
+/** This node's certificate from the API's CA. It is got on first need, and kept in memory. */
 export class NodeCertificate {
   readonly #parts: CertificateParts;
   readonly #renewal: Repeated;

@@ -21,7 +21,7 @@ type Bytes = AsyncIterable<Uint8Array>;
 /** Resolves to a function that begins to use the connection. Throws OrchError. */
 type Accept = (wire: Duplex, from: NodeId) => Promise<() => void>;
 
-/** Carries the TLS connections of a worker's users to a full member. The worker cannot read them. */
+/** Carries the TLS connections of a worker's users to a full member, unread. */
 export class ApiRelay {
   readonly #local: Pick<LocalNode, "node">;
   readonly #network: Pick<Network, "isConnected">;
