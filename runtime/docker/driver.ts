@@ -374,7 +374,7 @@ export class DockerDriver implements Driver {
     await this.#record();
     const isThere = await this.#withContainer({ task }, async (container) => {
       const start = (abortSignal: AbortSignal): Promise<unknown> =>
-        container.start({ abortSignal });
+        this.#networks.startContainer(task, () => container.start({ abortSignal }));
       const before = this.#survey.statuses.get(task);
       const isDue = !isOnce || (await this.#inspect(container.id, task))?.state !== "exited";
       const isNew = isDue && (await this.#ignoring(304, start, CALL_MS * 4));
@@ -405,6 +405,7 @@ export class DockerDriver implements Driver {
   async #remove(target: Target): Promise<void> {
     const { task } = target;
     this.#hooks.forget(task);
+    if (!target.isLeftover) this.#networks.forget(task);
     await this.#withContainer(target, async (container) => {
       const remove = (abortSignal: AbortSignal): Promise<unknown> =>
         container.remove({ force: true, v: true, abortSignal });

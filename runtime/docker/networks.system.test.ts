@@ -234,6 +234,20 @@ test("a task whose network was removed gets a new container", async () => {
   await removed(one, db);
 });
 
+test.for(["front", "back"])("a container starts after a late sweep of %s", async (lost) => {
+  const ipam = { pools: [{ subnet: "10.213.9.0/24" }] };
+  const front = { name: "front", ipam, ipv4Address: "10.213.9.20" };
+  const db = serving("shop.db", { networks: [front, { name: "back" }] });
+  await one.does({ kind: "create", spec: db });
+  // The sweep has found the network unused just before the container was created.
+  await connect(engine.address).getNetwork(`shop_${lost}`).remove();
+  await one.does({ kind: "start", task: db.task });
+  expect((await containerOf(db.task)).NetworkSettings.Networks).toMatchObject({
+    shop_front: { IPAddress: "10.213.9.20" },
+    shop_back: { IPAddress: expect.stringMatching(/\d/u) },
+  });
+});
+
 test("a node that starts removes the networks that it left behind when it was killed", async () => {
   const Labels = { "orch.cluster": ownerOf("node-one").clusterId };
   const client = connect(engine.address);

@@ -4,6 +4,7 @@ import { z } from "zod";
 import type { ContainerCreateOptions } from "dockerode";
 import { pollUntil } from "../../io/waits.ts";
 import { OrchError } from "../../lib/errors.ts";
+import type { TaskId } from "../../state/ids.ts";
 import { needsEngine, networkKey, networksOf } from "../../state/overlay/networks.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
 import type { Attachment, ContainerSpec } from "../engine.ts";
@@ -45,6 +46,8 @@ export class Networks {
   readonly #joining = new Map<string, number>();
   /** For each network that is being looked up or created, the name that it gets on the engine. */
   readonly #creating = new Map<string, Promise<string>>();
+  /** For each container that has not started yet, a function that creates its missing networks. */
+  readonly #unstarted = new Map<TaskId, () => Promise<void>>();
   #sweeping: Promise<void> = Promise.resolve();
   #timer: NodeJS.Timeout | null = null;
 
@@ -78,6 +81,29 @@ export class Networks {
     );
   }
 
+  /**
+   * Calls `start`, and once more if the first start of a container misses a network. A sweep of any
+   * node may have found that network unused just before the container was created, and the engine
+   * protects only the networks of running containers.
+   */
+  async startContainer<Result>(task: TaskId, start: () => Promise<Result>): Promise<Result> {
+    const restore = this.#unstarted.get(task);
+    this.forget(task);
+    try {
+      return await start();
+    } catch (error) {
+      if (restore === undefined || !isLost(error)) throw error;
+      // If that fails, so does the start, and the task gets a new container.
+      await restore().catch(() => undefined);
+      return start();
+    }
+  }
+
+  /** Call this when a task's container is removed. */
+  forget(task: TaskId): void {
+    this.#unstarted.delete(task);
+  }
+
   /** Whether the engine has a network of the name that the file gives, for other containers. */
   async #isOperators({ engineName }: NetworkSpec): Promise<boolean> {
     if (engineName === undefined) return false;
@@ -102,7 +128,12 @@ export class Networks {
           endpoints.push({ network: await this.#ensure(spec, network), settings });
         }
         const container = await create(endpoints);
-        if (await this.#areThere(endpoints)) return container.id;
+        if (await this.#areThere(endpoints)) {
+          this.#unstarted.set(spec.task, async () => {
+            for (const network of networks) await this.#ensure(spec, network);
+          });
+          return container.id;
+        }
         // Another node has just removed a network, because nothing used it.
         await withTimeout(CALL_MS, () => container.remove({ force: true, v: true }));
       }
@@ -287,6 +318,11 @@ export class Networks {
 function bridgeName(folder: string, network: string): string {
   const hash = createHash("sha256").update(`${folder} ${network}`).digest("hex");
   return `orch-${hash.slice(0, 10)}`;
+}
+
+/** The status is not always 404 if the network goes in the middle of a start. */
+function isLost(error: unknown): boolean {
+  return /network.*(?:not found|does not exist)|no such network/iu.test(textOf(error));
 }
 
 function isTaken(error: unknown): boolean {
