@@ -11,7 +11,7 @@ import {
   type Http2ServerResponse,
 } from "node:http2";
 import { createServer as createHttpsServer } from "node:https";
-import type { Server, Socket } from "node:net";
+import { createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TLSSocket } from "node:tls";
@@ -38,7 +38,7 @@ import { Proxy } from "./proxy.ts";
 /* Which task gets a request, and in which protocol. See decision 0115. */
 
 const [HOST, SECOND_HOST, SERVICE, NOBODY] = [ownHost(), ownHost(), ownHost(), ownHost()];
-const [A, B, C] = [ownHost(), ownHost(), ownHost()];
+const [A, B, C, SILENT] = [ownHost(), ownHost(), ownHost(), ownHost()];
 const PORTS = { http: 18_000, https: 18_001, grpc: 18_002, grpcs: 18_003 };
 const SHOP = `https://shop.test:${HTTPS}`;
 const dataDir = mkdtempSync(join(tmpdir(), "orch-tasks-"));
@@ -58,7 +58,7 @@ function listen(host: string, protocol: Protocol, tls: object): Promise<unknown>
   ): void => {
     const name = request.socket instanceof TLSSocket ? ` for ${request.socket.servername}` : "";
     response.setHeader("set-cookie", "own=1");
-    const body = request.url?.endsWith("/how") ? protocol + name : host;
+    const body = /^\/(\d+\/)?how$/.test(request.url ?? "") ? protocol + name : host;
     request.resume().on("end", () => response.end(body));
   };
   const either = (request: Http2ServerRequest, response: Http2ServerResponse): void => {
@@ -139,6 +139,51 @@ test.for(PROTOCOLS)("in an update to %s, each old task keeps its protocol", asyn
     const answers = output.replaceAll(" for shop.test", "").trim().split("\n");
     expect(new Set(answers)).toEqual(new Set([`${own} 200`, `${wanted} 200`]));
   }
+});
+
+function oldTask(address: string, own: Protocol, more: Partial<EndpointRow> = {}): EndpointRow {
+  const routeProtocols = [{ route: "shop.test/", own: own === "http" ? null : own }];
+  return task("shop.web", address, { routeProtocols, ...more });
+}
+
+/** The different answers to 12 POSTs at once. */
+async function posted(): Promise<readonly string[]> {
+  const words = ["-d", "a=1", "-Z", "--no-progress-meter", "-w", "", `${SHOP}/[1-12]/how`];
+  const answers = (await curlVia(HOST, ...words)).replaceAll(" for shop.test", "");
+  return [...new Set(answers.split(/(?=http|grpc)/))];
+}
+
+test("in an update to grpc, a request leaves an old task whose handshake hangs", async () => {
+  const silent = createTcpServer((socket) => socket.on("error", () => {}).resume());
+  servers.push(silent);
+  await once(silent.listen(PORTS.https, SILENT), "listening");
+  const route = routeOf("grpc", { port: PORTS.https });
+  await setRows([...web([route]), oldTask(SILENT, "https"), oldTask(B, "https")]);
+  expect(await posted()).toEqual(["https"]);
+});
+
+describe.for(PROTOCOLS)("a second attempt in an update to %s", (wanted) => {
+  const others = PROTOCOLS.filter((each) => each !== wanted);
+
+  // The service's address leads to a task of the old protocol.
+  test.for(others)("reaches an old task with %s, if another task refuses", async (own) => {
+    const route = routeOf(wanted, { port: PORTS[own] });
+    for (const refusing of [task("shop.web", NOBODY), oldTask(NOBODY, own)]) {
+      await setRows([...web([route]), refusing, oldTask(B, own)]);
+      expect(await posted()).toEqual([own]);
+    }
+  });
+
+  // The kernel may still have a task that the proxy has already taken out.
+  test.for(others)("reaches a new task, if one with %s refuses or drains", async (own) => {
+    const routePorts = [{ wanted: PORTS[wanted], own: PORTS[own] }];
+    const row = service("shop.web", NOBODY, { routes: [routeOf(wanted)] });
+    const draining = oldTask(B, own, { routePorts, state: "draining" });
+    for (const rest of [[oldTask(NOBODY, own)], [task("shop.web", NOBODY), draining]]) {
+      await setRows([row, task("shop.web", A), ...rest]);
+      expect(await posted()).toEqual([wanted]);
+    }
+  });
 });
 
 const BOTH = { ":method": "POST", ":authority": "shop.test", ":path": "/Notes/Both" };

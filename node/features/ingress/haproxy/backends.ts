@@ -1,7 +1,14 @@
 import { CANARY_COUNT, CANARY_PICK } from "./canary.ts";
 import { countingRules } from "./counters.ts";
 import { logRules, rateRules } from "./logging.ts";
-import { earlyErrorRules, innerGrpcServer, IS_GRPC, protocolServers } from "./protocols.ts";
+import {
+  earlyErrorRules,
+  innerGrpcServer,
+  IS_GRPC,
+  NAME_FIRST_TASK,
+  otherTaskRules,
+  protocolServers,
+} from "./protocols.ts";
 import { HAS_OPTIONS, splitEntry } from "./route-options.ts";
 import { routeRules, secondAttemptRules, UNSTRIP_RULE } from "./route-rules.ts";
 import {
@@ -80,6 +87,7 @@ export function hop(setup: ProxySetup): string {
 /**
  * A request goes to a random task. If that one refuses the connection, the request has not been
  * sent yet, and the server `again` tries the service's address, at which the kernel picks a task.
+ * While the tasks differ in their protocols, HAProxy picks that one too.
  */
 export function backends(setup: ProxySetup): string {
   return `
@@ -97,7 +105,9 @@ export function backends(setup: ProxySetup): string {
       http-request deny deny_status 503 unless { var(txn.pool) -m found }
       ${splitEntry()}
       ${secondAttemptRules()}
-      ${destination("txn.pool")}
+      http-request set-var(txn.target) var(txn.pool)
+      ${otherTaskRules()}
+      ${destination("txn.target")}
       ${protocolServers()}
   `;
 }
@@ -123,7 +133,7 @@ function taskBackend(setup: ProxySetup, name: "tasks" | "options" | "grpc"): str
       http-request set-var(txn.target) var(txn.pool),concat(/,txn.pick),map(targets.map)
       # The list may have become shorter since its length was read.
       http-request set-var(txn.target) var(txn.pool),concat(/0),map(targets.map) unless { var(txn.target) -m found }
-      ${hasOptions ? [CANARY_PICK, stickyRules(), CANARY_COUNT].join("\n      ") : ""}
+      ${hasOptions ? [CANARY_PICK, stickyRules(), CANARY_COUNT, NAME_FIRST_TASK].join("\n      ") : ""}
       ${ifLogged(setup, "http-request set-var(txn.task) var(txn.target),map(names.map)")}
       ${destination("txn.target")}
       ${hasOptions ? protocolServers() : "server task 0.0.0.0:0"}

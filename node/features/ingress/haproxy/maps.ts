@@ -4,7 +4,7 @@ import { targetOf } from "../../../../state/ingress/route-at.ts";
 import { isGuarded, type Route, routeName } from "../../../../state/ingress/routes.ts";
 import type { Directory } from "../../../../state/overlay/directory.ts";
 import type { EndpointRow, ServiceRow } from "../../../../state/overlay/rows.ts";
-import { targetsOf } from "../../../../state/overlay/targets.ts";
+import { inState, targetsOf } from "../../../../state/overlay/targets.ts";
 import { guardEntry, headerEntries, subnetEntries } from "./option-maps.ts";
 import { canariesOf, canaryEntries } from "./canary.ts";
 import { protocolEntries } from "./protocols.ts";
@@ -78,10 +78,12 @@ export function routingOf(
   for (const service of routed.toSorted(byKey)) {
     const tasks = targetsOf(directory.endpointsOf(service.key), silent);
     const canaries = canariesOf(directory.endpointsOf(service.key), tasks, silent);
+    // The kernel may still lead the service's address to these.
+    const draining = inState("draining", directory.endpointsOf(service.key), silent);
     for (const route of service.routes ?? []) {
       const { domain, path, port } = route;
       const [key, pool] = [`${domain}${path === "/" ? "" : path}/`, `${service.address}:${port}`];
-      const others = protocolEntries(route, [...tasks, ...canaries]);
+      const others = protocolEntries(route, [...tasks, ...canaries, ...draining]);
       const more = {
         strict: guarded.has(domain),
         canary: canaries.length > 0,

@@ -36,6 +36,27 @@ export function protocolEntries(
     .filter(([, own]) => own !== wanted);
 }
 
+const IS_MIXED = hasOption("mixed", "txn.entry");
+
+/** Tells a second attempt which task to avoid. The frontends remove a client's own such header. */
+export const NAME_FIRST_TASK: string = `http-request set-header x-forwarded-task %[var(txn.target)] if ${IS_MIXED}`;
+
+/**
+ * For a second attempt, replaces `txn.target` by another task than the first. At the service's
+ * address, nobody could tell which protocol the task speaks.
+ */
+export function otherTaskRules(): string {
+  const take = `http-request set-var(txn.target) var(txn.pool),concat(/,txn.pick),map(targets.map) if ${IS_MIXED}`;
+  return `http-request set-var(txn.first) req.fhdr(x-forwarded-task)
+      http-request set-var(txn.count) var(txn.pool),map(targets.map,0) if ${IS_MIXED}
+      http-request set-var(txn.pick) rand,mod(txn.count) if ${IS_MIXED}
+      ${take}
+      http-request set-var(txn.pick) var(txn.pick),add(1),mod(txn.count) if { var(txn.target),strcmp(txn.first) -m int 0 }
+      ${take}
+      # A first attempt with gRPC has put the host into the URI.
+      http-request set-uri %[pathq] if ${IS_MIXED}`;
+}
+
 /**
  * The rules and servers that call a task in its protocol. They need `splitEntry`. The servers have
  * no weight, so that a second attempt never goes to one of another protocol.
