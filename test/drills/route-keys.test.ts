@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
 import type { TaskView } from "../../contract/tasks.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { server } from "../fixtures/machine-image.ts";
@@ -66,7 +66,14 @@ function posts(paths: readonly string[]): Traffic {
       ["https", "h2"].map((kind) => `${kind}://${SHOP}:${PASSWORD}@${host}${path}`),
     ),
   );
-  return new Traffic(client, { targets, everyMs: 25, timeoutMs: 30_000 });
+  return traffic(targets, 25);
+}
+
+/** It ends with its test, so that a failure does not disturb the next one. */
+function traffic(targets: readonly string[], everyMs: number): Traffic {
+  const started = new Traffic(client, { targets, everyMs, timeoutMs: 30_000 });
+  onTestFinished(async () => void (await started.stop()));
+  return started;
 }
 
 function say(line: string): void {
@@ -99,7 +106,7 @@ function changes(round: number): readonly Change[] {
   const header = round === 0 ? "x-frame-options" : "x-unusual";
   const [team, login] = [`${SHOP}/team`, `-u visitor:${PASSWORD}`];
   const allow = [client.host];
-  return [
+  const usual = [
     { route: SHOP, keys: { headers: { [header]: "a b" } }, sign: new RegExp(`${header}: a b`) },
     { route: team, keys: { password: "logins" }, sign: /^HTTP\S+ 401/ },
     { route: team, keys: { strip_prefix: true }, flags: login, sign: /http \/$/ },
@@ -113,8 +120,10 @@ function changes(round: number): readonly Change[] {
       plain: 308,
     },
     { route: team, keys: { allow }, flags: `--interface ${stranger()}`, sign: /^HTTP\S+ 403/ },
-    { route: team, keys: { sticky: true }, flags: login, sign: /Path=\/team;/ },
-  ].slice(0, round === 0 ? undefined : -1);
+  ];
+  // It comes first, because a sticky route above it would share its cookie.
+  const sticky = { route: team, keys: { sticky: true }, sign: /Path=\/team;/ };
+  return round === 0 ? [{ ...sticky, flags: login }, ...usual] : usual;
 }
 
 /** A second address of the client. */
@@ -140,7 +149,7 @@ test("thirty changes of keys hold at once, and disturb nobody", { timeout: 600_0
   await client.sh(`ip address add ${stranger()}/32 dev eth0`);
   const before = await tasks();
   const targets = machines.all.map(({ host }) => `wss://${SHOP}@${host}/`);
-  const chat = new Traffic(client, { targets, everyMs: 100, timeoutMs: 30_000 });
+  const chat = traffic(targets, 100);
   const orders = posts(["/", "/slow", "/team", "/team/x"]);
   await Promise.all([chat.next(3), orders.next(24)]);
   const steps = [0, 1].flatMap((round) =>
