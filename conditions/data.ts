@@ -206,7 +206,7 @@ function* lateCopy(
         : `A copy of ${title} is late`,
     cause: sentences(
       machines < wanted
-        ? `${few} can take a copy. Add a node or bring one back, or lower \`copies\``
+        ? `${few} can take a copy. Add a full member or bring one back, or lower \`copies\``
         : null,
       waitsFor === null ? whyLate(copies) : `The next one waits for the backup to ${waitsFor}`,
       newestMs === undefined

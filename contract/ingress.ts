@@ -70,6 +70,7 @@ export const proxySchema = shape("Proxy", {
     .describe("`unknown`: the node is down or did not answer. `off`: it is not to run a proxy"),
   version: z.string().nullable().describe("Of the HAProxy that runs"),
   problem,
+  isWorker: z.literal(true).optional().describe("It runs a proxy only if the settings name it"),
   floating: floatingSchema.optional().describe("Its part in the floating address"),
 });
 export interface ProxyView extends DataOf<typeof proxySchema> {}

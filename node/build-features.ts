@@ -21,6 +21,8 @@ import { Ingress } from "./features/ingress/ingress.ts";
 import type { LocalNode } from "./local-node.ts";
 import { pathLooks } from "./features/volumes/path-looks.ts";
 import { clusterMetrics } from "./features/metrics/cluster-metrics.ts";
+import { metricsPage } from "./features/metrics/page.ts";
+import type { TaskPage } from "./features/overlay/task-server.ts";
 import { Courier } from "./features/notify/courier.ts";
 import { Notifier } from "./features/notify/notifier.ts";
 import { formatToken } from "./network/libp2p/token.ts";
@@ -64,6 +66,7 @@ export interface Features extends Backend, Supplies {
   readonly ingress: Ingress;
   readonly apiTls: ApiTls;
   readonly fullDisks: FullDisks;
+  readonly metricsPage: TaskPage;
   readonly usageRecorder: Pick<UsageRecorder, "start">;
 }
 
@@ -126,8 +129,8 @@ export function buildFeatures(parts: FeatureParts): Features {
       askProgram: nodePrograms(peers),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
-    clusterMetrics: clusterMetrics(peers, loop, ingress, withSizes),
     ...apiTlsFeatures(parts),
+    ...metricsFeatures(parts, clusterMetrics(peers, loop, ingress, withSizes)),
     ingress,
     usageRecorder: usage.recorder,
     ...ownFigures(parts),
@@ -142,6 +145,13 @@ function requestsThrough(loop: FeatureParts["loop"]): Features["request"] {
       ? { ...response, body: tokenView(response.body) }
       : response;
   };
+}
+
+function metricsFeatures(
+  { peers, loop }: FeatureParts,
+  metrics: Features["clusterMetrics"],
+): Pick<Features, "clusterMetrics" | "metricsPage"> {
+  return { clusterMetrics: metrics, metricsPage: metricsPage(peers, loop, metrics) };
 }
 
 function ownFigures({

@@ -24,7 +24,6 @@ import { createNetwork } from "./network/libp2p/libp2p.ts";
 import { LIMITS } from "./network/libp2p/network-limits.ts";
 import { followAddresses, ownAddresses } from "./machine/machine.ts";
 import { orchVersion } from "../runtime/installation.ts";
-import { metricsPage } from "./features/metrics/page.ts";
 import { TaskServer } from "./features/overlay/task-server.ts";
 import { TraefikProvider } from "./features/overlay/traefik-provider.ts";
 import { Closers, type Parts, prepare, type RunOptions } from "./prepare.ts";
@@ -168,7 +167,7 @@ async function start(
   await replaceFile(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
   await overlayBuilt;
   const traefik = new TraefikProvider(loop, overlay, log);
-  const pages = new TaskServer([traefik, metricsPage(loop, backend.clusterMetrics)], overlay, log);
+  const pages = new TaskServer([traefik, backend.metricsPage], overlay, log);
   closers.add(() => pages.close());
   return { ...api, dockerPath, ingress: backend.ingress };
 }

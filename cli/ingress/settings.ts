@@ -5,6 +5,7 @@ import { LABEL_KEY } from "../../state/names.ts";
 import { ingressSettingsSchema, MAX_TRUSTED_PROXIES } from "../../state/schemas/ingress.ts";
 import { usageError } from "../errors.ts";
 import { authorityName, LETS_ENCRYPT } from "./views.ts";
+import { nodeId } from "../../state/ids.ts";
 
 export interface EnableFlags {
   readonly install?: boolean;
@@ -20,6 +21,7 @@ export interface EnableFlags {
   readonly ownCerts?: boolean;
   readonly label?: readonly string[];
   readonly allNodes?: boolean;
+  readonly worker?: readonly string[];
   readonly httpPort?: string;
   readonly httpsPort?: string;
   readonly loadBalancer?: readonly string[];
@@ -41,6 +43,7 @@ const CHOICES = [
 /** For each field of the settings: its flag, and what that flag takes. */
 const FLAGS: Readonly<Record<string, readonly [flag: string, hint: string]>> = {
   constraints: ["--label", "Give up to 16 labels, each with a value of up to 256 characters."],
+  workers: ["--worker", "Give up to 100 workers."],
   httpPort: ["--http-port", "Give a number from 1 to 65535."],
   httpsPort: ["--https-port", "Give a number from 1 to 65535."],
   loadBalancers: ["--load-balancer", "Give up to 32 addresses or subnets, such as 10.0.0.0/24."],
@@ -58,8 +61,8 @@ const FLAGS: Readonly<Record<string, readonly [flag: string, hint: string]>> = {
 };
 
 /**
- * Returns the settings after `orch ingress enable`. `root` is the content of --acme-root. Throws
- * OrchError `usage`.
+ * Returns the settings after `orch ingress enable`. `root` is the content of --acme-root, and
+ * `flags.worker` has ids. Throws OrchError `usage`.
  */
 export function enabledSettings(
   old: IngressSettings | null,
@@ -68,6 +71,7 @@ export function enabledSettings(
 ): IngressSettings {
   const labels = flags.allNodes === true ? [] : flags.label;
   const trustedProxies = flags.trustedProxy ? subnetsOf(flags.trustedProxy) : old?.trustedProxies;
+  const workers = flags.worker?.map(nodeId) ?? old?.workers ?? [];
   const settings: IngressSettings = {
     isEnabled: true,
     constraints: labels ? constraintsOf(labels) : (old?.constraints ?? []),
@@ -77,6 +81,7 @@ export function enabledSettings(
     authority: authorityOf(old?.authority, flags, root),
     ...((flags.accessLog ?? old?.hasAccessLog) === false && { hasAccessLog: false }),
     ...(trustedProxies !== undefined && trustedProxies.length > 0 && { trustedProxies }),
+    ...(workers.length > 0 && { workers }),
   };
   const path = ingressSettingsSchema.safeParse(settings).error?.issues[0]?.path ?? [];
   const [wrong, hint] = path.flatMap((key) => FLAGS[String(key)] ?? []);

@@ -9,7 +9,7 @@ export function addIngress(program: Command): void {
     .summary("manage the proxies that serve domains over HTTPS")
     .description("Manages the proxies that serve the domains of `x-orch.domain` over HTTPS.")
     .commandsGroup("HTTPS:");
-  withSettings(ingress.command("enable"))
+  withSettings(withNodes(ingress.command("enable")))
     .summary("start the proxies, or change their settings")
     .description(
       "Starts a proxy on each node, and waits until they serve. It offers to install HAProxy on nodes that lack it. Settings that you do not give stay as they are.",
@@ -33,6 +33,21 @@ export function addIngress(program: Command): void {
       const { ingressStatus } = await import("../commands/https/ingress.ts");
       await withContext(command, ingressStatus);
     });
+}
+
+function withNodes(command: Command): Command {
+  return command
+    .option(
+      "--label <key=value>",
+      "use only the full members with this label (repeatable)",
+      collect,
+    )
+    .addOption(new Option("--all-nodes", "use all full members again").conflicts("label"))
+    .option(
+      "--worker <node>",
+      "also use this worker, which then gets the keys of all domains (repeatable); `none` clears the list",
+      collect,
+    );
 }
 
 function withSettings(command: Command): Command {
@@ -82,8 +97,6 @@ function withSettings(command: Command): Command {
         "internalCa",
       ]),
     )
-    .option("--label <key=value>", "use only the nodes with this label (repeatable)", collect)
-    .addOption(new Option("--all-nodes", "use all nodes again").conflicts("label"))
     .option("--http-port <port>", "the port for HTTP (default: 80)")
     .option("--https-port <port>", "the port for HTTPS (default: 443)")
     .option(

@@ -124,6 +124,29 @@ test("`ingress enable` keeps a setting that has changed during the installation"
   expect(puts()).toEqual([{ ...SETTINGS, httpPort: 81, httpsPort: 8443 }]);
 });
 
+test("a worker gets HAProxy and a proxy only if `--worker` names it", async () => {
+  const proxies = ["serving", "off"].map((state, i) => ({
+    node: `id${i}`,
+    name: `n${i}`,
+    state,
+    version: null,
+    problem: null,
+    isWorker: i === 1 || undefined,
+  }));
+  api = await TestApi.start({
+    "GET /v1/ingress": sendJson({ settings: SETTINGS, proxies }),
+    "GET /v1/nodes/id1/programs/haproxy": sendJson({ state: "missing" }),
+    "POST /v1/nodes/id1/programs/haproxy": sendJson({ state: "installed", output: [] }),
+    "PUT /v1/ingress": sendJson(WRITTEN),
+  });
+  const words = ["ingress", "enable", "--install", "--worker"];
+  const enable = async (name: string) => (await run(...words, name)).stderr;
+  expect(await enable("n7")).toContain('there is no node "n7"');
+  expect(await enable("none")).not.toContain("installed haproxy");
+  expect(await enable("n1")).toContain("n1: installed haproxy");
+  expect(puts()).toEqual([SETTINGS, { ...SETTINGS, workers: ["id1"] }]);
+});
+
 test("a label that no node has changes nothing", async () => {
   api = await TestApi.start({
     "GET /v1/ingress": sendJson(ingress("serving")),

@@ -66,6 +66,8 @@ export type Query =
   | { readonly kind: "job-spec"; readonly job: string }
   /** Asks for the spec of a job that need not exist. No similar names are searched for. */
   | { readonly kind: "present-spec"; readonly job: string }
+  /** Asks for the log index at which a job was created. The answer is null if there is none. */
+  | { readonly kind: "job-created"; readonly job: string }
   | { readonly kind: "guarded-by"; readonly secret: string }
   | { readonly kind: "overlapping-jobs"; readonly domains: readonly string[] }
   | HistoryQuery
@@ -120,7 +122,7 @@ export type Query =
   | { readonly kind: "why"; readonly task: string; readonly node: string | null }
   /** Asks which ports a job would newly take on every node. */
   | { readonly kind: "new-ports"; readonly spec: JobSpec }
-  /** Asks for the nodes that are up and may run this service. */
+  /** Asks for the full members that are up and may run this service. */
   | { readonly kind: "eligible-nodes"; readonly service: ServiceSpec }
   /** Asks, for each service, for the architectures of the nodes that may ever run it. */
   | { readonly kind: "architectures"; readonly spec: JobSpec }

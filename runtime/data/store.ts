@@ -42,6 +42,7 @@ export async function finishGeneration(
   signal: AbortSignal,
 ): Promise<void> {
   const folder = generationFolder(place, generation);
+  await requireData(unfinishedFolder(place, generation));
   await makeFolder(place, dirname(folder));
   await flush(place.store, signal);
   await rename(unfinishedFolder(place, generation), folder);
@@ -72,12 +73,16 @@ export function sealOf(folder: string): string | null {
   return readFileText(join(folder, "seal"));
 }
 
-export async function seal(folder: string, operation: string, signal: AbortSignal): Promise<void> {
+/** Throws OrchError `not-found`, also for a link, which could lead to files of this machine. */
+export async function requireData(folder: string): Promise<void> {
   const stats = await statOrNull(dataIn(folder));
-  if (stats === null || !(stats.isDirectory() || stats.isFile())) {
-    const message = `No folder or file has arrived in ${folder}`;
-    throw new OrchError(fault("not-found", message, "Check the source of the data."));
-  }
+  if (stats?.isDirectory() === true || stats?.isFile() === true) return;
+  const message = `No folder or file has arrived in ${folder}`;
+  throw new OrchError(fault("not-found", message, "Check the source of the data."));
+}
+
+export async function seal(folder: string, operation: string, signal: AbortSignal): Promise<void> {
+  await requireData(folder);
   await flush(folder, signal);
   await replaceFile(join(folder, "seal"), operation, { sync: "folder" });
 }

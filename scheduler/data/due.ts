@@ -21,7 +21,7 @@ import { isEmptying } from "../../state/nodes/node-record.ts";
 import { nameOfVolume } from "../../state/indexes.ts";
 import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { automaticPoints } from "./recovery.ts";
-import { otherMachines } from "./targets.ts";
+import { copyMachines, mayHoldCopy } from "./targets.ts";
 import { dueEmptyStarts, type Witness } from "./empty-starts.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
@@ -121,12 +121,11 @@ function dueCopy(
   const freshOf = (each: VolumeRecord): number =>
     copiesOf(state, each).filter(({ node, atMs }) => {
       const holder = state.nodes.get(node);
-      return (
-        node !== each.node && holder !== undefined && !isEmptying(holder) && now < atMs + everyMs
-      );
+      if (holder === undefined || node === each.node || now >= atMs + everyMs) return false;
+      return !isEmptying(holder) && mayHoldCopy(state, dataset, holder);
     }).length;
   const fresh = Math.min(...records.map(freshOf));
-  if (fresh >= copies || fresh >= otherMachines(state, record).length) return null;
+  if (fresh >= copies || fresh >= copyMachines(state, record, dataset).length) return null;
   if (now < record.createdAtMs + REST_MS || records.some(({ isPartial }) => isPartial)) return null;
   const last = past.findLast((each) => each.request.kind !== "backup" && !isOpen(each));
   if (!mayTry(last, Math.min(everyMs, RETRY_MS), now)) return null;

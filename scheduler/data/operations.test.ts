@@ -649,3 +649,100 @@ test.each([
   cluster.wait(700_000);
   expect(owner()).toBe(before.partition === "at-most-one" ? "b" : "a");
 });
+
+const TARGET = {
+  name: "t",
+  repository: "/t",
+  everyMs: null,
+  keep: { last: 1, daily: 0, weekly: 0, monthly: 0 },
+};
+const notOn = (value: string) => [{ attribute: "node.name", operator: "!=", value }] as const;
+
+test.each([
+  ["a full member", [], ["copy c"]],
+  ["a worker, if no full member could run the service", notOn("c"), ["copy b"]],
+])("a copy goes to %s", (_where, constraints, kept) => {
+  const cluster = new DataCluster({ ...copied(2), constraints });
+  cluster.demote("a", "b");
+  cluster.wait(10_000);
+  expect(cluster.kept).toEqual(expect.arrayContaining(kept));
+  expect(cluster.kept.includes("copy b")).toBe(constraints.length > 0);
+});
+
+test("a full member takes the place of a holder that was demoted", () => {
+  const cluster = new DataCluster(copied(1));
+  cluster.wait(10_000);
+  expect(cluster.kept).toEqual(["copy b"]);
+  cluster.demote("b");
+  cluster.wait(10_000);
+  expect(cluster.kept).toEqual(["copy c"]);
+});
+
+test.each([
+  [false, "done"],
+  [true, "failed"],
+])("a drain moves data to a worker only with its service (removed: %s)", (isRemoved, phase) => {
+  const cluster = new DataCluster(db());
+  cluster.demote("b", "c");
+  if (isRemoved) cluster.put("j", serviceSpec("other"));
+  cluster.ask({ kind: "move", ...DB, node: null, paths: [] });
+  cluster.run();
+  expect(cluster.last.phase).toBe(phase);
+});
+
+test.each([
+  ["works", "done"],
+  ["is full", "failed"],
+])("a full member that %s backs up a worker's data, and keeps nothing", (how, phase) => {
+  const cluster = new DataCluster(db());
+  const kinds = (name: string) => ordersOf(cluster.state, idOf(name)).map(({ kind }) => kind);
+  cluster.demote("a", "b");
+  cluster.apply({ kind: "backup-target-put", target: TARGET });
+  cluster.ask({ kind: "backup", ...DB, target: "t" });
+  cluster.run("send");
+  expect(["a", "b", "c"].map(kinds)).toEqual([["serve"], [], ["fetch"]]);
+  cluster.silent.add("c");
+  const { generation } = cluster.last;
+  const result = how === "works" ? {} : { failure: cluster.failure };
+  cluster.apply({ kind: "data-result", node: idOf("c"), order: orderId(cluster.last), result });
+  cluster.run();
+  const uploads = how === "works" ? [{ kind: "upload", generation }] : [{ kind: "drop" }];
+  expect([kinds("a"), ordersOf(cluster.state, idOf("c"))]).toMatchObject([[], uploads]);
+  cluster.silent.clear();
+  cluster.run();
+  const [record] = cluster.state.volumes.values();
+  expect([cluster.last.phase, record?.backups?.length ?? 0]).toEqual([phase, +(how === "works")]);
+  expect(cluster.kept).toEqual([]);
+});
+
+test("a backup of a worker's data fails visibly if no full member can take it", () => {
+  const cluster = new DataCluster(db());
+  cluster.demote("a", "b");
+  cluster.liveness("c", "down");
+  cluster.apply({ kind: "backup-target-put", target: TARGET });
+  cluster.ask({ kind: "backup", ...DB, target: "t" });
+  cluster.run();
+  expect(cluster.last.failure?.message).toContain("no full member can upload it");
+});
+
+test.each([
+  [null, [], "c"],
+  ["b", [], "onto a worker"],
+  [null, notOn("c"), "j.db could not run on c"],
+])("a worker's data is restored only onto a full member (%s, %j)", (name, constraints, outcome) => {
+  const cluster = new DataCluster(db({ constraints }));
+  cluster.demote("a", "b");
+  cluster.apply({ kind: "backup-target-put", target: TARGET });
+  const from = { target: "t", snapshot: "s", dateMs: 0 };
+  cluster.ask({
+    kind: "restore",
+    ...DB,
+    others: [],
+    node: name === null ? null : idOf(name),
+    ...from,
+  });
+  cluster.run();
+  const { failure } = cluster.last;
+  expect(failure?.message ?? cluster.places.join()).toContain(outcome);
+  expect(failure === null).toBe(outcome === "c");
+});

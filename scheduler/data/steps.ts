@@ -17,7 +17,14 @@ import type { NodeId } from "../../state/ids.ts";
 import type { Exclusion } from "../../state/tasks/reason.ts";
 import type { VolumeRecord } from "../../state/tasks/volume.ts";
 import { NodePool } from "../placement/node-pool.ts";
-import { chooseHolders, misfitOn, otherMachines, ownersInOrder } from "./targets.ts";
+import {
+  chooseHolders,
+  misfitOn,
+  otherMachines,
+  ownersInOrder,
+  chooseUploader,
+} from "./targets.ts";
+import { isWorker } from "../../state/nodes/role.ts";
 
 /** How many operations of one kind a node is the source of at a time. A drain is a series. */
 const AT_ONCE = {
@@ -95,20 +102,23 @@ function targetsOf(context: StepContext, operation: DataOperation): readonly Nod
   const records = recordsOf(state, operation);
   const [record] = records;
   if (request.kind === "state-backup") return [manager];
-  if (record === undefined || request.kind === "backup" || request.kind === "delete") return [];
+  if (record === undefined || request.kind === "delete") return [];
+  if (request.kind === "backup") return uploadersOf(state, record);
   if (request.kind === "copy") {
     const count = Math.max(1, protectionOf(state, records).copies);
     const holders = chooseHolders(state, record, datasetOf(state, record), count, now);
     return holders.length > 0 ? holders.map(({ id }) => id) : noNode(record);
   }
-  const staysHome = request.kind === "restore" && isReady(state, record.node);
+  const isBarred = (node: NodeId): boolean => request.kind === "restore" && isOnWorker(state, node);
+  const staysHome =
+    request.kind === "restore" && isReady(state, record.node) && !isBarred(record.node);
   const chosen = operation.targets[0] ?? request.node ?? (staysHome ? record.node : null);
+  if (chosen !== null && isBarred(chosen)) return noRestoreOnWorker(record);
   if (chosen === record.node) return [chosen];
   const pool = new NodePool(state, new Map());
   const faults: Fault[] = [];
-  for (const node of chosen === null
-    ? ownersInOrder(state, record).map(({ id }) => id)
-    : [chosen]) {
+  const nodes = chosen === null ? ownersInOrder(state, record).map(({ id }) => id) : [chosen];
+  for (const node of nodes.filter((id) => !isBarred(id))) {
     const refusal =
       replicaOn(state, records, node) ??
       folderOn(state, operation, node) ??
@@ -116,7 +126,33 @@ function targetsOf(context: StepContext, operation: DataOperation): readonly Nod
     if (refusal === null) return [node];
     faults.push(refusal);
   }
+  if ([record.node, ...nodes].some(isBarred)) return noRestoreOnWorker(record, faults[0]);
   return faults[0] ?? noNode(record);
+}
+
+function isOnWorker(state: ClusterState, id: NodeId): boolean {
+  const node = state.nodes.get(id);
+  return node !== undefined && isWorker(node);
+}
+
+/** The password of a repository opens all data, so a full member uploads for a worker. */
+function uploadersOf(state: ClusterState, record: VolumeRecord): readonly NodeId[] | Fault {
+  if (!isOnWorker(state, record.node)) return [];
+  const uploader = chooseUploader(state, record);
+  if (uploader !== undefined) return [uploader.id];
+  const message = `${record.name} is on a worker, and no full member can upload it`;
+  const hint = "A full member must be up, and be able to run tasks. It may be drained.";
+  return fault("cannot-place", message, hint);
+}
+
+/** `refusal` says why a full member does not fit. */
+function noRestoreOnWorker({ name }: VolumeRecord, refusal?: Fault): Fault {
+  const message = `${name} cannot be restored onto a worker, because a worker gets no password of a backup target`;
+  return fault(
+    "cannot-place",
+    refusal === undefined ? message : `${message}. ${refusal.message}`,
+    "Let a full member run the services until the data is restored, and then use `orch volume move`.",
+  );
 }
 
 function noNode({ name }: VolumeRecord): Fault {

@@ -2,7 +2,7 @@ import { pickSpread } from "../../lib/failure-domains.ts";
 import { sum } from "../../lib/collections.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import type { Dataset } from "../../state/data/dataset.ts";
+import { type Dataset, datasetOf } from "../../state/data/dataset.ts";
 import { copiesOf, nodeOfKept } from "../../state/data/kept.ts";
 import { isOpen, operationsOn } from "../../state/data/records.ts";
 import { DROP_MS, dropsSince, replicaOn } from "../../state/data/verdict.ts";
@@ -14,6 +14,7 @@ import { isLive } from "../../state/tasks/task.ts";
 import { engineKey, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { exclusionOf, isEligible } from "../placement/filter.ts";
 import type { NodeDraft } from "../placement/node-draft.ts";
+import { isWorker } from "../../state/nodes/role.ts";
 
 /* Chooses the nodes to which data goes. */
 
@@ -42,6 +43,51 @@ export function suits(
   );
 }
 
+/** Whether a worker could get tasks that use the data. */
+function servesOnWorker(state: ClusterState, dataset: Dataset, node: NodeRecord): boolean {
+  return dataset.services.length > 0 && suits(state, dataset, node);
+}
+
+/**
+ * Whether the node may hold a copy. A worker may only if no full member could run the services,
+ * because no other copy could then be recovered.
+ */
+export function mayHoldCopy(state: ClusterState, dataset: Dataset, node: NodeRecord): boolean {
+  if (!isWorker(node)) return true;
+  const couldRun = (other: NodeRecord): boolean =>
+    !isWorker(other) && dataset.services.every(({ service }) => isEligible(other, service));
+  return servesOnWorker(state, dataset, node) && !state.nodes.values().some(couldRun);
+}
+
+/** Returns the nodes that could take a copy of this record now. */
+export function copyMachines(
+  state: ClusterState,
+  record: VolumeRecord,
+  dataset: Dataset = datasetOf(state, record),
+): readonly NodeRecord[] {
+  return otherMachines(state, record).filter((node) => mayHoldCopy(state, dataset, node));
+}
+
+/**
+ * Returns the full member that uploads a worker's data to a backup target. It keeps the data only
+ * meanwhile, so it may be drained. A holder of a copy needs only the latest changes.
+ */
+export function chooseUploader(state: ClusterState, record: VolumeRecord): NodeRecord | undefined {
+  const needsEngine = typeof state.nodes.get(record.node)?.engineId === "string";
+  const holders = new Set(copiesOf(state, record).map(({ node }) => node));
+  const last = operationsOn(state, [record]).findLast(
+    (each) => each.request.kind === "backup" && !isOpen(each),
+  );
+  const rank = ({ id, diskPressure }: NodeRecord): number =>
+    diskPressure !== null || (last?.phase === "failed" && last.targets.includes(id))
+      ? 2
+      : Number(!holders.has(id));
+  return [...state.nodes.values()]
+    .filter((node) => !isWorker(node) && node.liveness === "ready" && node.mayWork && !node.leaving)
+    .filter((node) => !needsEngine || (node.engineId !== null && node.engineLostAtMs === null))
+    .toSorted((a, b) => rank(a) - rank(b))[0];
+}
+
 /**
  * Returns up to `count` nodes for copies, spread over failure domains. A node that could not run
  * the services, or whose last copy has failed, is used only if no other is left.
@@ -57,7 +103,7 @@ export function chooseHolders(
     (each) => each.request.kind === "copy" && !isOpen(each),
   );
   const holders = new Set(copiesOf(state, record).map(({ node }) => node));
-  const nodes = otherMachines(state, record).filter(
+  const nodes = copyMachines(state, record, dataset).filter(
     ({ id }) => (dropsSince(state, { volumes: dataset.records }, id) ?? now) + DROP_MS > now,
   );
   const hasFailed = ({ id, diskPressure }: NodeRecord): boolean =>
@@ -96,7 +142,9 @@ export function ownersInOrder(state: ClusterState, record: VolumeRecord): readon
     name === record.nodeName
       ? -1
       : state.volumes.where(nodeOfVolume, id).length - Number(holders.has(id)) / 2;
+  const dataset = datasetOf(state, record);
   return otherMachines(state, record)
+    .filter((node) => !isWorker(node) || servesOnWorker(state, dataset, node))
     .filter(({ availability, diskPressure }) => availability === undefined && diskPressure === null)
     .toSorted((a, b) => rank(a) - rank(b));
 }

@@ -269,7 +269,8 @@ export function endOperation(
     isScheduled,
   } = operation;
   if (first === undefined || (isScheduled && failure === null && !isTakeover(operation))) return;
-  const nodes = tables.nodes.rows.inOrder(new Set(targets)).map(({ name }) => name);
+  const receivers = new Set(request.kind === "backup" ? [] : targets);
+  const nodes = tables.nodes.rows.inOrder(receivers).map(({ name }) => name);
   const outcome = `${end === null ? "" : "not "}${PARTICIPLES[request.kind]}${nodes.length > 0 ? ` to ${nodes.join(" and ")}` : ""}`;
   const message = `the volume ${first.name} of slot ${first.slot} was ${outcome}${failure ? `: ${failure.message}` : ""}`;
   change.events.push({ ...blank(change, "job"), job: first.job, node: operation.source, message });
@@ -320,7 +321,8 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
     if (isSpare && source !== null && phase !== "queued") dropWork(tables, volume, source, change);
     for (const node of targets) {
       if (isAbandoned) dropWork(tables, volume, node, change);
-      if (phase === "send") dropWork(tables, volume, node, change, generation);
+      if (phase === "send" || phase === "upload")
+        dropWork(tables, volume, node, change, generation);
     }
   }
   const owner = source === null ? undefined : tables.nodes.rows.get(source);

@@ -1,4 +1,5 @@
 import { asideOf, type NodeId } from "../ids.ts";
+import type { ServiceSpec } from "../spec.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf } from "./dataset.ts";
 import { nodeOfDropped } from "./kept.ts";
@@ -80,6 +81,19 @@ function aheadOfInstall(
   return { cleared: empty.flatMap(({ parts }) => parts), stopping: [] };
 }
 
+function suppliesOf(job: string, service: ServiceSpec): OrderOf<"fetch">["services"][number] {
+  const { name, image, imagePin, pull, options, volumes, folders } = service;
+  return {
+    slot: `${job}.${name}`,
+    image,
+    options,
+    volumes,
+    ...(imagePin && { imagePin }),
+    ...(pull && { pull }),
+    ...(folders && { folders }),
+  };
+}
+
 function orderOf(state: DataState, operation: DataOperation, node: NodeId): DataOrder | null {
   const { phase, request, source, targets, generation } = operation;
   const volumes = operation.volumes.filter(({ isCovered }) => isCovered);
@@ -97,7 +111,7 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
   const ahead = aheadOfInstall(state, operation, node);
   if (from !== null && source !== null) {
     const users = from === "live" && records[0] ? datasetOf(state, records[0]).services : [];
-    const services = users.map(({ job, service }) => ({ job: job.name, service: service.name }));
+    const services = users.map(({ job, service }) => suppliesOf(job.name, service));
     const limit = from === "capture" ? bytesPerSecond : null;
     return {
       ...order,
@@ -132,5 +146,6 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
       Object.assign({ sinceMs: state.volumes.get(keyOf(each))?.createdAtMs }, each),
     ),
     dateMs: operation.dataAtMs + state.dateOffsetMs,
+    ...(source !== null && node !== source && { generation }),
   };
 }

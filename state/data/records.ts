@@ -131,7 +131,7 @@ function targetOfOperation({ request }: DataOperation): readonly string[] {
 
 /** The target whose repository the operation uses or waits for. A restore only downloads. */
 export function repositoryOf({ request, phase }: DataOperation): readonly string[] {
-  const isNeeded = ["queued", "capture", "upload", "download"].includes(phase);
+  const isNeeded = ["queued", "capture", "send", "upload", "download"].includes(phase);
   return isNeeded && "target" in request ? [request.target] : [];
 }
 

@@ -55,8 +55,12 @@ export type Verdict =
 const GO: Verdict = { kind: "go" };
 const WORKING: Verdict = { kind: "wait", reason: null };
 
-export function nextPhase({ request, phase }: DataOperation): Phase {
-  const phases = PHASES[request.kind];
+/** A backup has a target if its data is on a worker. That full member uploads it. */
+const BACKUP_OF_WORKER: readonly Phase[] = ["capture", "send", "upload"];
+
+export function nextPhase({ request, phase, targets }: DataOperation): Phase {
+  const isIndirect = request.kind === "backup" && targets.length > 0;
+  const phases = isIndirect ? BACKUP_OF_WORKER : PHASES[request.kind];
   return phases[phases.indexOf(phase) + 1] ?? "done";
 }
 
@@ -98,7 +102,7 @@ export function verdictOn(state: DataState, operation: DataOperation, now: Milli
     const [removed] = open.filter((node) => !state.nodes.has(node));
     if (removed !== undefined) return { kind: "fail", failure: awayFault(state, removed) };
     if (open.length > 0) return WORKING;
-  } else if (phase === "send") {
+  } else if (phase === "send" && operation.request.kind === "copy") {
     // Copies that have arrived count, whatever happens to the other nodes.
     const isServed = operation.source !== null && isReady(state, operation.source);
     return isServed && open.some((node) => isReady(state, node)) ? WORKING : GO;

@@ -3,6 +3,7 @@ import { faultSchema } from "./fault.ts";
 import { countSchema, nodeIdSchema } from "./ids.ts";
 import { pathSchema } from "./mount.ts";
 import { backupTargetSchema } from "./protection.ts";
+import { containerFields } from "./service.ts";
 
 /*
  * What the manager tells a node to do with data, and what the node answers. Beside the live data,
@@ -51,6 +52,11 @@ const beforeInstall = order.extend({
   /** The services, as `JOB.SERVICE`, whose tasks on this node stop before the install. */
   stopping: z.array(text),
 });
+/** What a service needs on a node before it can start. `slot` is `JOB.SERVICE`. */
+const suppliesSchema = z
+  .object(containerFields)
+  .pick({ image: true, imagePin: true, pull: true, options: true, volumes: true, folders: true })
+  .extend({ slot: text });
 /** `live`: containers may write meanwhile. `stopped`: none may run, and nothing may be missed. */
 const from = z.enum(["live", "stopped", "capture"]);
 
@@ -73,7 +79,7 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     generation: generationSchema,
     bytesPerSecond: countSchema.nullable(),
     /** The node also gets the images and folders of these services. */
-    services: z.array(z.object({ job: text, service: text })),
+    services: z.array(suppliesSchema),
   }),
   /** Copies a generation to the incoming data. Null means what was left in the parts' places. */
   beforeInstall.extend({ kind: z.literal("stage"), generation: generationSchema.nullable() }),
@@ -106,6 +112,8 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     /** `sinceMs` changes when a volume begins anew. */
     volumes: z.array(volumePartsSchema.extend({ sinceMs: countSchema.optional() })),
     dateMs: z.int(),
+    /** Set if the node has fetched the capture of a worker into this generation. */
+    generation: generationSchema.optional(),
   }),
   /** Reads a snapshot into the incoming data. */
   beforeInstall.extend({ kind: z.literal("download"), target: backupTargetSchema, snapshot: text }),

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isDomain, isWildcard } from "../names.ts";
-import { countSchema } from "./ids.ts";
+import { countSchema, nodeIdSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 import { constraintSchema } from "./placement.ts";
 
@@ -128,13 +128,14 @@ const authoritySchema = z.discriminatedUnion("kind", [
 ]);
 
 export const MAX_TRUSTED_PROXIES = 500;
+const MAX_PROXY_WORKERS = 100;
 
 export const ingressSettingsSchema = z.strictObject({
   isEnabled: z.boolean(),
   constraints: z
     .array(constraintSchema)
     .max(16)
-    .describe("Only the nodes that meet all of them run a proxy"),
+    .describe("Only the full members that meet all of them run a proxy"),
   httpPort: port,
   httpsPort: port,
   loadBalancers: z
@@ -152,6 +153,14 @@ export const ingressSettingsSchema = z.strictObject({
       .max(MAX_TRUSTED_PROXIES)
       .optional()
       .describe("X-Forwarded-For and X-Forwarded-Proto count if a request comes from these"),
+  ),
+  workers: since(
+    3,
+    z
+      .array(nodeIdSchema)
+      .max(MAX_PROXY_WORKERS)
+      .optional()
+      .describe("The ids of the workers that run a proxy, whatever their labels are"),
   ),
 });
 

@@ -56,6 +56,8 @@ export const peerRowSchema = z.object({
   addresses: z.array(line),
   isDown: z.boolean(),
   unreachable: z.array(nodeIdSchema),
+  /** Set for a worker: the topics that it follows besides the networks of its containers. */
+  workerTopics: since(3, z.array(z.string()).optional()),
 });
 
 /** A port that every node answers. */

@@ -139,6 +139,53 @@ describe("isolation", () => {
   });
 });
 
+describe("a worker", () => {
+  const WORKER = { workerTopics: [] };
+
+  test.for(["TCP", "UDP"])("is reached over %s, and reaches its own networks", async (kind) => {
+    const web = task("shop.web", WEB, {
+      node,
+      ports: ports.map((port) => ({ ...port, host: 82 })),
+    });
+    const published = service("shop.web", "10.64.0.3", { ports: web.ports });
+    await lab.start([...ROWS.filter((row) => row !== TASKS[0]), published, web], WORKER);
+    await Promise.all([
+      ...[DB, TO_DB].map((to) => answers(API, `${kind}:${to}:80`)),
+      answers(WEB, `${kind}:${API}:80`),
+      answers(STRANGER, `${kind}:192.168.0.1:81`),
+      answers("lan", `${kind}:192.168.0.1:81`, "192.168.0.2"),
+      answers("lan", `${kind}:192.168.1.1:82`, "192.168.1.2"),
+    ]);
+    expect(await lab.order("n0", "repair")).toBeNull();
+  });
+
+  const detour = `encap ip id 1 src 10.65.2.2 dst 10.65.0.2 dev ${NAMES.ingress}`;
+  const direct = `via 10.65.0.2 dev ${NAMES.tunnel} onlink`;
+  test.for([
+    ["another network", STRANGER, "10.65.2.2", direct],
+    ["another network by a detour", STRANGER, "192.168.1.1", detour],
+    ["its own network with a foreign source", DB, "10.65.0.9", detour],
+  ] as const)("does not reach %s, as a full member would", async ([, to, source, way]) => {
+    const undo = `ip route del ${to}; ip route del ${WEB}; ip address del 10.65.0.9/32 dev lo`;
+    onTestFinished(async () => void (await lab.sh("n1", undo)));
+    await lab.sh(
+      "n1",
+      `ip address add 10.65.0.9/32 dev lo; ip route add ${to} ${way}; ip route add ${WEB} ${way}`,
+    );
+    const arrivals = async (other: object): Promise<number> => {
+      await lab.start(ROWS, other);
+      const [count, later] = [await counter(to, "udp dport 9"), await counter(WEB, "udp dport 9")];
+      await lab.sh(
+        "n1",
+        `echo | socat -u - UDP:${to}:9,bind=${source}; echo | socat -u - UDP:${WEB}:9,bind=10.65.2.2`,
+      );
+      await expect.poll(later).toBe(1);
+      return count();
+    };
+    expect([await arrivals(WORKER), await arrivals({})]).toEqual([0, 1]);
+  });
+});
+
 describe("the machine's other rules", () => {
   test("forwarding is closed again after a flush, but the operator may open it", async () => {
     const saved = await lab.sh("n0", "iptables-save");

@@ -56,6 +56,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
   "node/features/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/features/metrics/cluster-metrics.ts": ["CENSUS"],
+  "node/features/metrics/page.ts": ["TASK_METRICS"],
   "node/features/backups/requests.ts": ["BACKUP_TASK", "BACKUP_CREDENTIALS", "BACKUP_PROBE"],
   "node/features/notify/courier.ts": ["RECEIVER_TEST"],
   "node/host/programs/node-programs.ts": ["PROGRAM"],

@@ -18,13 +18,14 @@ import {
   waitForFailover,
 } from "../../ingress/failover.ts";
 import { confirmsOffline } from "../../ingress/offline.ts";
-import { choosesLabels } from "../../ingress/proxy-nodes.ts";
+import { choosesLabels, workerIds } from "../../ingress/proxy-nodes.ts";
 import type { EnableFlags } from "../../ingress/settings.ts";
 import { authorityName, namesOf, nodesText, printProxies } from "../../ingress/views.ts";
 import { provideProgram } from "../../install/programs.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { readContent } from "../../submit/content.ts";
 import { poll } from "../../wait/poll.ts";
+import { nodeId } from "../../../state/ids.ts";
 
 const PATH = "/v1/ingress";
 const DEFAULT_WAIT_MS = 60_000;
@@ -33,12 +34,13 @@ const STATUS_HINT = "`orch ingress status` shows the state of each proxy.";
 type State = ProxyView["state"];
 
 /** `orch ingress enable` */
-export async function ingressEnable(context: CommandContext, flags: EnableFlags): Promise<void> {
+export async function ingressEnable(context: CommandContext, given: EnableFlags): Promise<void> {
   const { client, json, quiet } = context;
   // It loads zod, which the other commands do not need.
   const { enabledSettings } = await import("../../ingress/settings.ts");
-  const root = flags.acmeRoot === undefined ? null : await readRoot(flags.acmeRoot);
+  const root = given.acmeRoot === undefined ? null : await readRoot(given.acmeRoot);
   const first = await client.get<IngressView>(PATH);
+  const flags = given.worker ? { ...given, worker: workerIds(first, given.worker) } : given;
   const planned = enabledSettings(first.settings, flags, root);
   const isAnnounced = needsKeepalived(failoverOf(first.failover, flags));
   const lacking = await prepareNodes(context, first, planned, { ...flags, isAnnounced });
@@ -79,6 +81,7 @@ function replacePath(...all: readonly (IngressSettings | null)[]): string {
     (each) =>
       (each?.hasAccessLog ??
         each?.trustedProxies ??
+        each?.workers ??
         (each?.authority.kind === "acme" ? each.authority.dns : undefined)) !== undefined,
   );
   return hasOptional ? `${PATH}?replace=true` : PATH;
@@ -135,12 +138,15 @@ async function prepareNodes(
     settings.constraints.length === 0
       ? null
       : await context.client.get<readonly NodeView[]>("/v1/nodes");
-  const chosen = nodes?.flatMap(({ id, labels }) => (choosesLabels(settings, labels) ? id : []));
+  const labelled = nodes?.flatMap(({ id, labels }) => (choosesLabels(settings, labels) ? id : []));
+  const chosen = old.proxies.filter(({ node, isWorker }) =>
+    isWorker ? settings.workers?.includes(nodeId(node)) : (labelled?.includes(node) ?? true),
+  );
   // A mistyped label would stop all proxies.
-  if (flags.label !== undefined && chosen?.length === 0)
+  if (flags.label !== undefined && chosen.length === 0)
     throw noNode(settings, "Nothing was changed");
-  const proxies = old.proxies.flatMap(({ node: id, name, state }) =>
-    state === "unknown" || chosen?.includes(id) === false ? [] : { id, name, state },
+  const proxies = chosen.flatMap(({ node: id, name, state }) =>
+    state === "unknown" ? [] : { id, name, state },
   );
   if (settings.authority.kind === "acme" && settings.authority.dns !== undefined)
     await provideLego(context, old, flags);
@@ -150,15 +156,15 @@ async function prepareNodes(
   return provideProgram(context, "haproxy", asked, flags.install === true);
 }
 
-/** Any node can become the manager, which runs lego. */
+/** Any full member can become the manager, which runs lego. */
 async function provideLego(
   context: CommandContext,
   { proxies }: IngressView,
   flags: EnableFlags,
 ): Promise<void> {
   if ((flags.dns ?? flags.install) === undefined) return;
-  const nodes = proxies.flatMap(({ node: id, name, state }) =>
-    state === "unknown" ? [] : { id, name },
+  const nodes = proxies.flatMap(({ node: id, name, state, isWorker }) =>
+    state === "unknown" || isWorker ? [] : { id, name },
   );
   const lacking = await provideProgram(context, "lego", nodes, flags.install === true);
   if (lacking.length === 0) return;
@@ -227,6 +233,11 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   const { httpPort, httpsPort, loadBalancers, trustedProxies = [], authority } = settings;
   print(`Ingress:         ${word}`);
   print(`Nodes:           ${nodesText(settings)}`);
+  const workers = view.proxies.filter(({ isWorker }) => isWorker);
+  const named = workers.flatMap(({ node, name }) =>
+    settings.workers?.includes(nodeId(node)) ? name : [],
+  );
+  if (workers.length > 0) print(`Workers:         ${named.join(", ") || "none (see --worker)"}`);
   print(`Ports:           ${httpPort} for HTTP, ${httpsPort} for HTTPS`);
   if (view.failover) printFailover(view.failover);
   print(`Certificates:    ${authorityText(authority)}`);

@@ -38,6 +38,8 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
       await backend.ingress.requireLevel(cluster.left(), 3, "Turning off the access log");
     if (body.trustedProxies !== undefined)
       await backend.ingress.requireLevel(cluster.left(), 3, "A trusted proxy");
+    if (body.workers !== undefined)
+      await backend.ingress.requireLevel(cluster.left(), 3, "A worker as a proxy");
     await checkDns(body, cluster, backend.ingress);
     await checkAuthority(body, cluster);
     return store(cluster, INGRESS_SETTINGS, body, key);

@@ -54,12 +54,18 @@ export async function withNewerSettings(
   given: IngressSettings,
   cluster: Reader,
 ): Promise<IngressSettings> {
-  const { hasAccessLog, trustedProxies, authority: old } = (await presentSettings(cluster)) ?? {};
+  const {
+    hasAccessLog,
+    trustedProxies,
+    workers,
+    authority: old,
+  } = (await presentSettings(cluster)) ?? {};
   const dns = old?.kind === "acme" && given.authority.kind === "acme" ? old.dns : undefined;
   const authority = { ...(dns && { dns }), ...given.authority };
   const kept = {
     ...(hasAccessLog === false && { hasAccessLog }),
     ...(trustedProxies && { trustedProxies }),
+    ...(workers && { workers }),
   };
   return { ...kept, ...given, authority };
 }

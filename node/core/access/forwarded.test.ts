@@ -28,7 +28,8 @@ test("a worker is refused every kind of request that is not about itself, and ch
   const { lastIndex } = scene.a.node.replica.raft;
   const requests = everyRequest();
   const served = requests.filter((request) => outcome(scene, "c", request) !== "forbidden");
-  expect(served.map(nameOf)).toEqual([]);
+  // A worker may have output of any job, so it may ask for each whether it still exists.
+  expect(served.map(nameOf)).toEqual(["read job-created"]);
   expect(requests.length).toBeGreaterThan(60);
   expect(scene.a.node.replica.raft.lastIndex).toBe(lastIndex);
 });

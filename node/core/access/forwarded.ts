@@ -19,6 +19,11 @@ type Rules<All extends { readonly kind: string }> = {
 export const WORKER_QUERIES: Rules<Query> = {
   node: { text: "Its own record.", isOwn: namesItself },
   drain: { text: "What happens to its own tasks if it leaves.", isOwn: namesItself },
+  "job-created": {
+    text: "Whether a job still exists, so that it can delete the output of one that was removed.",
+    // A worker keeps output for longer than the state keeps its tasks.
+    isOwn: () => true,
+  },
   proxied: {
     text: "The labels that one of its own Traefik tasks may read.",
     isOwn: ({ task }, worker, { tasks }) =>

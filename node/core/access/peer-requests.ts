@@ -18,6 +18,10 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   backup: ["full-members", "Reads a backup of the state."],
   events: ["members", "Follows events. A worker gets only those of itself and its tasks."],
   census: ["full-members", "Reads the metrics of all services."],
+  "task-metrics": [
+    "members",
+    "Reads the metrics page for a current task of the caller that has the label `orch.metrics`.",
+  ],
   usage: ["full-members", "Reads a node's usage history."],
   "api-channel": ["members", "Passes on a user's TLS connection to the API, which it cannot read."],
   "api-ca": ["full-members", "Has the CA of the API sign a certificate for the caller."],
@@ -26,8 +30,14 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
 
   "sealing-key": ["log-holders", "Fetches the sealing key."],
   seal: ["full-members", "Has a secret sealed."],
-  content: ["full-members", "Fetches a secret or config of one of the caller's tasks."],
-  login: ["full-members", "Fetches the login for a registry."],
+  content: [
+    "members",
+    "Fetches a secret or config. A worker gets only those of its current tasks.",
+  ],
+  login: [
+    "members",
+    "Fetches the login for a registry. A worker gets it only if a current task pulls from there.",
+  ],
 
   [TASK_CHANNEL]: ["full-members", "Runs a command in a task, attaches to it or copies files."],
   logs: ["full-members", "Reads the output of a task."],
@@ -40,14 +50,26 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   image: ["full-members", "Asks whether a node's engine has an image."],
   "image-digest": ["full-members", "Has a node look up an image in its registry."],
   catalog: ["full-members", "Lists or removes the cluster's images."],
-  holdings: ["full-members", "Asks which images a node stores."],
-  provide: ["full-members", "Asks the manager where an image is."],
-  blob: ["full-members", "Reads a part of an image or package."],
+  holdings: [
+    "members",
+    "Asks which images a node stores. A worker sees only those of its current tasks, and packages of orch.",
+  ],
+  provide: [
+    "members",
+    "Asks the manager where an image is. A worker may ask only for those of its current tasks.",
+  ],
+  blob: [
+    "members",
+    "Reads a part of an image or package. A worker gets only what `holdings` shows it.",
+  ],
   take: ["full-members", "Makes a node fetch an image or package."],
   capture: ["log-holders", "Makes a node export an image from its engine."],
   drop: ["log-holders", "Makes a node delete a stored image."],
 
-  data: ["full-members", "Reads the files of a volume for a move or copy."],
+  data: [
+    "members",
+    "Reads the files of a volume. The source needs an order that names the caller.",
+  ],
   paths: ["full-members", "Asks whether paths exist on a node."],
   "volume-list": ["full-members", "Lists a node's volumes."],
   "volume-sizes": ["full-members", "Measures a node's volumes."],
@@ -56,9 +78,15 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   "backup-credentials": ["full-members", "Fetches the credentials of a backup target."],
   "backup-probe": ["log-holders", "Makes a node try a backup target."],
 
-  ingress: ["full-members", "Asks the manager about routes and certificates."],
+  ingress: [
+    "members",
+    "Asks the manager about routes and certificates. A worker gets only the status, and only if it is a proxy.",
+  ],
   proxy: ["full-members", "Asks about a node's proxy, or makes it fetch its plan."],
-  "proxy-plan": ["full-members", "Fetches the plan of the caller's proxy, with its keys."],
+  "proxy-plan": [
+    "members",
+    "Fetches the plan of the caller's proxy, with its keys. A worker gets one only after `orch ingress enable --worker`.",
+  ],
   "route-probe": ["full-members", "Makes a node try a route."],
   "route-counts": ["full-members", "Reads what a node's proxy has counted."],
   "access-log": ["full-members", "Reads a node's access log."],

@@ -7,7 +7,11 @@ import { type Changed, Directory } from "../../../state/overlay/directory.ts";
 import { internalKeys } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { endpointRow, peerRow, serviceRows } from "./state-rows.ts";
-import { type ChangedRow, EVERYWHERE, jobTopic, networkTopic, TopicIndex } from "./topics.ts";
+import { type ChangedRow, TopicIndex } from "./topics.ts";
+import { EVERYWHERE, topicsOfRow } from "../../../state/overlay/topics.ts";
+import { settingsIn } from "../../../state/ingress/proxies.ts";
+import { INGRESS_SETTINGS } from "../../../state/names.ts";
+import type { IngressSettings } from "../../../state/ingress/routes.ts";
 
 /** The rows that have changed. */
 export interface News {
@@ -15,14 +19,6 @@ export interface News {
   readonly services: readonly ChangedRow<string>[];
   readonly endpoints: readonly ChangedRow<TaskId>[];
   readonly replaced: Changed;
-}
-
-function topicsOf(row: ServiceRow | EndpointRow): readonly string[] {
-  const { job, ports, networks } = row;
-  const isPublic = "takenPorts" in row || "routes" in row || "routePorts" in row;
-  if (ports.length > 0 || isPublic) return [EVERYWHERE];
-  const keys = networks.map((network) => (typeof network === "string" ? network : network.key));
-  return [jobTopic(job), ...keys.map(networkTopic)];
 }
 
 /** The overlay's rows for the whole cluster. It looks only at what the events name. */
@@ -36,16 +32,18 @@ export class ClusterRows {
   readonly services: TopicIndex<string, ServiceRow> = new TopicIndex(
     this.directory.services,
     ({ key }) => key,
-    topicsOf,
+    topicsOfRow,
   );
   readonly endpoints: TopicIndex<TaskId, EndpointRow> = new TopicIndex(
     this.directory.endpoints,
     ({ task }) => task,
-    topicsOf,
+    topicsOfRow,
   );
   readonly #nodes: Set<NodeId> = new Set();
   readonly #jobs: Set<string> = new Set();
   readonly #tasks: Set<TaskId> = new Set();
+  /** The nodes of the noted tasks. */
+  readonly #hosts: Set<NodeId> = new Set();
   /** The keys of each job's service rows. */
   readonly #keys: Map<string, readonly string[]> = new Map();
   /** The jobs whose stopped services may still answer ports, which any other job can claim. */
@@ -53,11 +51,16 @@ export class ClusterRows {
   /** The keys of the internal networks, by the job that declares them, and all together. */
   readonly #declared: Map<string, readonly string[]> = new Map();
   #internal: ReadonlySet<string> = new Set();
+  /** The settings of the ingress, and the content from which they were read. */
+  #ingress: { readonly data?: string | undefined; readonly settings: IngressSettings | null } = {
+    settings: null,
+  };
 
   /** Call this after each entry. */
   note(events: readonly StateEvent[]): void {
     for (const { type, node, job, task } of events) {
       if (type === "task" && task !== null) this.#tasks.add(task);
+      if (type === "task" && node !== null) this.#hosts.add(node);
       if (type === "job" && job !== null) this.#jobs.add(job);
       if (type === "node" && node !== null) this.#nodes.add(node);
     }
@@ -79,6 +82,23 @@ export class ClusterRows {
     this.#internal = new Set([...this.#declared.values()].flat());
     for (const { task, networks } of this.directory.endpoints.values())
       if (networks.some((key) => changed.has(key))) this.#tasks.add(task);
+  }
+
+  /** Notes the workers whose `workerTopics` may have changed. */
+  #followWorkers(state: ClusterState): void {
+    const [old, data] = [this.#ingress, state.configs.get(INGRESS_SETTINGS)?.data];
+    if (data !== old.data) {
+      this.#ingress = { data, settings: settingsIn(data ?? "") };
+      for (const { settings } of [old, this.#ingress])
+        for (const id of settings?.workers ?? []) this.#nodes.add(id);
+    }
+    for (const id of this.#hosts) {
+      const known = this.directory.peers.get(id)?.workerTopics;
+      if (known === undefined) continue;
+      const present = peerRow(state.nodes.get(id), state, this.#ingress.settings)?.workerTopics;
+      if (!same(known, present)) this.#nodes.add(id);
+    }
+    this.#hosts.clear();
   }
 
   /** The jobs whose stopped services have rows that depend on a changed task or job. */
@@ -110,6 +130,7 @@ export class ClusterRows {
       for (const node of state.nodes.keys()) this.#nodes.add(node);
       for (const job of state.jobs.keys()) this.#jobs.add(job);
     }
+    this.#followWorkers(state);
     if (this.#nodes.size + this.#jobs.size + this.#tasks.size === 0) return null;
     const [nodes, jobs] = [[...this.#nodes], [...this.#jobs]];
     this.#followInternal(state, jobs);
@@ -141,9 +162,11 @@ export class ClusterRows {
     const endpoints = tasks.flatMap(
       (task) => endpointRow(state.tasks.get(task), state, this.#internal) ?? [],
     );
+    const { settings } = this.#ingress;
+    const peers = nodes.flatMap((id) => peerRow(state.nodes.get(id), state, settings) ?? []);
     const change = {
       range: state.overlayRange,
-      peers: { upsert: nodes.flatMap((id) => peerRow(state.nodes.get(id)) ?? []), remove: nodes },
+      peers: { upsert: peers, remove: nodes },
       services: { upsert: services, remove: oldKeys },
       endpoints: { upsert: endpoints, remove: tasks },
     };

@@ -24,6 +24,7 @@ import { DRAIN_MS, OVERLAY_PAGE_CHARACTERS, PROXY_DRAIN_MS } from "../timing.ts"
 import { Pages } from "./pages.ts";
 import { targetsOf } from "../../../state/overlay/targets.ts";
 import { LOSS_WAIT_MS } from "../../../scheduler/rollout/steps.ts";
+import { INGRESS_SETTINGS } from "../../../state/names.ts";
 
 const MEMBERS = { list: [], revision: 0, since: () => null, index: 1 };
 const PORTS = [{ container: 80, host: 80, protocol: "tcp" }] as const;
@@ -428,4 +429,47 @@ test.for<Command>([
   expect(sessions.rows(A).endpoints.get(task)?.state).toBe("draining");
   cluster.report(cluster.task("j", "web", 1), "stopped");
   expect(row()).toBeUndefined();
+});
+
+test("a worker gets the rows of other jobs only as a proxy, and only those with routes", () => {
+  const { cluster, sessions } = running({ routes: [{ domain: "shop.test", path: "/", port: 80 }] });
+  const keysAfter = (change: () => unknown): readonly string[] => {
+    change();
+    cluster.settle();
+    sessions.sync();
+    const { services, endpoints } = sessions.rows(B);
+    expect(endpoints.size).toBe(services.size);
+    return [...services.keys()].toSorted();
+  };
+  const enable = (workers: readonly NodeId[]) => () => {
+    const rest = { httpPort: 80, httpsPort: 443, loadBalancers: [], authority: { kind: "none" } };
+    const settings = JSON.stringify({ isEnabled: true, constraints: [], workers, ...rest });
+    const data = Buffer.from(settings).toString("base64url");
+    cluster.apply({ kind: "config-put", name: INGRESS_SETTINGS, data, ifVersion: null });
+  };
+  const publish = () => cluster.put("k", on("a", "web", { ports: PORTS }));
+  expect(keysAfter(publish)).toEqual(["j.web", "k.web"]);
+  expect(keysAfter(() => cluster.demote("b"))).toEqual([]);
+  expect(keysAfter(enable([]))).toEqual([]);
+  expect(keysAfter(enable([B]))).toEqual(["j.web"]);
+  expect(keysAfter(enable([A]))).toEqual([]);
+  const join = () => cluster.put("k", on("a", "web", { ports: PORTS }), on("b", "db"));
+  expect(keysAfter(join)).toEqual(["k.db", "k.web"]);
+  const promote = () => cluster.apply({ kind: "node-role", node: B, role: "member" });
+  expect(keysAfter(promote)).toEqual(["j.web", "k.db", "k.web"]);
+});
+
+test("other nodes learn what a process on a worker may reach, until it has ended", () => {
+  const { cluster, sessions } = running();
+  const topics = () => {
+    cluster.settle();
+    sessions.sync();
+    return sessions.rows(A).peers.get(B)?.workerTopics;
+  };
+  cluster.demote("b");
+  expect(topics()).toEqual([]);
+  cluster.put("j", on("a", "web"), on("b", "tool", { image: null, driver: null, command: ["x"] }));
+  expect(topics()).toContain("job j");
+  cluster.put("j", on("a", "web"));
+  expect(topics()).toEqual([]);
 });

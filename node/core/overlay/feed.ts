@@ -100,10 +100,11 @@ export class OverlayFeed {
 
   /** Returns the section of a node's update `seq`, and counts it as sent. Null if there is none. */
   take(node: NodeId, state: ClusterState, seq: number, hasNewTasks: boolean): OverlayUpdate | null {
-    if (!this.rows.directory.peers.has(node)) return null;
+    const own = this.rows.directory.peers.get(node);
+    if (own === undefined) return null;
     const subscription = this.#subscriptions.get(node) ?? new Subscription(node, this.rows);
     this.#subscriptions.set(node, subscription);
-    return subscription.take(state, seq, hasNewTasks);
+    return subscription.take(state, own, seq, hasNewTasks);
   }
 
   /** Call this when a node's kernel has all updates up to `seq`. */

@@ -1,10 +1,7 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import { NodeTaskReader } from "../../../state/node-task-reader.ts";
-import { networkKeys } from "../../../state/overlay/networks.ts";
-import { isTerminal, type Task } from "../../../state/tasks/task.ts";
-import { EVERYWHERE, jobTopic, networkTopic } from "./topics.ts";
-import { ownerOf } from "../../../state/services/owner.ts";
+import { topicsOfTask } from "../../../state/overlay/topics.ts";
 
 /** The topics that a node follows because of its tasks. */
 export class NodeTopics {
@@ -26,13 +23,12 @@ export class NodeTopics {
       if (tasks === 0) this.#counts.delete(topic);
       else this.#counts.set(topic, tasks);
     };
-    if (!this.has(EVERYWHERE)) count(EVERYWHERE, 1);
     const changed = this.#reader.take(state, node) ?? [
       ...this.#ofTasks.keys(),
       ...state.tasksOfNode(node).map(({ id }) => id),
     ];
     for (const id of changed) {
-      const topics = topicsOf(state.tasks.get(id));
+      const topics = topicsOfTask(state.tasks.get(id));
       for (const topic of this.#ofTasks.get(id) ?? []) count(topic, -1);
       for (const topic of topics) count(topic, 1);
       if (topics.length === 0) this.#ofTasks.delete(id);
@@ -40,11 +36,4 @@ export class NodeTopics {
     }
     return [...before.keys()].filter((topic) => before.get(topic) !== this.has(topic));
   }
-}
-
-/** A process has no network of its own, and reaches all services of its job. */
-function topicsOf(task: Task | undefined): readonly string[] {
-  if (task?.spec.overlay === undefined || isTerminal(task.state)) return [];
-  const networks = networkKeys(task.job, task.spec).map(networkTopic);
-  return task.address === null ? [jobTopic(ownerOf(task.job, task.spec)), ...networks] : networks;
 }

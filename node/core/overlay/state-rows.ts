@@ -16,19 +16,35 @@ import { servedRoutes } from "../../../state/ingress/guards.ts";
 import { canaryId } from "../../../state/jobs/canary.ts";
 import { isOutdated, openCanary, openRollout } from "../../../state/jobs/rollout.ts";
 import { isSuccessor, isTerminal, type Task } from "../../../state/tasks/task.ts";
-import { routeKey } from "../../../state/ingress/routes.ts";
+import { type IngressSettings, routeKey } from "../../../state/ingress/routes.ts";
 import { hasSameTasks } from "../../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { ownerOf } from "../../../state/services/owner.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
+import { runsProxy } from "../../../state/ingress/proxies.ts";
+import { ROUTED, topicsOfTask } from "../../../state/overlay/topics.ts";
 
 /* Derives the rows of the overlay from the replicated state. */
 
-export function peerRow(node: NodeRecord | undefined): PeerRow | null {
+/** `ingress`: the present settings of the ingress. */
+export function peerRow(
+  node: NodeRecord | undefined,
+  cluster: ClusterState,
+  ingress: IngressSettings | null,
+): PeerRow | null {
   if (node?.overlay?.kind !== "on" || node.subnet === undefined) return null;
   const { id, name, subnet, addresses } = node;
   const { publicKey, port, unreachable } = node.overlay;
   const isDown = node.liveness === "down";
-  return { node: id, name, subnet, publicKey, port, addresses, isDown, unreachable };
+  const row = { node: id, name, subnet, publicKey, port, addresses, isDown, unreachable };
+  if (!isWorker(node)) return row;
+  // A process has no row of its own, from which other nodes could tell what it may reach.
+  const processes = cluster.tasksOfNode(id).filter(({ address }) => address === null);
+  const topics = [
+    ...processes.flatMap(topicsOfTask),
+    ...(runsProxy(ingress, node) ? [ROUTED] : []),
+  ];
+  return { ...row, workerTopics: [...new Set(topics)].toSorted() };
 }
 
 /**

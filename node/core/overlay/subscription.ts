@@ -10,6 +10,8 @@ import { OVERLAY_PAGE_CHARACTERS } from "../timing.ts";
 import type { ClusterRows, News } from "./cluster-rows.ts";
 import { NodeTopics } from "./node-topics.ts";
 import type { ChangedRow, TopicIndex } from "./topics.ts";
+import { same } from "../../../state/equal.ts";
+import { topicsOfPeer } from "../../../state/overlay/topics.ts";
 
 /** The rows of one kind that a node has, and those that it has yet to get. */
 class SentRows<Key, Row> {
@@ -66,12 +68,15 @@ export class Subscription {
   readonly #services: SentRows<string, ServiceRow>;
   readonly #endpoints: SentRows<TaskId, EndpointRow>;
   readonly #topics = new NodeTopics();
+  /** The topics that follow from the node's own row. */
+  #standing: readonly string[] = [];
   #firstSeq = Infinity;
   #appliedSeq = 0;
   #hasMore = false;
 
   constructor(node: NodeId, all: ClusterRows) {
-    const follows = (topic: string): boolean => this.#topics.has(topic);
+    const follows = (topic: string): boolean =>
+      this.#topics.has(topic) || this.#standing.includes(topic);
     this.#node = node;
     this.#peers = new SentRows(all.peers, follows);
     this.#services = new SentRows(all.services, follows);
@@ -98,9 +103,12 @@ export class Subscription {
   }
 
   /** Returns the section for the update with the number `seq`, or null if there is no news. */
-  take(state: ClusterState, seq: number, hasNewTasks: boolean): OverlayUpdate | null {
+  take(state: ClusterState, own: PeerRow, seq: number, hasNewTasks: boolean): OverlayUpdate | null {
     const full = this.#firstSeq === Infinity;
-    if (full || hasNewTasks) this.#follow(state);
+    const [before, standing] = [this.#standing, topicsOfPeer(own)];
+    this.#standing = standing;
+    if (!same(before, standing)) this.#review([...before, ...standing]);
+    if (full || hasNewTasks) this.#review(this.#topics.refresh(state, this.#node));
     if (!this.isDue) return null;
     if (full) this.#firstSeq = seq;
     const page = { seq, characters: 0 };
@@ -114,8 +122,8 @@ export class Subscription {
     return { full, hasMore: this.#hasMore, change };
   }
 
-  #follow(state: ClusterState): void {
-    for (const topic of this.#topics.refresh(state, this.#node))
+  #review(topics: readonly string[]): void {
+    for (const topic of topics)
       for (const rows of [this.#peers, this.#services, this.#endpoints]) rows.review(topic);
   }
 

@@ -1,18 +1,5 @@
 import type { Replaced } from "../../../state/overlay/directory.ts";
 
-/* Each row has topics, and a node gets the rows of the topics that it follows. */
-
-/** The topic that every node follows. */
-export const EVERYWHERE = "everywhere";
-
-export function networkTopic(key: string): string {
-  return `network ${key}`;
-}
-
-export function jobTopic(job: string): string {
-  return `job ${job}`;
-}
-
 /** Finds the rows of a topic, so that a node's new network does not cost a look at all rows. */
 export class TopicIndex<Key, Row> {
   readonly rows: ReadonlyMap<Key, Row>;

@@ -11,7 +11,7 @@ import {
 import type { Condition } from "../../../contract/conditions.ts";
 import { volumesInWords } from "../../../lib/data-words.ts";
 import type { Millis } from "../../../lib/millis.ts";
-import { otherMachines } from "../../../scheduler/data/targets.ts";
+import { copyMachines } from "../../../scheduler/data/targets.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { copiesOf, keptOf, nodeOfDropped } from "../../../state/data/kept.ts";
 import { dropOrder, orderId } from "../../../state/data/orders.ts";
@@ -132,7 +132,7 @@ function copyFacts(
     sinceMs: sinceMs + state.dateOffsetMs,
     timesMs: copies.map(({ atMs }) => atMs + state.dateOffsetMs),
     waitsFor: first?.kind === "backup" ? first.target : null,
-    machines: () => otherMachines(state, record).length,
+    machines: () => copyMachines(state, record).length,
     isBesideReplicas:
       copies.length > 0 && copies.every(({ node }) => replicaOn(state, [record], node) !== null),
     ...outcomeOf(

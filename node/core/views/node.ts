@@ -22,6 +22,7 @@ import type { Measured } from "../membership/gossip.ts";
 import type { ViewContext } from "./answer.ts";
 import { dateOf, dateOrNull } from "./date.ts";
 import { nodeOverlayView } from "./overlay.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 
 export function nodeView(state: ClusterState, node: NodeRecord, context: ViewContext): NodeView {
   const allocated = state.allocated(node.id);
@@ -140,13 +141,13 @@ function countGpus(devices: readonly DeviceView[], field: "units" | "allocated")
   return Math.round(sum * WHOLE_MILLI) / WHOLE_MILLI;
 }
 
-/** The nodes that are up and may run the service, whether or not they have room now. */
+/** The full members that are up and may run the service. Their images may run on other nodes. */
 export function eligibleNodes(
   state: ClusterState,
   service: ServiceSpec,
 ): readonly Pick<NodeRecord, "id" | "name">[] {
   return [...state.nodes.values()]
-    .filter((node) => node.liveness === "ready" && isEligible(node, service))
+    .filter((node) => node.liveness === "ready" && !isWorker(node) && isEligible(node, service))
     .map(({ id, name }) => ({ id, name }));
 }
 

@@ -47,6 +47,7 @@ import { listReboots, planReboots, rebootFacts } from "./reboots.ts";
 /** These need nothing but the state. */
 const OF_STATE = [
   "present-spec",
+  "job-created",
   "guarded-by",
   "overlapping-jobs",
   "job-history",
@@ -130,6 +131,10 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
   switch (query.kind) {
     case "present-spec":
       return ok({ spec: state.jobs.get(query.job)?.spec });
+    case "job-created": {
+      const job = state.jobs.get(query.job);
+      return ok(job === undefined ? null : { createdIndex: job.createdIndex });
+    }
     case "guarded-by":
       return ok(guardedBy(state, query.secret));
     case "overlapping-jobs":

@@ -5,7 +5,7 @@ import { spanInWords, volumesInWords } from "../../../lib/data-words.ts";
 import { shortDuration } from "../../../lib/duration.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { sentences } from "../../../lib/words.ts";
-import { chooseHolders, misfitOn, otherMachines, suits } from "../../../scheduler/data/targets.ts";
+import { chooseHolders, misfitOn, copyMachines, suits } from "../../../scheduler/data/targets.ts";
 import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type Dataset, datasetsOf, partsOf } from "../../../state/data/dataset.ts";
@@ -174,7 +174,7 @@ export class DataAtStake {
     const use = bestOf(uses);
     const isAsked = use === undefined || protectionOf(state, [record]).copies > 0;
     const edits = isAsked ? [] : [dataEdit(use, { copies: 1 })];
-    if (otherMachines(state, record).length === 0)
+    if (copyMachines(state, record).length === 0)
       return use ? { ...newMachine("Keep a copy on a further machine"), edits } : null;
     if (isAsked) return command("Copy it now", "volume", "copy", ...volumeWords(state, record));
     return { purpose: "Keep a copy", edits, arguments: null };

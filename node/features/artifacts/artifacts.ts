@@ -26,6 +26,8 @@ import { type Claims, Room } from "./room.ts";
 import { ArtifactStore } from "./store.ts";
 import { type Amount, Transfers } from "./transfers.ts";
 import { spareOf, type Wants, wantsOf } from "./wants.ts";
+import { Allowance } from "./allowance.ts";
+import { idOf } from "./manifest.ts";
 
 /** How long nodes have to say what they hold. */
 const ASK_MS = 3_000;
@@ -77,6 +79,7 @@ export interface ArtifactParts {
 export class Artifacts {
   readonly store: ArtifactStore;
   readonly room: Room;
+  readonly allowance: Allowance;
   readonly #parts: ArtifactParts;
   readonly #transfers: Transfers;
   readonly #asker: Asker<z.infer<typeof HOLDINGS.schema>, Holdings>;
@@ -87,15 +90,9 @@ export class Artifacts {
     this.#parts = parts;
     this.store = new ArtifactStore(join(settings.dataDir, "artifacts"));
     this.room = new Room(this.store, settings);
-    this.#transfers = new Transfers(peers, this.store, (id) => this.named(id).name);
-    this.#asker = peers.question(HOLDINGS, async ({ only, blobs }) => ({
-      manifests: this.store.manifests(
-        ({ key, name }) =>
-          only === null || only.keys.includes(key) || only.names.some((n) => isSameName(n, name)),
-      ),
-      blobs: blobs.flatMap((hash) => this.store.blob(hash) ?? []),
-      mayHold: this.room.mayHold,
-    }));
+    this.allowance = new Allowance(parts.local, this.store);
+    this.#transfers = new Transfers(peers, this.store, this.allowance, (id) => this.named(id).name);
+    this.#asker = peers.question(HOLDINGS, (asked, { from }) => this.#holdings(asked, from));
     this.#readTake = peers.stream<DataOf<typeof TAKE.schema>, Amount>(
       TAKE,
       ({ manifest, sources }, { signal }) =>
@@ -107,6 +104,9 @@ export class Artifacts {
   start(): () => void {
     const sweeps = new Repeated(async () => {
       try {
+        // A worker holds nothing, but it may have been a log holder.
+        for (const manifest of this.#parts.local.node.isWorker ? this.store.manifests() : [])
+          await this.store.remove(idOf(manifest), manifest.addedAtMs);
         await this.store.sweep(Date.now());
         if (this.store.keptBlobs.length > 0) await this.room.trim(this.#claims(null));
       } catch (error) {
@@ -236,6 +236,21 @@ export class Artifacts {
     }
     const { manifest, nodes } = held;
     return this.borrow(manifest.blobs, nodes, signal, onBytes, () => use(this.store.content(key)));
+  }
+
+  async #holdings({ only, blobs }: HoldingsQuestion, from: NodeId): Promise<Holdings> {
+    if (from !== this.#parts.peers.self && this.allowance.isConfined(from)) {
+      const manifests = await this.allowance.manifests(from, only?.keys ?? []);
+      return { manifests, blobs: [], mayHold: false };
+    }
+    return {
+      manifests: this.store.manifests(
+        ({ key, name }) =>
+          only === null || only.keys.includes(key) || only.names.some((n) => isSameName(n, name)),
+      ),
+      blobs: blobs.flatMap((hash) => this.store.blob(hash) ?? []),
+      mayHold: this.room.mayHold,
+    };
   }
 
   /** The sources share the work by chance. The manager comes last, because it has other work. */

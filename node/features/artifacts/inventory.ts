@@ -7,6 +7,7 @@ import type { Asker } from "../../network/peers/request.ts";
 import type { Artifacts } from "./artifacts.ts";
 import { heldOf, type Situation } from "./plan.ts";
 import { type Wants, wantsOf } from "./wants.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 
 /** How often all nodes are asked. A former log holder may still have copies. */
 const CENSUS_MS = 3_600_000;
@@ -37,9 +38,10 @@ export class Inventory {
     return performance.now() >= this.#censusMs;
   }
 
+  /** Without the workers, because what they claim to have must never run elsewhere. */
   get readyNodes(): readonly NodeRecord[] {
     const { nodes } = this.#local.node.replica.state;
-    return [...nodes.values()].filter(({ liveness }) => liveness === "ready");
+    return [...nodes.values()].filter((node) => node.liveness === "ready" && !isWorker(node));
   }
 
   /** Call this while another node is the manager. */

@@ -68,7 +68,7 @@ export class Keeper {
 
   constructor(parts: KeeperParts) {
     this.#parts = parts;
-    this.#asker = parts.peers.question(PROVIDE, (wanted) => this.#answer(wanted));
+    this.#asker = parts.peers.question(PROVIDE, (wanted, { from }) => this.#answer(wanted, from));
   }
 
   /** Begins to follow the cluster. Returns a function that ends this. */
@@ -98,8 +98,9 @@ export class Keeper {
     return this.#failures.get(key)?.values().next().value?.message ?? "";
   }
 
-  async #answer({ key, architecture }: Wanted): Promise<Outlook> {
+  async #answer({ key, architecture }: Wanted, from: NodeId): Promise<Outlook> {
     if (!this.#parts.local.node.isManager) throw noManager();
+    this.#parts.artifacts.allowance.requireKey(from, key);
     const isComing = (): boolean =>
       this.#coming.some((order) => order.key === key && order.architecture === architecture);
     if (!isComing()) await this.replan();

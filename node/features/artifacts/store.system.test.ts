@@ -67,7 +67,11 @@ function network(limits: Record<string, number> = {}) {
       handlers.set(name, handle);
       return read;
     };
-    return { id: nodeId(name), store, transfers: new Transfers({ bytes }, store, String) };
+    return {
+      id: nodeId(name),
+      store,
+      transfers: new Transfers({ bytes }, store, { requireBlob: () => {} }, String),
+    };
   };
   return { a: add("a"), b: add("b"), own: add("own"), sent };
 }

@@ -8,6 +8,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
+import type { Allowance } from "./allowance.ts";
 import { storedBytesOf } from "./manifest.ts";
 import type { ArtifactStore } from "./store.ts";
 
@@ -46,10 +47,18 @@ export class Transfers {
   readonly #running = new Map<string, Promise<void>>();
   #sent = 0;
 
-  constructor(peers: Pick<Peers, "bytes">, store: ArtifactStore, nameOf: (node: NodeId) => string) {
+  constructor(
+    peers: Pick<Peers, "bytes">,
+    store: ArtifactStore,
+    allowance: Pick<Allowance, "requireBlob">,
+    nameOf: (node: NodeId) => string,
+  ) {
     this.#nameOf = nameOf;
     this.#store = store;
-    this.#read = peers.bytes(BLOB, (asked) => this.#serve(asked));
+    this.#read = peers.bytes(BLOB, (asked, { from }) => {
+      allowance.requireBlob(from, asked.hash);
+      return this.#serve(asked);
+    });
   }
 
   /** Returns a function that says how far the blobs are that this node lacks now. */

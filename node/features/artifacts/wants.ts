@@ -6,6 +6,7 @@ import type { Job } from "../../../state/jobs/job.ts";
 import { imageKeyOf, isPulled } from "../../../state/services/image.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal } from "../../../state/tasks/task.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 
 /* Says which artifacts the jobs name, and which of them a node can spare. */
 
@@ -21,7 +22,7 @@ export interface Want {
   /** Whether a job runs it, or would after a rollback. Otherwise only older versions name it. */
   isNeeded: boolean;
   readonly jobs: Set<string>;
-  /** The nodes on which a task has run it, by the architecture of the image. */
+  /** The full members on which a task has run it, by the architecture of the image. */
   readonly nodes: Map<string, Set<NodeId>>;
 }
 
@@ -49,7 +50,7 @@ export function wantsOf(state: ClusterState): Wants {
       const image = add(spec, isLive).find(({ service }) => service !== null);
       for (const { node: id } of tasks.filter((t) => t.state === "running" || t.startedAtMs)) {
         const node = id === null ? undefined : state.nodes.get(id);
-        if (image === undefined || node === undefined) continue;
+        if (image === undefined || node === undefined || isWorker(node)) continue;
         const architecture = architectureOf(spec.options.platform, node.arch);
         image.nodes.set(architecture, (image.nodes.get(architecture) ?? new Set()).add(node.id));
       }

@@ -11,6 +11,8 @@ import {
   openIncoming,
   requireCapture,
   sealIncoming,
+  generationFolder,
+  requireData,
 } from "../../../runtime/data/store.ts";
 import { removeTree, runTool, treeBytes } from "../../../runtime/data/tools.ts";
 import type { DataHost, Work } from "../../../runtime/data/work.ts";
@@ -34,18 +36,25 @@ async function isResticBefore(access: Access, minor: number): Promise<boolean> {
   return Number(/^restic 0\.(\d+)/u.exec(line)?.[1]) < minor;
 }
 
+/** Throws if the data is missing, because restic would leave it out and still succeed. */
+async function pathToUpload(place: Place, generation: string | undefined): Promise<string> {
+  if (generation === undefined) requireCapture(place);
+  const folder =
+    generation === undefined ? captureFolder(place) : generationFolder(place, generation);
+  await requireData(folder);
+  return realpath(dataIn(folder));
+}
+
 export async function uploadData(
   access: Access,
   places: readonly Place[],
-  { target, volumes, dateMs }: OrderOf<"upload">,
+  { target, volumes, dateMs, generation }: OrderOf<"upload">,
   progress: Work["progress"],
 ): Promise<DataResult> {
   const { signal } = access;
   const parts: SavedPart[] = [];
   for (const place of places) {
-    // restic would leave out a missing path, and still succeed.
-    requireCapture(place);
-    const [{ part }, path] = [place, await realpath(dataIn(captureFolder(place)))];
+    const [{ part }, path] = [place, await pathToUpload(place, generation)];
     if ((await finds(FIND_ODD_LINKS, path, signal)) && (await isResticBefore(access, 17))) {
       const message = `${place.name} has a link whose target is not UTF-8, which this restic would damage`;
       throw new OrchError(fault("conflict", message, "Install restic 0.17 or newer on all nodes."));

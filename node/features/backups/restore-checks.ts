@@ -11,6 +11,7 @@ import { ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
 import { constraintsOf, constraintText, holds } from "../../../state/services/constraint.ts";
 import type { VolumeRecord } from "../../../state/tasks/volume.ts";
 import { isLost } from "./restore-plan.ts";
+import { runsProxy } from "../../../state/ingress/proxies.ts";
 
 /* What must be true before the restore of a cluster changes anything. */
 
@@ -32,9 +33,7 @@ function ingressOf(state: ClusterState, saved: ClusterState): IngressSettings | 
 /** Returns the nodes that will run a proxy. */
 export function proxiesOf(state: ClusterState, saved: ClusterState): readonly NodeRecord[] {
   const settings = ingressOf(state, saved);
-  return [...state.nodes.values()].filter((node) =>
-    settings?.constraints.every((each) => holds(each, node)),
-  );
+  return [...state.nodes.values()].filter((node) => runsProxy(settings, node));
 }
 
 /** Throws OrchError `cannot-place` if something had a node in the old cluster, and has none now. */

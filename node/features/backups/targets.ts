@@ -14,6 +14,7 @@ import { folderOf, presentState, storedCredentials, type TaskContext, write } fr
 import { type Listing, listSnapshots, openOrCreate, openRepository } from "./repository.ts";
 import type { Access } from "./restic.ts";
 import { belongsTo } from "./snapshots.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 
 const USUAL = { everyMs: 86_400_000, keep: { last: 3, daily: 7, weekly: 4, monthly: 6 } } as const;
 const PROBES_AT_ONCE = 16;
@@ -125,7 +126,7 @@ async function requireShared(context: TaskContext, repository: string): Promise<
   }
 }
 
-/** Throws unless all nodes that are up have restic and reach the repository. They get no secret. */
+/** Throws unless the full members that are up have restic and reach the repository. */
 export async function probeNodes(
   context: TaskContext,
   repository: string,
@@ -133,7 +134,7 @@ export async function probeNodes(
 ): Promise<void> {
   context.say("checking the nodes");
   const nodes = [...(await presentState(context)).nodes.values()].filter(
-    ({ liveness }) => liveness === "ready",
+    (node) => node.liveness === "ready" && !isWorker(node),
   );
   await mapParallel(nodes, PROBES_AT_ONCE, (node) =>
     context.probe(node, repository, marker).catch((error: unknown) => {

@@ -319,7 +319,10 @@ export class ImageResolver {
     } = this.#parts;
     const own = await this.askRegistry(image);
     if (own.kind === "digest" || (own.kind === "failed" && node.holdsLog)) return own;
-    const peers = new Set([...node.memberList.others("holders"), ...node.memberList.others("all")]);
+    const peers = new Set([
+      ...node.memberList.others("holders"),
+      ...node.memberList.others("full"),
+    ]);
     for (const peer of [...peers].filter((id) => network.isConnected(id)).slice(0, MAX_PEERS)) {
       const answer = await answerIn(ask(peer, image, signal)).catch(() => null);
       if (answer !== null && answer.kind !== "no-engine") return answer;

@@ -117,3 +117,21 @@ test("a new manager reports no proxy as starting or silent because of one lost a
   world.reports = [new Map(), new Map(["a", "b"].map((name) => [idOf(name), RUNS]))];
   expect((await fleet.survey()).proxies.map(({ state }) => state)).toEqual(["serving", "serving"]);
 });
+
+test("a worker counts only if the settings name it", async () => {
+  const answers = { requests: 9, errors: 9 };
+  const tallies: ProxyReport["tallies"] = [["id", { canary: answers, old: answers }]];
+  const { fleet, world, tell, cluster } = fleetOf({ a: RUNS, b: { ...RUNS, tallies } });
+  const look = async () => {
+    await tell();
+    world.reports.push(
+      new Map(Object.entries({ [idOf("a")]: RUNS, [idOf("b")]: { ...RUNS, tallies } })),
+    );
+    const facts = await fleet.survey();
+    return [facts.proxies.map(({ state }) => state), facts.tallies?.length];
+  };
+  cluster.demote("b");
+  expect(await look()).toEqual([["serving", "off"], 0]);
+  world.settings = { ...SETTINGS, workers: [idOf("b")] };
+  expect(await look()).toEqual([["serving", "serving"], 1]);
+});

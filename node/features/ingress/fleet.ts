@@ -10,10 +10,12 @@ import type { Tally } from "../../../state/jobs/canary.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Asker } from "../../network/peers/request.ts";
-import { floatingOf, type Offer, type Offers, runsProxy, whyUnhealthy } from "./plan.ts";
+import { floatingOf, type Offer, type Offers, whyUnhealthy } from "./plan.ts";
 import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
 import { type IngressRecords } from "./records.ts";
 import { type FleetFacts, proxyView } from "./views.ts";
+import { runsProxy } from "../../../state/ingress/proxies.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 
 const RENEW_MS = 30_000;
 const REPORT_MS = 2_000;
@@ -124,9 +126,12 @@ export class Fleet {
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
     for (const node of state.nodes.values()) {
       const { confirmed, report: last, missedAtMs = -Infinity } = this.#members.get(node.id) ?? {};
-      const report = performance.now() - missedAtMs < patienceMs ? undefined : last;
       const wish = this.#wishFor(node);
-      const isSettled = isUnused || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
+      // Such a worker could invent errors that fail a canary, or hold up certificates by silence.
+      const isOutsider = wish === null && isWorker(node);
+      const report = isOutsider || performance.now() - missedAtMs < patienceMs ? undefined : last;
+      const isSettled =
+        isUnused || isOutsider || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
       proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
       errors.push(...(report?.errors ?? []));
       if (wish !== null && report?.applied) this.#applied.set(node.id, new Map(report.applied));

@@ -13,6 +13,7 @@ import {
 import type { RequestEntry, RouteCounts } from "../../../contract/requests.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { certifiedDomainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
+import type { NodeId } from "../../../state/ids.ts";
 import { INGRESS_PREFIX } from "../../../state/names.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
 import { since } from "../../../state/schemas/levels.ts";
@@ -55,6 +56,7 @@ import {
 } from "./traffic/cluster-log.ts";
 import { COUNTS } from "./traffic/requests.ts";
 import { domainViews } from "./views.ts";
+import { runsProxy } from "../../../state/ingress/proxies.ts";
 
 /** How often a log holder looks whether it has become the manager, with and without an ingress. */
 const LOOK_MS = { used: 1_000, unused: 30_000 } as const;
@@ -168,8 +170,8 @@ export class Ingress {
       return { ...report, ...(floating && { floating }), ...(await this.#proxy.tallies()) };
     });
     this.askCounts = peers.question(COUNTS, async () => [...(await this.#proxy.freshCounts())]);
-    this.#askManager = peers.question(INGRESS, async (asked) => ({
-      body: await this.#answer(asked),
+    this.#askManager = peers.question(INGRESS, async (asked, { from }) => ({
+      body: await this.#answer(asked, from),
     }));
   }
 
@@ -275,12 +277,18 @@ export class Ingress {
     return schema.parse((await askManager(this.#parts.loop, ask, { signal })).body);
   }
 
-  async #answer({ about, domain }: Asked): Promise<unknown> {
+  async #answer({ about, domain }: Asked, from: NodeId): Promise<unknown> {
     const [{ loop, peers }, records] = [this.#parts, this.#records];
     await catchUp(loop, peers.self, MANAGER_MS);
+    const { memberList, replica } = loop.node;
+    // A proxy that shuts down reads the status, to wait for the hook.
+    const isForProxy =
+      about === "status" && runsProxy(records.settings(), replica.state.nodes.get(from));
+    if (!memberList.isIn("full", from) && !isForProxy)
+      throw new OrchError(fault("forbidden", `Node ${from} is a worker`, "Ask a full member."));
     switch (about) {
       case "certificates":
-        return certificatesOf(records, certifiedDomainsOf(loop.node.replica.state.jobs.values()));
+        return certificatesOf(records, certifiedDomainsOf(replica.state.jobs.values()));
       case "root":
         return this.#issuer.root();
       case "renew":

@@ -7,8 +7,9 @@ import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
 import { type KeyPair, keyPairSchema } from "./certificates/kinds.ts";
-import { floatingOf, type Offers, type Plan, planSchema, runsProxy, whyUnhealthy } from "./plan.ts";
+import { floatingOf, type Offers, type Plan, planSchema, whyUnhealthy } from "./plan.ts";
 import type { IngressRecords } from "./records.ts";
+import { runsProxy } from "../../../state/ingress/proxies.ts";
 
 const ASK_MS = 5_000;
 const KEYS_PER_REQUEST = 200;

@@ -2,12 +2,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
-import {
-  certifiedDomainsOf,
-  dnsFor,
-  domainsOf,
-  type IngressSettings,
-} from "../../../state/ingress/routes.ts";
+import { certifiedDomainsOf, dnsFor, domainsOf } from "../../../state/ingress/routes.ts";
 import { isWildcard } from "../../../state/names.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries } from "../../../state/overlay/membership.ts";
@@ -18,11 +13,11 @@ import {
   routeDomainSchema,
 } from "../../../state/schemas/ingress.ts";
 import { since } from "../../../state/schemas/levels.ts";
-import { holds } from "../../../state/services/constraint.ts";
 import { certificateChooser, thumbprintOf } from "./certificates/choice.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { type GuardOffer, guardOffer, guardsSchema } from "./guards/offer.ts";
 import type { IngressRecords } from "./records.ts";
+import { runsProxy } from "../../../state/ingress/proxies.ts";
 
 /** The choice of a certificate also changes with the date. */
 const OFFER_AGE_MS = 60_000;
@@ -127,12 +122,6 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
     pairs,
     guarding,
   };
-}
-
-/** Whether a node is to run a proxy. Only such a node gets keys. */
-export function runsProxy(settings: IngressSettings | null, node: NodeRecord | undefined): boolean {
-  if (settings?.isEnabled !== true || node === undefined) return false;
-  return settings.constraints.every((constraint) => holds(constraint, node));
 }
 
 /** Why load balancers are to keep away from a node. Null if they may use it. */

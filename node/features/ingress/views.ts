@@ -28,6 +28,7 @@ import type { Probe, ProbeResult } from "./probes/prober.ts";
 import { probesOf } from "./probes/route-probes.ts";
 import type { ProxyReport } from "./proxy.ts";
 import { emptyVerdict, probedVerdict, type Verdict } from "./task-verdict.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 
 /* Explains the proxies and the routes. It does no I/O. */
 
@@ -68,6 +69,7 @@ export function proxyView(state: ClusterState, node: NodeRecord, facts: ProxyFac
     state: kind,
     version: report?.version ?? null,
     problem,
+    ...(isWorker(node) && { isWorker: true }),
     ...(isSettled && node.liveness !== "down" && report?.floating && { floating: report.floating }),
   });
   const isSilent = node.liveness === "down" || report === null;

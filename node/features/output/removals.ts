@@ -4,6 +4,7 @@ import { since } from "../../../state/schemas/levels.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { OutputSaver } from "./saver.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 
 const GATHER_MS = 200;
 const ASK_MS = 5_000;
@@ -33,7 +34,8 @@ export function removalNotices(
   const telling = new Repeated(async () => {
     const { nodes } = local.node.replica.state;
     const up = [...nodes.values()].filter(({ id, liveness }) => due.has(id) && liveness !== "down");
-    const groups = Map.groupBy(up, ({ id }) => due.get(id) ?? null);
+    // A worker learns no names of other jobs, so it checks all of its own.
+    const groups = Map.groupBy(up, (node) => (isWorker(node) ? null : (due.get(node.id) ?? null)));
     due.clear();
     for (const [job, group] of groups) {
       const answers = await ask.all(group, { kind: "output-check", job }, ASK_MS);

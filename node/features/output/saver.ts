@@ -188,16 +188,15 @@ export class OutputSaver {
     const known = [...this.#parts.engines.tasks, ...(await archive.tasksOf(job))];
     const nextIndex = known.reduce((most, task) => Math.max(most, indexOfTask(task)), 0) + 1;
     this.#doubted.delete(job);
-    const response = await local.request(
-      { kind: "read", query: { kind: "job", job }, stale: false },
-      READ_MS,
-    );
+    // Older managers know only the query `job`, which a worker may not send.
+    const query = { kind: local.node.featureLevel >= 3 ? "job-created" : "job", job } as const;
+    const response = await local.request({ kind: "read", query, stale: false }, READ_MS);
     if (response.kind === "refused" && response.fault.code !== "not-found") {
       this.#doubted.add(job);
       return false;
     }
-    const isGone = response.kind === "refused";
-    const beforeIndex = isGone ? nextIndex : jobSchema.parse(response.body).createdIndex;
+    const body = response.kind === "ok" ? response.body : null;
+    const beforeIndex = body === null ? nextIndex : jobSchema.parse(body).createdIndex;
     this.#removed.delete(job);
     this.#removed.set(job, beforeIndex);
     const [oldest = ""] = this.#removed.keys();

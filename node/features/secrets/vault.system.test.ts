@@ -94,3 +94,49 @@ test("two nodes that both take themselves for the manager end with the same firs
     1,
   );
 });
+
+test("a worker gets a secret and a login only while its task should run", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "orch-vault-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const key = new SealingKey(folder);
+  await key.create();
+  const { world, a } = NodeWorld.founded(3);
+  const b = world.join("b", a, { drivers: ["docker"] });
+  const vault = new Vault(key, () => undefined);
+  vault.begin(peersOf(a.id, new MemoryNode(world, a)), a.node);
+  a.write({ kind: "node-role", node: b.id, role: "worker" }, "demote");
+  for (const name of ["own", "other", "registry:r.io", "registry:other.io"]) {
+    const data = await vault.seal(name, Buffer.from(name));
+    a.write({ kind: "secret-put", name, data, ifVersion: null }, name);
+  }
+  world.pass(30_000);
+  const place = { isFolder: false, target: "/run/secrets/s", uid: 0, gid: 0, mode: 0o444 };
+  const file = { kind: "secret", external: true, name: "own", version: 1, ...place } as const;
+  const constraints = [{ attribute: "node.id", operator: "==", value: b.id } as const];
+  const service = serviceSpec("s", { image: "r.io/app", driver: null, constraints, files: [file] });
+  a.write(jobPut("j", service), "put");
+  world.pass(5_000);
+  const { version = 0 } = a.node.replica.state.secrets.get("other") ?? {};
+  const own = present(a.node.replica.state.tasksOfNode(b.id)[0]?.spec.files[0], "it has the file");
+  const requests = [
+    { kind: "content", job: "j", file: own },
+    { kind: "content", job: "j", file: { ...file, name: "other", version } },
+    { kind: "login", host: "r.io" },
+    { kind: "login", host: "other.io" },
+  ] as const;
+  const given = (): readonly string[] =>
+    requests.flatMap((request) => {
+      try {
+        return Buffer.from(vault.answer(b.id, request)).toString();
+      } catch {
+        return [];
+      }
+    });
+  expect(given()).toEqual(["own", "registry:r.io"]);
+  // The worker never hears of the stop, so it reports no end.
+  b.isUp = false;
+  a.write({ kind: "job-stop", job: "j", service: null }, "stop");
+  world.pass(100);
+  expect(a.node.replica.state.tasksOfNode(b.id)).toMatchObject([{ state: "running" }]);
+  expect(given()).toEqual([]);
+});

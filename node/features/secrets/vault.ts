@@ -6,7 +6,7 @@ import { dataOf, keyOfFile } from "../../../state/apply/pins.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { fileSchema } from "../../../state/schemas/service.ts";
 import type { ServiceFile } from "../../../state/spec.ts";
-import type { ServiceSpec } from "../../../state/spec.ts";
+import { isCurrent, type Supplies, suppliesOn } from "../../../state/supplies.ts";
 import { isTerminal } from "../../../state/tasks/task.ts";
 import type { NodeMessage } from "../../core/message.ts";
 import type { Node } from "../../core/node.ts";
@@ -192,6 +192,11 @@ export class Vault {
   /** Log holders may have every login, because they have the sealing key anyway. */
   #mayHaveLogin(node: NodeId, host: string): boolean {
     const { memberList, replica } = this.#node;
+    if (!memberList.isIn("full", node))
+      return suppliesOn(replica.state, node).some((service) =>
+        // An image that was built or sent has no digest, and is never pulled.
+        pullsFrom(service.imagePin?.digest === null ? { ...service, image: null } : service, host),
+      );
     return (
       memberList.others("holders").includes(node) ||
       replica.state
@@ -244,11 +249,12 @@ export class Vault {
   /** Whether the node has a task with exactly this version. */
   #uses(node: NodeId, { job, file }: Extract<VaultRequest, { kind: "content" }>): boolean {
     const key = keyOfFile(job, file);
+    const isFull = this.#node.memberList.isIn("full", node);
     return this.#node.replica.state
       .tasksOfNode(node)
       .some(
         (task) =>
-          (!isTerminal(task.state) || task.state === "lost") &&
+          (isFull ? !isTerminal(task.state) || task.state === "lost" : isCurrent(task)) &&
           task.spec.files.some(
             (each) =>
               each.kind === file.kind &&
@@ -311,7 +317,7 @@ function noKey(): OrchError {
   return new OrchError(fault("key-missing", message, hint));
 }
 
-function pullsFrom({ image, pull, volumes }: ServiceSpec, host: string): boolean {
+function pullsFrom({ image, pull, volumes }: Supplies, host: string): boolean {
   const own = image === null || pull?.kind === "never" ? [] : [image];
   const mounted = volumes.flatMap((volume) => (volume.kind === "image" ? volume.source : []));
   return [...own, ...mounted]

@@ -6,6 +6,7 @@ import { stage } from "../../../runtime/data/stage.ts";
 import type { DataHost, Work } from "../../../runtime/data/work.ts";
 import { type Engines, runtimeFolder } from "../../../runtime/engines.ts";
 import type { DataOrder, DataResult, OrderOf } from "../../../state/data/records.ts";
+import type { LocalNode } from "../../local-node.ts";
 import type { RunnerParts } from "./runner.ts";
 import type { Repositories } from "../backups/repositories.ts";
 import { Fetcher, type FetcherParts, STALL_MS } from "./transfer/fetcher.ts";
@@ -13,6 +14,7 @@ import { provideServices, type ServiceParts } from "./transfer/services.ts";
 import { DataSource } from "./transfer/source.ts";
 
 export interface HandlerParts extends ServiceParts {
+  readonly loop: Pick<LocalNode, "node">;
   readonly settings: { readonly dataDir: string };
   readonly engines: Partial<Pick<Engines, "images" | "dockerAddress">>;
   readonly ensureProgram: (program: Program, signal: AbortSignal) => Promise<void>;

@@ -16,6 +16,7 @@ import { type Element, ElementStore } from "./element-store.ts";
 import { Groups } from "./groups.ts";
 import { peerMark } from "./marks.ts";
 import { MAX_TARGETS } from "./rules.ts";
+import { updateWorkers } from "./workers.ts";
 
 /** What only this node knows. */
 export interface Local {
@@ -62,6 +63,7 @@ export class Elements {
       if (before !== undefined) this.store.put(`node ${before.node}`, []);
       if (after !== undefined) this.store.put(`node ${after.node}`, this.#ofPeer(after));
     }
+    updateWorkers(this.store, this.#site, this.#directory, changed);
     const reviewed = nodes
       .flatMap((node) => this.#directory.endpointsOn(node))
       .map((row) => ({ before: row, after: row }));

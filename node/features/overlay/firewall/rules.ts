@@ -37,6 +37,11 @@ export const SETS = {
   passive: ["inet", "set", "ipv4_addr"],
   /** Each address of another machine, with the first address of its subnet. */
   machines: ["inet", "set", "ipv4_addr . ipv4_addr"],
+  /** The mark of each other node that is a worker, alone and with the start of its subnet. */
+  workers: ["inet", "set", "mark"],
+  worker_subnets: ["inet", "set", "mark . ipv4_addr"],
+  /** The tasks of this node that each of these workers may call. */
+  admitted: ["inet", "set", "mark . ipv4_addr"],
   /** The interfaces whose container is known, and the addresses of these containers. */
   links: ["bridge", "set", "ifname"],
   link_addresses: ["bridge", "set", "ifname . ipv4_addr"],
@@ -80,7 +85,9 @@ export function renewTables(site: Site): string {
 
 function tables(site: Site): string {
   const words = wordsOf(site);
-  const chains = [guard, translation, detours, forwarding, ownTraffic].map((part) => part(words));
+  const chains = [guard, translation, detours, workers, forwarding, ownTraffic].map((part) =>
+    part(words),
+  );
   return `
     table inet ${words.table} { ${sets("inet")} ${chains.join("")} }
     table bridge ${words.table} { ${sets("bridge")} ${links(words)} }
@@ -206,7 +213,41 @@ function detours({ range, ingress, mask, mark }: Words): string {
 }
 
 /**
- * The caller's node decides who may connect, so what comes through the tunnel is accepted.
+ * A worker may be hostile, so the callee's node checks its connections too. WireGuard proves the
+ * subnet of a packet, but not the addresses inside VXLAN, where only the mark names the sender.
+ */
+function workers({ range, own, bridge, tunnel, ingress, mask }: Words): string {
+  const isNew = `iifname ${tunnel} ct state new, invalid, untracked`;
+  const isDetour = `iifname ${ingress} meta mark @workers`;
+  return `
+    chain from_peer {
+      meta mark set ip saddr & ${mask} map @peer_marks
+      meta mark @workers meta mark . ip daddr != @admitted drop
+      meta mark set 0
+    }
+    chain worker_sources {
+      type filter hook prerouting priority -305
+      ${isDetour} meta nfproto != ipv4 drop
+      ${isDetour} ip saddr ${range} meta mark . ip saddr & ${mask} != @worker_subnets drop
+    }
+    chain worker_detours {
+      type filter hook prerouting priority -95
+      ${isDetour} ip saddr ${range} ct direction reply accept
+      ${isDetour} meta mark . ip daddr != @admitted drop
+    }
+    chain worker_calls {
+      type filter hook forward priority -6
+      ${isNew} oifname ${bridge} jump from_peer
+    }
+    chain worker_visits {
+      type filter hook input priority -6
+      ${isNew} ip daddr != ${own} jump from_peer
+    }
+  `;
+}
+
+/**
+ * The caller's node decides who may connect, so what comes through the tunnel is accepted here.
  *
  * The kernel does not translate a reset that it sends to a container, so `break_off` first restores
  * the address that the caller knows. A lookup can miss an element that is being replaced, so

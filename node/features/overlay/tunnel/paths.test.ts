@@ -52,3 +52,12 @@ test("a key counts once", () => {
   ];
   expect(otherPeers(own.node, [own, other, ...copies])).toEqual([other]);
 });
+
+test("a worker is never a relay, and cannot take the key of a full member", () => {
+  const [own, far] = [peerAt(1, { unreachable: [peerAt(2).node] }), peerAt(2, { isDown: true })];
+  const worker = peerAt(0, { workerTopics: [], publicKey: far.publicKey });
+  const relayWith = (...others: (typeof own)[]) =>
+    chooseRelays(own.node, [own, far, ...others], PEER_RANGE).get(far.node);
+  expect([relayWith(worker), relayWith(worker, peerAt(3))]).toEqual([undefined, "n3"]);
+  expect(otherPeers(own.node, [own, far, worker])).toEqual([far]);
+});

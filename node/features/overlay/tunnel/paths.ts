@@ -46,9 +46,13 @@ export function hostOf(endpoint: string): string {
   return endpoint.replaceAll(/^\[|\]?:\d+$/g, "");
 }
 
-/** The other nodes. WireGuard knows a peer by its key, so a key counts once: for a ready node. */
+/**
+ * The other nodes. WireGuard knows a peer by its key, so a key counts once: for a ready node. A
+ * worker cannot take the key of a full member.
+ */
 export function otherPeers(own: NodeId, rows: readonly PeerRow[]): readonly PeerRow[] {
-  const rank = (row: PeerRow): number => (row.node === own ? 2 : Number(!row.isDown));
+  const rank = (row: PeerRow): number =>
+    row.node === own ? 4 : Number(!row.isDown) + (row.workerTopics === undefined ? 2 : 0);
   const sorted = rows.toSorted((a, b) => rank(a) - rank(b));
   const byKey = new Map(sorted.map((row) => [row.publicKey, row]));
   return [...byKey.values()].filter(({ node }) => node !== own);
@@ -58,6 +62,7 @@ export function otherPeers(own: NodeId, rows: readonly PeerRow[]): readonly Peer
  * Chooses a relay for each node to which `own` has no direct path. Both ends must choose the same
  * one, because WireGuard accepts a subnet from only one peer. So only the rows count. The lowest
  * subnet wins, because it usually belongs to the oldest node. A new node has not tested its paths.
+ * A relay can read and forge the packets, so it is never a worker.
  */
 export function chooseRelays(
   own: NodeId,
@@ -70,7 +75,7 @@ export function chooseRelays(
   const others = rows.filter(({ node }) => node !== own);
   // A node that is down comes last. It still passes packets on if only orch has ended.
   const candidates = others
-    .filter(({ node }) => !isCut(own, node))
+    .filter(({ node, workerTopics }) => workerTopics === undefined && !isCut(own, node))
     .map(({ node, isDown, subnet }) => ({ node, isDown, number: subnetNumber(range, subnet) }))
     .toSorted((a, b) => Number(a.isDown) - Number(b.isDown) || a.number - b.number);
   const relays = new Map<NodeId, NodeId>();

@@ -1,0 +1,24 @@
+import { parseJson } from "../../lib/json.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import { isWorker } from "../nodes/role.ts";
+import { ingressSettingsSchema } from "../schemas/ingress.ts";
+import { holds } from "../services/constraint.ts";
+import type { IngressSettings } from "./routes.ts";
+
+/** Whether a node is to run a proxy. Only such a node gets keys. */
+export function runsProxy(settings: IngressSettings | null, node: NodeRecord | undefined): boolean {
+  if (settings?.isEnabled !== true || node === undefined) return false;
+  if (isWorker(node)) return settings.workers?.includes(node.id) === true;
+  return settings.constraints.every((constraint) => holds(constraint, node));
+}
+
+/** Reads the content of the config with the settings. Null if it is not valid. */
+export function settingsIn(base64url: string): IngressSettings | null {
+  try {
+    const binary = atob(base64url.replaceAll("-", "+").replaceAll("_", "/"));
+    const bytes = Uint8Array.from(binary, (letter) => letter.charCodeAt(0));
+    return ingressSettingsSchema.parse(parseJson(new TextDecoder().decode(bytes)));
+  } catch {
+    return null;
+  }
+}
