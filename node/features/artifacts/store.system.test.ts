@@ -53,7 +53,7 @@ function network(limits: Record<string, number> = {}) {
   const handlers = new Map();
   const sent: Record<string, number> = {};
   async function* read(node: NodeId, asked: unknown) {
-    for await (const chunk of handlers.get(node)(asked)) {
+    for await (const chunk of handlers.get(node)(asked, { from: "own" })) {
       const bytes = (sent[node] ?? 0) + chunk.length;
       sent[node] = bytes;
       if (bytes > (limits[node] ?? Infinity))
