@@ -117,6 +117,14 @@ export type SuspicionView = NodeView["suspectedBy"][number];
 export const tokenSchema = shape("Token", { token: z.string() });
 export interface TokenView extends DataOf<typeof tokenSchema> {}
 
+const connectionKeySchema = shape("ConnectionKey", {
+  replacedAt: time.nullable().describe("Null if the cluster still has its first key"),
+  pending: z
+    .array(z.object({ id: z.string(), name: z.string(), isDown: z.boolean() }))
+    .describe("The nodes that have not confirmed the present key to this manager"),
+});
+export interface ConnectionKeyView extends DataOf<typeof connectionKeySchema> {}
+
 export const NODE_ROUTES = {
   listNodes: read({
     path: "/v1/nodes",
@@ -127,6 +135,25 @@ export const NODE_ROUTES = {
     path: "/v1/nodes/token",
     summary: "Returns the token that a node needs to join this cluster",
     answer: one(tokenSchema),
+  }),
+  getWorkerToken: read({
+    path: "/v1/nodes/token/worker",
+    summary: "Returns the token with which a machine can join only as a worker",
+    answer: one(tokenSchema),
+    faults: ["too-old"],
+  }),
+  getConnectionKey: read({
+    path: "/v1/keys/connection",
+    summary: "Says when the connection key was replaced, and which nodes may lack the new one",
+    answer: one(connectionKeySchema),
+    faults: ["too-old"],
+  }),
+  rotateConnectionKey: write({
+    method: "POST",
+    path: "/v1/keys/connection/rotate",
+    summary: "Replaces the key by which nodes recognise full members that they do not know yet",
+    body: EMPTY_BODY,
+    faults: ["conflict", "too-old"],
   }),
   getNode: read({
     path: "/v1/nodes/{id}",

@@ -25,7 +25,7 @@ import { metricsPage } from "./features/metrics/page.ts";
 import type { TaskPage } from "./features/overlay/task-server.ts";
 import { Courier } from "./features/notify/courier.ts";
 import { Notifier } from "./features/notify/notifier.ts";
-import { formatToken } from "./network/libp2p/token.ts";
+import { formatToken, workerTokenOf } from "./network/libp2p/token.ts";
 import { overlayInspector } from "./features/overlay/inspection/inspector.ts";
 import type { Overlay } from "./features/overlay/overlay.ts";
 import type { Peers } from "./network/peers/peers.ts";
@@ -140,9 +140,9 @@ export function buildFeatures(parts: FeatureParts): Features {
 function requestsThrough(loop: FeatureParts["loop"]): Features["request"] {
   return async (request, timeoutMs) => {
     const response = await loop.request(request, timeoutMs);
-    const isToken = request.kind === "read" && request.query.kind === "token";
-    return isToken && response.kind === "ok"
-      ? { ...response, body: tokenView(response.body) }
+    const kind = request.kind === "read" ? request.query.kind : null;
+    return (kind === "token" || kind === "worker-token") && response.kind === "ok"
+      ? { ...response, body: tokenView(response.body, kind === "worker-token") }
       : response;
   };
 }
@@ -223,8 +223,9 @@ function imageFeatures(
 
 const TokenShape = z.object({ clusterId: z.string(), joinSecret: z.string() });
 
-function tokenView(body: unknown): { token: string } {
+function tokenView(body: unknown, isForWorkers: boolean): { token: string } {
   const { clusterId, joinSecret } = TokenShape.parse(body);
   const secret = new Uint8Array(Buffer.from(joinSecret, "base64url"));
-  return { token: formatToken({ clusterId, secret }) };
+  const token = { clusterId, secret };
+  return { token: formatToken(isForWorkers ? workerTokenOf(token) : token) };
 }

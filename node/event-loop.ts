@@ -212,7 +212,7 @@ export class NodeLoop implements LocalNode, Inbox {
 
   /** What the network tells the core, and what it asks the core. */
   handlers(): Omit<NetworkHandlers, "onBulk" | "onChannel"> {
-    const { node: self, memberSecret } = this.#parts.config.identity;
+    const { node: self } = this.#parts.config.identity;
     return {
       onFrame: (from, frame) => {
         const message = this.#messenger.read(from, frame);
@@ -233,11 +233,9 @@ export class NodeLoop implements LocalNode, Inbox {
         if (digest === null) this.counts.messagesRejected += 1;
         else this.deliver({ kind: "gossip", from, digest });
       },
-      onJoin: (joiner, hello, joinSecret, source) =>
-        admit(
-          { joiner, hello, joinSecret, memberSecret, source },
-          this.node,
-          (request, timeoutMs) => this.request(request, timeoutMs),
+      onJoin: (joiner, hello, joinSecret, source, role) =>
+        admit({ joiner, hello, joinSecret, source, role }, this.node, (request, timeoutMs) =>
+          this.request(request, timeoutMs),
         ),
       onMemberQuery: (asker) => {
         const knownMembers = knownMembersFor(self, asker, this.node.memberList);
@@ -249,6 +247,7 @@ export class NodeLoop implements LocalNode, Inbox {
         else this.deliver({ kind: "known-members", by, knownMembers });
       },
       isRemoved: (raftId) => this.node.replica.hasLost(raftId),
+      wasMember: (node) => this.node.replica.state.removedNodes.includes(node),
       onRemoved: (by) => this.deliver({ kind: "removed", by }),
     };
   }
@@ -492,9 +491,13 @@ export class NodeLoop implements LocalNode, Inbox {
   #admit(): void {
     const network = this.#network;
     if (network === null) return;
-    const { members, connect, joinSecret } = this.#members ?? this.node.memberList.effect();
-    const secrets = secretsOf({ ...this.#parts.config.identity, joinSecret });
-    network.admit(new Set(members.map(({ id }) => id)), secrets);
+    const { members, connect, secrets } = this.#members ?? this.node.memberList.effect();
+    const { clusterId, raftId } = this.#parts.config.identity;
+    network.admit(
+      new Set(members.map(({ id }) => id)),
+      secretsOf({ clusterId, raftId, ...secrets }),
+      new Set(members.filter(({ isWorker }) => isWorker).map(({ id }) => id)),
+    );
     const isLarge = members.length > FULL_MESH_NODES;
     network.connect(
       connect.map(({ id, addresses, holdsLog }) => ({

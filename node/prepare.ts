@@ -9,7 +9,7 @@ import { type EngineChoice, type Engines, findEngines, runtimeFolder } from "../
 import { FileStore } from "../runtime/file-store.ts";
 import type { Owner } from "../runtime/owner.ts";
 import type { Newcomer } from "./network/join-cluster.ts";
-import { newSecret } from "./network/cluster-id.ts";
+import { memberKeyOf, newSecret } from "./network/cluster-id.ts";
 import type { NodeSettings } from "./machine/settings/settings.ts";
 import type { NodeSetup } from "./core/node-setup.ts";
 import { LOG_BOUNDS } from "./core/timing.ts";
@@ -182,6 +182,7 @@ function setupOf(
     massFailurePercent,
     calendar: nextDate,
     newJoinSecret: newSecret,
+    memberKeyOf,
   };
 }
 

@@ -67,6 +67,7 @@ export async function runNode(
   const settings = settingsOfCommand();
   const tell = async (show: (line: string) => void): Promise<void> => {
     await tellName(asked, settings, name !== undefined, show);
+    await tellLabels(asked, settings, show);
     const isNew = asked.kind === "init" || asked.kind === "join";
     if (isNew && !settings.ephemeral) await tellProblems(settings.dataDir, show);
   };
@@ -110,6 +111,19 @@ async function tellName(
   if (notice !== null) show(notice);
 }
 
+/** Says that the labels of a machine that has joined as a worker do not count. */
+async function tellLabels(
+  asked: Entrance,
+  settings: NodeSettings,
+  show: (line: string) => void,
+): Promise<void> {
+  if (asked.kind !== "join" && asked.kind !== "rejoin") return;
+  const notice = await (
+    await import("./host/entry/own-labels.ts")
+  ).labelNotice(asked.token, settings);
+  if (notice !== null) show(notice);
+}
+
 async function runHere(
   asked: Entrance,
   settings: NodeSettings,
@@ -135,10 +149,7 @@ async function runHere(
   let mode: StartMode = { kind: "start" };
   if (asked.kind === "rejoin") {
     const { rejoin } = await import("./host/entry/rejoin.ts");
-    const aside = await rejoin(settings, asked, log);
-    log(
-      `This machine is a fresh member. Its old log is in ${aside}, and nothing needs it any more`,
-    );
+    log(`This machine is a fresh member. ${await rejoin(settings, asked, log)}`);
   } else if (asked.kind === "join-again") {
     await (await import("./host/entry/join-again.ts")).joinAgain(settings, asked, log);
   } else mode = asked;

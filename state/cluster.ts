@@ -23,7 +23,7 @@ import type { Receiver } from "./receivers.ts";
 import type { Token } from "./tokens.ts";
 import { authorOf, withToken } from "./apply/tokens.ts";
 import { isPatch, patched } from "./tables/patch.ts";
-import { type Change, type FrozenState, Tables } from "./tables/tables.ts";
+import { type Change, type ClusterRecord, type FrozenState, Tables } from "./tables/tables.ts";
 import type { Task, TaskState } from "./tasks/task.ts";
 import type { VolumeRecord } from "./tasks/volume.ts";
 import { usesOverlay } from "./apply/job-overlay.ts";
@@ -88,6 +88,14 @@ export class ClusterState {
 
   get joinSecret(): string {
     return this.#tables.cluster.joinSecret;
+  }
+
+  get renewal(): ClusterRecord["renewal"] {
+    return this.#tables.cluster.renewal;
+  }
+
+  get removedNodes(): readonly NodeId[] {
+    return this.#tables.cluster.removedNodes ?? [];
   }
 
   /**
@@ -356,6 +364,7 @@ export class ClusterState {
       since,
       timeMs: cluster.timeMs,
       joinSecret: envelope.joinSecret ?? null,
+      memberSecret: envelope.memberSecret,
       by: authorOf(this.#tables, envelope),
       events: [],
       forgottenOn: [],

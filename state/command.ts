@@ -38,6 +38,8 @@ export interface Envelope {
    * differ between the nodes that apply the entry.
    */
   readonly joinSecret?: string;
+  /** The new member secret. It comes only with `member-secret-renew`. */
+  readonly memberSecret?: string;
   /** The new difference between the date and the cluster clock. Missing if it has not changed. */
   readonly dateOffsetMs?: number;
   /** The id of the token with which a user sent the command. `apply` checks its rights. */

@@ -16,7 +16,7 @@ import { openDataDir } from "../../node/storage/data-dir.ts";
 import { openDisk } from "../../node/storage/disk.ts";
 import { type DataDir, KEY_FILE } from "../../node/storage/layout.ts";
 import { epochMs } from "../../runtime/clock.ts";
-import { newClusterId, newSecret } from "../../node/network/cluster-id.ts";
+import { memberKeyOf, newClusterId, newSecret } from "../../node/network/cluster-id.ts";
 import { NodeLoop } from "../../node/event-loop.ts";
 import { orchVersion } from "../../runtime/installation.ts";
 import { WatchdogClient } from "../../runtime/lease-watchdog/client.ts";
@@ -185,6 +185,7 @@ async function run(
       calendar: () => null,
       leaseUntilMs: 0,
       newJoinSecret: newSecret,
+      memberKeyOf,
     },
     image,
     state: new ClusterState(),

@@ -199,7 +199,7 @@ export class ScaleWorld implements HostWorld {
       again();
       return;
     }
-    const joinSecret = contact.node?.memberList.joinSecret ?? "";
+    const joinSecret = contact.node?.memberList.secrets.joinSecret ?? "";
     const command = {
       kind: "node-admit",
       node: joiner.id,

@@ -46,8 +46,10 @@ export class Addition {
   readonly #wishes: Wishes;
   readonly #shells: RootShell[] = [];
   readonly #results: Result[] = [];
+  /** The full members among the machines. Only they can answer for the cluster. */
   readonly #added: Machine[] = [];
   #context: string | null = null;
+  #cluster: Cluster | null = null;
 
   constructor(to: Destination, wishes: Wishes) {
     this.#to = to;
@@ -70,6 +72,7 @@ export class Addition {
     } finally {
       unlock?.();
     }
+    this.#cluster = cluster;
     if (cluster !== null) await this.#join(waiting, cluster);
     for (const { shell } of cluster === null ? waiting : []) {
       this.#results.push({ machine: shell.name, outcome: "skipped" });
@@ -80,12 +83,11 @@ export class Addition {
 
   /** The nodes of the cluster. Null if no machine was added, or if it does not answer now. */
   async nodes(): Promise<readonly NodeView[] | null> {
-    return (
-      (await this.#added[0]
-        ?.ask("node", "ls")
-        .then(parseAnswer<NodeView[]>)
-        .catch(() => null)) ?? null
-    );
+    if (this.#results.every(({ outcome }) => outcome === "failed")) return null;
+    const asked =
+      this.#added[0]?.ask("node", "ls").then(parseAnswer<NodeView[]>) ??
+      this.#cluster?.admin.nodes();
+    return (await asked?.catch(() => null)) ?? null;
   }
 
   close(): void {
@@ -99,27 +101,28 @@ export class Addition {
   ): Promise<Cluster> {
     const endpoints = chooseEndpoints(findEndpointSources(to));
     const known = endpoints.flatMap(({ host, ssh }) => (ssh ? { name: host, ...ssh } : []));
-    const targets = known.map(({ target }) => target);
+    const errand = {
+      known: known.map(({ target }) => target),
+      isForWorkers: this.#wishes.isWorker,
+    };
     const context = to.kind === "context" ? to.context : null;
-    const client = new Client({ endpoints, timeoutMs, onConnected: () => undefined });
+    const open = (): Client => new Client({ endpoints, timeoutMs, onConnected: () => undefined });
     if (context !== null) this.#wishes.dialog.note(`Using the context ${context.name}`);
     let failure: Fault;
     try {
-      return await askCluster(client, targets);
+      return await askCluster(open, errand);
     } catch (error) {
       failure = faultOf(error);
-    } finally {
-      await client.close();
     }
     // A named machine may be a member that the context does not have.
-    for (const machine of named.filter(({ holdsNode }) => holdsNode)) {
-      const cluster = await askMember(machine, targets).catch(() => null);
+    for (const machine of named.filter(({ holdsNode }) => holdsNode && !errand.isForWorkers)) {
+      const cluster = await askMember(machine, errand).catch(() => null);
       if (cluster !== null && cluster.id === context?.cluster) return cluster;
     }
     // Other commands cannot give sudo a password, but this one can.
     for (const member of failure.code === "forbidden" && this.#wishes.dialog.canAsk ? known : []) {
       const cluster = await this.#logIn(member)
-        .then((machine) => askMember(machine, targets))
+        .then((machine) => askMember(machine, errand))
         .catch((error: unknown) => void (failure = faultOf(error)));
       if (cluster && cluster.id === (context?.cluster ?? cluster.id)) return cluster;
     }
@@ -145,7 +148,7 @@ export class Addition {
     if (first === undefined) return null;
     return this.#attempt(first.shell.name, async () => {
       const outcome = await first.add(null);
-      const cluster = await askMember(first, [first.shell.target]);
+      const cluster = await askMember(first, { known: [first.shell.target], isForWorkers: false });
       this.#record(first, outcome, cluster);
       return cluster;
     });
@@ -179,12 +182,14 @@ export class Addition {
   #record(machine: Machine, outcome: Outcome, { id }: Cluster): void {
     const { name, target, needsPassword } = machine.shell;
     const { dialog } = this.#wishes;
-    this.#context = remember(this.#to, id, target);
-    this.#added.push(machine);
+    if (!machine.isWorker) {
+      this.#context = remember(this.#to, id, target);
+      this.#added.push(machine);
+    }
     this.#results.push({ machine: name, outcome });
     dialog.finish(name);
-    dialog.note(`${name}: ${OUTCOMES[outcome]}`);
-    if (needsPassword)
+    dialog.note(`${name}: ${OUTCOMES[outcome]}${machine.isWorker ? " (worker)" : ""}`);
+    if (needsPassword && !machine.isWorker)
       dialog.note(
         `Warning: Other commands cannot give sudo a password. To use them through ${name}, put \`${target.user ?? "USER"} ALL=(root) NOPASSWD: /usr/bin/orch, /usr/local/bin/orch\` into /etc/sudoers.d/orch there.`,
       );

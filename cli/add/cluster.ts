@@ -3,13 +3,29 @@ import type { IngressView } from "../../contract/ingress.ts";
 import type { NodeView, TokenView } from "../../contract/nodes.ts";
 import { runProgram } from "../../io/programs.ts";
 import { parseAnswer } from "../boundary.ts";
-import type { Client } from "../client/client.ts";
+import { type Client, pathOf } from "../client/client.ts";
 import { destinationArguments, type SshTarget } from "../ssh/target.ts";
+
+/** Labels and a datacenter, as the API takes them. */
+export interface Placement {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly datacenter: string | null;
+}
+
+/** The user's way to the cluster, which a worker cannot be. Each method throws OrchError. */
+interface Admin {
+  nodes(): Promise<readonly NodeView[]>;
+  label(node: string, placement: Placement): Promise<unknown>;
+}
 
 /** What a machine must know to join a cluster. */
 export interface Cluster {
   readonly id: string;
+  /** The token for new machines. */
   readonly token: string;
+  /** The token for a machine that has a node already, and so may be a worker. */
+  readonly safeToken: string;
+  readonly admin: Admin;
   readonly nodes: readonly NodeView[];
   readonly ingress: IngressView | null;
   /** The names or addresses at which this computer's ssh finds members. */
@@ -21,25 +37,69 @@ interface Member {
   ask(...words: readonly string[]): Promise<string>;
 }
 
+/** What the command knows before it asks. */
+interface Errand {
+  readonly known: readonly SshTarget[];
+  readonly isForWorkers: boolean;
+}
+
 const MAX_SSH_HOSTS = 5;
 const SSH_SETTINGS_MS = 5_000;
 
-/** Asks through the API. Throws OrchError. */
-export async function askCluster(client: Client, known: readonly SshTarget[]): Promise<Cluster> {
-  const { id } = await client.get<ClusterView>("/v1/cluster");
-  const { token } = await client.get<TokenView>("/v1/nodes/token");
-  const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
-  const ingress = await ingressOf(client.get<IngressView>("/v1/ingress"));
-  return { id, token, nodes, ingress, sshHosts: await hostsOf(known) };
+/** Asks through the API. Each later question opens a client of its own. Throws OrchError. */
+export function askCluster(open: () => Client, errand: Errand): Promise<Cluster> {
+  const using = async <Answer>(ask: (client: Client) => Promise<Answer>): Promise<Answer> => {
+    const client = open();
+    try {
+      return await ask(client);
+    } finally {
+      await client.close();
+    }
+  };
+  const admin: Admin = {
+    nodes: () => using((client) => client.get<readonly NodeView[]>("/v1/nodes")),
+    label: (node, placement) =>
+      using((client) => client.write("POST", pathOf("nodes", node, "/labels"), placement)),
+  };
+  return using(async (client) => {
+    const { id } = await client.get<ClusterView>("/v1/cluster");
+    const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+    const tokens = await tokensFor(errand, nodes, (isForWorkers) =>
+      client.get<TokenView>(`/v1/nodes/token${isForWorkers ? "/worker" : ""}`),
+    );
+    const ingress = await ingressOf(client.get<IngressView>("/v1/ingress"));
+    return { id, ...tokens, admin, nodes, ingress, sshHosts: await hostsOf(errand.known) };
+  });
 }
 
 /** Asks as root on a member, which also works if sudo needs a password. Throws OrchError. */
-export async function askMember(member: Member, known: readonly SshTarget[]): Promise<Cluster> {
+export async function askMember(member: Member, errand: Errand): Promise<Cluster> {
+  const admin: Admin = {
+    nodes: () => member.ask("node", "ls").then(parseAnswer<readonly NodeView[]>),
+    label: (node, { labels, datacenter }) => {
+      const words = Object.entries(labels).map((pair) => pair.join("="));
+      if (datacenter !== null) words.push(`--datacenter=${datacenter}`);
+      return member.ask("node", "label", node, ...words);
+    },
+  };
   const { id } = parseAnswer<ClusterView>(await member.ask("cluster", "status"));
-  const { token } = parseAnswer<TokenView>(await member.ask("node", "token"));
-  const nodes = parseAnswer<readonly NodeView[]>(await member.ask("node", "ls"));
+  const nodes = await admin.nodes();
+  const tokens = await tokensFor(errand, nodes, (isForWorkers) =>
+    member.ask("node", "token", ...(isForWorkers ? ["--worker"] : [])).then(parseAnswer<TokenView>),
+  );
   const ingress = await ingressOf(member.ask("ingress", "status").then(parseAnswer<IngressView>));
-  return { id, token, nodes, ingress, sshHosts: await hostsOf(known) };
+  return { id, ...tokens, admin, nodes, ingress, sshHosts: await hostsOf(errand.known) };
+}
+
+/** A command that adds workers never has the token for full members. */
+async function tokensFor(
+  { isForWorkers }: Errand,
+  nodes: readonly NodeView[],
+  ask: (isForWorkers: boolean) => Promise<TokenView>,
+): Promise<Pick<Cluster, "token" | "safeToken">> {
+  const { token } = await ask(isForWorkers);
+  const isSafe = isForWorkers || nodes.every(({ worker }) => worker === undefined);
+  return { token, safeToken: isSafe ? token : (await ask(true)).token };
 }
 
 /** Older clusters have no ingress. A machine can join without the answer, so no failure counts. */

@@ -13,6 +13,13 @@ test("a member's own address comes before the name that ssh uses", () => {
   expect(chooseDoor("two", DOORS, MEMBERS, '2 {"node":"one"}')).toBe("one.example:7500");
 });
 
+test("a worker is no way into the cluster", () => {
+  const worker = { ...MEMBERS[0], id: "w", status: "ready", worker: "confined" } as const;
+  expect(doorsOf([worker, ...MEMBERS], ["one.example", "10.0.0.1"])).toEqual(DOORS);
+  const heard = '0 {"node":"w"}\n2 {"node":"one"}';
+  expect(chooseDoor("two", DOORS, [worker, ...MEMBERS], heard)).toBe("one.example:7500");
+});
+
 test("the error says what each address did", () => {
   const heard = "0 SSH-2.0\n1 fd00::1: line 1: /dev/tcp/fd00::1/7500: Connection refused\n2 ";
   expect(chooseDoor("two", DOORS, MEMBERS, heard)).toMatchObject({

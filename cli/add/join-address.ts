@@ -4,7 +4,7 @@ import { parseTcp } from "../../lib/tcp-address.ts";
 
 /* Chooses the address at which a new machine asks to join. No I/O. */
 
-type Member = Pick<NodeView, "id" | "status" | "addresses">;
+type Member = Pick<NodeView, "id" | "status" | "addresses" | "worker">;
 
 export interface Door {
   readonly host: string;
@@ -21,6 +21,7 @@ const MAX_MEMBERS = 5;
 export function doorsOf(members: readonly Member[], sshHosts: readonly string[]): Door[] {
   const own = members
     .filter(({ status }) => status !== "down" && status !== "left")
+    .filter(({ worker }) => worker === undefined)
     .slice(0, MAX_MEMBERS)
     .flatMap(({ addresses }) => addresses.flatMap((address) => parseTcp(address) ?? []));
   const ports = [...new Set(own.map(({ port }) => port))];
@@ -30,8 +31,8 @@ export function doorsOf(members: readonly Member[], sshHosts: readonly string[])
 }
 
 /**
- * Reads the output of `KNOCK`, and returns the first address at which a member has greeted. A
- * private address may lead to a stranger, so an open port is not enough.
+ * Reads the output of `KNOCK`, and returns the first address at which a full member has greeted.
+ * A private address may lead to a stranger, so an open port is not enough.
  */
 export function chooseDoor(
   machine: string,
@@ -43,7 +44,8 @@ export function chooseDoor(
     address: doorText(door),
     heard: new RegExp(`^${at} (.*)$`, "m").exec(output)?.[1] ?? "",
   }));
-  const open = tried.find(({ heard }) => members.some(({ id }) => heard.includes(`"${id}"`)));
+  const full = members.filter(({ worker }) => worker === undefined);
+  const open = tried.find(({ heard }) => full.some(({ id }) => heard.includes(`"${id}"`)));
   if (open !== undefined) return open.address;
   const reasons = tried.map(({ address, heard }) => `${address} (${reasonOf(heard)})`);
   return fault(

@@ -1,4 +1,3 @@
-import { parseArgs } from "node:util";
 import type { DoctorView, Finding, FindingView } from "../../contract/doctor.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
@@ -21,6 +20,7 @@ import type { Finished, RootShell } from "./root-shell.ts";
 import { scriptFault } from "./script-fault.ts";
 import { IN_TURN, KNOCK, LAUNCHERS, RECEIVE, SURVEY } from "./scripts.ts";
 import type { Supply } from "./supply.ts";
+import { alreadyFull, nodeNamedIn, placementOf, placeWorker } from "./workers.ts";
 
 /** What the user has asked for. It is the same for all machines. */
 export interface Wishes {
@@ -28,6 +28,7 @@ export interface Wishes {
   readonly dialog: Dialog;
   readonly installDocker: boolean;
   readonly force: boolean;
+  readonly isWorker: boolean;
   /** Flags for `orch node init` and `orch node join`. */
   readonly settings: readonly string[];
 }
@@ -41,6 +42,7 @@ export class Machine {
   readonly #facts: ReadonlyMap<string, string>;
   /** The path of the machine's orch; empty if it has none. */
   #orch: string;
+  #isWorker = false;
 
   /** Changes nothing on the machine. */
   static async survey(shell: RootShell, wishes: Wishes): Promise<Machine> {
@@ -61,6 +63,11 @@ export class Machine {
     return this.#facts.has("node");
   }
 
+  /** Whether `add` has found or made a worker. */
+  get isWorker(): boolean {
+    return this.#isWorker;
+  }
+
   /** Runs a command of orch on the machine with `--json`, and returns its result as JSON. */
   async ask(...words: readonly string[]): Promise<string> {
     const done = await this.shell.run('exec "$@"', [this.#orch || "orch", "--json", ...words]);
@@ -77,7 +84,10 @@ export class Machine {
       this.#wishes.dialog.note(
         `Warning: ${this.shell.name} has a node, which keeps its settings. Change them there with \`orch node start --service\`.`,
       );
-    if (this.holdsNode && (await this.#runsIn(cluster))) return "unchanged";
+    if (this.holdsNode && (await this.#runsIn(cluster))) {
+      if (this.#wishes.isWorker) throw alreadyFull(this.shell.name);
+      return "unchanged";
+    }
     if (!this.#facts.has("systemd")) {
       const message = `${this.shell.name} does not run systemd, which starts a node at boot`;
       const hint = "Install orch there by hand, and let its init system run `orch node start`.";
@@ -87,7 +97,7 @@ export class Machine {
     // Only `orch cluster upgrade` changes the version of a member.
     if (!this.holdsNode || this.#orch === "") await this.#install(cluster);
     if (!this.holdsNode) await this.#mend();
-    if (!this.holdsNode && willBeProxy(cluster, this.#wishes.settings)) {
+    if (!this.holdsNode && !this.#wishes.isWorker && willBeProxy(cluster, this.#wishes.settings)) {
       await this.#provide("haproxy");
       if (needsKeepalived(cluster?.ingress?.failover)) await this.#provide("keepalived");
     }
@@ -95,14 +105,27 @@ export class Machine {
     this.#show(this.holdsNode ? "starting its node" : entering);
     const words = peer === null ? ["init"] : ["join", peer, "--token", "-"];
     const settings = this.holdsNode ? [] : this.#wishes.settings;
+    const token = this.holdsNode ? cluster?.safeToken : cluster?.token;
     const done = await this.shell.run(
-      `${IN_TURN} >/dev/null`,
+      // The output of `init` has the token.
+      `${IN_TURN}${peer === null ? " >/dev/null" : ""}`,
       [this.#orch, "node", ...words, "--service", ...settings],
-      Buffer.from(`${cluster?.token ?? ""}\n`),
+      Buffer.from(`${token ?? ""}\n`),
     );
     if (done.code !== 0) throw this.#failure("start the node", done);
-    if (this.holdsNode) return "started";
-    return cluster === null ? "created" : "joined";
+    if (cluster === null) return this.holdsNode ? "started" : "created";
+    if (this.holdsNode) return this.#recognise(cluster, done);
+    this.#isWorker = this.#wishes.isWorker;
+    if (this.#isWorker) await placeWorker(this.shell.name, cluster, settings, done);
+    return "joined";
+  }
+
+  /** A worker does not answer `#runsIn`, so only its start tells what it is. */
+  #recognise({ nodes }: Cluster, start: Finished): Outcome {
+    const node = nodeNamedIn(start, nodes);
+    this.#isWorker = node?.worker !== undefined;
+    if (this.#wishes.isWorker && !this.#isWorker) throw alreadyFull(this.shell.name);
+    return this.#isWorker && node?.status !== "down" ? "unchanged" : "started";
   }
 
   /** False if the node does not answer. `orch node join` then checks its cluster. */
@@ -246,10 +269,7 @@ export class Machine {
 /** `settings` are the flags of the new node, which give its labels. */
 function willBeProxy(cluster: Cluster | null, settings: readonly string[]): boolean {
   if (cluster?.ingress?.settings?.isEnabled !== true) return false;
-  const options = { label: { type: "string", multiple: true } } as const;
-  const { label = [] } = parseArgs({ args: [...settings], options, strict: false }).values;
-  const pairs = label.map((each) => String(each).split(/=(.*)/s, 2));
-  return choosesLabels(cluster.ingress.settings, Object.fromEntries(pairs));
+  return choosesLabels(cluster.ingress.settings, placementOf(settings).labels);
 }
 
 /** A program that orch needs is missing. A new kernel would need a reboot, so it does not count. */

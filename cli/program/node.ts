@@ -76,13 +76,18 @@ export function addNode(program: Command): void {
       const { nodeRm } = await import("../commands/cluster/node-leave.ts");
       await withContext(command, (context) => nodeRm(context, name, flags.force ?? false));
     });
+  addNodeToken(node);
+}
+
+function addNodeToken(node: Command): void {
   node
     .command("token")
     .description("print the token that another machine needs to join")
-    .option("--rotate", "create a new token first, so that the old one stops working")
-    .action(async (flags: { rotate?: true }, command: Command) => {
+    .option("--worker", "print the token with which a machine can join only as a worker")
+    .option("--rotate", "create new tokens first, so that both old ones stop working")
+    .action(async (flags: { rotate?: true; worker?: true }, command: Command) => {
       const { nodeToken } = await import("../commands/cluster/node.ts");
-      await withContext(command, (context) => nodeToken(context, flags.rotate ?? false));
+      await withContext(command, (context) => nodeToken(context, flags));
     });
 }
 
@@ -99,6 +104,7 @@ function addNodeAdd(node: Command): void {
       "install this .deb or .tar.gz, and not a copy of this orch; repeat it for other architectures",
       collect,
     )
+    .option("--worker", "add the machines as workers, which get only what their own tasks need")
     .option("--install-docker", "install Docker from the distribution without asking, if needed")
     .option("--new-cluster <name>", "create another cluster, and remember it as this context")
     .option("--force", "go on although `orch doctor` finds a problem")

@@ -16,7 +16,7 @@ import type { LeaseGuard } from "../../runtime/worker/lease.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { OverlayChange } from "../../state/overlay/rows.ts";
 import type { StateEvent } from "../../state/outcome.ts";
-import type { DiskWrite } from "./ports/disk.ts";
+import type { DiskWrite, HeldSecrets } from "./ports/disk.ts";
 import type { Digest, KnownMembers, Member, NodeMessage } from "./message.ts";
 import type { Request, Response } from "./request.ts";
 
@@ -144,14 +144,14 @@ export type Effect =
    */
   | ({ readonly kind: "lease" } & LeaseGuard)
   /**
-   * The members, which of them to stay connected with (`connect`), and the secret that joining
-   * nodes must prove.
+   * The members, which of them to stay connected with (`connect`), and the secrets that this
+   * node has.
    */
   | {
       readonly kind: "members";
       readonly members: readonly Member[];
       readonly connect: readonly Member[];
-      readonly joinSecret: string;
+      readonly secrets: HeldSecrets;
     }
   /**
    * Whether to ask unknown nodes that connect for the member list. The network must know this

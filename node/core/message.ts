@@ -196,7 +196,12 @@ export interface AssignmentUpdate {
   readonly index: number;
   /** The cluster's feature level. A node without the log learns it only from here. */
   readonly featureLevel: number;
+  /** Empty for a worker. Like the next two, it counts only in an update with `members`. */
   readonly joinSecret: string;
+  /** Only for a full member. */
+  readonly memberSecret?: string | undefined;
+  /** Only for a worker. */
+  readonly memberKey?: string | undefined;
   /**
    * The changes of the member list; null if there are none. In a full update, they are relative to
    * the list that the worker had when it opened the session. Otherwise they are relative to the

@@ -21,6 +21,8 @@ export interface NodeSetup {
   readonly calendar: Calendar;
   /** When the lease of this node's earlier process ends; 0 if it had none. */
   readonly leaseUntilMs: Millis;
-  /** Makes a join secret: 32 random bytes in base64url. The core itself has no randomness. */
+  /** Makes a secret: 32 random bytes in base64url. The core itself has no randomness. */
   readonly newJoinSecret: () => string;
+  /** Derives the public key by which workers recognise those who have the member secret. */
+  readonly memberKeyOf: (memberSecret: string) => string;
 }

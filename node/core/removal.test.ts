@@ -52,7 +52,7 @@ describe("a node whose engine hangs, so that its tasks never end", () => {
     expect(isMember(manager, hung)).toBe(false);
     const { voters, learners } = manager.node.local();
     expect([...voters, ...learners]).not.toContain(raftId);
-    expect(manager.node.memberList.joinSecret).not.toBe(SECRET);
+    expect(manager.node.memberList.secrets.joinSecret).not.toBe(SECRET);
   });
 
   it("is removed by the next manager if the first one fails", () => {
@@ -194,7 +194,7 @@ describe("a node that is removed while it becomes a standby", () => {
         world.settle();
       }
       expect(isMember(manager, newcomer)).toBe(false);
-      const { joinSecret } = manager.node.memberList;
+      const { joinSecret } = manager.node.memberList.secrets;
       expect(joinSecret).not.toBe(SECRET);
       const received = world.sent.filter(({ to }) => to === newcomer.id);
       const texts = received.flatMap(({ message }) =>

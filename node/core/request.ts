@@ -142,7 +142,17 @@ export type Query =
   /** Asks whose token has a secret with this digest. It is refused unless the token is valid. */
   | { readonly kind: "token-holder"; readonly digest: string }
   | { readonly kind: "cluster" }
-  | { readonly kind: "token" };
+  | SecretQuery;
+
+/** Asks about the secrets of connections. Only the manager answers. */
+export type SecretQuery =
+  | { readonly kind: "token" }
+  | { readonly kind: "worker-token" }
+  | { readonly kind: "connection-key" };
+
+export function isSecretQuery(query: Query): query is SecretQuery {
+  return query.kind === "token" || query.kind === "worker-token" || query.kind === "connection-key";
+}
 
 export type Response =
   /**

@@ -10,22 +10,30 @@ import type { Node } from "../core/node.ts";
 import type { JoinAddress, Identity } from "../core/ports/disk.ts";
 import type { Request, Response } from "../core/request.ts";
 import { guessesFrom } from "./address-book.ts";
+import { memberKeyOf } from "./cluster-id.ts";
 
 /** The messages of a join, which the two ends exchange after both have proved the join secret. */
 
 const Hello = z.object({ facts: nodeFactsSchema, attempt: z.uuid() });
 
-const Admission = z.object({
+const Welcome = z.object({
   clusterId: z.string().min(1),
-  memberSecret: z.string().min(1),
   raftId: z.int().min(1),
   peers: z.array(
     z.object({ id: z.string().min(1), raftId: z.int().min(1), addresses: z.array(z.string()) }),
   ),
 });
+const Admission = z.union([
+  Welcome.extend({ memberKey: z.string().min(1) }),
+  Welcome.extend({ memberSecret: z.string().min(1) }),
+]);
 
 /** The manager's answer when it has admitted a node. */
-const Admitted = z.object({ clusterId: z.string(), raftId: z.int() });
+const Admitted = z.object({
+  clusterId: z.string(),
+  raftId: z.int(),
+  isWorker: z.boolean().optional(),
+});
 
 const text = new TextEncoder();
 const utf8 = new TextDecoder();
@@ -44,10 +52,10 @@ export interface Joiner {
   readonly joiner: NodeId;
   readonly hello: Uint8Array;
   readonly joinSecret: Uint8Array;
-  /** The cluster's member secret, which the node gets when it is admitted. */
-  readonly memberSecret: string;
   /** The multiaddr from which the node has connected. */
   readonly source?: string;
+  /** Follows from the token that the node has proved. */
+  readonly role: "member" | "worker";
 }
 
 /**
@@ -55,7 +63,7 @@ export interface Joiner {
  * which contains the addresses of the log holders. Throws OrchError.
  */
 export async function admit(
-  { joiner, hello, joinSecret, memberSecret, source = "" }: Joiner,
+  { joiner, hello, joinSecret, source = "", role }: Joiner,
   node: Node,
   request: (request: Request, timeoutMs: number) => Promise<Response>,
 ): Promise<Uint8Array> {
@@ -77,7 +85,11 @@ export async function admit(
   const facts = { ...said, addresses: addresses.slice(0, MAX_ADDRESSES) };
   const proved = Buffer.from(joinSecret).toString("base64url");
   const plain = { kind: "node-admit", node: joiner, facts, joinSecret: proved } as const;
-  const command = node.featureLevel >= 2 ? { ...plain, guessed } : plain;
+  const command = {
+    ...plain,
+    ...(node.featureLevel >= 2 && { guessed }),
+    ...(role === "worker" && { role }),
+  };
   const response = await request({ kind: "write", key: `join-${attempt}`, command }, ADMIT_MS);
   if (response.kind === "refused") throw new OrchError(response.fault);
   const members = node.memberList.members.filter(({ id }) => id !== joiner);
@@ -87,8 +99,11 @@ export async function admit(
     raftId: peer.raftId,
     addresses: peer.addresses,
   }));
-  const { clusterId, raftId } = Admitted.parse(response.body);
-  return text.encode(JSON.stringify({ clusterId, raftId, peers, memberSecret }));
+  // A worker stays one, even if it joins again with the token for full members.
+  const { clusterId, raftId, isWorker = role === "worker" } = Admitted.parse(response.body);
+  const { memberSecret } = node.memberList.secrets;
+  const key = isWorker ? { memberKey: memberKeyOf(memberSecret) } : { memberSecret };
+  return text.encode(JSON.stringify({ clusterId, raftId, peers, ...key }));
 }
 
 /**
@@ -112,14 +127,17 @@ export function identityFrom(
       ),
     );
   }
-  const { clusterId, raftId, peers, memberSecret } = parsed.data;
+  const { clusterId, raftId, peers, ...key } = parsed.data;
+  const secrets =
+    "memberKey" in key
+      ? { joinSecret: "", memberSecret: "", ...key }
+      : { joinSecret: Buffer.from(secret).toString("base64url"), ...key };
   return {
     clusterId,
     node,
     raftId,
     peers: peers.map((peer) => ({ ...peer, id: nodeId(peer.id) })),
-    joinSecret: Buffer.from(secret).toString("base64url"),
-    memberSecret,
+    ...secrets,
     ...(joinAddress === null ? {} : { joinAddress }),
   };
 }

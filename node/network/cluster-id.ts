@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { Identity } from "../core/ports/disk.ts";
 import type { ClusterSecrets } from "../core/ports/network.ts";
+import { publicKeyOf } from "./libp2p/derived-keys.ts";
 
 /** A new cluster id: 16 random characters out of a-z and 0-9. */
 export function newClusterId(): string {
@@ -18,14 +19,22 @@ export function newSecret(): string {
   return randomBytes(32).toString("base64url");
 }
 
+/** The public key that workers get for a member secret. Both are in base64url. */
+export function memberKeyOf(memberSecret: string): string {
+  return Buffer.from(publicKeyOf("member", bytes(memberSecret))).toString("base64url");
+}
+
 /** The credentials of an identity, with the secrets as bytes. */
-export function secretsOf({
-  clusterId,
-  raftId,
-  joinSecret,
-  memberSecret,
-}: Pick<Identity, "clusterId" | "raftId" | "joinSecret" | "memberSecret">): ClusterSecrets {
-  return { clusterId, raftId, joinSecret: bytes(joinSecret), memberSecret: bytes(memberSecret) };
+export function secretsOf(identity: Omit<Identity, "node" | "peers">): ClusterSecrets {
+  const { clusterId, raftId, joinSecret, memberSecret, memberKey } = identity;
+  return {
+    clusterId,
+    raftId,
+    // Everybody could prove an empty secret.
+    joinSecret: joinSecret === "" ? null : bytes(joinSecret),
+    memberSecret: memberSecret === "" ? null : bytes(memberSecret),
+    ...(memberKey !== undefined && { memberKey: bytes(memberKey) }),
+  };
 }
 
 function bytes(text: string): Uint8Array {

@@ -34,7 +34,7 @@ const FIELDS: Readonly<Record<string, (text: string) => Partial<NodeFacts>>> = {
 };
 
 function joiner(hello: Uint8Array): Joiner {
-  return { joiner: idOf("a"), hello, joinSecret: new Uint8Array(32), memberSecret: "bWVtYmVy" };
+  return { joiner: idOf("a"), hello, joinSecret: new Uint8Array(32), role: "member" };
 }
 
 describe("a text with characters that control a terminal", () => {

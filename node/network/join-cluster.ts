@@ -1,5 +1,5 @@
 import type { PrivateKey } from "@libp2p/interface";
-import { OrchError } from "../../lib/errors.ts";
+import { faultOf } from "../../lib/errors.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { Identity } from "../core/ports/disk.ts";
 import { encodeHello, identityFrom } from "./admission.ts";
@@ -45,8 +45,8 @@ export async function joinCluster(
       const { answer, server, address } = await requestJoin(request);
       return identityFrom(nodeIdOf(key), answer, token.secret, { id: server, address });
     } catch (error) {
-      // Try the next address only if no node was reached at this one.
-      if (!(error instanceof OrchError) || error.fault.code !== "unreachable") throw error;
+      // Try the next address only if no node was reached at this one, or only a worker.
+      if (!["unreachable", "forbidden"].includes(faultOf(error).code)) throw error;
       failure = error;
       const tookMs = performance.now() - beganMs;
       if (tookMs >= SLOW_MS && round < ROUNDS && spentMs + tookMs < PATIENCE_MS)

@@ -115,6 +115,8 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
     }),
   ),
   since(3, z.object({ kind: z.literal("conditions") })),
+  since(3, z.object({ kind: z.literal("worker-token") })),
+  since(3, z.object({ kind: z.literal("connection-key") })),
   since(3, z.object({ kind: z.literal("receivers") })),
   since(3, z.object({ kind: z.literal("tokens") })),
   since(3, z.object({ kind: z.literal("token-holder"), digest: text })),
@@ -222,6 +224,8 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
         .object({ whole: z.boolean(), upsert: z.array(memberSchema), gone: z.array(nodeRef) })
         .nullable(),
       joinSecret: text,
+      memberSecret: since(3, text.optional()),
+      memberKey: since(3, text.optional()),
     }),
     z.object({
       kind: z.literal("session-beat"),

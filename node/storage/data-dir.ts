@@ -27,16 +27,14 @@ import {
 } from "./layout.ts";
 import { lockDataDir } from "./lock.ts";
 import { FIRST_RECORD } from "./log.ts";
+import { ASIDE, FORMAT_1_FOLDER } from "./old-logs.ts";
 import { segmentNumbers } from "./read-segments.ts";
 import { createSegments } from "./segments.ts";
 
 const NEW_LOG_FOLDER = "log-new";
 const DRAFT_FOLDER = "migration";
-const FORMAT_1_FOLDER = "format-1";
 const PROBE_FILE = "probe";
 const TEMPORARY = ".tmp";
-/** The name prefix of the subfolders with old logs. */
-const ASIDE = "old-log-";
 const LOG_ID = /^[0-9a-f]{32}$/;
 /**
  * The names that an unused folder may contain: the remains of an interrupted creation, and the

@@ -27,6 +27,7 @@ import {
   compactionProblem,
 } from "./log.ts";
 import type { CarriedParts, LogState } from "./log.ts";
+import { removeOldLogs } from "./old-logs.ts";
 import { readSegments, type Tail } from "./read-segments.ts";
 import { Damage, encodeRecord, NewerFormat } from "./records.ts";
 import type { Marker } from "./records.ts";
@@ -152,6 +153,13 @@ class LogDisk implements Disk {
   async #commit(write: DiskWrite, saved: Marker | null): Promise<void> {
     if (isEmpty(write)) return;
     const { dir, segments, snapshots } = this.#parts;
+    if (write.identity?.memberKey !== undefined && this.#kept.identity?.memberKey === undefined) {
+      // Earlier records and logs have the secrets of a full member. An older orch must not open the
+      // folder, because it would take an empty secret for a real one.
+      segments.turnNext();
+      await dir.raiseFormat(dataFormatAt(WORKER_LEVEL));
+      await removeOldLogs(dir.path);
+    }
     const record = recordOf(write, saved);
     const wrong = compactionProblem(this.#state, write, saved);
     assert(wrong === null, wrong ?? "");
@@ -187,6 +195,9 @@ class LogDisk implements Disk {
     return work;
   }
 }
+
+/** The feature level that brought workers. */
+const WORKER_LEVEL = 3;
 
 /** A smaller checkpoint is written whole, because that takes hardly longer than its change. */
 const LARGE_RECORD_BYTES = 64 * 1024;

@@ -1,3 +1,4 @@
+import { present } from "../../lib/assert.ts";
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { isCounted } from "../nodes/node-record.ts";
@@ -38,6 +39,8 @@ export function applyRecover(
   if (node === undefined) return noSuchNode(command.node);
   const message = `the cluster was recovered from the data of ${node.name}`;
   tables.identify(clusterId, joinSecret, change, message);
+  // The recovery has put a new member secret into the node's identity.
+  delete tables.cluster.renewal;
   for (const other of tables.nodes.rows.values()) {
     if (other.id !== node.id) removeNode(tables, other, change);
   }
@@ -56,6 +59,20 @@ export function applyJoinSecret(
 ): Outcome {
   if (joinSecret === tables.cluster.joinSecret) return UNCHANGED;
   tables.identify(tables.cluster.clusterId, joinSecret, change, "the join token was replaced");
+  return CHANGED;
+}
+
+export function applyMemberSecret(tables: Tables, change: Change): Outcome {
+  const parting = [...tables.nodes.rows.values()].find(
+    ({ role, leaving, removing }) => role === "demoting" || (!role && leaving && removing),
+  );
+  if (parting !== undefined) {
+    const { id, name, role } = parting;
+    const message = `Node ${name} is still being ${role ? "demoted" : "removed"}, so it would learn the new connection key`;
+    const hint = "Wait until `orch node ls` shows that this is done, and try again.";
+    return refused(fault("conflict", message, hint, { node: id }));
+  }
+  tables.renewMemberSecret(present(change.memberSecret, "a renewal comes with a secret"), change);
   return CHANGED;
 }
 

@@ -14,6 +14,7 @@ import {
   applyHoldRelease,
   applyInit,
   applyJoinSecret,
+  applyMemberSecret,
   applyRecover,
 } from "./cluster.ts";
 import {
@@ -78,6 +79,8 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyRecover(tables, command, change);
     case "join-secret-put":
       return applyJoinSecret(tables, command, change);
+    case "member-secret-renew":
+      return applyMemberSecret(tables, change);
     case "feature-level":
       return applyFeatureLevel(tables, command, change);
     case "node-admit":

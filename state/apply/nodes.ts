@@ -368,8 +368,13 @@ export function refuseRemoval(node: NodeRecord | undefined, force: boolean): Fau
   return fault("conflict", message, hint, { node: node.id });
 }
 
+const REMOVED_NODES_KEPT = 500;
+
 /** Removes a node from the cluster. Tasks that still run on it become orphaned. */
 export function removeNode(tables: Tables, node: NodeRecord, change: Change): void {
+  const { cluster } = tables;
+  if (cluster.featureLevel >= 3)
+    cluster.removedNodes = [...(cluster.removedNodes ?? []), node.id].slice(-REMOVED_NODES_KEPT);
   releaseEngineId(tables, node, change);
   tables.removeNode(node, change, `${node.name} ${node.leaving ? "left" : "was removed"}`);
   for (const task of tables.tasks.ofNode(node.id)) {

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { BASE64URL, MAX_CONFIG_BYTES, SEAL_BYTES } from "../config-content.ts";
 import { faultSchema } from "./fault.ts";
-import { countSchema } from "./ids.ts";
+import { countSchema, nodeIdSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 import { keySchema, textSchema } from "./options.ts";
 import { rangeSchema } from "./overlay.ts";
@@ -17,10 +17,17 @@ const MAX_CONFIG_CHARACTERS = Math.ceil(((MAX_CONFIG_BYTES + SEAL_BYTES) * 4) / 
 export const clusterRecordSchema = z.object({
   clusterId: z.string(),
   joinSecret: z.string(),
+  /** The last replacement of the member secret. The first secret is only in the identities. */
+  renewal: since(
+    3,
+    z.object({ memberSecret: z.string(), index: countSchema, atMs: countSchema }).optional(),
+  ),
+  /** The last nodes that were removed. One that was off is told so when it proves its key. */
+  removedNodes: since(3, z.array(nodeIdSchema).optional()),
   overlayRange: rangeSchema,
   /** The log index of the last command that was applied. */
   lastIndex: countSchema,
-  /** The log index at which a node or the join secret last changed. */
+  /** The log index at which a node or a secret of connections last changed. */
   membersIndex: countSchema,
   /** The highest raft id that was given to a node. */
   lastRaftId: countSchema,

@@ -325,6 +325,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
    * random bytes in base64url.
    */
   z.object({ kind: z.literal("join-secret-put"), joinSecret: text }),
+  /** Replaces the member secret. The manager draws the new one, so that no client sees it. */
+  since(3, z.object({ kind: z.literal("member-secret-renew") })),
   /**
    * Admits a node that joins, or rejoins after losing its log. In both cases it gets a new raft id.
    * `joinSecret` is the secret that the node proved it knows. The cluster may have replaced that

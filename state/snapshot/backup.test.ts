@@ -74,6 +74,13 @@ describe("a backup", () => {
     expect(cluster.state.cachedOutcome("my-key", put)).toMatchObject({ kind: "done" });
   });
 
+  it("has no connection key", () => {
+    const cluster = busy();
+    cluster.apply({ kind: "member-secret-renew" });
+    expect(cluster.state.renewal?.memberSecret).toBe("renewed-member-secret");
+    expect(whole(cluster).join("\n")).not.toContain("renewed-member-secret");
+  });
+
   it("returns its last line to the caller, who compares the hash", () => {
     const reader = new BackupReader();
     const ends = whole(busy()).map((line) => reader.add(line));

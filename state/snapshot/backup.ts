@@ -52,7 +52,7 @@ export function* backupLines(
   about: Pick<BackupHead, "index" | "time" | "orchVersion">,
   secrets: SealedSecrets | null,
 ): Generator<string> {
-  const { cluster } = frozen;
+  const { renewal: _secret, removedNodes: _removed, ...cluster } = frozen.cluster;
   const secretsSalt = secrets?.salt ?? null;
   const head: BackupHead = {
     orchBackup: FORMAT,
@@ -62,8 +62,8 @@ export function* backupLines(
   };
   yield JSON.stringify(head);
   const decoder = new TextDecoder();
-  // Leave out the join secret and the outcomes of commands. Otherwise anyone with the backup could
-  // join the cluster, or read the answers that other users got.
+  // Leave out the secrets of connections and the outcomes of commands. Otherwise anyone with the
+  // backup could join the cluster, or read the answers that other users got.
   const sections = frozen.sections
     .filter(({ name }) => name !== "cachedOutcomes" && !LEFT_OUT.has(name))
     // No task is restored, so its newer fields need not keep an older CLI from making backups.

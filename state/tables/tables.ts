@@ -65,6 +65,7 @@ export interface Change {
   readonly timeMs: Millis;
   /** The new join secret that comes with the removal of a node. See `Envelope`. */
   readonly joinSecret: string | null;
+  readonly memberSecret?: string | undefined;
   /** The user who has sent the command, such as `token ci` or `admin on a`. */
   readonly by?: string | undefined;
   readonly events: StateEvent[];
@@ -187,6 +188,14 @@ export class Tables {
     this.cluster.membersIndex = change.index;
     this.hash.add(`cluster ${clusterId} ${joinSecret}`);
     change.events.push({ ...blank(change, "cluster"), message });
+  }
+
+  renewMemberSecret(memberSecret: string, change: Change): void {
+    this.cluster.renewal = { memberSecret, index: change.index, atMs: change.timeMs };
+    this.cluster.membersIndex = change.index;
+    // The hash is no secret, so the secret stays out of it.
+    this.hash.add(`member secret ${change.index}`);
+    change.events.push({ ...blank(change, "cluster"), message: "the connection key was replaced" });
   }
 
   /**

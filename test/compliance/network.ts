@@ -70,6 +70,7 @@ export function recorder(
         Promise.resolve(Buffer.from(`${joiner} ${Buffer.from(hello).toString()}`))),
     onMemberQuery: (asker) => Buffer.from(`the members, for ${asker}`),
     onKnownMembers: (by, list) => void memberLists.push({ by, list: Buffer.from(list).toString() }),
+    wasMember: () => false,
     isRemoved: () => false,
     onRemoved: (by) => void removedBy.push(by),
   };

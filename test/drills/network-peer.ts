@@ -46,6 +46,7 @@ const events: NetworkHandlers = {
   onJoin: (_joiner, hello) => Promise.resolve(hello),
   onMemberQuery: () => null,
   onKnownMembers: () => {},
+  wasMember: () => false,
   isRemoved: () => false,
   onRemoved: () => {},
 };

@@ -4,6 +4,7 @@ import { decodeKnownMembers, encodeKnownMembers } from "../../node/network/known
 import { LIMITS } from "../../node/network/libp2p/network-limits.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { HostWorld } from "./host-world.ts";
+import { memberKeyOf } from "../fixtures/secrets.ts";
 import type { SimHost } from "./host.ts";
 
 /**
@@ -104,7 +105,10 @@ export class Away {
 function memberListOf({ id, node, isPaused, disk }: SimHost, asker: SimHost): Uint8Array | null {
   if (node === null || isPaused) return null;
   const [one, other] = [disk, asker.disk].map(({ durable }) => durable.identity);
-  const isOurs = one?.clusterId === other?.clusterId && one?.memberSecret === other?.memberSecret;
+  // A worker's member secret is empty, so it proves nothing.
+  const wanted = other?.memberKey ?? memberKeyOf(other?.memberSecret ?? "");
+  const isOurs =
+    one?.clusterId === other?.clusterId && memberKeyOf(one?.memberSecret ?? "") === wanted;
   const knownMembers = isOurs ? knownMembersFor(id, asker.id, node.memberList) : null;
   return knownMembers === null ? null : encodeKnownMembers(knownMembers);
 }

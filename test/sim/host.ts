@@ -21,6 +21,7 @@ import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { calendar } from "../fixtures/calendar.ts";
 import { Away } from "./away.ts";
 import { SimClocks } from "./clocks.ts";
+import { memberKeyOf } from "../fixtures/secrets.ts";
 import { SimDisk } from "./disk.ts";
 import { EngineLink, NO_ANSWER } from "./engine.ts";
 import { refusalOf } from "./picky-engines.ts";
@@ -175,6 +176,7 @@ export class SimHost {
       massFailurePercent: MASS_FAILURE_PERCENT,
       calendar,
       leaseUntilMs: this.clocks.toProcess(this.#watchdog.untilMs),
+      memberKeyOf,
       newJoinSecret: () => `secret-${this.id}-${this.now()}`,
     };
     this.node = new Node(config, image, this.disk.readState(), this.#prng.fork(), this.now());

@@ -264,7 +264,7 @@ export class SimWorld implements HostWorld {
       this.say(`${host.id} is admitted as ${admitted}`);
       this.#start(host);
     };
-    const joinSecret = contact.node?.memberList.joinSecret ?? "";
+    const joinSecret = contact.node?.memberList.secrets.joinSecret ?? "";
     const plain = { kind: "node-admit", node: host.id, facts: host.facts, joinSecret } as const;
     const command = (contact.node?.featureLevel ?? 1) >= 2 ? { ...plain, guessed: [] } : plain;
     this.#joins += 1;

@@ -15,6 +15,7 @@ export interface AddFlags extends GlobalFlags {
   readonly installDocker?: true;
   readonly newCluster?: string;
   readonly force?: true;
+  readonly worker?: true;
 }
 
 /** With these, the node would not be the service that this command sets up and finds again. */
@@ -25,10 +26,16 @@ export async function nodeAdd(words: readonly string[], flags: AddFlags): Promis
   const { machines, settings } = splitWords(words);
   const { json = false, quiet = false, installDocker = false, force = false } = flags;
   const to = findDestination(flags, flags.newCluster);
+  const isWorker = flags.worker === true;
+  if (isWorker && to.kind === "new") {
+    const hint =
+      "First add a machine without --worker, or name a cluster with --context or --host.";
+    throw usageError("A worker cannot create a cluster", hint);
+  }
   const supply = await Supply.of(flags.package ?? []);
   const progress = new Progress({ json, quiet });
   const dialog = new Dialog(progress);
-  const addition = new Addition(to, { supply, dialog, installDocker, force, settings });
+  const addition = new Addition(to, { supply, dialog, installDocker, force, isWorker, settings });
   try {
     const report = await addition.run(machines, timeoutOf(flags));
     progress.close();

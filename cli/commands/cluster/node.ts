@@ -60,13 +60,13 @@ export async function nodeInspect(context: CommandContext, name: string): Promis
 /** `orch node token [--rotate]` */
 export async function nodeToken(
   { client, json, quiet }: CommandContext,
-  isRotating: boolean,
+  { rotate, worker }: { readonly rotate?: true; readonly worker?: true },
 ): Promise<void> {
-  if (isRotating) {
+  if (rotate) {
     const secret = randomBytes(SECRET_BYTES).toString("base64url");
     await client.write("PUT", "/v1/nodes/token", { secret });
   }
-  const token = await client.get<TokenView>("/v1/nodes/token");
+  const token = await client.get<TokenView>(`/v1/nodes/token${worker ? "/worker" : ""}`);
   if (json) return printJson(token);
   print(token.token);
   if (!quiet && process.stdout.isTTY)

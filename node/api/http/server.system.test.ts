@@ -239,6 +239,9 @@ test("every answer matches its schema in the document", async () => {
 const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   promoteJob: {},
   setNodeRole: { role: "member" },
+  getWorkerToken: undefined,
+  rotateConnectionKey: {},
+  getConnectionKey: undefined,
   copyVolume: {},
   moveVolume: { node: "c" },
   planRecovery: undefined,

@@ -6,6 +6,9 @@ import { type Cluster, handlersOf, reads, writes } from "../call.ts";
 export const NODE_HANDLERS = handlersOf(NODE_ROUTES, {
   listNodes: reads(() => ({ kind: "nodes" })),
   getJoinToken: reads(() => ({ kind: "token" })),
+  getWorkerToken: reads(() => ({ kind: "worker-token" })),
+  getConnectionKey: reads(() => ({ kind: "connection-key" })),
+  rotateConnectionKey: writes(() => ({ kind: "member-secret-renew" })),
   getNode: reads(({ params: { id } }) => ({ kind: "node", node: id })),
   labelNode: writes(async ({ cluster, params, body: { labels = {}, datacenter = null } }) => ({
     kind: "node-labels",

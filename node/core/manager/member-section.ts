@@ -10,6 +10,8 @@ export interface CurrentMembers {
   readonly since: (revision: number) => MemberDelta | null;
   /** The log index that the manager has applied. */
   readonly index: number;
+  /** What goes with the list: the member secret for full members, and its key for workers. */
+  readonly keys: { readonly memberSecret: string; readonly memberKey: string };
 }
 
 /** What one worker knows of the members. */

@@ -30,6 +30,7 @@ export interface ManagerSettings {
   readonly massFailurePercent: number;
   readonly calendar: Calendar;
   readonly newJoinSecret: () => string;
+  readonly memberKeyOf: (memberSecret: string) => string;
 }
 
 /** What the manager gets from its node. */

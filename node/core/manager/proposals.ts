@@ -51,8 +51,10 @@ export class Proposals implements ManagerPart {
     const command = withoutNewer<Command>(commandSchema, wanted, featureLevel);
     if (command === null || (request.key !== null && command !== wanted)) return TOO_EARLY;
     const renewal = renewsJoinSecret(command.kind) ? { joinSecret: settings.newJoinSecret() } : {};
+    const isNewKey = command.kind === "member-secret-renew";
+    const newKey = isNewKey && { memberSecret: settings.newJoinSecret() };
     const stamp = clock.stamp(replica.state, now);
-    const outcome = replica.propose({ command, ...request, ...stamp, ...renewal });
+    const outcome = replica.propose({ command, ...request, ...stamp, ...renewal, ...newKey });
     if (outcome.kind === "proposed") {
       clock.proposed(stamp, replica.state);
       this.#waiting.set(outcome.index, { term: outcome.term, settled });

@@ -21,8 +21,8 @@ function three(featureLevel = 2): Three {
   const world = new NodeWorld();
   const a = world.init("a", { ...onMachine(1), featureLevel });
   world.until("a manager", () => a.node.isManager);
-  world.join("b", a, onMachine(2));
-  const c = world.join("c", a, onMachine(3));
+  world.join("b", a, { ...onMachine(2), featureLevel });
+  const c = world.join("c", a, { ...onMachine(3), featureLevel });
   a.write(jobPut("shop", serviceSpec("web", pinnedTo("c"))), "job");
   world.until("three voters", () => a.node.replica.membership.voters.length === 3);
   world.until("the task runs", () => c.machine.containers.size === 1);
@@ -118,4 +118,21 @@ it("a replaced node that returns with its disk ends as a removed one", () => {
     fault: { code: "removed" },
   });
   expect(c.machine.containers.size).toBe(0);
+});
+
+it("a machine that joins as a worker takes the place of no node, not even of a worker", () => {
+  const cluster = three(3);
+  cluster.a.write({ kind: "node-role", node: cluster.c.id, role: "worker" }, "demote");
+  cluster.world.until("a worker", () => cluster.c.node.isWorker);
+  stop(cluster);
+  const { joinSecret } = cluster.a.node.replica.state;
+  expect(
+    ask(cluster, {
+      ...UNMARKED,
+      facts: { ...FACTS, featureLevel: 3 },
+      guessed: [],
+      role: "worker",
+      joinSecret,
+    }),
+  ).toBe("c-2");
 });

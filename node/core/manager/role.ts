@@ -7,6 +7,7 @@ import type { ReplicaOutput } from "../replica.ts";
 import { EarlyRequests } from "./early-requests.ts";
 import type { Measured } from "../membership/gossip.ts";
 import { Manager } from "./manager.ts";
+import type { CurrentMembers } from "./member-section.ts";
 import type { ManagerContext } from "./part.ts";
 
 export interface ManagerRoleContext extends ManagerContext {
@@ -23,6 +24,7 @@ export class ManagerRole {
   readonly #context: ManagerRoleContext;
   readonly #earlyRequests: EarlyRequests;
   #manager: Manager | null = null;
+  #keys: CurrentMembers["keys"] = { memberSecret: "", memberKey: "" };
 
   constructor(context: ManagerRoleContext) {
     this.#context = context;
@@ -90,6 +92,9 @@ export class ManagerRole {
     const { members: list, revision } = memberList;
     const { appliedIndex: index } = replica.raft;
     const since = (earlier: number): MemberDelta | null => memberList.deltaSince(earlier);
-    return this.#manager.settle(output, { list, revision, since, index }, now);
+    const memberSecret = replica.state.renewal?.memberSecret ?? memberList.secrets.memberSecret;
+    if (memberSecret !== this.#keys.memberSecret)
+      this.#keys = { memberSecret, memberKey: this.#context.settings.memberKeyOf(memberSecret) };
+    return this.#manager.settle(output, { list, revision, since, index, keys: this.#keys }, now);
   }
 }

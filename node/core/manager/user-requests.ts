@@ -15,9 +15,16 @@ import { commandSchema } from "../../../state/schemas/command.ts";
 import { newerPart } from "../../../state/schemas/levels.ts";
 import { mayWorkerSend, WORKER_REFUSAL } from "../access/forwarded.ts";
 import { answered, type ForwardedRequest, tryAgain } from "../message.ts";
-import type { Request, Response, UserCommand } from "../request.ts";
+import {
+  isSecretQuery,
+  type Request,
+  type Response,
+  type SecretQuery,
+  type UserCommand,
+} from "../request.ts";
 import { removedFault } from "../shutdown.ts";
 import { MAX_ENTRY_BYTES, SESSION_MISSED_MS } from "../timing.ts";
+import { connectionKeyView } from "../views/connection-key.ts";
 import { answerQuery } from "../views/query.ts";
 import { dateMsOf, ok, type QueryContext, type QueryResult } from "../views/answer.ts";
 import { answerToken } from "../views/for-token.ts";
@@ -204,7 +211,7 @@ export class UserRequests implements ManagerPart {
     const { state } = replica;
     const body =
       command?.kind === "node-admit"
-        ? { clusterId: state.clusterId, raftId: state.nodes.get(command.node)?.raftId ?? 0 }
+        ? admitted(state, command.node)
         : { version: outcome.version, changed: outcome.changed };
     return { kind: "ok", index: replica.raft.appliedIndex, manager: self, body };
   }
@@ -212,10 +219,9 @@ export class UserRequests implements ManagerPart {
   #queryResponse({ query, token }: Extract<Request, { kind: "read" }>): Response {
     const { replica, self } = this.#context;
     const { state } = replica;
-    const { clusterId, joinSecret } = state;
     const answer = (): QueryResult =>
-      query.kind === "token"
-        ? ok({ clusterId, joinSecret })
+      isSecretQuery(query)
+        ? this.#aboutSecrets(query)
         : answerQuery(state, query, this.queryContext, this.#parts.conditions);
     const result =
       token === undefined
@@ -228,6 +234,14 @@ export class UserRequests implements ManagerPart {
           );
     if (result.kind === "refused") return result;
     return { kind: "ok", index: replica.raft.appliedIndex, manager: self, body: result.body };
+  }
+
+  #aboutSecrets({ kind }: SecretQuery): QueryResult {
+    const { state } = this.#context.replica;
+    const { sessions } = this.#parts;
+    return kind === "connection-key"
+      ? ok(connectionKeyView(state, (node, index) => sessions.knowsKey(node, index)))
+      : ok({ clusterId: state.clusterId, joinSecret: state.joinSecret });
   }
 
   #answer(from: NodeId, id: number, response: Response): void {
@@ -247,6 +261,15 @@ function authorOf(
   if (token !== undefined) return { token };
   if (isByAdmin !== true || state.featureLevel < 3) return {};
   return { adminOn: state.nodes.get(from)?.name ?? from };
+}
+
+function admitted({ clusterId, nodes }: ClusterState, id: NodeId): object {
+  const node = nodes.get(id);
+  return {
+    clusterId,
+    raftId: node?.raftId ?? 0,
+    ...(node?.role === "worker" && { isWorker: true }),
+  };
 }
 
 function runningFault(node: NodeId): Fault {
@@ -279,6 +302,8 @@ function admissionFor(
   now: Millis,
 ): Admit | null {
   if (state.featureLevel < 2 || state.nodes.has(plain.node)) return plain;
+  // A worker could claim the machine of another node, and so get its labels and its tasks.
+  if (plain.role === "worker") return plain;
   // A member that has just started may not know the feature level, and then marks no guesses.
   if (plain.guessed === undefined) return plain;
   const predecessor = findPredecessor(state.nodes, plain.facts, plain.guessed);

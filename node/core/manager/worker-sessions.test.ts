@@ -24,6 +24,7 @@ function sessions(): SessionTable {
 }
 
 /** Returns when the node is declared down, given that one of its observers can't reach it. */
+const KEYS = { memberSecret: "member", memberKey: "key" };
 const MEMBER: Member = { id: A, raftId: 1, name: "a", addresses: [], holdsLog: true, votes: true };
 
 function noChange(): MemberDelta {
@@ -67,7 +68,7 @@ class Bench {
   update(): AssignmentUpdate | null {
     const since = (revision: number): MemberDelta | null =>
       this.changes.get(revision) ?? this.change;
-    const members = { list: [MEMBER], revision: this.revision, since, index: 1 };
+    const members = { list: [MEMBER], revision: this.revision, since, index: 1, keys: KEYS };
     const due = this.table.updates(this.cluster.state, members, this.now);
     const [first, ...more] = due;
     if (more.length > 0 || (first !== undefined && first.to !== A))
@@ -282,7 +283,7 @@ describe("the updates of a session", () => {
     for (let ms = 0; ms < 3 * MEMBERS_MAX_MS; ms += MEMBERS_MS) {
       // One node joins in each turn of the first two seconds.
       if (ms < 2_000) bench.revision += 1;
-      const members = { list, revision: bench.revision, since: noChange, index: 1 };
+      const members = { list, revision: bench.revision, since: noChange, index: 1, keys: KEYS };
       if (bench.table.updates(bench.cluster.state, members, bench.now + ms).length > 0)
         sentAt.push(ms);
     }
@@ -352,7 +353,7 @@ describe("the updates of a session", () => {
     const bench = new Bench();
     bench.cluster.admit("b", "c");
     for (const name of ["b", "c"]) bench.table.open(idOf(name), 1, NEW, bench.now);
-    const list = { list: [MEMBER], revision: 1, since: () => null, index: 1 };
+    const list = { list: [MEMBER], revision: 1, since: () => null, index: 1, keys: KEYS };
     const updates = bench.table.updates(bench.cluster.state, list, bench.now);
     const lists = updates.map(({ message }) => message.members);
     expect(lists).toHaveLength(3);
@@ -364,7 +365,7 @@ describe("the updates of a session", () => {
     const bench = new Bench();
     const { state } = bench.cluster;
     const list = Array.from({ length: MEMBERS_PER_TURN / 2 }, () => MEMBER);
-    const members = { list, revision: 1, since: () => null, index: 1 };
+    const members = { list, revision: 1, since: () => null, index: 1, keys: KEYS };
     bench.cluster.admit("b", "c", "d", "e");
     for (const name of ["b", "c", "d", "e"]) bench.table.open(idOf(name), 1, NEW, bench.now);
     const told: NodeId[][] = [];
@@ -395,7 +396,7 @@ describe("the updates of a session", () => {
     bench.cluster.admit("b");
     const due = bench.table.updates(
       bench.cluster.state,
-      { list: [MEMBER], revision: 1, since: () => null, index: 1 },
+      { list: [MEMBER], revision: 1, since: () => null, index: 1, keys: KEYS },
       bench.now,
     );
     expect(due).toMatchObject([{ to: "id-b", message: { full: true, tasks: { upsert: [] } } }]);

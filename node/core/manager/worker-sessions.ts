@@ -5,6 +5,7 @@ import type { Usage } from "../../../runtime/engine.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
 import { isLive, isUp, type Task, type TaskReport } from "../../../state/tasks/task.ts";
 import type { Evidence } from "../failure-detector/down-deadline.ts";
 import type { AssignmentUpdate } from "../message.ts";
@@ -59,6 +60,8 @@ interface WorkerSession {
    * the log index of that declaration.
    */
   livenessUpdate: { readonly livenessIndex: number; readonly seq: number } | null;
+  /** The first update with the present member secret. `index`: where that entered the log. */
+  keyUpdate: { readonly index: number; readonly seq: number } | null;
   /** The cluster's feature level in the last update. */
   featureLevel: number;
   /** Whether the node flaps. If so, it gets updates although it still counts as down. */
@@ -133,6 +136,7 @@ export class SessionTable {
       running: repeated?.running ?? new Map(),
       strays: new Set(),
       livenessUpdate: null,
+      keyUpdate: null,
       featureLevel: 0,
       isDamped: false,
       data: [],
@@ -205,6 +209,12 @@ export class SessionTable {
     const known = this.#sessions.get(id);
     if (known === undefined || known.livenessUpdate?.livenessIndex !== livenessIndex) return false;
     return known.ackedSeq >= known.livenessUpdate.seq;
+  }
+
+  /** Whether the node has acknowledged the member secret that entered the log at this index. */
+  knowsKey(node: NodeId, index: number): boolean {
+    const { keyUpdate, ackedSeq = 0 } = this.#sessions.get(node) ?? {};
+    return keyUpdate?.index === index && ackedSeq >= keyUpdate.seq;
   }
 
   /**
@@ -407,7 +417,7 @@ export class SessionTable {
   #updateFor(
     session: WorkerSession,
     state: ClusterState,
-    { index }: CurrentMembers,
+    members: CurrentMembers,
     now: Millis,
   ): AssignmentUpdate | null {
     const record = state.nodes.get(session.node);
@@ -463,9 +473,10 @@ export class SessionTable {
       session: session.session,
       seq: session.seq,
       full,
-      index,
+      index: members.index,
       featureLevel: state.featureLevel,
-      joinSecret: state.joinSecret,
+      joinSecret: isWorker(record) ? "" : state.joinSecret,
+      ...(hasMembers && takeKey(session, record, state, members)),
       ...(tasks === null ? {} : { tasks }),
       ...(overlay === null ? {} : { overlay }),
       ...(data === null ? {} : { data }),
@@ -473,6 +484,19 @@ export class SessionTable {
       members: hasMembers ? this.#members.changeFor(session.members, full, now) : null,
     };
   }
+}
+
+/** Returns what the node may know of the member secret, and counts it as sent. */
+function takeKey(
+  session: WorkerSession,
+  node: NodeRecord,
+  { featureLevel, renewal }: ClusterState,
+  { keys: { memberSecret, memberKey } }: CurrentMembers,
+): Pick<AssignmentUpdate, "memberSecret" | "memberKey"> {
+  if (renewal !== undefined && session.keyUpdate?.index !== renewal.index)
+    session.keyUpdate = { index: renewal.index, seq: session.seq };
+  if (isWorker(node)) return { memberKey };
+  return featureLevel < 3 || memberSecret === "" ? {} : { memberSecret };
 }
 
 /** Whether the manager waits for an acknowledgement, and has not yet decided to begin anew. */

@@ -45,7 +45,7 @@ describe("the changes of a member list", () => {
         const seen: { revision: number; list: readonly Member[] }[] = [];
         for (const [index, names] of drawn.entries()) {
           const list = names.map(([name, version]) => member(name, version));
-          known.learn(apply([], { whole: true, upsert: list, gone: [] }), "s", index, 0);
+          known.learn(apply([], { whole: true, upsert: list, gone: [] }), index, 0);
           seen.push({ revision: known.revision, list: known.members });
         }
         for (const { revision, list } of seen) {
@@ -61,33 +61,35 @@ describe("the changes of a member list", () => {
 
   it("do not name members that stayed the same", () => {
     const known = memberList();
-    known.learn([member("a"), member("b")], "s", 1, 0);
+    known.learn([member("a"), member("b")], 1, 0);
     const { revision } = known;
-    known.learn([member("a"), member("b"), member("c")], "t", 2, 0);
+    known.learn([member("a"), member("b"), member("c")], 2, 0);
+    known.learnSecrets({ joinSecret: "t", memberSecret: "m" }, 2);
     expect(known.deltaSince(revision)).toEqual({ whole: false, upsert: [member("c")], gone: [] });
     expect(known.deltaSince(known.revision)).toEqual({ whole: false, upsert: [], gone: [] });
   });
 
   it("are empty when a list has nothing new, so the revision stays the same", () => {
     const known = memberList();
-    expect(known.learn([member("a"), member("b")], "s", 1, 0)).toBe("new");
+    expect(known.learn([member("a"), member("b")], 1, 0)).toBe("new");
     const { revision } = known;
-    expect(known.learn([member("b"), member("a")], "s", 2, 0)).toBe("same");
+    expect(known.learn([member("b"), member("a")], 2, 0)).toBe("same");
     expect(known.revision).toBe(revision);
-    expect(known.learn([member("a")], "s", 1, 0)).toBe("old");
-    expect(known.learn([member("a"), member("b")], "t", 2, 0)).toBe("new");
-    expect(known.joinSecret).toBe("t");
+    expect(known.learn([member("a")], 1, 0)).toBe("old");
+    expect(known.learnSecrets({ joinSecret: "t", memberSecret: "m" }, 2)).toBe(true);
+    expect(known.learnSecrets({ joinSecret: "s", memberSecret: "m" }, 1)).toBe(false);
+    expect(known.secrets.joinSecret).toBe("t");
   });
 
   it("are unknown for a list that is too old or never existed", () => {
     const known = memberList();
-    known.learn([member("a")], "s", 0, 0);
+    known.learn([member("a")], 0, 0);
     const { revision } = known;
-    for (let i = 1; i <= MEMBER_CHANGES_KEPT; i++) known.learn([member("a", i)], "s", i, 0);
+    for (let i = 1; i <= MEMBER_CHANGES_KEPT; i++) known.learn([member("a", i)], i, 0);
     expect(known.deltaSince(revision)).toMatchObject({
       upsert: [member("a", MEMBER_CHANGES_KEPT)],
     });
-    known.learn([], "s", MEMBER_CHANGES_KEPT + 1, 0);
+    known.learn([], MEMBER_CHANGES_KEPT + 1, 0);
     expect(known.deltaSince(revision)).toBeNull();
     expect(known.deltaSince(-1)).toBeNull();
     expect(known.deltaSince(known.revision + 1)).toBeNull();
@@ -108,13 +110,13 @@ describe("the list of another node", () => {
     theirs.add(member("b"));
     theirs.remove(member("c"));
     expect(known.revisionOf(theirs.text)).toBe(-1);
-    known.learn([member("a"), member("b")], "s", 0, 0);
+    known.learn([member("a"), member("b")], 0, 0);
     expect(known.revisionOf(theirs.text)).toBe(1);
-    for (let i = 1; i < MEMBER_CHANGES_KEPT; i++) known.learn([member("a", i)], "s", i, 0);
+    for (let i = 1; i < MEMBER_CHANGES_KEPT; i++) known.learn([member("a", i)], i, 0);
     expect(known.revisionOf(theirs.text)).toBe(1);
-    known.learn([member("c")], "s", MEMBER_CHANGES_KEPT, 0);
+    known.learn([member("c")], MEMBER_CHANGES_KEPT, 0);
     expect(known.revisionOf(theirs.text)).toBe(-1);
-    known.learn([member("a"), member("b")], "s", MEMBER_CHANGES_KEPT + 1, 0);
+    known.learn([member("a"), member("b")], MEMBER_CHANGES_KEPT + 1, 0);
     expect(known.deltaSince(known.revisionOf(theirs.text))).toMatchObject({ upsert: [], gone: [] });
   });
 

@@ -2,7 +2,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Effect } from "../effect.ts";
 import type { Member, MemberDelta } from "../message.ts";
-import type { JoinAddress, Identity, Peer } from "../ports/disk.ts";
+import type { HeldSecrets, JoinAddress, Identity, Peer } from "../ports/disk.ts";
 import { DEPARTING_MS, MEMBER_CHANGES_KEPT } from "../timing.ts";
 import { connectList } from "./connection-plan.ts";
 import { MemberHash } from "./member-hash.ts";
@@ -37,7 +37,9 @@ export class MemberList {
     all: [],
   };
   readonly #hash: MemberHash = new MemberHash();
-  #joinSecret: string;
+  #secrets: HeldSecrets;
+  /** The log index at which these secrets were the present ones. */
+  #secretsIndex = 0;
   #revision = 0;
   #index = 0;
   #heardIndex = 0;
@@ -64,10 +66,10 @@ export class MemberList {
   readonly #departing: Map<NodeId, { readonly member: Member; readonly untilMs: Millis }> =
     new Map();
 
-  constructor({ node, peers, joinSecret, joinAddress }: Identity) {
+  constructor({ node, peers, joinSecret, memberSecret, memberKey, joinAddress }: Identity) {
     this.#self = node;
     this.#joinAddress = joinAddress ?? null;
-    this.#joinSecret = joinSecret;
+    this.#secrets = { joinSecret, memberSecret, memberKey };
     // The identity does not say which nodes vote. So all of them count as voters until the first
     // member list comes.
     const known = peers.map(({ id, raftId, addresses }) => ({
@@ -113,8 +115,23 @@ export class MemberList {
     return this.#byRaftId.get(raftId);
   }
 
-  get joinSecret(): string {
-    return this.#joinSecret;
+  get secrets(): HeldSecrets {
+    return this.#secrets;
+  }
+
+  /**
+   * Returns whether the secrets are new. That counts as a change of the list, because a manager
+   * sends them with the list. `index`: the log index at which they were the present ones.
+   */
+  learnSecrets({ joinSecret, memberSecret, memberKey }: HeldSecrets, index: number): boolean {
+    if (index < this.#secretsIndex) return false;
+    this.#secretsIndex = index;
+    const secrets = { joinSecret, memberSecret, memberKey };
+    if (JSON.stringify(secrets) === JSON.stringify(this.#secrets)) return false;
+    this.#secrets = secrets;
+    this.#deltas.clear();
+    this.#recordChange([]);
+    return true;
   }
 
   /** The log index at which this list was true. */
@@ -144,9 +161,10 @@ export class MemberList {
     return this.#byId.get(this.#self)?.holdsLog === false;
   }
 
-  /** Whether this node is a worker according to the list. */
+  /** Whether this node is a worker. Until the first list comes, its lack of secrets tells. */
   get isWorker(): boolean {
-    return this.#byId.get(this.#self)?.isWorker === true;
+    const self = this.#byId.get(this.#self);
+    return self === undefined ? this.#secrets.memberKey !== undefined : self.isWorker === true;
   }
 
   /** The members of a circle, without this node. */
@@ -194,16 +212,15 @@ export class MemberList {
    * Replaces the list by `members`, unless the current list is newer. `index`: the log index at
    * which `members` was true.
    */
-  learn(members: readonly Member[], joinSecret: string, index: number, now: Millis): Learned {
+  learn(members: readonly Member[], index: number, now: Millis): Learned {
     if (index < this.#index) return "old";
     this.#index = index;
     const before = this.#byId;
     const ids = changed(before, members);
     // This is the usual case, because most changes of a node's record do not affect the member
     // list.
-    if (ids.length === 0 && joinSecret === this.#joinSecret) return "same";
+    if (ids.length === 0) return "same";
     this.#replace(members);
-    this.#joinSecret = joinSecret;
     for (const id of ids) {
       const [old, member] = [before.get(id), this.#byId.get(id)];
       if (old !== undefined) this.#hash.remove(old);
@@ -273,7 +290,7 @@ export class MemberList {
       connect: connectList(this.#self, this.#members, this.neighbours).map((member) =>
         this.#withJoinAddress(member),
       ),
-      joinSecret: this.#joinSecret,
+      secrets: this.#secrets,
     };
   }
 

@@ -64,9 +64,9 @@ describe("a new join secret", () => {
     for (const other of [a, b, c, e]) other.deliver({ kind: "peer-up", peer: d.id });
     world.pass(20_000);
     for (const machine of [a, b, c, d, e]) {
-      expect(machine.node.memberList.joinSecret).toBe("another");
+      expect(machine.node.memberList.secrets.joinSecret).toBe("another");
       const told = machine.others.filter((effect) => effect.kind === "members").at(-1);
-      expect(told).toMatchObject({ joinSecret: "another" });
+      expect(told).toMatchObject({ secrets: { joinSecret: "another" } });
       expect(machine.image.identity?.joinSecret).toBe("another");
     }
   });
@@ -109,7 +109,7 @@ describe("an unknown node that proved the member secret", () => {
     b.deliver({ kind: "known-members", by: idOf("c"), knownMembers: knownMembers(b, 1_000) });
     expect(ids(b)).toEqual([idOf("a"), idOf("b"), idOf("c")]);
     const told = b.others.findLast(({ kind }) => kind === "members");
-    expect(told).toMatchObject({ joinSecret: SECRET });
+    expect(told).toMatchObject({ secrets: { joinSecret: SECRET } });
     expect(told?.kind === "members" ? told.connect.map(({ id }) => id) : []).toContain(idOf("c"));
     b.sync();
     expect(b.image.identity).toMatchObject({ joinSecret: SECRET });

@@ -2,7 +2,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import type { Index, NodeId } from "../../../state/ids.ts";
 import type { Effect } from "../effect.ts";
 import type { Member, AssignmentUpdate, KnownMembers } from "../message.ts";
-import type { Identity } from "../ports/disk.ts";
+import type { HeldSecrets, Identity } from "../ports/disk.ts";
 import type { Replica } from "../replica.ts";
 import { LOST_MS, SUCCESSION_MS } from "../timing.ts";
 import { membersOf } from "./connection-plan.ts";
@@ -55,7 +55,8 @@ export class MemberSync {
 
   /**
    * Which known members may be voters by now, and so may lead and manage. The set grows while this
-   * node has no session, because its member list gets more and more stale.
+   * node has no session, because its member list gets more and more stale. It never has a
+   * worker, so that no worker can pose as the manager.
    */
   get possibleVoters(): Circle {
     return this.#possibleVoters;
@@ -80,7 +81,7 @@ export class MemberSync {
 
   /** Reads the members from this node's own log if they changed there. */
   onApplied(now: Millis): void {
-    const { replica } = this.#context;
+    const { identity, memberList, replica } = this.#context;
     const { state, membership, holdsLog } = replica;
     const { appliedIndex } = replica.raft;
     if (!holdsLog || state.clusterId === "") return;
@@ -91,7 +92,13 @@ export class MemberSync {
     if (from.every((part, i) => part === this.#appliedFrom[i])) return;
     this.#appliedFrom = from;
     this.#mergedIndex = null;
-    this.#learn(membersOf(state, membership), state.joinSecret, appliedIndex, now);
+    const held = memberList.secrets;
+    // A worker gets secrets only in its session. A log from before a recovery has the wrong ones.
+    if (held.memberKey === undefined && state.clusterId === identity.clusterId) {
+      const memberSecret = state.renewal?.memberSecret ?? held.memberSecret;
+      this.#learnSecrets({ joinSecret: state.joinSecret, memberSecret }, appliedIndex);
+    }
+    this.#learn(membersOf(state, membership), appliedIndex, now);
   }
 
   /**
@@ -102,8 +109,9 @@ export class MemberSync {
     return this.#hash.text;
   }
 
-  /** Stores the members that an update from the manager contains. */
-  onUpdate({ members, joinSecret, index }: AssignmentUpdate, now: Millis): void {
+  /** Stores the members and the secrets that an update from the manager contains. */
+  onUpdate(update: AssignmentUpdate, now: Millis): void {
+    const { members, joinSecret, memberKey, index } = update;
     const { replica, memberList } = this.#context;
     // The manager's list may be newer than this node's log, for example if the node was removed
     // from Raft while it was off.
@@ -120,9 +128,10 @@ export class MemberSync {
       this.#hash.add(member);
     }
     this.#mergedIndex = null;
-    if (isNewer || memberList.isWithoutLog) {
-      this.#learn(inOrder([...this.#session.values()]), joinSecret, index, now);
-    }
+    const kept = memberKey === undefined ? memberList.secrets.memberSecret : "";
+    this.#learnSecrets({ joinSecret, memberSecret: update.memberSecret ?? kept, memberKey }, index);
+    if (isNewer || memberList.isWithoutLog)
+      this.#learn(inOrder([...this.#session.values()]), index, now);
   }
 
   /**
@@ -154,9 +163,11 @@ export class MemberSync {
   onHint(member: Member | null, now: Millis): void {
     const { replica, memberList } = this.#context;
     const holdsLog = replica.holdsLog && !memberList.isWithoutLog;
-    if (member === null || holdsLog || memberList.knows(member.id)) return;
-    const { members, joinSecret, index } = memberList;
-    this.#learn([...members, member], joinSecret, index, now);
+    if (member === null || member.isWorker === true) return;
+    const wasPromoted = memberList.find(member.id)?.isWorker === true;
+    if (!wasPromoted && (holdsLog || memberList.knows(member.id))) return;
+    const others = memberList.members.filter(({ id }) => id !== member.id);
+    this.#learn([...others, member], memberList.index, now);
   }
 
   /**
@@ -168,26 +179,36 @@ export class MemberSync {
     const { identity, memberList, replica } = this.#context;
     const said = new Set(members.map(({ id }) => id));
     if (!this.isLost || !said.has(by) || !said.has(identity.node)) return;
+    if (members.some(({ id, isWorker }) => id === by && isWorker === true)) return;
     const known = Math.max(memberList.index, this.#mergedIndex ?? 0);
     if (index < known || (replica.holdsLog && index <= replica.raft.appliedIndex)) return;
     const others = memberList.members.filter(({ id }) => !said.has(id));
     const list = inOrder([...others, ...members]);
-    if (!this.#learn(list, memberList.joinSecret, memberList.index, now)) return;
+    if (!this.#learn(list, memberList.index, now)) return;
     this.#mergedIndex = index;
     this.#appliedFrom = [];
   }
 
-  #learn(members: readonly Member[], joinSecret: string, index: number, now: Millis): boolean {
+  #learn(members: readonly Member[], index: number, now: Millis): boolean {
+    const learned = this.#context.memberList.learn(members, index, now);
+    if (learned === "new") this.#publish();
+    return learned !== "old";
+  }
+
+  #learnSecrets(secrets: HeldSecrets, index: number): void {
+    if (this.#context.memberList.learnSecrets(secrets, index)) this.#publish();
+  }
+
+  /** Tells the network and the disk. */
+  #publish(): void {
     const { identity, memberList, replica, effect } = this.#context;
-    const learned = memberList.learn(members, joinSecret, index, now);
-    if (learned !== "new") return learned === "same";
     effect(memberList.effect());
+    const { secrets } = memberList;
     const peers = memberList.peers();
-    const text = JSON.stringify([peers, joinSecret]);
-    if (peers.length === 0 || text === this.#remembered) return true;
+    const text = JSON.stringify([peers, secrets]);
+    if (peers.length === 0 || text === this.#remembered) return;
     this.#remembered = text;
-    replica.remember({ identity: { ...identity, peers, joinSecret } });
-    return true;
+    replica.remember({ identity: { ...identity, peers, ...secrets } });
   }
 }
 

@@ -26,7 +26,13 @@ import { targetsOf } from "../../../state/overlay/targets.ts";
 import { LOSS_WAIT_MS } from "../../../scheduler/rollout/steps.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 
-const MEMBERS = { list: [], revision: 0, since: () => null, index: 1 };
+const MEMBERS = {
+  list: [],
+  revision: 0,
+  since: () => null,
+  index: 1,
+  keys: { memberSecret: "", memberKey: "" },
+};
 const PORTS = [{ container: 80, host: 80, protocol: "tcp" }] as const;
 const [A, B] = [idOf("a"), idOf("b")];
 

@@ -13,10 +13,10 @@ import type { NodeId } from "../../../state/ids.ts";
 /** The disk port: the data that a node keeps through a crash, and how it writes them. */
 
 /**
- * The node's id and its cluster. Written when the node is admitted, and whenever its peers or the
- * join secret change.
+ * The node's id and its cluster. Written when the node is admitted, and whenever its peers or its
+ * secrets change.
  */
-export interface Identity {
+export interface Identity extends HeldSecrets {
   readonly clusterId: string;
   readonly node: NodeId;
   readonly raftId: RaftId;
@@ -25,12 +25,16 @@ export interface Identity {
    * be old.
    */
   readonly peers: readonly Peer[];
-  /** The join secret (see `ClusterSecrets`): 32 bytes in base64url. */
-  readonly joinSecret: string;
-  /** The member secret (see `ClusterSecrets`): 32 bytes in base64url. */
-  readonly memberSecret: string;
   /** The address through which the node joined; absent if it founded the cluster. */
   readonly joinAddress?: JoinAddress;
+}
+
+/** See `ClusterSecrets`. Each is 32 bytes in base64url. A worker's two secrets are empty. */
+export interface HeldSecrets {
+  readonly joinSecret: string;
+  readonly memberSecret: string;
+  /** Set on a worker, and only there. */
+  readonly memberKey?: string | undefined;
 }
 
 /**

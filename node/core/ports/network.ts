@@ -49,13 +49,15 @@ export interface NetworkHandlers {
   ) => AsyncIterable<Uint8Array>;
   /**
    * A node that has proved `joinSecret` asks to be admitted. `hello` has its facts, and `source` is
-   * the multiaddr from which it has connected. The network passes the result on unchanged.
+   * the multiaddr from which it has connected. The network passes the result on unchanged. With the
+   * role `worker`, the node has proved only the secret for workers that is derived from it.
    */
   readonly onJoin: (
     joiner: NodeId,
     hello: Uint8Array,
     joinSecret: Uint8Array,
     source: string,
+    role: "member" | "worker",
   ) => Promise<Uint8Array>;
   /**
    * A member that has lost the cluster asks for the member list. Returns the list, or null if the
@@ -72,6 +74,8 @@ export interface NetworkHandlers {
    * know for sure. Must not throw.
    */
   readonly isRemoved: (raftId: number) => boolean;
+  /** Whether this node is among the last that were removed. Must not throw. */
+  readonly wasMember: (node: NodeId) => boolean;
   /** A member has proved its identity and says that this node was removed from the cluster. */
   readonly onRemoved: (by: NodeId) => void;
 }
@@ -96,9 +100,9 @@ export interface Network {
   dialBack(peers: readonly NodeId[]): void;
   /**
    * Sets which nodes may connect, and the secrets that others must prove. Before the first call
-   * nobody may connect.
+   * nobody may connect. `workers`: those of the members that are workers.
    */
-  admit(members: ReadonlySet<NodeId>, secrets: ClusterSecrets): void;
+  admit(members: ReadonlySet<NodeId>, secrets: ClusterSecrets, workers?: ReadonlySet<NodeId>): void;
   /**
    * `on`: whether this node has lost its cluster. If so, the network asks unknown nodes for the
    * member list when they have proved that they are members.
@@ -126,18 +130,20 @@ export interface Network {
   close(): Promise<void>;
 }
 
-/** The secrets that the members of a cluster share, and this node's number in the cluster. */
+/** The secrets that full members share, and this node's number. A worker has no secret. */
 export interface ClusterSecrets {
   readonly clusterId: string;
   /** If this node was removed while it was away, others recognise it by this number. */
   readonly raftId: number;
-  /** A joining node must prove it. It is replaced whenever a node is removed. */
-  readonly joinSecret: Uint8Array;
+  /** A joining node must prove it. It is replaced whenever a node is removed or demoted. */
+  readonly joinSecret: Uint8Array | null;
   /**
-   * Known only to members and never replaced. A returning node uses this secret to recognise new
-   * members if all the old ones were replaced while it was away.
+   * A returning node uses this secret to recognise new full members if all the old ones were
+   * replaced while it was away. Only a user replaces it, who knows it as the connection key.
    */
-  readonly memberSecret: Uint8Array;
+  readonly memberSecret: Uint8Array | null;
+  /** The public key that a worker has in place of the member secret. */
+  readonly memberKey?: Uint8Array;
 }
 
 export interface NetworkCounters {

@@ -5,7 +5,7 @@ import { unreachable } from "../../../lib/assert.ts";
 import { presentBuilds } from "../../../state/apply/build-records.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { taskId } from "../../../state/ids.ts";
-import type { Query } from "../request.ts";
+import type { Query, SecretQuery } from "../request.ts";
 import {
   dateMsOf,
   inOrder,
@@ -73,7 +73,7 @@ type StateQuery = Extract<Query, { kind: (typeof OF_STATE)[number] }>;
 /** Answers a query from this node's state. Lists are sorted by name, and tasks by slot and age. */
 export function answerQuery(
   state: ClusterState,
-  query: Exclude<Query, { kind: "token" }>,
+  query: Exclude<Query, SecretQuery>,
   context: QueryContext,
   conditions: ConditionCache = new ConditionCache(state, false),
 ): QueryResult {

@@ -5,7 +5,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import type { Suspicion } from "../failure-detector/suspicions.ts";
 import type { NodeSetup } from "../node-setup.ts";
 import type { Replica } from "../replica.ts";
-import type { Query, Response } from "../request.ts";
+import { isSecretQuery, type Query, type Response } from "../request.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { ClusterClock } from "../cluster-clock.ts";
 import type { FailureDetector } from "../failure-detector/detector.ts";
@@ -40,8 +40,8 @@ export function staleAnswer(query: Query, sources: StaleSources): Response {
   const { setup, memberList, manager, detector, digests, replica, clock, now } = sources;
   const isCopy = replica.holdsLog && !memberList.isWithoutLog && replica.state.clusterId !== "";
   if (!isCopy) return withoutCopy(query, { ...sources, self: setup.identity.node });
-  if (query.kind === "token") {
-    const reason = "Only the manager gives out the join token";
+  if (isSecretQuery(query)) {
+    const reason = "Only the manager answers about the join token and the connection key";
     const hint = "Ask without consistency=stale.";
     return { kind: "refused", fault: fault("no-manager", reason, hint) };
   }

@@ -59,7 +59,9 @@ export async function enter(
     await sealingKey.forget();
     const identity = await joinCluster(await peerAddresses(mode.peer), token, newcomer);
     await disk.write({ ...NO_WRITE, identity });
-    return { image: { ...image, identity }, greeting: [`  joined cluster ${identity.clusterId}`] };
+    const role = identity.memberKey === undefined ? "" : " as a worker";
+    const greeting = [`  joined cluster ${identity.clusterId}${role}`];
+    return { image: { ...image, identity }, greeting };
   }
   const { facts } = newcomer;
   const self = nodeIdOf(newcomer.key);

@@ -71,8 +71,8 @@ async function readmit(
   log: (line: string) => void,
 ): Promise<void> {
   try {
-    const aside = await joinAfresh(settings, target, log);
-    log(`The cluster has admitted this node again. Its old log is in ${aside}`);
+    const oldLog = await joinAfresh(settings, target, log);
+    log(`The cluster has admitted this node again. ${oldLog}`);
   } catch (error) {
     const reason = faultOf(error);
     const outcome =

@@ -38,8 +38,8 @@ export interface RejoinTarget {
 /**
  * Makes the machine a fresh member of its cluster, because it has left, or because its log is an
  * old copy or damaged. The node keeps its identity and its tasks, and gets a new log and raft id.
- * If the node also runs elsewhere, this machine is a copy and gets its own identity. Returns the
- * subfolder that keeps the old log. Changes nothing before the cluster has admitted the node.
+ * If the node also runs elsewhere, this machine is a copy and gets its own identity. Returns a
+ * sentence about the old log. Changes nothing before the cluster has admitted the node.
  * Refuses the folder of a healthy node. Throws OrchError.
  */
 export async function rejoin(
@@ -102,7 +102,9 @@ export async function joinAfresh(
   await disk.close();
   clearCopyNote(path);
   clearRemoved(path);
-  return aside;
+  return identity.memberKey === undefined
+    ? `Its old log is in ${aside}, and nothing needs it any more`
+    : "It is a worker, so its old log was deleted";
 }
 
 /**
@@ -160,6 +162,12 @@ async function whereTo(
   const others = known?.peers.filter(({ id }) => id !== known.node) ?? [];
   const addresses =
     peer === null ? others.flatMap((other) => other.addresses) : await peerAddresses(peer);
+  if (text === "" && known?.memberKey !== undefined) {
+    const message = `The node in ${path} is a worker, and a worker keeps no join token`;
+    const hint =
+      "Run `orch node token --worker` on a full member. Then repeat this command with --token.";
+    throw new OrchError(fault("usage", message, hint, { dir: path }));
+  }
   if (addresses.length === 0 || (text === "" && known === null)) {
     const message = `The data folder ${path} no longer says how to reach the cluster`;
     const hint = `Run \`orch node token\` on a member. Then use its address and that token here: \`orch node rejoin ADDRESS --token TOKEN --data-dir ${path}\`.`;

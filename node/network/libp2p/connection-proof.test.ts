@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { generateKeyPair } from "@libp2p/crypto/keys";
 import type { PrivateKey } from "@libp2p/interface";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, test } from "vitest";
-import { CLUSTER_SECRETS } from "../../../test/fixtures/secrets.ts";
+import { CLUSTER_SECRETS, TOKEN, WORKER_SECRETS } from "../../../test/fixtures/secrets.ts";
 import {
   type Credentials,
   type Verifier,
@@ -10,7 +11,9 @@ import {
   type ProofContext,
   prove,
 } from "./connection-proof.ts";
+import { publicKeyOf } from "./derived-keys.ts";
 import { nodeIdOf } from "./identity.ts";
+import { workerTokenOf } from "./token.ts";
 
 const RENEWED = { ...CLUSTER_SECRETS, joinSecret: randomBytes(32) };
 const NON_MEMBER = {
@@ -66,6 +69,75 @@ test("the member secret alone, which removed nodes still have, is accepted only 
   expect(await verify(proof, context, judgeWith(RENEWED))).toBeNull();
   const lost = judgeWith(RENEWED, { isLost: true });
   expect(await verify(proof, context, lost)).toMatchObject({ hasMemberSecret: true });
+});
+
+describe("a worker", () => {
+  test("is recognised only by its key, and proves no secret", async () => {
+    const proof = await prove(key, WORKER_SECRETS, context);
+    for (const credentials of [CLUSTER_SECRETS, WORKER_SECRETS]) {
+      expect(await verify(proof, context, judgeWith(credentials, { isLost: true }))).toBeNull();
+      const proven = await verify(proof, context, judgeWith(credentials, { isMember: () => true }));
+      expect(proven).toEqual({ node: nodeIdOf(key), joinSecret: null, hasMemberSecret: false });
+    }
+  });
+
+  test("recognises an unknown full member only while it is lost, and only by the present key", async () => {
+    const proof = await prove(key, CLUSTER_SECRETS, context);
+    expect(await verify(proof, context, judgeWith(WORKER_SECRETS))).toBeNull();
+    const lost = judgeWith(WORKER_SECRETS, { isLost: true });
+    expect(await verify(proof, context, lost)).toMatchObject({ hasMemberSecret: true });
+    expect(await verify(proof, { ...context, listenerNonce: randomBytes(32) }, lost)).toBeNull();
+    expect(await verify(await prove(key, NON_MEMBER, context), context, lost)).toBeNull();
+  });
+
+  test("gets nowhere with its public key or an empty text as a secret", async () => {
+    for (const secret of [publicKeyOf("member", CLUSTER_SECRETS.memberSecret), new Uint8Array()]) {
+      const forged = { ...CLUSTER_SECRETS, joinSecret: secret, memberSecret: secret };
+      const proof = await prove(key, forged, context);
+      for (const credentials of [CLUSTER_SECRETS, WORKER_SECRETS])
+        expect(await verify(proof, context, judgeWith(credentials, { isLost: true }))).toBeNull();
+    }
+  });
+
+  test("takes no bytes for a proof", async () => {
+    const bytes = fc.oneof(fc.uint8Array(), fc.uint8Array({ minLength: 64, maxLength: 64 }));
+    const proofs = fc.record({ join: bytes, member: bytes, full: bytes, identity: bytes });
+    const trusting = judgeWith(WORKER_SECRETS, { isMember: () => true, isLost: true });
+    await fc.assert(
+      fc.asyncProperty(proofs, async (proof) => {
+        expect(await verify(proof, context, trusting)).toBeNull();
+      }),
+    );
+  });
+});
+
+describe("the token for workers", () => {
+  const { secret: joinSecret, joinKey } = workerTokenOf(TOKEN);
+  const joiner = { ...CLUSTER_SECRETS, joinSecret, joinKey, memberSecret: null };
+
+  test("admits as a worker only, until the join secret is replaced", async () => {
+    const proof = await prove(key, joiner, context);
+    const proven = await verify(proof, context, judgeWith(CLUSTER_SECRETS));
+    expect(proven).toMatchObject({ joinsAsWorker: true, hasMemberSecret: false });
+    expect(await verify(proof, context, judgeWith(RENEWED))).toBeNull();
+  });
+
+  test("does not let its holder answer for the cluster", async () => {
+    const answering = { ...context, by: "listener" } as const;
+    const to = {
+      node: nodeIdOf(key),
+      joinSecret,
+      joinsAsWorker: true,
+      hasMemberSecret: false,
+    } as const;
+    const real = await prove(other, CLUSTER_SECRETS, answering, to);
+    expect(await verify(real, answering, judgeWith(joiner))).not.toBeNull();
+    for (const asked of [to, undefined]) {
+      const forged = await prove(other, joiner, answering, asked);
+      for (const dialer of [joiner, CLUSTER_SECRETS])
+        expect(await verify(forged, answering, judgeWith(dialer))).toBeNull();
+    }
+  });
 });
 
 describe("a proof is refused", () => {

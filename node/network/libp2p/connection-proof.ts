@@ -3,16 +3,18 @@ import type { PrivateKey } from "@libp2p/interface";
 import { peerIdFromString } from "@libp2p/peer-id";
 import type { NodeId } from "../../../state/ids.ts";
 import type { ClusterSecrets } from "../../core/ports/network.ts";
+import { isSignedBy, signWith, workerSecretOf } from "./derived-keys.ts";
 
 /** The proofs that the two ends of a new TCP connection exchange before any byte reaches libp2p. */
 
 /**
- * The secrets of a node. A member has both and a raft id; a joining node has only the join secret,
- * from its token.
+ * The secrets of a node. A full member has both, and a worker has none. A joining node has no raft
+ * id, and only the secret from its token.
  */
-export type Credentials = Omit<ClusterSecrets, "memberSecret" | "raftId"> & {
-  readonly memberSecret: Uint8Array | null;
+export type Credentials = Omit<ClusterSecrets, "raftId"> & {
   readonly raftId: number | null;
+  /** The public key from a worker's token. `joinSecret` is then the secret for workers. */
+  readonly joinKey?: Uint8Array | undefined;
 };
 
 /**
@@ -30,10 +32,15 @@ export interface ProofContext {
 }
 
 export interface Proof {
-  /** An HMAC with the join secret. */
+  /**
+   * An HMAC with the join secret; empty from a worker. A machine that joins as a worker gets a
+   * signature instead, which others who have seen its token cannot make.
+   */
   readonly join: Uint8Array;
-  /** An HMAC with the member secret; null from a joining node. */
+  /** An HMAC with the member secret; null from a joining node or a worker. */
   readonly member: Uint8Array | null;
+  /** The same proof for workers: a signature. Older versions do not send it. */
+  readonly full?: Uint8Array | undefined;
   /** A signature with the node's identity key. */
   readonly identity: Uint8Array;
 }
@@ -41,8 +48,10 @@ export interface Proof {
 /** What a node has proved about itself. */
 export interface Proven {
   readonly node: NodeId;
-  /** The current join secret if the node has proved it, otherwise null. */
+  /** The current join secret if the node has proved one of the two tokens, otherwise null. */
   readonly joinSecret: Uint8Array | null;
+  /** Set if that was the token for workers. */
+  readonly joinsAsWorker?: true;
   readonly hasMemberSecret: boolean;
 }
 
@@ -56,14 +65,19 @@ export interface Verifier {
 
 export const NONCE_BYTES = 32;
 
+/** `to`: what the other end has proved, if it came first. */
 export async function prove(
   key: PrivateKey,
   { joinSecret, memberSecret }: Credentials,
   context: ProofContext,
+  to?: Proven,
 ): Promise<Proof> {
+  const joinProof = (secret: Uint8Array): Uint8Array =>
+    to?.joinsAsWorker ? signWith("join", secret, bytesOf(context)) : mac(secret, context);
   return {
-    join: mac(joinSecret, context),
+    join: joinSecret === null ? new Uint8Array() : joinProof(joinSecret),
     member: memberSecret === null ? null : mac(memberSecret, context),
+    ...(memberSecret !== null && { full: signWith("member", memberSecret, bytesOf(context)) }),
     identity: await key.sign(bytesOf(context)),
   };
 }
@@ -72,9 +86,11 @@ export async function prove(
  * Checks the proof of the other end. Returns null if that end may not use libp2p. One of three
  * proofs is enough:
  *
- * - The current join secret. Joining nodes have it, and so do all members that are up to date.
+ * - The current join secret. Joining nodes have it, and so do full members that are up to date. A
+ * dialer may prove the secret for workers instead.
  *
- * - The identity key of a member, because a member that was away may have an old join secret.
+ * - The identity key of a member. A worker has nothing else, and a member that was away may have an
+ * old join secret.
  *
  * - The member secret, but only while this node is lost, because all members that it knows may have
  * been replaced.
@@ -87,27 +103,46 @@ export async function verify(
   { credentials, isMember, isLost }: Verifier,
 ): Promise<Proven | null> {
   const node = context.by === "dialer" ? context.dialer : context.listener;
-  const { joinSecret } = credentials;
-  const hasJoinSecret = equal(proof.join, mac(joinSecret, context));
+  const token = provenToken(proof, context, credentials);
   const hasMemberSecret = provesMembership(proof, context, credentials);
   const isTrusted =
-    hasJoinSecret ||
+    token.joinSecret !== null ||
     (isLost && hasMemberSecret) ||
     (isMember(node) && (await isSigned(node, context, proof.identity)));
-  if (!isTrusted) return null;
-  return { node, joinSecret: hasJoinSecret ? joinSecret : null, hasMemberSecret };
+  return isTrusted ? { node, ...token, hasMemberSecret } : null;
 }
 
-/** Whether the other end has the member secret. Nodes that were removed still have it. */
-export function provesMembership(
-  { member }: Pick<Proof, "member">,
+function provenToken(
+  { join }: Proof,
   context: ProofContext,
-  { memberSecret }: Pick<Credentials, "memberSecret">,
-): boolean {
-  return memberSecret !== null && member !== null && equal(member, mac(memberSecret, context));
+  { joinSecret, joinKey }: Credentials,
+): Pick<Proven, "joinSecret" | "joinsAsWorker"> {
+  if (joinSecret === null) return { joinSecret };
+  if (joinKey !== undefined)
+    return { joinSecret: isSignedBy(joinKey, bytesOf(context), join) ? joinSecret : null };
+  if (equal(join, mac(joinSecret, context))) return { joinSecret };
+  const isWorker = context.by === "dialer" && equal(join, mac(workerSecretOf(joinSecret), context));
+  return isWorker ? { joinSecret, joinsAsWorker: true } : { joinSecret: null };
 }
 
-async function isSigned(node: NodeId, context: ProofContext, by: Uint8Array): Promise<boolean> {
+/** Whether the other end has the member secret. Removed nodes have it until it is replaced. */
+export function provesMembership(
+  { member, full }: Pick<Proof, "member" | "full">,
+  context: ProofContext,
+  { memberSecret, memberKey }: Pick<Credentials, "memberSecret" | "memberKey">,
+): boolean {
+  if (memberSecret !== null) return member !== null && equal(member, mac(memberSecret, context));
+  return (
+    memberKey !== undefined && full !== undefined && isSignedBy(memberKey, bytesOf(context), full)
+  );
+}
+
+/** Whether the node has signed the context with its identity key. Never rejects. */
+export async function isSigned(
+  node: NodeId,
+  context: ProofContext,
+  by: Uint8Array,
+): Promise<boolean> {
   try {
     return (await peerIdFromString(node).publicKey?.verify(bytesOf(context), by)) === true;
   } catch {

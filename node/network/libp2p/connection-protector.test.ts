@@ -3,7 +3,7 @@ import { generateKeyPair } from "@libp2p/crypto/keys";
 import { lpStream, multiaddrConnectionPair } from "@libp2p/utils";
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../state/ids.ts";
-import { CLUSTER_SECRETS } from "../../../test/fixtures/secrets.ts";
+import { CLUSTER_SECRETS, WORKER_SECRETS } from "../../../test/fixtures/secrets.ts";
 import type { Credentials } from "./connection-proof.ts";
 import { ConnectionProtector, type Refusal } from "./connection-protector.ts";
 import { encodeJson } from "./fault-wire.ts";
@@ -85,6 +85,10 @@ test("a join secret that was renewed while the dialer took its time is refused",
   expect(String(await admitted)).toContain("token-refused");
 });
 
+function isDialer(node: NodeId): boolean {
+  return node === nodeIdOf(dialerKey);
+}
+
 function isListener(node: NodeId): boolean {
   return node === nodeIdOf(listenerKey);
 }
@@ -97,6 +101,7 @@ describe("a node that was removed while it was away", () => {
     away: Credentials,
     knows: (node: NodeId) => boolean,
     isRemoved: (raftId: number) => boolean,
+    wasMember: (node: NodeId) => boolean = () => false,
   ): Promise<readonly NodeId[]> {
     const [outbound, inbound] = multiaddrConnectionPair();
     const told: NodeId[] = [];
@@ -105,13 +110,13 @@ describe("a node that was removed while it was away", () => {
       key: dialerKey,
       limits: LIMITS,
       verifier: () => verifier,
-      removal: { isRemoved: () => false, onRemoved: (by) => told.push(by) },
+      removal: { isRemoved: () => false, wasMember, onRemoved: (by) => told.push(by) },
     });
     const listening = new ConnectionProtector({
       key: listenerKey,
       limits: LIMITS,
       verifier: () => ({ credentials: renewed, isMember: () => false, isLost: false }),
-      removal: { isRemoved, onRemoved: () => {} },
+      removal: { isRemoved, wasMember, onRemoved: () => {} },
     });
     const ends = [dialling.protect(outbound), listening.protect(inbound)];
     const outcomes = await Promise.allSettled(ends);
@@ -131,6 +136,14 @@ describe("a node that was removed while it was away", () => {
   test("learns it although the join secret has stayed the same", async () => {
     const replaced = { ...renewed, raftId: 7 };
     expect(await dialledBy(replaced, isListener, () => true)).toEqual([nodeIdOf(listenerKey)]);
+  });
+
+  test("learns it by its own key if it has no member secret, or an old one", async () => {
+    for (const node of [WORKER_SECRETS, { ...away, memberSecret: randomBytes(32) }]) {
+      expect(await dialledBy(node, isListener, () => true, isDialer)).toHaveLength(1);
+      expect(await dialledBy(node, isListener, () => false, isDialer)).toEqual([]);
+      expect(await dialledBy(node, isListener, () => true)).toEqual([]);
+    }
   });
 
   test("does not believe it from a node that it does not know", async () => {

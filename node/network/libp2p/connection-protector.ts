@@ -12,10 +12,12 @@ import { z } from "zod";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import { nodeId, type NodeId } from "../../../state/ids.ts";
 import {
+  isSigned,
   type Verifier,
   verify,
   NONCE_BYTES,
   type Proof,
+  type ProofContext,
   prove,
   provesMembership,
   type Proven,
@@ -26,11 +28,12 @@ import { nodeIdOf } from "./identity.ts";
 import type { Limits } from "./network-limits.ts";
 import { sourceOf, UnprovenConnections } from "./unproven-connections.ts";
 
-const REFUSALS = ["wrong-cluster", "token-refused"] as const;
+const REFUSALS = ["wrong-cluster", "token-refused", "worker"] as const;
 
 /**
  * Why two nodes did not connect. `not-proven` means that the node that was dialled could not prove
- * that it belongs to the cluster.
+ * that it belongs to the cluster. `worker` means that it is a worker, which accepts only the
+ * members that it knows.
  */
 export type Refusal = (typeof REFUSALS)[number] | "not-proven";
 
@@ -48,13 +51,13 @@ export interface ProtectorInit {
    */
   readonly onRefused?: (by: NodeId, refusal: Refusal) => void;
   /** See `NetworkHandlers`. */
-  readonly removal?: Pick<NetworkHandlers, "isRemoved" | "onRemoved">;
+  readonly removal?: Pick<NetworkHandlers, "isRemoved" | "wasMember" | "onRemoved">;
 }
 
 const bytes = z.base64url().transform((word) => new Uint8Array(Buffer.from(word, "base64url")));
 const node = z.string().min(1).max(100).transform(nodeId);
 const nonce = bytes.refine(({ byteLength }) => byteLength === NONCE_BYTES);
-const proof = { join: bytes, member: bytes.nullable(), identity: bytes };
+const proof = { join: bytes, member: bytes.nullable(), full: bytes.optional(), identity: bytes };
 
 /**
  * The first message on a connection. The listener sends it, so that the two proofs take only one
@@ -166,14 +169,13 @@ export class ConnectionProtector implements Libp2pProtector {
     };
     const dialed = { by: "dialer", ...context } as const;
     // A node that a reinstalled machine has replaced still has the current join secret.
-    const isRemoved =
-      isOurs &&
-      !verifier.isMember(said.node) &&
-      provesMembership(said, dialed, credentials) &&
-      this.#isRemoved(said.raftId);
-    const proven = isOurs && !isRemoved ? await verify(said, dialed, verifier) : null;
+    const isRemoved = isOurs && (await this.#isRemoved(said, dialed, verifier));
+    const isWorker = credentials.joinSecret === null;
+    const mayPass = isOurs && !isRemoved && !(isWorker && said.raftId === null);
+    const proven = mayPass ? await verify(said, dialed, verifier) : null;
     if (proven === null) {
-      const refusal = isRemoved ? "removed" : isOurs ? "token-refused" : "wrong-cluster";
+      const unknown = isWorker ? "worker" : "token-refused";
+      const refusal = isRemoved ? "removed" : isOurs ? unknown : "wrong-cluster";
       const why = isRemoved
         ? proofJson(await prove(this.#init.key, credentials, { by: "remover", ...context }))
         : {};
@@ -183,7 +185,7 @@ export class ConnectionProtector implements Libp2pProtector {
       await connection.close(options);
       throw new Error(`refused: ${refusal}`);
     }
-    const own = await prove(this.#init.key, credentials, { by: "listener", ...context });
+    const own = await prove(this.#init.key, credentials, { by: "listener", ...context }, proven);
     await stream.write(encodeJson(proofJson(own)), options);
     stream.unwrap();
     return proven;
@@ -226,8 +228,19 @@ export class ConnectionProtector implements Libp2pProtector {
     return proven;
   }
 
-  #isRemoved(raftId: number | null): boolean {
-    return raftId !== null && this.#init.removal?.isRemoved(raftId) === true;
+  /** Only a former member learns this, so that strangers cannot find out who was removed. */
+  async #isRemoved(
+    said: z.infer<typeof DialerProof>,
+    context: ProofContext,
+    { credentials, isMember }: Verifier,
+  ): Promise<boolean> {
+    const { removal } = this.#init;
+    if (removal === undefined || said.raftId === null || isMember(said.node)) return false;
+    // A worker has no member secret, and that of a full member may have been replaced since.
+    const wasMember =
+      provesMembership(said, context, credentials) ||
+      (removal.wasMember(said.node) && (await isSigned(said.node, context, said.identity)));
+    return wasMember && removal.isRemoved(said.raftId);
   }
 
   #verifier(): Verifier {
@@ -248,8 +261,13 @@ function read<T>(schema: z.ZodType<T>, message: Uint8ArrayList): T {
   return parsed.data;
 }
 
-function proofJson({ join, member, identity }: Proof): Readonly<Record<string, string | null>> {
-  return { join: text(join), member: member && text(member), identity: text(identity) };
+function proofJson({ join, member, full, identity }: Proof): Readonly<Record<string, unknown>> {
+  return {
+    join: text(join),
+    member: member && text(member),
+    full: full && text(full),
+    identity: text(identity),
+  };
 }
 
 function text(value: Uint8Array): string {
@@ -275,7 +293,13 @@ export function refusalFault(refusal: Refusal): Fault {
       return fault(
         "token-refused",
         "That node refused the token, which is no longer valid",
-        "Copy the current token from `orch node token` on a node of the cluster. It changes whenever a node leaves or is removed.",
+        "Copy the current token from `orch node token` on a node of the cluster, with --worker for a worker. It changes whenever a node leaves, or is removed or demoted.",
+      );
+    case "worker":
+      return fault(
+        "forbidden",
+        "That node is a worker, and a worker cannot admit other machines",
+        "Name a full member. `orch node ls` shows which nodes are workers.",
       );
     case "not-proven":
       return fault(

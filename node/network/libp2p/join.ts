@@ -84,8 +84,8 @@ export function joinProtector(
   limits: Limits,
   onRefused: (reason: Fault) => void = () => {},
 ): ConnectionProtector {
-  const { clusterId, secret: joinSecret } = token;
-  const credentials = { clusterId, raftId: null, joinSecret, memberSecret: null };
+  const { clusterId, secret: joinSecret, joinKey } = token;
+  const credentials = { clusterId, raftId: null, joinSecret, joinKey, memberSecret: null };
   return new ConnectionProtector({
     key,
     limits,

@@ -73,6 +73,9 @@ export async function createNetwork(
     verifier: () => network.verifier(),
     removal: events,
     onRefused: (by, refusal) => {
+      // A worker has no secret to show, so refusals are usual until both ends have the member list.
+      const own = network.verifier();
+      if (!own?.isLost && (refusal === "worker" || own?.credentials.joinSecret === null)) return;
       // Log a refusal only if it carries a member's id. Ids are not verified here, so another
       // machine could otherwise fill the log by using a new id each time.
       if (nonMembers.isMember(by)) refusals.add(by, refusal, performance.now());
@@ -267,9 +270,13 @@ class Libp2pNetwork implements Network {
     return this.#nonMembers.verifier(this.#memberQuery.isLost);
   }
 
-  admit(members: ReadonlySet<NodeId>, secrets: ClusterSecrets): void {
+  admit(
+    members: ReadonlySet<NodeId>,
+    secrets: ClusterSecrets,
+    workers?: ReadonlySet<NodeId>,
+  ): void {
     if (this.#closed !== null) return;
-    this.#nonMembers.admit(members, secrets);
+    this.#nonMembers.admit(members, secrets, workers);
     this.#discovery?.admit(members);
     this.#dialBack.membersChanged((peer) => members.has(peer));
     // Defer this work. It may end streams, which calls handlers, and `admit` must never call a
@@ -282,7 +289,10 @@ class Libp2pNetwork implements Network {
   }
 
   findCluster(on: boolean): void {
-    if (this.#closed === null) this.#memberQuery.findCluster(on);
+    if (this.#closed !== null) return;
+    this.#memberQuery.findCluster(on);
+    for (const connection of this.#host.getConnections())
+      this.#nonMembers.askIfPromoted(connection);
   }
 
   isConnected(peer: NodeId): boolean {

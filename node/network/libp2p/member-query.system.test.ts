@@ -4,7 +4,7 @@ import type { Connection, PrivateKey, Stream } from "@libp2p/interface";
 import { multiaddr } from "@multiformats/multiaddr";
 import { afterEach, expect, test, vi } from "vitest";
 import { type LocalNetwork, LocalNetworks } from "../../../test/fixtures/local-network.ts";
-import { CLUSTER_SECRETS, TOKEN } from "../../../test/fixtures/secrets.ts";
+import { CLUSTER_SECRETS, TOKEN, WORKER_SECRETS } from "../../../test/fixtures/secrets.ts";
 import type { ClusterSecrets, Network } from "../../core/ports/network.ts";
 import { ConnectionProtector } from "./connection-protector.ts";
 import { FrameInbox } from "./frame-inbox.ts";
@@ -109,6 +109,28 @@ test("a node without the member secret is not asked, nor is one of another clust
     await refusedTwiceMore(lost);
     expect([lost.log.memberLists, lost.log.up, nonMember.log.up]).toEqual([[], [], []]);
   }
+});
+
+test("a lost worker asks an unknown full member", async () => {
+  const lost = await side(WORKER_SECRETS);
+  lost.network.findCluster(true);
+  dials(await side(RENEWED), lost, RENEWED);
+  await vi.waitFor(() => expect(lost.log.memberLists).toHaveLength(1), patient);
+});
+
+test("a lost node asks a known worker only if it has been promoted", async () => {
+  const [lost, worker, promoted] = [await side(), await side(WORKER_SECRETS), await side()];
+  const workers = new Set([worker.network.self, promoted.network.self]);
+  lost.network.admit(new Set([lost.network.self, ...workers]), CLUSTER_SECRETS, workers);
+  dials(worker, lost, WORKER_SECRETS);
+  dials(promoted, lost);
+  await vi.waitFor(() => expect(new Set(lost.log.up)).toEqual(workers), patient);
+  lost.network.findCluster(true);
+  // The node ends the connection after the answer, and the other end dials again.
+  await vi.waitFor(() => expect(lost.log.up.length).toBeGreaterThan(2), patient);
+  expect(new Set(lost.log.memberLists.map(({ by }) => by))).toEqual(
+    new Set([promoted.network.self]),
+  );
 });
 
 test("a node that has only a join token is not asked", async () => {

@@ -128,7 +128,7 @@ export interface Limits {
   readonly maxUnproven: number;
   /**
    * The size limit for a message of the connection protector. Real messages are half this size: two
-   * ids, a nonce, two HMACs and a signature.
+   * ids, a nonce, two HMACs and two signatures.
    */
   readonly proofBytes: number;
   /**

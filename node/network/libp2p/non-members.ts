@@ -33,6 +33,7 @@ export class NonMembers {
   readonly #open = new Map<Connection, NodeJS.Timeout>();
   readonly #joining = new Set<Connection>();
   #members: ReadonlySet<NodeId> = new Set();
+  #workers: ReadonlySet<NodeId> = new Set();
   #secrets: ClusterSecrets | null = null;
   /**
    * Asks a non-member for the member list, and resolves when the query is over. Returns null if the
@@ -134,8 +135,13 @@ export class NonMembers {
    * Sets the members. Ends the connections that new members opened before their admission, because
    * gossip does not work on them.
    */
-  admit(members: ReadonlySet<NodeId>, secrets: ClusterSecrets): void {
+  admit(
+    members: ReadonlySet<NodeId>,
+    secrets: ClusterSecrets,
+    workers: ReadonlySet<NodeId> = new Set(),
+  ): void {
     this.#members = new Set(members);
+    this.#workers = workers;
     this.#secrets = secrets;
     for (const connection of this.#open.keys()) {
       const isMember = members.has(nodeId(connection.remotePeer.toString()));
@@ -164,6 +170,11 @@ export class NonMembers {
     clearTimeout(this.#open.get(connection));
   }
 
+  /** A worker may have been promoted while this node was away. It then proves the member secret. */
+  askIfPromoted(connection: Connection): void {
+    if (this.#workers.has(nodeId(connection.remotePeer.toString()))) void this.#ask(connection);
+  }
+
   close(): void {
     for (const timer of this.#open.values()) clearTimeout(timer);
     this.#open.clear();
@@ -186,6 +197,7 @@ export class NonMembers {
   }
 
   #onOpen(connection: Connection): void {
+    this.askIfPromoted(connection);
     if (this.#members.has(nodeId(connection.remotePeer.toString()))) return;
     // This node dials only members, so the peer was removed while this node dialled it.
     if (connection.direction === "outbound") return hangUp(connection, "no longer a member");

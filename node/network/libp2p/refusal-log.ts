@@ -11,6 +11,7 @@ const REASONS: Readonly<Record<Refusal, string>> = {
   "wrong-cluster": "it belongs to another cluster",
   "token-refused":
     "it refuses this node, which may have been removed from the cluster while it was off",
+  worker: "it is a worker that does not know this node",
   "not-proven": "it cannot prove that it belongs to the cluster",
 };
 

@@ -45,7 +45,8 @@ export async function serveJoin(
     if (hello.type !== JOIN_FRAME.hello || proven === undefined || joinSecret === null)
       throw new BadFrameError("not a join");
     const source = connection.remoteAddr.toString();
-    const asked = server.onJoin(proven.node, hello.payload, joinSecret, source);
+    const role = proven.joinsAsWorker ? "worker" : "member";
+    const asked = server.onJoin(proven.node, hello.payload, joinSecret, source, role);
     reply(JOIN_FRAME.answer, await inTime(asked, limits));
   } catch (error) {
     if (error instanceof OrchError) reply(JOIN_FRAME.fault, encodeFault(error.fault));

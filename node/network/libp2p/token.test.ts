@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { formatToken, parseToken } from "./token.ts";
+import { formatToken, parseToken, workerTokenOf } from "./token.ts";
 
 const token = { clusterId: "0123456789abcdef", secret: randomBytes(32) };
 const word = formatToken(token);
@@ -16,6 +16,22 @@ test("a token is read as it was written, whatever its secret", () => {
         expect(parsed).toEqual({ clusterId, secret });
       },
     ),
+  );
+});
+
+test("a token for workers is read as it was written, and has nothing of the full one", () => {
+  const secrets = fc.uint8Array({ minLength: 32, maxLength: 32 });
+  fc.assert(
+    fc.property(secrets, fc.nat(), (secret, at) => {
+      const full = { clusterId: token.clusterId, secret };
+      const text = formatToken(workerTokenOf(full));
+      expect(parseToken(text)).toEqual(workerTokenOf(full));
+      expect(text).not.toContain(formatToken(full).split("-")[2]);
+      expect(text.split("-")[2]).not.toBe(formatToken(workerTokenOf(token)).split("-")[2]);
+      expect(parseToken(text.slice(0, at % text.length))).toMatchObject({
+        code: "token-malformed",
+      });
+    }),
   );
 });
 

@@ -238,6 +238,10 @@ test("info hides the engine's Swarm, and the token is the only thing that an upd
   const locked = await ask(path, rotate, { encryptionconfig: { AutoLockManagers: true } });
   expect(locked.body.message).toContain("EncryptionConfig.AutoLockManagers");
   expect((await ask(path, rotate, { ...Spec, Raft: { ElectionTick: 0 } })).status).toBe(200);
+  expect([JoinTokens.Worker, JoinTokens.Manager].map((each) => /-worker-/.test(each))).toEqual([
+    true,
+    false,
+  ]);
   expect((await ask(path, "GET /swarm")).body.JoinTokens).not.toEqual(JoinTokens);
   expect((await ask(path, rotate, Spec)).body.message).toContain("out of sequence");
 });

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { OrchError } from "../../../../lib/errors.ts";
 import { swarmClusterId } from "../../../../state/swarm/ids.ts";
 import { newSecret } from "../../../network/cluster-id.ts";
-import { formatToken } from "../../../network/libp2p/token.ts";
+import { formatToken, workerTokenOf } from "../../../network/libp2p/token.ts";
 import {
   type DockerCall,
   type Endpoint,
@@ -57,12 +57,12 @@ export function clusterInfo(clusterId: string): object {
 
 function inspect({ state }: World): object {
   const { clusterId, joinSecret } = state;
-  const token = formatToken({ clusterId, secret: Buffer.from(joinSecret, "base64url") });
+  const token = { clusterId, secret: Buffer.from(joinSecret, "base64url") };
   return {
     ...clusterInfo(clusterId),
     Version: { Index: state.membersIndex },
     DefaultAddrPool: [state.overlayRange],
-    JoinTokens: { Worker: token, Manager: token },
+    JoinTokens: { Worker: formatToken(workerTokenOf(token)), Manager: formatToken(token) },
   };
 }
 
