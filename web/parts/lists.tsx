@@ -90,10 +90,11 @@ export function EventTable({ events }: { readonly events: readonly EventRow[] })
         What: subjectOf,
         Node: ({ task, nodeName }) =>
           task !== null && nodeName !== null && <NodeLink name={nodeName} />,
-        Message: ({ from, to, message }) => (
+        Message: ({ from, to, message, by }) => (
           <>
             {to !== null && <span class="tag">{from === null ? to : `${from} → ${to}`}</span>}{" "}
             <Prose text={message} />
+            {by !== undefined && ` (by ${by})`}
           </>
         ),
       }}

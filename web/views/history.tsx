@@ -44,6 +44,7 @@ export function History({ job, versions, diff }: ViewOf<"history">): VNode {
                 </code>
               ),
             Sender: ({ sender }) => sender,
+            By: ({ by }) => by,
             Changed: ({ changed }) => changed.join(", "),
             Actions: ({ version, status }) =>
               status !== "current" && (

@@ -1,5 +1,6 @@
 import type { JobView } from "../../../contract/jobs.ts";
 import type { EngineVolumeView, VolumeSurveyView, VolumeView } from "../../../contract/volumes.ts";
+import { faultOf } from "../../../lib/errors.ts";
 import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
@@ -37,9 +38,12 @@ export async function down(
     project?.externalVolumes ?? (survey === null ? [] : await declaredExternal(name));
   const { doomed, kept } = sortVolumes(name, survey?.volumes ?? [], external);
   const silent = survey?.silent ?? [];
-  // Only a name that the user has typed can be a mistake. The cluster suggests a better one.
-  if (project === null && jobs.length + doomed.length + silent.length === 0)
-    await client.get(pathOf("jobs", name));
+  if (jobs.length + doomed.length + silent.length === 0)
+    await client.get(pathOf("jobs", name)).catch((error: unknown) => {
+      // Only a name that the user has typed can be a mistake. The cluster suggests a better one.
+      // A job that is hidden from the user's token may still run.
+      if (project === null || "token" in faultOf(error).details) throw error;
+    });
   const isSure =
     doomed.length + silent.length > 0
       ? await confirmsDeletion(context, doomed, silent, job?.name ?? null, flags)

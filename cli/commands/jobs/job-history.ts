@@ -18,15 +18,15 @@ export async function jobHistory(
   }
   const imagesOf = imageNamer(versions);
   printTable(
-    ["VERSION", "STATUS", "AGE", "CAUSE", "COMMIT", "BY", "SENDER", "CHANGED", "IMAGES"],
+    ["VERSION", "STATUS", "AGE", "CAUSE", "COMMIT", "SENDER", "BY", "CHANGED", "IMAGES"],
     versions.map(({ version, status, createdAt, cause, commit, sender, changed, ...rest }) => [
       String(version),
       status,
       formatAge(client.dateMs - Date.parse(createdAt)),
       cause,
       commit === undefined ? "-" : `${commit.hash.slice(0, 8)}${commit.isDirty ? "-dirty" : ""}`,
-      rest.by ?? "-",
       sender ?? "-",
+      rest.by ?? "-",
       changed.join(",") || "-",
       imagesOf(rest).join(",") || "-",
     ]),

@@ -26,6 +26,8 @@ export interface Bearer {
   readonly confirm: () => Promise<unknown>;
 }
 
+type NamedRoute = Pick<Route, "id" | "method" | "path">;
+
 /** Returns null if an Authorization header has the node's admin token. */
 type AdminCheck = (authorization: string | undefined) => Fault | null;
 
@@ -46,7 +48,7 @@ export class Gate {
    */
   async admit(
     listener: Listener,
-    route: Route | undefined,
+    route: NamedRoute | undefined,
     headers: IncomingHttpHeaders,
   ): Promise<Bearer | null> {
     const foreign = listener === "loopback" ? checkOrigin(headers.host, headers.origin) : null;
@@ -99,7 +101,7 @@ export class Gate {
   }
 }
 
-function refuseRoute(holder: TokenHolder, { id, method, path }: Route): Fault | null {
+function refuseRoute(holder: TokenHolder, { id, method, path }: NamedRoute): Fault | null {
   const { role = "admin", reach = "all jobs" } = ROUTE_RULES[id] ?? {};
   if (role !== "anyone" && !hasRole(holder, role))
     return roleFault(holder, `use ${method} ${path}`);
