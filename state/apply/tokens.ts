@@ -1,6 +1,7 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import { refuseDeploy } from "../access/deploy.ts";
+import { grantFault } from "../access/grants.ts";
 import type { Command, CommandOf, Envelope } from "../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { blank, type Change, type Tables } from "../tables/tables.ts";
@@ -99,7 +100,7 @@ function rightsFault({ role, jobs, grants }: CommandOf<"token-create">): Fault |
   }
   if (role !== "deploy" && grants.length > 0)
     return fault("invalid", "Only a token with the role deploy can have grants", "Leave them out.");
-  return null;
+  return grants.map(grantFault).find((problem) => problem !== null) ?? null;
 }
 
 /** Also revokes expired tokens of the name, because a wrong date could bring them back. */

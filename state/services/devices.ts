@@ -73,7 +73,7 @@ export function asksOf(service: ServiceSpec): readonly DeviceAsk[] {
 }
 
 /** Nodes do not list the devices of CDI or the parts of MIG, so only the engine handles those. */
-function isForGpus({ driver, capabilities, count, deviceIds }: Request): boolean {
+export function isForGpus({ driver, capabilities, count, deviceIds }: Request): boolean {
   if (driver !== "nvidia" && (driver !== "" || !capabilities.includes(GPU))) return false;
   return deviceIds.length === 0 ? count !== 0 : !deviceIds.some((id) => /^MIG-|[:=]/.test(id));
 }
