@@ -154,8 +154,11 @@ export interface ImageSource {
   /** Gets the images that a container would need. Throws as the step `create` would. */
   provide(user: ImageUser & Imaged, context: PullContext): Promise<void>;
   readonly loader: ImageLoader;
-  /** The digest of a name in its registry, for all platforms. Throws OrchError `image-missing`. */
-  remote(image: string, login: Login | null): Promise<string>;
+  /**
+   * The digest of a name in its registry, for all platforms. `anonymous`: not even the machine's
+   * own login is used. Throws OrchError `image-missing`.
+   */
+  remote(image: string, login: Login | null | "anonymous"): Promise<string>;
   /**
    * Returns null if the registry accepts the login, or the reason if the registry could not be
    * asked. Throws OrchError `invalid` if it refuses the login.

@@ -25,6 +25,11 @@ export function addToken(program: Command): void {
       "limit it to these jobs, such as 'shop-*'; can be repeated",
       (pattern: string, others: readonly string[] | undefined) => [...(others ?? []), pattern],
     )
+    .option(
+      "--allow <grant>",
+      "let a deploy token use more, such as domain=shop.example.com; can be repeated",
+      (grant: string, others: readonly string[] | undefined) => [...(others ?? []), grant],
+    )
     .option("--expires <duration>", "how long it is valid, such as 30d (default: until revoked)")
     .action(async (name: string, flags: Token.CreateFlags, command: Command) => {
       const { tokenCreate } = await commands();

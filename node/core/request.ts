@@ -1,4 +1,5 @@
 import type { Fault } from "../../lib/errors.ts";
+import type { Submission } from "../../state/access/deploy.ts";
 import type { CommandOf } from "../../state/command.ts";
 import type { userCommandSchema } from "../../state/schemas/command.ts";
 import type { DataOf } from "../../state/schemas/data.ts";
@@ -138,6 +139,9 @@ export type Query =
   | { readonly kind: "secret"; readonly secret: string }
   | { readonly kind: "conditions" }
   | { readonly kind: "receivers" }
+  /** These two have no answer. They are refused if a token may not submit, or enter the task. */
+  | ({ readonly kind: "submission-access" } & Submission)
+  | { readonly kind: "task-access"; readonly task: string }
   | { readonly kind: "tokens" }
   /** Asks whose token has a secret with this digest. It is refused unless the token is valid. */
   | { readonly kind: "token-holder"; readonly digest: string }

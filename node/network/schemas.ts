@@ -118,6 +118,11 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   since(3, z.object({ kind: z.literal("worker-token") })),
   since(3, z.object({ kind: z.literal("connection-key") })),
   since(3, z.object({ kind: z.literal("receivers") })),
+  since(
+    3,
+    jobPutSchema.pick({ spec: true, only: true }).extend({ kind: z.literal("submission-access") }),
+  ),
+  since(3, z.object({ kind: z.literal("task-access"), task: text })),
   since(3, z.object({ kind: z.literal("tokens") })),
   since(3, z.object({ kind: z.literal("token-holder"), digest: text })),
   since(3, z.object({ kind: z.literal("what-if"), node: text })),

@@ -4,6 +4,7 @@ import type { WriteView } from "../../../contract/common.ts";
 import type { ApiTokenView, TokenCreatedView } from "../../../contract/tokens.ts";
 import { formatApiToken } from "../../../io/api-token.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { grantFault } from "../../../state/access/grants.ts";
 import { JOB_PATTERN, JOB_PATTERN_RULE, NAME, NAME_RULE } from "../../../state/names.ts";
 import { type Client, pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
@@ -14,6 +15,7 @@ import { note, print, printJson, printTable } from "../../output/output.ts";
 export interface CreateFlags {
   readonly role: string;
   readonly job?: readonly string[];
+  readonly allow?: readonly string[];
   readonly expires?: string;
 }
 
@@ -21,17 +23,25 @@ export interface CreateFlags {
 export async function tokenCreate(
   { client, json, quiet }: CommandContext,
   name: string,
-  { role, job: jobs = [], expires }: CreateFlags,
+  { role, job: jobs = [], allow: grants = [], expires }: CreateFlags,
 ): Promise<void> {
   if (!NAME.test(name)) throw usageError(`Invalid name "${name}"`, `A token's name ${NAME_RULE}.`);
   const wrong = jobs.find((pattern) => !JOB_PATTERN.test(pattern));
   if (wrong !== undefined) throw usageError(`Invalid --job "${wrong}"`, `It ${JOB_PATTERN_RULE}.`);
+  for (const problem of grants.map(grantFault))
+    if (problem !== null) throw usageError(problem.message, problem.hint);
   const lifetimeMs = expires === undefined ? null : readLifetimeMs(expires);
   await readTokens(client);
   const secret = randomBytes(32);
   const digest = createHash("sha256").update(secret).digest("hex");
   const { fingerprint } = await client
-    .write<TokenCreatedView>("PUT", pathOf("tokens", name), { digest, role, jobs, lifetimeMs })
+    .write<TokenCreatedView>("PUT", pathOf("tokens", name), {
+      digest,
+      role,
+      jobs,
+      grants,
+      lifetimeMs,
+    })
     .catch((error: unknown) => {
       if (faultOf(error).code !== "unknown") throw error;
       const hint = `Nobody has its secret. If \`orch token ls\` shows ${name}, revoke it. Then create it again.`;
@@ -39,7 +49,7 @@ export async function tokenCreate(
     });
   // No further request follows, because its failure would lose the secret.
   const token = formatApiToken({ secret, fingerprint });
-  if (json) return printJson({ name, role, jobs, token });
+  if (json) return printJson({ name, role, jobs, grants, token });
   print(token);
   if (quiet) return;
   note("This is the only time that the token is shown. A client takes it from ORCH_TOKEN.");

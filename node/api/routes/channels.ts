@@ -28,6 +28,8 @@ function opens<S extends z.ZodType>(
 ): Handler<Call<{ readonly id: string }>> {
   return async ({ cluster, params }, { backend }) => {
     const { task } = await readTask(cluster, params.id);
+    if (cluster.token?.role === "deploy")
+      await cluster.read({ kind: "task-access", task: task.id });
     return {
       kind: "channel",
       open: async function* (input, signal) {

@@ -5,6 +5,7 @@ import { openBackup } from "../../../runtime/local/sealing.ts";
 import { configKey } from "../../../state/services/config.ts";
 import type { JobContent } from "../../../state/spec.ts";
 import { handlersOf, json, reads, writes } from "../call.ts";
+import { isLimited } from "../own-jobs.ts";
 import { requireFreePorts } from "../submit/ingress-checks.ts";
 import { enginesWarning, ignoredOptionsWarning } from "../submit/engines-warning.ts";
 import { adviseOnImages } from "../submit/image-advice.ts";
@@ -39,6 +40,8 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   startJob: writes(async ({ cluster, params, body, stamped }) => {
     const service = body?.service ?? null;
     const runs = (name: string): boolean => service === null || name === service;
+    // The check of the ports knows no token, and would tell about a foreign job.
+    if (isLimited(cluster.token)) await cluster.read({ kind: "present-spec", job: params.name });
     await requireFreePorts(params.name, runs, cluster);
     return { kind: "job-start", job: params.name, service, ...stamped };
   }),

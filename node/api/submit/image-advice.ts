@@ -12,6 +12,7 @@ import type { Backend } from "../backend.ts";
 import type { Call, Cluster } from "../call.ts";
 import { onlyOf } from "./only.ts";
 import { submissionOf } from "./submission.ts";
+import { TokenImages } from "./token-images.ts";
 
 const architecturesSchema = z.array(z.array(z.string()));
 const buildsSchema = z.array(buildRecordSchema);
@@ -30,6 +31,7 @@ export async function adviseOnImages(
     featureLevel,
   });
   const only = onlyOf(spec, body.job);
+  const confined = await TokenImages.admit(cluster, spec, only);
   const answer = await cluster.read({ kind: "architectures", spec });
   const architectures = architecturesSchema
     .parse(answer.body)
@@ -40,6 +42,7 @@ export async function adviseOnImages(
     chosen,
     { ...body, architectures },
     cluster.left(),
+    confined?.mustBePublic,
   );
   if (builds === null) return advice;
   return advice.map((each) => ({ ...each, presentBuild: builds.get(each.service) ?? null }));

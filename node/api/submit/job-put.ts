@@ -11,6 +11,7 @@ import { withChosenImages } from "./chosen-images.ts";
 import { requireTravel } from "./image-advice.ts";
 import { onlyOf } from "./only.ts";
 import { submissionOf } from "./submission.ts";
+import { TokenImages } from "./token-images.ts";
 import { admitJob, type Admitted } from "./admission.ts";
 
 /** Turns a submission into its command. Changes nothing, so a plan can use the same command. */
@@ -23,8 +24,10 @@ export async function prepareJobPut(
   const { warnings, contents: plain, ...read } = submissionOf(name, body, facts);
   const chosen = body.images ?? [];
   if (chosen.length > 0) requireTravel(backend.featureLevel);
-  const { spec, pinned, unresolved } = withChosenImages(read.spec, chosen);
-  const only = onlyOf(spec, body);
+  const only = onlyOf(read.spec, body);
+  const confined = await TokenImages.admit(cluster, read.spec, only);
+  const choices = confined?.confine(read.spec, chosen) ?? chosen;
+  const { spec, pinned, unresolved } = withChosenImages(read.spec, choices);
   const contents = await sealContents(cluster, spec.name, plain);
   const brought = {
     ...(only && { only }),
@@ -33,9 +36,10 @@ export async function prepareJobPut(
   };
   const from = submitterOf(spec, body, backend);
   const put = { kind: "job-put", ...read, spec, ...brought, ...from, ifVersion } as const;
+  const open = chosenServices(unresolved, only);
   const admitted = await admitJob(put, cluster, {
     resolveImages: () =>
-      cluster.registries.resolve(chosenServices(unresolved, only), cluster.left()),
+      confined?.resolve(open) ?? cluster.registries.resolve(open, cluster.left()),
   });
   return { ...admitted, warnings: [...warnings, ...admitted.warnings] };
 }

@@ -46,6 +46,9 @@ export const QUERY_RULES: Readonly<Partial<Record<Query["kind"], QueryRule>>> = 
   "overlapping-jobs": { role: "deploy", reach: "list" },
   "present-spec": SUBMISSION,
   "job-plan": SUBMISSION,
+  "submission-access": SUBMISSION,
+  // `refuseEntering` checks the task's job.
+  "task-access": { role: "deploy", reach: "no jobs" },
   "new-ports": SUBMISSION,
   architectures: SUBMISSION,
   "present-builds": SUBMISSION,

@@ -1,6 +1,8 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
 import { isObject } from "../../../lib/json.ts";
+import { refuseEntering, refuseSubmission } from "../../../state/access/deploy.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { taskId } from "../../../state/ids.ts";
 import {
   coversJob,
   foreignJobFault,
@@ -34,12 +36,22 @@ export function answerToken(
   const rule = QUERY_RULES[query.kind];
   if (rule === undefined || !hasRole(token, rule.role))
     return refused(roleFault(token, "read this"));
+  const lack = grantsFault(state, token, query);
+  if (lack !== null) return refused(lack);
   const result = token.jobs.length === 0 ? answer() : ofOwnJobs(state, token, query, rule, answer);
   if (result.kind === "refused")
     return refused(withoutForeignNames(token, result.fault, state.jobs));
   if (query.kind === "conditions") return ok(rowsOf(result.body).map(withoutReceiver));
   const hasRoutes = query.kind === "job" || query.kind === "jobs";
   return hasRoutes && token.role === "view" ? ok(withoutHeaders(result.body)) : result;
+}
+
+/** A question about a change gets the same refusal as the change. */
+function grantsFault(state: ClusterState, token: Token, query: Query): Fault | null {
+  if (query.kind === "job-plan") return refuseSubmission(state, token, query.command);
+  if (query.kind === "submission-access") return refuseSubmission(state, token, query);
+  if (query.kind !== "task-access") return null;
+  return refuseEntering(state, token, state.tasks.get(taskId(query.task)));
 }
 
 function ofOwnJobs(

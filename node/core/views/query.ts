@@ -96,6 +96,9 @@ export function answerQuery(
       return ok(conditions.all(context));
     case "receivers":
       return ok(listReceivers(state, context.timeMs));
+    case "submission-access":
+    case "task-access":
+      return ok(null);
     case "tokens":
       return ok(listTokens(state, dateMsOf(state, context)));
     case "token-holder":

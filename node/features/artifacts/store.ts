@@ -7,6 +7,7 @@ import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { contentOfBlob } from "../../../runtime/blobs.ts";
 import { noteGarbage, withGarbage } from "./garbage.ts";
 import { idOf } from "./manifest.ts";
+import { tooLarge } from "./scopes.ts";
 
 /** Unwritten data of a large file would delay the log's next sync on the same disk. */
 const SYNC_BYTES = 16 << 20;
@@ -91,15 +92,21 @@ export class ArtifactStore {
     }
   }
 
-  /** Makes a complete part a blob. Deletes it and throws OrchError `data-damaged` if it is not. */
-  async admit(part: string, hash: string): Promise<BlobView> {
+  /**
+   * Makes a complete part a blob. Deletes it and throws OrchError `data-damaged` if it is not, and
+   * `too-large` if it has more than `maxBytes` uncompressed.
+   */
+  async admit(part: string, hash: string, maxBytes: number = Infinity): Promise<BlobView> {
     const path = this.partPath(part);
     let bytes = 0;
     try {
-      for await (const chunk of withGarbage(contentOfBlob(path, hash))) bytes += chunk.length;
+      for await (const chunk of withGarbage(contentOfBlob(path, hash))) {
+        bytes += chunk.length;
+        if (bytes > maxBytes) throw tooLarge();
+      }
     } catch (error) {
       await rm(path, { force: true });
-      throw damaged(hash, error);
+      throw bytes > maxBytes ? error : damaged(hash, error);
     }
     await using file = await open(path);
     await file.sync();

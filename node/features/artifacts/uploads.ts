@@ -11,6 +11,14 @@ import type { NodeId } from "../../../state/ids.ts";
 import { whileWaiting } from "../../../io/waits.ts";
 import { type Artifacts, REPORT_MS } from "./artifacts.ts";
 import { COPIES } from "./manifest.ts";
+import {
+  checkScoped,
+  isScoped,
+  MAX_SCOPED_BYTES,
+  scopedDraft,
+  scopedKey,
+  UploadQuota,
+} from "./scopes.ts";
 import { stampOf } from "./times.ts";
 
 /** A client waits for this many copies, so that the artifact survives the loss of any node. */
@@ -18,36 +26,55 @@ const AWAITED_COPIES = 2;
 /** The copies go on without the client, so that the last one is made too. */
 const NEVER = new AbortController().signal;
 
-/** Takes artifacts from clients, and hands them to their holders. All methods throw OrchError. */
+/**
+ * Takes artifacts from clients, and hands them to their holders. All methods throw OrchError.
+ * `scope` is that of the client's token: see scopes.ts.
+ */
 export class Uploads {
   readonly #artifacts: Artifacts;
   readonly #self: NodeId;
+  readonly #quota = new UploadQuota();
 
   constructor(artifacts: Artifacts, self: NodeId) {
     this.#artifacts = artifacts;
     this.#self = self;
   }
 
-  async find(asked: Record<"keys" | "blobs", string[]>): Promise<HoldingsView> {
+  async find(
+    asked: Record<"keys" | "blobs", string[]>,
+    scope: string | null,
+  ): Promise<HoldingsView> {
     this.#artifacts.requireLevel();
-    const { held, blobs } = await this.#artifacts.find(asked);
-    return { manifests: held.map(({ manifest }) => manifest), blobs };
+    // A client knows the key of its image either from its engine or from its job.
+    const keys = asked.keys.flatMap((key) => (scope === null ? key : [key, scopedKey(scope, key)]));
+    const { held, blobs } = await this.#artifacts.find({ ...asked, keys });
+    const manifests = held.map(({ manifest }) => manifest);
+    return { manifests: manifests.filter((it) => scope === null || isScoped(it, scope)), blobs };
   }
 
   /** A piece may be repeated. Returns how many bytes of the blob have arrived. */
-  async write(upload: string, hash: string, offset: number, piece: Uint8Array): Promise<number> {
+  async write(
+    upload: string,
+    hash: string,
+    offset: number,
+    piece: Uint8Array,
+    scope: string | null,
+  ): Promise<number> {
     const { store, room } = this.#artifacts;
     this.#artifacts.requireLevel();
     const part = `${upload}-${hash}`;
     if (offset > store.partBytes(part)) throw lacks(hash);
+    if (scope !== null) this.#quota.take(scope, piece.length, performance.now());
     await room.require(piece.length);
     await store.write(part, offset, [piece]);
     return store.partBytes(part);
   }
 
   /** Yields how far each copy is, until enough of them are stored. */
-  async *put(draft: ArtifactDraft): AsyncIterable<StoringView> {
+  async *put(sent: ArtifactDraft, scope: string | null = null): AsyncIterable<StoringView> {
     this.#artifacts.requireLevel();
+    const draft = scope === null ? sent : scopedDraft(scope, sent);
+    if (scope !== null) this.#quota.take(scope, 0, performance.now());
     const copies = new Map<NodeId, CopyView>();
     const enough = Promise.withResolvers<void>();
     const work = async (): Promise<void> => this.#spread(draft, copies, enough.resolve);
@@ -64,8 +91,10 @@ export class Uploads {
   ): Promise<void> {
     const artifacts = this.#artifacts;
     const { store, holders } = artifacts;
+    let leftBytes = isScoped(about) ? MAX_SCOPED_BYTES : Infinity;
     for (const hash of hashes)
-      if (store.partBytes(`${upload}-${hash}`) > 0) await store.admit(`${upload}-${hash}`, hash);
+      if (store.partBytes(`${upload}-${hash}`) > 0)
+        leftBytes -= (await store.admit(`${upload}-${hash}`, hash, leftBytes)).bytes;
     const question = { only: { keys: [about.key], names: [about.name] }, blobs: [...hashes] };
     const answers = await artifacts.ask([this.#self, ...holders], question);
     const known = [...answers.values()].flatMap((answer) => answer.blobs);
@@ -81,6 +110,7 @@ export class Uploads {
     const origin = wasPushed ? "push" : about.origin;
     const addedAtMs = stampOf(about.name, earlier, artifacts.dateMs);
     const manifest: Manifest = { ...about, origin, blobs, addedAtMs };
+    if (isScoped(manifest)) checkScoped(manifest, earlier);
     const failures: Fault[] = [];
     const stored = (): number => [...copies.values()].filter(isStored).length;
     // If a holder fails, the next one steps in.

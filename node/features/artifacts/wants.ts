@@ -7,6 +7,7 @@ import { imageKeyOf, isPulled } from "../../../state/services/image.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal } from "../../../state/tasks/task.ts";
 import { isWorker } from "../../../state/nodes/role.ts";
+import { isScoped } from "./scopes.ts";
 
 /* Says which artifacts the jobs name, and which of them a node can spare. */
 
@@ -117,7 +118,10 @@ export function spareOf(
     const want = wants.get(manifest.key);
     return want === undefined ? ageMsOf(manifest) > FRESH_MS : !want.isNeeded;
   };
-  const unused = oldestFirst.filter(isUnused);
+  // What a token has sent must not push out what an admin has.
+  const unused = oldestFirst
+    .filter(isUnused)
+    .toSorted((a, b) => Number(isScoped(b)) - Number(isScoped(a)));
   const pulled = oldestFirst.filter((each) => !isUnused(each) && wants.get(each.key)?.isPulled);
   return keepsPulled ? unused : [...unused, ...pulled];
 }

@@ -20,6 +20,7 @@ import {
 import type { Job } from "../../../state/jobs/job.ts";
 import { imageDigestSchema } from "../../../state/schemas/image.ts";
 import { imageSchema } from "../../../state/schemas/image.ts";
+import { since } from "../../../state/schemas/levels.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import type { Artifacts } from "../artifacts/artifacts.ts";
 import type { Node } from "../../core/node.ts";
@@ -51,6 +52,8 @@ const LATE = {
   hint: "",
 } as const;
 
+const UNCONFIRMED = { kind: "failed", reason: "no registry has confirmed it", hint: "" } as const;
+
 const answerSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("digest"), digest: imageDigestSchema }),
   z.object({ kind: z.literal("failed"), reason: z.string(), hint: z.string() }),
@@ -58,7 +61,11 @@ const answerSchema = z.discriminatedUnion("kind", [
 ]);
 type Answer = z.infer<typeof answerSchema>;
 const DIGEST = {
-  schema: z.object({ kind: z.literal("image-digest"), image: imageSchema }),
+  schema: z.object({
+    kind: z.literal("image-digest"),
+    image: imageSchema,
+    isAnonymous: since(3, z.literal(true).optional()),
+  }),
   answer: answerSchema,
   relayed: null,
 } as const;
@@ -76,6 +83,12 @@ export interface Resolution {
 }
 
 type Ask = (image: string, signal: AbortSignal) => Promise<Answer>;
+/**
+ * Whether only its registry is asked for an image, and without a login. The registry must then
+ * also confirm a digest in the name.
+ */
+type MustBePublic = (image: string) => boolean;
+const NO_IMAGE: MustBePublic = () => false;
 type Tagged = ServiceSpec & { readonly image: string };
 type KnownJob = Pick<Job, "spec" | "refreshed">;
 
@@ -87,6 +100,7 @@ interface Round {
   /** When the time for all questions to other nodes is up, by `performance.now()`. */
   readonly endMs: number;
   readonly ask: (image: string) => Promise<Answer>;
+  readonly mustBePublic: MustBePublic;
 }
 
 export interface ResolverParts {
@@ -101,18 +115,26 @@ export interface ResolverParts {
   readonly engines: Partial<Pick<Engines, "images">>;
   readonly vault: Pick<Vault, "login">;
   /** Yields what `askRegistry` returns on another node. */
-  readonly ask: (peer: NodeId, image: string, signal: AbortSignal) => AsyncIterable<Answer>;
+  readonly ask: (
+    peer: NodeId,
+    image: string,
+    signal: AbortSignal,
+    isAnonymous: boolean,
+  ) => AsyncIterable<Answer>;
 }
 
 export function imageResolver(
   peers: Peers,
   parts: Omit<ResolverParts, "local" | "job" | "ask"> & { readonly local: LocalNode },
 ): ImageResolver {
-  const read = peers.stream(DIGEST, async ({ image }) => [await resolver.askRegistry(image)]);
+  const read = peers.stream(DIGEST, async ({ image, isAnonymous }) => [
+    await resolver.askRegistry(image, isAnonymous),
+  ]);
   const resolver: ImageResolver = new ImageResolver({
     ...parts,
     job: (name, timeoutMs) => readJob(parts.local, name, timeoutMs),
-    ask: (peer, image, signal) => read(peer, { kind: "image-digest", image }, signal),
+    ask: (peer, image, signal, isAnonymous) =>
+      read(peer, { kind: "image-digest", image, ...(isAnonymous && { isAnonymous }) }, signal),
   });
   return resolver;
 }
@@ -133,8 +155,9 @@ export class ImageResolver {
   }
 
   /** Never throws. */
-  resolve(job: JobSpec, leftMs: number): Promise<Resolution> {
-    return this.#resolve(job, leftMs, (image, signal) => this.#askAnywhere(image, signal));
+  resolve(job: JobSpec, leftMs: number, mustBePublic = NO_IMAGE): Promise<Resolution> {
+    const ask: Ask = (image, signal) => this.#askAnywhere(image, signal, mustBePublic(image));
+    return this.#resolve(job, leftMs, ask, mustBePublic);
   }
 
   /**
@@ -165,10 +188,14 @@ export class ImageResolver {
   }
 
   /** Says which images a client should build or send. Throws OrchError. */
-  async advise(job: JobSpec, question: Question, leftMs: number): Promise<readonly ImageAdvice[]> {
-    const round = await this.#round(job, leftMs, (image, signal) =>
-      this.#askAnywhere(image, signal),
-    );
+  async advise(
+    job: JobSpec,
+    question: Question,
+    leftMs: number,
+    mustBePublic = NO_IMAGE,
+  ): Promise<readonly ImageAdvice[]> {
+    const ask: Ask = (image, signal) => this.#askAnywhere(image, signal, mustBePublic(image));
+    const round = await this.#round(job, leftMs, ask, mustBePublic);
     const all = adviseAll(job, question, {
       sources: (service) => this.#sources(service, round),
       isInRegistry: (image, digest) => this.#isInRegistry(image, digest, round),
@@ -182,7 +209,7 @@ export class ImageResolver {
 
   async #isInRegistry(image: string, digest: string, round: Round): Promise<boolean> {
     const name = `${parseImage(image).repository}@${digest}`;
-    if (this.#published.has(name)) return true;
+    if (this.#published.has(name) && !round.mustBePublic(image)) return true;
     const answer = await round.ask(name);
     if (answer.kind !== "digest" || answer.digest !== digest) return false;
     if (this.#published.size >= MAX_PUBLISHED) this.#published.clear();
@@ -190,7 +217,12 @@ export class ImageResolver {
     return true;
   }
 
-  async #round(job: JobSpec, leftMs: number, askOnce: Ask): Promise<Round> {
+  async #round(
+    job: JobSpec,
+    leftMs: number,
+    askOnce: Ask,
+    mustBePublic: MustBePublic,
+  ): Promise<Round> {
     const endMs = performance.now() + limitMsOf(leftMs) + Math.min(SURVEY_MS, leftMs / 8);
     const signal = AbortSignal.timeout(limitMsOf(leftMs));
     const late = whenAborted(signal, LATE);
@@ -207,11 +239,16 @@ export class ImageResolver {
       this.#parts.job(job.name, limitMsOf(leftMs)),
       this.#pushed(job, leftMs),
     ]);
-    return { old, pushed, endMs, ask };
+    return { old, pushed, endMs, ask, mustBePublic };
   }
 
-  async #resolve(job: JobSpec, leftMs: number, askOnce: Ask): Promise<Resolution> {
-    const round = await this.#round(job, leftMs, askOnce);
+  async #resolve(
+    job: JobSpec,
+    leftMs: number,
+    askOnce: Ask,
+    mustBePublic = NO_IMAGE,
+  ): Promise<Resolution> {
+    const round = await this.#round(job, leftMs, askOnce, mustBePublic);
     const { endMs } = round;
     const tooLate = whenAborted(AbortSignal.timeout(msUntil(endMs) + 100), LATE);
     const images: ResolvedImage[] = [];
@@ -219,7 +256,7 @@ export class ImageResolver {
     const remarks: Remark[] = [];
     await mapParallel(job.services, PARALLEL_SERVICES, async (each) => {
       const { name, image } = each;
-      if (image === null || parseImage(image).digest !== null) return;
+      if (image === null || (parseImage(image).digest !== null && !mustBePublic(image))) return;
       const service = { ...each, image };
       const choice = await (msUntil(endMs) === 0
         ? LATE
@@ -234,7 +271,11 @@ export class ImageResolver {
   }
 
   async #choose(service: Tagged, round: Round): Promise<Choice | null> {
-    return chooseImage(service, await this.#sources(service, round));
+    const { digest } = parseImage(service.image);
+    if (digest === null) return chooseImage(service, await this.#sources(service, round));
+    const answer = await round.ask(service.image);
+    if (answer.kind === "failed") return answer;
+    return answer.kind === "digest" && answer.digest === digest ? null : UNCONFIRMED;
   }
 
   async #sources(service: Tagged, round: Round): Promise<Sources> {
@@ -257,11 +298,17 @@ export class ImageResolver {
       tagged: null,
       pinned: sent.map(asLocal).find(({ id }) => id === presentKey) ?? null,
     };
-    return {
-      local: laterOf(own ?? null, pushed),
+    const ofJob = {
       present,
       isUnpinned: old?.spec.services.find((each) => each.name === name)?.image === image,
       isFresh: pull?.kind === "refresh" && this.#logTimeMs() - lastMs < pull.afterMs,
+      registry: () => round.ask(image),
+    };
+    if (round.mustBePublic(image))
+      return { ...ofJob, local: null, pinned: async () => null, others: async () => [] };
+    return {
+      ...ofJob,
+      local: laterOf(own ?? null, pushed),
       pinned: async () => {
         // A copy from the holders never had the tag, so it does not show that the tag has moved.
         const copy = presentKey && travelName(image, presentKey);
@@ -270,7 +317,6 @@ export class ImageResolver {
         return (await images?.pinned(image, present, platform).catch(() => null)) ?? null;
       },
       others: async () => [held, ...(await this.#survey(service, present ?? null, round))],
-      registry: () => round.ask(image),
     };
   }
 
@@ -311,33 +357,36 @@ export class ImageResolver {
   }
 
   /** Falls back to other nodes if this node has no engine or might lack the cluster's login. */
-  async #askAnywhere(image: string, signal: AbortSignal): Promise<Answer> {
+  async #askAnywhere(image: string, signal: AbortSignal, isAnonymous = false): Promise<Answer> {
     const {
       local: { node },
       network,
       ask,
     } = this.#parts;
-    const own = await this.askRegistry(image);
-    if (own.kind === "digest" || (own.kind === "failed" && node.holdsLog)) return own;
+    const own = await this.askRegistry(image, isAnonymous);
+    if (own.kind === "digest" || (own.kind === "failed" && (node.holdsLog || isAnonymous)))
+      return own;
     const peers = new Set([
       ...node.memberList.others("holders"),
       ...node.memberList.others("full"),
     ]);
     for (const peer of [...peers].filter((id) => network.isConnected(id)).slice(0, MAX_PEERS)) {
-      const answer = await answerIn(ask(peer, image, signal)).catch(() => null);
+      const answer = await answerIn(ask(peer, image, signal, isAnonymous)).catch(() => null);
       if (answer !== null && answer.kind !== "no-engine") return answer;
     }
     return own;
   }
 
   /** Asks the registry for the digest of a tag, through this node's engine. Never throws. */
-  async askRegistry(image: string): Promise<Answer> {
+  async askRegistry(image: string, isAnonymous = false): Promise<Answer> {
     const {
       engines: { images },
       vault,
     } = this.#parts;
     if (images === undefined) return { kind: "no-engine" };
-    const login = await vault.login(parseImage(image).repository).catch(() => null);
+    const login = isAnonymous
+      ? "anonymous"
+      : await vault.login(parseImage(image).repository).catch(() => null);
     try {
       return { kind: "digest", digest: await images.remote(image, login) };
     } catch (error) {

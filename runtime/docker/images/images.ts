@@ -16,7 +16,7 @@ import {
 import { imageDigestSchema } from "../../../state/schemas/image.ts";
 import type { ImageUser, ImageDetails, ImageSource, PullContext } from "../../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";
-import { credentialsFor } from "./credentials.ts";
+import { type Credentials, credentialsFor } from "./credentials.ts";
 import { Loader } from "./load.ts";
 import { LocalImages } from "./local.ts";
 import { type PullFailure, type PullOutcome, Pulls } from "./pull.ts";
@@ -64,9 +64,10 @@ export class Images implements ImageSource {
     return this.#local.details(service);
   }
 
-  async remote(image: string, login: Login | null): Promise<string> {
+  async remote(image: string, login: Login | null | "anonymous"): Promise<string> {
     const { host, repository, tag, digest } = parseImage(image);
-    const credentials = await credentialsFor(host, login, process.env);
+    const credentials: Credentials =
+      login === "anonymous" ? { kind: "none" } : await credentialsFor(host, login, process.env);
     const request = {
       path: `/distribution/${repository}${digest === null ? `:${tag}` : `@${digest}`}/json`,
       method: "GET",
