@@ -14,13 +14,15 @@ const SENT = { digest: null, id: hash("b"), content: hash("b") };
 const PULLED = { digest: hash("1"), id: null };
 const unused = () => expect.unreachable();
 
-/** Its engine has a build under every name. Only the repository `open` needs no login. */
+/** Only the repository `open` needs no login. */
+async function remote(image: string, login: unknown): Promise<string> {
+  if (login === "anonymous" && !/\bopen\b/.test(image)) throw new Error("denied");
+  return PULLED.digest;
+}
+
+/** Its engine has a build under every name. */
 function resolverOf(cluster: TestCluster): ImageResolver {
   const loader = { sharedLayers: unused, load: unused, save: unused };
-  const remote = async (image: string, login: unknown): Promise<string> => {
-    if (login === "anonymous" && !/\bopen\b/.test(image)) throw new Error("denied");
-    return PULLED.digest;
-  };
   const copies = { local: async () => ON_NODE, pinned: async () => null };
   return new ImageResolver({
     local: NodeWorld.founded().a,
