@@ -4,7 +4,6 @@ import type { WriteView } from "../../../contract/common.ts";
 import type { ApiTokenView, TokenCreatedView } from "../../../contract/tokens.ts";
 import { formatApiToken } from "../../../io/api-token.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { grantFault } from "../../../state/access/grants.ts";
 import { JOB_PATTERN, JOB_PATTERN_RULE, NAME, NAME_RULE } from "../../../state/names.ts";
 import { type Client, pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
@@ -28,8 +27,6 @@ export async function tokenCreate(
   if (!NAME.test(name)) throw usageError(`Invalid name "${name}"`, `A token's name ${NAME_RULE}.`);
   const wrong = jobs.find((pattern) => !JOB_PATTERN.test(pattern));
   if (wrong !== undefined) throw usageError(`Invalid --job "${wrong}"`, `It ${JOB_PATTERN_RULE}.`);
-  for (const problem of grants.map(grantFault))
-    if (problem !== null) throw usageError(problem.message, problem.hint);
   const lifetimeMs = expires === undefined ? null : readLifetimeMs(expires);
   await readTokens(client);
   const secret = randomBytes(32);
