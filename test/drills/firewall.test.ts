@@ -33,13 +33,18 @@ async function counter(place: string, match: string): Promise<() => Promise<numb
 }
 
 /** Sends a UDP packet to port 9 of the database in a handmade frame. `tags` is hexadecimal. */
-async function sendFrame(from: string, source: string, tags: string): Promise<void> {
+async function sendFrame(
+  from: string,
+  source: string,
+  tags: string,
+  macs: string = macOf(DB) + macOf(from),
+): Promise<void> {
   const addresses = macOf(source).slice(6) + macOf(DB).slice(6);
   const header = bytes(`4500001c0000000040110000${addresses}`);
   let sum = 0;
   for (let at = 0; at < header.length; at += 2) sum += header.readUInt16BE(at);
   header.writeUInt16BE(0xffff - (sum % 0xffff), 10);
-  const ethernet = bytes(`${macOf(DB)}${macOf(from)}${tags}0800`);
+  const ethernet = bytes(`${macs}${tags}0800`);
   const frame = Buffer.concat([ethernet, header, bytes("0009000900080000")]);
   await lab.sh(from, `echo ${frame.toString("base64")} | base64 -d | socat -u - INTERFACE:eth0`);
 }
@@ -126,6 +131,21 @@ describe("isolation", () => {
     await sendFrame(WEB, WEB, "");
     await expect.poll(count).toBeGreaterThan(0);
     expect(await count()).toBe(1);
+  });
+
+  // The bridge sends the frames for a MAC address to the link where it has last seen it.
+  test.for([
+    ["a known link, to a neighbour", true, macOf(WEB)],
+    ["a known link, to the bridge itself", true, "01:80:c2:00:00:0e"],
+    ["an unknown link, to a neighbour", false, macOf(WEB)],
+    ["an unknown link, to the bridge itself", false, "01:80:c2:00:00:0e"],
+  ] as const)("a frame from %s cannot take a MAC address", async ([, isKnown, to]) => {
+    const count = await counter(DB, "udp dport 9");
+    if (!isKnown) await lab.sh("n0", `nft delete element bridge ${NAMES.table} links '{ veth2 }'`);
+    await sendFrame(STRANGER, "10.65.0.99", "", to + macOf(DB));
+    expect(await lab.sh("n0", "bridge fdb show dev veth2")).not.toContain(macOf(DB));
+    await sendFrame(WEB, WEB, "");
+    await expect.poll(count).toBe(1);
   });
 
   test.for([

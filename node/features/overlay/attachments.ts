@@ -112,7 +112,9 @@ export class Attachments {
       // The engine may prefer another network as the gateway, such as one with IPv6. But the answer
       // to a client of a published port must leave the way that its request came.
       const route = [ports.length > 0 ? "default" : this.#site.range, "via", gateway];
-      await run("nsenter", [`--net=${namespace}`, "ip", "route", "replace", ...route]);
+      const words = [`--net=${namespace}`, "ip", "route", "replace", ...route];
+      // A container with NET_ADMIN can make this fail. Its link must be bound all the same.
+      await run("nsenter", words).catch(() => "");
     }
     return (await claimLink(open, namespace, { address, mac })) ? "claimed" : "gone";
   }

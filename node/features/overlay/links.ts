@@ -64,3 +64,15 @@ export async function claimLink(
   await run("ip", ["link", "set", "dev", link.name, ...settings]);
   return true;
 }
+
+/**
+ * Fixes the link to which the bridge sends the frames for each owner. Otherwise the bridge believes
+ * the sender of any frame, and it reads those of LLDP before nftables can drop them.
+ */
+export async function pinMacs(links: readonly Link[]): Promise<void> {
+  const lines = links.flatMap(({ name, owner }) =>
+    owner === null ? [] : `fdb replace ${owner.mac} dev ${name} master static sticky\n`,
+  );
+  // With -force, a link that has just gone does not keep the others from their turn.
+  if (lines.length > 0) await run("bridge", ["-force", "-batch", "-"], lines.join(""));
+}

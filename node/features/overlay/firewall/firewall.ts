@@ -6,7 +6,7 @@ import { type NodeId, nodeId } from "../../../../state/ids.ts";
 import { subnetAt, USUAL_RANGE } from "../../../../state/overlay/addresses.ts";
 import type { Changed, Directory } from "../../../../state/overlay/directory.ts";
 import { run } from "../command.ts";
-import { readLinks } from "../links.ts";
+import { pinMacs, readLinks } from "../links.ts";
 import { kernelNames, type Site } from "../site.ts";
 import { BrokenConnections } from "./broken-connections.ts";
 import { Detours, removeDetours } from "./detours.ts";
@@ -44,9 +44,13 @@ export class Firewall {
   #dead: readonly Element[] = [];
   /** The rules as the kernel listed them when they were new. */
   #listing = "";
+  /** The indexes of the links whose MAC addresses are pinned. */
+  #pinned: ReadonlySet<number> = new Set();
+  readonly #log: (line: string) => void;
 
   constructor(site: Site, directory: Directory, log: (line: string) => void) {
     this.#site = site;
+    this.#log = log;
     this.#directory = directory;
     this.#table = kernelNames(site.tag).table;
     this.#detours = new Detours(site);
@@ -183,6 +187,13 @@ export class Firewall {
           ],
     );
     this.#elements?.store.put("links", elements);
+    const known = links.filter(({ owner }) => owner !== null);
+    try {
+      await pinMacs(known.filter(({ index }) => !this.#pinned.has(index)));
+      this.#pinned = new Set(known.map(({ index }) => index));
+    } catch (error) {
+      this.#log(`Cannot pin the MAC addresses of containers: ${messageOf(error)}`);
+    }
   }
 
   /** Makes the packets between two containers of this node pass the same rules as all others. */
