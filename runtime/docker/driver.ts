@@ -1,3 +1,4 @@
+import { join } from "node:path";
 import type Docker from "dockerode";
 import { z } from "zod";
 import { pollUntil } from "../../io/waits.ts";
@@ -62,6 +63,8 @@ import { swarmTaskName } from "../../state/tasks/swarm-identity.ts";
 import { dockerVolumes } from "./volume-store.ts";
 import { passes } from "./active-check.ts";
 
+/** In the data folder. */
+const HOOKS_FOLDER = "runtime/hooks";
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */
 const STOP_EXTRA_MS = 20_000;
@@ -101,7 +104,7 @@ export class DockerDriver implements Driver {
   readonly #recorder: Recorder | null;
   readonly #interruptions: Interruptions;
   readonly #closing = new AbortController();
-  readonly #hooks = new Hooks(this.#closing.signal);
+  readonly #hooks: Hooks;
   #listener: ((status: ContainerStatus) => void) | null = null;
   #watching: Promise<void> = Promise.resolve();
 
@@ -116,6 +119,7 @@ export class DockerDriver implements Driver {
     this.images = new Images(this.#client, this.storage);
     this.volumes = dockerVolumes(this.#client);
     this.#networks = new Networks(this.#client, options);
+    this.#hooks = new Hooks(this.#closing.signal, join(options.folder, HOOKS_FOLDER));
     this.#settings = new EngineSettings(this.#client);
     this.#checks = new PodmanChecks(this.#client, this.#closing.signal);
     const { address, recordFolder } = options;
@@ -352,15 +356,15 @@ export class DockerDriver implements Driver {
 
   async #make(
     spec: ContainerSpec & { readonly image: string },
-    { sources, attachment }: EngineStep & { kind: "create" },
+    { sources, attachment, mayDowngrade }: EngineStep & { kind: "create" },
     name: string,
   ): Promise<void> {
     await requirePlatform(this.#client, this.images, spec);
     const query = { name, ...platformOf(spec) };
     const joined = await withContainerIds(this.#client, this.#options, spec);
     const whole = await withImageVolumes(this.#client, { ...joined, image: spec.image });
-    const options = createOptions(whole, this.#options, sources);
-    this.#hooks.note(spec.task, options.Labels);
+    const options = createOptions(whole, this.#options, sources, mayDowngrade);
+    await this.#hooks.prepare(spec, options.Labels);
     const finish = await this.#settings.finisher(spec, attachment);
     const id = await this.#checks.create(options, (body) =>
       this.#networks.createContainer(spec, query, body, attachment, finish),
@@ -404,8 +408,8 @@ export class DockerDriver implements Driver {
 
   async #remove(target: Target): Promise<void> {
     const { task } = target;
-    this.#hooks.forget(task);
     if (!target.isLeftover) this.#networks.forget(task);
+    await this.#hooks.forget(task);
     await this.#withContainer(target, async (container) => {
       const remove = (abortSignal: AbortSignal): Promise<unknown> =>
         container.remove({ force: true, v: true, abortSignal });

@@ -7,9 +7,10 @@ import { quoteOutput } from "../../lib/quoted-output.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { hooksSchema } from "../../state/schemas/options.ts";
 import type { Hook } from "../../state/spec.ts";
-import type { ContainerStatus } from "../engine.ts";
+import type { ContainerSpec, ContainerStatus } from "../engine.ts";
 import { exitCode, hijacked, outputOf } from "./channels.ts";
 import { CALL_MS, isPaused, statusOf, textOf, withTimeout } from "./client.ts";
+import { HookFiles } from "./hook-files.ts";
 import { HOOK_LABELS } from "./spec.ts";
 
 const KILLED = 137;
@@ -30,22 +31,36 @@ interface TaskHooks {
 export class Hooks {
   readonly #tasks = new Map<TaskId, TaskHooks>();
   readonly #closing: AbortSignal;
+  readonly #files: HookFiles;
 
-  constructor(closing: AbortSignal) {
+  constructor(closing: AbortSignal, folder: string) {
     this.#closing = closing;
+    this.#files = new HookFiles(folder);
   }
 
-  /** Learns the hooks of a task from the labels of its container. */
+  /** Call this before the task's container is created with these labels. */
+  async prepare(spec: ContainerSpec, labels?: Readonly<Record<string, string>>): Promise<void> {
+    await this.#files.store(spec);
+    this.note(spec.task, labels);
+  }
+
+  /** Learns the hooks of a task from the labels of its container, and from its file. */
   note(task: TaskId, labels: Readonly<Record<string, string>> = {}): void {
     const postStart = hooksIn(labels[HOOK_LABELS.postStart]);
     const preStop = hooksIn(labels[HOOK_LABELS.preStop]);
     if (postStart.length + preStop.length === 0 || this.#tasks.has(task)) return;
-    this.#tasks.set(task, { postStart, preStop, run: null, failure: null });
+    this.#tasks.set(task, {
+      postStart,
+      preStop,
+      ...this.#files.read(task),
+      run: null,
+      failure: null,
+    });
   }
 
-  forget(task: TaskId): void {
+  async forget(task: TaskId): Promise<void> {
     this.#tasks.get(task)?.run?.abort();
-    this.#tasks.delete(task);
+    if (this.#tasks.delete(task)) await this.#files.remove(task);
   }
 
   /**

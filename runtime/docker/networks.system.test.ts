@@ -1,3 +1,6 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { ContainerInspectInfo } from "dockerode";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import type { TaskId } from "../../state/ids.ts";
@@ -16,12 +19,14 @@ import { DockerDriver } from "./driver.ts";
 const IMAGE = "orch-test/httpd:1";
 const patient = { timeout: 30_000, interval: 100 };
 
+const folder = mkdtempSync(join(tmpdir(), "orch-networks-"));
 let engine: DockerEngine;
 let one: EngineBench;
 let other: EngineBench;
 
 function benchOf(node: string): EngineBench {
-  return new EngineBench(new DockerDriver({ ...ownerOf(node), address: engine.address }));
+  const owner = ownerOf(node, { folder: join(folder, node) });
+  return new EngineBench(new DockerDriver({ ...owner, address: engine.address }));
 }
 
 beforeAll(async () => {
@@ -39,6 +44,7 @@ afterEach(async () => {
 afterAll(async () => {
   for (const bench of [one, other]) await bench.driver.close();
   await engine.stop();
+  rmSync(folder, { recursive: true });
 });
 
 const nap = { image: IMAGE, commands: { forever: ["sleep", "600"] } };
@@ -320,7 +326,10 @@ test("hooks run in order, and pre_stop also after a restart of the node", async 
     },
     { command: ["sh", "-c", "echo $(cat /tmp/said) >/proc/1/fd/1"] },
   ];
-  const preStop = [{ command: ["kill", "-USR1", "1"] }, { command: ["sleep", "600"] }];
+  const preStop = [
+    { command: ["sh", "-c", "kill -$SIGNAL 1"], environment: { SIGNAL: "USR1", KEY: "hunter2" } },
+    { command: ["sleep", "600"] },
+  ];
   const command = ["sh", "-c", "trap 'exit 7' USR1; echo set >/tmp/trap; sleep 600 & wait"];
   const web = serving("shop.web", {
     command,
@@ -328,6 +337,7 @@ test("hooks run in order, and pre_stop also after a restart of the node", async 
   });
   await one.runs(web);
   expect((await one.firstLine(web.task)).text).toBe("a /bin");
+  expect(JSON.stringify(await containerOf(web.task))).not.toContain("hunter2");
   await eventually(
     "the trap is set",
     async () => (await lastLine(one, web, "cat /tmp/trap")) === "set",
@@ -339,6 +349,19 @@ test("hooks run in order, and pre_stop also after a restart of the node", async 
     "the hook has ended it",
     async () => (await again.status(web.task))?.exitCode === 7,
   );
+  await again.driver.close();
+});
+
+test("a container of a release has the environments of its hooks in its labels", async () => {
+  const preStop = [{ command: ["sh", "-c", "echo $A >/proc/1/fd/1"], environment: { A: "old" } }];
+  const web = serving("shop.web", { options: { networkMode: "none", preStop } });
+  await one.does({ kind: "create", spec: web, mayDowngrade: true });
+  await one.does({ kind: "start", task: web.task });
+  rmSync(join(folder, "node-one/runtime/hooks", `${web.task}.json`));
+  const again = benchOf("node-one");
+  await again.statuses();
+  await again.does({ kind: "stop", task: web.task, graceMs: 5_000 });
+  expect((await again.firstLine(web.task)).text).toBe("old");
   await again.driver.close();
 });
 

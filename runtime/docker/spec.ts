@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Fault } from "../../lib/errors.ts";
 import { fault } from "../../lib/errors.ts";
 import { type TaskId, taskId } from "../../state/ids.ts";
-import type { HealthCheck } from "../../state/spec.ts";
+import type { HealthCheck, Hook } from "../../state/spec.ts";
 import type { ContainerSpec, ContainerStatus, OtherContainer } from "../engine.ts";
 import { checkOutput } from "../health-check.ts";
 import { exitMessage } from "../exit-message.ts";
@@ -27,7 +27,7 @@ const HOST_LABEL = "orch.host";
 const FOLDER_LABEL = "orch.folder";
 /** The label with the `container_name` of a container's service. */
 export const NAME_LABEL = "orch.container-name";
-/** A container has its hooks in these labels, so that the next process of the node knows them. */
+/** The hooks, for the next process of the node. Their environments are in hook-files.ts. */
 export const HOOK_LABELS = { postStart: "orch.post-start", preStop: "orch.pre-stop" } as const;
 const GRACE_LABEL = "orch.stop-grace-ms";
 /** The stop grace of a container whose label is missing or damaged. */
@@ -72,14 +72,17 @@ export function otherContainer({ Labels, State }: ListedContainer, self: Owner):
 
 /**
  * Returns the options with which the Engine API creates the container of a task. `sources`: where
- * the machine has each of the spec's files.
+ * the machine has each of the spec's files. `mayDowngrade`: see `EngineStep`.
  */
 export function createOptions(
   spec: ContainerSpec & { readonly image: string },
   owner: Owner,
   sources: readonly string[] = [],
+  mayDowngrade: boolean = false,
 ): ContainerCreateOptions {
   const { entrypoint, command, workingDir } = spec;
+  const hookLabel = (hooks: readonly Hook[] = []): string =>
+    JSON.stringify(mayDowngrade ? hooks : hooks.map(({ environment: _hidden, ...rest }) => rest));
   const options: ContainerCreateOptions = {
     Image: spec.image,
     Env: Object.entries(spec.environment).map(([key, value]) => `${key}=${value}`),
@@ -97,8 +100,8 @@ export function createOptions(
       "orch.service": spec.service,
       // Always set these labels. Otherwise they are inherited from the image, which could then give
       // itself privileged hooks.
-      [HOOK_LABELS.postStart]: JSON.stringify(spec.options.postStart ?? []),
-      [HOOK_LABELS.preStop]: JSON.stringify(spec.options.preStop ?? []),
+      [HOOK_LABELS.postStart]: hookLabel(spec.options.postStart),
+      [HOOK_LABELS.preStop]: hookLabel(spec.options.preStop),
       [NAME_LABEL]: spec.options.containerName ?? "",
     },
     ExposedPorts: Object.fromEntries(
