@@ -47,6 +47,7 @@ import { volumeSizes } from "./features/volumes/sizes.ts";
 import { Upgrader } from "./host/upgrade/upgrader.ts";
 import { Repositories } from "./features/backups/repositories.ts";
 import { ensureProgram } from "./host/programs/ensure.ts";
+import { heldKeys, type KeyRotation } from "./features/secrets/key-rotation.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
@@ -57,6 +58,7 @@ export interface FeatureParts {
     Partial<Pick<Engines, "images" | "perform" | "volumes" | "dockerAddress">>;
   readonly overlay: Overlay;
   readonly vault: Pick<Vault, "login" | "open" | "seal">;
+  readonly keys: Pick<KeyRotation, "held">;
   readonly log: (line: string) => void;
 }
 
@@ -126,6 +128,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       volumes: nodeVolumes(peers, engines),
       withSizes,
       usageHistory: usage.history,
+      heldKeys: heldKeys(peers, parts.keys),
       askProgram: nodePrograms(peers),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },

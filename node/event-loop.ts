@@ -65,7 +65,7 @@ export interface LoopParts {
   readonly disk: Disk;
   readonly engines: Engines;
   readonly files: Pick<FileStore, "provide" | "sweep">;
-  readonly vault: Pick<Vault, "login" | "mayFollow">;
+  readonly vault: Pick<Vault, "login" | "admit" | "send">;
   readonly watchdog: WatchdogClient;
   readonly overlay: Overlay;
   readonly relay: EngineStepsParts["relay"];
@@ -216,9 +216,10 @@ export class NodeLoop implements LocalNode, Inbox {
     return {
       onFrame: (from, frame) => {
         const message = this.#messenger.read(from, frame);
-        if (message === null) this.counts.messagesRejected += 1;
-        else if (message.kind !== "raft" || this.#parts.vault.mayFollow(from, message))
-          this.deliver({ kind: "message", from, message });
+        if (message === null) return void (this.counts.messagesRejected += 1);
+        const deliver = (): void => this.deliver({ kind: "message", from, message });
+        if (message.kind === "raft") this.#parts.vault.admit(from, message, deliver);
+        else deliver();
       },
       onPeerUp: (peer) => {
         this.deliver({ kind: "peer-up", peer });
@@ -254,7 +255,7 @@ export class NodeLoop implements LocalNode, Inbox {
 
   request(request: Request, timeoutMs: number): Promise<Response> {
     return sendWithinLevel(request, this.node.featureLevel, (each) =>
-      this.#submit(each, timeoutMs),
+      this.#parts.vault.send(each, timeoutMs, (...call) => this.#submit(...call)),
     );
   }
 
@@ -421,7 +422,8 @@ export class NodeLoop implements LocalNode, Inbox {
       isWanted: () => !this.#stopped && this.node.worker.wants(task),
       supply: this.#supplies?.supply,
     };
-    this.#steps.perform(step, pulling, (outcome) =>
+    const mayDowngrade = step.kind === "create" && this.node.featureLevel < 3;
+    this.#steps.perform(mayDowngrade ? { ...step, mayDowngrade } : step, pulling, (outcome) =>
       this.deliver({ kind: "step-done", task, step: step.kind, outcome }),
     );
   }

@@ -66,6 +66,7 @@ export interface Parts {
   readonly engines: Engines;
   readonly files: FileStore;
   readonly vault: Vault;
+  readonly sealingKey: SealingKey;
   readonly watchdog: WatchdogClient;
   readonly overlay: Overlay;
   readonly relay: SocketRelay;
@@ -129,6 +130,7 @@ export async function prepare(
   return {
     ...parts,
     dataDir,
+    sealingKey,
     found,
     loop,
     identity,

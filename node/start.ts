@@ -1,6 +1,4 @@
-import { randomBytes } from "node:crypto";
 import { rmSync } from "node:fs";
-import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { replaceFile } from "../io/files.ts";
 import { pollUntil } from "../io/waits.ts";
@@ -31,6 +29,8 @@ import { bootId } from "../runtime/local/boot-id.ts";
 import { messageOf } from "../lib/errors.ts";
 import { longestShutdownMs } from "./core/machine-shutdown.ts";
 import { askForStopTime, canReboot, isMachineShuttingDown } from "./host/systemd/power.ts";
+import { AdminToken } from "./features/secrets/admin-token.ts";
+import { KeyRotation } from "./features/secrets/key-rotation.ts";
 
 /** How long a manager that shuts down waits until another node has taken over. */
 const TRANSFER_MS = 2_000;
@@ -130,7 +130,9 @@ async function start(
   const peers: Peers = new Peers(loop, network);
   vault.begin(peers, loop.node);
   serveSnapshots(peers, parts.disk);
-  const backend = buildFeatures({ ...parts, settings, network, peers });
+  const adminToken = await AdminToken.open(dataDir.path);
+  const keys = new KeyRotation({ ...parts, adminToken });
+  const backend = buildFeatures({ ...parts, settings, network, peers, keys });
   const possible = (): readonly EngineAddress[] => possibleEngines(parts.found);
   const docker = new DockerSockets({ ...parts, network, backend, engineAddresses: possible });
   closers.add(() => docker.close());
@@ -141,7 +143,7 @@ async function start(
     backend,
     socketPath: join(dataDir.path, "orch.sock"),
     tcp: settings.api,
-    adminToken: await adminToken(join(dataDir.path, "admin.token")),
+    adminToken,
     orchVersion: orchVersion(),
   });
   closers.add(() => api.close());
@@ -149,12 +151,12 @@ async function start(
   loop.start(network, backend);
   if (canReboot()) loop.deliver({ kind: "new-facts", facts: { bootId: bootId() } });
   closers.add(backend.start());
+  closers.add(keys.start());
   closers.add(backend.ingress.start());
   closers.add(backend.usageRecorder.start());
   const { worked } = memory.saved;
   const search = { dataDir: dataDir.path, isNew: mode.kind === "join", worked };
   closers.add(followSearch(loop.node, network, search, log));
-  closers.add(vault.awaitFirstKey());
   const stopFollowing = followAddresses(
     () => ownAddresses(settings, network.addresses()),
     (addresses) => memory.setOwn(addresses),
@@ -214,16 +216,4 @@ function apiLines(api: Apis): string[] {
     ...(tlsUrl === null ? [] : [`  API with TLS: ${tlsUrl} (for tokens of \`orch token create\`)`]),
     `  Docker API: export DOCKER_HOST=unix://${api.dockerPath}`,
   ];
-}
-
-/**
- * The token for the API over TCP. It is created once, in a file of the data folder that only its
- * owner may read.
- */
-async function adminToken(path: string): Promise<string> {
-  const known = await readFile(path, "utf8").catch(() => "");
-  if (known.trim() !== "") return known.trim();
-  const token = randomBytes(32).toString("base64url");
-  await replaceFile(path, `${token}\n`);
-  return token;
 }

@@ -33,6 +33,8 @@ import { commandOutlines, envelopeOutline } from "./schemas/command.ts";
 import { allocateForLog } from "../lib/byte-pool.ts";
 import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 import type { NetworkRecord } from "./overlay/networks.ts";
+import { refuseSealed } from "./apply/keys.ts";
+import { FIRST_KEYS, type Keys } from "./keys.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of
@@ -124,6 +126,10 @@ export class ClusterState {
   /** No log holder keeps the entries up to this index. */
   get purgedIndex(): Index {
     return this.#tables.cluster.purgedIndex ?? 0;
+  }
+
+  get keys(): Keys {
+    return this.#tables.cluster.keys ?? FIRST_KEYS;
   }
 
   /** The time of the last command. All times in the state are times of the cluster clock. */
@@ -359,6 +365,10 @@ export class ClusterState {
       const outcome: Outcome = { kind: "refused", fault: forgottenFault(envelope.key) };
       return { outcome, events: [], forgottenOn: [] };
     }
+    // This outcome is not remembered, because the sender repeats the write with the same key.
+    const wrongKey = refuseSealed(this.#tables, envelope.command);
+    if (wrongKey !== null)
+      return { outcome: { kind: "refused", fault: wrongKey }, events: [], forgottenOn: [] };
     const change: Change = {
       index,
       since,

@@ -27,6 +27,7 @@ import { addStatus, addUi } from "./ui.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
 import { addDown, addPromote, addTrigger, oneOffHint } from "./daily.ts";
+import { addKey } from "./key.ts";
 import { addNotify } from "./notify.ts";
 import { addToken } from "./token.ts";
 import { addBackup } from "./backup.ts";
@@ -135,6 +136,7 @@ function addCommands(program: Command): void {
   addToken(program);
   addNode(program);
   addCluster(program);
+  addKey(program);
   addBackup(program);
   addImport(program);
   addEvents(program);

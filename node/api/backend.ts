@@ -26,6 +26,7 @@ import type { WithSizes } from "../features/volumes/sizes.ts";
 import type { NodeVolumes } from "../features/volumes/node-volumes.ts";
 import type { Courier } from "../features/notify/courier.ts";
 import type { Repositories } from "../features/backups/repositories.ts";
+import type { HeldKeys } from "../features/secrets/key-rotation.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -89,6 +90,7 @@ export interface Inspector extends OverlayInspector {
   readonly volumes: NodeVolumes;
   readonly withSizes: WithSizes;
   readonly usageHistory: UsageHistory;
+  readonly heldKeys: HeldKeys;
   /** Asks a node about a program, which it first begins to install if `install` is set. */
   askProgram(
     node: NamedNode,

@@ -19,6 +19,7 @@ import type { StateEvent } from "../../state/outcome.ts";
 import type { DiskWrite, HeldSecrets } from "./ports/disk.ts";
 import type { Digest, KnownMembers, Member, NodeMessage } from "./message.ts";
 import type { Request, Response } from "./request.ts";
+import type { CommandOf } from "../../state/command.ts";
 
 /** The facts about a machine that can change while its node runs. */
 export type ChangingFacts = Partial<
@@ -53,6 +54,8 @@ export type NodeInput =
   /** A disk write is durable. Writes complete in order. */
   | { readonly kind: "persisted"; readonly write: number }
   | { readonly kind: "ingress-surveyed"; readonly report: IngressReport }
+  /** It is proposed only if this node manages, because no other node may have the key yet. */
+  | { readonly kind: "sealing-step"; readonly command: CommandOf<"sealing-step"> }
   | { readonly kind: "peer-up"; readonly peer: NodeId }
   /** The connection to a peer broke. That does not prove that the peer is down. */
   | { readonly kind: "peer-lost"; readonly peer: NodeId }

@@ -8,6 +8,7 @@ import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { OverlayUpdate } from "../../state/overlay/rows.ts";
 import type { TaskReport } from "../../state/tasks/task.ts";
 import type { Request, Response } from "./request.ts";
+import type { KeyOrders } from "../../state/keys.ts";
 
 /** A member as every node knows it: how to reach it, and its role in Raft. */
 export interface Member {
@@ -192,6 +193,8 @@ export interface AssignmentUpdate {
   readonly isHandedOver?: true | undefined;
   /** Tells the node to reboot its machine, if this is still the id of its boot. */
   readonly rebootOf?: string | undefined;
+  /** Absent until the cluster replaces a key. */
+  readonly keys?: KeyOrders | undefined;
   /** The log index that the manager has applied. */
   readonly index: number;
   /** The cluster's feature level. A node without the log learns it only from here. */

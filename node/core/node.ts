@@ -39,6 +39,7 @@ import type { DiskImage } from "./ports/disk.ts";
 import { WorkerOutputs } from "./worker-outputs.ts";
 import { MachineShutdown } from "./machine-shutdown.ts";
 import type { Drainable } from "../../runtime/worker/drain.ts";
+import type { KeyOrders } from "../../state/keys.ts";
 
 type EngineInput = Extract<
   NodeInput,
@@ -210,6 +211,11 @@ export class Node {
     return Math.max(this.#replica.state.featureLevel, this.#session.featureLevel);
   }
 
+  /** What the manager has last said about this node's keys. Null if it has said nothing. */
+  get keyOrders(): KeyOrders | null {
+    return this.#session.keyOrders;
+  }
+
   /** The events after the log index `index` that are still in memory, oldest first. */
   eventsSince(index: number): readonly StateEvent[] {
     return this.#events.since(index);
@@ -272,11 +278,9 @@ export class Node {
       case "peer-lost":
         return this.#peerLost(input.peer);
       case "copy":
-        this.diskGuard.isCopy(input.by, input.address);
-        return;
+        return this.diskGuard.isCopy(input.by, input.address);
       case "dialable":
-        this.#detector.dialable(input.peer, input.dialable);
-        return;
+        return this.#detector.dialable(input.peer, input.dialable);
       case "request":
         return this.#request(input.id, input.request, input.timeoutMs);
       case "engine-listed":
@@ -318,6 +322,8 @@ export class Node {
         return;
       case "ingress-surveyed":
         return this.#role.surveyed(input.report);
+      case "sealing-step":
+        return this.#role.takeStep(input.command, this.#now);
       case "overlay-applied":
         return this.#session.overlayApplied(input.revision);
       case "data-report":

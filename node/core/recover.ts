@@ -165,6 +165,7 @@ export function recoveryWrite(
     joinSecret,
     memberSecret,
   }: Pick<Identity, "clusterId" | "joinSecret" | "memberSecret">,
+  lost: { readonly isKeyLost?: true } = {},
 ): DiskWrite {
   // Elections can't raise the term this far above the log's last term, so it must come from a
   // faulty node. Ignore it, because later elections might run out of higher terms.
@@ -180,7 +181,7 @@ export function recoveryWrite(
   append(
     "normal",
     encodeEnvelope({
-      command: { kind: "cluster-recover", clusterId, joinSecret, node: identity.node },
+      command: { kind: "cluster-recover", clusterId, joinSecret, node: identity.node, ...lost },
       timeMs,
       key: null,
       since: null,

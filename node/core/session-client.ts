@@ -19,6 +19,7 @@ import {
   SESSION_OPEN_MS,
   SESSION_SILENT_MS,
 } from "./timing.ts";
+import type { KeyOrders } from "../../state/keys.ts";
 
 interface Batch {
   readonly batch: number;
@@ -56,6 +57,7 @@ export class SessionClient {
   readonly #context: SessionClientContext;
   #facts: NodeFacts;
   #featureLevel = 1;
+  #keyOrders: KeyOrders | null = null;
   #session = 0;
   #state: "closed" | "opening" | "open" = "closed";
   #manager: NodeId | null = null;
@@ -98,6 +100,10 @@ export class SessionClient {
   /** The cluster's feature level, as far as a manager has told. */
   get featureLevel(): number {
     return this.#featureLevel;
+  }
+
+  get keyOrders(): KeyOrders | null {
+    return this.#keyOrders;
   }
 
   /** The node to which the latest session request was sent; null before the first request. */
@@ -260,6 +266,7 @@ export class SessionClient {
     this.#state = "open";
     if (update.seq <= this.#seq || (!update.full && update.seq !== this.#seq + 1)) return null;
     this.#seq = update.seq;
+    this.#keyOrders = update.keys ?? null;
     // Send a beat at the next tick, because it acknowledges the update. Without it, the manager
     // would treat the update as lost.
     this.#beatAtMs = 0;

@@ -19,6 +19,7 @@ import type { Digest, ForwardOutcome, Member, NodeMessage } from "../core/messag
 import { overlayUpdateSchema } from "../../state/schemas/overlay.ts";
 import type { Query, Request, Response } from "../core/request.ts";
 import { jobSpecSchema } from "../../state/schemas/job.ts";
+import { keyOrdersSchema } from "../../state/schemas/keys.ts";
 
 /**
  * The schemas of everything that nodes send to each other as JSON. A peer that runs another
@@ -221,6 +222,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       tasks: changeSchema(assignmentSchema, taskIdSchema).optional(),
       overlay: overlayUpdateSchema.optional(),
       data: since(3, z.array(dataOrderSchema).optional()),
+      keys: since(3, keyOrdersSchema.optional()),
       rebootOf: since(3, text.optional()),
       isHandedOver: since(3, z.literal(true).optional()),
       index: count,

@@ -7,6 +7,7 @@ import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { noSuchNode, removeNode } from "./nodes.ts";
 import { noteRecovery } from "./receivers.ts";
+import { forgetSealingKey } from "./keys.ts";
 
 export function applyInit(
   tables: Tables,
@@ -48,6 +49,7 @@ export function applyRecover(
     const staying = { ...withoutDeadline(node), leaving: false, modifiedIndex: change.index };
     tables.putNode(staying, change, `${node.name} is no longer leaving the cluster`);
   }
+  if (command.isKeyLost === true) forgetSealingKey(tables, change);
   noteRecovery(tables, change);
   return CHANGED;
 }

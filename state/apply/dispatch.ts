@@ -68,6 +68,7 @@ import {
 import { applyTokenCreate, applyTokenRevoke } from "./tokens.ts";
 import { applyHandedOver } from "./shutdowns.ts";
 import { applyReboot, applyRebootCancel, applyRebootStep } from "./reboots.ts";
+import { applyKeyRotate, applySealingStep } from "./keys.ts";
 
 /** Applies a command by the rule for its kind. */
 // oxlint-disable-next-line max-lines-per-function -- one switch lists every command
@@ -81,6 +82,10 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyJoinSecret(tables, command, change);
     case "member-secret-renew":
       return applyMemberSecret(tables, change);
+    case "key-rotate":
+      return applyKeyRotate(tables, command, change);
+    case "sealing-step":
+      return applySealingStep(tables, command, change);
     case "feature-level":
       return applyFeatureLevel(tables, command, change);
     case "node-admit":

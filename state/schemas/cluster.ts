@@ -6,6 +6,7 @@ import { since } from "./levels.ts";
 import { keySchema, textSchema } from "./options.ts";
 import { rangeSchema } from "./overlay.ts";
 import { storedNameSchema, nameSchema } from "./service.ts";
+import { keysSchema } from "./keys.ts";
 
 /** The maximum length of a content in base64url. */
 const MAX_CONFIG_CHARACTERS = Math.ceil(((MAX_CONFIG_BYTES + SEAL_BYTES) * 4) / 3);
@@ -46,6 +47,8 @@ export const clusterRecordSchema = z.object({
   holdReleasedIndex: countSchema,
   /** No log holder keeps the entries up to this index. Absent if none must go. */
   purgedIndex: since(3, countSchema.optional()),
+  /** Absent until a key is replaced. */
+  keys: since(3, keysSchema.optional()),
   /** The time of the last command, by the cluster clock. */
   timeMs: countSchema,
   /** The offset that converts a time of the cluster clock to the date that people see. */

@@ -30,6 +30,7 @@ import { rolloutFailureSchema, stepFailureSchema } from "./rollout.ts";
 import { notifyCommandSchema, receiverUserCommands } from "./receiver.ts";
 import { tokenUserCommands } from "./token.ts";
 import { rebootStepSchema, rebootTermsSchema } from "./reboot.ts";
+import { keyRotateSchema, sealingStepSchema } from "./keys.ts";
 
 const text = z.string();
 const slotNumber = z.int();
@@ -298,6 +299,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("volume-gone"), volume: text, slot: slotNumber, node: nodeIdSchema }),
   ...dataUserCommands,
   ...receiverUserCommands,
+  keyRotateSchema,
   ...tokenUserCommands,
   z.object({ kind: z.literal("config-put"), ...put }),
   z.object({ kind: z.literal("config-remove"), name: text, ifVersion }),
@@ -444,6 +446,8 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     clusterId: text,
     joinSecret: text,
     node: nodeIdSchema,
+    /** Set if the node lacks the sealing key that the state names, and has created another. */
+    isKeyLost: since(3, z.literal(true).optional()),
   }),
   /**
    * Raises the feature level of the cluster to one that every member supports. See
@@ -486,6 +490,7 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
   ),
   ...dataOwnCommands,
   notifyCommandSchema,
+  sealingStepSchema,
   /** The actions that the scheduler planned in one pass. */
   z.object({ kind: z.literal("plan"), actions: z.array(planActionSchema) }),
   /** What a worker reports about its tasks. */

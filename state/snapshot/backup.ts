@@ -1,6 +1,6 @@
 import type { ClusterState } from "../cluster.ts";
 import type { Config } from "../services/config.ts";
-import { backupEndSchema, backupHeadSchema } from "../schemas/cluster.ts";
+import { backupEndSchema, backupHeadSchema, clusterRecordSchema } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
 import { freezeRows } from "../collections/table.ts";
 import type { FrozenState } from "../tables/tables.ts";
@@ -8,6 +8,7 @@ import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
 import { API_CA_SECRET, isBackupName } from "../names.ts";
 import { withLevel1Tasks } from "../tables/task-sections.ts";
+import { withoutNewer } from "../schemas/levels.ts";
 
 /*
  * A backup is a text with one JSON object in each line:
@@ -77,7 +78,8 @@ export function* backupLines(
           )
         : section,
     );
-  const state = { ...frozen, cluster: { ...cluster, joinSecret: "" }, sections };
+  const first = withoutNewer(clusterRecordSchema, cluster, 1) ?? cluster;
+  const state = { ...frozen, cluster: { ...first, joinSecret: "" }, sections };
   // An older CLI checks the backup that it stores, and can read it unless it has a newer field.
   for (const chunk of snapshotChunks(state, 1)) yield decoder.decode(chunk);
 }

@@ -208,6 +208,12 @@ export class Tables {
     if (message !== null) change.events.push({ ...blank(change, "cluster"), message });
   }
 
+  putKeys(keys: NonNullable<ClusterRecord["keys"]>, change: Change, message: string): void {
+    this.cluster.keys = keys;
+    this.hash.add(`keys ${JSON.stringify(keys)}`);
+    change.events.push({ ...blank(change, "cluster"), message });
+  }
+
   releaseHold(change: Change, message: string): void {
     this.cluster.holdReleasedIndex = change.index;
     this.hash.add(`hold released ${change.index}`);

@@ -75,6 +75,8 @@ export const EVERYTHING: readonly string[] = [
   "listTokens",
   "createToken",
   "revokeToken",
+  "rotateSealingKey",
+  "rotateAdminTokens",
   "getApiCa",
   "rotateApiCa",
   "listReceivers",
@@ -94,6 +96,9 @@ export const EVERYTHING: readonly string[] = [
   "GET /info",
   // It lists the secrets, to find the logins for single repositories of the registry.
   "deleteRegistry",
+  // Their answers list the secrets that the node knew.
+  "leaveCluster",
+  "removeNode",
 ];
 
 /** These read nothing about a job or a task. They ask one machine, an engine or a registry. */
@@ -360,11 +365,8 @@ function nodes(round: Round): void {
   }));
   round.add("setNodeRole", { body: { role: "member" } });
   round.add("renameNode", { body: { name: `renamed${number}` } });
-  round.add("leaveCluster", { id: `renamed${number}` });
-  for (const [i, route] of ["removeNode", "DELETE /nodes/{id}"].entries()) {
-    round.add(route, () => {
-      round.addNode(`spare${i}-${number}`);
-      return { id: `spare${i}-${number}`, query: { force: "true" } };
-    });
-  }
+  round.add("DELETE /nodes/{id}", () => {
+    round.addNode(`spare${number}`);
+    return { id: `spare${number}`, query: { force: "true" } };
+  });
 }

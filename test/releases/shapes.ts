@@ -42,6 +42,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/artifacts/orders.ts": ["ORDER"],
   "node/features/artifacts/transfers.ts": ["BLOB"],
   "node/host/doctor/node-doctor.ts": ["CHECKUP"],
+  "node/features/secrets/key-rotation.ts": ["HELD_KEY"],
   "node/features/images/survey.ts": ["IMAGE"],
   "node/features/ingress/certificates/dns-check.ts": ["DNS_CHECK", "LEGO_CHECK"],
   "node/features/ingress/failover/check.ts": ["ADDRESS_CHECK"],

@@ -1,15 +1,15 @@
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
-import type { WriteView } from "../../../contract/common.ts";
 import type { HealthView } from "../../../contract/local.ts";
 import type { DrainView } from "../../../contract/maintenance.ts";
-import type { NodeView } from "../../../contract/nodes.ts";
+import type { DepartureView, NodeView } from "../../../contract/nodes.ts";
 import type { VolumeView } from "../../../contract/volumes.ts";
 import { ChangeWatch } from "../../wait/change-watch.ts";
 import { type Client, pathOf } from "../../client/client.ts";
 import { canAsk, confirms } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
+import { knownSecretsNotes } from "../../output/known-secrets.ts";
 import { noteLeftBehind } from "../../output/left-behind.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { Progress } from "../../output/progress.ts";
@@ -64,7 +64,7 @@ export async function nodeLeave(
   const members = (await client.find<readonly NodeView[]>("/v1/nodes").catch(onWorker([]))) ?? [];
   const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
   const before = await find<DrainView>(client, node, "/drain");
-  const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
+  const written = await client.write<DepartureView>("POST", pathOf("nodes", node.id, "/leave"), {});
   if (before !== null) noteLeftBehind(before);
   if (!json && !quiet) {
     for (const { slot, step, message, hasFailed } of before?.tasks ?? [])
@@ -81,13 +81,15 @@ export async function nodeLeave(
   if (!wait) {
     if (json) return printJson(written);
     if (quiet) return print(node.id);
+    for (const line of knownSecretsNotes(node.name, written)) note(line);
     return note(`Node ${node.name} is leaving. \`orch node ls\` shows its progress.`);
   }
   // The first line shows the node as it was before the request, because the node may give away its
   // tasks and its vote within milliseconds.
   await untilGone(context, node, LEAVE);
-  if (json) return printJson({ id: node.id, name: node.name, left: true });
+  if (json) return printJson({ id: node.id, name: node.name, left: true, knew: written.knew });
   if (quiet) return print(node.id);
+  for (const line of knownSecretsNotes(node.name, written)) note(line);
   note(`Node ${node.name} has left the cluster.`);
 }
 
@@ -119,12 +121,13 @@ export async function nodeRm(context: CommandContext, name: string, force: boole
   const node = await client.get<NodeView>(pathOf("nodes", name));
   const data = await dataNotes(client, node);
   const query = force ? "?force=true" : "";
-  const written = await client.remove<WriteView>(pathOf("nodes", node.id, query));
+  const written = await client.remove<DepartureView>(pathOf("nodes", node.id, query));
   const remaining = await find<NodeView>(client, node);
   if (remaining !== null) await untilGone(context, remaining, REMOVAL);
   if (!json && !quiet) for (const line of data) note(line);
   if (json) return printJson(written);
   if (quiet) return print(node.id);
+  for (const line of knownSecretsNotes(node.name, written)) note(line);
   note(`Node ${node.name} was removed.`);
 }
 

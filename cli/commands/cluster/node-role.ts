@@ -1,8 +1,9 @@
-import type { NodeView } from "../../../contract/nodes.ts";
+import type { DepartureView, NodeView } from "../../../contract/nodes.ts";
 import { pollUntil } from "../../../io/waits.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
+import { knownSecretsNotes } from "../../output/known-secrets.ts";
 import { note, print, printJson } from "../../output/output.ts";
 
 const WAIT_MS = 120_000;
@@ -21,7 +22,8 @@ export async function nodePromote(context: CommandContext, wanted: string): Prom
 export async function nodeDemote(context: CommandContext, wanted: string): Promise<void> {
   const { client, timeoutMs } = context;
   let node = await client.get<NodeView>(pathOf("nodes", wanted));
-  await client.write("POST", pathOf("nodes", node.id, "/role"), { role: "worker" });
+  const path = pathOf("nodes", node.id, "/role");
+  const written = await client.write<DepartureView>("POST", path, { role: "worker" });
   const hasEnded = async (): Promise<boolean> => {
     node = await client.get<NodeView>(pathOf("nodes", node.id));
     return node.worker !== "demoting";
@@ -32,7 +34,8 @@ export async function nodeDemote(context: CommandContext, wanted: string): Promi
     const hint = "`orch cluster status` shows whether enough voters are up to take over its log.";
     throw new OrchError(fault("unknown", message, hint, { node: node.id }));
   }
-  show(context, node, [`Node ${node.name} is a worker.`]);
+  const lines = [...knownSecretsNotes(node.name, written), `Node ${node.name} is a worker.`];
+  show(context, { ...node, ...(written.knew && { knew: written.knew }) }, lines);
 }
 
 function show({ json, quiet }: CommandContext, node: NodeView, lines: readonly string[]): void {

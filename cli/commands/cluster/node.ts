@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { messageOf } from "../../../lib/errors.ts";
 import type { NodeView, TokenView } from "../../../contract/nodes.ts";
 import type { LiveOverlayView } from "../../../contract/overlay.ts";
-import { pathOf } from "../../client/client.ts";
+import { type Client, pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, paint, print, printJson } from "../../output/output.ts";
 import { overlayWarnings } from "../../output/overlay-warnings.ts";
@@ -57,15 +57,17 @@ export async function nodeInspect(context: CommandContext, name: string): Promis
   printJson({ ...node, overlay: { ...node.overlay, ...live } });
 }
 
+export async function rotateJoinToken(client: Client): Promise<void> {
+  const secret = randomBytes(SECRET_BYTES).toString("base64url");
+  await client.write("PUT", "/v1/nodes/token", { secret });
+}
+
 /** `orch node token [--rotate]` */
 export async function nodeToken(
   { client, json, quiet }: CommandContext,
   { rotate, worker }: { readonly rotate?: true; readonly worker?: true },
 ): Promise<void> {
-  if (rotate) {
-    const secret = randomBytes(SECRET_BYTES).toString("base64url");
-    await client.write("PUT", "/v1/nodes/token", { secret });
-  }
+  if (rotate) await rotateJoinToken(client);
   const token = await client.get<TokenView>(`/v1/nodes/token${worker ? "/worker" : ""}`);
   if (json) return printJson(token);
   print(token.token);

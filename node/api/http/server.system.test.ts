@@ -267,6 +267,8 @@ const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   listReboots: undefined,
   cancelReboots: {},
   getWhatIf: undefined,
+  rotateSealingKey: {},
+  rotateAdminTokens: {},
   getApiCa: undefined,
   createToken: { digest: "0".repeat(64), role: "view" },
   listTokens: undefined,
@@ -632,7 +634,7 @@ test("if the port is in use, the error names the flag, and no socket is left beh
     backend: server.backend,
     socketPath,
     tcp: { host: "127.0.0.1", port },
-    adminToken: ADMIN_TOKEN,
+    adminToken: { value: ADMIN_TOKEN, replaced: new AbortController().signal },
     orchVersion: "0.1.0",
   });
   const reason = await faultOfStart(second);
@@ -648,7 +650,7 @@ test.each(["0.0.0.0", "::", "192.0.2.1", "node.example"])(
       backend: server.backend,
       socketPath: join(server.folder, "second.sock"),
       tcp: { host, port: 0 },
-      adminToken: ADMIN_TOKEN,
+      adminToken: { value: ADMIN_TOKEN, replaced: new AbortController().signal },
       orchVersion: "0.1.0",
     });
     const reason = await faultOfStart(second);

@@ -24,6 +24,7 @@ import { listenOnSocket } from "../socket.ts";
 import { begin, send } from "../routes/streams.ts";
 import { TlsEntrances } from "../tls/entrances.ts";
 import { answerChannel, isWebSocket, routeUpgrades } from "./websocket.ts";
+import type { AdminToken } from "../../features/secrets/admin-token.ts";
 
 /** The HTTP server of a node. It has the same routes on its socket, loopback and TLS. */
 
@@ -66,7 +67,7 @@ export interface ApiOptions {
   readonly socketPath: string;
   /** The loopback address to listen on, where port 0 means any free port; null for no TCP. */
   readonly tcp: { readonly host: string; readonly port: number } | null;
-  readonly adminToken: string;
+  readonly adminToken: Pick<AdminToken, "value" | "replaced">;
   readonly orchVersion: string;
 }
 
@@ -87,6 +88,9 @@ interface Shared {
   readonly counters: ApiCounters;
   readonly closing: AbortController;
   readonly gate: Gate;
+  readonly adminToken: ApiOptions["adminToken"];
+  /** For a request with the admin token: aborts when that token is replaced. */
+  readonly ends: WeakMap<FastifyRequest, AbortSignal>;
   /** The callers of the requests that have a token. */
   readonly bearers: WeakMap<FastifyRequest, Bearer>;
   waiting: number;
@@ -104,11 +108,13 @@ const ROUTE_AT = new Map(ROUTES.map((route) => [`${route.method} ${urlOf(route)}
  */
 export async function startApi(options: ApiOptions): Promise<Api> {
   const { backend, socketPath, tcp, adminToken, orchVersion } = options;
-  assert(adminToken.length > 0, "an empty token would let everyone in");
+  assert(adminToken.value.length > 0, "an empty token would let everyone in");
   if (tcp !== null) refuseForeign(tcp.host);
   const counters: ApiCounters = { requests: 0, refused: 0, tooLarge: 0, unauthorized: 0 };
   let document: string | undefined;
-  const check = tokenCheck(adminToken, join(dirname(socketPath), "admin.token"), socketPath);
+  const file = join(dirname(socketPath), "admin.token");
+  const check = (sent?: string): Fault | null =>
+    tokenCheck(adminToken.value, file, socketPath)(sent);
   const shared: Shared = {
     context: {
       backend,
@@ -126,6 +132,8 @@ export async function startApi(options: ApiOptions): Promise<Api> {
     },
     counters,
     closing: new AbortController(),
+    adminToken,
+    ends: new WeakMap(),
     gate: new Gate(backend, check),
     bearers: new WeakMap(),
     waiting: 0,
@@ -192,8 +200,10 @@ function buildServer(
   app.addHook("onRequest", async (request, reply) => {
     shared.counters.requests++;
     reply.headers({ "cache-control": "no-store", "x-content-type-options": "nosniff" });
+    const { replaced } = shared.adminToken;
     const bearer = await shared.gate.admit(listener, routeOf(request), request.headers);
     if (bearer !== null) shared.bearers.set(request, bearer);
+    else if (listener === "loopback") shared.ends.set(request, replaced);
   });
   app.setErrorHandler((error: FastifyError, request, reply) => {
     refuse(shared.counters, reply, frameworkFault(error, routeOf(request)?.maxBytes));
@@ -245,7 +255,7 @@ function serve(app: FastifyInstance, route: Route, shared: Shared): void {
       if (answer.kind === "channel") {
         if (shared.channels >= MAX_CHANNELS) throw overloaded("channels", MAX_CHANNELS);
         shared.channels++;
-        return answerChannel(answer, request, reply, shared.closing.signal).finally(() => {
+        return answerChannel(answer, request, reply, endOf(request, shared)).finally(() => {
           shared.channels--;
         });
       }
@@ -257,6 +267,12 @@ function serve(app: FastifyInstance, route: Route, shared: Shared): void {
         .send(answer.text);
     },
   });
+}
+
+/** Aborts when a stream or channel must end. */
+function endOf(request: FastifyRequest, { closing, ends }: Shared): AbortSignal {
+  const replaced = ends.get(request);
+  return replaced === undefined ? closing.signal : AbortSignal.any([closing.signal, replaced]);
 }
 
 /** Converts the route's path to the syntax of Fastify. */
@@ -283,7 +299,7 @@ async function answerStream(
   if (shared.streams >= MAX_STREAMS) throw overloaded("streams", MAX_STREAMS);
   const { raw } = reply;
   const gone = new AbortController();
-  const signal = AbortSignal.any([gone.signal, shared.closing.signal]);
+  const signal = AbortSignal.any([gone.signal, endOf(reply.request, shared)]);
   raw.once("close", () => gone.abort());
   if (raw.destroyed) gone.abort();
   shared.streams++;

@@ -9,6 +9,7 @@ import { HISTORY_HANDLERS } from "./history.ts";
 import { INGRESS_HANDLERS } from "./ingress.ts";
 import { REQUEST_HANDLERS } from "./requests.ts";
 import { JOB_HANDLERS } from "./jobs.ts";
+import { KEY_HANDLERS } from "./keys.ts";
 import { LOCAL_HANDLERS } from "./local.ts";
 import { MAINTENANCE_HANDLERS } from "./maintenance.ts";
 import { NODE_HANDLERS } from "./nodes.ts";
@@ -45,6 +46,7 @@ export const ROUTES: readonly Route[] = [
   ...BACKUP_HANDLERS,
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,
+  ...KEY_HANDLERS,
   ...API_CA_HANDLERS,
   ...TOKEN_HANDLERS,
   ...REGISTRY_HANDLERS,

@@ -29,6 +29,7 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   docker: ["full-members", "Asks a node's engine on behalf of the Docker API."],
 
   "sealing-key": ["log-holders", "Fetches the sealing key."],
+  "held-key": ["full-members", "Asks how far a node is with replacing a key."],
   seal: ["full-members", "Has a secret sealed."],
   content: [
     "members",

@@ -119,6 +119,8 @@ export const ROUTE_RULES: Readonly<Record<string, RouteRule>> = {
   putSecret: ADMIN,
   deleteSecret: ADMIN,
   restoreSecret: ADMIN,
+  rotateSealingKey: ADMIN,
+  rotateAdminTokens: ADMIN,
   getApiCa: VIEW_CLUSTER,
   rotateApiCa: ADMIN,
   listTokens: ADMIN,

@@ -23,6 +23,7 @@ import { VoterManager } from "./voter-manager.ts";
 import { SessionTable } from "./worker-sessions.ts";
 import { Notifications } from "./notifications.ts";
 import { Shutdowns } from "./shutdowns.ts";
+import type { CommandOf } from "../../../state/command.ts";
 
 /**
  * The manager's work, for as long as this node leads. Each part does one job, and this class only
@@ -53,6 +54,7 @@ export class Manager {
   readonly #dispatcher: Dispatcher;
   readonly #scheduling: Scheduling;
   readonly #reads: Reads;
+  readonly #proposals: Proposals;
   readonly #data: DataOperations;
   readonly sessions: Pick<SessionTable, "usage">;
   readonly conditions: ConditionCache;
@@ -67,6 +69,7 @@ export class Manager {
     const upgrades = new Upgrades(context, proposals, sessions);
     const noteMassFailure = massFailureNotes(note);
     this.#reads = reads;
+    this.#proposals = proposals;
     this.sessions = sessions;
     this.#scheduling = new Scheduling(context, proposals, {
       useOf: (node) => (sessions.usage(node) ?? context.gossipedUsage(node))?.usage ?? null,
@@ -114,6 +117,10 @@ export class Manager {
   surveyed(report: IngressReport): void {
     this.conditions.surveyed(report);
     this.#scheduling.counted(report.tallies ?? new Map());
+  }
+
+  takeStep(command: CommandOf<"sealing-step">, now: Millis): void {
+    this.#proposals.propose(command, now);
   }
 
   peerLost(peer: NodeId, now: Millis): void {

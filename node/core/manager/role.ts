@@ -9,6 +9,7 @@ import type { Measured } from "../membership/gossip.ts";
 import { Manager } from "./manager.ts";
 import type { CurrentMembers } from "./member-section.ts";
 import type { ManagerContext } from "./part.ts";
+import type { CommandOf } from "../../../state/command.ts";
 
 export interface ManagerRoleContext extends ManagerContext {
   readonly memberList: MemberList;
@@ -46,6 +47,10 @@ export class ManagerRole {
 
   surveyed(report: IngressReport): void {
     this.#manager?.surveyed(report);
+  }
+
+  takeStep(command: CommandOf<"sealing-step">, now: Millis): void {
+    this.#manager?.takeStep(command, now);
   }
 
   peerLost(peer: NodeId, now: Millis): void {

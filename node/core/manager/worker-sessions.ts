@@ -15,8 +15,9 @@ import { MEMBERS_MS, MEMBERS_PER_TURN, UPDATE_LOST_MAX_MS, UPDATE_LOST_MS } from
 import { type CurrentMembers, MemberSection, type SentMembers } from "./member-section.ts";
 import { anonymousName, volumeKey } from "../../../state/tasks/volume.ts";
 import { same } from "../../../state/equal.ts";
+import { keyOrders } from "../../../state/keys.ts";
 
-type MachineOrders = Pick<AssignmentUpdate, "isHandedOver" | "rebootOf">;
+type MachineOrders = Pick<AssignmentUpdate, "isHandedOver" | "rebootOf" | "keys">;
 
 interface WorkerSession {
   readonly session: number;
@@ -404,11 +405,14 @@ export class SessionTable {
   }
 
   /** The tasks of a machine that shuts down stop only when no node sends them new connections. */
-  #machineOrders({ id, shutdown, reboot }: NodeRecord, state: ClusterState): MachineOrders {
+  #machineOrders(record: NodeRecord, state: ClusterState): MachineOrders {
+    const { id, shutdown, reboot } = record;
+    const keys = keyOrders(state.keys, record.joinedAtMs);
     const isHandedOver =
       shutdown?.phase === "stopping" &&
       !state.tasksOfNode(id).some((task) => this.overlay.isDraining(task.id));
     return {
+      ...(keys && { keys }),
       ...(isHandedOver && { isHandedOver }),
       ...(reboot?.phase === "rebooting" && { rebootOf: reboot.bootId }),
     };

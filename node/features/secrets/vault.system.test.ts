@@ -88,11 +88,9 @@ test("two nodes that both take themselves for the manager end with the same firs
     vi.spyOn(node.replica, "isManager", "get").mockReturnValue(true);
     vault.begin(peers, node);
   }
-  for (const { vault } of sides) onTestFinished(vault.awaitFirstKey());
-  await vi.waitFor(() => expect(sides.map(({ key }) => key.bytes)).not.toContain(null), 10_000);
-  expect(new Set(sides.map(({ key }) => Buffer.from(key.bytes ?? []).toString("hex"))).size).toBe(
-    1,
-  );
+  for (const { vault } of sides) onTestFinished(vault.exchange.awaitFirstKey());
+  await vi.waitFor(() => expect(sides.map(({ key }) => key.all.length)).toEqual([1, 1]), 10_000);
+  expect(new Set(sides.map(({ key }) => key.find(null)?.id)).size).toBe(1);
 });
 
 test("a worker gets a secret and a login only while its task should run", async () => {

@@ -8,7 +8,7 @@ import { fileSchema } from "../../../state/schemas/service.ts";
 import type { ServiceFile } from "../../../state/spec.ts";
 import { isCurrent, type Supplies, suppliesOn } from "../../../state/supplies.ts";
 import { isTerminal } from "../../../state/tasks/task.ts";
-import type { NodeMessage } from "../../core/message.ts";
+import type { Response } from "../../core/request.ts";
 import type { Node } from "../../core/node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
@@ -18,13 +18,12 @@ import { type Login, parseImage, registryHost } from "../../../state/services/im
 import { LOGIN_PREFIX } from "../../../state/names.ts";
 import { loginSchema } from "../../../state/schemas/image.ts";
 import { ownerOf } from "../../../state/services/owner.ts";
+import { keyIdOf } from "../../../state/keys.ts";
+import { type ExchangeParts, KeyExchange, noKey } from "./key-exchange.ts";
+import { RecentSeals } from "./recent-seals.ts";
 
 /** How long another node may take to answer. */
 const ASK_MS = 5_000;
-/** How often a node without the sealing key asks for it. */
-const KEY_RETRY_MS = 250;
-/** Between attempts to create the key, new log holders can learn that there is none. */
-const CREATE_PAUSE_MS = 1_000;
 
 /** The requests between the vaults of two nodes. The answer is always plain bytes. */
 export const VaultRequest = z.discriminatedUnion("kind", [
@@ -43,7 +42,8 @@ export type VaultRequest = z.infer<typeof VaultRequest>;
 const VAULT = { schema: VaultRequest } as const;
 
 interface VaultSurroundings {
-  readonly node: Pick<Node, "authority" | "holdsLog" | "manager" | "memberList" | "replica">;
+  readonly node: ExchangeParts["node"] &
+    Pick<Node, "authority" | "holdsLog" | "manager" | "memberList" | "replica">;
   readonly self: NodeId;
   readonly read: Read<VaultRequest, Uint8Array>;
 }
@@ -56,10 +56,8 @@ export class Vault {
   readonly #key: SealingKey;
   readonly #log: (line: string) => void;
   #around: VaultSurroundings | null = null;
-  #asksForKey = false;
-  /** Whether other log holders have said that they do not have the key either. */
-  #isKeyLost = false;
-  #isCreatingKey = false;
+  #exchange: KeyExchange | null = null;
+  readonly #seals = new RecentSeals((name, content) => this.#seal(name, content));
 
   constructor(key: SealingKey, log: (line: string) => void) {
     this.#key = key;
@@ -70,78 +68,42 @@ export class Vault {
   begin(peers: Peers, node: VaultSurroundings["node"]): void {
     const read = peers.bytes(VAULT, (request, { from }) => [this.answer(from, request)]);
     this.#around = { node, self: peers.self, read };
+    const ask = (to: NodeId): Promise<Uint8Array> => this.#askOne(to, { kind: "sealing-key" });
+    this.#exchange = new KeyExchange({ key: this.#key, node, ask, log: this.#log });
   }
 
-  /**
-   * Whether this node may handle a Raft message from `from`. A node must get the sealing key before
-   * it gets the log. Otherwise it could end up with the only copy of the secrets and no key for
-   * them. If the key is missing, asks `from` for it.
-   */
-  mayFollow(from: NodeId, message: NodeMessage): boolean {
-    if (this.#key.bytes !== null) return true;
-    // The core will refuse this message anyway. Do not ask its sender, who must not choose the key.
-    if (this.#around?.node.authority.allows(from, message) === false) return true;
-    if (!this.#asksForKey) void this.#askForKey(from);
-    return this.#isKeyLost || this.#around?.node.replica.holdsLog === true;
+  /** Available after `begin`. */
+  get exchange(): KeyExchange {
+    if (this.#exchange === null) throw noHolder();
+    return this.#exchange;
   }
 
-  async #askForKey(from: NodeId): Promise<void> {
-    this.#asksForKey = true;
-    try {
-      await this.#key.keep(await this.#askOne(from, { kind: "sealing-key" }));
-      this.#isKeyLost = false;
-    } catch (error) {
-      const { code, message } = faultOf(error);
-      const hasSecrets = this.#node.replica.state.secrets.size > 0;
-      if (code === "key-missing" && !this.#isKeyLost && hasSecrets) this.#log(message);
-      if (code === "key-missing") this.#isKeyLost = true;
-    }
-    setTimeout(() => (this.#asksForKey = false), KEY_RETRY_MS).unref();
+  /** See `KeyExchange.admit`. */
+  admit(...call: Parameters<KeyExchange["admit"]>): void {
+    this.#exchange?.admit(...call);
   }
 
-  /**
-   * A cluster that was migrated from data format 1 has no key, so its manager creates one. Returns
-   * a function that ends the wait for that.
-   */
-  awaitFirstKey(): () => void {
-    let isBusy = false;
-    const timer = setInterval(() => {
-      if (this.#key.bytes !== null) clearInterval(timer);
-      if (isBusy || !this.#mayCreateKey) return;
-      isBusy = true;
-      this.#isCreatingKey = true;
-      void this.#createKey()
-        .catch((error: unknown) => this.#log(`Cannot store the key: ${faultOf(error).message}`))
-        .finally(() => {
-          this.#isCreatingKey = false;
-          setTimeout(() => (isBusy = false), CREATE_PAUSE_MS).unref();
-        });
-    }, KEY_RETRY_MS).unref();
-    return () => clearInterval(timer);
-  }
-
-  get #mayCreateKey(): boolean {
-    const { isManager, state } = this.#node.replica;
-    return this.#key.bytes === null && isManager && state.secrets.size === 0;
-  }
-
-  /** All other log holders must say that they have no key, so that there are never two. */
-  async #createKey(): Promise<void> {
-    for (const holder of this.#node.memberList.others("holders")) {
-      const answer = await this.#askOne(holder, { kind: "sealing-key" }).catch(faultOf);
-      if (answer instanceof Uint8Array) return this.#key.keep(answer);
-      if (answer.code !== "key-missing") return;
-    }
-    if (this.#mayCreateKey) await this.#key.create();
+  /** See `RecentSeals.send`. */
+  send(...call: Parameters<RecentSeals["send"]>): Promise<Response> {
+    return this.#seals.send(...call);
   }
 
   /**
    * Seals the content of a secret. `name` is its `configKey`. Throws OrchError `key-missing`, or
    * `unreachable` if this node does not hold the log and no log holder answers.
    */
-  async seal(name: string, content: Uint8Array): Promise<string> {
-    if (this.#node.holdsLog && this.#key.bytes !== null)
-      return seal(this.#key.bytes, name, content);
+  seal(name: string, content: Uint8Array): Promise<string> {
+    return this.#seals.seal(name, content);
+  }
+
+  /** The key for new values, as far as this node's copy of the state knows. */
+  get #presentKey(): Uint8Array | null {
+    return this.#key.find(this.#node.replica.state.keys.sealing.id)?.bytes ?? null;
+  }
+
+  async #seal(name: string, content: Uint8Array): Promise<string> {
+    const key = this.#node.holdsLog ? this.#presentKey : null;
+    if (key !== null) return seal(key, name, content);
     const text = Buffer.from(content).toString("base64url");
     const sealed = await this.#ask({ kind: "seal", name, content: text });
     return Buffer.from(sealed).toString("utf8");
@@ -207,8 +169,10 @@ export class Vault {
 
   /** Opens a secret of the state. `name` is its `configKey`. Only a log holder can do this. */
   open(name: string, data: string): Uint8Array {
-    if (this.#key.bytes === null) throw noKey();
-    return open(this.#key.bytes, name, data);
+    // With a wrong key, the error names the secret.
+    const key = this.#key.find(keyIdOf(data)) ?? this.#key.all[0];
+    if (key === undefined) throw noKey();
+    return open(key.bytes, name, data);
   }
 
   /** Answers the vault of another node. Throws OrchError. */
@@ -221,15 +185,12 @@ export class Vault {
           const message = `Node ${from} may not have the sealing key, because it holds no log`;
           throw new OrchError(fault("forbidden", message, ""));
         }
-        if (this.#key.bytes !== null) return this.#key.bytes;
-        // The node that asks may be the next manager, which would create a second key.
-        if (this.#isCreatingKey)
-          throw new OrchError(fault("unreachable", "This node is creating the sealing key", ""));
-        throw noKey();
+        return this.exchange.answer();
       case "seal": {
-        if (this.#key.bytes === null) throw noKey();
+        const key = this.#presentKey;
+        if (key === null) throw noKey();
         const content = Buffer.from(request.content, "base64url");
-        return Buffer.from(seal(this.#key.bytes, request.name, content));
+        return Buffer.from(seal(key, request.name, content));
       }
       case "login": {
         const login = this.#readLogin(request.host);
@@ -308,13 +269,6 @@ export class Vault {
 function noHolder(): OrchError {
   const hint = "Check with `orch cluster status` whether the voters can be reached.";
   return new OrchError(fault("unreachable", "No node that holds the log answers", hint));
-}
-
-function noKey(): OrchError {
-  const message = "No log holder has the key that opens the secrets of this cluster";
-  const hint =
-    "A cluster without secrets creates one when all log holders are up. Otherwise copy the file sealing.key from a copy of a voter's data folder, and restart that voter. If there is none, see docs/guides/recovery.md.";
-  return new OrchError(fault("key-missing", message, hint));
 }
 
 function pullsFrom({ image, pull, volumes }: Supplies, host: string): boolean {

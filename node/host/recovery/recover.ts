@@ -87,10 +87,11 @@ async function recover(
   }
   const secrets = { clusterId: newClusterId(), joinSecret: newSecret(), memberSecret: newSecret() };
   begin();
-  const isKeyLost = sealingKey.bytes === null;
+  const { id } = state.keys.sealing;
+  const isKeyLost = sealingKey.find(id) === undefined;
   // The new cluster has no other node that could have the key.
   if (isKeyLost) await sealingKey.create();
-  await disk.write(recoveryWrite(found, secrets));
+  await disk.write(recoveryWrite(found, secrets, isKeyLost && id !== null ? { isKeyLost } : {}));
   say("");
   if (isKeyLost && state.secrets.size > 0) {
     say(

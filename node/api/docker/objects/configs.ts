@@ -24,6 +24,8 @@ import { filterSearch, nameTerm, referenceSearch } from "../search.ts";
 import { byLabels, byPrefix, byValue, type Filter, matcher, versionOf } from "../select.ts";
 import { struct } from "../../../../compose/swarm/shape.ts";
 import { bodyOf, REMOVED, text, textMap, UPDATED, write } from "./writes.ts";
+import { pollUntil } from "../../../../io/waits.ts";
+import { keyIdOf } from "../../../../state/keys.ts";
 
 /* `/configs` and `/secrets`, which differ only in that nobody can read a secret. */
 
@@ -86,6 +88,8 @@ const ID_BY_NAME: Question<string> = {
   },
 };
 
+const KEY_LOOK_MS = 250;
+
 const targetSchema = z.object({
   name: z.string(),
   key: z.string(),
@@ -94,6 +98,8 @@ const targetSchema = z.object({
   labels: textMap,
   /** Of the stored content, which is sealed if it is a secret. */
   digest: z.string(),
+  /** Of a secret. Absent if the manager runs a release, which never replaces the key. */
+  keyId: z.string().optional(),
   /** The services of the job that it came with, if they use it. */
   owners: z.array(z.string()),
 });
@@ -116,9 +122,10 @@ const TARGET: Question<z.infer<typeof targetSchema>> = {
         ),
       )
       .map((service) => service.name);
-    const digest = digestOf(shownData(state, kind, entry.config) ?? "");
-    const key = configKey(job, name);
-    return [{ name: entry.name, key, version, index, labels: labelsOf(entry), digest, owners }];
+    const data = shownData(state, kind, entry.config) ?? "";
+    const content = { digest: digestOf(data), ...(kind === "secret" && { keyId: keyIdOf(data) }) };
+    const [key, labels] = [configKey(job, name), labelsOf(entry)];
+    return [{ name: entry.name, key, version, index, labels, ...content, owners }];
   },
 };
 
@@ -192,14 +199,30 @@ async function create(call: DockerCall, kind: ConfigKind): Promise<Reply> {
   return ok({ ID }, 201);
 }
 
+/** Sealed texts can only be compared under one key, so this waits while the key is replaced. */
+async function hasContent(
+  call: DockerCall,
+  kind: ConfigKind,
+  first: z.infer<typeof targetSchema>,
+  content: Buffer,
+): Promise<boolean> {
+  let [target, data] = [first, ""];
+  const isComparable = async (): Promise<boolean> => {
+    if (data !== "") [target = first] = await call.ask(TARGET, kind);
+    data = await stored(call, kind, first.key, content);
+    return (target.keyId ?? keyIdOf(data)) === keyIdOf(data);
+  };
+  await pollUntil(isComparable, call.cluster.left() / 2, KEY_LOOK_MS);
+  return digestOf(data) === target.digest;
+}
+
 async function update(call: DockerCall, kind: ConfigKind): Promise<Reply> {
   const { name, labels, content } = readSpec(call, kind);
   const ifIndex = versionOf(call.request, kind);
   const [old] = await call.ask(TARGET, kind);
   if (old === undefined) throw notFound(kind, call.request.id);
   const { key } = old;
-  const isSame =
-    content.length === 0 || digestOf(await stored(call, kind, key, content)) === old.digest;
+  const isSame = content.length === 0 || (await hasContent(call, kind, old, content));
   if (name !== old.name || !isSame)
     throw rpcError("InvalidArgument", "only updates to Labels are allowed");
   if (ifIndex !== old.index) throw outOfSequence();

@@ -1,0 +1,123 @@
+import { randomUUID } from "node:crypto";
+import type { ClusterView } from "../../../contract/cluster.ts";
+import type { KeyRotationView } from "../../../contract/keys.ts";
+import { pollUntil } from "../../../io/waits.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { listInWords, someInWords } from "../../../lib/words.ts";
+import { tooEarlyFault } from "../../../state/feature-level.ts";
+import type { Client } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { note, printJson } from "../../output/output.ts";
+import { Progress } from "../../output/progress.ts";
+import { rotateJoinToken } from "./node.ts";
+
+const WAIT_MS = 120_000;
+const POLL_MS = 250;
+
+/**
+ * The old join token would let a machine join and get the new keys, so it goes first. The admin
+ * token goes last, because this command may be using it.
+ */
+const ORDER = ["join-token", "sealing", "api-ca", "admin-token"] as const;
+export type KeyName = (typeof ORDER)[number];
+
+type Pending = readonly (Omit<KeyRotationView["pending"][number], "problem"> & {
+  readonly problem?: string | null;
+})[];
+
+interface Rotation {
+  readonly title: string;
+  /** Begins the rotation. Returns a function that says which nodes may still have the old key. */
+  readonly begin: (client: Client) => Promise<() => Promise<Pending>>;
+  /** What the user must know afterwards. */
+  readonly next: string;
+  /** What a node that is down does when it returns. */
+  readonly onReturn: string;
+}
+
+const NOBODY = async (): Promise<Pending> => [];
+
+/** Repeats a write with the same idempotency key, which begins one rotation only. */
+function repeating(path: string): Rotation["begin"] {
+  return async (client) => {
+    const options = { key: randomUUID() };
+    return async () => (await client.write<KeyRotationView>("POST", path, {}, options)).pending;
+  };
+}
+
+const ROTATIONS: Readonly<Record<KeyName, Rotation>> = {
+  "join-token": {
+    title: "join token",
+    begin: (client) => rotateJoinToken(client).then(() => NOBODY),
+    next: "`orch node token` prints the new one.",
+    onReturn: "",
+  },
+  sealing: {
+    title: "sealing key",
+    begin: repeating("/v1/keys/sealing/rotate"),
+    next: "If you keep a copy of sealing.key, make a new one.",
+    onReturn: "deletes the old sealing key, and fetches the new one if it holds the log",
+  },
+  "api-ca": {
+    title: "CA of the API",
+    begin: (client) => client.write("POST", "/v1/api-ca/rotate", {}).then(() => NOBODY),
+    next: "No API token works any longer. Make new ones with `orch token create`.",
+    onReturn: "",
+  },
+  "admin-token": {
+    title: "admin token",
+    begin: repeating("/v1/keys/admin-token/rotate"),
+    next: "Each node has its new one in admin.token.",
+    onReturn: "accepts its old admin token until it reaches the manager, and then replaces it",
+  },
+};
+
+/** `orch key rotate [KEY…]` */
+export async function keyRotate(context: CommandContext, names: readonly KeyName[]): Promise<void> {
+  const { client, json, quiet } = context;
+  const chosen = ORDER.filter((name) =>
+    names.length === 0 ? name !== "api-ca" : names.includes(name),
+  );
+  // Refuse before the first key, so that the command does not end halfway.
+  const { log, upgrade = null } = await client.get<ClusterView>("/v1/cluster");
+  if (log.featureLevel < 3 && chosen.some((name) => name !== "join-token"))
+    throw new OrchError(tooEarlyFault({ level: 3, place: "" }, log.featureLevel, upgrade));
+  const results = [];
+  for (const key of chosen) {
+    const { title, next, onReturn } = ROTATIONS[key];
+    const down = (await rotate(context, key)).map(({ name }) => name);
+    results.push({ key, down });
+    if (json || quiet) continue;
+    note(`The ${title} was replaced. ${next}`.trim());
+    if (down.length === 1) note(`  ${listInWords(down)} is down. When it returns, it ${onReturn}.`);
+    if (down.length > 1) note(`  ${listInWords(down)} are down. Each that returns ${onReturn}.`);
+  }
+  if (json) printJson(results);
+}
+
+/** Returns the nodes that are down. Throws OrchError if another node keeps the old key. */
+async function rotate(context: CommandContext, key: KeyName): Promise<Pending> {
+  const { title, begin } = ROTATIONS[key];
+  const look = await begin(context.client);
+  const lines = new Progress(context);
+  let [pending, awaited]: [Pending, Pending] = [[], []];
+  const isOver = async (): Promise<boolean> => {
+    const before = awaited;
+    pending = await look();
+    awaited = pending.filter(({ isDown }) => !isDown);
+    if (awaited.length === 0) return true;
+    lines.set({ key: title, text: `waiting for ${someInWords(awaited.map(({ name }) => name))}` });
+    // A problem may pass, such as a key that a new manager is about to fetch.
+    return [before, awaited].every((nodes) => nodes.length > 0 && nodes.every(hasProblem));
+  };
+  await pollUntil(isOver, context.timeoutMs ?? WAIT_MS, POLL_MS).finally(() => lines.close());
+  if (awaited.length === 0) return pending;
+  const reasons = awaited.map(({ name, problem }) => `  ${name}: ${problem ?? "not done yet"}`);
+  const message = [`Not every node has given up the old ${title}`, ...reasons].join("\n");
+  const hint = `The nodes keep trying. Remove the cause, and run \`orch key rotate ${key}\` again.`;
+  throw new OrchError(fault("unknown", message, hint, { key, nodes: awaited }));
+}
+
+function hasProblem({ problem = null }: Pending[number]): boolean {
+  return problem !== null;
+}
