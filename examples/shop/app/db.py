@@ -1,3 +1,4 @@
+import os
 from pathlib import Path
 
 import psycopg
@@ -8,7 +9,7 @@ def connect() -> psycopg.Connection[DictRow]:
     """Opens a connection on which each statement commits by itself."""
     return psycopg.connect(
         host="db",
-        user="postgres",
+        user=os.environ.get("DB_USER", "postgres"),
         password=Path("/run/secrets/db_password").read_text().strip(),
         autocommit=True,
         row_factory=dict_row,
