@@ -27,7 +27,7 @@ export const KEY_ROUTES = {
     ...rotation,
     path: "/v1/keys/sealing/rotate",
     summary: "Seals all secrets with a new key, deletes the old one, and waits a while for that",
-    faults: ["too-old"],
+    faults: ["conflict", "too-old"],
   }),
   rotateAdminTokens: write({
     ...rotation,

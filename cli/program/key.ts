@@ -2,7 +2,7 @@ import { Argument, type Command } from "commander";
 import type { KeyName } from "../commands/cluster/key.ts";
 import { withContext } from "../context.ts";
 
-const NAMES: readonly KeyName[] = ["sealing", "admin-token", "join-token", "api-ca"];
+const NAMES: readonly KeyName[] = ["sealing", "connection", "admin-token", "join-token", "api-ca"];
 
 export function addKey(program: Command): void {
   program

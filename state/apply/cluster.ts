@@ -7,7 +7,7 @@ import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { noSuchNode, removeNode } from "./nodes.ts";
 import { noteRecovery } from "./receivers.ts";
-import { forgetSealingKey } from "./keys.ts";
+import { forgetSealingKey, refuseNewKey } from "./keys.ts";
 
 export function applyInit(
   tables: Tables,
@@ -65,15 +65,8 @@ export function applyJoinSecret(
 }
 
 export function applyMemberSecret(tables: Tables, change: Change): Outcome {
-  const parting = [...tables.nodes.rows.values()].find(
-    ({ role, leaving, removing }) => role === "demoting" || (!role && leaving && removing),
-  );
-  if (parting !== undefined) {
-    const { id, name, role } = parting;
-    const message = `Node ${name} is still being ${role ? "demoted" : "removed"}, so it would learn the new connection key`;
-    const hint = "Wait until `orch node ls` shows that this is done, and try again.";
-    return refused(fault("conflict", message, hint, { node: id }));
-  }
+  const refusal = refuseNewKey(tables, "connection key");
+  if (refusal !== null) return refused(refusal);
   tables.renewMemberSecret(present(change.memberSecret, "a renewal comes with a secret"), change);
   return CHANGED;
 }

@@ -129,6 +129,14 @@ test("a key that was made before the last request is not used", () => {
   expect(cluster.generation).toBe(2);
 });
 
+test("no key is made while a node that is being removed could still get it", () => {
+  const cluster = new Rotating();
+  cluster.apply({ kind: "node-leave", node: idOf("b"), force: true });
+  expect(cluster.rotate()).toMatchObject({ fault: { code: "conflict" } });
+  cluster.apply({ kind: "node-remove", node: idOf("b"), force: true });
+  expect(cluster.rotate().kind).toBe("done");
+});
+
 test("thousands of secrets, and the largest ones, fit into entries", () => {
   const cluster = new Rotating();
   for (let i = 0; i < 5_000; i++) cluster.set(`small${i}`, sealed(0, ""));

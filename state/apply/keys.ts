@@ -1,9 +1,21 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Command, CommandOf } from "../command.ts";
 import { FIRST_KEYS, isKeyInUse, keyIdOf, type Keys, type SealedValue, sealedIn } from "../keys.ts";
-import { CHANGED, type Outcome, UNCHANGED } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { configKey } from "../services/config.ts";
 import type { Change, Tables } from "../tables/tables.ts";
+
+/** Refuses to replace a key while a full member is on its way out. */
+export function refuseNewKey(tables: Tables, key: string): Fault | null {
+  const parting = [...tables.nodes.rows.values()].find(
+    ({ role, leaving, removing }) => role === "demoting" || (!role && leaving && removing),
+  );
+  if (parting === undefined) return null;
+  const { id, name, role } = parting;
+  const message = `Node ${name} is still being ${role ? "demoted" : "removed"}, so it would learn the new ${key}`;
+  const hint = "Wait until `orch node ls` shows that this is done, and try again.";
+  return fault("conflict", message, hint, { node: id });
+}
 
 export function applyKeyRotate(
   tables: Tables,
@@ -12,6 +24,8 @@ export function applyKeyRotate(
 ): Outcome {
   const { sealing, adminToken } = tables.cluster.keys ?? FIRST_KEYS;
   if (key === "sealing") {
+    const refusal = refuseNewKey(tables, "sealing key");
+    if (refusal !== null) return refused(refusal);
     const wanted = sealing.wanted + 1;
     putSealing(tables, { wanted }, change, "a new sealing key was asked for");
     return { kind: "done", changed: true, version: wanted };

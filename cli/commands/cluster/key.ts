@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import type { ClusterView } from "../../../contract/cluster.ts";
 import type { KeyRotationView } from "../../../contract/keys.ts";
+import type { ConnectionKeyView } from "../../../contract/nodes.ts";
 import { pollUntil } from "../../../io/waits.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords, someInWords } from "../../../lib/words.ts";
@@ -18,7 +19,7 @@ const POLL_MS = 250;
  * The old join token would let a machine join and get the new keys, so it goes first. The admin
  * token goes last, because this command may be using it.
  */
-const ORDER = ["join-token", "sealing", "api-ca", "admin-token"] as const;
+const ORDER = ["join-token", "connection", "sealing", "api-ca", "admin-token"] as const;
 export type KeyName = (typeof ORDER)[number];
 
 type Pending = readonly (Omit<KeyRotationView["pending"][number], "problem"> & {
@@ -51,6 +52,15 @@ const ROTATIONS: Readonly<Record<KeyName, Rotation>> = {
     begin: (client) => rotateJoinToken(client).then(() => NOBODY),
     next: "`orch node token` prints the new one.",
     onReturn: "",
+  },
+  connection: {
+    title: "connection key",
+    begin: async (client) => {
+      await client.write("POST", "/v1/keys/connection/rotate", {});
+      return async () => (await client.get<ConnectionKeyView>("/v1/keys/connection")).pending;
+    },
+    next: "",
+    onReturn: "gets the new connection key from a member that it knows",
   },
   sealing: {
     title: "sealing key",
