@@ -140,6 +140,8 @@ export class KeyRotation {
     const { id, former } = keys.sealing;
     // After a restart, the node begins with its snapshot, which must not need an old key.
     if (id === null || former !== null || (replica.raft.snapshot?.index ?? 0) < purgedIndex) return;
+    // Without the present key, the others may be all that a recovery has left.
+    if (sealingKey.find(id) === undefined) return;
     // A manager that has failed may have left an unused key of the present generation.
     const old = sealingKey.all.filter((key) => key.generation <= oldest && key.id !== id);
     const unused = old.filter((key) => !isKeyInUse(secrets, key.id));
