@@ -336,7 +336,9 @@ export class Client {
         mayBeDone ||= isWrite(call) && isUncertain(attempt);
         seen ||= attempt.kind !== "unreachable";
       }
-      if (!seen) throw nobodyFault(failures, this.#tunnels.faults);
+      // The API's CA may have been replaced since the last call.
+      const isUntrusted = !mayBeDone && round.every((each) => this.#tunnels.isUntrusted(each));
+      if (!seen || isUntrusted) throw nobodyFault(failures, this.#tunnels.faults);
       if (left !== null && !mayAnswer)
         throw mayBeDone ? uncertainFault(timeoutMs, failures) : new OrchError(left);
       const leftMs = deadlineMs - performance.now();

@@ -88,8 +88,10 @@ export class TlsDialer {
       return secure;
     } catch (error) {
       socket.destroy();
-      if (late.aborted) throw new Error("no connection in time", { cause: error });
-      throw isReached && !(error instanceof OrchError) ? failed(address, error) : error;
+      if (error instanceof OrchError) throw error;
+      const cause = late.aborted ? new Error("no connection in time") : error;
+      if (isReached && !late.aborted) throw failed(this.#endpoint, cause);
+      throw this.#isHttps ? unreached(address, cause) : cause;
     }
   }
 }
@@ -140,7 +142,13 @@ function untrusted({ host, fingerprint, origin }: Endpoint, reason: string): Orc
   return new OrchError(fault("unauthorized", message, hint, { host }));
 }
 
-function failed(host: string, error: unknown): OrchError {
+function unreached(host: string, error: unknown): OrchError {
+  const hint = "Check that the node runs with --api-tls on this port, and that no firewall closes it.";
+  const message = `Cannot connect to ${host}: ${reasonOf(error)}`;
+  return new OrchError(fault("unreachable", message, hint, { host }));
+}
+
+function failed({ host, origin }: Endpoint, error: unknown): OrchError {
   const code = codeOf(error) ?? "";
   if (/CERT|SIGNATURE|INVALID_(CA|PURPOSE)/.test(code)) {
     const message = `The token was not sent, because the certificate of ${host} is not valid: ${reasonOf(error)}`;
@@ -148,8 +156,9 @@ function failed(host: string, error: unknown): OrchError {
     return new OrchError(fault("unauthorized", message, hint, { host }));
   }
   const reason = code.startsWith("ERR_SSL") ? "it does not speak TLS 1.3" : reasonOf(error);
-  const hint =
-    "An https address needs --api-tls on a node that is no worker, and a cluster with a token. The node also refuses an address after many failed attempts. A node of an older version knows no tokens.";
+  const hint = origin.startsWith("https:")
+    ? "Use the --api-tls port of a node that is no worker, in a cluster that has tokens. After many failed attempts, a node refuses your address for some seconds."
+    : "The node may be too old for tokens. For the port of --api-tls, begin the address with https://.";
   const message = `There is no TLS connection to ${host}: ${reason}`;
   return new OrchError(fault("unreachable", message, hint, { host }));
 }

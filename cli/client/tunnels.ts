@@ -46,6 +46,11 @@ export class Tunnels {
     return (ssh && this.#tunnels.get(ssh)?.cluster) ?? null;
   }
 
+  /** Whether the last handshake has shown that the endpoint is not for its token. */
+  isUntrusted(endpoint: Endpoint): boolean {
+    return needsTls(endpoint) && this.#faults.get(endpoint)?.code === "unauthorized";
+  }
+
   /** Whether `dial` threw this error, so that nothing was sent. */
   threw(error: unknown): boolean {
     return error instanceof Error && this.#thrown.has(error);

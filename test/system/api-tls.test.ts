@@ -6,7 +6,7 @@ import { connect as connectPlain, createServer, type Server, type Socket } from 
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect, createServer as createTlsServer, type TLSSocket } from "node:tls";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { formatApiToken, parseApiToken } from "../../io/api-token.ts";
 import type { KeyPair } from "../../node/features/ingress/certificates/kinds.ts";
 import { factsOf, newKey } from "../../node/features/ingress/certificates/pem.ts";
@@ -14,6 +14,7 @@ import { certify, newLeaf, newRoot } from "../../node/features/ingress/certifica
 import { ownAddresses } from "../fixtures/loopback.ts";
 import { orch, type OrchFinished, spawnOrch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster, type RealNode, sleepers } from "../fixtures/real-cluster.ts";
+import { Laptop } from "../fixtures/sshd.ts";
 
 // n1 holds the log. n2 holds none, and has the user's certificate. n3 becomes a worker.
 
@@ -228,6 +229,16 @@ test("a worker passes commands on, sees nothing of the token, and serves no TLS 
   expect(marks.filter((mark) => bytes.includes(mark))).toEqual([]);
   expect(await run(`http://${cluster.node(3).api}`, "job ls -q")).toMatchObject({ code: 0 });
   expect((await run(socketOf(3), "node leave")).stderr).toContain("needs the name of the node");
+});
+
+test("through ssh to a worker, only a token reaches the cluster", async () => {
+  const laptop = new Laptop();
+  onTestFinished(() => laptop.stop());
+  const host = `ssh://${(await laptop.startSshd()).address()}${cluster.node(3).dataDir}`;
+  const echoed = await run(host, "exec -i shop.web.1 cat", laptop.environment, "hello");
+  expect(echoed).toMatchObject({ code: 0, stdout: "hello" });
+  const bare = await run(host, "job ls", { ...laptop.environment, ORCH_TOKEN: "" });
+  expect(bare).toMatchObject({ code: 77, stderr: expect.stringContaining("is a worker") });
 });
 
 test("a node that answers in place of the API gets no request, whatever it shows", async () => {
