@@ -143,7 +143,8 @@ function untrusted({ host, fingerprint, origin }: Endpoint, reason: string): Orc
 }
 
 function unreached(host: string, error: unknown): OrchError {
-  const hint = "Check that the node runs with --api-tls on this port, and that no firewall closes it.";
+  const hint =
+    "Check that the node runs with --api-tls on this port, and that no firewall closes it.";
   const message = `Cannot connect to ${host}: ${reasonOf(error)}`;
   return new OrchError(fault("unreachable", message, hint, { host }));
 }

@@ -1,15 +1,16 @@
 import { createPublicKey } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
 import { connect as connectPlain, createServer, type Server, type Socket } from "node:net";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect, createServer as createTlsServer, type TLSSocket } from "node:tls";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { formatApiToken, parseApiToken } from "../../io/api-token.ts";
 import type { KeyPair } from "../../node/features/ingress/certificates/kinds.ts";
-import { factsOf, newKey } from "../../node/features/ingress/certificates/pem.ts";
+import { newKey } from "../../node/features/ingress/certificates/pem.ts";
 import { certify, newLeaf, newRoot } from "../../node/features/ingress/certificates/signing.ts";
 import { ownAddresses } from "../fixtures/loopback.ts";
 import { orch, type OrchFinished, spawnOrch } from "../fixtures/orch-process.ts";
@@ -18,10 +19,12 @@ import { Laptop } from "../fixtures/sshd.ts";
 
 // n1 holds the log. n2 holds none, and has the user's certificate. n3 becomes a worker.
 
+const PRELOAD = new URL("../fixtures/shifted-date.ts", import.meta.url).href;
 const PORT = 7443;
 const NOT_SENT = /The token was not sent/;
 
 let cluster: RealCluster;
+let dates = "";
 let token = "";
 let root = "";
 let userRoot: KeyPair;
@@ -32,10 +35,13 @@ const servers: Server[] = [];
 const urlOf = (n: number): string => `https://${cluster.node(n).publish}:${PORT}`;
 const socketOf = (n: number): string => `unix://${cluster.node(n).socketPath}`;
 const tls = (node: RealNode): string[] => ["--api-tls", `${node.publish}:${PORT}`];
+const setDate = (aheadMs: number): void => writeFileSync(join(dates, "n1"), String(aheadMs));
 const file = (name: string): string => join(cluster.folder, name);
 
 beforeAll(async () => {
-  cluster = await RealCluster.start({ nodes: 0, spare: 3 });
+  dates = mkdtempSync(join(tmpdir(), "orch-d-"));
+  const environment = { NODE_OPTIONS: `--import=${PRELOAD}`, ORCH_TEST_DATES: dates };
+  cluster = await RealCluster.start({ nodes: 0, spare: 3, environment });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   userRoot = await newRoot(Date.now());
   writeFileSync(file("user-root.pem"), userRoot.chain);
@@ -57,6 +63,7 @@ beforeAll(async () => {
 afterAll(async () => {
   for (const server of servers) server.close();
   await cluster.stop();
+  rmSync(dates, { recursive: true, force: true });
 });
 
 async function createToken(name: string): Promise<string> {
@@ -264,21 +271,6 @@ test("a node that answers in place of the API gets no request, whatever it shows
   expect(received).toEqual([]);
 });
 
-test("a certificate of the token's CA is refused once it has expired", async () => {
-  const dayMs = 86_400_000;
-  const [ca, key] = [await newRoot(Date.now() - 9 * dayMs), newKey()];
-  const applicant = { publicKey: createPublicKey(key), names: ["a"] } as const;
-  const leaf = await certify(ca, applicant, Date.now() - 2 * dayMs, dayMs);
-  const { host } = ownAddresses();
-  const server = createTlsServer({ key, cert: leaf + ca.chain });
-  servers.push(server);
-  await once(server.listen(PORT, host), "listening");
-  const fingerprint = factsOf(ca).fingerprint.replaceAll(":", "");
-  const its = formatApiToken({ secret: new Uint8Array(32), fingerprint });
-  const refused = await run(`https://${host}:${PORT}`, "ps", { ORCH_TOKEN: its });
-  expect(refused.stderr).toMatch(/The token was not sent.*has expired/);
-});
-
 test("a slow stranger is cut off, and a slow upload with a token arrives", async () => {
   expect(await slow).toEqual(["", expect.stringMatching(/^HTTP.1.1 200/)]);
 }, 90_000);
@@ -296,4 +288,16 @@ test("after the CA is replaced, old tokens and their streams end, and new ones w
   token = await createToken("ops");
   for (const host of [urlOf(1), socketOf(2), socketOf(3)])
     expect(await run(host, "job ls -q")).toMatchObject({ code: 0, stdout: "shop\n" });
+});
+
+test("an expired certificate is refused, and the node renews it without a restart", async () => {
+  // The manager now signs certificates that have expired for everybody else.
+  setDate(-3 * 86_400_000);
+  await vi.waitFor(async () => {
+    expect((await run(urlOf(1), "ps")).stderr).toMatch(/The token was not sent.*has expired/);
+  }, patient);
+  setDate(0);
+  await vi.waitFor(async () => {
+    expect(await run(urlOf(1), "job ls -q")).toMatchObject({ code: 0, stdout: "shop\n" });
+  }, patient);
 });
