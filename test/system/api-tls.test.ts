@@ -271,6 +271,19 @@ test("a node that answers in place of the API gets no request, whatever it shows
   expect(received).toEqual([]);
 });
 
+test("the page gets its data through a worker", async () => {
+  const ui = spawnOrch(["ui", "--no-open"], { ORCH_HOST: socketOf(3), ORCH_TOKEN: token }, "pipe");
+  onTestFinished(() => void ui.kill());
+  const [url] = await once(ui.stdout ?? ui, "data");
+  const page = new WebSocket(`${String(url).trim()}live`);
+  onTestFinished(() => page.close());
+  let messages = "";
+  page.addEventListener("message", ({ data }) => (messages += String(data)));
+  await once(page, "open");
+  page.send(JSON.stringify({ kind: "show", id: 1, subject: { kind: "overview" } }));
+  await vi.waitFor(() => expect(messages).toMatch(/^(?=.*"kind":"live")(?=.*"shop")/), patient);
+});
+
 test("a slow stranger is cut off, and a slow upload with a token arrives", async () => {
   expect(await slow).toEqual(["", expect.stringMatching(/^HTTP.1.1 200/)]);
 }, 90_000);

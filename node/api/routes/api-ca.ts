@@ -9,7 +9,7 @@ export const API_CA_HANDLERS = handlersOf(API_CA_ROUTES, {
   rotateApiCa: async ({ cluster, key }, { backend }) => {
     backend.apiAuthority.requireLevel();
     const name = API_CA_SECRET;
-    const data = await cluster.seal(name, await newApiCa(Date.parse(backend.local().date)));
+    const data = await cluster.seal(name, await newApiCa());
     const done = await cluster.write({ kind: "secret-put", name, data, ifVersion: null }, key);
     return json(done.body, { ...done.headers, "idempotency-key": key });
   },

@@ -14,7 +14,7 @@ import { type KeyPair, keyPairSchema } from "../ingress/certificates/kinds.ts";
 import type { Vault } from "../secrets/vault.ts";
 
 /** A node that is removed or demoted can pose as the API for so long. */
-const CERTIFICATE_MS = 24 * 3_600_000;
+export const CERTIFICATE_MS = 24 * 3_600_000;
 export const MAX_NAMES = 32;
 const ASK_MS = 10_000;
 
@@ -43,9 +43,9 @@ type Asked = z.infer<typeof API_CA.schema>;
 type Answer = z.infer<typeof API_CA.answer>;
 
 /** The content of the secret of a new CA. */
-export async function newApiCa(dateMs: number): Promise<Uint8Array> {
+export async function newApiCa(): Promise<Uint8Array> {
   const { newRoot } = await import("../ingress/certificates/signing.ts");
-  return Buffer.from(JSON.stringify(await newRoot(dateMs, "API authority")));
+  return Buffer.from(JSON.stringify(await newRoot(Date.now(), "API authority")));
 }
 
 /** The CA of the cluster's API. Its key stays with the log holders. All methods throw OrchError. */
@@ -112,7 +112,8 @@ export class ApiAuthority {
     const { certify } = await import("../ingress/certificates/signing.ts");
     const publicKey = createPublicKey(application.publicKey);
     const names = [API_NAME, ...application.names] as const;
-    const leaf = await certify(root, { publicKey, names }, node.dateMs, CERTIFICATE_MS);
+    // The cluster's date never goes back, so it may stay far ahead of that of the clients.
+    const leaf = await certify(root, { publicKey, names }, Date.now(), CERTIFICATE_MS);
     return { root: root.chain, leaf };
   }
 
@@ -124,7 +125,7 @@ export class ApiAuthority {
   }
 
   async #create(): Promise<void> {
-    const data = await this.#vault.seal(API_CA_SECRET, await newApiCa(this.#local.node.dateMs));
+    const data = await this.#vault.seal(API_CA_SECRET, await newApiCa());
     const command = { kind: "secret-put", name: API_CA_SECRET, data, ifVersion: 0 } as const;
     const write = { kind: "write", key: crypto.randomUUID(), command } as const;
     const response = await this.#local.request(write, ASK_MS);

@@ -22,7 +22,7 @@ const certificates: ApiAuthority["certificates"] = async (application) => {
 beforeEach(async () => {
   Object.assign(node, { dateMs: Date.UTC(2030, 0), isWorker: false });
   root = await newRoot(node.dateMs);
-  const parts = { authority: { certificates }, local: { node }, names: () => [] };
+  const parts = { authority: { certificates }, local: { node }, dateMs: () => node.dateMs, names: () => [] };
   certificate = new NodeCertificate(parts);
 });
 

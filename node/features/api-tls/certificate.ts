@@ -5,18 +5,19 @@ import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { noManager } from "../../ask-manager.ts";
 import type { Node } from "../../core/node.ts";
 import type { KeyPair } from "../ingress/certificates/kinds.ts";
-import { factsOf, newKey } from "../ingress/certificates/pem.ts";
-import type { ApiAuthority } from "./authority.ts";
+import { newKey } from "../ingress/certificates/pem.ts";
+import { type ApiAuthority, CERTIFICATE_MS } from "./authority.ts";
 
 /** A certificate lasts a day. It is renewed after an hour, so it outlasts 23 h of trouble. */
-const RENEW_LEFT_MS = 23 * 3_600_000;
+const RENEW_MS = 3_600_000;
 const LOOK_MS = 600_000;
 /** How long a connection waits for the news of another CA, if the node has a certificate. */
 const CHECK_MS = 1_000;
 
 interface CertificateParts {
   readonly authority: Pick<ApiAuthority, "certificates">;
-  readonly local: { readonly node: Pick<Node, "dateMs" | "isWorker"> };
+  readonly local: { readonly node: Pick<Node, "isWorker"> };
+  readonly dateMs: () => number;
   /** The host names and IP addresses of this node. */
   readonly names: () => readonly string[];
 }
@@ -25,7 +26,7 @@ interface CertificateParts {
 export class NodeCertificate {
   readonly #parts: CertificateParts;
   readonly #renewal: Repeated;
-  #held: (KeyPair & { readonly root: string }) | null = null;
+  #held: (KeyPair & { readonly root: string; readonly sinceMs: number }) | null = null;
   #failure: Fault | null = null;
 
   constructor(parts: CertificateParts) {
@@ -39,8 +40,8 @@ export class NodeCertificate {
   /** The key, and the chain with the root. Throws OrchError if there is no valid certificate. */
   async current(): Promise<KeyPair> {
     const renewed = this.#renewal.now();
-    await (this.#leftMs() > 0 ? within(renewed, CHECK_MS) : renewed);
-    if (this.#held !== null && this.#leftMs() > 0) return this.#held;
+    await (this.#isYoungerThan(CERTIFICATE_MS) ? within(renewed, CHECK_MS) : renewed);
+    if (this.#held !== null && this.#isYoungerThan(CERTIFICATE_MS)) return this.#held;
     throw this.#failure === null ? noManager() : new OrchError(this.#failure);
   }
 
@@ -48,11 +49,9 @@ export class NodeCertificate {
     this.#renewal.stop();
   }
 
-  #leftMs(): number {
-    if (this.#held === null) return 0;
-    const [{ fromMs, untilMs }, { dateMs }] = [factsOf(this.#held), this.#parts.local.node];
-    // The cluster's date may have been set back.
-    return dateMs < fromMs ? 0 : untilMs - dateMs;
+  /** The signer's date may differ from this machine's, so the certificate's dates are not read. */
+  #isYoungerThan(ageMs: number): boolean {
+    return this.#held !== null && Math.abs(this.#parts.dateMs() - this.#held.sinceMs) < ageMs;
   }
 
   async #renew(): Promise<void> {
@@ -63,12 +62,12 @@ export class NodeCertificate {
     }
     const present = await authority.certificates(null);
     if (present.root === null) throw noTokens();
-    if (present.root === this.#held?.root && this.#leftMs() > RENEW_LEFT_MS) return;
+    if (present.root === this.#held?.root && this.#isYoungerThan(RENEW_MS)) return;
     const key = newKey();
     const publicKey = createPublicKey(key).export({ type: "spki", format: "pem" }).toString();
     const { root, leaf } = await authority.certificates({ publicKey, names: [...names()] });
     if (root === null || leaf === null) throw noTokens();
-    this.#held = { key, chain: leaf + root, root };
+    this.#held = { key, chain: leaf + root, root, sinceMs: this.#parts.dateMs() };
   }
 }
 
