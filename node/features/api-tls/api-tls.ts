@@ -39,7 +39,12 @@ interface ApiTlsParts {
 export function apiTlsFeatures(parts: ApiTlsParts): { apiAuthority: ApiAuthority; apiTls: ApiTls } {
   const { settings, loop, peers } = parts;
   const authority = new ApiAuthority(peers, loop, parts.vault);
-  const own = new NodeCertificate({ authority, local: loop, dateMs: Date.now, names: () => namesOf(settings) });
+  const own = new NodeCertificate({
+    authority,
+    local: loop,
+    dateMs: Date.now,
+    names: () => namesOf(settings),
+  });
   const files = settings.apiTls?.files ? new UserFiles(settings.apiTls.files, parts.log) : null;
   const apiTls: ApiTls = {
     address: settings.apiTls?.address ?? null,

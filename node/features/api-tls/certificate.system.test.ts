@@ -22,7 +22,12 @@ const certificates: ApiAuthority["certificates"] = async (application) => {
 beforeEach(async () => {
   Object.assign(node, { dateMs: Date.UTC(2030, 0), isWorker: false });
   root = await newRoot(node.dateMs);
-  const parts = { authority: { certificates }, local: { node }, dateMs: () => node.dateMs, names: () => [] };
+  const parts = {
+    authority: { certificates },
+    local: { node },
+    dateMs: () => node.dateMs,
+    names: () => [],
+  };
   certificate = new NodeCertificate(parts);
 });
 
@@ -33,7 +38,7 @@ test("a certificate stays for an hour, and is then renewed with another key", as
   node.dateMs += HOUR_MS - 1_000;
   expect(await certificate.current()).toBe(first);
   node.dateMs += 1_000;
-  await expect.poll(async () => (await certificate.current()).key).not.toBe(first.key);
+  await expect.poll(async () => (await certificate.current()).key, { timeout: 30_000 }).not.toBe(first.key);
 });
 
 test("without a manager it is used until it expires, and is renewed when one is back", async () => {
@@ -45,6 +50,12 @@ test("without a manager it is used until it expires, and is renewed when one is 
   await expect(certificate.current()).rejects.toMatchObject({ fault: { code: "no-manager" } });
   root = before;
   expect((await certificate.current()).chain).not.toBe(first.chain);
+});
+
+test("the next connection after a new CA gets a certificate of that CA", async () => {
+  await certificate.current();
+  root = await newRoot(node.dateMs);
+  expect((await certificate.current()).chain).toContain(root.chain);
 });
 
 test("a node that has become a worker forgets its certificate", async () => {

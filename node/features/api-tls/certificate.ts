@@ -12,7 +12,7 @@ import { type ApiAuthority, CERTIFICATE_MS } from "./authority.ts";
 const RENEW_MS = 3_600_000;
 const LOOK_MS = 600_000;
 /** How long a connection waits for the news of another CA, if the node has a certificate. */
-const CHECK_MS = 1_000;
+const CHECK_MS = 2_500;
 
 interface CertificateParts {
   readonly authority: Pick<ApiAuthority, "certificates">;
@@ -40,7 +40,8 @@ export class NodeCertificate {
   /** The key, and the chain with the root. Throws OrchError if there is no valid certificate. */
   async current(): Promise<KeyPair> {
     const renewed = this.#renewal.now();
-    await (this.#isYoungerThan(CERTIFICATE_MS) ? within(renewed, CHECK_MS) : renewed);
+    await within(renewed, CHECK_MS);
+    if (!this.#isYoungerThan(CERTIFICATE_MS)) await renewed;
     if (this.#held !== null && this.#isYoungerThan(CERTIFICATE_MS)) return this.#held;
     throw this.#failure === null ? noManager() : new OrchError(this.#failure);
   }
@@ -62,7 +63,8 @@ export class NodeCertificate {
     }
     const present = await authority.certificates(null);
     if (present.root === null) throw noTokens();
-    if (present.root === this.#held?.root && this.#isYoungerThan(RENEW_MS)) return;
+    if (present.root !== this.#held?.root) this.#held = null;
+    if (this.#isYoungerThan(RENEW_MS)) return;
     const key = newKey();
     const publicKey = createPublicKey(key).export({ type: "spki", format: "pem" }).toString();
     const { root, leaf } = await authority.certificates({ publicKey, names: [...names()] });
