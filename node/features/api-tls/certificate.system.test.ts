@@ -38,7 +38,9 @@ test("a certificate stays for an hour, and is then renewed with another key", as
   node.dateMs += HOUR_MS - 1_000;
   expect(await certificate.current()).toBe(first);
   node.dateMs += 1_000;
-  await expect.poll(async () => (await certificate.current()).key, { timeout: 30_000 }).not.toBe(first.key);
+  await expect
+    .poll(async () => (await certificate.current()).key, { timeout: 30_000 })
+    .not.toBe(first.key);
 });
 
 test("without a manager it is used until it expires, and is renewed when one is back", async () => {

@@ -10,7 +10,12 @@ import { wantsOverlay } from "./overlay.ts";
  * Every port that orch opens to other machines. `dropsOverlay` checks the ports inside the
  * overlay.
  */
-export function openPorts({ settings, node, isAlone, served }: Pick<Subject, "settings" | "node" | "isAlone" | "served">): readonly OpenPort[] {
+export function openPorts({
+  settings,
+  node,
+  isAlone,
+  served,
+}: Pick<Subject, "settings" | "node" | "isAlone" | "served">): readonly OpenPort[] {
   const ports = new Set(settings.listen.map((address) => tunnelPort([address])));
   const all = [...ports].map((port): OpenPort => ({ use: "peers", protocol: "tcp", port }));
   if (wantsOverlay(settings))
