@@ -13,7 +13,7 @@ import { TestCluster } from "./fixtures/cluster.ts";
 const WIDE = "ports: ['20000-24095:30000-34095/udp']";
 
 function specOf(services: string, level = 2): JobSpec {
-  return submissionOf("shop", { compose: `services: {${services}}` }, level).spec;
+  return submissionOf("shop", { compose: `services: {${services}}` }, { featureLevel: level }).spec;
 }
 
 test.each([

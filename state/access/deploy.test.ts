@@ -187,6 +187,7 @@ test.each([
   ["driver_opts: {type: nfs, o: 'ro,rbind', device: /etc}", ["host-path=/etc"]],
   ["driver_opts: {type: tmpfs, o: '{{.Service.Labels.a}}', device: /etc}", ["privileged"]],
   ["driver_opts: {type: ext4, device: /dev/sda}", ["privileged"]],
+  ["driver_opts: {type: tmpfs, o: move, device: /mnt}", ["privileged"]],
   ["driver: sshfs", ["driver=sshfs"]],
 ])("the volume {%s}", (definition, expected) => {
   expect(new Pipeline().send(withVolume("shop", "data", definition))).toEqual(expected);

@@ -14,7 +14,7 @@ import { serviceNeeds } from "./services.ts";
 
 /* What a token with the role `deploy` may do. See decision 0121. */
 
-export type Deployer = Pick<Token, "name" | "role" | "jobs" | "grants">;
+type Deployer = Pick<Token, "name" | "role" | "jobs" | "grants">;
 export type Submission = Pick<CommandOf<"job-put">, "spec" | "only">;
 
 type Rule<C> = (state: AccessState, token: Deployer, command: C) => Fault | null;

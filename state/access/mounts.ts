@@ -99,5 +99,6 @@ function driverNeeds({ name, options }: NonNullable<Mount<"named">["driver"]>): 
   // The kernel ignores the type of a bind mount.
   if (o.split(",").some((flag) => /^\s*r?bind\s*$/.test(flag))) return [bindNeed(device, false)];
   if (/^(?:nfs4?|cifs)$/.test(type)) return [nameNeed("driver", type.replace("4", ""))];
-  return when(type !== "tmpfs" && Object.keys(options).some((key) => key !== "size"), PRIVILEGED);
+  const isInMemory = type === "tmpfs" && !device.includes("/");
+  return when(!isInMemory && Object.keys(options).some((key) => key !== "size"), PRIVILEGED);
 }

@@ -13,7 +13,7 @@ import { need } from "../needs/need.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "orch-grants-"));
 const QUICK = { network_mode: "none", stop_grace_period: "0s" };
-const BUILT = { ...QUICK, build: "app", command: ["sleep", "600"] };
+const BUILT = { ...QUICK, build: "app", command: ["sleep", "600"], volumes: ["./site:/site:ro"] };
 
 let registry: Registry;
 let engine: PrivateEngine;
@@ -68,13 +68,23 @@ function plan(web: object, images: readonly object[] = []): Promise<string> {
 }
 
 test("a token builds and deploys its job, and enters it, without a grant for that", async () => {
-  const create = ["token", "create", "ci", "-q", "--role", "deploy", "--job", "shop", "--allow"];
-  token = (await cluster.node(1).orch(...create, `image=${registry.host}/ours*`)).stdout.trim();
+  const create = ["token", "create", "ci", "-q", "--role", "deploy", "--job", "shop"];
+  const grants = [
+    `image=${registry.host}/ours*`,
+    "port=8099",
+    "domain=shop.test",
+    "host-path=/opt",
+  ];
+  const flags = grants.flatMap((grant) => ["--allow", grant]);
+  token = (await cluster.node(1).orch(...create, ...flags)).stdout.trim();
   mkdirSync(join(folder, "app"));
+  // This is too large for a config, so it travels as an artifact.
+  mkdirSync(join(folder, "site"));
+  writeFileSync(join(folder, "site/page"), Buffer.alloc(4 << 20));
   writeFileSync(join(folder, "app/Dockerfile"), "FROM base:1\nENV RELEASE=one\n");
   expect(await pipeline("run", fileWith(BUILT))).toMatchObject({ code: 0 });
-  expect(await pipeline("exec", "shop.web.1", "sh", "-c", "echo $RELEASE")).toMatchObject({
-    stdout: "one\n",
+  expect(await pipeline("exec", "shop.web.1", "sh", "-c", "echo $RELEASE /site/*")).toMatchObject({
+    stdout: "one /site/page\n",
   });
   expect((await pipeline("run", fileWith(BUILT))).stderr).toMatch(/keeps its image.*not changed/s);
 }, 180_000);
@@ -94,7 +104,9 @@ test("the cluster's login and the images of its nodes need a grant", async () =>
   const [ours, theirs] = [await registry.push("ours", "a"), await registry.push("theirs", "b")];
   const host = { ORCH_HOST: `unix://${cluster.node(1).socketPath}` };
   await orch(["registry", "login", registry.host, "-u", USER], host, `${PASSWORD}\n`);
-  expect(await plan({ image: ours })).toMatch(/^200 .*image\.digest/);
+  const ports = [{ target: 80, published: 8099, mode: "host" }];
+  const granted = { image: ours, ports, volumes: ["/opt:/opt"], "x-orch": { domain: "shop.test" } };
+  expect(await plan(granted)).toMatch(/^200 .*image\.digest/);
   expect(await plan({ image: theirs })).toContain(`--allow image=${registry.host}/theirs`);
   expect(await plan({ image: "base:1", pull_policy: "never" })).toContain("--allow image=base");
 });

@@ -132,12 +132,12 @@ function portsOf(settings: IngressSettings | null): readonly string[] {
   return settings?.isEnabled ? [`${settings.httpPort}/tcp`, `${settings.httpsPort}/tcp`] : [];
 }
 
-/** Null if the ingress was never enabled. */
+/** Null if the ingress was never enabled, or if a `deploy` token may not read its settings. */
 async function presentSettings(cluster: Reader): Promise<IngressSettings | null> {
   const read = await cluster
     .read({ kind: "config", config: INGRESS_SETTINGS })
     .catch((error: unknown) => {
-      if (faultOf(error).code !== "not-found") throw error;
+      if (!["not-found", "forbidden"].includes(faultOf(error).code)) throw error;
       return null;
     });
   if (read === null) return null;
