@@ -36,6 +36,7 @@ export const CALM = {
   hasOverlay: false,
   hasProxy: false,
   hasCanary: false,
+  hasWorkers: false,
   losesFolder: false,
   removesJobs: false,
   mixedLevels: false,

@@ -27,6 +27,8 @@ import { watchReplicas } from "./replica-sets.ts";
 /** A host's state after its last turn, for comparison with its state after the next turn. */
 interface Seen {
   readonly life: number;
+  /** A node that erases its log gets a new one. */
+  readonly raft: Raft;
   readonly raftId: number;
   readonly term: number;
   readonly role: string;
@@ -84,6 +86,7 @@ export class Checkers {
     const { raft } = replica;
     this.#seen.set(host.id, {
       life: host.life,
+      raft,
       raftId: replica.raftId,
       term: raft.term,
       role: raft.role,
@@ -103,12 +106,13 @@ export class Checkers {
 
   #before(host: SimHost, { raftId, raft }: Replica): Seen {
     const seen = this.#seen.get(host.id);
-    if (seen !== undefined && seen.life === host.life) return seen;
+    if (seen !== undefined && seen.life === host.life && seen.raft === raft) return seen;
     const { membership } = raft;
     // The process has just started, so there is no earlier state to compare with. It has applied
     // only what its snapshot contains.
     return {
       life: host.life,
+      raft,
       raftId,
       term: 0,
       role: "none",

@@ -335,7 +335,9 @@ export class SimHost {
       case "reply": {
         const done = this.#requests.get(effect.id);
         this.#requests.delete(effect.id);
-        done?.(effect.response);
+        const { response } = effect;
+        // The user of a worker turns to a full member, as the user of a crashed node does.
+        if (response.kind === "ok" || !("isWorker" in response.fault.details)) done?.(response);
         return;
       }
       case "engine": {

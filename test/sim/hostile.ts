@@ -1,5 +1,7 @@
 import { present } from "../../lib/assert.ts";
 import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
+import type { NodeMessage } from "../../node/core/message.ts";
+import type { Request } from "../../node/core/request.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { diskAt, forgedOrders, forgedRaft } from "../fixtures/forged-messages.ts";
 import type { SimHost } from "./host.ts";
@@ -17,6 +19,8 @@ const EVERY_MS = 250;
  * the manager was replaced.
  */
 const ATTACK_MS = 5_000;
+/** More attacking workers would only make a large run slow. */
+const ATTACKERS_MAX = 4;
 
 /**
  * Runs the attack and checks that it has no effect: the manager keeps leading in its term, and no
@@ -45,6 +49,53 @@ export function attack(world: SimWorld, manager: SimHost): void {
       throw new Violation("authority", `${hostile.id} deposed ${manager.id}`);
     }
   }
+}
+
+/**
+ * Lets all workers lie about every other node, and forward what only full members may. No node may
+ * end, be declared down or change its role, and the manager must stay.
+ */
+export function attackAsWorkers(world: SimWorld, workers: readonly SimHost[]): void {
+  const standing = (): string =>
+    JSON.stringify(
+      world.running().map(({ id, life, node }) => {
+        const records = node?.isManager === true ? [...node.replica.state.nodes.values()] : [];
+        return [id, life, records.map((each) => [each.liveness, each.role, each.leaving])];
+      }),
+    );
+  const before = standing();
+  const targets = world.running().filter((host) => !workers.includes(host));
+  for (let ms = 0; ms < ATTACK_MS; ms += 2 * EVERY_MS) {
+    for (const worker of workers.slice(0, ATTACKERS_MAX)) {
+      for (const target of targets) {
+        forge(worker, target, world.sessionOf(target.id));
+        for (const message of lies(worker, target, [...world.hosts.keys()], ms))
+          target.deliver({ kind: "message", from: worker.id, message });
+      }
+    }
+    world.until(world.queue.nowMs + 2 * EVERY_MS);
+    if (standing() !== before)
+      throw new Violation("confined", `workers changed ${before} to ${standing()}`);
+  }
+}
+
+function lies(worker: SimHost, target: SimHost, ids: readonly NodeId[], n: number): NodeMessage[] {
+  const key = `forged-${worker.id}-${target.id}-${n}`;
+  const requests: Request[] = [
+    { kind: "read", query: { kind: "token" }, stale: false },
+    { kind: "transfer", node: null },
+    { kind: "write", key, command: { kind: "node-role", node: worker.id, role: "member" } },
+    { kind: "write", key, command: { kind: "node-leave", node: target.id, force: false } },
+  ];
+  const alerts = ids.map((subject) => ({ subject, how: "reset", ageMs: 60_000 }) as const);
+  // The raft id of the next node that joins. It would be told that its disk is an old copy.
+  const next = 1 + Math.max(...(target.node?.memberList.members ?? []).map(({ raftId }) => raftId));
+  return [
+    ...requests.map((request) => ({ kind: "forward", id: 0, since: 0, request }) as const),
+    { kind: "alerts", alerts, validMs: 1_000 },
+    { kind: "undialable", undialable: true },
+    diskAt(next, { start: 999, write: 999 }),
+  ];
 }
 
 /**

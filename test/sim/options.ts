@@ -107,6 +107,8 @@ export interface SimOptions {
   readonly hasProxy: boolean;
   /** Whether a service with a canary is updated at the end. */
   readonly hasCanary: boolean;
+  /** Whether nodes are demoted and promoted, and whether workers attack at the end. */
+  readonly hasWorkers: boolean;
   /** Whether users also remove jobs. */
   readonly removesJobs: boolean;
   /**
@@ -257,6 +259,7 @@ export function drawOptions(seed: number): SimOptions {
     hasDevices: new Prng(seed ^ 0xde71).chance(200),
     hasOverlay: new Prng(seed ^ 0x0e71).chance(400),
     hasCanary: new Prng(seed ^ 0xca9b).chance(300),
+    hasWorkers: new Prng(seed ^ 0x3013).chance(150),
     hasProxy: new Prng(seed ^ 0x7aef).chance(400),
     hasReleases: new Prng(seed ^ 0x57e9).chance(400),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),

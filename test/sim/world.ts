@@ -33,6 +33,7 @@ import { checkPaths, submitPaths } from "./paths.ts";
 import { HealthWatch } from "./health-check.ts";
 import { Registers } from "./registers.ts";
 import { Violation } from "./violation.ts";
+import { Workers } from "./workers.ts";
 import { Workload } from "./workload.ts";
 import { ReplicaDrill } from "./replica-drill.ts";
 
@@ -69,6 +70,7 @@ export class SimWorld implements HostWorld {
   readonly #storm: Faults;
   readonly #rare: RareFaults;
   readonly #drills: Drills;
+  readonly #workers: Workers;
   /** A second machine with the id and an old disk of one of the hosts. */
   #clone: SimHost | null = null;
   /** Disks that were wiped, or removed with their nodes. */
@@ -96,6 +98,7 @@ export class SimWorld implements HostWorld {
     this.#storm = new Faults(this, this.#prng.fork());
     this.#rare = new RareFaults(this, new Prng(options.seed ^ 0x7a7e), this.#storm);
     this.#drills = new Drills(this, this.#prng.fork(), this.#registers);
+    this.#workers = new Workers(this);
   }
 
   /**
@@ -106,6 +109,7 @@ export class SimWorld implements HostWorld {
     this.#founding();
     this.#storm.begin();
     this.#rare.begin();
+    this.#workers.begin();
     new ClockFaults(this, new Prng(this.options.seed ^ 0xc10c)).begin();
     troubleEngines(this);
     submitBilling(this);
@@ -114,6 +118,7 @@ export class SimWorld implements HostWorld {
     this.#askLater();
     this.until(START_MS + this.options.safetyMs);
     this.#heal();
+    this.#workers.promoteAll();
     this.#converge();
     if (this.options.drill !== null) {
       // Wait until the last faults of single nodes have ended by themselves.
@@ -136,6 +141,7 @@ export class SimWorld implements HostWorld {
       updateWithCanary(this);
       this.#converge();
     }
+    if (this.#workers.drill()) this.#converge();
     if (this.options.losesFolder && this.#loseFolder()) this.#converge();
     if (this.options.hasPaths && checkPaths(this)) this.#converge();
     this.#verify();
@@ -157,8 +163,9 @@ export class SimWorld implements HostWorld {
     return this.#sessions.get(id) ?? 0;
   }
 
-  sending(from: SimHost, { message }: Extract<Effect, { kind: "send" }>): void {
+  sending(from: SimHost, { to, message }: Extract<Effect, { kind: "send" }>): void {
     if (from === this.#clone) return;
+    this.#workers.sending(from, to, message);
     if (message.kind === "session-open") this.#sessions.set(from.id, message.session);
     if (message.kind !== "raft") return;
     this.#checkers.sending(from, message.message);
