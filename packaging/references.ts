@@ -7,6 +7,12 @@ import { assert } from "../lib/assert.ts";
 import { ERRORS } from "../lib/errors.ts";
 import { openapiDocument } from "../node/api/http/openapi.ts";
 import { ROUTES } from "../node/api/routes/all.ts";
+import { DOCKER_ENDPOINTS } from "../node/core/access/docker.ts";
+import { WORKER_COMMANDS, WORKER_QUERIES } from "../node/core/access/forwarded.ts";
+import { SENDERS } from "../node/core/access/messages.ts";
+import { PEER_REQUESTS } from "../node/core/access/peer-requests.ts";
+import { QUERY_RULES } from "../node/core/access/queries.ts";
+import { ROUTE_RULES } from "../node/core/access/routes.ts";
 import { SETTINGS } from "../node/machine/settings/flags.ts";
 
 /*
@@ -20,6 +26,14 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, () => string[]>>>> 
   "docs/reference/cli.md": { flags: globalFlags, commands, settings },
   "docs/reference/api.md": { routes, shapes, reasons },
   "docs/reference/errors.md": { codes: errorCodes },
+  "docs/reference/access.md": {
+    routes: routeRules,
+    "token-queries": () => grouped(QUERY_RULES, (rule) => `${rule?.role}, ${rule?.reach}`),
+    docker: () => grouped(DOCKER_ENDPOINTS, (rule) => ON_WORKER[rule]),
+    forwarded: forwardedRules,
+    "peer-requests": peerRules,
+    messages: () => grouped(SENDERS, (sender) => `Sender: ${sender}`),
+  },
 };
 
 const ROOT = join(import.meta.dirname, "..");
@@ -206,6 +220,49 @@ function reasons(): string[] {
     const head = fields.length === 0 ? name : `${name} {${fields.join(", ")}}`;
     return `- ${code(head)}. ${prose(reason.description ?? "")}`;
   });
+}
+
+// Access
+
+const REACHES = { "no jobs": "allowed", "own jobs": "its own jobs", "all jobs": "refused" };
+const ON_WORKER = {
+  refused: "Refused with status 503, as by a worker of Swarm",
+  engine: "Passed to the machine's engine",
+  answered: "Answered without the cluster",
+};
+
+/** Lists the names that have the same rule in one line. */
+function grouped<Rule>(
+  rules: Readonly<Record<string, Rule>>,
+  describe: (rule: Rule) => string,
+): string[] {
+  const groups = Map.groupBy(Object.entries(rules), ([, rule]) => describe(rule));
+  return [...groups].map(([head, rows]) => `- ${head}: ${rows.map(([name]) => code(name)).join(", ")}`);
+}
+
+function routeRules(): string[] {
+  const rows = ROUTES.map(({ id, method, path }) => {
+    const rule = ROUTE_RULES[id];
+    assert(rule !== undefined, `the route ${id} has a rule`);
+    const limited = rule.role === "admin" ? "" : REACHES[rule.reach];
+    return [code(`${method} ${path}`), rule.role, limited, rule.worker ? "yes" : ""];
+  });
+  return table(["route", "role", "limited token", "worker"], rows);
+}
+
+function forwardedRules(): string[] {
+  return Object.entries({ Query: WORKER_QUERIES, Command: WORKER_COMMANDS }).flatMap(
+    ([what, rules]) =>
+      Object.entries(rules).map(([kind, { text }]) => `- ${what} ${code(kind)}: ${prose(text)}`),
+  );
+}
+
+function peerRules(): string[] {
+  const groups = Map.groupBy(Object.entries(PEER_REQUESTS), ([, [callers]]) => callers);
+  return [...groups].flatMap(([callers, rows]) => [
+    `- For ${code(callers)}:`,
+    ...rows.map(([kind, [, text]]) => `  - ${code(kind)}: ${prose(text)}`),
+  ]);
 }
 
 // Errors

@@ -44,8 +44,8 @@ export interface SentSuspicion {
 }
 
 /**
- * All messages between members. Any message may be lost, or arrive after later ones. `authority.ts`
- * says which node may send which kind.
+ * All messages between members. Any message may be lost, or arrive after later ones. The table in
+ * `access/messages.ts` says which node may send which kind.
  */
 export type NodeMessage =
   /** `disk`: the sender's disk position when it sent the message. */

@@ -7,7 +7,7 @@ import type { Inspector } from "../../api/backend.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { beginInstallation, programState } from "./installation.ts";
 
-/** Every member may send it, as it may send an upgrade. It names no package and no command. */
+/** It names no package and no command. */
 export const PROGRAM = {
   schema: since(
     3,

@@ -42,8 +42,8 @@ import { type BuildFacts, buildOf, run } from "../systemd/programs.ts";
 import { kindOf, unfitBuild, unsafeMoment } from "./rules.ts";
 
 /**
- * Without an order, this only asks. Every member may send it, because every member passes on the
- * requests of its own users, and can run a task as root. A removed node may not (decision 0085).
+ * Without an order, this only asks. Every full member may send it, because it passes on the
+ * requests of its own users, and can run a task as root. No other node may (decision 0085).
  */
 export const UPGRADE = {
   schema: since(2, z.object({ kind: z.literal("upgrade"), order: upgradeOrderSchema.nullable() })),
