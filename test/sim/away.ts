@@ -32,14 +32,15 @@ export class Away {
   }
 
   /**
-   * Connects to nodes that have lost their cluster and do not know this node. They can then ask
-   * this node for the member list.
+   * Connects to nodes that have lost their cluster and do not know this node, or know it as a
+   * worker. They can then ask this node for the member list.
    */
   #dialSeekers(): void {
     const { id: self, connect } = this.#host;
     for (const id of connect) {
       const to = this.#world.hosts.get(id);
-      if (to === undefined || !to.isSeeking || to.isPaused || to.members.has(self)) continue;
+      if (to === undefined || !to.isSeeking || to.isPaused) continue;
+      if (to.members.has(self) && to.node?.memberList.find(self)?.isWorker !== true) continue;
       if (this.#isLinked(id)) to.away.#askForMembers(this.#host);
     }
   }
