@@ -11,7 +11,7 @@ import { DOCKER_ENDPOINTS } from "../node/core/access/docker.ts";
 import { WORKER_COMMANDS, WORKER_QUERIES } from "../node/core/access/forwarded.ts";
 import { SENDERS } from "../node/core/access/messages.ts";
 import { PEER_REQUESTS } from "../node/core/access/peer-requests.ts";
-import { QUERY_RULES } from "../node/core/access/queries.ts";
+import { QUERY_RULES, type QueryRule } from "../node/core/access/queries.ts";
 import { ROUTE_RULES } from "../node/core/access/routes.ts";
 import { SETTINGS } from "../node/machine/settings/flags.ts";
 
@@ -28,7 +28,7 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, () => string[]>>>> 
   "docs/reference/errors.md": { codes: errorCodes },
   "docs/reference/access.md": {
     routes: routeRules,
-    "token-queries": () => grouped(QUERY_RULES, (rule) => `${rule?.role}, ${rule?.reach}`),
+    "token-queries": () => grouped(QUERY_RULES, queryRule),
     docker: () => grouped(DOCKER_ENDPOINTS, (rule) => ON_WORKER[rule]),
     forwarded: forwardedRules,
     "peer-requests": peerRules,
@@ -225,6 +225,14 @@ function reasons(): string[] {
 // Access
 
 const REACHES = { "no jobs": "allowed", "own jobs": "its own jobs", "all jobs": "refused" };
+const QUERY_REACHES = {
+  "no jobs": "may ask too",
+  "all jobs": "is refused",
+  "named job": "finds only its own jobs",
+  "submitted job": "may submit only its own jobs",
+  task: "finds only its own tasks",
+  list: "gets only its own rows",
+};
 const ON_WORKER = {
   refused: "Refused with status 503, as by a worker of Swarm",
   engine: "Passed to the machine's engine",
@@ -237,7 +245,13 @@ function grouped<Rule>(
   describe: (rule: Rule) => string,
 ): string[] {
   const groups = Map.groupBy(Object.entries(rules), ([, rule]) => describe(rule));
-  return [...groups].map(([head, rows]) => `- ${head}: ${rows.map(([name]) => code(name)).join(", ")}`);
+  return [...groups].map(
+    ([head, rows]) => `- ${head}: ${rows.map(([name]) => code(name)).join(", ")}`,
+  );
+}
+
+function queryRule({ role, reach }: QueryRule): string {
+  return `For ${code(role)}; a limited token ${QUERY_REACHES[reach]}`;
 }
 
 function routeRules(): string[] {

@@ -60,7 +60,8 @@ export class Workers {
     const ids = this.#prng.shuffle(members).slice(2);
     const hosts = ids.flatMap((id) => world.hosts.get(id) ?? []);
     this.#until("demoted nodes erase their state", (state) => {
-      for (const id of ids) if (state.nodes.get(id)?.role === undefined) this.#setRole(id, "worker");
+      for (const id of ids)
+        if (state.nodes.get(id)?.role === undefined) this.#setRole(id, "worker");
       return hosts.every((host) => host.node?.isWorker === true && isBlank(host));
     });
     world.until(world.queue.nowMs + STORM_MS);
@@ -96,7 +97,11 @@ export class Workers {
     world.count(role === "worker" ? "demotion" : "promotion");
     if (role === "worker") this.#quietAtMs = world.queue.nowMs + STORM_MS + ASK_MS;
     const command = { kind: "node-role", node, role } as const;
-    this.#manager()?.request({ kind: "write", key: `role-${++this.#keys}`, command }, ASK_MS, () => {});
+    this.#manager()?.request(
+      { kind: "write", key: `role-${++this.#keys}`, command },
+      ASK_MS,
+      () => {},
+    );
   }
 
   #until(what: string, isDone: (state: ClusterState) => boolean): void {

@@ -48,7 +48,7 @@ async function demote(name: string): Promise<void> {
     body: JSON.stringify({ role: "worker" }),
     timeoutMs: patient.timeout,
   });
-  expect(status, text).toBe(200);
+  if (status !== 200) throw new Error(text);
   await vi.waitFor(async () => {
     expect((await manager.get<NodeView>(`/v1/nodes/${name}`)).worker).toBe("confined");
   }, patient);
@@ -68,12 +68,13 @@ beforeAll(async () => {
   await vi.waitFor(async () => {
     holder.openSession(manager);
     const { learners } = await manager.get<LocalView>("/debug/raft");
-    expect(learners).toEqual([holder.identity.raftId]);
+    if (!learners.includes(holder.identity.raftId)) throw new Error("There is no standby yet");
   }, patient);
   await demote("worker");
   await demote(realWorker.name);
   await vi.waitFor(async () => {
-    expect((await realWorker.request("/v1/jobs")).status).toBe(403);
+    const { status } = await realWorker.request("/v1/jobs");
+    if (status !== 403) throw new Error("The worker does not know its role yet");
   }, patient);
 });
 
@@ -150,7 +151,9 @@ test("each request between nodes is served to the callers of its rule, and to no
     for (const [who, { network }, envelope, rules] of callers) {
       const answer = await send(network, manager, [form, kind], envelope);
       const isAllowed = !isRefusal(answer, kind);
-      expect(isAllowed, `${kind} from ${who}: ${JSON.stringify(answer)}`).toBe(rules.includes(rule));
+      expect(isAllowed, `${kind} from ${who}: ${JSON.stringify(answer)}`).toBe(
+        rules.includes(rule),
+      );
       outcomes.push(isAllowed);
     }
   }
@@ -206,7 +209,7 @@ test("the Docker socket of a worker keeps to its machine, and that of a full mem
     const refusal = /^503 .*This node is not a swarm manager\./;
     const seen = refusal.test(onWorker) ? "refused" : onWorker === ofEngine ? "engine" : "answered";
     expect(seen, `${endpoint}: ${onWorker}`).toBe(rule);
-    expect(onFull, endpoint).not.toMatch(refusal);
+    expect(onFull, `${endpoint} on a full member`).not.toMatch(refusal);
     outcomes.push(seen !== "refused", true);
   }
   expect(await docker(realWorker, "GET /info")).toContain('"ControlAvailable":false');
@@ -222,7 +225,8 @@ test("a worker's own API serves only what is about its machine", async () => {
   }
   const own = `/v1/nodes/${realWorker.id}`;
   const served = ["/healthz", "/readyz", "/metrics", "/v1/machine", own, `${own}/drain`];
-  for (const path of served) expect((await realWorker.request(path)).status, path).toBe(200);
+  for (const path of served)
+    expect((await realWorker.request(path)).status, `GET ${path}`).toBe(200);
   expect((await realWorker.request(`/v1/nodes/${manager.id}`)).status).toBe(403);
   const { text } = await realWorker.request("/v1/doctor", { timeoutMs: patient.timeout });
   expect(JSON.parse(text)).toMatchObject({ scope: "machine" } satisfies Partial<DoctorView>);
@@ -231,11 +235,15 @@ test("a worker's own API serves only what is about its machine", async () => {
 
 test("a full member inspects a worker, and reads the output of its tasks", async () => {
   const tasks = await cluster.runAnew("shop", 2);
-  const task = present(tasks.find(({ node }) => node === realWorker.id), "the worker has a task");
+  const task = present(
+    tasks.find(({ node }) => node === realWorker.id),
+    "the worker has a task",
+  );
   await vi.waitFor(async () => {
     expect((await manager.request(`/v1/tasks/${task.id}/logs`)).text).toContain("on n2");
   }, patient);
   expect(await manager.get(`/v1/nodes/${realWorker.id}/upgrade`)).toMatchObject({ phase: "idle" });
+  await cluster.runAnew("shop", 0);
 });
 
 test("a worker leaves without a token", async () => {
@@ -263,7 +271,10 @@ test("the manager drops all that a removed node forwards", async () => {
   await vi.waitFor(async () => {
     expect(await dropped()).toBeGreaterThanOrEqual(before + requests.length);
   }, patient);
-  report("Forwarded by a non-member", requests.map(() => false));
+  report(
+    "Forwarded by a non-member",
+    requests.map(() => false),
+  );
 });
 
 // This test comes last, because the commands of the full members take effect.
@@ -272,7 +283,9 @@ test("the manager takes no query or command about others from a worker, and all 
   for (const sender of [worker, full, holder]) {
     for (const request of requests) {
       const isAllowed = !isWorkerRefusal(await sender.forward(manager, request));
-      expect(isAllowed, nameOf(request)).toBe(sender !== worker || nameOf(request) === "read job-created");
+      expect(isAllowed, `The request ${nameOf(request)}`).toBe(
+        sender !== worker || nameOf(request) === "read job-created",
+      );
       outcomes.push(isAllowed);
     }
   }
