@@ -746,3 +746,18 @@ test.each([
   expect(failure?.message ?? cluster.places.join()).toContain(outcome);
   expect(failure === null).toBe(outcome === "c");
 });
+
+test.each([
+  [IN_PLACE, "capture"],
+  ["work", "capture"],
+  ["earlier", "send"],
+])("a capture with the generation %s leaves a copy in the phase %s", (generation, phase) => {
+  const cluster = new DataCluster(db());
+  for (const name of "abc") cluster.silent.add(name);
+  cluster.ask({ kind: "copy", ...DB });
+  cluster.run();
+  const order = orderId(cluster.last);
+  cluster.apply({ kind: "data-result", node: idOf("a"), order, result: { generation } });
+  cluster.run();
+  expect(cluster.last.phase).toBe(phase);
+});

@@ -16,6 +16,7 @@ import {
   openOperations,
   type Phase,
   type VolumeParts,
+  WORK,
 } from "../data/records.ts";
 import { awayFault, isReady, nextPhase, tasksOf, verdictOn } from "../data/verdict.ts";
 import { asideOf, type NodeId } from "../ids.ts";
@@ -47,6 +48,8 @@ export function applyDataResult(
   }
   const operation = openOperations(tables.data, node).find((each) => orderId(each) === order);
   if (operation === undefined || !awaited(operation).includes(node)) return UNCHANGED;
+  // With such a name, a worker could make the holder of a copy delete data in the volume's place.
+  if (result.generation === IN_PLACE || result.generation === WORK) return UNCHANGED;
   tables.dataOperations.put({ ...operation, results: [...operation.results, { ...result, node }] });
   const missing = result.failure?.details["missingPart"];
   for (const [{ parts }, record] of withRecords(tables, operation))

@@ -153,3 +153,10 @@ test("nothing of the other job is in the worker's files or received messages", a
   for (const kind of ["secret", "config", "environment"])
     expect(received.includes(present(MARKS.own.get(kind), "it is a kind"))).toBe(true);
 });
+
+test("a worker deletes the output of a job that was removed", async () => {
+  const saved = (): Promise<string> => worker.sh("find orch/output -path '*/own/*' -type f");
+  await expect.poll(saved).not.toBe("");
+  await member.sh("orch job rm --force own");
+  await expect.poll(saved).toBe("");
+});
