@@ -34,6 +34,11 @@ async function isOnWorker(mark: string): Promise<boolean> {
   return (await worker.sh(search, spellings(mark).join("\n"))) !== "";
 }
 
+const getsKey = (): boolean => readFileSync(RECEIVED).includes("PRIVATE KEY");
+const visit = ({ host }: Machine): Promise<string> =>
+  client.fetch(`-k --resolve site.test:443:${host} https://site.test`);
+const saved = (): Promise<string> => worker.sh("find orch/output -path '*/own/*' -type f");
+
 async function deploy(job: keyof typeof MARKS, place: Machine, keys: object): Promise<void> {
   const [secret, config, environment, login, image] = MARKS[job].values();
   await member.sh(`printf ${secret} | orch secret set ${job}
@@ -105,9 +110,6 @@ test("a worker's data is backed up, restored onto a full member, and moved back"
 }, 400_000);
 
 test("a worker serves a domain and gets its key only after `--worker`", async () => {
-  const getsKey = (): boolean => readFileSync(RECEIVED).includes("PRIVATE KEY");
-  const visit = ({ host }: Machine): Promise<string> =>
-    client.fetch(`-k --resolve site.test:443:${host} https://site.test`);
   await member.sh("orch ingress enable --internal-ca");
   await member.run("site", {
     services: { web: server(worker, { "x-orch": { domain: { name: "site.test", port: 80 } } }) },
@@ -155,7 +157,6 @@ test("nothing of the other job is in the worker's files or received messages", a
 });
 
 test("a worker deletes the output of a job that was removed", async () => {
-  const saved = (): Promise<string> => worker.sh("find orch/output -path '*/own/*' -type f");
   await expect.poll(saved).not.toBe("");
   await member.sh("orch job rm --force own");
   await expect.poll(saved).toBe("");
