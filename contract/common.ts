@@ -35,6 +35,13 @@ export const writeSchema = shape("Write", {
       "Version of the job, config or secret after the write; null if the write removed it or was about something else",
     ),
   changed: z.boolean().describe("False if the write changed nothing"),
+  knew: z
+    .object({
+      holdsLog: z.boolean().describe("If not, the node could still ask for every secret"),
+      secrets: z.array(z.string()).describe("Their names; JOB/NAME if one came with a job"),
+    })
+    .exactOptional()
+    .describe("Present if the write removes or demotes a full member: what that node knew"),
 });
 export interface WriteView extends DataOf<typeof writeSchema> {}
 

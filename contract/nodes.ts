@@ -2,7 +2,7 @@ import { z } from "zod";
 import { NODE_NAME, NODE_NAME_RULE } from "../state/names.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import { diskPressureSchema, labelChangeSchema, roleSchema } from "../state/schemas/node.ts";
-import { count, shape, time, writeSchema } from "./common.ts";
+import { count, shape, time } from "./common.ts";
 import { EMPTY_BODY, nodeParams, QUERY, WRITE_QUERY } from "./input.ts";
 import { nodeOverlaySchema } from "./overlay.ts";
 import { listOf, one, read, write } from "./route.ts";
@@ -125,19 +125,6 @@ const connectionKeySchema = shape("ConnectionKey", {
 });
 export interface ConnectionKeyView extends DataOf<typeof connectionKeySchema> {}
 
-/** The answer to a write that ends the trust in a node. */
-export const departureSchema = shape("Departure", {
-  ...writeSchema.shape,
-  knew: z
-    .object({
-      holdsLog: z.boolean().describe("If not, the node could still ask for every secret"),
-      secrets: z.array(z.string()).describe("Their names; JOB/NAME if one came with a job"),
-    })
-    .exactOptional()
-    .describe("What the node knew. Absent if it was a worker, or if it is promoted"),
-});
-export interface DepartureView extends DataOf<typeof departureSchema> {}
-
 export const NODE_ROUTES = {
   listNodes: read({
     path: "/v1/nodes",
@@ -196,7 +183,6 @@ export const NODE_ROUTES = {
     summary: "Promotes a node to a full member, or begins to demote it to a worker",
     params: nodeParams,
     body: z.strictObject({ role: roleSchema }),
-    answer: one(departureSchema),
     faults: ["not-found", "conflict", "too-old"],
   }),
   putJoinToken: write({
@@ -217,7 +203,6 @@ export const NODE_ROUTES = {
     summary: "Moves a node's tasks and its vote to other nodes, then removes the node",
     params: nodeParams,
     body: EMPTY_BODY,
-    answer: one(departureSchema),
     faults: ["not-found", "conflict"],
   }),
   removeNode: write({
@@ -226,7 +211,6 @@ export const NODE_ROUTES = {
     summary: "Removes a node that is gone for good; with force, also a node that is up",
     params: nodeParams,
     query: WRITE_QUERY.extend({ force: QUERY.force }),
-    answer: one(departureSchema),
     faults: ["not-found", "conflict"],
   }),
 };

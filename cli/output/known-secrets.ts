@@ -1,9 +1,9 @@
-import type { DepartureView } from "../../contract/nodes.ts";
+import type { WriteView } from "../../contract/common.ts";
 import { counted } from "../../lib/words.ts";
 import { API_CA_SECRET } from "../../state/names.ts";
 
 /** Says which secrets a node knew that is no longer trusted, and what to do about it. */
-export function knownSecretsNotes(node: string, { knew }: DepartureView): readonly string[] {
+export function knownSecretsNotes(node: string, { knew }: WriteView): readonly string[] {
   if (knew === undefined) return [];
   const { holdsLog, secrets } = knew;
   const rotate = secrets.includes(API_CA_SECRET)

@@ -2,7 +2,8 @@ import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { HealthView } from "../../../contract/local.ts";
 import type { DrainView } from "../../../contract/maintenance.ts";
-import type { DepartureView, NodeView } from "../../../contract/nodes.ts";
+import type { WriteView } from "../../../contract/common.ts";
+import type { NodeView } from "../../../contract/nodes.ts";
 import type { VolumeView } from "../../../contract/volumes.ts";
 import { ChangeWatch } from "../../wait/change-watch.ts";
 import { type Client, pathOf } from "../../client/client.ts";
@@ -64,7 +65,7 @@ export async function nodeLeave(
   const members = (await client.find<readonly NodeView[]>("/v1/nodes").catch(onWorker([]))) ?? [];
   const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
   const before = await find<DrainView>(client, node, "/drain");
-  const written = await client.write<DepartureView>("POST", pathOf("nodes", node.id, "/leave"), {});
+  const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
   if (before !== null) noteLeftBehind(before);
   if (!json && !quiet) {
     for (const { slot, step, message, hasFailed } of before?.tasks ?? [])
@@ -121,7 +122,7 @@ export async function nodeRm(context: CommandContext, name: string, force: boole
   const node = await client.get<NodeView>(pathOf("nodes", name));
   const data = await dataNotes(client, node);
   const query = force ? "?force=true" : "";
-  const written = await client.remove<DepartureView>(pathOf("nodes", node.id, query));
+  const written = await client.remove<WriteView>(pathOf("nodes", node.id, query));
   const remaining = await find<NodeView>(client, node);
   if (remaining !== null) await untilGone(context, remaining, REMOVAL);
   if (!json && !quiet) for (const line of data) note(line);

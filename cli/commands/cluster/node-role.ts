@@ -1,4 +1,5 @@
-import type { DepartureView, NodeView } from "../../../contract/nodes.ts";
+import type { WriteView } from "../../../contract/common.ts";
+import type { NodeView } from "../../../contract/nodes.ts";
 import { pollUntil } from "../../../io/waits.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { pathOf } from "../../client/client.ts";
@@ -23,7 +24,7 @@ export async function nodeDemote(context: CommandContext, wanted: string): Promi
   const { client, timeoutMs } = context;
   let node = await client.get<NodeView>(pathOf("nodes", wanted));
   const path = pathOf("nodes", node.id, "/role");
-  const written = await client.write<DepartureView>("POST", path, { role: "worker" });
+  const written = await client.write<WriteView>("POST", path, { role: "worker" });
   const hasEnded = async (): Promise<boolean> => {
     node = await client.get<NodeView>(pathOf("nodes", node.id));
     return node.worker !== "demoting";

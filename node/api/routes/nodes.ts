@@ -1,11 +1,6 @@
 import { z } from "zod";
-import { writeSchema } from "../../../contract/common.ts";
-import {
-  type DepartureView,
-  NODE_ROUTES,
-  nodeSchema,
-  type NodeView,
-} from "../../../contract/nodes.ts";
+import { writeSchema, type WriteView } from "../../../contract/common.ts";
+import { NODE_ROUTES, nodeSchema, type NodeView } from "../../../contract/nodes.ts";
 import { OrchError } from "../../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { configKey } from "../../../state/services/config.ts";
@@ -60,7 +55,7 @@ async function departure(
   command: (node: NodeId) => UserCommand,
 ): Promise<HttpResult> {
   const node = await findNode(cluster, params.id);
-  let knew: DepartureView["knew"];
+  let knew: WriteView["knew"];
   // Read first, because the node that answers may be the one that goes.
   if (endsTrust && node !== null && node.worker !== "confined") {
     const secrets = secretsSchema.parse((await cluster.read({ kind: "secrets" })).body);
