@@ -316,6 +316,7 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
   const records = recordsOf(tables.data, operation);
   const isRepeated =
     tables.backupTargets.rows.size > 0 || protectionOf(tables.data, records).copies > 0;
+  const mayHaveFetched = phase === "send" || phase === "upload";
   const isAbandoned = !isDone && isTakeover(operation) && phase !== "install";
   for (const volume of volumes) {
     const isOrphan = tables.volumes.rows.get(keyOf(volume))?.node !== source;
@@ -324,8 +325,7 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
     if (isSpare && source !== null && phase !== "queued") dropWork(tables, volume, source, change);
     for (const node of targets) {
       if (isAbandoned) dropWork(tables, volume, node, change);
-      if (phase === "send" || phase === "upload")
-        dropWork(tables, volume, node, change, generation);
+      if (mayHaveFetched) dropWork(tables, volume, node, change, generation);
     }
   }
   const owner = source === null ? undefined : tables.nodes.rows.get(source);
