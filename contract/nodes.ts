@@ -182,7 +182,13 @@ export const NODE_ROUTES = {
     path: "/v1/nodes/{id}/role",
     summary: "Promotes a node to a full member, or begins to demote it to a worker",
     params: nodeParams,
-    body: z.strictObject({ role: roleSchema }),
+    body: z.strictObject({
+      role: roleSchema,
+      force: z
+        .boolean()
+        .optional()
+        .describe("Also demotes a node that would stop serving visitors"),
+    }),
     faults: ["not-found", "conflict", "too-old"],
   }),
   putJoinToken: write({

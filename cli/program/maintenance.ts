@@ -110,8 +110,9 @@ function addRoleCommands(node: Command): void {
     .command("demote")
     .description("make a node a worker, which gets only what its own tasks need")
     .argument("<node>", "name or id")
-    .action(async (wanted: string, _flags: unknown, command: Command) => {
+    .option("--force", "also if it then stops serving domains or published ports")
+    .action(async (wanted: string, flags: { force?: boolean }, command: Command) => {
       const { nodeDemote } = await import("../commands/cluster/node-role.ts");
-      await withContext(command, (context) => nodeDemote(context, wanted));
+      await withContext(command, (context) => nodeDemote(context, wanted, flags.force === true));
     });
 }

@@ -123,3 +123,16 @@ test.each([
   scene.deploy(database(undefined, { affinity }));
   expect(nodesOf(scene)).toEqual([expected]);
 });
+
+test.each<[string, Partial<ServiceSpec>]>([
+  ["the ports 8080/tcp", { ports: [{ container: 80, host: 8080, protocol: "tcp" }] }],
+  [
+    "the data j_files",
+    { constraints: [{ attribute: "node.role", operator: "==", value: "manager" }] },
+  ],
+])("only force demotes a node with %s", (loss, changes) => {
+  const scene = new DataScene().startOnB(database(undefined, changes));
+  expect(() => setRole(scene, "b", "worker")).toThrow(loss);
+  scene.write({ kind: "node-role", node: idOf("b"), role: "worker", force: true });
+  expect(recordOf(scene, "b")?.role).toBeDefined();
+});

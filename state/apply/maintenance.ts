@@ -80,7 +80,7 @@ export function applyNodeUpdate(
     return refused(fault("version-mismatch", message, "Read the node again.", { node }));
   }
   if (old.leaving && availability !== null) return isLeaving(old);
-  const refusal = role === "worker" ? refuseDemotion(tables, old) : null;
+  const refusal = role === "worker" ? refuseDemotion(tables, old, false) : null;
   if (refusal !== null) return refused(refusal);
   const outcome = applyLabels(
     tables,

@@ -349,7 +349,13 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   /** Promotes a node to a full member, or demotes it to a worker. */
   since(
     3,
-    z.object({ kind: z.literal("node-role"), node: text.brand<"node">(), role: roleSchema }),
+    z.object({
+      kind: z.literal("node-role"),
+      node: text.brand<"node">(),
+      role: roleSchema,
+      /** Also demotes a node that would stop serving visitors. */
+      force: z.boolean().optional(),
+    }),
   ),
   since(
     2,

@@ -33,10 +33,8 @@ export const NODE_HANDLERS = handlersOf(NODE_ROUTES, {
     node: await idOf(cluster, params.id),
     name,
   })),
-  setNodeRole: async (call) => {
-    const { role } = call.body;
-    return departure(call, role === "worker", (node) => ({ kind: "node-role", node, role }));
-  },
+  setNodeRole: (call) =>
+    departure(call, call.body.role === "worker", (node) => ({ kind: "node-role", node, ...call.body })),
   putJoinToken: writes(({ body }) => ({ kind: "join-secret-put", joinSecret: body.secret })),
   leaveCluster: (call) =>
     departure(call, true, (node) => ({ kind: "node-leave", node, force: false })),
