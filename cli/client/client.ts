@@ -370,7 +370,9 @@ export class Client {
       });
       if (response.statusCode < 300) return { kind: "answered", response };
       const refusal = parseFault(response.statusCode, await response.body.text(), endpoint);
-      if (refusal.code === "removed") return { kind: "left", fault: refusal };
+      // Like a node that has left, a worker cannot speak for the cluster, but another node may.
+      if (refusal.code === "removed" || refusal.details["isWorker"] === true)
+        return { kind: "left", fault: refusal };
       // The call needs another node, which is down. All endpoints would give the same answer.
       if (refusal.details["isDown"] === true) return { kind: "refused", fault: refusal };
       if (![429, 503, 504].includes(response.statusCode))

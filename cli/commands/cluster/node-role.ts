@@ -1,8 +1,9 @@
 import type { WriteView } from "../../../contract/common.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 import { pollUntil } from "../../../io/waits.ts";
-import { fault, OrchError } from "../../../lib/errors.ts";
-import { pathOf } from "../../client/client.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { type Client, pathOf } from "../../client/client.ts";
+import { dropMachine } from "../../client/drop-machine.ts";
 import type { CommandContext } from "../../context.ts";
 import { knownSecretsNotes } from "../../output/known-secrets.ts";
 import { note, print, printJson } from "../../output/output.ts";
@@ -20,13 +21,19 @@ export async function nodePromote(context: CommandContext, wanted: string): Prom
 }
 
 /** `orch node demote NODE` */
-export async function nodeDemote(context: CommandContext, wanted: string): Promise<void> {
+export async function nodeDemote(
+  context: CommandContext,
+  wanted: string,
+  force: boolean,
+): Promise<void> {
   const { client, timeoutMs } = context;
   let node = await client.get<NodeView>(pathOf("nodes", wanted));
+  const members = await client.get<readonly NodeView[]>("/v1/nodes");
+  const staying = members.filter(({ id, worker }) => id !== node.id && worker === undefined);
   const path = pathOf("nodes", node.id, "/role");
-  const written = await client.write<WriteView>("POST", path, { role: "worker" });
+  const written = await client.write<WriteView>("POST", path, { role: "worker", force });
   const hasEnded = async (): Promise<boolean> => {
-    node = await client.get<NodeView>(pathOf("nodes", node.id));
+    node = await viewOf(client, node);
     return node.worker !== "demoting";
   };
   await pollUntil(hasEnded, timeoutMs ?? WAIT_MS, POLL_MS);
@@ -35,8 +42,26 @@ export async function nodeDemote(context: CommandContext, wanted: string): Promi
     const hint = "`orch cluster status` shows whether enough voters are up to take over its log.";
     throw new OrchError(fault("unknown", message, hint, { node: node.id }));
   }
-  const lines = [...knownSecretsNotes(node.name, written), `Node ${node.name} is a worker.`];
+  const contextName = client.endpoint.ssh?.context?.name;
+  const lines = [
+    ...knownSecretsNotes(node.name, written),
+    node.status === "down" && "It is down, and deletes its log and keys only when it returns.",
+    staying.length < 3 &&
+      "Fewer than three full members remain, so only one votes. While that one is down, nothing can change.",
+    contextName !== undefined && dropMachine(contextName, node, staying),
+    `Node ${node.name} is a worker.`,
+  ].filter((line) => line !== false);
   show(context, { ...node, ...(written.knew && { knew: written.knew }) }, lines);
+}
+
+/** Reads a node again. The client may be connected to that very node, which stops answering. */
+async function viewOf(client: Client, node: NodeView): Promise<NodeView> {
+  try {
+    return await client.get<NodeView>(pathOf("nodes", node.id));
+  } catch (error) {
+    if (faultOf(error).details["isWorker"] !== true) throw error;
+    return { ...node, worker: "confined", role: "member", holdsLog: false, manager: false };
+  }
 }
 
 function show({ json, quiet }: CommandContext, node: NodeView, lines: readonly string[]): void {

@@ -34,7 +34,11 @@ export const NODE_HANDLERS = handlersOf(NODE_ROUTES, {
     name,
   })),
   setNodeRole: (call) =>
-    departure(call, call.body.role === "worker", (node) => ({ kind: "node-role", node, ...call.body })),
+    departure(call, call.body.role === "worker", (node) => ({
+      kind: "node-role",
+      node,
+      ...call.body,
+    })),
   putJoinToken: writes(({ body }) => ({ kind: "join-secret-put", joinSecret: body.secret })),
   leaveCluster: (call) =>
     departure(call, true, (node) => ({ kind: "node-leave", node, force: false })),
