@@ -43,8 +43,8 @@ test("the admin token is sent only to the http addresses that the user names", (
   expect(found.map(({ devPid }) => devPid)).toEqual([null, 7]);
 });
 
-test("the admin token never crosses a network as plain text", () => {
-  expect(() => parseHost("http://10.0.0.1:7401", "t")).toThrow(/The token was not sent/);
+test("the admin token goes to a proxy on another machine, as in the releases", () => {
+  expect(parseHost("http://10.0.0.1:7401", "t").token).toBe("t");
   expect(parseHost("https://10.0.0.1:7401", "t").token).toBe("t");
 });
 

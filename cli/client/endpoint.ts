@@ -1,6 +1,5 @@
 import { isApiToken, parseApiToken } from "../../io/api-token.ts";
 import { OrchError } from "../../lib/errors.ts";
-import { isLoopbackHost } from "../../lib/loopback.ts";
 import { usageError } from "../errors.ts";
 import { parseSshTarget, sshUrl } from "../ssh/target.ts";
 import type { SshEndpoint } from "../ssh/tunnel.ts";
@@ -88,12 +87,7 @@ export function parseHost(
     return { ...endpoint, token: token.trim(), fingerprint: parsed.fingerprint };
   }
   if (endpoint.ssh !== undefined || endpoint.socketPath !== null) return endpoint;
-  const { protocol, hostname } = new URL(endpoint.origin);
-  if (protocol === "https:" || isLoopbackHost(hostname)) return { ...endpoint, token };
-  throw usageError(
-    `The token was not sent, because ${endpoint.host} is neither encrypted nor on this machine`,
-    "Use an ssh address, or an https address with a token of `orch token create`.",
-  );
+  return { ...endpoint, token };
 }
 
 function parseAddress(text: string, context: SshEndpoint["context"]): Endpoint {
