@@ -71,8 +71,7 @@ export function chooseEndpoints(sources: EndpointSources): readonly Endpoint[] {
 
 /**
  * Parses `ssh://[user@]host[:port][/path]`, `unix:///path` or `http[s]://address[:port]`. The
- * default port of the last is 7401. Throws OrchError if the token is damaged, or would cross a
- * network as plain text.
+ * default port of the last is 7401. Throws OrchError if the token is damaged.
  */
 export function parseHost(
   text: string,

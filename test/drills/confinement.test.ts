@@ -15,7 +15,7 @@ import { Traffic } from "../fixtures/traffic.ts";
 
 const lab = await testLab({ servers: 3 });
 const [one, two, three] = [lab.server(1), lab.server(2), lab.server(3)];
-const operator = await Operator.arrive(lab);
+await Operator.arrive(lab);
 const LONG = { timeout: 600_000 };
 const SOON = { timeout: 180_000, interval: 500 };
 const MARK = "only-for-full-members";
