@@ -43,16 +43,14 @@ test("a node that has left does not speak for one that there was no time to ask 
   await expect(client.remove("/x")).rejects.toMatchObject({ fault: { message: "no-manager" } });
 });
 
+const worker: ApiHandler = (_seen, response) => {
+  const details = { isWorker: true };
+  response
+    .writeHead(403)
+    .end(JSON.stringify({ code: "forbidden", message: "worker", hint: "", details }));
+};
+
 test("a worker is passed over, and its refusal counts only if no other node answers", async () => {
-  const worker: ApiHandler = (_seen, response) =>
-    response.writeHead(403).end(
-      JSON.stringify({
-        code: "forbidden",
-        message: "worker",
-        hint: "",
-        details: { isWorker: true },
-      }),
-    );
   expect(await (await clientOf(worker, sendJson("second"))).get("/x")).toBe("second");
   await expect((await clientOf(worker)).get("/x")).rejects.toMatchObject({
     fault: { message: "worker" },
