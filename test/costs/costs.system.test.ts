@@ -3,7 +3,7 @@ import { ENDPOINTS } from "../../node/api/docker/endpoints.ts";
 import { ROUTES } from "../../node/api/routes/all.ts";
 import { RecentEvents } from "../../node/core/recent-events.ts";
 import { Bench } from "./bench.ts";
-import { EVERYTHING, STATELESS, storyOf } from "./samples.ts";
+import { EVERYTHING, LIST_SECRETS, STATELESS, storyOf } from "./samples.ts";
 import { countVisits } from "./visits.ts";
 
 /*
@@ -52,6 +52,7 @@ test("a request about one thing visits no more records in a larger cluster", asy
   const large = await visitsBeside(LARGE);
   const small = await visitsBeside(SMALL);
   const grown = [...small].flatMap(([request, few]) => {
+    if (LIST_SECRETS.includes(request)) return [];
     const many = large.get(request) ?? [];
     // One round may do work that is rare, such as building an index.
     const grows = few.every((count, round) => (many[round] ?? Infinity) - count > TOLERANCE);

@@ -96,10 +96,10 @@ export const EVERYTHING: readonly string[] = [
   "GET /info",
   // It lists the secrets, to find the logins for single repositories of the registry.
   "deleteRegistry",
-  // Their answers list the secrets that the node knew.
-  "leaveCluster",
-  "removeNode",
 ];
+
+/** The story needs these, but their answers list all secrets, which the node knew. */
+export const LIST_SECRETS: readonly string[] = ["leaveCluster", "removeNode"];
 
 /** These read nothing about a job or a task. They ask one machine, an engine or a registry. */
 export const STATELESS: readonly string[] = [
@@ -365,8 +365,11 @@ function nodes(round: Round): void {
   }));
   round.add("setNodeRole", { body: { role: "member" } });
   round.add("renameNode", { body: { name: `renamed${number}` } });
-  round.add("DELETE /nodes/{id}", () => {
-    round.addNode(`spare${number}`);
-    return { id: `spare${number}`, query: { force: "true" } };
-  });
+  round.add("leaveCluster", { id: `renamed${number}` });
+  for (const [i, route] of ["removeNode", "DELETE /nodes/{id}"].entries()) {
+    round.add(route, () => {
+      round.addNode(`spare${i}-${number}`);
+      return { id: `spare${i}-${number}`, query: { force: "true" } };
+    });
+  }
 }
