@@ -9,6 +9,7 @@ def connect() -> psycopg.Connection[DictRow]:
     """Opens a connection on which each statement commits by itself."""
     return psycopg.connect(
         host="db",
+        dbname="postgres",
         user=os.environ.get("DB_USER", "postgres"),
         password=Path("/run/secrets/db_password").read_text().strip(),
         autocommit=True,
