@@ -35,7 +35,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     rule: "decision 0103",
     name: "a failed copy deletes the last good one",
     file: "state/apply/data-steps.ts",
-    find: 'if (mayHaveFetched) dropWork(tables, volume, node, change, generation);',
+    find: "if (mayHaveFetched) dropWork(tables, volume, node, change, generation);",
     replace:
       "if (!isDone) for (const row of tables.keptData.rows.values()) drop(tables, row, change);",
   },
