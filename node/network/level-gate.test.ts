@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { idOf, nodeFacts } from "../../test/fixtures/cluster.ts";
 import type { Request } from "../core/request.ts";
 import { sendWithinLevel } from "./level-gate.ts";
 
@@ -36,3 +37,24 @@ it.for([{ log: { featureLevel: 2 } }, { upgrade: { level: 2, outdated: [], unhea
     expect((await send({ kind: "finalize" }, 1, status)).sent).toEqual(["cluster", "finalize"]);
   },
 );
+
+const ADMISSION = {
+  kind: "node-admit",
+  node: idOf("d"),
+  facts: nodeFacts("d"),
+  joinSecret: "s",
+} as const;
+
+it.for<Request>([
+  // An older manager would ignore the role, and admit a full member.
+  { kind: "write", key: "k", command: { ...ADMISSION, role: "worker" } },
+  { kind: "write", key: "k", command: { kind: "member-secret-renew" } },
+  { kind: "read", query: { kind: "worker-token" }, stale: false },
+])("refuses workers and a new connection key below level 3 (%#)", async (request) => {
+  const status = { log: { featureLevel: 2 }, upgrade: { level: 3, outdated: ["a"], unheard: [] } };
+  expect(await send(request, 2, status)).toMatchObject({
+    sent: ["cluster"],
+    response: { fault: { code: "too-old" } },
+  });
+  expect((await send(request, 3, status)).response.kind).toBe("ok");
+});

@@ -2,6 +2,7 @@ import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import {
   chmodSync,
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -41,7 +42,7 @@ import {
   EMPTY_DISK,
   NO_WRITE,
 } from "../core/ports/disk.ts";
-import { DATA_FORMAT } from "../../lib/data-format.ts";
+import { DATA_FORMAT, dataFormatAt } from "../../lib/data-format.ts";
 import { openDataDir } from "./data-dir.ts";
 
 const IDENTITY = {
@@ -289,6 +290,25 @@ describe("the data folder", () => {
 function logless(path: string): void {
   renameSync(join(path, "log"), join(path, "log-new"));
 }
+
+test("when an identity loses its secrets, no file keeps them", async () => {
+  const path = await usedFolder();
+  cpSync(join(path, "log"), join(path, "old-log-1"), { recursive: true });
+  const holders = (): string[] =>
+    readdirSync(path, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map(({ parentPath, name }) => join(parentPath, name))
+      .filter((file) => readFileSync(file).includes(IDENTITY.memberSecret));
+  expect(holders()).toHaveLength(2);
+  const identity = { ...IDENTITY, joinSecret: "", memberSecret: "", memberKey: "a2V5" };
+  const { disk } = await openAt(path);
+  await disk.write({ ...NO_WRITE, identity });
+  await disk.close();
+  expect(holders()).toEqual([]);
+  expect((await openAndClose(path)).identity).toEqual(identity);
+  // A release would take the empty secrets for real ones.
+  expect(JSON.parse(readFileSync(join(path, "format.json"), "utf8")).format).toBe(dataFormatAt(3));
+});
 
 describe("kill -9", () => {
   test("never loses an acknowledged write", async () => {

@@ -13,6 +13,7 @@ import { lastIdentity } from "../../node/storage/disk.ts";
 import { KEY_FILE } from "../../node/storage/layout.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { nodeFacts } from "../fixtures/cluster.ts";
+import { orch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
 /* One story: each test goes on where the one before has ended. */
@@ -191,3 +192,24 @@ test("a worker that joins again with the full token stays one", { timeout: LONG_
   expect(identity).toMatchObject({ joinSecret: "", memberSecret: "" });
   expect((await second.get<NodeView>(`/v1/nodes/${worker.id}`)).worker).toBe("confined");
 });
+
+test(
+  "a recovered cluster does not take the replaced key from its old log",
+  { timeout: LONG_MS },
+  async () => {
+    await Promise.all(cluster.running.map((node) => node.end("SIGTERM")));
+    const { memberSecret: old } = identityOf(second);
+    expect(await orch(["cluster", "recover", "--data-dir", second.dataDir, "--yes"])).toMatchObject(
+      { code: 0 },
+    );
+    const { memberSecret } = identityOf(second);
+    await second.restart();
+    const guest = { key: await generateKeyPair("Ed25519"), facts };
+    const identity = await joinCluster(
+      [second.listen],
+      read(await run(second, "node", "token")),
+      guest,
+    );
+    expect([identity.memberSecret, memberSecret === old]).toEqual([memberSecret, false]);
+  },
+);
