@@ -60,7 +60,7 @@ test("three nodes of 75d1a11 serve a job", LONG, async () => {
   await expect
     .poll(async () => (await one.get<ClusterView>("/v1/cluster")).voters, SOON)
     .toHaveLength(3);
-  await one.sh("echo sesame | orch secret create door -");
+  await one.sh("echo sesame | orch secret set door -");
   const web = server(null, { ports: ["8080:80"], secrets: ["door"], deploy: { replicas: 3 } });
   await runJob(one, "site", { services: { web }, secrets: { door: { external: true } } });
   const deploy = { placement: { constraints: ["node.hostname == s1"] } };
@@ -100,13 +100,13 @@ test("the worker restarts, and a new task there gets its secret", LONG, async ()
   const web = server(null, { secrets: ["door"], deploy });
   await runJob(one, "edge", { services: { web }, secrets: { door: { external: true } } });
   expect(await one.get("/v1/tasks?job=edge")).toMatchObject([{ nodeName: "s3" }]);
-  expect(await type("orch cp edge.web:/run/secrets/door /tmp/door; cat /tmp/door")).toContain(
-    "sesame",
-  );
+  expect(await type("orch exec edge.web cat /run/secrets/door")).toContain("sesame");
 });
 
 test("a pipeline builds and deploys the shop with a token alone", LONG, async () => {
-  await type("orch job rm --force site edge; ssh root@s1 orch node start --api-tls 0.0.0.0:7443");
+  await type(
+    "orch job rm --force site && orch job rm --force edge && ssh root@s1 orch node start --api-tls 0.0.0.0:7443",
+  );
   await type("orch ingress enable --install --internal-ca && orch cert ca >/root/root.crt");
   await type(
     `orch token create -q ci --role deploy --job shop --allow domain=${DOMAIN} >/root/token`,
