@@ -89,7 +89,7 @@ function report(what: string, outcomes: readonly boolean[]): void {
 }
 
 type Form = "request" | "question" | "channel";
-type Envelope = { readonly node?: string; readonly origin?: string };
+type Envelope = Readonly<Record<string, string | number>>;
 
 async function* noInput(): AsyncGenerator<Uint8Array> {}
 
@@ -170,6 +170,15 @@ test("a worker answers a full member behind a relay, but no worker, and it does 
   expect(await send(full.network, realWorker, question, { node: manager.id })).toMatchObject({
     message: expect.stringContaining("passes no request on"),
   });
+});
+
+test("a worker gets only its own events", async () => {
+  const firstOf = async ({ network }: HostileMember): Promise<unknown> => {
+    const answer = await send(network, manager, ["request", "events"], { since: 0 });
+    return typeof answer === "string" ? JSON.parse(answer.split("\n")[0] ?? "").node : answer;
+  };
+  expect(await firstOf(worker)).toBe(worker.identity.node);
+  expect([null, manager.id]).toContain(await firstOf(full));
 });
 
 test("a non-member gets no stream, even with the cluster's secrets", async () => {

@@ -75,3 +75,18 @@ test("a worker may leave, but not make another node leave", () => {
     "ok",
   ]);
 });
+
+test("a write that may have been done before the demotion is not reported as refused", () => {
+  const scene = new DataScene("bc");
+  const machine = scene.machine("c");
+  scene.world.lose = ({ to, message }) => to === machine.id && message.kind === "forwarded";
+  const id = machine.request(
+    { kind: "write", key: "k", command: { kind: "hold-release" } },
+    60_000,
+  );
+  scene.write({ kind: "node-role", node: machine.id, role: "worker" });
+  scene.world.until("c is a worker", () => machine.node.isWorker);
+  scene.world.lose = () => false;
+  scene.world.until("an answer", () => machine.replies.has(id));
+  expect(machine.answer(id)).toMatchObject({ fault: { code: "unknown" } });
+});
