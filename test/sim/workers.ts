@@ -96,7 +96,7 @@ export class Workers {
     world.say(`${node} is to be a ${role}`);
     world.count(role === "worker" ? "demotion" : "promotion");
     if (role === "worker") this.#quietAtMs = world.queue.nowMs + STORM_MS + ASK_MS;
-    const command = { kind: "node-role", node, role } as const;
+    const command = { kind: "node-role", node, role, force: true } as const;
     this.#manager()?.request(
       { kind: "write", key: `role-${++this.#keys}`, command },
       ASK_MS,
