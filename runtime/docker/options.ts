@@ -77,7 +77,7 @@ const FIELDS: { readonly [Name in keyof OptionValues]: (value: OptionValues[Name
   dns: (servers) => host({ Dns: servers.filter(isIpAddress) }),
   dnsSearch: (domains) => host({ DnsSearch: [...domains] }),
   dnsOpt: (options) => host({ DnsOptions: [...options] }),
-  expose: (ports) => ({ ExposedPorts: Object.fromEntries(ports.flatMap(portsOf)) }),
+  expose: (ports) => ({ ExposedPorts: exposedPorts(ports) }),
   tmpfs: (mounts) => host({ Tmpfs: Object.fromEntries(mounts.map(tmpfsOf)) }),
   logging: ({ driver, options }) => host({ LogConfig: logConfig(driver, options) }),
   ulimits: (limits) =>
@@ -167,10 +167,19 @@ function securityFields(options: OptionValues["securityOpt"]): Part {
   return host({ SecurityOpt, MaskedPaths: [], ReadonlyPaths: [] });
 }
 
-function portsOf(text: string): [string, object][] {
-  const [, first = "", last = first, protocol = ""] = /^(\d+)(?:-(\d+))?\/(.+)$/.exec(text) ?? [];
-  const count = Math.max(0, Number(last) - Number(first) + 1);
-  return Array.from({ length: count }, (_, i) => [`${Number(first) + i}/${protocol}`, {}]);
+/** Visits each port once, because a small file can repeat a wide range thousands of times. */
+function exposedPorts(texts: readonly string[]): Record<string, object> {
+  const ranges = texts.map((text) => {
+    const [, first = "", last = first, protocol = ""] = /^(\d+)(?:-(\d+))?\/(.+)$/.exec(text) ?? [];
+    return { first: Number(first), last: Number(last), protocol };
+  });
+  const ports: Record<string, object> = {};
+  for (const [protocol, all] of Map.groupBy(ranges, (range) => range.protocol)) {
+    let port = 0;
+    for (const { first, last } of all.toSorted((a, b) => a.first - b.first))
+      for (port = Math.max(port, first); port <= last; port++) ports[`${port}/${protocol}`] = {};
+  }
+  return ports;
 }
 
 function tmpfsOf(text: string): [string, string] {

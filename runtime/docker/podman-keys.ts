@@ -22,7 +22,10 @@ const inspectionSchema = z.object({
   HostConfig: z.object({ CgroupMode: z.string().default("") }),
 });
 
-/** Rewrites the fields that Podman understands only in another form. */
+/**
+ * Rewrites the fields that Podman understands only in another form. Throws OrchError
+ * `engine-refused` for a mount that it would misread.
+ */
 export function inPodmansWords(body: ContainerCreateOptions): ContainerCreateOptions {
   const host = { ...body.HostConfig };
   if (host.MemorySwap === -1) host.MemorySwap = ENDLESS_SWAP_BYTES;
@@ -31,11 +34,21 @@ export function inPodmansWords(body: ContainerCreateOptions): ContainerCreateOpt
   if (host.MaskedPaths?.length === 0)
     host.SecurityOpt = [...(host.SecurityOpt ?? []), "unmask=ALL"];
   const mounts = host.Mounts ?? [];
+  for (const mount of mounts) requirePlainPaths(mount);
   host.Mounts = mounts.filter((mount) => !isUncopied(mount));
   const uncopied = mounts
     .filter((mount) => isUncopied(mount))
     .map(({ Source, Target, ReadOnly }) => `${Source}:${Target}:${ReadOnly ? "ro" : "rw"},nocopy`);
   return { ...body, HostConfig: { ...host, Binds: [...(host.Binds ?? []), ...uncopied] } };
+}
+
+/** Podman joins a mount's fields with commas and splits them again, so a path could add fields. */
+function requirePlainPaths({ Source, Target, VolumeOptions }: MountSettings): void {
+  const path = [Source, Target, VolumeOptions?.Subpath].find((each = "") => /[,"\r\n]/u.test(each));
+  if (path === undefined) return;
+  const message = `Podman cannot mount ${JSON.stringify(path)}, because it has a comma, a quote or a line end`;
+  const hint = "Rename the path, or run the service on a node with Docker.";
+  throw new OrchError(fault("engine-refused", message, hint));
 }
 
 function isUncopied({ VolumeOptions, Target }: MountSettings): boolean {
