@@ -188,6 +188,10 @@ test.each([
   ["driver_opts: {type: tmpfs, o: '{{.Service.Labels.a}}', device: /etc}", ["privileged"]],
   ["driver_opts: {type: ext4, device: /dev/sda}", ["privileged"]],
   ["driver_opts: {type: tmpfs, o: move, device: /mnt}", ["privileged"]],
+  ["driver_opts: {type: tmpfs, o: move, device: mnt}", ["privileged"]],
+  ["driver_opts: {type: none, o: 'bind,uid=5', device: /srv}", ["host-path=/srv"]],
+  ["driver_opts: {type: overlay, o: 'lowerdir=/a, bind', device: /srv}", ["privileged"]],
+  [`driver_opts: {type: overlay, o: 'a="b,bind,c"', device: /srv}`, ["privileged"]],
   ["driver: sshfs", ["driver=sshfs"]],
 ])("the volume {%s}", (definition, expected) => {
   expect(new Pipeline().send(withVolume("shop", "data", definition))).toEqual(expected);
@@ -206,6 +210,44 @@ test("a name that two jobs can spell belongs to the other job, also after its re
   expect(cluster.state.jobs.has("a_b")).toBe(false);
   expect(cluster.send(withVolume("a", "b_c"))).toEqual(["volume=a_b_c"]);
   expect(cluster.send(withVolume("a", "db_data"))).toBe("done");
+});
+
+test.each([withVolume, withNetwork])("no job gets a name that a token has had first", (make) => {
+  for (const [own, name, other, rest] of [
+    ["shop", "eu_db", "shop_eu", "db"],
+    ["shop_eu", "db", "shop", "eu_db"],
+  ] as const) {
+    const cluster = new Pipeline([], [own]);
+    const conflict = { fault: { code: "conflict", details: { job: other, holder: own } } };
+    expect(cluster.send(make(own, name))).toBe("done");
+    expect(cluster.apply(make(other, rest))).toMatchObject(conflict);
+    const service = make(other, rest).spec.services[0] ?? serviceSpec("web");
+    const single = { kind: "service-put", job: other, service, ifIndex: 0 } as const;
+    expect(cluster.apply(single)).toMatchObject(conflict);
+    // Its old task still has the name.
+    cluster.settle();
+    expect(cluster.send(put(own))).toBe("done");
+    expect(cluster.apply(make(other, rest))).toMatchObject(conflict);
+    expect(cluster.apply(make(other, `${rest}2`)).kind).toBe("done");
+  }
+  // No token tells these two jobs apart.
+  new Pipeline([], ["shop*"]).runs(make("shop", "eu_db"), make("shop_eu", "db"));
+  new Pipeline([], ["bank"]).runs(make("shop", "eu_db"), make("shop_eu", "db"));
+});
+
+test("a job may ask for the volume of a token's job by its name", () => {
+  const cluster = new Pipeline();
+  cluster.runs(withVolume("shop", "eu_db"));
+  const outer = withVolume("shop_eu", "db", "name: shop_eu_db, external: true");
+  expect(cluster.apply(outer).kind).toBe("done");
+});
+
+test.each([
+  ["swarm", ["docker-socket"]],
+  ["engine", "done"],
+])("the label orch.docker-api=%s counts even without its field", (value, expected) => {
+  const service = serviceSpec("web", { labels: { "orch.docker-api": value } });
+  expect(new Pipeline().send(jobPut("shop", service))).toEqual(expected);
 });
 
 test("a job keeps its volume and its network when another job begins to use them", () => {

@@ -100,12 +100,15 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
 
 /** Returns why a valid token with the role `deploy` may not send this command, or null. */
 export function refuseDeploy(tables: Tables, token: Deployer, command: Command): Fault | null {
-  const state: AccessState = {
+  return refuseCommand(accessStateOf(tables), token, command.kind, command);
+}
+
+export function accessStateOf(tables: Tables): AccessState {
+  return {
     ...tables.data,
     networks: tables.networks.rows,
     versionsOf: (job) => tables.history.of(job),
   };
-  return refuseCommand(state, token, command.kind, command);
 }
 
 function refuseCommand<Kind extends keyof Commands>(
@@ -218,7 +221,7 @@ function refuseChange(
 }
 
 /** The services that run in a job, or may run again without a user's command. */
-function presentServices(
+export function presentServices(
   state: AccessState,
   name: string,
   asked: readonly ServiceSpec[],

@@ -46,7 +46,8 @@ const NAMED_RULES: Rules<Mount<"named">, Place> = {
 const BIND_RULES: Rules<Mount<"bind">, null> = {
   ...DATA,
   source: (source, mount) => [bindNeed(source, onlyReads(mount))],
-  propagation: FREE,
+  // Another mount inside this one would cover the machine's own files, even with `readOnly`.
+  propagation: (mode) => when(mode.endsWith("shared"), PRIVILEGED),
   recursive: FREE,
   mustExist: FREE,
 };
@@ -96,9 +97,10 @@ function driverNeeds({ name, options }: NonNullable<Mount<"named">["driver"]>): 
   if (name !== "local") return [nameNeed("driver", name)];
   const { type = "", o = "", device = "" } = options;
   if (`${type}${o}`.includes("{{")) return [PRIVILEGED];
-  // The kernel ignores the type of a bind mount.
-  if (o.split(",").some((flag) => /^\s*r?bind\s*$/.test(flag))) return [bindNeed(device, false)];
+  // The kernel ignores the type of a bind mount. With blanks or quotes, the engine may see none.
+  if (/(?:^|,)\W*r?bind\W*(?:,|$)/.test(o))
+    return [/^[\w,=]+$/.test(o) ? bindNeed(device, false) : PRIVILEGED];
   if (/^(?:nfs4?|cifs)$/.test(type)) return [nameNeed("driver", type.replace("4", ""))];
-  const isInMemory = type === "tmpfs" && !device.includes("/");
+  const isInMemory = type === "tmpfs" && ["", "none", "tmpfs"].includes(device);
   return when(!isInMemory && Object.keys(options).some((key) => key !== "size"), PRIVILEGED);
 }

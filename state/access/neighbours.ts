@@ -136,7 +136,7 @@ export function volumeNameOf(
   return filled.replaceAll(/\{\{[^{}]*\}\}/g, "*");
 }
 
-function volumesOfJob({ name: job, spec }: Job): readonly string[] {
+export function volumesOfJob({ name: job, spec }: Job): readonly string[] {
   return spec.services.flatMap((service) =>
     service.volumes.flatMap((each) =>
       each.kind === "named" ? volumeNameOf(job, service, each) : [],

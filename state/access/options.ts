@@ -18,6 +18,9 @@ const USUAL_CAPABILITIES: ReadonlySet<string> = new Set(
 const NAMESPACED_SYSCTL = /^(?:net\.|fs\.mqueue\.|kernel\.(?:msg|sem|shm))/;
 /** All other drivers connect from the machine to an address of the user's choice. */
 const LOCAL_LOGGING = ["", "json-file", "local", "none"];
+/** Podman has more, such as `path`, which writes the output to any file of the machine. */
+const LOCAL_LOGGING_OPTION =
+  /^(?:max-(?:size|file|buffer-size)|compress|mode|tag|(?:labels|env)(?:-regex)?)$/;
 const USUAL_CPU_SHARES = 1024;
 const USUAL_IO_WEIGHT = 500;
 
@@ -83,8 +86,10 @@ const OPTION_RULES: Rules<Options, Neighbours, KeyedNeed> = {
   dnsOpt: FREE,
   expose: FREE,
   tmpfs: FREE,
-  logging: ({ driver }) =>
-    at("logging", when(!LOCAL_LOGGING.includes(driver), nameNeed("driver", driver))),
+  logging: ({ driver, options }) =>
+    LOCAL_LOGGING.includes(driver)
+      ? privileged("logging", !Object.keys(options).every((it) => LOCAL_LOGGING_OPTION.test(it)))
+      : at("logging", [nameNeed("driver", driver)]),
   ulimits: (all) =>
     priority(
       "ulimits",

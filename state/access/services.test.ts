@@ -40,6 +40,7 @@ const NEEDS: Readonly<Record<string, string>> = {
   "ipc:": "privileged",
   "pid:": "privileged",
   "mac_address:": "privileged",
+  "logging: {driver: local, options: {a": "privileged",
   "ulimits:": "priority",
   "oom_kill_disable:": "priority",
 };
@@ -96,6 +97,11 @@ test.each([
   ["volumes: ['/etc/localtime:/a:ro']", "host-path=/etc/localtime:ro"],
   ["volumes: ['/etc:/a:ro,Z']", "host-path=/etc"],
   [bind('/srv/{{index .Service.Labels "a"}}'), "privileged"],
+  ["volumes: ['/etc:/a:ro,rslave']", "host-path=/etc:ro"],
+  ["volumes: ['/etc:/a:ro,shared']", "host-path=/etc:ro privileged"],
+  ["volumes: ['/etc:/a:rshared']", "host-path=/etc privileged"],
+  ["logging: {driver: local, options: {max-size: 1m, max-file: '2', tag: a}}", ""],
+  ["logging: {options: {path: /srv/out}}", "privileged"],
   ["ports: ['80']", ""],
   ["ports: ['8000-8010:8000-8010', '8011:1/udp']", "port=8000-8011"],
 ])("%s needs [%s]", (keys, grants) => {

@@ -1,5 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
+import { checkClaims } from "../access/claims.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
 import { type Job, retryingAll, withoutFailures } from "../jobs/job.ts";
@@ -64,6 +65,7 @@ export function applyJobPut(
     checkTogether(resolved, only) ??
     checkStandalone(old, resolved) ??
     checkSwarmNames(tables, resolved) ??
+    checkClaims(tables, old?.spec, resolved) ??
     checkModes(old, resolved) ??
     checkSharing(tables, old?.spec, resolved) ??
     checkImages(tables, old, imaged.spec) ??

@@ -1,4 +1,5 @@
 import { type Fault, fault } from "../../lib/errors.ts";
+import { checkClaims } from "../access/claims.ts";
 import type { CommandOf } from "../command.ts";
 import { checkConfig } from "../config-content.ts";
 import { withoutMissing } from "../jobs/dependencies.ts";
@@ -200,6 +201,7 @@ function specWith(
     (replicas > 1 ? checkScale(job, service, replicas) : null) ??
     checkExternal(tables, job, service) ??
     checkSwarmNames(tables, spec) ??
+    checkClaims(tables, old?.spec, spec) ??
     checkSpec(old, spec) ??
     checkGrowth(old?.spec, spec) ??
     joinOverlay(tables, old, spec, { stopped, only: [name] })
