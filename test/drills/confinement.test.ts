@@ -76,7 +76,9 @@ test("an upgrade, a demotion of the manager and new keys fail no request", LONG,
   const targets = lab.servers.map(({ host }) => `http://${host}:8080/`);
   const traffic = new Traffic(lab.laptop, { targets, everyMs: 50, timeoutMs: 10_000 });
   await traffic.next(3);
-  await type("orch cluster upgrade && orch cluster finalize && orch cluster transfer s3");
+  // The release was built without its history, so orch cannot tell that it is older.
+  await type("orch cluster upgrade --allow-downgrade");
+  await type("orch cluster finalize && orch cluster transfer s3");
   expect(await type("orch node demote s3", 1)).toContain("8080/tcp");
   expect(await type("orch node demote --force s3")).toContain("door");
   await type("orch key rotate");
