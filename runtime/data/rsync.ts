@@ -13,11 +13,10 @@ export function rsyncSource(path: string, kind: DataKind): string {
   return kind === "folder" ? `${path}/` : path;
 }
 
-const CONFINE =
-  'mount --bind "$0" "$0" && mount -o remount,bind,ro,nodev,nosymfollow "$0" && exec "$@"';
-
-function inNamespace(anchor: string, command: Command): Command {
-  return ["unshare", "--mount", "sh", "-c", CONFINE, anchor, ...command];
+function inNamespace(folder: string, command: Command, access: "ro" | "rw" = "ro"): Command {
+  const remount = `mount -o remount,bind,${access},nodev,nosymfollow "$0"`;
+  const script = `mount --bind "$0" "$0" && ${remount} && exec "$@"`;
+  return ["unshare", "--mount", "sh", "-c", script, folder, ...command];
 }
 
 let isConfining: Promise<boolean> | undefined;
@@ -37,4 +36,9 @@ export function canConfine(): Promise<boolean> {
  */
 export async function confined({ anchor }: Place, command: Command): Promise<Command> {
   return (await canConfine()) ? inNamespace(anchor, command) : command;
+}
+
+/** Wraps a command that writes into the store, so that it follows no link there. */
+export async function confinedToStore({ store }: Place, command: Command): Promise<Command> {
+  return (await canConfine()) ? inNamespace(store, command, "rw") : command;
 }

@@ -2,8 +2,10 @@ import { Duplex } from "node:stream";
 import { assert } from "../../../../lib/assert.ts";
 import { fault, OrchError } from "../../../../lib/errors.ts";
 import { parseJson } from "../../../../lib/json.ts";
+import type { Command } from "../../../../runtime/daemon/launch.ts";
 import type { Place } from "../../../../runtime/data/places.ts";
-import { LIVE_EXITS } from "../../../../runtime/data/rsync.ts";
+import { confined, confinedToStore, LIVE_EXITS } from "../../../../runtime/data/rsync.ts";
+import { statOrNull } from "../../../../runtime/data/tools.ts";
 import type { OrderOf } from "../../../../state/data/records.ts";
 import type { OpenPeerChannel } from "../../../network/peers/request.ts";
 import { type Exit, exitSchema, type Plan, planSchema, TAGS } from "./answers.ts";
@@ -73,7 +75,7 @@ export class Reader {
     };
     const stop = new AbortController();
     const rsync = await startRsync(
-      readerCommand(reading, flags, this.#shared),
+      await this.#command(reading, flags),
       AbortSignal.any([signal, stop.signal]),
     );
     const [socket, count] = [rsync.child.stdio[4], meter.pass(bytes)];
@@ -106,6 +108,16 @@ export class Reader {
     } finally {
       await rsync.kill();
     }
+  }
+
+  /** The source may be a hostile worker, and rsync would follow the links that it has sent. */
+  async #command(reading: Reading, flags: readonly string[]): Promise<Command> {
+    const { place } = this;
+    // Old kernels cannot confine rsync.
+    if ((await statOrNull(reading.path))?.isSymbolicLink() === true)
+      throw rsyncError(place, "receive", { code: null, complaint: "the source has sent a link" });
+    const command = await confinedToStore(place, readerCommand(reading, flags, this.#shared));
+    return flags.includes(`--copy-dest=${place.live}`) ? confined(place, command) : command;
   }
 
   async #call(

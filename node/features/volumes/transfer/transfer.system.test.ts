@@ -21,6 +21,7 @@ import type { DataHost } from "../../../../runtime/data/work.ts";
 import type { DataProgress, DataResult, OrderOf } from "../../../../state/data/records.ts";
 import { nodeId } from "../../../../state/ids.ts";
 import { need } from "../../../../test/needs/need.ts";
+import { TAGS } from "./answers.ts";
 import { Fetcher, type FetcherParts } from "./fetcher.ts";
 import { DataSource } from "./source.ts";
 
@@ -292,3 +293,26 @@ test("nothing travels if an image cannot be had", async () => {
   await expect(transfer("live")).rejects.toThrow("no image");
   expect(sentBytes).toBe(0);
 });
+
+test.for(["before rsync starts", "while rsync waits"])(
+  "the target follows no link that takes the data's place %s",
+  async (moment) => {
+    const plant = (): string =>
+      sh(incomingFolder(to), `rm -rf data; ln -s ${join(folder, "outside")} data`);
+    let passes = 1;
+    const open: FetcherParts["open"] = async function* (asked, _what, input, signal) {
+      const isFirst = asked.step.kind === "read" && passes++ === 0;
+      if (isFirst && moment === "while rsync waits") plant();
+      for await (const message of source.answer(asked, input, { from: TWO, signal })) {
+        // This stands for a source that has sent a link in this pass.
+        if (isFirst && message[0] === TAGS.answer) plant();
+        yield message;
+      }
+    };
+    fetcher = newFetcher({ open });
+    await transfer("live");
+    sh(from.live, CHANGE);
+    passes = 0;
+    await expect(transfer("stopped")).rejects.toMatchObject({ fault: { code: "data-unwritable" } });
+  },
+);
