@@ -19,7 +19,11 @@ async function check(versions: Readonly<Record<string, string | null>>): Promise
       throw new OrchError(fault("invalid", version ? "No provider" : "No answer", ""));
     },
   };
-  const nodes = Object.keys(versions).map((id) => ({ id, name: id }));
+  const nodes = Object.keys(versions).map((id) => ({
+    id,
+    name: id,
+    ...(id === "worker" && { role: "worker" as const }),
+  }));
   await checkOthers(legos, nodes, { trial, version: "4" }, new AbortController().signal);
   return tried;
 }
@@ -32,3 +36,10 @@ test("the settings are refused with the nodes that lack the provider, or do not 
   await expect(check({ a: "4", b: "dev", c: "dev" })).rejects.toThrow(/on b.* c\. No provider/);
   await expect(check({ a: null })).rejects.toThrow("on a. No answer");
 });
+
+test.each(["5", "dev", null])(
+  "a worker with lego %s gets no secret, and has no say",
+  async (worker) => {
+    expect(await check({ worker, b: "5" })).toEqual(["b"]);
+  },
+);

@@ -2,6 +2,8 @@ import { z } from "zod";
 import { fault, faultOf, OrchError } from "../../../../lib/errors.ts";
 import { someInWords } from "../../../../lib/words.ts";
 import type { DnsSettings } from "../../../../state/ingress/routes.ts";
+import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
+import { isWorker } from "../../../../state/nodes/role.ts";
 import { dnsSchema } from "../../../../state/schemas/ingress.ts";
 import { since } from "../../../../state/schemas/levels.ts";
 import { askManager } from "../../../ask-manager.ts";
@@ -59,15 +61,17 @@ export function dnsCheck(peers: Peers, local: LocalNode, lego: Lego): CheckDns {
 }
 
 /**
- * Any node can become the manager, and builds of lego differ in their providers. So one node for
+ * Any full member can become the manager, and builds of lego differ in their providers. So one for
  * each other version repeats the trial that this version has passed. Throws OrchError.
  */
 export async function checkOthers(
   legos: LegoAsker,
-  nodes: readonly NamedNode[],
+  others: readonly (NamedNode & Pick<NodeRecord, "role">)[],
   { trial, version }: { readonly trial: Trial; readonly version: string },
   signal: AbortSignal,
 ): Promise<void> {
+  // The trial has the provider's credentials.
+  const nodes = others.filter((node) => !isWorker(node));
   const answers = await legos.all(nodes, { kind: "lego-check", trial: null }, VERSION_MS);
   const groups = Map.groupBy(nodes, ({ id }) => answers.get(id)?.version ?? id);
   groups.delete(version);
