@@ -47,6 +47,11 @@ export class LineDecoder {
   readonly #decoder = new TextDecoder();
   readonly #buffer = new LineBuffer();
 
+  /** The length of the last line, which has no line end yet. */
+  get length(): number {
+    return this.#buffer.length;
+  }
+
   /** Adds a chunk, and returns the lines that it completes. */
   add(chunk: Uint8Array): string[] {
     return this.#buffer.add(this.#decoder.decode(chunk, { stream: true })).map(withoutReturn);

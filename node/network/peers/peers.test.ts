@@ -211,3 +211,22 @@ test("a channel takes no input after its caller is demoted", async () => {
   await expect(text(output)).rejects.toThrow("it is a worker");
   expect(taken).toEqual([1]);
 });
+
+test("a worker cannot fill the memory with one long answer, but a full member may send it", async () => {
+  const { a, b, demote } = star();
+  const read = a.stream(
+    { ...NAME, answer: z.string().transform(({ length }) => length), relayed: null },
+    () => [],
+  );
+  const piece = Buffer.alloc(1 << 20, "x");
+  b.bytes(NAME, () => [
+    Buffer.from('"'),
+    ...Array.from({ length: 40 }, () => piece),
+    Buffer.from('"\n'),
+  ]);
+  expect(await Array.fromAsync(read(b.self, ASKED, signal))).toEqual([40 << 20]);
+  demote(b.self);
+  await expect(Array.fromAsync(read(b.self, ASKED, signal))).rejects.toMatchObject({
+    fault: { code: "too-large" },
+  });
+});

@@ -4,7 +4,7 @@ import { mapParallel } from "../../../io/parallel.ts";
 import { assert } from "../../../lib/assert.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
-import { LineDecoder } from "../../../lib/line-buffer.ts";
+import { LineDecoder, MAX_LINE_CHARACTERS } from "../../../lib/line-buffer.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { PEER_REQUESTS, TASK_CHANNEL } from "../../core/access/peer-requests.ts";
 import type { Network } from "../../core/ports/network.ts";
@@ -25,6 +25,8 @@ import {
 
 /** All questions may pass through one relay, which limits the streams of a peer. */
 const PARALLEL_NODES = 24;
+/** The longest value that a worker may send. It has room for the longest line of output. */
+const MAX_WORKER_CHARACTERS = 2 * MAX_LINE_CHARACTERS;
 
 type Bytes = AsyncIterable<Uint8Array>;
 type Items<T> = AsyncIterable<T> | Iterable<T>;
@@ -44,6 +46,7 @@ const channelHeadSchema = originSchema.extend({ kind: z.string().default(TASK_CH
 /** Serves the requests of other nodes, and sends those of this node. */
 export class Peers {
   readonly self: NodeId;
+  readonly #local: Pick<LocalNode, "node">;
   readonly #gate: Gate;
   readonly #network: Pick<Network, "bulk" | "channel">;
   readonly #paths: PeerPaths;
@@ -56,6 +59,7 @@ export class Peers {
     network: Pick<Network, "self" | "isConnected" | "bulk" | "channel">,
   ) {
     this.self = network.self;
+    this.#local = local;
     this.#gate = new Gate(local);
     this.#network = network;
     this.#paths = new PeerPaths(local, network);
@@ -83,9 +87,9 @@ export class Peers {
       return this.#send(this.#paths.relayTo(onward), passed, call.signal);
     });
     return (node, asked, signal) => {
-      if (relayed === null) return values(this.#send(node, asked, signal), answer);
+      if (relayed === null) return this.#values(node, this.#send(node, asked, signal), answer);
       const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<Answer> =>
-        values(this.#send(peer, { ...asked, node: onward }, signal), answer);
+        this.#values(node, this.#send(peer, { ...asked, node: onward }, signal), answer);
       return this.#paths.read(node, relayed(asked), open, signal);
     };
   }
@@ -113,7 +117,7 @@ export class Peers {
       const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<Answer> => {
         // After this error, the next relay is tried.
         if (unfit?.has(peer) === true) throw late;
-        return values(send(peer, asked, onward, signal), answer);
+        return this.#values(nodeId(id), send(peer, asked, onward, signal), answer);
       };
       const ask = async (): Promise<Answer> => {
         if (id === this.self) return answer.parse(await handle(asked, { from: this.self, signal }));
@@ -194,6 +198,16 @@ export class Peers {
     }
   }
 
+  async *#values<T>(from: NodeId, chunks: Bytes, schema: z.ZodType<T>): AsyncIterable<T> {
+    // The network cuts long chunks into pieces, so one line may come in several of them.
+    const lines = new LineDecoder();
+    for await (const chunk of chunks) {
+      for (const line of lines.add(chunk)) yield schema.parse(parseJson(line));
+      if (lines.length > MAX_WORKER_CHARACTERS && !this.#local.node.memberList.isIn("full", from))
+        throw new OrchError(fault("too-large", `The answer of node ${from} is too long`, ""));
+    }
+  }
+
   #send(peer: NodeId, request: unknown, signal: AbortSignal): Bytes {
     return this.#network.bulk(peer, encode(request), signal);
   }
@@ -237,13 +251,6 @@ function parse<T>(schema: z.ZodType<T>, request: unknown, what = "request"): T {
 async function* jsonLines(items: Items<unknown> | Promise<Iterable<unknown>>): Bytes {
   for await (const lines of joinedTexts(await items, (item) => `${JSON.stringify(item)}\n`))
     yield Buffer.from(lines);
-}
-
-async function* values<T>(chunks: Bytes, schema: z.ZodType<T>): AsyncIterable<T> {
-  // The network cuts long chunks into pieces, so one line may come in several of them.
-  const lines = new LineDecoder();
-  for await (const chunk of chunks)
-    for (const line of lines.add(chunk)) yield schema.parse(parseJson(line));
 }
 
 function notKnown(what: string, cause?: unknown): OrchError {
