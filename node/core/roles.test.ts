@@ -136,3 +136,17 @@ test.each<[string, Partial<ServiceSpec>]>([
   scene.write({ kind: "node-role", node: idOf("b"), role: "worker", force: true });
   expect(recordOf(scene, "b")?.role).toBeDefined();
 });
+
+test("a worker cannot take the tunnel key of another node", () => {
+  const scene = new DataScene("bc");
+  const claim = (name: string, letter: string) => {
+    const publicKey = `${letter.repeat(42)}A=`;
+    const overlay = { kind: "on", publicKey, port: 7400, unreachable: [] } as const;
+    scene.machine(name).deliver({ kind: "new-facts", facts: { overlay } });
+    scene.world.pass(5_000);
+    return recordOf(scene, name)?.overlay?.kind;
+  };
+  for (const name of "bc") setRole(scene, name, "worker");
+  expect([claim("b", "B"), claim("c", "B"), claim("c", "C")]).toEqual(["on", "off", "on"]);
+  expect([claim("b", "C"), recordOf(scene, "c")?.overlay?.kind]).toEqual(["off", "on"]);
+});

@@ -750,6 +750,7 @@ test.each([
 test.each([
   [IN_PLACE, "capture"],
   ["work", "capture"],
+  ["op1-aside", "capture"],
   ["earlier", "send"],
 ])("a capture with the generation %s leaves a copy in the phase %s", (generation, phase) => {
   const cluster = new DataCluster(db());

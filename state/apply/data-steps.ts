@@ -48,8 +48,10 @@ export function applyDataResult(
   }
   const operation = openOperations(tables.data, node).find((each) => orderId(each) === order);
   if (operation === undefined || !awaited(operation).includes(node)) return UNCHANGED;
-  // With such a name, a worker could make the holder of a copy delete data in the volume's place.
-  if (result.generation === IN_PLACE || result.generation === WORK) return UNCHANGED;
+  // With such a name, a worker could make the holder of a copy delete data that is no copy.
+  const { generation = "" } = result;
+  if ([IN_PLACE, WORK].includes(generation) || generation.endsWith(asideOf({ id: "" })))
+    return UNCHANGED;
   tables.dataOperations.put({ ...operation, results: [...operation.results, { ...result, node }] });
   const missing = result.failure?.details["missingPart"];
   for (const [{ parts }, record] of withRecords(tables, operation))

@@ -60,7 +60,7 @@ export function applyAdmit(
   if (replaced !== undefined) removeNode(tables, replaced, change);
   const earlier = replaced === undefined ? old : inheritance(replaced, facts);
   const node: NodeRecord = {
-    ...withSubnet(tables, old, facts),
+    ...withSubnet(tables, old, isConfined ? withOwnKey(tables, old, facts) : facts),
     ...knownVolumes(old, facts, change),
     ...userSettings(earlier?.leaving === true ? withoutDeadline(earlier) : earlier, facts),
     // The node may join again while its engine is away. It is still the same engine.
@@ -98,6 +98,21 @@ function bareFacts(tables: Tables, facts: NodeFacts): NodeFacts {
   for (const key of Object.keys(nodeRecordSchema.shape))
     if (!Object.hasOwn(nodeFactsSchema.shape, key)) Reflect.deleteProperty(bare, key);
   return bare;
+}
+
+/** WireGuard knows a peer by its key, so a worker with another node's key would cut that off. */
+function withOwnKey(tables: Tables, old: NodeRecord | undefined, facts: NodeFacts): NodeFacts {
+  const key = tunnelKeyOf(facts);
+  if (key === null || (old !== undefined && key === tunnelKeyOf(old))) return facts;
+  const owner = tables.nodes.rows.values().find((node) => tunnelKeyOf(node) === key);
+  if (owner === undefined) return facts;
+  const reason = `node ${owner.name} has the same tunnel key`;
+  const hint = "Delete the file tunnel.key below its data folder, and restart the node.";
+  return { ...facts, overlay: { kind: "off", reason, hint } };
+}
+
+function tunnelKeyOf({ overlay }: NodeFacts): string | null {
+  return overlay?.kind === "on" ? overlay.publicKey : null;
 }
 
 /** Returns the node that an admission replaces, if it is still down and may be removed. */
@@ -182,7 +197,8 @@ export function applyFacts(
   if (problem !== null) return refused(problem);
   const { id, raftId, liveness, livenessAtMs, livenessIndex, downs } = old;
   const { leaving, removing, joinedAtMs, admittedIndex, modifiedIndex } = old;
-  const said = credited(old, bareFacts(tables, command.facts));
+  const bare = credited(old, bareFacts(tables, command.facts));
+  const said = isWorker(old) ? withOwnKey(tables, old, bare) : bare;
   const names = naming(tables, id, old, said.name);
   // While its engine does not answer, a node cannot report the engine's id. Keep the old id, which
   // is still valid.
