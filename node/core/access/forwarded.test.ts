@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
-import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { DataScene } from "../../../test/fixtures/data-scenes.ts";
 import { everyRequest, nameOf } from "../../../test/fixtures/forwarded-requests.ts";
 import type { Query, Request } from "../request.ts";
@@ -59,6 +59,24 @@ test("a worker reads labels for Traefik only on behalf of its own tasks", () => 
     outcome(scene, "c", read({ kind: "proxied", task })),
   );
   expect(outcomes).toEqual(["ok", "forbidden", "forbidden"]);
+});
+
+test("a worker may have its own task replaced when the relay of its Docker socket has ended", () => {
+  const scene = withWorker();
+  const agent = serviceSpec("agent", { type: "system", dockerApi: "swarm" });
+  scene.write(jobPut("j", agent, serviceSpec("web", { type: "system" })));
+  scene.world.pass(30_000);
+  const restart = (service: string, name: string): string => {
+    const own = scene.tasks.find((each) => each.service === service && each.node === idOf(name));
+    const task = present(own, "a task").id;
+    const command = { kind: "task-restart", task, cause: "relay-ended" } as const;
+    return outcome(scene, "c", { kind: "write", key: task, command });
+  };
+  expect([restart("agent", "b"), restart("web", "c"), restart("agent", "c")]).toEqual([
+    "forbidden",
+    "forbidden",
+    "ok",
+  ]);
 });
 
 test("a worker may leave, but not make another node leave", () => {

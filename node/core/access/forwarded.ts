@@ -1,6 +1,7 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type NodeId, taskId } from "../../../state/ids.ts";
+import { isCurrent } from "../../../state/supplies.ts";
 import type { Query, Request, UserCommand } from "../request.ts";
 
 /* What a worker may send to the manager. Whatever has no rule here is for full members only. */
@@ -35,6 +36,14 @@ export const WORKER_COMMANDS: Rules<UserCommand> = {
   "node-leave": {
     text: "It leaves the cluster itself, after its tasks have moved.",
     isOwn: ({ node, force }, worker) => node === worker && !force,
+  },
+  "task-restart": {
+    text: "It has one of its own tasks replaced, because the relay of its Docker socket has ended.",
+    isOwn: ({ task: id, cause }, worker, { tasks }) => {
+      const task = tasks.get(id);
+      const hasSocket = task?.node === worker && task.spec.dockerApi !== undefined;
+      return cause === "relay-ended" && hasSocket && isCurrent(task);
+    },
   },
 };
 
