@@ -43,6 +43,14 @@ test("any other text is refused in the same words, so that no message quotes a s
   expect(parseApiToken("")).toMatchObject(MALFORMED);
 });
 
+test("a token counts as one whatever stands around it, so that it never travels without TLS", () => {
+  fc.assert(
+    fc.property(fc.string(), tokens, fc.string(), (before, token, after) =>
+      isApiToken(before + formatApiToken(token) + after),
+    ),
+  );
+});
+
 test("a damaged token still counts as an API token, but a join token does not", () => {
   expect(["orchapi1-abc", "orch1-abc", "0123abcd"].map(isApiToken)).toEqual([true, false, false]);
 });

@@ -18,9 +18,12 @@ export function formatApiToken({ secret, fingerprint }: ApiToken): string {
   return `${body}-${checksum(body)}`;
 }
 
-/** Whether a text is meant as an API token, even if it is damaged. The admin token is none. */
+/**
+ * Whether a text is meant as an API token, even if it is damaged or has quotes around it. Any other
+ * text counts as an admin token, which is sent without TLS.
+ */
 export function isApiToken(text: string): boolean {
-  return text.trim().toLowerCase().startsWith(PREFIX);
+  return text.toLowerCase().includes(PREFIX);
 }
 
 /**

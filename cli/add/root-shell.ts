@@ -5,7 +5,14 @@ import { shellWord } from "../../lib/shell.ts";
 import { codeOf, fault, OrchError } from "../../lib/errors.ts";
 import { hasBeat, SILENCE_S, watchHeartbeat, withoutBeats } from "../ssh/heartbeat.ts";
 import { lateFault, type LoginPlan, planLogin, watchLogin } from "../ssh/patience.ts";
-import { lastLine, loginCommand, type SshEnd, sshFault, type SshTarget } from "../ssh/target.ts";
+import {
+  lastLine,
+  loginCommand,
+  type SshEnd,
+  sshEnvironment,
+  sshFault,
+  type SshTarget,
+} from "../ssh/target.ts";
 
 /** A slow line may need this long for a package, and a slow mirror for Docker. */
 const SCRIPT_MINUTES = 30;
@@ -114,7 +121,7 @@ export class RootShell {
     this.target = target;
     this.name = name;
     this.#mark = mark;
-    const child = spawn("ssh", words);
+    const child = spawn("ssh", words, { env: sshEnvironment() });
     this.#child = child;
     this.#ended = new Promise((resolve) => {
       child.on("error", (error) => resolve(codeOf(error) ?? error.message)).on("close", resolve);

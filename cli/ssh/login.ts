@@ -5,7 +5,7 @@ import { bridgeFault, bridgeScript } from "./bridge-script.ts";
 import { watchHeartbeat, withoutBeats } from "./heartbeat.ts";
 import { lateFault, type LoginPlan, type Patience, planLogin, watchLogin } from "./patience.ts";
 import { GREETING, wireOf } from "./protocol.ts";
-import type { SshTarget } from "./target.ts";
+import { sshEnvironment, type SshTarget } from "./target.ts";
 
 /** A running `ssh` whose bridge has greeted. Destroying the wire ends ssh. */
 export interface Login {
@@ -53,9 +53,10 @@ export async function logIn(
 
 /** ssh ignores Ctrl-C, so that a command such as `orch exec` can still pass it on to its task. */
 function startSsh(words: readonly string[]): ChildProcessWithoutNullStreams {
-  if (process.platform === "win32") return spawn("ssh", words);
+  const options = { env: sshEnvironment() };
+  if (process.platform === "win32") return spawn("ssh", words, options);
   const script = `command -v ssh >/dev/null || exit ${NO_SSH}; trap '' INT QUIT; exec ssh "$@"`;
-  return spawn("/bin/sh", ["-c", script, "sh", ...words]);
+  return spawn("/bin/sh", ["-c", script, "sh", ...words], options);
 }
 
 /** Skips what login scripts print, and returns the cluster that the bridge names. */

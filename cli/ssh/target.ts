@@ -4,6 +4,12 @@ import { usageError } from "../errors.ts";
 
 /* How orch names a machine to the user's `ssh`, and what it makes of ssh's failures. */
 
+/** The variables for `ssh`. With `SendEnv`, it would give the token to a worker. */
+export function sshEnvironment(): NodeJS.ProcessEnv {
+  const { ORCH_TOKEN: _token, ...others } = process.env;
+  return others;
+}
+
 /** A machine that `ssh` can reach. What is null comes from the user's ssh configuration. */
 export interface SshTarget {
   readonly user: string | null;

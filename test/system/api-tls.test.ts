@@ -1,6 +1,14 @@
 import { createPublicKey } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer as createHttpServer } from "node:http";
 import { connect as connectPlain, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
@@ -56,7 +64,7 @@ beforeAll(async () => {
   await Promise.all([n2.ready(), n3.ready()]);
   token = await createToken("ops");
   root = (await n2.orch("token", "ca")).stdout;
-  slow = Promise.all([silentStranger(), slowUpload()]);
+  slow = Promise.all([silentStranger(), slowUpload(), endlessHeaders()]);
   slow.catch(() => undefined);
 }, 120_000);
 
@@ -122,6 +130,14 @@ async function slowUpload(): Promise<string> {
     socket.write("x");
   }
   return answer;
+}
+
+/** After one valid request, the connection shows no token again, but it never pauses. */
+async function endlessHeaders(): Promise<string> {
+  const socket = await open(1);
+  socket.write(`${head("GET /v1/jobs", token)}GET /v1/jobs HTTP/1.1\r\nX: `);
+  const dripping = setInterval(() => socket.write("x"), 1_000);
+  return answerOn(socket).finally(() => clearInterval(dripping));
 }
 
 /** The certificate on the port of n2. */
@@ -241,9 +257,19 @@ test("a worker passes commands on, sees nothing of the token, and serves no TLS 
 test("through ssh to a worker, only a token reaches the cluster", async () => {
   const laptop = new Laptop();
   onTestFinished(() => laptop.stop());
-  const host = `ssh://${(await laptop.startSshd()).address()}${cluster.node(3).dataDir}`;
-  const echoed = await run(host, "exec -i shop.web.1 cat", laptop.environment, "hello");
+  // The laptop offers its variables, and the worker's sshd keeps them.
+  appendFileSync(laptop.configFile, "SendEnv ORCH_TOKEN ORCH_MARK\n");
+  const force = `ForceCommand env >>${file("sent")}; exec sh -c "$SSH_ORIGINAL_COMMAND"`;
+  const sshd = await laptop.startSshd({ settings: `AcceptEnv ORCH_*\n${force}` });
+  const host = `ssh://${sshd.address()}${cluster.node(3).dataDir}`;
+  const echoed = await run(
+    host,
+    "exec -i shop.web.1 cat",
+    { ...laptop.environment, ORCH_MARK: "1" },
+    "hello",
+  );
   expect(echoed).toMatchObject({ code: 0, stdout: "hello" });
+  expect(readFileSync(file("sent"), "utf8").match(/^ORCH_(MARK|TOKEN)/gm)).toEqual(["ORCH_MARK"]);
   const bare = await run(host, "job ls", { ...laptop.environment, ORCH_TOKEN: "" });
   expect(bare).toMatchObject({ code: 77, stderr: expect.stringContaining("is a worker") });
 });
@@ -284,8 +310,9 @@ test("the page gets its data through a worker", async () => {
   await vi.waitFor(() => expect(messages).toMatch(/^(?=.*"kind":"live")(?=.*"shop")/), patient);
 });
 
-test("a slow stranger is cut off, and a slow upload with a token arrives", async () => {
-  expect(await slow).toEqual(["", expect.stringMatching(/^HTTP.1.1 200/)]);
+test("slow headers are cut off, also after a valid request, and a slow upload arrives", async () => {
+  const ok = expect.stringMatching(/^HTTP.1.1 200/);
+  expect(await slow).toEqual(["", ok, ok]);
 }, 90_000);
 
 test("after the CA is replaced, old tokens and their streams end, and new ones work at once", async () => {

@@ -13,7 +13,7 @@ import type { Backend } from "../backend.ts";
 import type { HttpResult, RouteContext, Route, HttpStream } from "../call.ts";
 import { type Bearer, Gate, type Listener } from "./gate.ts";
 import { tokenCheck } from "./guard.ts";
-import { whileValid } from "./while-valid.ts";
+import { watchToken, whileValid } from "./while-valid.ts";
 import { onlyJson } from "./json-body.ts";
 import { listenOnTcp, refuseForeign } from "../listen.ts";
 import { metricsText, processSamples } from "./metrics.ts";
@@ -91,8 +91,8 @@ interface Shared {
   readonly adminToken: ApiOptions["adminToken"];
   /** For a request with the admin token: aborts when that token is replaced. */
   readonly ends: WeakMap<FastifyRequest, AbortSignal>;
-  /** The callers of the requests that have a token. */
-  readonly bearers: WeakMap<FastifyRequest, Bearer>;
+  /** The callers of the requests that have a token. `refused` aborts when it is no longer valid. */
+  readonly bearers: WeakMap<FastifyRequest, Bearer & { readonly refused: AbortSignal }>;
   waiting: number;
   streams: number;
   channels: number;
@@ -202,7 +202,8 @@ function buildServer(
     reply.headers({ "cache-control": "no-store", "x-content-type-options": "nosniff" });
     const { replaced } = shared.adminToken;
     const bearer = await shared.gate.admit(listener, routeOf(request), request.headers);
-    if (bearer !== null) shared.bearers.set(request, bearer);
+    if (bearer !== null)
+      shared.bearers.set(request, { ...bearer, refused: watchToken(bearer, reply.raw) });
     else if (listener === "loopback") shared.ends.set(request, replaced);
   });
   app.setErrorHandler((error: FastifyError, request, reply) => {
@@ -246,8 +247,10 @@ function serve(app: FastifyInstance, route: Route, shared: Shared): void {
       let answer: HttpResult;
       try {
         const bearer = shared.bearers.get(request);
+        // The body may have taken long, and not every handler shows the token to the manager.
+        bearer?.refused.throwIfAborted();
         answer = await route.run(request, shared.context, bearer?.holder ?? null);
-        if (bearer !== undefined) answer = whileValid(answer, bearer);
+        if (bearer !== undefined) answer = whileValid(answer, bearer.refused);
       } finally {
         shared.waiting--;
       }

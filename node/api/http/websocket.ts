@@ -40,7 +40,7 @@ export function routeUpgrades(app: FastifyInstance): void {
     const response = new ServerResponse(request);
     response.assignSocket(socket);
     // This is an ordinary answer, such as a fault. Nobody reads further requests from the socket.
-    response.once("finish", () => socket.end());
+    response.once("finish", () => socket.destroySoon());
     app.routing(request, response);
   });
 }

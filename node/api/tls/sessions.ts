@@ -6,17 +6,22 @@ import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { KeyPair } from "../../features/ingress/certificates/kinds.ts";
 import { Admission } from "./admission.ts";
 
-/** The time for the handshake and the headers with a valid token. Slow links need seconds. */
+/** How long a connection may be without a request that has a valid token. Links may be slow. */
 const PROOF_MS = 20_000;
+/** Clients are told this time, which leaves them the rest of PROOF_MS for their next headers. */
+const IDLE_MS = 10_000;
 /** A body may take any time, unless it pauses for this long. */
 const PAUSE_MS = 60_000;
 const SWEEP_MS = 1_000;
 
 interface Session {
   readonly wire: Duplex;
-  readonly sinceMs: number;
+  /** When it began, or when it last had a request with a valid token. */
+  sinceMs: number;
   secure: TLSSocket | null;
   requests: number;
+  /** The admitted requests that are not over. Each watches its own token. */
+  open: number;
 }
 
 export interface SessionParts {
@@ -51,8 +56,9 @@ export class TlsSessions {
   async accept(wire: Duplex, source: string, pair: () => Promise<KeyPair>): Promise<() => void> {
     if (this.#isClosed || wire.destroyed || this.#parts.isWorker())
       throw new OrchError(fault("unreachable", "The node does not serve the API", ""));
-    const session: Session = { wire, sinceMs: performance.now(), secure: null, requests: 0 };
-    const verdict = this.#admission.admit(session, source, session.sinceMs);
+    const sinceMs = performance.now();
+    const session: Session = { wire, sinceMs, secure: null, requests: 0, open: 0 };
+    const verdict = this.#admission.admit(session, source, sinceMs);
     if (verdict.kind === "refused") {
       this.#parts.onRefused();
       throw new OrchError(fault("overloaded", verdict.reason, "Try again later."));
@@ -84,17 +90,20 @@ export class TlsSessions {
 
   #prepare(app: FastifyInstance): void {
     // The sweep and PAUSE_MS replace these limits, which suit only clients on the same machine.
-    Object.assign(app.server, { headersTimeout: 0, requestTimeout: 0 });
+    Object.assign(app.server, { headersTimeout: 0, requestTimeout: 0, keepAliveTimeout: IDLE_MS });
     // Only a valid token keeps a connection open, so the body of a stranger is never read.
     const kept = new WeakSet<ServerResponse>();
     app.server.prependListener("request", (_request: IncomingMessage, response: ServerResponse) => {
       if (response.shouldKeepAlive) kept.add(response);
       response.shouldKeepAlive = false;
     });
-    const prove = ({ socket }: IncomingMessage, response: ServerResponse): void => {
+    const prove = ({ socket }: IncomingMessage, response: ServerResponse): Session | undefined => {
       const session = this.#bySocket.get(socket);
-      if (session !== undefined) this.#admission.prove(session, performance.now());
+      if (session === undefined) return undefined;
+      session.sinceMs = performance.now();
+      this.#admission.prove(session, session.sinceMs);
       if (kept.has(response)) response.shouldKeepAlive = true;
+      return session;
     };
     app.addHook("onRequest", async ({ raw }) => {
       const session = this.#bySocket.get(raw.socket);
@@ -103,7 +112,13 @@ export class TlsSessions {
       throw new OrchError(fault("overloaded", "Wait for the first answer of a connection", ""));
     });
     app.addHook("preParsing", async ({ raw }, reply) => {
-      prove(raw, reply.raw);
+      const session = prove(raw, reply.raw);
+      if (session === undefined) return;
+      session.open++;
+      reply.raw.once("close", () => {
+        session.open--;
+        session.sinceMs = performance.now();
+      });
       raw.socket.setTimeout(PAUSE_MS);
     });
     app.addHook("preHandler", async ({ raw }) => void raw.socket.setTimeout(0));
@@ -117,7 +132,7 @@ export class TlsSessions {
   #sweep(): void {
     const [nowMs, isWorker] = [performance.now(), this.#parts.isWorker()];
     for (const session of this.#sessions) {
-      const isLate = nowMs - session.sinceMs > PROOF_MS && !this.#admission.isProven(session);
+      const isLate = session.open === 0 && nowMs - session.sinceMs > PROOF_MS;
       if (isLate || isWorker) this.#end(session);
     }
   }
