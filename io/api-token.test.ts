@@ -45,9 +45,9 @@ test("any other text is refused in the same words, so that no message quotes a s
 
 test("a token counts as one whatever stands around it, so that it never travels without TLS", () => {
   fc.assert(
-    fc.property(fc.string(), tokens, fc.string(), (before, token, after) =>
-      isApiToken(before + formatApiToken(token) + after),
-    ),
+    fc.property(fc.string(), tokens, fc.string(), (before, token, after) => {
+      expect(isApiToken(before + formatApiToken(token) + after)).toBe(true);
+    }),
   );
 });
 

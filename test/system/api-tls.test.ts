@@ -38,6 +38,7 @@ let root = "";
 let userRoot: KeyPair;
 /** These take half a minute, so they run beside the other tests. */
 let slow: Promise<readonly string[]>;
+let quietCommand: Promise<OrchFinished>;
 const servers: Server[] = [];
 
 const urlOf = (n: number): string => `https://${cluster.node(n).publish}:${PORT}`;
@@ -161,6 +162,7 @@ test("an address and a token are enough to deploy, wait, read output and run a c
   await vi.waitFor(async () => {
     expect((await run(urlOf(1), "logs shop")).stdout).toContain("up shop.web");
   }, patient);
+  quietCommand = run(urlOf(1), "exec shop.web.1 sleep 23");
   const echoed = await run(urlOf(3), "exec -i shop.web.1 cat", {}, "hello");
   expect(echoed).toMatchObject({ code: 0, stdout: "hello" });
 });
@@ -310,9 +312,10 @@ test("the page gets its data through a worker", async () => {
   await vi.waitFor(() => expect(messages).toMatch(/^(?=.*"kind":"live")(?=.*"shop")/), patient);
 });
 
-test("slow headers are cut off, also after a valid request, and a slow upload arrives", async () => {
+test("slow headers are cut off, also after a valid request, but no slow upload or command", async () => {
   const ok = expect.stringMatching(/^HTTP.1.1 200/);
   expect(await slow).toEqual(["", ok, ok]);
+  expect(await quietCommand).toMatchObject({ code: 0 });
 }, 90_000);
 
 test("after the CA is replaced, old tokens and their streams end, and new ones work at once", async () => {
