@@ -762,3 +762,25 @@ test.each([
   cluster.run();
   expect(cluster.last.phase).toBe(phase);
 });
+
+test("the sizes that a node reports cannot make the snapshot unreadable", () => {
+  const cluster = new DataCluster(serviceSpec("db"));
+  cluster.report(cluster.task("j", "db", 1), "running", { anonymous: ["/a", "/b"] });
+  const { name } = present([...cluster.state.volumes.values()][0], "it has anonymous volumes");
+  for (const each of "abc") cluster.silent.add(each);
+  cluster.ask({ kind: "copy", volume: name, slot: 1 });
+  cluster.run();
+  const parts = cluster.last.volumes.flatMap((each) => each.parts);
+  const bytes = Object.fromEntries(parts.map(({ id }) => [id, Number.MAX_SAFE_INTEGER]));
+  cluster.apply({
+    kind: "data-result",
+    node: idOf("a"),
+    order: orderId(cluster.last),
+    result: { bytes },
+  });
+  cluster.run();
+  expect([parts.length, cluster.last.phase]).toEqual([2, "send"]);
+  const decoder = new SnapshotDecoder();
+  for (const chunk of snapshotChunks(cluster.state.freeze())) decoder.add(chunk);
+  expect(decoder.finish().hash()).toBe(cluster.state.hash());
+});

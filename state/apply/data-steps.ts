@@ -116,7 +116,8 @@ function* withRecords(
 
 function bytesOf({ parts }: VolumeParts, result: DataResult | undefined): number | null {
   const sizes = parts.flatMap(({ id }) => result?.bytes?.[id] ?? []);
-  return sizes.length === 0 ? null : sum(sizes);
+  // A worker may report any sizes, and no node could read a snapshot with a larger sum.
+  return sizes.length === 0 ? null : Math.min(sum(sizes), Number.MAX_SAFE_INTEGER);
 }
 
 function measure(tables: Tables, operation: DataOperation, change: Change): void {
