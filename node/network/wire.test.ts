@@ -371,3 +371,12 @@ describe("a field", () => {
     expect(decodeMessage(new Uint8Array([2, ...infinite]))).toBeNull();
   });
 });
+
+it.each([
+  [10, true],
+  [10_000, false],
+])("a report with %d levels in a field that no schema checks is read: %s", (depth, isRead) => {
+  const later = "[".repeat(depth) + "]".repeat(depth);
+  const json = `{"kind":"session-reports","session":1,"batch":1,"reports":[],"later":${later}}`;
+  expect(decodeMessage(Buffer.from(`\u0002${json}`)) !== null).toBe(isRead);
+});

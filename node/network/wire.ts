@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { decodeRaft, encodeRaft, RAFT } from "../../consensus/wire.ts";
-import { parseJson } from "../../lib/json.ts";
+import { isDeeperThan, parseJson } from "../../lib/json.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { countSchema } from "../../state/schemas/ids.ts";
 import type { MemberDelta, NodeMessage, AssignmentUpdate } from "../core/message.ts";
@@ -14,6 +14,10 @@ import { messageSchema } from "./schemas.ts";
  */
 
 const JSON_MESSAGE = 2;
+/** Unknown fields may reach the state, where deep ones would overflow each log holder's stack. */
+const MAX_DEPTH = 64;
+/** These come from full members, may be long, and go into no log. */
+const OF_ANY_DEPTH: ReadonlySet<string> = new Set(["forwarded", "session-update"]);
 
 const text = new TextEncoder();
 const utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -60,8 +64,10 @@ export function decodeMessage(frame: Uint8Array): NodeMessage | null {
   try {
     if (frame[0] === RAFT) return decodeRaft(frame);
     if (frame[0] !== JSON_MESSAGE) return null;
-    const parsed = parseJson(utf8.decode(frame.subarray(1)));
-    return isJsonMessage(parsed) ? parsed : null;
+    const json = utf8.decode(frame.subarray(1));
+    const parsed = parseJson(json);
+    if (!isJsonMessage(parsed)) return null;
+    return OF_ANY_DEPTH.has(parsed.kind) || !isDeeperThan(json, MAX_DEPTH) ? parsed : null;
   } catch {
     return null;
   }

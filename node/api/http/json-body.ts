@@ -1,5 +1,6 @@
 import type { FastifyInstance } from "fastify";
 import { fault, OrchError } from "../../../lib/errors.ts";
+import { isDeeperThan } from "../../../lib/json.ts";
 
 /** Parsing a megabyte of brackets blocks a node so long that a busy manager loses its place. */
 export const MAX_JSON_DEPTH = 200;
@@ -15,23 +16,10 @@ export function onlyJson(app: FastifyInstance): void {
     "application/json",
     { parseAs: "string" },
     (request, body, done) => {
-      if (!isTooDeep(body)) return void parse(request, body, done);
+      if (!isDeeperThan(body, MAX_JSON_DEPTH)) return void parse(request, body, done);
       const message = `The body nests more than ${MAX_JSON_DEPTH} levels deep`;
       const hint = "GET /v1/openapi.json describes the input of each route.";
       done(new OrchError(fault("invalid", message, hint, { limit: MAX_JSON_DEPTH })));
     },
   );
-}
-
-function isTooDeep(json: string): boolean {
-  let depth = 0;
-  let isInString = false;
-  for (let at = 0; at < json.length && depth <= MAX_JSON_DEPTH; at++) {
-    const character = json[at];
-    if (character === '"') isInString = !isInString;
-    else if (isInString) at += character === "\\" ? 1 : 0;
-    else if (character === "[" || character === "{") depth++;
-    else if (character === "]" || character === "}") depth--;
-  }
-  return depth > MAX_JSON_DEPTH;
 }

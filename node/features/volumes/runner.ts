@@ -1,6 +1,7 @@
 import { pause } from "../../../io/waits.ts";
 import { backoffMs } from "../../../lib/backoff.ts";
-import { codeOf, type Fault, fault, faultOf, messageOf } from "../../../lib/errors.ts";
+import { codeOf, type Fault, fault, faultOf, messageOf, orNull } from "../../../lib/errors.ts";
+import { isDeeperThan } from "../../../lib/json.ts";
 import { plain } from "../../../lib/plain.ts";
 import type { Work } from "../../../runtime/data/work.ts";
 import type { DataOrder, DataReport, DataResult, Part } from "../../../state/data/records.ts";
@@ -10,6 +11,7 @@ const RETRY_FIRST_MS = 250;
 const RETRY_LONGEST_MS = 30_000;
 /** A failure goes into the log of the cluster. */
 const TEXT_CHARACTERS = 600;
+const DETAIL_LEVELS = 8;
 const NO_BYTES = { doneBytes: 0, totalBytes: null, leftMs: null } as const;
 
 export interface RunnerParts {
@@ -115,9 +117,15 @@ export function failureOf(error: unknown, nodeName: string): Fault {
   const { code, message, hint, details } = /^E[A-Z]+$/.test(codeOf(error) ?? "")
     ? fault("data-unwritable", messageOf(error), "Check the disk of that node.")
     : faultOf(error);
-  const { failedOn = nodeName } = details;
+  // The error may come from a hostile source.
+  const failedOn =
+    typeof details["failedOn"] === "string" ? shortened(details["failedOn"]) : nodeName;
   const text = "failedOn" in details ? message : `On node ${nodeName}: ${message}`;
-  const kept = JSON.stringify(details).length > TEXT_CHARACTERS ? {} : details;
+  const json = orNull(() => JSON.stringify(details));
+  const kept =
+    json === null || json.length > TEXT_CHARACTERS || isDeeperThan(json, DETAIL_LEVELS)
+      ? {}
+      : details;
   return fault(code, shortened(text), shortened(hint), { ...kept, failedOn });
 }
 
