@@ -18,6 +18,7 @@ const [one, two, three] = [lab.server(1), lab.server(2), lab.server(3)];
 await Operator.arrive(lab);
 const LONG = { timeout: 600_000 };
 const SOON = { timeout: 180_000, interval: 500 };
+const FORBIDDEN = 77;
 const MARK = "only-for-full-members";
 const KEY_FILES = "cd /var/lib/orch; sha256sum sealing.key admin.token";
 
@@ -137,8 +138,10 @@ test(
   async () => {
     const onWorker = `ORCH_TOKEN=${(await lab.laptop.sh("cat /root/token")).trim()} orch job ls -q`;
     expect((await three.sh(onWorker)).trim()).toBe("shop");
-    await inPipeline("orch stop vault", 1);
-    expect(await inPipeline("DOMAIN=bank.test orch run", 1)).toContain("--allow domain=bank.test");
+    await inPipeline("orch stop vault", FORBIDDEN);
+    expect(await inPipeline("DOMAIN=bank.test orch run", FORBIDDEN)).toContain(
+      "--allow domain=bank.test",
+    );
     await type("orch token revoke ci");
     await expect(three.sh(onWorker)).rejects.toThrow("revoked");
   },
