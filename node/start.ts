@@ -130,7 +130,7 @@ async function start(
   const peers: Peers = new Peers(loop, network);
   vault.begin(peers, loop.node);
   serveSnapshots(peers, parts.disk);
-  const adminToken = await AdminToken.open(dataDir.path);
+  const adminToken = await AdminToken.open(dataDir.path, parts.identity.clusterId);
   const keys = new KeyRotation({ ...parts, adminToken });
   const backend = buildFeatures({ ...parts, settings, network, peers, keys });
   const possible = (): readonly EngineAddress[] => possibleEngines(parts.found);

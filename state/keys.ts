@@ -46,18 +46,23 @@ export type SealingTask =
   | { readonly kind: "reseal"; readonly values: readonly SealedValue[] }
   | { readonly kind: "end" };
 
-/** What the manager must do next to replace the sealing key. It depends on the state alone. */
+/**
+ * What the manager must do next to replace the sealing key. `heldIds` names the keys that it has:
+ * after a recovery, values may have a key that the state no longer names.
+ */
 export function nextSealingTask(
-  { wanted, generation, former }: Keys["sealing"],
+  { wanted, generation, id, former }: Keys["sealing"],
   secrets: Iterable<readonly [string, Config]>,
+  heldIds: readonly string[],
 ): SealingTask {
   if (former === null)
     return wanted > generation ? { kind: "switch", generation: wanted } : { kind: "none" };
   const values: SealedValue[] = [];
+  const oldIds = new Set([former.id, ...heldIds].filter((each) => each !== id));
   let characters = 0;
   for (const value of sealedValues(secrets)) {
     if (characters >= RESEAL_CHARACTERS) break;
-    if (keyIdOf(value.data) !== former.id) continue;
+    if (!oldIds.has(keyIdOf(value.data))) continue;
     values.push(value);
     characters += value.key.length + value.data.length + VALUE_CHARACTERS;
   }

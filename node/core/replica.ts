@@ -127,6 +127,8 @@ export class Replica {
   #next: Batch = emptyBatch();
   /** The number of the last write. It continues from the earlier processes of this node. */
   #writes: number;
+  /** Whether the next compaction must leave no trace of the entries that it removes. */
+  #isPurging = false;
   #durableWrite: number;
   readonly #seen: Map<RaftId, DiskPosition>;
   readonly #policy: SnapshotPolicy;
@@ -390,7 +392,9 @@ export class Replica {
       this.#next = { ...this.#next, hardState, compaction, entries: [] };
       return;
     }
-    const purged = Math.min(this.#state.purgedIndex, meta.index);
+    const { purgedIndex } = this.#state;
+    const purged = Math.min(purgedIndex, meta.index);
+    this.#isPurging ||= purged === purgedIndex && purged > (this.raft.snapshot?.index ?? 0);
     this.raft.compact(meta, Math.max(purged, this.#policy.keepAfter(this.raft, meta.index)));
   }
 
@@ -430,6 +434,9 @@ export class Replica {
       if (ready.compaction.dropLog || next.compaction?.dropLog !== true)
         next.compaction = ready.compaction;
       if (ready.compaction.dropLog) next.entries = [];
+      // The entries that stay are written again, so that the disk can delete their old files.
+      else if (this.#isPurging && next.compaction === ready.compaction)
+        next.entries = this.raft.entriesFrom(ready.compaction.base.index + 1);
     }
     const [first] = ready.entries;
     if (first !== undefined) {
@@ -475,6 +482,7 @@ export class Replica {
     this.#next = emptyBatch();
     this.#inFlight = { write: this.#writes, batch, ticks: 0 };
     const { identity, hardState, compaction, entries, worker, starts } = batch;
+    if (compaction !== null) this.#isPurging = false;
     const tally = { write: this.#writes, seen: this.#seenDisks() };
     const data = { identity, hardState, compaction, entries, worker, starts, tally };
     return { write: this.#writes, data };

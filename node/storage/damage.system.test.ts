@@ -458,7 +458,21 @@ describe("segments that are no longer needed", () => {
     const image = imageOf(dropped);
     expect(await imageAt(other)).toEqual(image);
     expect(image).toMatchObject({ identity, worker });
-    expect(segmentsOf(other)).toHaveLength(2);
+    // Only the segment that this write has begun is left, and perhaps the next blank one.
+    expect([[5], [5, 6]]).toContainEqual(segmentsOf(other));
+  });
+
+  test("are all removed if a compaction writes the remaining entries again", async () => {
+    const { entries } = imageOf([...life, committed, compaction]);
+    const writes = [...life, committed, { ...compaction, entries }];
+    const path = newFolder();
+    const { disk } = await openAt(path);
+    await writeAll(disk, writes.slice(0, -1));
+    const blank = segmentsOf(path).at(-1);
+    await writeAll(disk, writes.slice(-1));
+    await disk.close();
+    expect(segmentsOf(path)[0]).toBe(blank);
+    expect(await imageAt(path)).toEqual(imageOf(writes));
   });
 });
 

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { isBlank, type SnapshotId, type SnapshotMeta } from "../../consensus/snapshot.ts";
+import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import { assert } from "../../lib/assert.ts";
 import { dataFormatAt } from "../../lib/data-format.ts";
 import { changesBetween } from "../../runtime/worker/checkpoint.ts";
@@ -171,7 +171,9 @@ class LogDisk implements Disk {
     const isShort = workerChanges !== null && segments.takesChanges;
     const encoded = encodeRecord(isShort ? { ...record, worker: null, workerChanges } : record);
     if (workerChanges !== null && encoded.bytes > LARGE_RECORD_BYTES) segments.allowChanges();
-    if (isBlank(write.compaction?.meta)) segments.turnNext();
+    // If this write has all that is left of the log, no byte of an earlier entry need stay.
+    const firstNew = write.entries[0]?.index ?? lastOf(next) + 1;
+    if (write.compaction !== null && firstNew === next.base.index + 1) segments.turnNext();
     const segment = await segments
       .append(encoded, () => encodeRecord(beginningOf(record, begin, next, kept)))
       .catch((error: unknown) => {

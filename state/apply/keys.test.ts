@@ -29,6 +29,9 @@ const sealed = (generation: number, text: string): string =>
   keyId(generation) + text.padEnd(Math.max(64, text.length), "_");
 
 class Rotating extends TestCluster {
+  /** Other keys that the manager has. */
+  spareIds: readonly string[] = [];
+
   constructor() {
     super();
     this.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 3 });
@@ -54,7 +57,7 @@ class Rotating extends TestCluster {
 
   /** What a manager would propose now. */
   next(): CommandOf<"sealing-step"> | null {
-    const task = nextSealingTask(this.state.keys.sealing, this.state.secrets);
+    const task = nextSealingTask(this.state.keys.sealing, this.state.secrets, this.spareIds);
     const [kind, id] = ["sealing-step" as const, keyId(this.generation)];
     if (task.kind === "none") return null;
     if (task.kind === "end") return { kind, id, step: task };
@@ -196,6 +199,23 @@ test("a survivor without the key may seal with one of its own", () => {
   expect(cluster.set("db", sealed(7, "x"))).toMatchObject(KEY_CHANGES);
   cluster.apply({ ...recover, node: idOf("a"), isKeyLost: true });
   expect(cluster.set("db", sealed(7, "x")).kind).toBe("done");
+});
+
+test("after a recovery with an old key, its values get a key newer than all before", () => {
+  const cluster = new Rotating();
+  for (let i = 0; i < 2; i++) {
+    cluster.rotate();
+    cluster.finish();
+  }
+  cluster.set("db", sealed(2, "x"));
+  cluster.rotate();
+  cluster.step();
+  const recover = { kind: "cluster-recover", clusterId: "d", joinSecret: "t" } as const;
+  cluster.apply({ ...recover, node: idOf("a"), isKeyLost: true });
+  cluster.set("unreadable", sealed(9, "x"));
+  cluster.spareIds = [keyId(2), keyId(3)];
+  cluster.finish();
+  expect(cluster.keyIds).toEqual([keyId(3), keyId(9)]);
 });
 
 test("only the nodes that were members at the request must replace their admin tokens", () => {

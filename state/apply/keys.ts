@@ -71,9 +71,12 @@ function reseal(tables: Tables, { key, version, data }: SealedValue, change: Cha
   tables.putConfig("secret", next, change, null);
 }
 
-/** Lets a recovered cluster seal with the key that its survivor has created. */
+/**
+ * Lets a recovered cluster seal with the key that its survivor has created. `wanted` stays, so a
+ * rotation follows, which ends any older keys that the survivor has.
+ */
 export function forgetSealingKey(tables: Tables, change: Change): void {
-  const next = { wanted: 0, generation: 0, id: null, former: null };
+  const next = { generation: 0, id: null, former: null };
   putSealing(tables, next, change, "the lost sealing key was given up");
 }
 

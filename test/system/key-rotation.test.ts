@@ -1,8 +1,9 @@
 import { createHash } from "node:crypto";
-import { mkdirSync, readFileSync, rmdirSync } from "node:fs";
+import { cpSync, globSync, mkdirSync, readFileSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
+import { SealingKey } from "../../node/features/secrets/sealing-key.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
 const SECRET = "hunter2-x7Qp9";
@@ -25,6 +26,14 @@ async function set(node: RealNode, name: string): Promise<void> {
   const headers = { "content-type": "application/octet-stream" };
   const options = { method: "PUT", headers, body: SECRET } as const;
   expect(await node.request(`/v1/secrets/${name}`, options)).toMatchObject({ status: 200 });
+}
+
+/** The files of the log and the snapshots with a value that this key has sealed. */
+function filesSealedWith({ dataDir }: RealNode, keyId: string): readonly string[] {
+  const hasValue = new RegExp(`${keyId}[\\w-]{20}`);
+  return globSync(join(dataDir, "{log,snapshots}/*")).filter((path) =>
+    hasValue.test(readFileSync(path, "latin1")),
+  );
 }
 
 function withToken(node: RealNode, token: string, path = "/v1/nodes"): Promise<Response> {
@@ -69,6 +78,8 @@ test("keys are replaced beside writes and a task, and a node that was off catche
   );
   const old = { key: fileOf(node, "sealing.key"), token: fileOf(node, "admin.token") };
   const offToken = fileOf(off, "admin.token");
+  const oldId = present(new SealingKey(node.dataDir).find(null), "it holds the log").id;
+  expect(filesSealedWith(node, oldId)).not.toEqual([]);
   await off.end("SIGKILL");
   const stream = (await withToken(node, old.token, "/v1/events")).text();
   const state = { isRotating: true };
@@ -95,6 +106,7 @@ test("keys are replaced beside writes and a task, and a node that was off catche
   await vi.waitFor(async () => {
     expect(fileOf(off, "sealing.key")).toBe(key);
     expect((await withToken(off, offToken)).status).toBe(401);
+    expect(cluster.nodes.flatMap((each) => filesSealedWith(each, oldId))).toEqual([]);
   }, patient);
   await expectAllOpen(node);
   await cluster.put(node, "late", READER);
@@ -120,6 +132,18 @@ test("a log holder that cannot store the new key takes no entry that needs it", 
     expect(fileOf(stuck, "sealing.key")).toBe(fileOf(manager, "sealing.key"));
     expect((await stuck.request("/v1/secrets/unseen?consistency=stale")).status).toBe(200);
   }, patient);
+}, 120_000);
+
+test("a rotation does not succeed while an old log has a key, and names what is left", async () => {
+  const node = await follower();
+  const aside = join(node.dataDir, "old-log-2026");
+  cpSync(join(node.dataDir, "sealing.key"), join(aside, "sealing.key"));
+  const { code, stderr } = await node.orch("key", "rotate", "sealing", "admin-token");
+  expect(code).not.toBe(0);
+  expect(stderr).toContain(aside);
+  expect(stderr).toContain("`orch key rotate sealing admin-token`");
+  rmSync(aside, { recursive: true });
+  expect(await node.orch("key", "rotate", "sealing")).toMatchObject({ code: 0 });
 }, 120_000);
 
 test("demoting a log holder says which secrets it knew, and it deletes its key", async () => {

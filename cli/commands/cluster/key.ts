@@ -93,9 +93,9 @@ export async function keyRotate(context: CommandContext, names: readonly KeyName
   if (log.featureLevel < 3 && chosen.some((name) => name !== "join-token"))
     throw new OrchError(tooEarlyFault({ level: 3, place: "" }, log.featureLevel, upgrade));
   const results = [];
-  for (const key of chosen) {
+  for (const [at, key] of chosen.entries()) {
     const { title, next, onReturn } = ROTATIONS[key];
-    const down = (await rotate(context, key)).map(({ name }) => name);
+    const down = (await rotate(context, key, chosen.slice(at + 1))).map(({ name }) => name);
     results.push({ key, down });
     if (json || quiet) continue;
     note(`The ${title} was replaced. ${next}`.trim());
@@ -106,7 +106,11 @@ export async function keyRotate(context: CommandContext, names: readonly KeyName
 }
 
 /** Returns the nodes that are down. Throws OrchError if another node keeps the old key. */
-async function rotate(context: CommandContext, key: KeyName): Promise<Pending> {
+async function rotate(
+  context: CommandContext,
+  key: KeyName,
+  later: readonly KeyName[],
+): Promise<Pending> {
   const { title, begin } = ROTATIONS[key];
   const look = await begin(context.client);
   const lines = new Progress(context);
@@ -124,7 +128,8 @@ async function rotate(context: CommandContext, key: KeyName): Promise<Pending> {
   if (awaited.length === 0) return pending;
   const reasons = awaited.map(({ name, problem }) => `  ${name}: ${problem ?? "not done yet"}`);
   const message = [`Not every node has given up the old ${title}`, ...reasons].join("\n");
-  const hint = `The nodes keep trying. Remove the cause, and run \`orch key rotate ${key}\` again.`;
+  const rest = [key, ...later].join(" ");
+  const hint = `The nodes keep trying. Remove the cause, and run \`orch key rotate ${rest}\`.`;
   throw new OrchError(fault("unknown", message, hint, { key, nodes: awaited }));
 }
 

@@ -11,20 +11,28 @@ const TOKEN_BYTES = 32;
 /** The node's own token for the API over TCP, in a file that only its owner may read. */
 export class AdminToken {
   readonly #folder: string;
+  readonly #clusterId: string;
+  /** Whether this process has created the first token of the folder. */
+  readonly #isNew: boolean;
   #value: string;
   #generation: number;
   #replaced = new AbortController();
 
-  private constructor(folder: string, value: string) {
+  private constructor(folder: string, clusterId: string, value: string, isNew: boolean) {
     this.#folder = folder;
     this.#value = value;
-    this.#generation = Number(readFileText(join(folder, GENERATION_FILE))) || 0;
+    this.#clusterId = clusterId;
+    this.#isNew = isNew;
+    const [generation, of] = (readFileText(join(folder, GENERATION_FILE)) ?? "").trim().split(" ");
+    // A folder can pass to another cluster, which counts anew.
+    this.#generation = of === clusterId ? Number(generation) || 0 : 0;
   }
 
   /** Reads the token of a data folder, or creates it. */
-  static async open(folder: string): Promise<AdminToken> {
+  static async open(folder: string, clusterId: string): Promise<AdminToken> {
     const known = readFileText(join(folder, TOKEN_FILE))?.trim() ?? "";
-    return new AdminToken(folder, known === "" ? await create(folder) : known);
+    const isNew = known === "";
+    return new AdminToken(folder, clusterId, isNew ? await create(folder) : known, isNew);
   }
 
   get value(): string {
@@ -44,14 +52,15 @@ export class AdminToken {
   /** Replaces the token if the cluster has asked for that. Calls must not overlap. */
   async follow({ adminToken: wanted, isNewcomer }: KeyOrders): Promise<void> {
     if (wanted <= this.#generation) return;
-    if (!isNewcomer) {
+    if (!isNewcomer || !this.#isNew) {
       const old = this.#replaced;
       // The old token stops working first, so that a full disk does not keep it alive.
       [this.#value, this.#replaced] = [newToken(), new AbortController()];
       old.abort();
       await store(this.#folder, this.#value);
     }
-    await replaceFile(join(this.#folder, GENERATION_FILE), `${wanted}\n`, { sync: "folder" });
+    const text = `${wanted} ${this.#clusterId}\n`;
+    await replaceFile(join(this.#folder, GENERATION_FILE), text, { sync: "folder" });
     this.#generation = wanted;
   }
 }

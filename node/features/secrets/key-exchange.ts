@@ -1,4 +1,4 @@
-import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { fault, faultOf, OrchError, orNull } from "../../../lib/errors.ts";
 import { decodeEnvelope } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { NodeMessage } from "../../core/message.ts";
@@ -75,8 +75,9 @@ export class KeyExchange {
       if (kind !== "normal" || data.length > SWITCH_BYTES) return false;
       const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
       if (!bytes.includes('"formerId"')) return false;
-      const { command } = decodeEnvelope(data);
-      return command.kind === "sealing-step" && this.#parts.key.find(command.id) === undefined;
+      // The sender is not checked yet, so these may be any bytes.
+      const command = orNull(() => decodeEnvelope(data).command);
+      return command?.kind === "sealing-step" && this.#parts.key.find(command.id) === undefined;
     });
   }
 
@@ -125,6 +126,10 @@ export class KeyExchange {
   /** The answer to a log holder that asks for the keys. Throws OrchError. */
   answer(): Uint8Array {
     const { all } = this.#parts.key;
+    const { raft, state } = this.#parts.node.replica;
+    // A key arrives before its entries, and these may say that the asking node was removed.
+    if (raft.role !== "leader" && all.some((key) => key.generation > state.keys.sealing.wanted))
+      throw new OrchError(fault("unreachable", "This node has not caught up with the log", ""));
     if (all.length > 0) return encodeKeys(all);
     // The node that asks may be the next manager, which would create a second key.
     if (this.#isCreatingKey)

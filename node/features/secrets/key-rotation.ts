@@ -16,6 +16,7 @@ import { countSchema } from "../../../state/schemas/ids.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Node } from "../../core/node.ts";
 import type { Inbox } from "../../local-node.ts";
+import { oldLogWithKey } from "../../storage/old-logs.ts";
 import type { AdminToken } from "./admin-token.ts";
 import { type KeyExchange, noKey } from "./key-exchange.ts";
 import { type Key, newKey, type SealingKey } from "./sealing-key.ts";
@@ -60,6 +61,7 @@ export interface RotationParts {
   readonly loop: Inbox & {
     readonly node: Pick<Node, "holdsLog" | "isManager" | "isWorker" | "keyOrders" | "replica">;
   };
+  readonly dataDir: { readonly path: string };
   readonly sealingKey: SealingKey;
   readonly adminToken: Pick<AdminToken, "follow" | "generation">;
   readonly vault: { readonly exchange: Pick<KeyExchange, "awaitFirstKey" | "problem"> };
@@ -92,11 +94,15 @@ export class KeyRotation {
   }
 
   held(key: KeyName): HeldKey {
-    const { adminToken, sealingKey, vault } = this.#parts;
+    const { adminToken, dataDir, sealingKey, vault } = this.#parts;
     // Somebody waits.
     this.#looks.runWithin(0);
     const problem = this.#problems.get(key) ?? null;
     if (key === "admin-token") return { generation: adminToken.generation, problem };
+    // An old log is its owner's to delete.
+    const aside = oldLogWithKey(dataDir.path);
+    if (aside !== undefined)
+      return { generation: 0, problem: `${aside} has an old log and its key. Delete that folder` };
     const generation = Math.min(this.#oldestNeeded, ...sealingKey.all.map((k) => k.generation));
     return { generation, problem: problem ?? vault.exchange.problem };
   }
@@ -168,7 +174,11 @@ export class KeyRotation {
   async #nextStep(): Promise<CommandOf<"sealing-step"> | null> {
     const { sealingKey, loop } = this.#parts;
     const { keys, secrets } = loop.node.replica.state;
-    const task = nextSealingTask(keys.sealing, secrets);
+    const task = nextSealingTask(
+      keys.sealing,
+      secrets,
+      sealingKey.all.map(({ id }) => id),
+    );
     if (task.kind === "none") return null;
     const [kind, present] = ["sealing-step" as const, sealingKey.find(keys.sealing.id)];
     if (present === undefined) throw noKey();
@@ -179,9 +189,11 @@ export class KeyRotation {
       await sealingKey.add([made]);
       return { kind, id: made.id, step: { ...task, formerId: present.id } };
     }
-    const former = sealingKey.all.find(({ id }) => id === keys.sealing.former?.id);
-    if (former === undefined) throw noKey();
-    const values = task.values.map((value) => resealed(value, former, present));
+    const values = task.values.map((value) => {
+      const former = sealingKey.find(keyIdOf(value.data));
+      if (former === undefined) throw noKey();
+      return resealed(value, former, present);
+    });
     return { kind, id: present.id, step: { kind: "reseal", values } };
   }
 }
