@@ -96,6 +96,33 @@ test.each([
   expect(await submit(clusterAt(2), disks, mounting("db", mount))).toEqual({ found, warnings });
 });
 
+const IGNORED = expect.stringMatching(/^\/srv\/db has files on c, but/);
+
+test.each([
+  ["--F", [], [IGNORED]],
+  ["--e", [], []],
+  ["-eF", ["empty b"], [IGNORED]],
+  ["-FF", ["content b"], []],
+  ["FF-", ["content a b"], []],
+  ["FFF", [], []],
+  ["NNN", ["shared"], []],
+])("the worker c attracts no task with the disks %s", async (disks, found, warnings) => {
+  const cluster = clusterAt(3);
+  cluster.demote("c");
+  const viewer = { ...mounting("viewer", "/srv/db:ro"), replicas: 2 };
+  const result = await submit(cluster, disks, viewer);
+  const aboutWorkers = result.warnings.filter((text) => text.includes("worker"));
+  expect([result.found, aboutWorkers]).toEqual([found, warnings]);
+});
+
+test("a demoted node keeps what was found on it", async () => {
+  const cluster = clusterAt(3);
+  const viewer = mounting("viewer", "/srv/db:ro");
+  await submit(cluster, "--F", viewer);
+  cluster.demote("c");
+  expect(await submit(cluster, "--F", viewer)).toEqual({ found: ["content c"], warnings: [] });
+});
+
 test("a node that is down counts as silent", async () => {
   const cluster = clusterAt(2);
   cluster.liveness("a", "down");

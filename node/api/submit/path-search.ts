@@ -12,7 +12,14 @@ import type { Cluster } from "../call.ts";
 /* Asks the nodes for the absolute paths of a job that is submitted. See decision 0031. */
 
 const searchSchema = z.object({
-  nodes: z.array(z.object({ id: nodeIdSchema, name: z.string(), liveness: z.string() })),
+  nodes: z.array(
+    z.object({
+      id: nodeIdSchema,
+      name: z.string(),
+      liveness: z.string(),
+      role: z.string().optional(),
+    }),
+  ),
   paths: z.array(
     z.object({
       path: z.string(),
@@ -61,8 +68,8 @@ export async function searchPaths(
   );
   const results = paths.map((wanted, p) => {
     const allowed = nodes.filter((_, n) => excluded[p]?.has(n) !== true);
-    const seen = allowed.map((node) => ({ ...node, ...(looks.get(node.id)?.[p] ?? UNSEEN) }));
-    return { wanted, seen };
+    const said = allowed.map((node) => ({ ...node, ...(looks.get(node.id)?.[p] ?? UNSEEN) }));
+    return { wanted, said, seen: credited(wanted, said) };
   });
   const found = { paths: results.flatMap(({ wanted, seen }) => entryOf(wanted, seen) ?? []) };
   const mayMiss =
@@ -70,6 +77,7 @@ export async function searchPaths(
   const fresh = results.filter(({ wanted }) => wanted.isNew);
   const warnings = [
     ...fresh.flatMap(({ wanted, seen }) => ambiguity(wanted, seen) ?? []),
+    ...fresh.flatMap(({ wanted, said, seen }) => onlyOnWorkers(wanted, said, seen) ?? []),
     ...silence(fresh),
     ...(mayMiss ? await planWarnings({ ...command, ...found }, cluster) : []),
   ];
@@ -82,6 +90,27 @@ async function readSearch(spec: JobSpec, cluster: Asked): Promise<Search> {
   // A cluster at feature level 1 refuses the query. The write reports any other fault again.
   const reply = await cluster.read({ kind: "path-search", spec }).catch(() => null);
   return reply === null ? none : searchSchema.parse(reply.body);
+}
+
+/** A worker could claim any path to attract its tasks. It keeps what it had as a full member. */
+function credited({ known }: Wanted, said: readonly Seen[]): readonly Seen[] {
+  if (new Set(said.map(({ kind }) => kind)).size === 1) return said;
+  return said.map((each) =>
+    each.role !== "worker" || each.kind === "unknown" || known.includes(each.id)
+      ? each
+      : { ...each, kind: "missing" },
+  );
+}
+
+function onlyOnWorkers(
+  { path, service }: Wanted,
+  said: readonly Seen[],
+  seen: readonly Seen[],
+): ProblemView | null {
+  const holders = said.filter(({ kind }) => kind === "content");
+  if (holders.length === 0 || seen.some(({ kind }) => kind === "content")) return null;
+  const message = `${path} has files on ${namesOf(holders)}, but a worker's files attract no task, so the service may start without them`;
+  return warning(`services.${service}`, message, PIN);
 }
 
 /** Null if the entry of the last search must stay, because one of its nodes is silent now. */

@@ -16,7 +16,7 @@ import { isLive } from "../../../state/tasks/task.ts";
 /* Says which paths of a job must be searched for, and where its tasks would miss their files. */
 
 interface PathSearchView {
-  readonly nodes: readonly Pick<NodeRecord, "id" | "name" | "liveness">[];
+  readonly nodes: readonly Pick<NodeRecord, "id" | "name" | "liveness" | "role">[];
   readonly paths: readonly {
     readonly path: string;
     /** The first service that mounts it. */
@@ -61,7 +61,13 @@ export function pathSearch(state: ClusterState, { name: job, services }: JobSpec
       known: old?.foundPaths?.find((each) => each.path === path)?.nodes ?? [],
     };
   });
-  return { nodes: nodes.map(({ id, name, liveness }) => ({ id, name, liveness })), paths };
+  const asked = nodes.map(({ id, name, liveness, role }) => ({
+    id,
+    name,
+    liveness,
+    ...(role && { role }),
+  }));
+  return { nodes: asked, paths };
 }
 
 /** Whether the service has a node for its data, and had all its paths in the job's last version. */
