@@ -194,6 +194,7 @@ class Libp2pNetwork implements Network {
       connections: () => this.#connections,
       own: () => [...announce, ...this.addresses()],
       advertised: announce,
+      isWorker: (peer) => this.#nonMembers.isWorker(peer),
       log,
       open: (peer, addresses, signal) =>
         this.#host.dial(dialable(peer, addresses), { signal, force: true }),

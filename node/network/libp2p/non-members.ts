@@ -67,6 +67,10 @@ export class NonMembers {
     return this.#members.has(peer);
   }
 
+  isWorker(peer: NodeId): boolean {
+    return this.#workers.has(peer);
+  }
+
   /** What the other end of a new connection must prove; null before the first `admit`. */
   verifier(isLost: boolean): Verifier | null {
     if (this.#secrets === null) return null;

@@ -38,6 +38,7 @@ export interface PathFinderInit {
   readonly own: () => readonly string[];
   readonly advertised: readonly string[];
   readonly log: (line: string) => void;
+  readonly isWorker: (peer: NodeId) => boolean;
   /** Opens one more connection to a member. It closes after `unusedMs` unless a stream uses it. */
   readonly open: (
     peer: NodeId,
@@ -45,6 +46,10 @@ export interface PathFinderInit {
     signal: AbortSignal,
   ) => Promise<Connection>;
   readonly hasBulk: (connection: Connection) => boolean;
+}
+
+interface Identified extends Pick<IdentifyResult, "observedAddr" | "listenAddrs"> {
+  readonly connection: Pick<Connection, "direction" | "remotePeer" | "remoteAddr">;
 }
 
 /** Where a member's last connection came from, and which addresses the member says it has. */
@@ -80,7 +85,7 @@ export class PathFinder {
   readonly #advertised: AdvertisedAddresses;
   readonly #sightings: Map<NodeId, Sighting> = new Map();
   /** The learned address through which each inbound connection has come. */
-  readonly #entrances: WeakMap<Connection, string> = new WeakMap();
+  readonly #entrances: WeakMap<Identified["connection"], string> = new WeakMap();
   readonly #searches: WeakMap<PeerStream, Search> = new WeakMap();
   readonly #testing: Set<NodeId> = new Set();
   readonly #closing: AbortController = new AbortController();
@@ -107,14 +112,15 @@ export class PathFinder {
   }
 
   /** Takes what a member has said about a connection. */
-  identified({ connection, observedAddr, listenAddrs }: IdentifyResult): void {
+  identified({ connection, observedAddr, listenAddrs }: Identified): void {
     if (connection.direction !== "inbound") return;
     const [peer, atMs] = [nodeId(connection.remotePeer.toString()), performance.now()];
     const source = connection.remoteAddr.toString();
     this.#sightings.set(peer, { source, own: listenAddrs.map(String), atMs });
     // The member has dialled, so it sees this node at the address that it dialled.
     const dialled = remoteAddress(observedAddr?.toString() ?? "");
-    if (dialled === null) return;
+    // A worker could name any address, which would then count as this node's in the whole cluster.
+    if (dialled === null || this.#init.isWorker(peer)) return;
     const isOwn = this.#init.own().includes(dialled);
     const warning = this.#advertised.reached(dialled, isOwn);
     if (warning !== null) this.#init.log(warning);
