@@ -53,9 +53,11 @@ export const nodeSchema = shape("Node", {
   role: z.enum(["voter", "standby", "member"]).nullable().describe(UNKNOWN),
   holdsLog: z.boolean().describe("Whether the node is a voter or a standby"),
   worker: z
-    .enum(["demoting", "confined"])
+    .enum(["demoting", "confined", "promoting"])
     .exactOptional()
-    .describe("Absent for a full member. A node is demoting until it no longer holds the log"),
+    .describe(
+      "Absent for a full member. A node is demoting until it no longer holds the log, and promoting until it has heard of its promotion",
+    ),
   architecture: z
     .string()
     .optional()

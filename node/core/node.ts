@@ -450,6 +450,8 @@ export class Node {
     const isOurs =
       clusterId === this.#setup.identity.clusterId && message.to === this.#replica.raftId;
     if (!isOurs || !this.#memberList.maySpeakAs(from, message.from)) return;
+    // A promoted node waits for its secrets. Before, it could erase the log again, or lead without.
+    if (this.#memberList.secrets.memberKey !== undefined && !this.#replica.holdsLog) return;
     this.#memberList.learnRoute(message.from, from);
     if (!this.diskGuard.mayTalk(from)) return;
     if (!this.diskGuard.accepts(from, message.from, disk)) return;
@@ -463,7 +465,9 @@ export class Node {
         if (update === null) return;
         this.#memberList.hearIndex(update.index);
         if (this.#shutdown.checkFeatureLevel(update.featureLevel, this.#setup.facts)) return;
+        const wasWorker = this.isWorker;
         this.#memberSync.onUpdate(update, this.#now);
+        if (wasWorker && !this.isWorker) this.#session.repeatFacts();
         this.#inherit();
         this.#effects.push(
           ...this.#session.overlayEffects(update),

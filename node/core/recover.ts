@@ -83,6 +83,7 @@ export interface Recoverable {
 export function surveyRecovery(image: DiskImage, state: ClusterState): Recoverable | Fault {
   const { identity, snapshot, entries, base, hardState } = image;
   if (identity === null) return nothing("it has no node yet");
+  if (identity.memberKey !== undefined) return nothing("its node is a worker, so it has no log");
   const last = entries.at(-1) ?? base;
   if (last.index === 0) return nothing("its node was neither voter nor standby, so it has no log");
   if (last.term > Number.MAX_SAFE_INTEGER - TERM_RISE_MAX) {

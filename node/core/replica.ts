@@ -369,7 +369,10 @@ export class Replica {
       return { meta: this.#erasure, chunks: snapshotChunks(this.#state.freeze()) };
     }
     const index = raft.appliedIndex;
-    if (this.#saving !== null || !this.#policy.isDue(raft, this.#state.purgedIndex)) return null;
+    const { purgedIndex } = this.#state;
+    // Only durable entries can be dropped, and no second snapshot would follow for the others.
+    if (raft.stableIndex < purgedIndex) return null;
+    if (this.#saving !== null || !this.#policy.isDue(raft, purgedIndex)) return null;
     const term = present(raft.termAt(index), "what was applied last is in the log");
     const meta = { index, term, membership: raft.membership };
     this.#saving = meta;

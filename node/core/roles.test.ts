@@ -1,8 +1,12 @@
 import { expect, test } from "vitest";
+import { nodeSchema } from "../../contract/nodes.ts";
+import { ClusterState } from "../../state/cluster.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isUp } from "../../state/tasks/task.ts";
 import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { database, DataScene } from "../../test/fixtures/data-scenes.ts";
+import { clusterAt } from "../../test/fixtures/host-paths.ts";
+import { surveyRecovery } from "./recover.ts";
 
 const recordOf = (scene: DataScene, name: string) =>
   scene.manager.node.replica.state.nodes.get(idOf(name));
@@ -42,6 +46,46 @@ test("a node that was off at its demotion erases its state when it returns", () 
   expect(scene.machine("b").node.replica.state.nodes.size).toBe(0);
 });
 
+test("a promoted node is promoting and takes no log until it has the cluster's secrets", () => {
+  const scene = new DataScene("bcd", true);
+  setRole(scene, "b", "worker");
+  const { id, node } = scene.machine("b");
+  const view = () => nodeSchema.parse(scene.read({ kind: "node", node: "b" }));
+  scene.world.lose = ({ to, message }) => to === id && message.kind === "session-update";
+  scene.write({ kind: "node-role", node: id, role: "member" });
+  scene.world.pass(2_000);
+  expect([view().holdsLog, node.replica.state.nodes.size]).toEqual([true, 0]);
+  expect(view().worker).toBe("promoting");
+  scene.world.lose = () => false;
+  scene.world.pass(30_000);
+  expect([view().worker, node.memberList.secrets.memberKey]).toEqual([undefined, undefined]);
+  expect(node.replica.state.hash()).toBe(scene.manager.node.replica.state.hash());
+});
+
+test("a log holder with a slow disk also drops its entries up to a demotion", () => {
+  const scene = new DataScene("bcd", true);
+  const slow = Object.assign(scene.machine("b"), { isSlow: true });
+  scene.write({ kind: "node-role", node: idOf("d"), role: "worker" });
+  scene.world.until("b knows it", () => slow.node.replica.state.purgedIndex > 0);
+  slow.isSlow = false;
+  scene.world.pass(2_000);
+  expect(slow.image.base.index).toBeGreaterThanOrEqual(slow.node.replica.state.purgedIndex);
+});
+
+test("a recovery refuses a worker's disk, and ends a demotion that has only begun", () => {
+  const scene = new DataScene("b", true);
+  setRole(scene, "b", "worker");
+  expect(surveyRecovery(scene.machine("b").image, new ClusterState())).toMatchObject({
+    message: expect.stringContaining("is a worker"),
+  });
+  const cluster = clusterAt(3);
+  const node = idOf("a");
+  cluster.apply({ kind: "node-role", node, role: "worker" });
+  expect(cluster.state.nodes.get(node)?.role).toBe("demoting");
+  cluster.apply({ kind: "cluster-recover", clusterId: "new", joinSecret: "new", node });
+  expect([...cluster.state.nodes.values()].map(({ role }) => role)).toEqual([undefined]);
+});
+
 test("workers never get the log, and the last node that can hold it stays a full member", () => {
   const scene = new DataScene("bc", true);
   for (const name of "ab") setRole(scene, name, "worker");
@@ -70,6 +114,8 @@ test("a worker's later facts do not change what attracts tasks", () => {
   scene.machine("b").deliver({ kind: "new-facts", facts: more });
   scene.world.pass(5_000);
   expect(recordOf(scene, "b")?.labels).toEqual({ ...labels, db: "no" });
+  setRole(scene, "b", "member");
+  expect(recordOf(scene, "b")?.labels).toEqual({ db: "no", ssd: "yes" });
 });
 
 const nodesOf = (scene: DataScene) =>

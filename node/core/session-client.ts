@@ -372,6 +372,11 @@ export class SessionClient {
     return this.#facts;
   }
 
+  /** Call this when more of the node's facts count. The next tick opens a session with them. */
+  repeatFacts(): void {
+    this.#state = "closed";
+  }
+
   peerLost(peer: NodeId): void {
     if (peer !== this.#manager) return;
     this.#state = "closed";

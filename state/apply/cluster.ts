@@ -7,6 +7,7 @@ import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { noSuchNode, removeNode } from "./nodes.ts";
 import { noteRecovery } from "./receivers.ts";
+import { applyRole } from "./roles.ts";
 import { forgetSealingKey, refuseNewKey } from "./keys.ts";
 
 export function applyInit(
@@ -49,6 +50,8 @@ export function applyRecover(
     const staying = { ...withoutDeadline(node), leaving: false, modifiedIndex: change.index };
     tables.putNode(staying, change, `${node.name} is no longer leaving the cluster`);
   }
+  if (node.role !== undefined)
+    applyRole(tables, { kind: "node-role", node: node.id, role: "member" }, change);
   if (command.isKeyLost === true) forgetSealingKey(tables, change);
   noteRecovery(tables, change);
   return CHANGED;

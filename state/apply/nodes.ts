@@ -56,7 +56,7 @@ export function applyAdmit(
   }
   // Otherwise a hostile node could join again and again, and so would never be removed.
   if (old?.leaving === true && old.removing) return refused(removalFault(old));
-  const replaced = old === undefined ? replacedNode(tables, command) : undefined;
+  const replaced = old === undefined && !isConfined ? replacedNode(tables, command) : undefined;
   if (replaced !== undefined) removeNode(tables, replaced, change);
   const earlier = replaced === undefined ? old : inheritance(replaced, facts);
   const node: NodeRecord = {
@@ -118,10 +118,10 @@ function tunnelKeyOf({ overlay }: NodeFacts): string | null {
 /** Returns the node that an admission replaces, if it is still down and may be removed. */
 function replacedNode(
   tables: Tables,
-  { replaces, role }: CommandOf<"node-admit">,
+  { replaces }: CommandOf<"node-admit">,
 ): NodeRecord | undefined {
   const node = replaces === undefined ? undefined : tables.nodes.rows.get(replaces);
-  if (node?.liveness !== "down" || (role === "worker" && !isWorker(node))) return undefined;
+  if (node?.liveness !== "down") return undefined;
   // No lease ends such a task, so its slot waits until a user removes the node.
   const mayRunTwice = ({ state, spec, job, service }: Task): boolean =>
     (state === "lost" || !isTerminal(state)) &&

@@ -119,6 +119,7 @@ test(
   async () => {
     await worker.end("SIGTERM");
     await run(founder, "node", "promote", "n3");
+    expect(await run(second, "node", "token")).toBe(await run(founder, "node", "token"));
     await vi.waitFor(() => {
       const { joinSecret, memberSecret } = identityOf(second);
       expect(found(founder, [memberSecret])).toEqual([identityOf(founder).memberSecret]);

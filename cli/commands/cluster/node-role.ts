@@ -13,11 +13,27 @@ const POLL_MS = 250;
 
 /** `orch node promote NODE` */
 export async function nodePromote(context: CommandContext, wanted: string): Promise<void> {
-  const { client } = context;
-  const { id, name } = await client.get<NodeView>(pathOf("nodes", wanted));
+  const { client, timeoutMs } = context;
+  let node = await client.get<NodeView>(pathOf("nodes", wanted));
+  const { id, name, worker: before } = node;
   await client.write("POST", pathOf("nodes", id, "/role"), { role: "member" });
-  const node = await client.get<NodeView>(pathOf("nodes", id));
-  show(context, node, [`Node ${name} is a full member. It may read every secret.`]);
+  const hasEnded = async (): Promise<boolean> => {
+    node = await client.get<NodeView>(pathOf("nodes", id));
+    return node.worker !== "promoting";
+  };
+  await pollUntil(hasEnded, timeoutMs ?? WAIT_MS, POLL_MS);
+  if (node.worker !== undefined) {
+    const message = `Node ${name} has not confirmed its promotion`;
+    const hint = `\`orch node inspect ${name}\` shows its role, and whether it is reached.`;
+    throw new OrchError(fault("unknown", message, hint, { node: id }));
+  }
+  const lines = [
+    node.status === "down" && "It is down, and hears of its promotion only when it returns.",
+    before === "confined" &&
+      "Its own --label, --datacenter and --name count from now on, unless you have overridden them.",
+    `Node ${name} is a full member. It may read every secret.`,
+  ].filter((line) => line !== false);
+  show(context, node, lines);
 }
 
 /** `orch node demote NODE` */
@@ -42,10 +58,13 @@ export async function nodeDemote(
     const hint = "`orch cluster status` shows whether enough voters are up to take over its log.";
     throw new OrchError(fault("unknown", message, hint, { node: node.id }));
   }
+  const labels = Object.entries(node.labels ?? {}).map((pair) => pair.join("="));
   const contextName = client.endpoint.ssh?.context?.name;
   const lines = [
     ...knownSecretsNotes(node.name, written),
     node.status === "down" && "It is down, and deletes its log and keys only when it returns.",
+    labels.length > 0 &&
+      `It keeps the labels ${labels.join(", ")}. Only \`orch node label\` changes them now.`,
     staying.length < 3 &&
       "Fewer than three full members remain, so only one votes. While that one is down, nothing can change.",
     contextName !== undefined && dropMachine(contextName, node, staying),

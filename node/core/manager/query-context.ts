@@ -22,6 +22,7 @@ export function queryContextOf(
     usage: (node) => sessions.usage(node) ?? gossipedUsage(node),
     suspectedBy: (node) => detector.suspicionsOf(node, lastTickMs()),
     isUndialable: (node) => detector.isUndialable(node),
+    actsAsWorker: (node) => sessions.actsAsWorker(node),
     rttMs: (node) => detector.rttMs(node),
     isHeard: (node) =>
       sessions.evidence(node).session?.brokenAtMs === null &&

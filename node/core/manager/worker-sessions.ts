@@ -63,6 +63,8 @@ interface WorkerSession {
   livenessUpdate: { readonly livenessIndex: number; readonly seq: number } | null;
   /** The first update with the present member secret. `index`: where that entered the log. */
   keyUpdate: { readonly index: number; readonly seq: number } | null;
+  /** The update that tells the node of its promotion. Infinity: it was told that it is a worker. */
+  promotionSeq: number;
   /** The cluster's feature level in the last update. */
   featureLevel: number;
   /** Whether the node flaps. If so, it gets updates although it still counts as down. */
@@ -138,6 +140,7 @@ export class SessionTable {
       strays: new Set(),
       livenessUpdate: null,
       keyUpdate: null,
+      promotionSeq: 0,
       featureLevel: 0,
       isDamped: false,
       data: [],
@@ -216,6 +219,12 @@ export class SessionTable {
   knowsKey(node: NodeId, index: number): boolean {
     const { keyUpdate, ackedSeq = 0 } = this.#sessions.get(node) ?? {};
     return keyUpdate?.index === index && ackedSeq >= keyUpdate.seq;
+  }
+
+  /** Whether the node takes itself for a worker, as far as its session shows. */
+  actsAsWorker(node: NodeId): boolean {
+    const { promotionSeq = 0, ackedSeq = 0 } = this.#sessions.get(node) ?? {};
+    return promotionSeq > 0 && ackedSeq < promotionSeq;
   }
 
   /**
@@ -499,6 +508,7 @@ function takeKey(
 ): Pick<AssignmentUpdate, "memberSecret" | "memberKey"> {
   if (renewal !== undefined && session.keyUpdate?.index !== renewal.index)
     session.keyUpdate = { index: renewal.index, seq: session.seq };
+  session.promotionSeq = isWorker(node) ? Infinity : Math.min(session.promotionSeq, session.seq);
   if (isWorker(node)) return { memberKey };
   return featureLevel < 3 || memberSecret === "" ? {} : { memberSecret };
 }

@@ -21,6 +21,8 @@ export interface ViewContext {
   readonly suspectedBy: (node: NodeId) => readonly Suspicion[];
   /** Whether other nodes can't connect to a node, as far as the answering node can tell. */
   readonly isUndialable: (node: NodeId) => boolean;
+  /** Whether a node takes itself for a worker. Only the manager knows this. */
+  readonly actsAsWorker?: (node: NodeId) => boolean;
   /** The smoothed round trip time to a node; null if the answering node does not observe it. */
   readonly rttMs: (node: NodeId) => number | null;
   /** The time by the answering node's own clock. */

@@ -29,12 +29,14 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
   const devices = deviceViews(node, allocated.devices);
   const suspectedBy = suspicionsOf(state, node, context);
   const role = roleOf(node, context);
+  const isBehind = node.liveness === "ready" && context.actsAsWorker?.(node.id) === true;
   return {
     id: node.id,
     name: node.name,
     status: statusOf(node, allocated.tasks, suspectedBy.length > 0, role),
     role,
     holdsLog: role !== "member",
+    ...(isBehind && { worker: "promoting" }),
     ...(node.role && { worker: node.role === "worker" ? "confined" : "demoting" }),
     architecture: node.arch,
     manager: context.manager === node.id,
