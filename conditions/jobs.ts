@@ -7,6 +7,7 @@ import { isBatch } from "../state/services/slots.ts";
 import { about, advice, type Clock, DOCTOR, type Draft, worstFirst } from "./condition.ts";
 import { volumeDrafts, type VolumeFacts } from "./data.ts";
 import { routeConditions } from "./ingress.ts";
+import { type Stray, strayDraft } from "./roles.ts";
 import { serverErrorDrafts } from "./server-errors.ts";
 import {
   isTrouble,
@@ -28,6 +29,8 @@ export interface JobFacts {
   readonly failedRuns?: readonly TaskFacts[];
   readonly volumes?: readonly VolumeFacts[];
   readonly vacancies?: readonly Vacancy[];
+  /** At most one for each service. */
+  readonly strays?: readonly Stray[];
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
@@ -77,6 +80,9 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
       ...ofFaltering(
         name,
         faltering.filter((task) => task.service === service.name),
+      ),
+      ...(facts.strays ?? []).flatMap((each) =>
+        each.service === service.name ? strayDraft(job.name, each) : [],
       ),
       ...ofRollout(facts, service),
       ...serverErrorDrafts(name, routes.get(service.name) ?? []),

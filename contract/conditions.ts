@@ -34,6 +34,7 @@ export const CONDITION_CODES = [
   "unhealthy",
   "none-active",
   "replica-faltering",
+  "on-worker",
   "dependency-failed",
   "service-ended",
   "step-failed",

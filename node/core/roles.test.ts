@@ -196,3 +196,14 @@ test("a worker cannot take the tunnel key of another node", () => {
   expect([claim("b", "B"), claim("c", "B"), claim("c", "C")]).toEqual(["on", "off", "on"]);
   expect([claim("b", "C"), recordOf(scene, "c")?.overlay?.kind]).toEqual(["off", "on"]);
 });
+
+test("a service for full members is a problem while its data keeps it on a worker", () => {
+  const constraints = [{ attribute: "node.role", operator: "==", value: "manager" }] as const;
+  const scene = new DataScene().startOnB(database(undefined, { constraints }));
+  scene.write({ kind: "node-role", node: idOf("b"), role: "worker", force: true });
+  scene.world.pass(30_000);
+  expect([nodesOf(scene), scene.problems]).toEqual([["b"], ["on-worker"]]);
+  scene.move("c");
+  scene.world.pass(60_000);
+  expect([nodesOf(scene), scene.problems]).toEqual([["c"], []]);
+});

@@ -47,7 +47,7 @@ export function refuseDemotion(tables: Tables, node: NodeRecord, force: boolean)
   }
   const losses = force ? [] : lossesOf(tables, node);
   if (losses.length === 0) return null;
-  const message = [`Visitors may get errors if ${name} becomes a worker`, ...losses].join("\n  ");
+  const message = [`Node ${name} does work that a worker may not do`, ...losses].join("\n  ");
   const hint = `If nothing depends on that, run \`orch node demote --force ${name}\`.`;
   return fault("conflict", message, hint, { node: id });
 }
@@ -74,7 +74,7 @@ function lossesOf(tables: Tables, node: NodeRecord): readonly string[] {
     ports.size > 0 &&
       `It answers the ports ${someInWords([...ports].toSorted())} only while it has a task in their networks. Send clients to full members.`,
     stranded.length > 0 &&
-      `It has the data ${someInWords(stranded.map(({ name }) => name).toSorted())}, whose tasks start only on full members. Use \`orch volume move\`.`,
+      `It has the data ${someInWords(stranded.map(({ name }) => name).toSorted())}, of a service for full members. Its task would stay there with its secrets, and could not be replaced. Use \`orch volume move\` first.`,
   ].filter((line) => line !== false);
 }
 

@@ -2,6 +2,7 @@ import { isReplicaSet } from "../../../state/data/disruption.ts";
 import { isRescued } from "../../../state/data/verdict.ts";
 import { Clock } from "../../../conditions/condition.ts";
 import type { JobFacts } from "../../../conditions/jobs.ts";
+import type { Stray } from "../../../conditions/roles.ts";
 import { closedPort, type TaskFacts } from "../../../conditions/tasks.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { replaceAt } from "../../../scheduler/reconcile.ts";
@@ -13,7 +14,8 @@ import { hasFailedStep, serviceVersion, type Job, retryVersion } from "../../../
 import { isOutdated, openRollout } from "../../../state/jobs/rollout.ts";
 import { stepsOf, isBehindFailedStep } from "../../../state/jobs/steps.ts";
 import { writesData } from "../../../state/jobs/update-order.ts";
-import { constraintsOf, holds } from "../../../state/services/constraint.ts";
+import { isWorker } from "../../../state/nodes/role.ts";
+import { constraintsOf, holds, isOfRole } from "../../../state/services/constraint.ts";
 import { isBatch } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isFaltering, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
@@ -94,8 +96,25 @@ export function jobFacts(
     failedSteps,
     failedRuns: failedRunsOf(state, job),
     vacancies: vacanciesOf(state, job),
+    strays: straysOf(state, job),
     volumes: volumeFacts(state, job, timeMs, clock),
   };
+}
+
+function straysOf(state: ClusterState, { spec }: Job): readonly Stray[] {
+  return spec.services.flatMap((service) => {
+    if (!constraintsOf(service).some((each) => isOfRole(each) && each.value === "manager"))
+      return [];
+    for (const task of [
+      ...(state.slotsOfJob(spec.name).get(service.name)?.values() ?? []),
+    ].flat()) {
+      const node = task.node === null ? undefined : state.nodes.get(task.node);
+      if (node === undefined || !isWorker(node) || !isUp(task)) continue;
+      const isMoving = task.moving !== undefined;
+      return { service: service.name, task: task.id, nodeName: node.name, isMoving };
+    }
+    return [];
+  });
 }
 
 function awaitedSteps({ spec }: Job): ReadonlySet<string> {
