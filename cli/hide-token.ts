@@ -53,7 +53,12 @@ export async function hideToken(words: readonly string[]): Promise<void> {
   }
   const isArgument = source.kind === "token" && source.value !== "-";
   const isTerse = rest.some((word) => ["--json", "--quiet", "-q"].includes(word));
-  if (isArgument && !isTerse && hasOtherUsers())
+  // A script whose secret is missing would otherwise act as an admin, and nobody would notice.
+  if (token.trim() === "" && !isJoin)
+    note(
+      `Warning: ${source.kind === "file" ? `The file ${source.value}` : "--token"} is empty, so it is ignored. Without a token, ssh and the socket give an admin's rights.`,
+    );
+  else if (isArgument && !isTerse && hasOtherUsers())
     note(
       "Warning: Other users of this machine could read the token for a moment, because it is an argument. Use `--token -` or --token-file instead.",
     );

@@ -7,8 +7,10 @@ import { plain } from "../lib/plain.ts";
 import { refuseWrongWords } from "../lib/strict-help.ts";
 import { suggest } from "../lib/suggest.ts";
 import { orchVersion } from "../runtime/installation.ts";
+import type { Identity } from "./core/ports/disk.ts";
 import { asDoctor } from "./host/doctor/program.ts";
 import { type Entrance, isRestart } from "./host/entry/entrance.ts";
+import { tokenSource } from "./host/recovery/token-source.ts";
 import { askToken } from "../runtime/local/prompt.ts";
 import { die, runNode, type StartFlags } from "./run.ts";
 import { systemctl, unitOf } from "./host/systemd/systemd.ts";
@@ -76,10 +78,14 @@ async function hasLeft(command: Command): Promise<boolean> {
 
 async function joinKind(command: Command): Promise<"join" | "join-again" | "rejoin"> {
   if (await hasLeft(command)) return "rejoin";
+  return (await identityOf(command)) === null ? "join" : "join-again";
+}
+
+async function identityOf(command: Command): Promise<Identity | null> {
   const { dataDir } = settingsOf(command, false);
-  if (!existsSync(dataDir)) return "join";
+  if (!existsSync(dataDir)) return null;
   const { lastIdentity } = await import("./storage/disk.ts");
-  return lastIdentity(dataDir) === null ? "join" : "join-again";
+  return lastIdentity(dataDir);
 }
 
 /** Runs before anything is created, and before anybody is asked for a token in vain. */
@@ -102,18 +108,19 @@ function run(asked: Entrance, command: Command): Promise<void> {
  * Returns the token with which this node joins. Asks for it if it was not given. Throws OrchError
  * `usage` if there is none.
  */
-async function joinToken(flag: string | undefined): Promise<string> {
+async function joinToken(flag: string | undefined, command: Command): Promise<string> {
   // `orch` has moved the token to the environment (cli/hide-token.ts). But if this file was started
   // directly, the token is still a flag.
   let token = flag ?? process.env["ORCH_JOIN_TOKEN"] ?? "";
-  if (token === "" && isatty(0)) {
-    token = await askToken("Join token, as `orch node token` prints it on any member: ");
+  if (token !== "") return token;
+  const source = tokenSource(await identityOf(command));
+  if (isatty(0)) {
+    token = await askToken(`Join token, from ${source}: `);
     // With --detach, the process in the background finds the token here.
     process.env["ORCH_JOIN_TOKEN"] = token;
   }
   if (token !== "") return token;
-  const hint =
-    "Print it with `orch node token` on any member. Send it to stdin with `--token -`, or name a file that contains it with --token-file.";
+  const hint = `Print it with ${source}. Send it to stdin with \`--token -\`, or name a file that contains it with --token-file.`;
   throw new OrchError(fault("usage", "A node needs the cluster's token to join", hint));
 }
 
@@ -140,7 +147,7 @@ function program(): Command {
     const kind = await joinKind(command);
     const told = command.opts<{ token?: string }>().token ?? process.env["ORCH_JOIN_TOKEN"] ?? "";
     // A member has the token in its folder, and may have no manager that could print it.
-    const token = kind === "join-again" ? told : await joinToken(told);
+    const token = kind === "join-again" ? told : await joinToken(told, command);
     await run({ kind, peer, token }, command);
   });
   withSettings(
@@ -155,13 +162,13 @@ function program(): Command {
       .argument("[peer]", "any member (default: those that the data folder knows)")
       .option(
         "--token <TOKEN>",
-        "the token from `orch node token` on any member (default: the one in the data folder); - reads it from stdin (also ORCH_JOIN_TOKEN)",
+        "the token from `orch node token` on any member, with --worker for a worker (default: the one in the data folder); - reads it from stdin (also ORCH_JOIN_TOKEN)",
       )
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string | undefined, _options: unknown, command: Command) => {
     const told = command.opts<{ token?: string }>().token ?? process.env["ORCH_JOIN_TOKEN"] ?? "";
     // The token in the folder of a node that has left was replaced.
-    const token = (await hasLeft(command)) ? await joinToken(told) : told;
+    const token = (await hasLeft(command)) ? await joinToken(told, command) : told;
     await run({ kind: "rejoin", peer: peer ?? null, token }, command);
   });
   root

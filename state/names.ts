@@ -15,6 +15,7 @@ export const JOB_PATTERN: RegExp = /^[a-z0-9*][a-z0-9_*-]{0,62}$/;
 export const JOB_PATTERN_RULE = "must be the name of a job, in which * stands for any text";
 /** Each role has all rights of those after it. */
 export const TOKEN_ROLES = ["admin", "deploy", "view"] as const;
+export const MAX_TOKEN_LIFETIME_MS: number = 100 * 365 * 86_400_000;
 
 /** The name of a service: what Docker Compose allows, within the length of a name in DNS. */
 export const SERVICE_NAME: RegExp = /^[\w.-]{0,62}[\w-]$/;

@@ -65,17 +65,18 @@ export function taskUrls(
 
 /**
  * The URLs that `orch run` prints. A port that every node answers is named only once. `outside` has
- * the public address for each private one that has one.
+ * the public address for each private one that has one. Workers need not answer such a port.
  */
 export function urlLines(
   tasks: readonly TaskView[],
   outside: (task: TaskView, address: string) => string | null = () => null,
+  hasWorkers = false,
 ): readonly string[] {
   const lines = new Map<string, string>();
   for (const { url, task, port } of taskUrls(tasks)) {
     const isIngress = port.mode === "ingress";
     const who = isIngress
-      ? `${task.job}.${task.service} on every node`
+      ? `${task.job}.${task.service} on every ${hasWorkers ? "full member" : "node"}`
       : `${task.slot} on ${task.nodeName ?? "-"}`;
     const key = `${who} ${isIngress ? port.host : url}`;
     lines.set(key, `${url}  ${who}`);

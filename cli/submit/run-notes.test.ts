@@ -48,6 +48,26 @@ test.each([
   },
 );
 
+test("the port of a service on a worker is shown at a full member that is up", async () => {
+  const overlay = { status: "on", subnet: "", port: 7400, unreachable: [] } as const;
+  const nodes = [{ worker: "confined" } as const, { status: "down" } as const, {}].map(
+    (more, at) => {
+      const addresses = [`/ip4/203.0.113.${at}/tcp/7400`];
+      return nodeView({ id: `n${at}`, addresses, publishAddress: "0.0.0.0", overlay, ...more });
+    },
+  );
+  const port = { host: 81, container: 80, protocol: "tcp", address: "203.0.113.0" } as const;
+  const ports = [
+    { ...port, mode: "ingress" },
+    { ...port, host: 90, mode: "host" },
+  ] as const;
+  const task = taskView({ node: "n0", nodeName: "edge", ports });
+  expect(await reachableUrls(answering(nodes), [task])).toEqual([
+    "http://203.0.113.2:81/  hello.web on every full member",
+    "http://203.0.113.0:90/  hello.web.1 on edge",
+  ]);
+});
+
 test("a read that fails does not fail the command", async () => {
   const client = { get: () => Promise.reject(new Error("no manager")) };
   expect(await versionNotes(client, WRITTEN)).toEqual([]);

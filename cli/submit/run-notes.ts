@@ -35,16 +35,56 @@ export async function reachableUrls(
   client: Pick<Client, "get">,
   tasks: readonly TaskView[],
 ): Promise<readonly string[]> {
-  if (!taskUrls(tasks).some(({ port }) => isPrivateHost(port.address))) return urlLines(tasks);
+  const ports = taskUrls(tasks).map(({ port }) => port);
+  if (!ports.some(({ address, mode }) => mode === "ingress" || isPrivateHost(address)))
+    return urlLines(tasks);
   const nodes = await client.get<readonly NodeView[]>("/v1/nodes").catch(() => []);
   const byId = new Map(nodes.map((node) => [node.id, node]));
-  return urlLines(tasks, (task, address) => {
+  const outside = (task: TaskView, address: string): string | null => {
     const node = byId.get(task.node ?? "");
     // A port that listens on one address was meant for that network only.
-    if (node === undefined || !["0.0.0.0", "::"].includes(node.publishAddress ?? "")) return null;
-    const [own, ...others] = node.addresses.flatMap((each) => parseTcp(each)?.host ?? []);
+    if (node === undefined || !publishesOnAll(node)) return null;
+    const [own, ...others] = hostsOf(node);
     return own === address && isPrivateHost(own) ? (others.find(isPublic) ?? null) : null;
-  });
+  };
+  const shown = tasks.flatMap((task) => atFullMember(task, nodes));
+  return urlLines(
+    shown,
+    outside,
+    nodes.some(({ worker }) => worker !== undefined),
+  );
+}
+
+/** Shows a service's ports at a full member, because a worker drops them when its task moves. */
+function atFullMember(task: TaskView, nodes: readonly NodeView[]): readonly TaskView[] {
+  const own = nodes.find(({ id }) => id === task.node);
+  const full = nodes.find(
+    ({ worker, status, overlay }) =>
+      worker === undefined &&
+      overlay?.status === "on" &&
+      ["ready", "cordoned", "draining"].includes(status ?? ""),
+  );
+  const address = full && publishedAt(full);
+  if (own?.worker === undefined || full === undefined || address === undefined) return [task];
+  const moved = task.ports.filter(
+    (port) => port.mode === "ingress" && port.address === publishedAt(own),
+  );
+  return [
+    { ...task, node: full.id, ports: moved.map((port) => ({ ...port, address })) },
+    { ...task, ports: task.ports.filter((port) => !moved.includes(port)) },
+  ];
+}
+
+function publishedAt(node: NodeView): string | undefined {
+  return publishesOnAll(node) ? hostsOf(node)[0] : (node.publishAddress ?? undefined);
+}
+
+function publishesOnAll({ publishAddress }: NodeView): boolean {
+  return publishAddress === "0.0.0.0" || publishAddress === "::";
+}
+
+function hostsOf({ addresses }: NodeView): readonly string[] {
+  return addresses.flatMap((each) => parseTcp(each)?.host ?? []);
 }
 
 /** IPv6 is left out, because a router translates only IPv4. */

@@ -40,8 +40,10 @@ function announce(
   if (json) printJsonLine({ url: page.url });
   else print(page.url);
   if (!json && !quiet) {
+    const hasToken = client.endpoint.fingerprint !== undefined;
+    const change = hasToken ? "use the page with the rights of your token" : "change the cluster";
     note(
-      `Whoever has this address can ${flags.readOnly ? "see" : "change"} the cluster. Ctrl-C ends the page.`,
+      `Whoever has this address can ${flags.readOnly ? "see the cluster" : change}. Ctrl-C ends the page.`,
     );
     if (!client.hasOthers)
       note(

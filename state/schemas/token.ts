@@ -1,10 +1,16 @@
 import { z } from "zod";
-import { JOB_PATTERN, JOB_PATTERN_RULE, NAME, NAME_RULE, TOKEN_ROLES } from "../names.ts";
+import {
+  JOB_PATTERN,
+  JOB_PATTERN_RULE,
+  MAX_TOKEN_LIFETIME_MS,
+  NAME,
+  NAME_RULE,
+  TOKEN_ROLES,
+} from "../names.ts";
 import { countSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 
 const text = z.string();
-const MAX_LIFETIME_MS = 100 * 365 * 86_400_000;
 
 export const tokenNameSchema = text.regex(NAME, NAME_RULE);
 /** The SHA-256 of a token's secret, in hexadecimal. */
@@ -19,7 +25,7 @@ export const tokenRightsSchema = z.object({
   grants: z.array(text.min(1).max(512)).max(64),
 });
 
-export const lifetimeMsSchema = z.int().min(1_000).max(MAX_LIFETIME_MS);
+export const lifetimeMsSchema = z.int().min(1_000).max(MAX_TOKEN_LIFETIME_MS);
 
 /** The dates are the cluster's, so that a token also expires while the cluster is off. */
 export const tokenSchema = tokenRightsSchema.extend({

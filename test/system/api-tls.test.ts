@@ -302,7 +302,10 @@ test("a node that answers in place of the API gets no request, whatever it shows
 test("the page gets its data through a worker", async () => {
   const ui = spawnOrch(["ui", "--no-open"], { ORCH_HOST: socketOf(3), ORCH_TOKEN: token }, "pipe");
   onTestFinished(() => void ui.kill());
+  let notes = "";
+  ui.stderr?.on("data", (piece) => (notes += String(piece)));
   const [url] = await once(ui.stdout ?? ui, "data");
+  await vi.waitFor(() => expect(notes).toContain("with the rights of your token"), patient);
   const page = new WebSocket(`${String(url).trim()}live`);
   onTestFinished(() => page.close());
   let messages = "";

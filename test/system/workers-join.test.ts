@@ -85,6 +85,11 @@ test(
   },
 );
 
+test("a worker shows its own events without a token", { timeout: LONG_MS }, async () => {
+  await vi.waitFor(async () => expect(await run(worker, "events")).toContain("node n2"), patient);
+  expect(await run(worker, "events")).not.toMatch(/node n[13]/);
+});
+
 function connected(one: RealNode, other: RealNode): Promise<void> {
   return vi.waitFor(async () => {
     const { status } = await one.get<NodeView>(`/v1/nodes/${other.id}?consistency=stale`);
@@ -178,6 +183,14 @@ test(
     member.spawn("start");
     await member.ended();
     expect(member.logEnd()).toContain("no longer a member");
+    const rejoin = ["node", "rejoin", "--data-dir", member.dataDir];
+    const ORCH_JOIN_TOKEN = await run(second, "node", "token");
+    const [none, full] = [await orch(rejoin), await orch(rejoin, { ORCH_JOIN_TOKEN })];
+    const start = await orch(["node", "start", "--data-dir", member.dataDir]);
+    expect([none.code, full.code, start.code]).toEqual([64, 77, 77]);
+    for (const { stderr } of [none, full, start])
+      expect(stderr).toContain("`orch node token --worker`");
+    expect(full.stderr).toContain("`orch node promote`");
     const token = await run(second, "node", "token", "--worker");
     member.spawn("rejoin", "--token", token);
     await member.ready();

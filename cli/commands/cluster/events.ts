@@ -1,6 +1,8 @@
 import type { ClusterView, EventView } from "../../../contract/cluster.ts";
+import type { HealthView } from "../../../contract/local.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
-import type { Client } from "../../client/client.ts";
+import { type Client, pathOf } from "../../client/client.ts";
+import { onWorker } from "../../client/on-worker.ts";
 import type { CommandContext } from "../../context.ts";
 import { parseSince, type Since } from "../../duration.ts";
 import { parseEventStream } from "../../client/event-stream.ts";
@@ -50,7 +52,11 @@ async function* pastEvents(
   since: Since,
   abort: AbortController,
 ): AsyncGenerator<EventView> {
-  const last = (await client.get<ClusterView>("/v1/cluster")).commitIndex;
+  const last = await client.get<ClusterView>("/v1/cluster").then(
+    ({ commitIndex }) => commitIndex,
+    // The manager answers this read, so the client learns its index.
+    onWorker(() => ownNode(client).then(() => client.index)),
+  );
   const end = (): void => {
     abort.abort();
   };
@@ -81,8 +87,15 @@ function readSince(text: string): Since {
 }
 
 async function nodeNames(client: Client): Promise<Map<string, string>> {
-  const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+  const nodes = await client
+    .get<readonly NodeView[]>("/v1/nodes")
+    .catch(onWorker(async () => [await ownNode(client)]));
   return new Map(nodes.map((node) => [node.id, node.name]));
+}
+
+async function ownNode(client: Client): Promise<NodeView> {
+  const { id } = await client.get<HealthView>("/healthz");
+  return client.get<NodeView>(pathOf("nodes", id));
 }
 
 /**

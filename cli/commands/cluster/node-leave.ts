@@ -17,6 +17,7 @@ import { Progress } from "../../output/progress.ts";
 import { taskCount } from "../../wait/moves.ts";
 import { volumesInWords } from "../../../lib/data-words.ts";
 import { dataOn, findData } from "../../volume-data.ts";
+import { onWorker } from "../../client/on-worker.ts";
 import { dropMachine } from "../../client/drop-machine.ts";
 
 /**
@@ -59,10 +60,11 @@ export async function nodeLeave(
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
   const node = await client.get<NodeView>(pathOf("nodes", wanted));
   const asks = yes !== true && !json && !quiet && canAsk();
-  if (asks && !(await mayLeaveData(client, node).catch(onWorker(true))))
+  if (asks && !(await mayLeaveData(client, node).catch(onWorker(() => mayStopTasks(client, node)))))
     return note("Nothing was changed.");
-  const data = await dataNotes(client, node).catch(onWorker([DATA_STAYS]));
-  const members = (await client.find<readonly NodeView[]>("/v1/nodes").catch(onWorker([]))) ?? [];
+  const data = await dataNotes(client, node).catch(onWorker(() => [DATA_STAYS]));
+  const members =
+    (await client.find<readonly NodeView[]>("/v1/nodes").catch(onWorker(() => []))) ?? [];
   const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
   const before = await find<DrainView>(client, node, "/drain");
   const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
@@ -94,12 +96,16 @@ export async function nodeLeave(
   note(`Node ${node.name} has left the cluster.`);
 }
 
-/** A worker may leave without a token, but it may not read about volumes or other nodes. */
-function onWorker<T>(instead: T): (error: unknown) => T {
-  return (error) => {
-    if (error instanceof OrchError && error.fault.details["isWorker"] === true) return instead;
-    throw error;
-  };
+/** A worker may not read about volumes, so it asks if one of its tasks cannot move. */
+async function mayStopTasks(client: Client, node: NodeView): Promise<boolean> {
+  const drain = await find<DrainView>(client, node, "/drain");
+  const stuck = drain?.tasks.filter(({ step }) => step === "stays") ?? [];
+  if (stuck.length === 0) return true;
+  for (const { slot, message } of stuck) note(`${slot} would stop: ${message}`);
+  note(
+    `On a full member, \`orch node drain ${node.name} --with-data\` moves tasks with their data.`,
+  );
+  return confirms(`Leave without moving ${stuck.length === 1 ? "it" : "them"}?`);
 }
 
 /** Asks if the node has data that could still move. */

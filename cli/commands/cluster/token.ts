@@ -3,8 +3,15 @@ import type { ApiCaView } from "../../../contract/api-ca.ts";
 import type { WriteView } from "../../../contract/common.ts";
 import type { ApiTokenView, TokenCreatedView } from "../../../contract/tokens.ts";
 import { formatApiToken } from "../../../io/api-token.ts";
+import { shortDuration } from "../../../lib/duration.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { JOB_PATTERN, JOB_PATTERN_RULE, NAME, NAME_RULE } from "../../../state/names.ts";
+import {
+  JOB_PATTERN,
+  JOB_PATTERN_RULE,
+  MAX_TOKEN_LIFETIME_MS,
+  NAME,
+  NAME_RULE,
+} from "../../../state/names.ts";
 import { type Client, pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge, parseFlagDurationMs } from "../../duration.ts";
@@ -27,6 +34,8 @@ export async function tokenCreate(
   if (!NAME.test(name)) throw usageError(`Invalid name "${name}"`, `A token's name ${NAME_RULE}.`);
   const wrong = jobs.find((pattern) => !JOB_PATTERN.test(pattern));
   if (wrong !== undefined) throw usageError(`Invalid --job "${wrong}"`, `It ${JOB_PATTERN_RULE}.`);
+  if (grants.includes(""))
+    throw usageError('Invalid --allow ""', "Give a grant, such as domain=shop.example.com.");
   const lifetimeMs = expires === undefined ? null : readLifetimeMs(expires);
   await readTokens(client);
   const secret = randomBytes(32);
@@ -56,8 +65,10 @@ export async function tokenCreate(
 /** A number without a unit is refused, because `--expires 30` hardly means seconds. */
 function readLifetimeMs(text: string): number {
   const lifetimeMs = /\D$/.test(text) ? parseFlagDurationMs(text) : null;
-  if (lifetimeMs !== null && lifetimeMs >= 1_000) return lifetimeMs;
-  throw usageError(`Invalid --expires "${text}"`, "Give a duration of 1s or more, such as 30d.");
+  if (lifetimeMs !== null && lifetimeMs >= 1_000 && lifetimeMs <= MAX_TOKEN_LIFETIME_MS)
+    return lifetimeMs;
+  const hint = `Give a duration from 1s to ${shortDuration(MAX_TOKEN_LIFETIME_MS)}, such as 30d.`;
+  throw usageError(`Invalid --expires "${text}"`, hint);
 }
 
 async function readTokens(client: Client): Promise<readonly ApiTokenView[]> {

@@ -1,6 +1,6 @@
 import type { JobView } from "../../../contract/jobs.ts";
 import type { EngineVolumeView, VolumeSurveyView, VolumeView } from "../../../contract/volumes.ts";
-import { faultOf } from "../../../lib/errors.ts";
+import { faultOf, OrchError } from "../../../lib/errors.ts";
 import { pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
@@ -33,7 +33,9 @@ export async function down(
   if (project !== null && job !== undefined) requireOwnJob(project, job, name);
   const jobs = all.flatMap((each) => (each === job || each.oneOff?.job === name ? each.name : []));
   const survey =
-    flags.volumes === true ? await client.get<VolumeSurveyView>("/v1/engine-volumes") : null;
+    flags.volumes === true
+      ? await client.get<VolumeSurveyView>("/v1/engine-volumes").catch(needsAdmin)
+      : null;
   const external =
     project?.externalVolumes ?? (survey === null ? [] : await declaredExternal(name));
   const { doomed, kept } = sortVolumes(name, survey?.volumes ?? [], external);
@@ -60,6 +62,14 @@ export async function down(
   const rest = isTold ? (await findData(client))?.kept : [];
   if (rest?.some((row) => row.job === name && !row.isWanted && !row.isBeingDeleted))
     note("The cluster keeps copies of other data of this job. `orch volume prune` deletes them.");
+}
+
+function needsAdmin(error: unknown): never {
+  const refusal = faultOf(error);
+  if (refusal.code !== "forbidden" || !("role" in refusal.details)) throw error;
+  const message = "Deleting volumes needs an admin. Nothing was changed";
+  const hint = "Without -v, a deploy token can remove its job. The volumes stay then.";
+  throw new OrchError({ ...refusal, message, hint }, error);
 }
 
 /** Once a job is gone, only its file says which of the volumes that it has created are external. */

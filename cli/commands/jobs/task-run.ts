@@ -99,8 +99,12 @@ async function run(
   if (output === null) return remove().then(() => 1);
   const ended = await task.run(output, stop).catch((error: unknown) => {
     const hint = `The command may still run, and is not started again. \`orch logs -f ${job}\` shows its output, and \`orch job rm --force ${job}\` stops it.`;
+    const { code, message } = faultOf(error);
     // Other codes would tell a script that it may try again.
-    throw new OrchError(fault("conflict", faultOf(error).message, hint, { job }), error);
+    throw new OrchError(
+      fault(code === "unauthorized" ? code : "conflict", message, hint, { job }),
+      error,
+    );
   });
   if (ended === null)
     throw new OrchError(

@@ -13,6 +13,7 @@ import { loadIdentityKey } from "../../network/libp2p/identity.ts";
 import { type JoinToken, parseToken } from "../../network/libp2p/token.ts";
 import { clearCopyNote, copyNoteOf } from "../recovery/old-copy.ts";
 import { clearRemoved, wasRemoved } from "../recovery/removed.ts";
+import { tokenSource } from "../recovery/token-source.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import { untilFree } from "../stop.ts";
 import { openDataDir, renewLog, requireNode } from "../../storage/data-dir.ts";
@@ -170,12 +171,26 @@ async function whereTo(
   }
   if (addresses.length === 0 || (text === "" && known === null)) {
     const message = `The data folder ${path} no longer says how to reach the cluster`;
-    const hint = `Run \`orch node token\` on a member. Then use its address and that token here: \`orch node rejoin ADDRESS --token TOKEN --data-dir ${path}\`.`;
+    const hint = `Run ${tokenSource(known)}. Then use its address and that token here: \`orch node rejoin ADDRESS --token TOKEN --data-dir ${path}\`.`;
     throw new OrchError(fault("usage", message, hint, { dir: path }));
   }
   const token = text === "" && known !== null ? tokenOf(known) : parseToken(text);
-  if ("code" in token) throw new OrchError(token);
+  if ("code" in token)
+    throw new OrchError(
+      known?.memberKey === undefined
+        ? token
+        : { ...token, hint: `Copy the whole token again from ${tokenSource(known)}.` },
+    );
+  if (known?.memberKey !== undefined && token.joinKey === undefined) throw fullToken(path);
   return { addresses, token };
+}
+
+/** The cluster has forgotten the role of a worker that left, and would give it every secret. */
+function fullToken(path: string): OrchError {
+  const message = `The node in ${path} was a worker, but this token is for full members. Nothing was changed`;
+  const hint =
+    "Join with the token of `orch node token --worker`, or with `orch node add --worker`. Then `orch node promote` can make it a full member. If you do not trust this machine, first run `orch node token --rotate`, because it has seen the token.";
+  return new OrchError(fault("token-refused", message, hint, { dir: path }));
 }
 
 function tokenOf({ clusterId, joinSecret }: Identity): JoinToken {

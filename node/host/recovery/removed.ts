@@ -4,6 +4,7 @@ import { readFileText } from "../../../io/files.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import type { Identity } from "../../core/ports/disk.ts";
 import { hostPortOf } from "../../network/join-target.ts";
+import { tokenSource } from "./token-source.ts";
 
 /** The file that says why the node of a data folder is no longer a member of its cluster. */
 const REMOVED_FILE = "removed";
@@ -69,7 +70,7 @@ export function refuseRemoved(dataDir: string, identity: Identity | null): void 
     fault(
       "removed",
       `The node in ${dataDir} is no longer a member of its cluster (${line})`,
-      `To bring this machine back, run \`${again}\`. It asks for the token that \`orch node token\` prints on a member.`,
+      `To bring this machine back, run \`${again}\`. It asks for the token from ${tokenSource(identity)}.`,
       { dir: dataDir },
     ),
   );
