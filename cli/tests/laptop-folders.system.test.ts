@@ -99,6 +99,6 @@ test.each([
   expect(sent().slice(2)).toEqual(["./data"]);
   const keys = live("web").flatMap(({ spec }) => spec.seeds?.map(({ content }) => content) ?? []);
   expect(keys).toEqual([services()[2]?.seeds?.[0]?.content]);
-  expect((await server.backend.uploads.find({ keys, blobs: [] })).manifests).toHaveLength(1);
+  expect((await server.backend.uploads.find({ keys, blobs: [] }, null)).manifests).toHaveLength(1);
   expect(live("used")).toEqual(running);
 });

@@ -103,10 +103,10 @@ test("a click and a drag lead to the logs of that time, and a gap has no value",
   const page = await open("jobs/hello");
   const caption = textOf(page, "section[aria-label=Usage] figcaption >> nth=0");
   await expect.poll(caption).toContain("0.59 cores");
-  await pointAt(page, "CPU of web", 25);
-  await expect.poll(caption).toContain("not measured");
-  await pointAt(page, "CPU of web", 10);
-  await expect.poll(caption).toContain("0.1 cores");
+  // The pointer follows the plot, which a late part of the page can move.
+  const captionAt = (minute: number) => () => pointAt(page, "CPU of web", minute).then(caption);
+  await expect.poll(captionAt(25)).toContain("not measured");
+  await expect.poll(captionAt(10)).toContain("0.1 cores");
   await drag(page, "CPU of web", 10, 10);
   expect(await destination(page)).toEqual(["/logs/hello.web", 9.5, 11.5]);
   await page.goBack();

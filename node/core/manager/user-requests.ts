@@ -81,15 +81,15 @@ export class UserRequests implements ManagerPart {
    */
   handle(forwarded: ForwardedRequest, now: Millis): void {
     const { from, id, request } = forwarded;
-    const refusal = this.#refuseSender(forwarded);
+    const refusal = request.kind === "read" ? null : this.#refuseSender(forwarded);
     if (refusal !== null) {
       this.#answer(from, id, refusal);
     } else if (request.kind === "write") {
       this.#write(forwarded, request, now);
     } else if (request.kind === "read") {
       this.#parts.reads.ask({
-        // The node may have been removed or demoted since it sent the query. It must not learn the
-        // join secret that was renewed to keep it out.
+        // The sender is checked this late because it may be removed or demoted meanwhile. It must
+        // not learn the join secret that was renewed to keep it out.
         confirmed: () =>
           this.#answer(from, id, this.#refuseSender(forwarded) ?? this.#queryResponse(request)),
         failed: () => this.#tryAgain(from, id, false),
