@@ -151,6 +151,7 @@ test("case matters only in the name of a label, in constraints and preferences",
   expect(service.constraints.map(({ attribute }) => attribute)).toEqual([
     "node.labels.Rack",
     "node.name",
+    "node.role",
   ]);
   expect(JSON.stringify(service.spread)).toContain("node.labels.Zone");
 });
