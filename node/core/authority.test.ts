@@ -5,7 +5,7 @@ import type { Message } from "../../consensus/message.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { diskAt, forgedOrders, forgedRaft } from "../../test/fixtures/forged-messages.ts";
 import { anyMessage, JSON_KINDS, RAFT } from "../../test/fixtures/messages.ts";
-import { type Machine, SECRET, NodeWorld } from "../../test/fixtures/node-world.ts";
+import { type Machine, NodeWorld } from "../../test/fixtures/node-world.ts";
 import type { IncomingMessage } from "./access/messages.ts";
 import type { Member, NodeMessage } from "./message.ts";
 import { LOST_MS, MAX_ENTRY_BYTES, SESSION_SILENT_MS, SUCCESSION_MS, TICK_MS } from "./timing.ts";
@@ -191,7 +191,7 @@ describe("a node whose knowledge may be old", () => {
         ids.includes(member.id) ? { ...member, ...changes } : member,
       );
       const index = receiver.node.replica.raft.appliedIndex + 1_000;
-      receiver.node.memberList.learn(list, SECRET, index, world.now);
+      receiver.node.memberList.learn(list, index, world.now);
     };
     tell({ holdsLog: false, votes: false }, [others.voter.id]);
     expect(receiver.node.memberList.isIn("voters", others.voter.id)).toBe(false);

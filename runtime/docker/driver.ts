@@ -1,4 +1,3 @@
-import { join } from "node:path";
 import type Docker from "dockerode";
 import { z } from "zod";
 import { pollUntil } from "../../io/waits.ts";
@@ -63,8 +62,6 @@ import { swarmTaskName } from "../../state/tasks/swarm-identity.ts";
 import { dockerVolumes } from "./volume-store.ts";
 import { passes } from "./active-check.ts";
 
-/** In the data folder. */
-const HOOKS_FOLDER = "runtime/hooks";
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */
 const STOP_EXTRA_MS = 20_000;
@@ -119,7 +116,7 @@ export class DockerDriver implements Driver {
     this.images = new Images(this.#client, this.storage);
     this.volumes = dockerVolumes(this.#client);
     this.#networks = new Networks(this.#client, options);
-    this.#hooks = new Hooks(this.#closing.signal, join(options.folder, HOOKS_FOLDER));
+    this.#hooks = new Hooks(this.#closing.signal, options.folder);
     this.#settings = new EngineSettings(this.#client);
     this.#checks = new PodmanChecks(this.#client, this.#closing.signal);
     const { address, recordFolder } = options;

@@ -1,3 +1,4 @@
+import { join } from "node:path";
 import { addAbortSignal } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
@@ -18,6 +19,9 @@ const PAUSED_RETRY_MS = 250;
 /** How much of the end of a failed hook's output is shown. */
 const OUTPUT_CHARACTERS = 200;
 
+/** In the data folder. */
+const HOOKS_FOLDER = "runtime/hooks";
+
 interface TaskHooks {
   readonly postStart: readonly Hook[];
   readonly preStop: readonly Hook[];
@@ -33,9 +37,9 @@ export class Hooks {
   readonly #closing: AbortSignal;
   readonly #files: HookFiles;
 
-  constructor(closing: AbortSignal, folder: string) {
+  constructor(closing: AbortSignal, dataDir: string) {
     this.#closing = closing;
-    this.#files = new HookFiles(folder);
+    this.#files = new HookFiles(join(dataDir, HOOKS_FOLDER));
   }
 
   /** Call this before the task's container is created with these labels. */

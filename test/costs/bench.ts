@@ -112,7 +112,7 @@ export class Bench {
     const keys = Object.keys(route.params.shape);
     const params = Object.fromEntries(keys.map((key, i) => [key, [id, name][i]]));
     const context = { backend: this.#backend, document: "", metrics: () => Promise.resolve("") };
-    await route.run({ params, query, headers: {}, body }, context);
+    await route.run({ params, query, headers: {}, body }, context, null);
   }
 
   async #sendDocker(line: string, { id = "", query = {}, body }: Sample): Promise<void> {

@@ -74,7 +74,7 @@ class Crowd {
       joinSecret: "",
       memberSecret: "bWVtYmVy",
     });
-    memberList.learn(MEMBERS, "", 1, START);
+    memberList.learn(MEMBERS, 1, START);
     return new FailureDetector(id, memberList, (to, message) => this.#send(id, to, message), START);
   }
 

@@ -51,7 +51,7 @@ class Bench {
       votes: i < holders,
       ...(workers.includes(id) && { isWorker: true }),
     }));
-    this.memberList.learn(members, "", this.#index, this.now);
+    this.memberList.learn(members, this.#index, this.now);
   }
 
   tick(): void {

@@ -3,7 +3,7 @@ import type { UsageHistoryView, UsageQuery } from "../../../contract/usage.ts";
 import { present } from "../../../lib/assert.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { nodeId } from "../../../state/ids.ts";
-import type { Asker, Question } from "../../network/peers/request.ts";
+import type { Asker, Call, Question } from "../../network/peers/request.ts";
 import { type UsageHistory, usageHistory } from "./history.ts";
 import { MINUTE_MS, UsageTable } from "./table.ts";
 
@@ -27,9 +27,10 @@ class Nodes {
     const handlers: ((asked: unknown) => Promise<unknown>)[] = [];
     const question = <Asked, Answer>(
       { schema, answer }: Question<Asked, Answer>,
-      handle: (asked: Asked) => Promise<Answer>,
+      handle: (asked: Asked, call: Call) => Promise<Answer>,
     ): Asker<Asked, Answer> => {
-      handlers.push((asked) => handle(schema.parse(asked)));
+      const call = { from: nodeId("n1"), signal: new AbortController().signal };
+      handlers.push((asked) => handle(schema.parse(asked), call));
       return {
         all: async () => new Map(),
         one: async ({ name }, asked) => {

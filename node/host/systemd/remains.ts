@@ -75,7 +75,7 @@ async function findContainers({ dataDir, identity, engine }: Footprint): Promise
     const container = client.getContainer(each.Id);
     const isRunning = status.state === "running";
     const end = async (): Promise<void> => {
-      const hooks = new Hooks(new AbortController().signal);
+      const hooks = new Hooks(new AbortController().signal, dataDir);
       hooks.note(status.task, each.Labels);
       const graceMs = isRunning ? await hooks.beforeStop(status.task, container, stopGraceMs) : 0;
       const t = Math.ceil(graceMs / 1_000);
