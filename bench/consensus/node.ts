@@ -223,6 +223,7 @@ async function run(
     },
   });
   const peers: Peers = new Peers(made, network);
+  vault.begin(peers, made.node);
   serveSnapshots(peers, disk);
   peers.complete();
   made.start(network);
@@ -257,7 +258,7 @@ function requestOf(kind: number, body: Buffer): Request {
   const key = body.toString("latin1", 0, KEY_BYTES);
   if (kind === FRAME.read) return { kind: "read", query: readQuery(key), stale: false };
   const command = writeCommand(key, body.subarray(KEY_BYTES));
-  return { kind: "write", key: randomUUID(), command };
+  return { kind: "write", isByAdmin: true, key: randomUUID(), command };
 }
 
 const NOTHING = Buffer.alloc(0);
