@@ -482,7 +482,7 @@ function bytesOf({ data, older }: Config): number {
 
 /** An event that names nothing yet. */
 export function blank(change: Change, type: StateEvent["type"]): StateEvent {
-  return {
+  const event: Changeable<StateEvent> = {
     index: change.index,
     nth: change.events.length + 1,
     timeMs: change.timeMs,
@@ -496,6 +496,8 @@ export function blank(change: Change, type: StateEvent["type"]): StateEvent {
     from: null,
     to: null,
     message: "",
-    ...(change.by !== undefined && { by: change.by }),
   };
+  // Every write passes here, and a spread would slow it down.
+  if (change.by !== undefined) event.by = change.by;
+  return event;
 }

@@ -121,7 +121,7 @@ export class UserRequests implements ManagerPart {
     const { command, token } = request;
     // Each token has its own keys, so that it cannot take those of other users.
     const key = token === undefined ? request.key : `${token}:${request.key}`;
-    const author = authorOf(request, from, state);
+    const keyed = withAuthor({ key, since }, request, from, state);
     const before = state.cachedOutcome(key, command);
     if (before !== undefined) {
       this.#answer(from, id, this.#writeResponse(before, command));
@@ -130,9 +130,9 @@ export class UserRequests implements ManagerPart {
     } else if (command.kind === "node-admit") {
       const admission = admissionFor(command, state, this.#parts.liveness, now);
       if (admission === null) this.#tryAgain(from, id, false);
-      else this.#propose({ from, id }, command, admission, now, { key, since, ...author });
+      else this.#propose({ from, id }, command, admission, now, keyed);
     } else if (command.kind !== "node-remove" || !this.#mayHoldLog(command.node)) {
-      this.#propose({ from, id }, command, command, now, { key, since, ...author });
+      this.#propose({ from, id }, command, command, now, keyed);
     } else {
       // Removing two log holders at once could destroy the quorum. So the node is only told to
       // leave, and the voter manager removes it when it no longer holds the log. Nobody waits for
@@ -142,7 +142,7 @@ export class UserRequests implements ManagerPart {
       const refusal = refuseRemoval(state.nodes.get(node), force);
       const leave = { kind: "node-leave", node, force: true } as const;
       if (refusal !== null) this.#answer(from, id, { kind: "refused", fault: refusal });
-      else this.#propose({ from, id }, command, leave, now, { key: null, since: null, ...author });
+      else this.#propose({ from, id }, command, leave, now, { ...keyed, key: null, since: null });
     }
   }
 
@@ -253,14 +253,15 @@ export class UserRequests implements ManagerPart {
   }
 }
 
-function authorOf(
+function withAuthor(
+  { key, since }: RequestKey,
   { token, isByAdmin }: Extract<Request, { kind: "write" }>,
   from: NodeId,
   state: ClusterState,
-): Pick<RequestKey, "token" | "adminOn"> {
-  if (token !== undefined) return { token };
-  if (isByAdmin !== true || state.featureLevel < 3) return {};
-  return { adminOn: state.nodes.get(from)?.name ?? from };
+): RequestKey {
+  if (token !== undefined) return { key, since, token };
+  if (isByAdmin !== true || state.featureLevel < 3) return { key, since };
+  return { key, since, adminOn: state.nodes.get(from)?.name ?? from };
 }
 
 function admitted({ clusterId, nodes }: ClusterState, id: NodeId): object {
