@@ -31,8 +31,10 @@ const FIRST_PARTS: Readonly<Record<string, RegExp>> = {
  * Writes the bundle of this checkout into the installation `root`: the programs, the page,
  * and the licences of the libraries in them. See decision 0062.
  */
-export async function writeBundle(root: string): Promise<Build & BundleFacts> {
-  const build = describeBuild();
+export async function writeBundle(
+  root: string,
+  build: Build = describeBuild(),
+): Promise<Build & BundleFacts> {
   const folder = join(root, BUNDLE_FOLDER);
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });

@@ -9,7 +9,7 @@ import { testMachines } from "../fixtures/test-machines.ts";
 const machines = testMachines(2);
 const [one, two] = [machines.at(1), machines.at(2)];
 const SOCKET = "/var/run/docker.sock";
-const RELAY = "pgrep -f 'api/docker/rela[y]/main'";
+const RELAY = "pgrep -f '/relay[.]mjs'";
 const PATIENCE = { timeout: 60_000, interval: 500 };
 const DOCKER_GID = "4321";
 

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { installedOrch } from "../fixtures/installed.ts";
 import { MissingNeed, need } from "../needs/need.ts";
 import { docker29Client, newestDockerFolder } from "../needs/newer.ts";
 import { KINDS } from "./kinds.ts";
@@ -36,6 +37,9 @@ if (names.includes("mixed")) {
     if (!(error instanceof MissingNeed)) throw error;
   }
 }
+
+// The user of a rootless engine may not write into the checkout.
+installedOrch();
 
 for (const name of names) {
   need("networks", "iptables", "busybox", "tini");

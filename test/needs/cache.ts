@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
 import { join } from "node:path";
 import { MissingNeed } from "./need.ts";
@@ -32,4 +33,32 @@ export function cached(name: string, script: string, lack: string): string {
   if (done.status === 0) return folder;
   const reason = done.error?.message ?? done.stderr.trim().split("\n").slice(-5).join("\n");
   throw new MissingNeed(`${lack} Fetching it failed: ${reason}`);
+}
+
+const BUILDS = join(import.meta.dirname, "../../dist/tested");
+const BUILD_LIFE_MS = 86_400_000;
+
+/**
+ * Returns a folder with something that is built from this checkout. `name` must change with all
+ * that the result depends on. `build` fills an empty folder, unless an earlier call has done so.
+ */
+export function builtOnce(name: string, build: (draft: string) => void): string {
+  const folder = join(BUILDS, name);
+  if (existsSync(folder)) return folder;
+  mkdirSync(BUILDS, { recursive: true });
+  for (const old of readdirSync(BUILDS).map((each) => join(BUILDS, each))) {
+    const builtMs = statSync(old, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    if (Date.now() - builtMs > BUILD_LIFE_MS) rmSync(old, { recursive: true, force: true });
+  }
+  const draft = `${folder}.${randomUUID()}`;
+  mkdirSync(draft);
+  try {
+    build(draft);
+    renameSync(draft, folder);
+  } catch (error) {
+    rmSync(draft, { recursive: true, force: true });
+    // Another test file may have been faster.
+    if (!existsSync(folder)) throw error;
+  }
+  return folder;
 }

@@ -89,8 +89,8 @@ describe("the arguments of processes", () => {
     const on = `    deploy: {placement: {constraints: [node.name == ${joiner.name}]}}\n`;
     expect(await running().put(founder, "once", LEASED + on)).toMatchObject({ status: 200 });
     await running().settled("once", 1);
-    const [watchdog, ...others] = processesWith("runtime/lease-watchdog/main.ts").filter(
-      ({ words }) => words.includes(joiner.dataDir),
+    const [watchdog, ...others] = processesWith("/watchdog.mjs").filter(({ words }) =>
+      words.includes(joiner.dataDir),
     );
     expect(others).toEqual([]);
     const pid = present(watchdog, "the node runs a leased task").pid;

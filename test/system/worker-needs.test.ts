@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
+import { ORCH } from "../fixtures/api.ts";
 import { IMAGE, on, server } from "../fixtures/machine-image.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
@@ -62,7 +63,8 @@ beforeAll(async () => {
   need("rsync", "restic", "haproxy");
   await machines.start();
   await machines.form(1);
-  await worker.join(member, `env NODE_OPTIONS=--import=${RECORDER} orch`);
+  // The recorder changes a module, so the worker must run from source.
+  await worker.join(member, `env NODE_OPTIONS=--import=${RECORDER} ${ORCH}`);
   await member.sh("orch node demote m2");
   await deploy("other", member, { ports: ["8081:80"] });
   const deployKey = { ...on(worker), labels: { "orch.metrics": "read" } };
