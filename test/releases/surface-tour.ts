@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { COMPILE_CACHE } from "../fixtures/compile-cache.ts";
+import { installedOrch } from "../fixtures/installed.ts";
 import { ownAddresses, ownHost } from "../fixtures/loopback.ts";
 import { until } from "../fixtures/node-process.ts";
 import { Surface } from "./surface-list.ts";
@@ -307,7 +308,7 @@ export class Lab {
   }
 
   #spawn(build: string, words: readonly string[]): ChildProcessWithoutNullStreams {
-    return spawn(join(build, "bin/orch"), words, {
+    return spawn(build === CHECKOUT ? installedOrch() : join(build, "bin/orch"), words, {
       cwd: this.folder,
       env: {
         PATH: process.env["PATH"],
