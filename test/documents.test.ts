@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import { describe, expect, test } from "vitest";
 import { buildProgram } from "../cli/program/program.ts";
 import { offences } from "./fixtures/offences.ts";
+import { headingOf } from "./sim/mutant.ts";
 import { LEASE_MUTANTS } from "./sim/mutants-lease.ts";
 import { NODE_MUTANTS } from "./sim/mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./sim/mutants-overlay.ts";
@@ -178,17 +179,14 @@ test("names that do not exist are found", () => {
 });
 
 describe("docs/internals/raft.md", () => {
-  const rules = [...read("docs/internals/raft.md").matchAll(/^\| (\d+) +\|(.*)\|$/gm)].map(
-    ([, rule, row = ""]) => {
-      const [, code = "", tests = ""] = row.split("|").map((cell) => cell.trim());
-      return { rule: Number(rule), code, tests };
-    },
+  const rules = [...read("docs/internals/raft.md").matchAll(/^(\d+)\. +(\w.*)$/gm)].map(
+    ([, rule, text = ""]) => ({ rule: Number(rule), text }),
   );
 
   test("the functions of each rule exist", () => {
     expect(rules).not.toEqual([]);
-    const missing = rules.flatMap(({ rule, code }) =>
-      [...code.matchAll(/`([a-z]\w+)`/g)]
+    const missing = rules.flatMap(({ rule, text }) =>
+      [...text.matchAll(/`([a-z]\w+)`/g)]
         .filter(([, name = ""]) => !isFunction(name))
         .map(([, name]) => `rule ${rule}: ${name}`),
     );
@@ -196,9 +194,9 @@ describe("docs/internals/raft.md", () => {
   });
 
   test("the tests of each rule name it", () => {
-    const silent = rules.flatMap(({ rule, tests }) => {
+    const silent = rules.flatMap(({ rule, text }) => {
       const isNamed = new RegExp(`"[^"]*\\brules? (?:\\d+ and )?${rule}\\b`);
-      return [...tests.matchAll(/`((?:autopilot\/)?[\w-]+\.test\.ts)`/g)]
+      return [...text.matchAll(/`((?:autopilot\/)?[\w-]+\.test\.ts)`/g)]
         .filter(([, name]) => !isNamed.test(read(`consensus/${name}`)))
         .map(([, name]) => `rule ${rule}: ${name}`);
     });
@@ -207,8 +205,10 @@ describe("docs/internals/raft.md", () => {
 });
 
 test("docs/internals/mutants.md lists all planted bugs", () => {
-  const rows = [...read("docs/internals/mutants.md").matchAll(/^\| ([\w ]+?) +\| (.+?) +\|/gm)];
-  const listed = rows.slice(1).map(([, rule, name]) => `${rule}: ${name}`);
+  const sections = read("docs/internals/mutants.md").split(/^## /m).slice(1);
+  const listed = sections.flatMap((text) =>
+    [...text.matchAll(/^- (.+?): /gm)].map(([, name]) => `${text.split("\n")[0]}: ${name}`),
+  );
   const planted = [
     ...RAFT_MUTANTS,
     ...NODE_MUTANTS,
@@ -216,7 +216,9 @@ test("docs/internals/mutants.md lists all planted bugs", () => {
     ...REPLICA_MUTANTS,
     ...OVERLAY_MUTANTS,
   ];
-  expect(new Set(listed)).toEqual(new Set(planted.map(({ rule, name }) => `${rule}: ${name}`)));
+  expect(new Set(listed)).toEqual(
+    new Set(planted.map(({ rule, name }) => `${headingOf(rule)}: ${name}`)),
+  );
 });
 
 test("docs/internals/raft.md and docs/internals/invariants.md name all checks of the simulator, and no others", () => {

@@ -15,3 +15,8 @@ export interface Mutant {
   /** Set if the simulator can't find the bug, with the reason. */
   readonly unfound?: string;
 }
+
+/** The heading of a rule's bugs in docs/internals/mutants.md. */
+export function headingOf(rule: Mutant["rule"]): string {
+  return typeof rule === "number" ? `Rule ${rule}` : rule.replace("decision", "Decision");
+}

@@ -4,7 +4,7 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import type { Catch } from "./hunt.ts";
-import type { Mutant } from "./mutant.ts";
+import { headingOf, type Mutant } from "./mutant.ts";
 import { DATA_MUTANTS } from "./mutants-data.ts";
 import { LEASE_MUTANTS } from "./mutants-lease.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
@@ -18,7 +18,7 @@ import { REPLICA_MUTANTS } from "./mutants-replicas.ts";
  *
  *     npm run sim:mutants -- [--quick] [--only WORDS,WORDS] [--starts N] [--seeds N] [--write]
  *
- * `--write` updates the table in docs/internals/mutants.md.
+ * `--write` updates the list in docs/internals/mutants.md.
  */
 
 const MUTANTS: readonly Mutant[] = [
@@ -180,20 +180,26 @@ function table(body: readonly (readonly string[])[]): string {
   return [HEAD, dashes, ...body].map(text).join("\n");
 }
 
-/**
- * Updates the table at the end of the page. Bugs that were not planted in this run keep their rows.
- */
+/** A bug's line in the page. */
+function entry(verdict: Verdict): string {
+  const [, name, , seeds, , by] = cells(verdict);
+  const result = verdict.mutant.unfound === undefined ? `${by} (${seeds})` : `not found (${by})`;
+  return `- ${name}: ${result}`;
+}
+
+/** Updates the page's sections. Bugs that were not planted in this run keep their lines. */
 function updatePage(verdicts: readonly Verdict[]): void {
   const page = readFileSync(PAGE, "utf8");
-  const begin = page.indexOf("\n|") + 1;
-  const rows = new Map<string, string[]>();
-  for (const text of page.slice(begin).split("\n")) {
-    const row = text.split("|").map((cell) => cell.trim());
-    rows.set(row[2] ?? "", row.slice(1, -1));
-  }
-  for (const verdict of verdicts) rows.set(verdict.mutant.name, cells(verdict));
-  const known = MUTANTS.map(({ name }) => rows.get(name)).filter((row) => row !== undefined);
-  writeFileSync(PAGE, `${page.slice(0, begin)}${table(known)}\n`);
+  const entries = [...verdicts.map(entry), ...page.split("\n")];
+  const sections = [...Map.groupBy(MUTANTS, ({ rule }) => rule)]
+    .toSorted(([a], [b]) => `${a}`.localeCompare(`${b}`, "en", { numeric: true }))
+    .flatMap(([rule, mutants]) => {
+      const known = mutants.flatMap(
+        ({ name }) => entries.find((text) => text.startsWith(`- ${name}: `)) ?? [],
+      );
+      return known.length === 0 ? [] : [`\n## ${headingOf(rule)}\n\n${known.join("\n")}\n`];
+    });
+  writeFileSync(PAGE, page.slice(0, page.indexOf("\n## ")) + sections.join(""));
 }
 
 async function main(): Promise<void> {
