@@ -27,7 +27,6 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, () => string[]>>>> 
   "docs/reference/api.md": { routes, shapes, reasons },
   "docs/reference/errors.md": { codes: errorCodes },
   "docs/reference/access.md": {
-    routes: routeRules,
     "token-queries": () => grouped(QUERY_RULES, queryRule),
     docker: () => grouped(DOCKER_ENDPOINTS, (rule) => ON_WORKER[rule]),
     forwarded: forwardedRules,
@@ -65,14 +64,6 @@ function code(text: string): string {
 /** Escapes the characters that Markdown would interpret, except in backticks. */
 function prose(text: string): string {
   return text.replaceAll(/`[^`]*`|[*<]/g, (found) => (found.length > 1 ? found : `\\${found}`));
-}
-
-function table(head: readonly string[], body: readonly (readonly string[])[]): string[] {
-  const rows = body.map((row) => row.map((cell) => cell.replaceAll("|", String.raw`\|`)));
-  const widths = head.map((_, i) => Math.max(...[head, ...rows].map((row) => row[i]?.length ?? 0)));
-  return [head, widths.map((width) => "-".repeat(width)), ...rows].map(
-    (row) => `| ${row.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(" | ")} |`,
-  );
 }
 
 // The command line
@@ -148,6 +139,7 @@ type Shape = z.infer<typeof Shape>;
 
 const Body = z.object({ content: z.record(z.string(), z.object({ schema: Shape })) });
 const Operation = z.object({
+  operationId: z.string(),
   summary: z.string(),
   parameters: z.array(z.object({ name: z.string(), in: z.string() })),
   requestBody: Body.optional(),
@@ -188,7 +180,7 @@ function routeLine(method: string, path: string, route: z.infer<typeof Operation
   const [answer] = Object.values(route.responses["200"]?.content ?? {});
   const shape = "101" in route.responses ? "channel" : nameOf(answer?.schema ?? {});
   const result = shape === undefined || shape === "Write" ? "" : ` (${shape})`;
-  return `- ${code(words.join(" "))}${result}: ${prose(route.summary)}`;
+  return `- ${code(words.join(" "))}${result}: ${prose(route.summary)}${callersOf(route.operationId)}`;
 }
 
 /** Sorts by key, so that the page does not depend on the order in the code. */
@@ -202,13 +194,31 @@ function routes(): string[] {
   );
 }
 
+/** Shapes that others extend. Those name the shape instead of repeating its fields. */
+const BASE_SHAPES = ["Write", "Config", "Job", "Volume"];
+
 function shapes(): string[] {
-  return sortedEntries(apiDocument().components.schemas)
+  const { schemas } = apiDocument().components;
+  const described = sortedEntries(schemas)
     .filter(([name, shape]) => name !== "Reason" && fieldsOf(shape).length > 0)
     .map(([name, shape]) => {
       const alternatives = (shape.anyOf ?? []).flatMap((part) => nameOf(part) ?? []);
-      return `- ${name}: ${[...alternatives, code(fieldsOf(shape).join(", "))].join(", or ")}`;
+      return { name, text: [...alternatives, fieldList(name, shape, schemas)].join(", or ") };
     });
+  return [...Map.groupBy(described, ({ text }) => text)].map(
+    ([text, equal]) => `- ${equal.map(({ name }) => name).join(", ")}: ${text}`,
+  );
+}
+
+function fieldList(name: string, shape: Shape, schemas: Record<string, Shape>): string {
+  const fields = fieldsOf(shape);
+  for (const base of BASE_SHAPES.filter((other) => other !== name)) {
+    const inherited = fieldsOf(schemas[base] ?? {});
+    const own = fields.filter((field) => !inherited.includes(field));
+    if (inherited.every((field) => fields.includes(field)))
+      return `${base} with ${code(own.join(", "))}`;
+  }
+  return code(fields.join(", "));
 }
 
 function reasons(): string[] {
@@ -224,7 +234,7 @@ function reasons(): string[] {
 
 // Access
 
-const REACHES = { "no jobs": "allowed", "own jobs": "its own jobs", "all jobs": "refused" };
+const REACHES = { "no jobs": [], "own jobs": ["own"], "all jobs": ["unlimited"] };
 const QUERY_REACHES = {
   "no jobs": "may ask too",
   "all jobs": "is refused",
@@ -254,14 +264,13 @@ function queryRule({ role, reach }: QueryRule): string {
   return `For ${code(role)}; a limited token ${QUERY_REACHES[reach]}`;
 }
 
-function routeRules(): string[] {
-  const rows = ROUTES.map(({ id, method, path }) => {
-    const rule = ROUTE_RULES[id];
-    assert(rule !== undefined, `the route ${id} has a rule`);
-    const limited = rule.role === "admin" ? "" : REACHES[rule.reach];
-    return [code(`${method} ${path}`), rule.role, limited, rule.worker ? "yes" : ""];
-  });
-  return table(["route", "role", "limited token", "worker"], rows);
+/** Says who may use a route besides admins. */
+function callersOf(id: string): string {
+  const rule = ROUTE_RULES[id];
+  assert(rule !== undefined, `the route ${id} has a rule`);
+  const marks = rule.role === "admin" ? [] : [rule.role, ...REACHES[rule.reach]];
+  if (rule.worker) marks.push("worker");
+  return marks.length === 0 ? "" : ` _(${marks.join(", ")})_`;
 }
 
 function forwardedRules(): string[] {
@@ -283,13 +292,14 @@ function peerRules(): string[] {
 
 function errorCodes(): string[] {
   const sorted = Object.entries(ERRORS).toSorted(([, a], [, b]) => a.status - b.status);
-  const groups = Map.groupBy(sorted, ([, { status, exit, retryable }]) =>
-    [status, exit, retryable ? "yes" : "no"].join(" "),
+  const groups = Map.groupBy(
+    sorted,
+    ([, { status, exit, retryable }]) => `${status}, exit ${exit}${retryable ? ", repeat" : ""}`,
   );
-  const rows = [...groups].map(([facts, errors]) =>
-    facts.split(" ").concat(errors.map(([name]) => `[${code(name)}](#${name})`).join(", ")),
+  return [...groups].map(
+    ([facts, errors]) =>
+      `- ${facts}: ${errors.map(([name]) => `[${code(name)}](#${name})`).join(", ")}`,
   );
-  return table(["HTTP", "exit", "repeat", "codes"], rows);
 }
 
 if (import.meta.main) {
