@@ -2,8 +2,8 @@ import { lstatSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
+import { withCleanup } from "./cleanup.ts";
 
-const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 const PREFIX = "orch-sending-";
 /** No command needs its folder for this long, so an older one is from a killed command. */
 const LEFT_MS = 24 * 3_600_000;
@@ -11,22 +11,8 @@ const LEFT_MS = 24 * 3_600_000;
 /** Calls `use` with a new folder, which may get large. Even Ctrl-C does not leave it behind. */
 export async function withTemporaryFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
   const folder = newFolder();
-  const remove = (): void => {
-    for (const signal of SIGNALS) process.off(signal, interrupt);
-    process.off("exit", remove);
-    rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
-  };
-  const interrupt = (signal: NodeJS.Signals): void => {
-    remove();
-    if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
-  };
-  for (const signal of SIGNALS) process.on(signal, interrupt);
-  process.on("exit", remove);
-  try {
-    return await use(folder);
-  } finally {
-    remove();
-  }
+  const remove = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+  return withCleanup(remove, () => use(folder));
 }
 
 function newFolder(): string {

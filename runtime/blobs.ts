@@ -27,19 +27,35 @@ export function fileAsBlob(path: string): Bytes {
 /** The uncompressed bytes of a blob. Throws at the end if they do not have the hash. */
 export async function* contentOfBlob(path: string, hash: string): Bytes {
   const sum = createHash("sha256");
-  const compression = await compressionOf(path);
-  const gunzip = compression === "gzip" ? createGunzip({ chunkSize }) : null;
-  for await (const chunk of compression === "zstd" ? unzstd(path) : through(path, gunzip)) {
+  for await (const chunk of await uncompressed(path)) {
     sum.update(chunk);
     yield chunk;
   }
   if (`sha256:${sum.digest("hex")}` !== hash) throw new Error("its content has another hash");
 }
 
-export async function hashOfFile(path: string): Promise<string> {
+/** The name of a blob. Throws if the file is damaged, or if `signal` aborts. */
+export async function hashOfBlob(path: string, signal: AbortSignal): Promise<string> {
+  return hashOf(await uncompressed(path), signal);
+}
+
+export function hashOfFile(path: string): Promise<string> {
+  return hashOf(through(path, null));
+}
+
+async function hashOf(chunks: Bytes, signal?: AbortSignal): Promise<string> {
   const sum = createHash("sha256");
-  for await (const chunk of through(path, null)) sum.update(chunk);
+  for await (const chunk of chunks) {
+    signal?.throwIfAborted();
+    sum.update(chunk);
+  }
   return `sha256:${sum.digest("hex")}`;
+}
+
+async function uncompressed(path: string): Promise<Bytes> {
+  const compression = await compressionOf(path);
+  if (compression === "zstd") return unzstd(path);
+  return through(path, compression === "gzip" ? createGunzip({ chunkSize }) : null);
 }
 
 function through(path: string, transform: Transform | null): Readable & Bytes {

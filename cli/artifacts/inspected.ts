@@ -7,6 +7,13 @@ import { isSameName } from "../../state/services/image.ts";
 export interface OwnDetails extends ImageDetails {
   /** Set for a variant of a multi-platform image, which has no id of its own in the engine. */
   readonly variant?: string;
+  /** As Docker writes it, such as `linux/arm/v7`. */
+  readonly platform: string;
+  /** The JSON of a configuration with its layers and settings, but without its history. */
+  readonly config: string;
+  readonly isTagged: boolean;
+  /** Whether the engine is known to keep it as a registry would, as the containerd store does. */
+  readonly hasManifest: boolean;
 }
 
 /** An image of the user's engine. */
@@ -49,8 +56,29 @@ function asOwn(found: z.infer<typeof ownSchema>, name: string): OwnImage {
     ...describe(found, name),
     id: found.Id,
     platform: `${found.Os}/${found.Architecture}`,
-    details: detailsOf(found),
+    details: ownDetailsOf(found),
     isIndex: INDEX.test(found.Descriptor?.mediaType ?? ""),
+  };
+}
+
+function ownDetailsOf(found: z.infer<typeof ownSchema>): OwnDetails | null {
+  const details = detailsOf(found);
+  if (details === null) return null;
+  const { Os, Architecture, Variant } = found;
+  const config = {
+    created: found.Created || undefined,
+    architecture: Architecture,
+    variant: Variant || undefined,
+    os: Os,
+    config: found.Config ?? {},
+    rootfs: { type: "layers", diff_ids: details.layers },
+  };
+  return {
+    ...details,
+    platform: [Os, Architecture, Variant].filter(Boolean).join("/"),
+    config: JSON.stringify(config),
+    isTagged: found.RepoTags?.some((tag) => !tag.includes("@")) === true,
+    hasManifest: Boolean(found.Descriptor),
   };
 }
 

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { tmpdir } from "node:os";
-import type { ArtifactAbout } from "../../contract/artifacts.ts";
+import type { ArtifactAbout, BlobView } from "../../contract/artifacts.ts";
 import { nodeArchitecture } from "../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { layerAsBlob } from "../../runtime/blobs.ts";
@@ -10,6 +10,7 @@ import { imageIn, type OwnDetails, type OwnImage } from "./inspected.ts";
 import type { Client } from "../client/client.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
 import { dockerOutput } from "./docker.ts";
+import { readNewLayers } from "./new-layers.ts";
 import { findHeld, type Report, sendArtifact, type Source } from "./send.ts";
 
 /**
@@ -36,8 +37,7 @@ export async function sendImage(
         const same = held.manifests.find((each) => each.architecture === architecture);
         if (same) return { blobs: same.blobs.map(({ hash }) => hash), sources: new Map() };
         report({ key: name, text: "reads the image" });
-        const known = new Set(held.blobs.map(({ hash }) => hash));
-        const saved = await save({ ...image, name }, folder, known);
+        const saved = await read({ ...image, name }, folder, held.blobs);
         const files = saved.flatMap(({ hash, path }): [string, Source][] =>
           path === null ? [] : [[hash, { path, pack: layerAsBlob }]],
         );
@@ -67,19 +67,17 @@ export function withFiles(source: string, details: OwnDetails | null): OwnDetail
 }
 
 /** The id names the image, because another build may take its tag meanwhile. */
-async function save(
+async function read(
   image: OwnDetails & { readonly name: string },
   folder: string,
-  known: ReadonlySet<string>,
+  known: readonly BlobView[],
 ): Promise<readonly SavedBlob[]> {
   const flags = image.variant === undefined ? [] : [`--platform=${image.variant}`];
   try {
-    return await unpackImage(
-      dockerOutput(["image", "save", ...flags, image.id]),
-      folder,
-      image,
-      known,
-    );
+    const layers = await readNewLayers(image, folder, known);
+    if (layers !== null) return layers;
+    const archive = dockerOutput(["image", "save", ...flags, image.id]);
+    return await unpackImage(archive, folder, image, new Set(known.map(({ hash }) => hash)));
   } catch (error) {
     if (error instanceof OrchError) throw error;
     const message = `Cannot unpack ${image.name} in ${tmpdir()}: ${messageOf(error)}`;

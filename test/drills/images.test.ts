@@ -14,7 +14,8 @@ const [classic, containerd, newest] = [machines.at(1), machines.at(2), machines.
 const laptop = machines.client;
 const WAIT = { timeout: 60_000, interval: 250 };
 const GLOBAL = { mode: "global" };
-const BASE_BYTES = 4 << 20;
+/** Large enough that a change is not saved with it. */
+const BASE_BYTES = 16 << 20;
 
 beforeAll(async () => {
   await machines.start();
