@@ -11,7 +11,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import type { Progress } from "../output/progress.ts";
 import { type BuildCommand, buildKey, buildWords, type Platform, taggedFor } from "./command.ts";
-import { engineProblem, hasBuildx, ownImages } from "./docker.ts";
+import { ownBuilder, ownImages } from "./docker.ts";
 import type { OwnImage } from "../artifacts/inspected.ts";
 import { showsTrigger, stepOf } from "./output.ts";
 import type { BuildTags } from "./tags.ts";
@@ -54,12 +54,12 @@ export async function buildImages(
 ): Promise<ReadonlyMap<string, readonly Built[]>> {
   if (wanted.size === 0) return new Map();
   const needed = withBases(all, wanted);
-  const [problem, isBuildx] = await Promise.all([engineProblem(), hasBuildx()]);
-  for (const build of needed.keys()) requireBuilder(build, problem, isBuildx);
+  const { problem, hasBuildx } = await ownBuilder();
+  for (const build of needed.keys()) requireBuilder(build, problem, hasBuildx);
   const done = new Map<string, readonly Built[]>();
   const failed = new AbortController();
   const running = new Set<Promise<void>>();
-  const shared: Shared = { ...options, hasBuildx: isBuildx, started: new Map() };
+  const shared: Shared = { ...options, hasBuildx, started: new Map() };
   const start = (build: Build, platforms: readonly Platform[]): void => {
     const task = buildService(build, platforms, done, shared, failed.signal)
       .then((images) => void done.set(build.service, images))

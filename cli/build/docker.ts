@@ -23,13 +23,20 @@ export async function docker(words: readonly string[]): Promise<Outcome> {
   return { stdout, failure, isLate };
 }
 
-/** Returns why this machine cannot build, or null if its engine answers. */
-export async function engineProblem(): Promise<string | null> {
-  return (await docker(["version"])).failure;
+interface OwnBuilder {
+  /** Why this machine cannot build. Null if its engine answers. */
+  readonly problem: string | null;
+  readonly hasBuildx: boolean;
 }
 
-export async function hasBuildx(): Promise<boolean> {
-  return (await docker(["buildx", "version"])).failure === null;
+let builder: Promise<OwnBuilder> | undefined;
+
+/** Asks Docker only once in a command. Never throws. */
+export function ownBuilder(): Promise<OwnBuilder> {
+  builder ??= Promise.all([docker(["version"]), docker(["buildx", "version"])]).then(
+    ([engine, buildx]) => ({ problem: engine.failure, hasBuildx: buildx.failure === null }),
+  );
+  return builder;
 }
 
 /**

@@ -9,7 +9,7 @@ import type { Client } from "../client/client.ts";
 import type { Progress } from "../output/progress.ts";
 import type { Built } from "./builder.ts";
 import type { Platform } from "./command.ts";
-import { engineProblem, hasBuildx, identifyImage } from "./docker.ts";
+import { identifyImage, ownBuilder } from "./docker.ts";
 import { type BuildMachine, type Inputs, inputsOf, isUnchanged } from "./inputs.ts";
 import type { OwnImage } from "../artifacts/inspected.ts";
 import { ANY_PLATFORM, findRebuilt, rememberRebuilt } from "./rebuilt.ts";
@@ -113,8 +113,8 @@ export async function beginRebuild(
 
 /** Null if this machine cannot build. */
 async function machineFor(builds: readonly Build[]): Promise<BuildMachine | null> {
-  const [problem, isBuildx] = await Promise.all([engineProblem(), hasBuildx()]);
-  return problem === null ? { builds, hasBuildx: isBuildx, identify: identifyImage } : null;
+  const { problem, hasBuildx } = await ownBuilder();
+  return problem === null ? { builds, hasBuildx, identify: identifyImage } : null;
 }
 
 /** The images that services can keep, and the date of the latest. */

@@ -9,7 +9,7 @@ import type { Client } from "../client/client.ts";
 import { Progress } from "../output/progress.ts";
 import { buildImages, hasContext } from "./builder.ts";
 import { type Platform, platformsOf } from "./command.ts";
-import { engineProblem, ownImages, variantsOf } from "./docker.ts";
+import { ownBuilder, ownImages, variantsOf } from "./docker.ts";
 import type { OwnImage } from "../artifacts/inspected.ts";
 import { BuildTags } from "./tags.ts";
 
@@ -47,6 +47,8 @@ export async function prepareImages(
   const progress = new Progress({ json: false, quiet: options.quiet });
   const pull = options.pull === true;
   const tags = new BuildTags();
+  // Docker answers while the cluster is asked.
+  if (job.builds.length > 0 && options.build !== false) void ownBuilder();
   try {
     const { offers, own } = await withVariants(client, job, await offersOf(job, options, progress));
     if (offers.length === 0 && !pull) return {};
@@ -62,7 +64,7 @@ export async function prepareImages(
       if (remark !== "") progress.note(`${service}: ${remark}`);
     const wanted = comparison?.wanted ?? all;
     const built = await buildImages(builds, wanted, { progress, tags, pull, flags: [] });
-    const confirmed = await comparison?.confirm(built);
+    const confirmed = comparison?.confirm(built);
     const sent = new Map<string, ImagePin>();
     const images = [...(comparison?.kept.values() ?? [])];
     for (const each of open) {
@@ -80,7 +82,7 @@ export async function prepareImages(
       sent.set(key, known);
       // With `platform`, a node may emulate another processor.
       const architectures = sources.map(({ platform }) => architectureOf(platform)).toSorted();
-      const inputs = action === "build" ? confirmed?.get(offer ?? "") : undefined;
+      const inputs = action === "build" ? (await confirmed)?.get(offer ?? "") : undefined;
       images.push({
         service,
         pin: known,
@@ -113,7 +115,7 @@ async function offersOf(job: JobRequest, flags: ImageFlags, progress: Progress):
       tags.map(([, image]) => image),
       (reason) => progress.note(`Warning: ${reason}, so none of its images is sent`),
     ),
-    mayFallBack ? engineProblem() : null,
+    mayFallBack ? ownBuilder().then((builder) => builder.problem) : null,
   ]);
   const offers = tags.flatMap(([service, image]) => {
     const local = asOffered(own.get(image));
