@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { stat } from "node:fs/promises";
+import { PassThrough, pipeline, Readable } from "node:stream";
 import {
   type ArtifactAbout,
   type HoldingsView,
@@ -90,10 +91,10 @@ async function uploadAll(
   // How well a file compresses is known only afterwards, so the total shrinks.
   let totalBytes = sizes.reduce((sum, bytes) => sum + bytes, 0);
   let doneBytes = 0;
-  const pace = new Pace(PIECE_MS, MAX_PIECE_BYTES / 4);
+  const pace = new Pace(PIECE_MS, MAX_PIECE_BYTES);
   for (const [i, [hash, { path, pack }]] of [...sources].entries()) {
     let offset = 0;
-    for await (const piece of piecesOf(pack(path), pace)) {
+    for await (const piece of piecesOf(ahead(pack(path)), pace)) {
       const beginMs = performance.now();
       await client.putPiece(`/v1/uploads/${upload}/${hash}?offset=${offset}`, piece);
       if (piece.length === pace.bytes) pace.took(performance.now() - beginMs);
@@ -104,6 +105,12 @@ async function uploadAll(
     totalBytes += offset - (sizes[i] ?? 0);
     onBytes(doneBytes, totalBytes);
   }
+}
+
+/** Compresses the next piece while the last one travels. */
+function ahead(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  const stream = Readable.from(chunks, { objectMode: false });
+  return pipeline(stream, new PassThrough({ highWaterMark: MAX_PIECE_BYTES }), () => undefined);
 }
 
 async function* piecesOf(chunks: AsyncIterable<Uint8Array>, pace: Pace): AsyncIterable<Uint8Array> {
