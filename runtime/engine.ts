@@ -122,6 +122,8 @@ export interface ImageBlobs {
   readonly config: { readonly hash: string; readonly bytes: number };
   readonly layers: readonly ImageBlobs["config"][];
   readonly content: (hash: string) => AsyncIterable<Uint8Array>;
+  /** The same hashes, with the sizes and bytes of layers that are compressed and not checked. */
+  readonly compressed?: ImageBlobs;
 }
 
 export interface ImageLoader {

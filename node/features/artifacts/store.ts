@@ -146,6 +146,11 @@ export class ArtifactStore {
     }
   }
 
+  /** Reads a blob to its end, and throws like `content`. */
+  async check(hash: string): Promise<void> {
+    for await (const _ of this.content(hash));
+  }
+
   /** Stores the manifest durably. Call this inside `using`, when all its blobs are here. */
   keep(manifest: Manifest): Promise<void> {
     return this.#change(async () => {

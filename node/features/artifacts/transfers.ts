@@ -164,7 +164,7 @@ export class Transfers {
       throw new OrchError(fault("overloaded", "The node is busy with other transfers", ""));
     this.#sent += 1;
     try {
-      if (isSuspect) for await (const _ of this.#store.content(hash));
+      if (isSuspect) await this.#store.check(hash);
       else yield* this.#store.piece(hash, offset, bytes);
     } finally {
       this.#sent -= 1;

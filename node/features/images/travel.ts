@@ -1,10 +1,11 @@
 import { randomUUID } from "node:crypto";
+import { statSync } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { type BlobView, type Manifest, MAX_BLOBS } from "../../../contract/artifacts.ts";
 import { architectureOf, nodeArchitecture } from "../../../lib/architecture.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { layerAsBlob } from "../../../runtime/blobs.ts";
-import type { ImageLoader, ImageSource, ImageSupply } from "../../../runtime/engine.ts";
+import type { ImageBlobs, ImageLoader, ImageSource, ImageSupply } from "../../../runtime/engine.ts";
 import { type Imaged, imageKeyOf, travelName } from "../../../state/services/image.ts";
 import type { Artifacts } from "../artifacts/artifacts.ts";
 import { withGarbage } from "../artifacts/garbage.ts";
@@ -64,16 +65,33 @@ async function load(
 ): Promise<void> {
   const [config, ...layers] = manifest.blobs;
   if (config === undefined) return;
-  const image = { config, layers, content: (hash: string) => artifacts.store.content(hash) };
-  const loadWithout = (omitted: number): Promise<void> =>
+  const { store } = artifacts;
+  const image = { config, layers, content: (hash: string) => store.content(hash) };
+  const loadWithout = (omitted: number, blobs: () => ImageBlobs): Promise<void> =>
     artifacts.borrow([config, ...layers.slice(omitted)], nodes, signal, report, () =>
-      loader.load(name, image, omitted, signal),
+      loader.load(name, blobs(), omitted, signal),
     );
-  // Engines tolerate missing layers, but do not promise it. And a local blob may be damaged.
-  await loadWithout(await loader.sharedLayers(layers.map(({ hash }) => hash))).catch(() => {
+  const shared = await loader.sharedLayers(layers.map(({ hash }) => hash));
+  try {
+    await loadWithout(shared, () => ({ ...image, compressed: asStored(store, image) }));
+  } catch {
+    // Engines tolerate missing layers, but do not promise it. And a local blob may be damaged.
     signal.throwIfAborted();
-    return loadWithout(0);
-  });
+    for (const { hash } of layers.slice(shared)) await store.check(hash).catch(() => undefined);
+    await loadWithout(0, () => image);
+  }
+}
+
+/** An engine checks the layers against the configuration, so only that is checked here. */
+function asStored(store: ArtifactStore, { config, layers }: ImageBlobs): ImageBlobs {
+  const bytesOf = (hash: string): number =>
+    statSync(store.blobPath(hash), { throwIfNoEntry: false })?.size ?? 0;
+  return {
+    config,
+    layers: layers.map(({ hash }) => ({ hash, bytes: bytesOf(hash) })),
+    content: (hash) =>
+      hash === config.hash ? store.content(hash) : store.piece(hash, 0, Infinity),
+  };
 }
 
 /** Copies an image from the engine into this node's store. Throws if that is not possible. */

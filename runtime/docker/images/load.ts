@@ -9,6 +9,9 @@ import { packImage } from "./archive.ts";
 import { type DockerStorage, usesContainerd } from "./cleanup.ts";
 
 const lineSchema = z.object({ stream: z.string().default(""), error: z.string().optional() });
+const versionSchema = z.object({ ServerVersion: z.string().catch("") });
+/** The first Docker that reads zstd. */
+const ZSTD_VERSION = 23;
 
 /** The containerd store keeps the name of a failed load, so the real name is given afterwards. */
 const UNFINISHED = "unfinished.invalid/image";
@@ -19,6 +22,8 @@ export class Loader implements ImageLoader {
   readonly #storage: DockerStorage;
   /** The layers of each image by its id, as of the last search. They never change. */
   #layers: ReadonlyMap<string, readonly string[]> = new Map();
+  /** Whether the engine decompresses layers and checks their hashes, as of the last search. */
+  #takesCompressed = false;
 
   constructor(client: Docker, storage: DockerStorage) {
     this.#client = client;
@@ -27,6 +32,8 @@ export class Loader implements ImageLoader {
 
   async sharedLayers(layers: readonly string[]): Promise<number> {
     const info: unknown = await withTimeout(CALL_MS, () => this.#client.info());
+    const version = Number.parseInt(versionSchema.parse(info).ServerVersion, 10);
+    this.#takesCompressed = !usesContainerd(info) && version >= ZSTD_VERSION;
     const all = await withTimeout(CALL_MS, (abortSignal) =>
       this.#client.listImages({ abortSignal }),
     );
@@ -62,7 +69,8 @@ export class Loader implements ImageLoader {
   }
 
   async #send(tag: string, image: ImageBlobs, omitted: number, signal: AbortSignal): Promise<void> {
-    const archive = Readable.from(packImage(tag, image, omitted), { objectMode: false });
+    const form = (this.#takesCompressed && image.compressed) || image;
+    const archive = Readable.from(packImage(tag, form, omitted), { objectMode: false });
     try {
       const lines = new LineDecoder();
       for await (const chunk of await this.#client.loadImage(archive, {
