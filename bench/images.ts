@@ -1,5 +1,3 @@
-import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { parseArgs } from "node:util";
 import type { LocalView } from "../contract/local.ts";
 import type { TaskView } from "../contract/tasks.ts";
@@ -9,32 +7,29 @@ import type { Machine } from "../test/fixtures/machine.ts";
 import { Machines } from "../test/fixtures/machines.ts";
 import { until } from "../test/fixtures/node-process.ts";
 import { bound } from "../test/fixtures/process-cluster.ts";
-import { count, refuse } from "./arguments.ts";
+import { refuse } from "./arguments.ts";
 import { say } from "./runtime/machine.ts";
 
 /**
- * Sends images from a laptop to three machines. Needs root.
+ * What a cluster of three machines notices while an image travels. Needs root.
  *
- *     npm run bench:images -- [change] [large] [slow] [--store containerd] [--rounds 3]
+ *     npm run bench:images -- [large] [slow] [--store containerd]
  *
- * - change: one line changes in an image of 500 MB, beside `docker push` and `docker pull`.
  * - large: the memory of the nodes, and elections, while an image of 2 GB travels.
  * - slow: how long reads of the log take while an image travels over links of 20 Mbit/s.
  */
 const LIMIT_MS = 3_600_000;
 const STEP_S = 900;
 const MB = 1_000_000;
-const PARTS = { change, large, slow };
+const PARTS = { large, slow };
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     store: { type: "string", default: "classic" },
-    rounds: { type: "string", default: "3" },
   },
 });
-const rounds = count(values.rounds, "--rounds");
-if (!positionals.every((name) => name in PARTS)) refuse("The parts are change, large and slow");
+if (!positionals.every((name) => name in PARTS)) refuse("The parts are large and slow");
 if (!["classic", "containerd"].includes(values.store))
   refuse("The stores are classic and containerd");
 if (process.getuid?.() !== 0) refuse("This benchmark needs root, because it starts engines");
@@ -43,20 +38,13 @@ bound(LIMIT_MS);
 const engine: DockerKind = values.store === "classic" ? "newest" : "newest-containerd";
 const machines = new Machines(3, [engine, engine, engine], engine);
 const laptop = machines.client;
-const REGISTRY = `${laptop.host}:5000`;
 
-/** Builds on a layer of `sizeMb`, which compresses by a quarter. `line` is in a layer above it. */
-async function build(image: string, sizeMb: number, line: string): Promise<void> {
-  const script = `mkdir -p "$(basename ${image})"; cd "$(basename ${image})"
-    if [ ! -e built ]; then
-      head -c ${sizeMb * MB * 0.75} /dev/urandom | base64 -w0 >data
-      printf '%s\\n' 'FROM ${IMAGE}' 'COPY data /' >Dockerfile
-      DOCKER_BUILDKIT=0 docker build -q -t ${image}:base . 2>&1
-      rm data; touch built
-    fi
-    echo ${line} >line
-    printf '%s\\n' 'FROM ${image}:base' 'COPY line /' 'CMD ["sleep", "3600"]' >Dockerfile
-    DOCKER_BUILDKIT=0 docker build -q -t ${image} . 2>&1; sync`;
+/** Builds an image with a layer of `sizeMb`, which compresses by a quarter. */
+async function build(image: string, sizeMb: number): Promise<void> {
+  const script = `mkdir ${image}; cd ${image}
+    head -c ${sizeMb * MB * 0.75} /dev/urandom | base64 -w0 >data
+    printf '%s\\n' 'FROM ${IMAGE}' 'COPY data /' 'CMD ["sleep", "3600"]' >Dockerfile
+    DOCKER_BUILDKIT=0 docker build -q -t ${image} . 2>&1; rm data; sync`;
   await laptop.sh(script, "", STEP_S);
 }
 
@@ -92,53 +80,6 @@ async function deploy(image: string): Promise<void> {
   await until(() => machines.logs(), look, STEP_S * 1000, 25);
 }
 
-/** Waits until the job's update has ended, so that it does not slow down the next step. */
-async function calm(job: string): Promise<void> {
-  const look = async (): Promise<true | null> => {
-    const tasks = await machines.at(1).get<TaskView[]>(`/v1/tasks?job=${job}`);
-    return (tasks.length === 3 && tasks.every(({ state }) => state === "running")) || null;
-  };
-  await until(() => machines.logs(), look, 60_000, 250);
-}
-
-function receivedBytes(): Promise<number[]> {
-  return onAll(async (each) =>
-    Number(await each.sh("cat /sys/class/net/eth0/statistics/rx_bytes")),
-  );
-}
-
-async function change(): Promise<void> {
-  const pushed = `${REGISTRY}/peer`;
-  const config = { version: "0.1", storage: { filesystem: { rootdirectory: "registry" } } };
-  await laptop.sh("cat >registry.yml", JSON.stringify({ ...config, http: { addr: ":5000" } }));
-  await laptop.daemon("registry", "docker-registry serve registry.yml");
-  for (let round = 0; round <= rounds; round++) {
-    await build("app", 500, `line${round}`);
-    await build(pushed, 500, `line${round}`);
-    const pushS = await timed(() => laptop.sh(`docker push -q ${pushed}`, "", STEP_S));
-    const pullS = await timed(() =>
-      onAll((each) => each.sh(`docker create --pull always ${pushed} 2>&1`, "", STEP_S)),
-    );
-    await laptop.sh("sync");
-    const before = await receivedBytes();
-    const sendS = await timed(() => push("app"));
-    const loadS = await timed(() => deploy("app"));
-    const mostBytes = Math.max(...(await receivedBytes()).map((now, i) => now - (before[i] ?? 0)));
-    await calm("app");
-    const saveS = await timed(() => laptop.sh("docker save app | cat >/dev/null"));
-    say(
-      `${round === 0 ? "first image" : "one line"}: orch ${sum(sendS, loadS)}, registry ${sum(pushS, pullS)}`,
-    );
-    say(
-      `  \`docker save\` alone ${saveS.toFixed(2)} s; at most ${(mostBytes / MB).toFixed(2)} MB reached a node`,
-    );
-  }
-}
-
-function sum(firstS: number, secondS: number): string {
-  return `${firstS.toFixed(2)} + ${secondS.toFixed(2)} = ${(firstS + secondS).toFixed(2)} s`;
-}
-
 function terms(): Promise<number[]> {
   return onAll(async (machine) => (await machine.get<LocalView>("/debug/raft")).term);
 }
@@ -165,7 +106,7 @@ async function watched(work: () => Promise<void>): Promise<void> {
 }
 
 async function large(): Promise<void> {
-  await build("large", 2_000, "line");
+  await build("large", 2_000);
   const proc = "/proc/$(cat /run/node.daemon)";
   const memoryMb = (field: string): Promise<number[]> =>
     onAll(
@@ -181,7 +122,7 @@ async function large(): Promise<void> {
 }
 
 async function slow(): Promise<void> {
-  await build("slow", 40, "line");
+  await build("slow", 40);
   // The queue holds two seconds of data, as that of a home router may.
   await onAll((each) =>
     each.sh("tc qdisc add dev eth0 root tbf rate 20mbit burst 64kb latency 2s"),
@@ -192,13 +133,6 @@ async function slow(): Promise<void> {
 }
 
 try {
-  for (const { folder } of [laptop, ...machines.all]) {
-    mkdirSync(join(folder, "etc"));
-    writeFileSync(
-      join(folder, "etc/daemon.json"),
-      JSON.stringify({ "insecure-registries": [REGISTRY] }),
-    );
-  }
   await machines.start();
   await laptop.startEngine();
   await laptop.sh(`docker import image.tar ${IMAGE}`);

@@ -1,0 +1,108 @@
+import { loadavg } from "node:os";
+import { parseArgs } from "node:util";
+import { present } from "../lib/assert.ts";
+import { sum } from "../lib/collections.ts";
+import { messageOf } from "../lib/errors.ts";
+import { Machines } from "../test/fixtures/machines.ts";
+import { bound } from "../test/fixtures/process-cluster.ts";
+import { releaseFolder } from "../test/fixtures/releases.ts";
+import { count, refuse } from "./arguments.ts";
+import { quantile } from "./consensus/numbers.ts";
+import { type Contender, orchFrom, swarm } from "./deploy/contenders.ts";
+import { deployOnce, type Round } from "./deploy/round.ts";
+import { openSite, ROUND_TRIP_MS } from "./deploy/site.ts";
+import { install } from "./installation.ts";
+import { heading, row } from "./network/table.ts";
+import { say } from "./runtime/machine.ts";
+
+/**
+ * Deploys the shop from a distant laptop, and then changes one line of it, beside `docker build`,
+ * `push` and `stack deploy` on Swarm. Fails if a goal is missed. Needs root.
+ *
+ *     npm run bench:deploy -- [orch] [swarm] [--base-mb 500] [--rounds 3] [--store containerd]
+ *                             [--release COMMIT] [--programs]
+ *
+ * `--base-mb 250,1000` shows whether a change takes longer on a larger base. `--release` adds that
+ * commit as a contender. `--programs` shows which programs have used the processor.
+ */
+const LIMIT_MS = 3_600_000;
+const TIMES_SWARM = { first: 1.2, change: 1 } as const;
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    "base-mb": { type: "string", default: "500" },
+    rounds: { type: "string", default: "3" },
+    store: { type: "string", default: "classic" },
+    release: { type: "string" },
+    programs: { type: "boolean", default: false },
+  },
+});
+const sizesMb = values["base-mb"].split(",").map((word) => count(word, "--base-mb"));
+const rounds = count(values.rounds, "--rounds");
+if (rounds === 0) refuse("--rounds must be at least 1");
+if (!positionals.every((name) => ["orch", "swarm"].includes(name)))
+  refuse("The contenders are orch and swarm");
+if (!["classic", "containerd"].includes(values.store))
+  refuse("The stores are classic and containerd");
+if (process.getuid?.() !== 0) refuse("This benchmark needs root, because it starts engines");
+bound(LIMIT_MS);
+
+/** The seconds until all tasks serve the new page. Of the changes, the median counts. */
+type Result = Readonly<Record<keyof typeof TIMES_SWARM, number>>;
+
+async function measure(contender: Contender, baseMb: number): Promise<Result> {
+  const engine = values.store === "classic" ? "newest" : "newest-containerd";
+  const machines = new Machines(3, [engine, engine, engine], engine);
+  const pagesS: number[] = [];
+  try {
+    const prelude = await openSite(machines, contender.orch, baseMb);
+    await contender.start(machines);
+    const title = `${contender.name}, base of ${baseMb} MB, load ${loadavg()[0]?.toFixed(1)}`;
+    heading(title, "container", "first page", "all pages", "processor");
+    for (let version = 0; version <= rounds; version++) {
+      const round = await deployOnce(machines, contender, prelude, version);
+      show(version === 0 ? "first deploy" : "one line", round);
+      pagesS.push(round.allPagesS);
+    }
+  } finally {
+    await machines.stop();
+  }
+  return { first: present(pagesS[0], "it has deployed"), change: quantile(pagesS.slice(1), 0.5) };
+}
+
+function show(label: string, { createdS, firstPageS, allPagesS, cpuS }: Round): void {
+  const seconds = [createdS, firstPageS, allPagesS, sum([...cpuS.values()])];
+  row(label, ...seconds.map((s) => `${s.toFixed(2)} s`));
+  for (const [name, s] of values.programs ? cpuS : [])
+    if (s >= 0.2) row(`  ${name}`, "", "", "", `${s.toFixed(2)} s`);
+}
+
+async function released(commit: string): Promise<Contender> {
+  if (!/^[0-9a-f]{7,40}$/.test(commit)) refuse(`--release: "${commit}" is not the id of a commit`);
+  const folder = await releaseFolder(commit).catch((error: unknown) =>
+    refuse(`--release: ${messageOf(error)}`),
+  );
+  return orchFrom(await install(folder), `orch ${commit}`);
+}
+
+const isChosen = (name: string): boolean => positionals.length === 0 || positionals.includes(name);
+const today = await install();
+const before = values.release === undefined ? null : await released(values.release);
+say(`The laptop is ${ROUND_TRIP_MS} ms away. All engines have the ${values.store} store.`);
+for (const baseMb of sizesMb) {
+  if (before !== null) await measure(before, baseMb);
+  const own = isChosen("orch") ? await measure(orchFrom(today, "orch"), baseMb) : null;
+  const peer = isChosen("swarm") ? await measure(swarm(today), baseMb) : null;
+  if (own === null || peer === null) continue;
+  say("");
+  for (const key of ["first", "change"] as const) {
+    const ratio = own[key] / peer[key];
+    const isMet = ratio <= TIMES_SWARM[key];
+    const what = key === "first" ? "a first deploy" : "a change";
+    say(
+      `${isMet ? "met" : "MISSED"}: ${what} at most ${TIMES_SWARM[key]} x Swarm's (${ratio.toFixed(2)} x)`,
+    );
+    if (!isMet) process.exitCode = 1;
+  }
+}
