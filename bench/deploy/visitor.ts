@@ -2,7 +2,7 @@ import { get, type IncomingMessage } from "node:http";
 import { text as textOf } from "node:stream/consumers";
 import { pollUntil } from "../../io/waits.ts";
 
-/* `visitor.ts TEXT COUNT URL...` prints the date at which each of COUNT pages first has the text. */
+/* `visitor.ts TEXT COUNT URL...` prints when each of COUNT pages first has the text. */
 
 const EVERY_MS = 50;
 const ANSWER_MS = 1_000;

@@ -45,7 +45,7 @@ export async function readNewLayers(
   return [{ hash: await hashOfFile(config), path: config }, ...layers];
 }
 
-/** Has the engine push to this process, until the wanted layers are here. Returns those that are. */
+/** Has the engine push until the wanted layers are here. Returns the layers that have arrived. */
 async function push(
   image: OwnDetails,
   folder: string,
@@ -70,10 +70,10 @@ async function push(
       const flags = image.hasManifest ? [`--platform=${image.platform}`] : [];
       if (image.hasManifest) {
         // This store asks for layers by other hashes. A push without layers brings their list.
-        receiver.lacking = new Set();
+        receiver.lacking = new Map();
         await docker("push", "--quiet", ...flags, repository);
-        const digests = receiver.digests.filter((_, at) => wanted.has(image.layers[at] ?? ""));
-        receiver.lacking = new Set(digests);
+        const pairs = receiver.digests.map((each, at) => [each, image.layers[at] ?? ""] as const);
+        receiver.lacking = new Map(pairs.filter(([, hash]) => wanted.has(hash)));
       }
       await docker("push", "--quiet", ...flags, repository);
     });

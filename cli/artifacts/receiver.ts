@@ -6,12 +6,15 @@ import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from "no
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { z } from "zod";
+import { pause } from "../../io/waits.ts";
 import { hashOfBlob } from "../../runtime/blobs.ts";
 
 /* The part of a registry's API that a push needs. It gives nothing away. See decision 0080. */
 
 /** An engine that sends nothing for this long is stuck. */
-const SILENCE_MS = 5_000;
+const SILENCE_MS = 10_000;
+/** An engine that begins no second upload in this time is set to send one layer at a time. */
+const ALONE_MS = 1_000;
 
 const manifestSchema = z.object({ layers: z.array(z.object({ digest: z.string() })) });
 const addressSchema = z.object({ port: z.number() });
@@ -27,7 +30,7 @@ const DENIED: Answer = [
 
 export interface Expected {
   readonly folder: string;
-  /** The layers to wait for, and the image's top layer, by the hashes of their uncompressed bytes. */
+  /** The layers to wait for, and the top one, by the hashes of their uncompressed bytes. */
   readonly wanted: ReadonlySet<string>;
   readonly top: string | undefined;
   readonly maxBytes: number;
@@ -41,18 +44,18 @@ export class Receiver {
   wasReached = false;
   /** The digests of the layers in the last manifest, as the engine has compressed them. */
   digests: readonly string[] = [];
-  /** The digests that the engine should send. It is told that all others are here. Null: all. */
-  lacking: ReadonlySet<string> | null = null;
+  /** The hashes of the layers that the engine should send, by their digests. Null: all layers. */
+  lacking: ReadonlyMap<string, string> | null = null;
   readonly #expected: Expected;
   readonly #name = `orch-${randomUUID()}`;
   readonly #ended = new AbortController();
   readonly #server = createServer({ requestTimeout: 0 }, (request, response) => {
-    this.#answer(request).then(
-      ([status, headers, body]) => response.writeHead(status, headers).end(body),
-      () => this.#ended.abort(),
-    );
-  });
+    this.#answer(request)
+      .then(([status, headers, body]) => response.writeHead(status, headers).end(body))
+      .catch(() => this.#ended.abort());
+  }).on("error", () => this.#ended.abort());
   #silence: NodeJS.Timeout | undefined;
+  #uploads = 0;
   #bytes = 0;
 
   constructor(expected: Expected) {
@@ -97,21 +100,27 @@ export class Receiver {
       this.digests = layers.map((layer) => layer.digest);
       return DENIED;
     }
-    const { wanted, top } = this.#expected;
-    const hash = await hashOfBlob(path, this.signal);
+    const sent = searchParams.get("digest") ?? "";
+    // The node checks each layer, so one whose hash is known is not read here.
+    const hash = this.lacking?.get(sent) ?? (await hashOfBlob(path, this.signal));
     this.paths.set(hash, path);
-    if (wanted.isSubsetOf(this.paths)) this.#ended.abort();
+    if (this.#expected.wanted.isSubsetOf(this.paths)) this.#ended.abort();
     // The containerd store sends a layer with PUT, and gives up all layers if one is refused.
-    if (method === "PUT")
-      return [201, { "docker-content-digest": searchParams.get("digest") ?? "" }];
-    // The classic store goes on with the others as long as it waits for the top one.
-    if (hash === top && !this.signal.aborted) await once(this.signal, "abort");
+    if (method === "PUT") return [201, { "docker-content-digest": sent }];
+    if (hash === this.#expected.top) await this.#holdBack();
     return DENIED;
+  }
+
+  /** The classic store goes on with the other layers as long as it waits for the top one. */
+  async #holdBack(): Promise<void> {
+    await pause(ALONE_MS, this.signal);
+    if (this.#uploads === 1) this.#ended.abort();
+    if (!this.signal.aborted) await once(this.signal, "abort");
   }
 
   async #store(request: IncomingMessage): Promise<string> {
     const { folder, maxBytes } = this.#expected;
-    const path = join(folder, randomUUID());
+    const path = join(folder, `upload-${++this.#uploads}`);
     const stored = pipeline(request, createWriteStream(path, { mode: 0o600 }));
     request.on("data", ({ length }: Buffer) => {
       this.#silence?.refresh();
