@@ -7,7 +7,8 @@ import { goalOf, updateReport, type WorkerTask } from "./task.ts";
 /*
  * A probe asks the engine on which ports a task listens. It changes nothing, so it runs beside the
  * task's steps. The tasks of a rollout or a move are probed (decision 0051), and young tasks until
- * their published ports are open.
+ * their published ports are open. No other task is, because a probe is slow and each change of its
+ * result is a log entry.
  */
 
 const PROBE_EVERY_MS = 1_000;

@@ -31,7 +31,10 @@ export function findPredecessor(
   return found.find((node) => node.name === name) ?? found.at(-1);
 }
 
-/** The addresses that speak for the node and a joining one being on the same machine. */
+/**
+ * The addresses that speak for the node and a joining one being on the same machine. A router's
+ * address never identifies a machine alone, but it can rule one out.
+ */
 function commonAddresses(
   node: NodeRecord,
   own: readonly string[],

@@ -18,7 +18,10 @@ export function mayHaveBegun({ spec, node, released }: Task): boolean {
   return startsOnce(spec) && node !== null && released !== null;
 }
 
-/** Whether the task may have begun, and its node or engine is away and may bring the result. */
+/**
+ * Whether the task may have begun, and its node or engine is away and may bring the result. At
+ * feature level 1, `apply` still makes such a task `lost`.
+ */
 export function hasUnknownOutcome(task: Task, nodes: Nodes): boolean {
   const node = task.node === null ? undefined : nodes.get(task.node);
   if (node === undefined || !mayHaveBegun(task)) return false;

@@ -23,7 +23,7 @@ export type Sender =
 export type IncomingMessage = NodeMessage | { readonly kind: "removed" };
 type Kind = Exclude<IncomingMessage["kind"], "raft"> | Message["kind"];
 
-/** The role that the sender of each kind of message needs. Decision 0028 has the reasons. */
+/** The role that the sender of each kind of message needs. See decisions 0028 and 0118. */
 export const SENDERS: Readonly<Record<Kind, Sender>> = {
   append: "voter",
   heartbeat: "voter",

@@ -14,7 +14,7 @@ import { nodeFactsSchema } from "../../../state/schemas/node.ts";
  *
  * Until then, the record of an upgraded node keeps the cluster's level. A manager of release 0.1.0
  * raises the level as soon as all records allow it. A node that went back to that release could
- * find its own record that high, and would lock itself out (decision 0060).
+ * find its own record that high, and would lock itself out.
  */
 export class Upgrades {
   readonly #replica: ManagerContext["replica"];

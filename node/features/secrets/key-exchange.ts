@@ -159,6 +159,7 @@ export class KeyExchange {
     return () => clearInterval(timer);
   }
 
+  /** A cluster from data format 1 has no sealing key, so its manager creates one. */
   get #mayCreateKey(): boolean {
     const { key, node } = this.#parts;
     const { isManager, state } = node.replica;

@@ -49,7 +49,7 @@ export class SealingKey {
     return this.#keys.find((key) => (id === null ? key.generation === 0 : key.id === id));
   }
 
-  /** Creates a first key. Only a node that founds or recovers a cluster may do this. */
+  /** Creates a first key, for a cluster that is founded, recovered or migrated from format 1. */
   create(): Promise<void> {
     return this.#change((keys) => [newKey(0), ...keys]);
   }

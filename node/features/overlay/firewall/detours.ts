@@ -13,7 +13,8 @@ const PROTOCOL = 74;
 
 /**
  * The VXLAN interface and the routes by which the clients of published ports reach tasks on other
- * nodes. Each node has a routing table, which the mark of a packet selects.
+ * nodes. Each node has a routing table, which the mark of a packet selects. VXLAN is needed inside
+ * the tunnel, because WireGuard accepts only the cluster's addresses.
  */
 export class Detours {
   readonly #site: Site;

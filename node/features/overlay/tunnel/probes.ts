@@ -55,7 +55,7 @@ export function findEndpoint(
   });
 }
 
-/** The first bytes that a listener sends. A node names itself in them (decision 0028). */
+/** The first bytes that a listener sends. A node names itself in them (decision 0025). */
 function greetingAt({ host, port }: TcpAddress): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, signal: AbortSignal.timeout(KNOCK_LIMIT_MS) });
