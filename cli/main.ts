@@ -10,6 +10,10 @@ export async function main(): Promise<void> {
     const { runBridge } = await import("./commands/machine/ssh-bridge.ts");
     await runBridge(words[1]);
   }
+  if (words[0] === "ssh-keeper") {
+    const { runKeeper } = await import("./commands/machine/ssh-keeper.ts");
+    await runKeeper();
+  }
   const isNode = (words[0] === "node" && isNodeCommand(words[1])) || isRecover(words);
   if (
     words.some((word) => word.startsWith("--token")) &&

@@ -5,6 +5,7 @@ import { shellWord } from "../../lib/shell.ts";
 import { codeOf, fault, OrchError } from "../../lib/errors.ts";
 import { hasBeat, SILENCE_S, watchHeartbeat, withoutBeats } from "../ssh/heartbeat.ts";
 import { lateFault, type LoginPlan, planLogin, watchLogin } from "../ssh/patience.ts";
+import { readSettings } from "../ssh/settings.ts";
 import {
   lastLine,
   loginCommand,
@@ -81,7 +82,7 @@ export class RootShell {
     askPassword: ((isAgain: boolean) => Promise<string>) | null,
   ): Promise<RootShell> {
     const mark = `orch-${randomBytes(8).toString("hex")}`;
-    const plan = await planLogin(target, loginScript(mark), PATIENCE);
+    const plan = planLogin(target, loginScript(mark), await readSettings(target), PATIENCE);
     const shell = new RootShell(plan, name, mark);
     let isLate = false;
     const giveUp = (): void => {

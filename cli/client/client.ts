@@ -28,6 +28,8 @@ export interface ClientOptions {
   readonly endpoints: readonly Endpoint[];
   /** How long a call is retried if no manager answers or connections break. */
   readonly timeoutMs: number;
+  /** See `Patience`. */
+  readonly neverAsks?: boolean;
   /** Called once, with the first endpoint that answers. */
   readonly onConnected: (endpoint: Endpoint, logins: Logins) => void;
 }
@@ -152,7 +154,8 @@ export class Client {
   constructor(options: ClientOptions) {
     this.#options = options;
     this.#endpoints = options.endpoints;
-    this.#tunnels = new Tunnels({ timeoutMs: options.timeoutMs, hasOthers: this.hasOthers });
+    const { timeoutMs, neverAsks = false } = options;
+    this.#tunnels = new Tunnels({ timeoutMs, hasOthers: this.hasOthers, neverAsks });
   }
 
   /** A new connection through the ssh or TLS that the calls use. Null for other endpoints. */

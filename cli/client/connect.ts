@@ -13,6 +13,7 @@ import { findChoice, findEndpointSources } from "./endpoint-sources.ts";
 export function clientFor(
   flags: Readonly<{ host?: string; context?: string; json?: boolean; quiet?: boolean }>,
   timeoutMs: number,
+  { neverAsks = false }: { readonly neverAsks?: boolean } = {},
 ): Client {
   const choice = findChoice(flags);
   const endpoints = chooseEndpoints(findEndpointSources(choice));
@@ -20,6 +21,7 @@ export function clientFor(
   return new Client({
     endpoints,
     timeoutMs,
+    neverAsks,
     onConnected: (endpoint, logins) => {
       for (const { message } of logins.faults) say(`Warning: ${message}`);
       const text = announcement(choice, endpoint);

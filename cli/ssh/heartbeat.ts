@@ -1,4 +1,5 @@
 import { type ChildProcessWithoutNullStreams } from "node:child_process";
+import type { Readable } from "node:stream";
 import { runProgram } from "../../io/programs.ts";
 import { destinationArguments, type SshTarget } from "./target.ts";
 
@@ -32,26 +33,37 @@ export function withoutBeats(stderr: string): string {
  * Calls `onSilence` if the machine has sent a beat, and later nothing for `SILENCE_S`. Call this
  * when you begin to read ssh's output, because it makes the pipes flow.
  */
-export function watchHeartbeat(
-  ssh: ChildProcessWithoutNullStreams,
-  target: SshTarget,
+export function watchSilence(
+  { stdout, stderr }: { readonly stdout: Readable; readonly stderr: Readable },
+  wasBeating: boolean,
   onSilence: () => void,
 ): void {
   // Ticks are counted, because a command that was suspended has not listened in that time.
   let silentS = 0;
-  let isBeating = false;
+  let isBeating = wasBeating;
   // On a slow link, a beat may wait behind much data.
-  ssh.stdout.on("data", () => (silentS = 0));
-  ssh.stderr.on("data", (chunk: Buffer | string) => {
+  stdout.on("data", () => (silentS = 0));
+  stderr.on("data", (chunk: Buffer | string) => {
     silentS = 0;
     isBeating ||= hasBeat(chunk.toString());
   });
   const ticks = setInterval(() => {
     if (!isBeating || ++silentS < SILENCE_S) return;
     clearInterval(ticks);
+    onSilence();
+  }, 1_000).unref();
+  stdout.once("close", () => clearInterval(ticks));
+}
+
+/** Like `watchSilence`, for an ssh that may use a ControlMaster of the user. */
+export function watchHeartbeat(
+  ssh: ChildProcessWithoutNullStreams,
+  target: SshTarget,
+  onSilence: () => void,
+): void {
+  watchSilence(ssh, false, () => {
     // The next login must not use a ControlMaster that has the dead link. Its other sessions stay.
     const words = ["-O", "stop", ...destinationArguments(target)];
     void runProgram("ssh", words, { limitMs: 1_000 }).then(() => onSilence());
-  }, 1_000).unref();
-  ssh.once("close", () => clearInterval(ticks));
+  });
 }

@@ -1,44 +1,72 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
-import type { Duplex } from "node:stream";
 import { codeOf, OrchError } from "../../lib/errors.ts";
 import { bridgeFault, bridgeScript } from "./bridge-script.ts";
-import { watchHeartbeat, withoutBeats } from "./heartbeat.ts";
+import { hasBeat, watchHeartbeat, withoutBeats } from "./heartbeat.ts";
+import { joinKeeper, type NewKeeper, SHARED_SIGNALS, startKeeper } from "./keeper.ts";
 import { lateFault, type LoginPlan, type Patience, planLogin, watchLogin } from "./patience.ts";
-import { GREETING, wireOf } from "./protocol.ts";
+import { KEPT_CHARACTERS, type Login, readGreeting, wireOf } from "./protocol.ts";
+import { readSettings } from "./settings.ts";
+import { sharedSocket } from "./sharing.ts";
 import { sshEnvironment, type SshTarget } from "./target.ts";
-
-/** A running `ssh` whose bridge has greeted. Destroying the wire ends ssh. */
-export interface Login {
-  readonly wire: Duplex;
-  readonly cluster: string;
-}
 
 /** A ControlMaster may keep ssh's pipes open, so their end is awaited only for this long. */
 const LAST_WORDS_MS = 200;
-const KEPT_CHARACTERS = 8_192;
 const NO_SSH = 71;
 
-/** Starts ssh and waits for the bridge. Throws OrchError, also if `signal` aborts. */
+const INTERRUPTS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+
+/**
+ * Takes the login of an earlier command, or starts ssh and waits for the bridge. Throws OrchError,
+ * also if `signal` aborts.
+ */
 export async function logIn(
   target: SshTarget,
   patience: Patience,
   signal: AbortSignal,
 ): Promise<Login> {
-  const plan = await planLogin(target, bridgeScript(target), patience);
-  const ssh = startSsh(plan.words);
+  const settings = await readSettings(target);
+  const socket = await sharedSocket(target, settings);
+  const startMs = performance.now();
+  const shared = socket === null ? null : await joinKeeper(socket, signal);
+  if (shared !== null) return shared;
+  // A keeper with a dead link must not delay the move to another node.
+  const waitedS = Math.round((performance.now() - startMs) / 1_000);
+  const plan = planLogin(target, bridgeScript(target), settings, patience, waitedS);
+  return newLogin(startSsh(plan.words, socket !== null, patience), plan, socket, signal);
+}
+
+/** With a `socket`, a keeper gets ssh when the bridge has greeted. */
+async function newLogin(
+  ssh: ChildProcessWithoutNullStreams,
+  plan: LoginPlan,
+  socket: string | null,
+  signal: AbortSignal,
+): Promise<Login> {
+  let keeper: NewKeeper | null = null;
+  let isBeating = false;
   const stop = (): void => {
-    ssh.kill();
+    keeper?.dismiss();
+    ssh.kill(socket === null ? "SIGTERM" : SHARED_SIGNALS.stop);
     for (const pipe of ssh.stdio) pipe?.destroy();
   };
   // Ctrl-C does not reach ssh, so its question would stay on the terminal.
-  const interrupt = (): void => {
+  const interrupt = (name: NodeJS.Signals): void => {
     stop();
-    if (process.listenerCount("SIGINT") === 0) process.kill(process.pid, "SIGINT");
+    if (process.listenerCount(name) === 0) process.kill(process.pid, name);
   };
-  process.once("SIGINT", interrupt).once("exit", stop);
+  for (const name of INTERRUPTS) process.once(name, interrupt);
+  process.once("exit", stop);
   try {
-    watchHeartbeat(ssh, target, stop);
+    watchHeartbeat(ssh, plan.target, stop);
+    ssh.stderr.on("data", (text: string) => {
+      if (isBeating || !hasBeat(text)) return;
+      isBeating = true;
+      // The keeper starts while the bridge does.
+      if (socket !== null && ssh.stdin.writable) keeper ??= startKeeper(ssh, socket);
+    });
     const cluster = await greeting(ssh, plan, signal);
+    if (socket !== null && ssh.stdin.writable) keeper ??= startKeeper(ssh, socket);
+    if (keeper !== null) return { wire: keeper.handOver(isBeating), cluster };
     const wire = wireOf(ssh.stdout, ssh.stdin).once("close", stop);
     ssh.stdout.once("close", () => wire.destroy());
     ssh.once("exit", () => setTimeout(() => wire.destroy(), LAST_WORDS_MS).unref());
@@ -47,41 +75,43 @@ export async function logIn(
     stop();
     throw error;
   } finally {
-    process.off("SIGINT", interrupt).off("exit", stop);
+    for (const name of INTERRUPTS) process.off(name, interrupt);
+    process.off("exit", stop);
   }
 }
 
 /** ssh ignores Ctrl-C, so that a command such as `orch exec` can still pass it on to its task. */
-function startSsh(words: readonly string[]): ChildProcessWithoutNullStreams {
-  const options = { env: sshEnvironment() };
+function startSsh(
+  words: readonly string[],
+  isShared: boolean,
+  { neverAsks }: Patience,
+): ChildProcessWithoutNullStreams {
+  // BatchMode does not reach a jump host's ssh, so that gets no terminal and no window.
+  const mute = { SSH_ASKPASS_REQUIRE: "never", DISPLAY: undefined };
+  const options = neverAsks
+    ? { env: { ...sshEnvironment(), ...mute }, detached: true, windowsHide: true }
+    : { env: sshEnvironment() };
   if (process.platform === "win32") return spawn("ssh", words, options);
-  const script = `command -v ssh >/dev/null || exit ${NO_SSH}; trap '' INT QUIT; exec ssh "$@"`;
+  const ignored = isShared ? SHARED_SIGNALS.ignored : "INT QUIT";
+  const script = `command -v ssh >/dev/null || exit ${NO_SSH}; trap '' ${ignored}; exec ssh "$@"`;
   return spawn("/bin/sh", ["-c", script, "sh", ...words], options);
 }
 
-/** Skips what login scripts print, and returns the cluster that the bridge names. */
+/** Returns the cluster that the bridge names. */
 function greeting(
   ssh: ChildProcessWithoutNullStreams,
   plan: LoginPlan,
   signal: AbortSignal,
 ): Promise<string> {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
-  let [stdout, stderr] = ["", ""];
-  const read = (chunk: Buffer): void => {
-    stdout = stdout.slice(-KEPT_CHARACTERS) + chunk.toString("latin1");
-    const found = new RegExp(`\n${GREETING}(.*)\n`).exec(stdout);
-    if (found === null) return;
-    ssh.stdout.off("data", read).pause();
-    ssh.stdout.unshift(Buffer.from(stdout.slice(found.index + found[0].length), "latin1"));
-    resolve(found[1] ?? "");
-  };
-  ssh.stdout.on("data", read);
+  const stdout = readGreeting(ssh.stdout, resolve);
+  let stderr = "";
   ssh.stderr.setEncoding("utf8").on("data", (text: string) => {
     stderr = (stderr + withoutBeats(text)).slice(-KEPT_CHARACTERS);
   });
   const fail = (exit: number | string | null): void => {
     const end = { exit: exit === NO_SSH ? "ENOENT" : exit, stderr };
-    reject(new OrchError(bridgeFault(plan.target, end, stdout)));
+    reject(new OrchError(bridgeFault(plan.target, end, stdout())));
   };
   ssh.on("error", (error) => fail(codeOf(error))).once("close", fail);
   ssh.once("exit", (exit) => setTimeout(() => fail(exit), LAST_WORDS_MS).unref());

@@ -122,12 +122,13 @@ test.concurrent("node add notices a dead link", async () => {
   expect(performance.now() - silencedMs).toBeLessThan(25_000);
 });
 
-test.concurrent.for(["no", "auto"])(
+test.concurrent.for(["no", "auto", "unset"])(
   "a command notices a dead link and logs in again, with ControlMaster %s",
   async (mode) => {
     const sshd = await laptop.startSshd();
     const shared = [`ControlPath ${laptop.folder}/${mode}.sock`, "ControlPersist 1"];
-    const silence = await link(`master-${mode}`, sshd, `ControlMaster ${mode}`, ...shared);
+    const settings = mode === "unset" ? [] : [`ControlMaster ${mode}`, ...shared];
+    const silence = await link(`master-${mode}`, sshd, ...settings);
     const askedMs: number[] = [];
     const { folder } = await node({
       "*": (_seen, response) => {

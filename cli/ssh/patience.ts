@@ -1,15 +1,9 @@
 import { closeSync, openSync } from "node:fs";
-import { runProgram } from "../../io/programs.ts";
 import { fault, type Fault } from "../../lib/errors.ts";
 import { note } from "../output/output.ts";
 import { SILENCE_S, withHeartbeat } from "./heartbeat.ts";
-import {
-  destinationArguments,
-  loginCommand,
-  sshArguments,
-  type SshTarget,
-  sshUrl,
-} from "./target.ts";
+import type { SshSettings } from "./settings.ts";
+import { loginCommand, sshArguments, type SshTarget, sshUrl } from "./target.ts";
 
 /* How long a login may take, and what the user sees in that time. */
 
@@ -18,6 +12,8 @@ export interface Patience {
   readonly timeoutMs: number;
   /** Whether the command can try another node. */
   readonly hasOthers: boolean;
+  /** Set if ssh must not ask the user anything, even on a terminal. */
+  readonly neverAsks?: boolean;
 }
 
 /** How long a machine may take to greet. A jump host may ask the user something in that time. */
@@ -35,18 +31,24 @@ export interface LoginPlan {
   readonly mayAsk: boolean;
 }
 
-/** Chooses the limits for a login that runs `script`. */
-export async function planLogin(
+/**
+ * Chooses the limits for a login that runs `script`. The machine has already been silent for
+ * `waitedS`.
+ */
+export function planLogin(
   target: SshTarget,
   script: string,
+  settings: SshSettings,
   patience: Patience,
-): Promise<LoginPlan> {
-  const mayAsk = hasTerminal();
-  const connectS = await connectSeconds(target, patience, mayAsk);
+  waitedS: number = 0,
+): LoginPlan {
+  const mayAsk = !patience.neverAsks && hasTerminal();
+  const connectS = Math.max(1, connectSeconds(settings, patience, mayAsk) - waitedS);
   const limitMs = connectS * 1_000 + (mayAsk ? LOGIN_MS.asking : LOGIN_MS.unattended);
   // A server is silent while it waits for the user's approval.
   const silentS = mayAsk ? limitMs / 1_000 : SILENCE_S;
   const words = sshArguments(target, withHeartbeat(script), { connectS, silentS });
+  if (patience.neverAsks) words.unshift("-o", "BatchMode=yes");
   return { target, words, limitMs, mayAsk };
 }
 
@@ -81,14 +83,11 @@ export function lateFault({ target, limitMs }: LoginPlan, command: string, stder
 }
 
 /** The user's own ConnectTimeout, or one that fits the way to the machine. */
-async function connectSeconds(
-  target: SshTarget,
+function connectSeconds(
+  { text: settings }: SshSettings,
   { timeoutMs, hasOthers }: Patience,
   mayAsk: boolean,
-): Promise<number> {
-  // `ssh -G` prints the settings for a host. If it fails, the login will say why.
-  const words = ["-G", ...destinationArguments(target)];
-  const { stdout: settings } = await runProgram("ssh", words, { limitMs: LOGIN_MS.unattended });
+): number {
   const own = /^connecttimeout ([1-9]\d*)/m.exec(settings)?.[1];
   if (own !== undefined) return Number(own);
   const which = hasOthers ? "others" : "alone";

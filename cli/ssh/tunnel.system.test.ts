@@ -89,7 +89,7 @@ test("Ctrl-C reaches the command of exec, and does not end ssh", async () => {
   expect((await ended).code).toBe(9);
 });
 
-test("one login serves all connections of port-forward, also beside one that is stuck", async () => {
+test("the shared login serves all connections of port-forward, also beside one that is stuck", async () => {
   // The login script's text is not part of the output.
   const [, echo] = await start(["logs", "-f", "job"], /(?<=^job.echo.1 \| port )\d+(?=\n)/);
   const before = sshd.logins;
@@ -102,7 +102,7 @@ test("one login serves all connections of port-forward, also beside one that is 
   expect((await Promise.all(echoes)).map(digest)).toEqual(words.map(digest));
   expect(stuck.writableLength).toBeGreaterThan(0);
   stuck.destroy();
-  expect(sshd.logins - before).toBe(1);
+  expect(sshd.logins - before).toBe(0);
 });
 
 test("a backup and the doctor's report come from the node", async () => {

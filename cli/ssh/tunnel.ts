@@ -1,9 +1,9 @@
-import { type ClientHttp2Session, connect } from "node:http2";
+import type { ClientHttp2Session } from "node:http2";
 import type { Duplex } from "node:stream";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { logIn } from "./login.ts";
 import type { Patience } from "./patience.ts";
-import { ERROR_HEADER, SESSION_OPTIONS, widenWindow } from "./protocol.ts";
+import { clientSession, openStream, refusalOf } from "./protocol.ts";
 import { type SshTarget, sshUrl } from "./target.ts";
 
 export interface SshEndpoint {
@@ -36,13 +36,9 @@ export class Tunnel {
    */
   async dial(): Promise<Duplex> {
     this.#session ??= this.#open();
-    const stream = (await this.#session).request({ ":method": "CONNECT", ":authority": "node" });
-    stream.on("error", () => undefined);
+    const stream = openStream(await this.#session);
     const answer = Promise.withResolvers<string | null>();
-    stream.once("response", (headers) =>
-      answer.resolve(headers[":status"] === 200 ? null : String(headers[ERROR_HEADER])),
-    );
-    stream.once("close", () => answer.resolve("ECONNRESET"));
+    void refusalOf(stream).then(answer.resolve);
     const limit = setTimeout(answer.resolve, this.#patience.timeoutMs, "UND_ERR_CONNECT_TIMEOUT");
     const code = await answer.promise;
     clearTimeout(limit);
@@ -51,7 +47,7 @@ export class Tunnel {
     throw Object.assign(new Error(code), { code });
   }
 
-  /** Ends ssh, and with it all connections. */
+  /** Ends all connections, and ssh unless it is shared. */
   close(): void {
     this.#closed.abort();
   }
@@ -72,8 +68,7 @@ export class Tunnel {
       throw otherCluster(sshUrl(target), context.name);
     }
     this.#cluster = cluster;
-    const session = connect("http://node", { ...SESSION_OPTIONS, createConnection: () => wire });
-    session.once("connect", () => widenWindow(session));
+    const session = clientSession(wire);
     const end = (): void => {
       signal.removeEventListener("abort", end);
       session.destroy();

@@ -168,7 +168,9 @@ test("two commands add one machine at once, with no token in a command line", SL
 test("a member that is named stands in for a context that does not answer", SLOW, async () => {
   await laptop.sh("orch context rm default ssh://deploy@s2");
   await one.sh("mv /usr/local/bin/orch /run/link");
-  expect(await laptop.sh("orch node add --quiet deploy@s2")).toBe("deploy@s2");
+  // A login of an earlier command would still answer.
+  const add = "XDG_RUNTIME_DIR=$(mktemp -d) orch node add --quiet deploy@s2";
+  expect(await laptop.sh(add)).toBe("deploy@s2");
   await one.sh("mv /run/link /usr/local/bin/orch");
 });
 

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { statSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
-import { performServerHandshake, type ServerHttp2Stream } from "node:http2";
+import type { ServerHttp2Stream } from "node:http2";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -11,14 +11,7 @@ import { parseAnswer } from "../../boundary.ts";
 import { defaultSockets } from "../../client/endpoint-sources.ts";
 import { reasonOf } from "../../client/faults.ts";
 import { ownSocket } from "../../client/own-socket.ts";
-import {
-  BRIDGE_EXIT,
-  ERROR_HEADER,
-  GREETING,
-  SESSION_OPTIONS,
-  widenWindow,
-  wireOf,
-} from "../../ssh/protocol.ts";
+import { BRIDGE_EXIT, ERROR_HEADER, GREETING, serverSession, wireOf } from "../../ssh/protocol.ts";
 
 /** A node that is silent for this long hangs, and the command should try another one. */
 const HEALTH_MS = 5_000;
@@ -33,8 +26,7 @@ export async function runBridge(path: string | undefined): Promise<never> {
   );
   process.stdout.write(`\n${GREETING}${cluster}\n`);
   const wire = wireOf(process.stdin, process.stdout);
-  const session = performServerHandshake(wire, SESSION_OPTIONS);
-  widenWindow(session);
+  const session = serverSession(wire);
   session.on("stream", (stream) => void relay(stream, socketPath));
   await Promise.race([once(session, "close"), once(wire, "close")]).catch(() => undefined);
   return process.exit(0);

@@ -1,0 +1,72 @@
+import { createHash } from "node:crypto";
+import { lstatSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { isAbsolute, join, resolve } from "node:path";
+import { orNull } from "../../lib/errors.ts";
+import { readSettings, type SshSettings } from "./settings.ts";
+import { type SshTarget, sshUrl } from "./target.ts";
+
+/* Whether commands share a login, and on which socket. See decision 0081. */
+
+/** A socket's path has at most 103 bytes on macOS. The keeper's draft of it needs 25 of them. */
+const MAX_FOLDER_BYTES = 78;
+
+/**
+ * The socket on which commands share their login to `target`. Null if the user's configuration
+ * decides about sharing, or if there is no safe place for a socket.
+ */
+export async function sharedSocket(
+  target: SshTarget,
+  settings: SshSettings,
+): Promise<string | null> {
+  if (process.platform === "win32" || !hasLines(settings, DEFAULTS)) return null;
+  if (/^controlpath /m.test(settings.text)) return null;
+  const folder = privateFolder();
+  if (folder === null || (await statesDefaults(target, settings, folder))) return null;
+  // An alias that now leads elsewhere, or another agent, must not get the old login.
+  const identity = [sshUrl(target), settings.text, process.env["SSH_AUTH_SOCK"]].join("\n");
+  return join(folder, createHash("sha256").update(identity).digest("hex").slice(0, 16));
+}
+
+const DEFAULTS = ["controlmaster false", "controlpersist no"];
+const FALLBACKS = ["controlmaster auto", "controlpath /unset", "controlpersist 1"];
+
+function hasLines({ text }: SshSettings, wanted: readonly string[]): boolean {
+  const lines = text.split("\n");
+  return wanted.every((line) => lines.includes(line));
+}
+
+/**
+ * `ssh -G` prints the same for `ControlMaster no` as for no setting. But ssh takes the first value
+ * that it reads, so other values after the user's files show which of the two it is.
+ */
+async function statesDefaults(
+  target: SshTarget,
+  { files }: SshSettings,
+  folder: string,
+): Promise<boolean> {
+  const probe = join(folder, `probe.${process.pid}`);
+  try {
+    const setting = /^\s*"?control(master|path|persist)/im;
+    if (!files.some((file) => setting.test(readFileSync(file, "utf8")))) return false;
+    const includes = files.map((file) => `Include "${resolve(file)}"`);
+    writeFileSync(probe, [...includes, "Match final all", ...FALLBACKS, ""].join("\n"));
+    return !hasLines(await readSettings(target, probe), FALLBACKS);
+  } catch {
+    return true;
+  } finally {
+    rmSync(probe, { force: true });
+  }
+}
+
+/** Whoever can enter this folder can use the logins, so it must be closed to all other users. */
+function privateFolder(): string | null {
+  const uid = process.getuid?.();
+  for (const base of [process.env["XDG_RUNTIME_DIR"] ?? "", "/tmp"]) {
+    const folder = join(base, `orch-logins-${uid}`);
+    if (!isAbsolute(base) || Buffer.byteLength(folder) > MAX_FOLDER_BYTES) continue;
+    orNull(() => mkdirSync(folder, { mode: 0o700 }));
+    const stat = orNull(() => lstatSync(folder));
+    if (stat?.isDirectory() && stat.uid === uid && (stat.mode & 0o077) === 0) return folder;
+  }
+  return null;
+}
