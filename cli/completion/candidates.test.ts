@@ -13,7 +13,7 @@ function help(path: readonly string[]): string | null {
 }
 
 function after(line: string): readonly string[] {
-  return candidates(buildProgram(), line.split(" "), help).map(({ word }) => word);
+  return candidates(buildProgram(), line.split(" "), help).known.map(({ word }) => word);
 }
 
 test.each([
@@ -29,7 +29,33 @@ test.each([
   ["node init --", ["--label", "--yes", "--help"]],
   ["node init --label --", []],
   ["run ", []],
+  ["help node dra", ["drain"]],
   ["exec web -- --j", []],
 ])("completes `orch %s`", (line, words) => {
   expect(after(line)).toEqual(words);
+});
+
+test.each([
+  ["logs -f ", ["job", "service"]],
+  ["job rm one ", ["job"]],
+  ["node drain ", ["node"]],
+  ["ps --node ", ["node"]],
+  ["volume move data ", ["node"]],
+  ["--host ssh : //root @ one : 22 why-not shop.web ", ["node"]],
+  ["exec shop.web ", []],
+  ["logs --", []],
+  ["build ", []],
+  ["run --only ", []],
+])("`orch %s` needs the names of %j", (line, kinds) => {
+  expect(candidates(buildProgram(), line.split(" "), help).kinds).toEqual(kinds);
+});
+
+test.each([
+  "--host ssh://root@one ps ",
+  "ps --host=ssh://root@one ",
+  "ps --host = ssh : //root @ one ",
+  "ps --host 'ssh://root@one' ",
+])("`orch %s` names its cluster", (line) => {
+  const { values } = candidates(buildProgram(), line.split(" "), help);
+  expect(values.get("--host")).toBe("ssh://root@one");
 });

@@ -13,8 +13,17 @@ export function printScript(shell: Shell): void {
 /** Reads the words of a command line from stdin, and prints what may complete the last one. */
 export async function printCandidates(program: Command): Promise<void> {
   const words = (await text(process.stdin)).replace(/\n$/, "").split("\n");
-  for (const { word, description } of candidates(program, words, nodeHelp))
-    process.stdout.write(description === "" ? `${word}\n` : `${word}\t${description}\n`);
+  const offer = candidates(program, words, nodeHelp);
+  const found = [...offer.known];
+  if (offer.kinds.length > 0) {
+    const { namesInCluster } = await import("../../completion/names.ts");
+    found.push(...(await namesInCluster(offer, words.at(-1) ?? "")));
+  }
+  const lines = found.map(({ word, description }) =>
+    description === "" ? `${word}\n` : `${word}\t${description}\n`,
+  );
+  // A search for a host name cannot be cancelled, and the shell waits for the end of the process.
+  process.stdout.write(lines.join(""), () => process.exit(0));
 }
 
 /** Only the node's program knows the options of its commands. */
