@@ -1,8 +1,10 @@
 import { type Argument, type Command, Help, type HelpConfiguration, type Option } from "commander";
 
-/**
- * The style of help texts: commands come before options, and `orch --help` lists all subcommands.
- */
+/** What `orch --help` explains. It only names the other commands. */
+const DAILY = "run plan ps logs exec status scale restart rollback down ui".split(" ");
+const SCREEN_COLUMNS = 80;
+
+/** The style of help texts: commands come before options, and `orch --help` fits on one screen. */
 export function helpStyle(): HelpConfiguration {
   return {
     showGlobalOptions: true,
@@ -13,8 +15,41 @@ export function helpStyle(): HelpConfiguration {
       command.parent === null ? leaves(command) : [...command.commands],
     visibleGlobalOptions,
     formatHelp: (command, helper) =>
-      commandsFirst(Help.prototype.formatHelp.call(helper, command, helper)),
+      command.parent === null ? shortHelp(command, helper) : fullHelp(command, helper),
   };
+}
+
+/** The help of a command with all its subcommands and options. */
+export function fullHelp(command: Command, helper: Help = command.createHelp()): string {
+  return commandsFirst(Help.prototype.formatHelp.call(helper, command, helper));
+}
+
+function shortHelp(program: Command, helper: Help): string {
+  const daily = DAILY.flatMap((name) => program.commands.filter((each) => each.name() === name));
+  const others = program.commands.filter((each) => !daily.includes(each));
+  const groups = Map.groupBy(others, (each) => each.helpGroup());
+  const table = (rows: readonly (readonly [string, string])[]): string[] => {
+    const width = Math.max(...rows.map(([term]) => term.length));
+    return rows.map(([term, text]) => helper.formatItem(term, width, text, helper));
+  };
+  helper.helpWidth = Math.min(helper.helpWidth ?? SCREEN_COLUMNS, SCREEN_COLUMNS);
+  return [
+    `Usage: ${helper.commandUsage(program)}`,
+    program.description(),
+    "",
+    ...table(daily.map((each) => [subcommandTerm(each), helper.subcommandDescription(each)])),
+    "",
+    ...table([...groups].map(([name, all]) => [name, all.map((each) => each.name()).join(" ")])),
+    "",
+    "`orch help COMMAND` explains a command. `orch help --all` lists everything.\n",
+  ].join("\n");
+}
+
+/** The first of `words`, up to one that names a command without subcommands or is unknown. */
+export function commandPath(parent: Command, [word, ...rest]: readonly string[]): string[] {
+  if (word === undefined || parent.commands.length === 0) return [];
+  const child = parent.commands.find((each) => [each.name(), ...each.aliases()].includes(word));
+  return child === undefined ? [word] : [word, ...commandPath(child, rest)];
 }
 
 function leaves(command: Command): Command[] {

@@ -5,6 +5,7 @@ export function addNetwork(program: Command): void {
   program
     .command("service")
     .description("show the services of all jobs")
+    .helpGroup("Networks:")
     .commandsGroup("Networks:")
     .command("ls")
     .description("list the services with their addresses, healthy tasks and ports")
@@ -15,6 +16,7 @@ export function addNetwork(program: Command): void {
   const network = program
     .command("network")
     .description("show which services reach each other")
+    .helpGroup("Networks:")
     .commandsGroup("Networks:");
   network
     .command("ls")

@@ -11,7 +11,7 @@ import { collect, flagsOf, withContext, withTarget } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { separateExec } from "./exec-words.ts";
 import { addJobHistory, addJobVerbs, addTask } from "./history.ts";
-import { helpStyle } from "./help.ts";
+import { commandPath, fullHelp, helpStyle } from "./help.ts";
 import { addCluster, addImport } from "./cluster.ts";
 import { addConfig, addRegistry, addSecret } from "./config.ts";
 import { addContext } from "./context.ts";
@@ -63,7 +63,7 @@ export async function runCli(words: readonly string[]): Promise<void> {
   }
 }
 
-const afterHelp = (): string => `
+const NOTES = `
 Cluster:     --host or --context, otherwise ORCH_HOST or ORCH_CONTEXT, otherwise the current context,
              otherwise this machine's node, otherwise a running \`orch dev\`
 Exit codes:  0 done, 1 failed, 2 the plan has changes, 64 wrong usage, 69 no node can be reached,
@@ -71,8 +71,11 @@ Exit codes:  0 done, 1 failed, 2 the plan has changes, 64 wrong usage, 69 no nod
 
 Stop a node: \`orch node stop\`. Its tasks keep running. To move them away first, run
              \`orch node drain NODE\`. To remove the node, run \`orch node leave\`.
+`;
 
-Try it:      orch dev ${exampleFile().replace(`${process.cwd()}/`, "")}`;
+function tryIt(): string {
+  return `Try it: orch dev ${exampleFile().replace(`${process.cwd()}/`, "")}`;
+}
 
 export function buildProgram(): Command {
   const program = new Command("orch")
@@ -100,7 +103,7 @@ export function buildProgram(): Command {
       "--timeout <duration>",
       "how long to wait for the cluster to answer (default 30s), or for a job to run or a node to leave (default 5m)",
     )
-    .addHelpText("after", afterHelp)
+    .addHelpText("after", tryIt)
     .configureHelp(helpStyle())
     .configureOutput({ outputError: () => undefined })
     .exitOverride()
@@ -151,6 +154,7 @@ function addCommands(program: Command): void {
   addDev(program);
   addVersion(program);
   addCompletion(program);
+  addHelp(program);
 }
 
 /** Refuses empty arguments, because they usually come from an unset variable in a script. */
@@ -356,11 +360,27 @@ function addVersion(program: Command): void {
     });
 }
 
+function addHelp(program: Command): void {
+  program
+    .command("help")
+    .summary("explain a command, or list all of them")
+    .description("Shows the daily commands, or the help of one command.")
+    .argument("[command...]", "such as `ps` or `node drain`")
+    .option("-a, --all", "list all commands, the global options and the exit codes")
+    .action(async (words: string[], { all = false }: { all?: boolean }) => {
+      if (all && words.length === 0) process.stdout.write(`${fullHelp(program)}${NOTES}`);
+      // In `orch exec TARGET --help`, the option would be a command for the task.
+      else await runCli([...commandPath(program, words), "--help"]);
+    });
+}
+
 function addCompletion(program: Command): void {
   program
     .command("completion")
     .summary("print the script that lets a shell complete orch's commands")
-    .description("Prints the script that lets a shell complete orch's commands and options.")
+    .description(
+      "Prints the script that lets a shell complete commands, options, jobs, services and nodes.",
+    )
     .addArgument(new Argument("<shell>").choices(["bash", "zsh", "fish"]))
     .addOption(new Option("--candidates", "used by the script").hideHelp())
     .action(async (shell: Shell, flags: { candidates?: true }) => {

@@ -144,6 +144,7 @@ const LEFT_OUT: readonly string[] = [
   "why-unreachable",
   // These ask no node, or only what other commands ask too.
   "completion",
+  "help",
   "ui",
   // These need a Swarm, Docker, HAProxy or whole servers. Their own drills run them.
   "import swarm",
