@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -9,6 +9,8 @@ import { CHECKOUT } from "../packaging/bundle.ts";
 export async function install(checkout = CHECKOUT): Promise<string> {
   const root = mkdtempSync(join(tmpdir(), "orch-installed-"));
   process.on("exit", () => rmSync(root, { recursive: true, force: true }));
+  // Other users run it through ssh.
+  chmodSync(root, 0o755);
   await promisify(execFile)(process.execPath, [join(checkout, "packaging/bundle.ts"), root]);
   cpSync(join(checkout, "bin/orch"), join(root, "bin/orch"));
   mkdirSync(join(root, "libexec"));
