@@ -6,7 +6,8 @@ import { SHOP } from "../../test/fixtures/shop/images.ts";
 import { swarm as plainSwarm } from "../updates/contenders.ts";
 import { REGISTRY_PORT } from "./site.ts";
 
-export const REPLICAS = 2;
+/** One on each server. Otherwise Swarm may move a task to a server that lacks the base. */
+export const REPLICAS = 3;
 export const PORT = 8000;
 
 export interface Contender {
