@@ -4,12 +4,14 @@ import { count, refuse } from "./arguments.ts";
 import { measureProcesses } from "./scale/processes.ts";
 import { type ScaleResult, report, row, say } from "./scale/report.ts";
 import { deploy, form, type SceneLoss, lose, quiet, restart, Victims } from "./scale/scenes.ts";
+import { reportStarts } from "./scale/starts.ts";
 import { ScaleWorld } from "./scale/world.ts";
 
 /**
  * Measures the cost and speed of clusters of different sizes:
  *
  *     node bench/scale.ts [--nodes 10,30,100,300,1000] [--overlay]
+ *     node bench/scale.ts --starts --nodes 500,5000
  *     node bench/scale.ts --processes 20,100 [--orch PATH] [--logs FOLDER]
  *
  * Runs whole nodes in virtual time, with the real bytes of their messages: at rest, while almost
@@ -17,6 +19,9 @@ import { ScaleWorld } from "./scale/world.ts";
  * without libp2p and the kernel. Virtual time does not wait for the CPU. So a manager that needs a
  * second of CPU time for each second of virtual time is too slow, even if all other results are
  * good.
+ *
+ * `--starts` only lets all nodes join and restart, without tasks, and shows who sends how many bytes.
+ * 5,000 nodes need `--max-old-space-size=12000`.
  *
  * `--processes` starts real nodes from the bundle on loopback instead, with a hundred tasks of the
  * memory driver each. That needs Linux and /usr/bin/setpriv. `--orch` runs an installed orch,
@@ -26,6 +31,7 @@ const OPTIONS = {
   nodes: { type: "string", default: "10,30,100,300,1000" },
   processes: { type: "string" },
   overlay: { type: "boolean", default: false },
+  starts: { type: "boolean", default: false },
   orch: { type: "string" },
   logs: { type: "string" },
 } as const;
@@ -47,8 +53,10 @@ const ALARM_MS = { few: 0, fifth: 6_000 };
 
 const { values } = parseArgs({ options: OPTIONS });
 bound(LIMIT_MS);
-if (values.processes === undefined) await run(sizesOf(values.nodes, "--nodes"));
-else await measureProcesses(sizesOf(values.processes, "--processes"), values);
+if (values.processes !== undefined)
+  await measureProcesses(sizesOf(values.processes, "--processes"), values);
+else if (values.starts) await reportStarts(sizesOf(values.nodes, "--nodes"), values.overlay);
+else await run(sizesOf(values.nodes, "--nodes"));
 process.exit(0);
 
 function sizesOf(list: string, flag: string): number[] {

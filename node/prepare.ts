@@ -9,10 +9,11 @@ import { type EngineChoice, type Engines, findEngines, runtimeFolder } from "../
 import { FileStore } from "../runtime/file-store.ts";
 import type { Owner } from "../runtime/owner.ts";
 import type { Newcomer } from "./network/join-cluster.ts";
+import { digestOf } from "./network/member-digest.ts";
 import { memberKeyOf, newSecret } from "./network/cluster-id.ts";
 import type { NodeSettings } from "./machine/settings/settings.ts";
 import type { NodeSetup } from "./core/node-setup.ts";
-import { LOG_BOUNDS } from "./core/timing.ts";
+import { LOG_BOUNDS, MEMBER_BOUNDS } from "./core/timing.ts";
 import { damaged } from "./storage/errors.ts";
 import { type DataDir, KEY_FILE } from "./storage/layout.ts";
 import { openDataDir } from "./storage/data-dir.ts";
@@ -180,11 +181,13 @@ function setupOf(
     start: randomInt(2 ** 48 - 1),
     orchVersion: known.facts.orchVersion,
     logBounds: LOG_BOUNDS,
+    memberBounds: MEMBER_BOUNDS,
     replaceAfterMs,
     massFailurePercent,
     calendar: nextDate,
     newJoinSecret: newSecret,
     memberKeyOf,
+    digestOf,
   };
 }
 

@@ -10,12 +10,13 @@ import { encodeHello, identityFrom } from "../../node/network/admission.ts";
 import { Peers } from "../../node/network/peers/peers.ts";
 import { serveSnapshots } from "../../node/features/streams/snapshots.ts";
 import { bootstrap } from "../../node/core/bootstrap.ts";
-import { LOG_BOUNDS } from "../../node/core/timing.ts";
+import { LOG_BOUNDS, MEMBER_BOUNDS } from "../../node/core/timing.ts";
 import type { Request, Response } from "../../node/core/request.ts";
 import { openDataDir } from "../../node/storage/data-dir.ts";
 import { openDisk } from "../../node/storage/disk.ts";
 import { type DataDir, KEY_FILE } from "../../node/storage/layout.ts";
 import { epochMs } from "../../runtime/clock.ts";
+import { digestOf } from "../../node/network/member-digest.ts";
 import { memberKeyOf, newClusterId, newSecret } from "../../node/network/cluster-id.ts";
 import { NodeLoop } from "../../node/event-loop.ts";
 import { orchVersion } from "../../runtime/installation.ts";
@@ -180,12 +181,14 @@ async function run(
       facts,
       orchVersion: facts.orchVersion,
       logBounds: LOG_BOUNDS,
+      memberBounds: MEMBER_BOUNDS,
       replaceAfterMs: REPLACE_AFTER_MS,
       massFailurePercent: 100,
       calendar: () => null,
       leaseUntilMs: 0,
       newJoinSecret: newSecret,
       memberKeyOf,
+      digestOf,
     },
     image,
     state: new ClusterState(),

@@ -123,7 +123,8 @@ function withMembers(world: ScaleWorld): { readonly messages: number; readonly b
   return world.meter.byKind.get("session-update with members") ?? { messages: 0, bytes: 0 };
 }
 
-function areAllThere(world: ScaleWorld): boolean {
+/** Whether every node knows all members and the manager. */
+export function areAllThere(world: ScaleWorld): boolean {
   const { size } = world.hosts;
   for (const { node } of world.hosts.values()) {
     if (node === null || node.memberList.members.length !== size || node.manager === null)
@@ -291,7 +292,7 @@ export async function lose(
     longestOther: world.meter.longest("others"),
   };
   for (const host of fallen) world.start(host);
-  await world.until("all are back", LOSS_MS, () => isWhole(world));
+  await world.until("all are back", LOSS_MS, () => areAllThere(world) && isWhole(world));
   return loss;
 }
 

@@ -5,10 +5,12 @@ import type { Fault } from "../../lib/errors.ts";
 import { Prng } from "../../lib/prng.ts";
 import { bootstrap } from "../../node/core/bootstrap.ts";
 import type { Effect, NodeInput } from "../../node/core/effect.ts";
+import type { Member, NodeMessage } from "../../node/core/message.ts";
 import { NO_WRITE } from "../../node/core/ports/disk.ts";
 import type { Response, UserCommand } from "../../node/core/request.ts";
 import { encodeMessage } from "../../node/network/wire.ts";
 import type { ClusterState } from "../../state/cluster.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { StateEvent } from "../../state/outcome.ts";
@@ -81,6 +83,7 @@ export class ScaleWorld implements HostWorld {
   readonly #wanted: Map<NodeId, ReadonlySet<NodeId>> = new Map();
   /** What the managers have written to their logs. */
   readonly logged: { entries: number; bytes: number } = { entries: 0, bytes: 0 };
+  readonly #editions: WeakMap<readonly Member[], Uint8Array> = new WeakMap();
   #appliedIndex = 0;
   #keys = 0;
   /** How many streams were opened. */
@@ -93,7 +96,16 @@ export class ScaleWorld implements HostWorld {
   sending(from: SimHost, { to, message }: Extract<Effect, { kind: "send" }>): void {
     const withMembers = message.kind === "session-update" && message.members !== null;
     const kind = withMembers ? "session-update with members" : message.kind;
-    this.meter.sent(from, to, kind, () => encodeMessage(message));
+    this.meter.sent(from, to, kind, () => this.#encode(message));
+  }
+
+  /** Thousands of nodes pass on the same edition. Encoding it once halves the time of a run. */
+  #encode(message: NodeMessage): Uint8Array {
+    if (message.kind !== "edition-reply" || message.members?.whole !== true)
+      return encodeMessage(message);
+    const frame = this.#editions.get(message.members.upsert) ?? encodeMessage(message);
+    this.#editions.set(message.members.upsert, frame);
+    return frame;
   }
 
   peerOf(_from: SimHost, id: NodeId): SimHost | undefined {
@@ -334,6 +346,7 @@ function factsOf(n: number): NodeFacts {
   return nodeFacts(`node-${n}`, {
     addresses: [`/ip4/${address}/tcp/7400`],
     publishAddress: address,
+    featureLevel: FEATURE_LEVEL,
   });
 }
 

@@ -36,6 +36,11 @@ export class Leftovers {
     this.#context = context;
   }
 
+  /** Whether the last list has containers of other nodes of this cluster. */
+  get hasCandidates(): boolean {
+    return this.#others.some(({ owner }) => owner.clusterId === this.#context.identity.clusterId);
+  }
+
   /** Takes a new list of the containers of other nodes. Returns those without an owner. */
   listed(others: readonly OtherContainer[]): readonly OtherContainer[] {
     this.#others = others;

@@ -103,7 +103,7 @@ export type NodeMessage =
       readonly reports: readonly TaskReport[];
       /**
        * The hash of the member list that the worker has from earlier sessions, even with other
-       * managers.
+       * managers. If it is empty, the manager sends the whole list, and no excerpts.
        */
       readonly members: string;
     }
@@ -118,6 +118,10 @@ export type NodeMessage =
    * raft id. `left`: whether it left on request.
    */
   | { readonly kind: "session-removed"; readonly session: number; readonly left: boolean }
+  /** Asks for the edition with this hash. `base`: the hash of an edition that the sender has. */
+  | { readonly kind: "edition-request"; readonly hash: string; readonly base: string | null }
+  /** The edition, or its difference from the base. Null: the sender does not have it. */
+  | { readonly kind: "edition-reply"; readonly hash: string; readonly members: MemberDelta | null }
   | AssignmentUpdate
   | {
       readonly kind: "session-beat";
@@ -173,6 +177,18 @@ export interface MemberDelta {
   readonly whole: boolean;
   readonly upsert: readonly Member[];
   readonly gone: readonly NodeId[];
+  /**
+   * Set if the manager has left out members that are not urgent for the receiver. `hash`: that of
+   * the manager's list. `edition`: where the others are; null if there is no newer one yet.
+   */
+  readonly excerpt?: { readonly hash: string; readonly edition: Edition | null } | undefined;
+}
+
+/** Names a member list that nodes pass on to each other. */
+export interface Edition {
+  readonly hash: string;
+  /** The SHA-256 of the list's JSON. Unlike the hash, it cannot be forged. */
+  readonly digest: string;
 }
 
 /**

@@ -1,8 +1,9 @@
 import type { Calendar } from "../../scheduler/batch/timetable.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
+import type { Member } from "./message.ts";
 import type { Identity } from "./ports/disk.ts";
-import type { LOG_BOUNDS } from "./timing.ts";
+import type { LOG_BOUNDS, MEMBER_BOUNDS } from "./timing.ts";
 
 /** What a node needs to start, besides the data on its disk. */
 export interface NodeSetup {
@@ -12,6 +13,7 @@ export interface NodeSetup {
   readonly facts: NodeFacts;
   readonly orchVersion: string;
   readonly logBounds: typeof LOG_BOUNDS;
+  readonly memberBounds: typeof MEMBER_BOUNDS;
   /** A voter or standby that is away for this long is replaced. */
   readonly replaceAfterMs: number;
   /**
@@ -25,4 +27,6 @@ export interface NodeSetup {
   readonly newJoinSecret: () => string;
   /** Derives the public key by which workers recognise those who have the member secret. */
   readonly memberKeyOf: (memberSecret: string) => string;
+  /** The SHA-256 of a member list. */
+  readonly digestOf: (members: readonly Member[]) => string;
 }

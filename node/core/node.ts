@@ -14,6 +14,7 @@ import { DiskGuard, isDiskMessage } from "./disk-guard.ts";
 import { Shutdown } from "./shutdown.ts";
 import { localView } from "./views/local.ts";
 import { ManagerRole } from "./manager/role.ts";
+import { Editions } from "./membership/editions.ts";
 import { MemberSync } from "./membership/member-sync.ts";
 import {
   type ManagerMessage,
@@ -67,6 +68,7 @@ export class Node {
   readonly #inbox: NodeMessage[] = [];
   readonly #memberList: MemberList;
   readonly #memberSync: MemberSync;
+  readonly #editions: Editions;
   readonly #detector: FailureDetector;
   readonly #digests: Digests;
   readonly #events: RecentEvents = new RecentEvents();
@@ -101,7 +103,7 @@ export class Node {
       facts: setup.facts,
       reports: () => this.#workerOutputs.reports(),
       clock: this.#clock,
-      members: () => this.#memberSync.hash,
+      members: () => this.#memberSync.opening(),
       send,
     });
     this.#workerOutputs = new WorkerOutputs({
@@ -113,12 +115,8 @@ export class Node {
     this.#memberList = new MemberList(identity);
     this.#detector = new FailureDetector(this.#self, this.#memberList, send, now);
     this.#digests = new Digests(this.#self, setup.orchVersion);
-    this.#memberSync = new MemberSync({
-      identity,
-      memberList: this.#memberList,
-      replica: this.#replica,
-      effect,
-    });
+    this.#editions = new Editions(this.#memberList, setup.digestOf);
+    this.#memberSync = this.#syncMembers();
     this.#leftovers = this.#findLeftovers();
     this.#role = new ManagerRole({
       self: this.#self,
@@ -129,6 +127,8 @@ export class Node {
       lostSince: (task) => this.#clock.at(this.#lostTasks.since(task)),
       gossipedUsage: (node) => this.#digests.usage(node),
       memberList: this.#memberList,
+      editions: this.#editions,
+      memberBounds: setup.memberBounds,
       knownManager: () => this.manager,
       send,
       note: (text) => effect({ kind: "note", text }),
@@ -149,6 +149,19 @@ export class Node {
     this.diskGuard = new DiskGuard({ ...shared, start: setup.start }, image);
     const { marks } = this.#replica;
     this.#audit = new StateAuditor({ ...shared, self: this.#self, marks });
+  }
+
+  #syncMembers(): MemberSync {
+    return new MemberSync({
+      self: this.#self,
+      identity: this.#setup.identity,
+      memberList: this.#memberList,
+      editions: this.#editions,
+      replica: this.#replica,
+      isConnected: (node) => this.#detector.isConnected(node),
+      send: (to, message) => this.#send(to, message),
+      effect: (effect) => void this.#effects.push(effect),
+    });
   }
 
   #findLeftovers(): Leftovers {
@@ -374,11 +387,29 @@ export class Node {
       this.#inherit();
     }
     this.#memberSync.tick(this.#session.manager !== null, this.#now);
+    this.#fetchMembers();
     this.#audit.tick(this.holdsLog ? this.manager : null, this.#now);
     const silentMs = this.featureLevel < 3 ? null : this.#session.silentMs(this.#now);
     if (this.#setup.facts.isShuttingDown === true)
       this.#machine.tick(this.#worker, silentMs, this.#now);
     this.#shutdown.tick(this.#worker.isIdle, this.#replica.diskHungMs, this.#now);
+  }
+
+  #fetchMembers(): void {
+    const { manager } = this.#session;
+    if (manager === null || !this.#memberSync.isPartial) return;
+    if (this.#mayHaveLeftovers()) this.#demandAllMembers();
+    else this.#memberSync.fetch(manager, this.#now);
+  }
+
+  /** Only the whole member list tells which containers must end before a task starts here. */
+  #mayHaveLeftovers(): boolean {
+    return !this.#worker.isListed || this.#leftovers.hasCandidates;
+  }
+
+  #demandAllMembers(): void {
+    this.#memberSync.demandAll();
+    this.#session.reopen(this.#now);
   }
 
   #peerLost(peer: NodeId): void {
@@ -436,6 +467,15 @@ export class Node {
       case "state-differs":
         this.#audit.heard(from, message, this.manager);
         return;
+      case "edition-request": {
+        const reply = this.featureLevel < 3 ? null : this.#editions.reply(from, message, this.#now);
+        if (reply !== null) this.#send(from, reply);
+        return;
+      }
+      case "edition-reply":
+        if (!this.#memberSync.onEdition(from, message, this.#now) && from === this.#session.manager)
+          this.#demandAllMembers();
+        return;
       case "forward":
         this.#role.request({ from, ...message }, this.#now);
         return;
@@ -465,6 +505,9 @@ export class Node {
         if (update === null) return;
         this.#memberList.hearIndex(update.index);
         if (this.#shutdown.checkFeatureLevel(update.featureLevel, this.#setup.facts)) return;
+        const { members } = update;
+        if (members?.excerpt && (this.#mayHaveLeftovers() || this.#memberSync.wouldShrink(members)))
+          return this.#demandAllMembers();
         const wasWorker = this.isWorker;
         this.#memberSync.onUpdate(update, this.#now);
         if (wasWorker && !this.isWorker) this.#session.repeatFacts();

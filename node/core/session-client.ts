@@ -368,8 +368,13 @@ export class SessionClient {
     const facts = { ...this.#facts, ...changes };
     if (same(facts, this.#facts)) return this.#facts;
     this.#facts = facts;
-    if (this.#state !== "closed" && this.#manager !== null) this.#open(this.#manager, now);
+    if (this.#state !== "closed") this.reopen(now);
     return this.#facts;
+  }
+
+  /** Opens another session with the same node, so that no update of this one counts any longer. */
+  reopen(now: Millis): void {
+    if (this.#manager !== null) this.#open(this.#manager, now);
   }
 
   /** Call this when more of the node's facts count. The next tick opens a session with them. */

@@ -94,6 +94,27 @@ export const UPDATE_LOST_MAX_MS = 16_000;
 export const MEMBER_CHANGES_KEPT = 1_000;
 
 /**
+ * A section with more than `sentMax` members is long: about three times an excerpt. The manager
+ * sends `longSections` of them in a row, and then excerpts. The simulator uses lower bounds.
+ */
+export const MEMBER_BOUNDS: Readonly<Record<"sentMax" | "longSections", number>> = {
+  sentMax: 64,
+  longSections: 4,
+};
+
+/** How many editions a node keeps: the newest, and those that slow neighbours have or still want. */
+export const EDITIONS_KEPT = 4;
+
+/** How long a node waits for an edition before it asks another node. One may have a megabyte. */
+export const EDITION_ANSWER_MS = 2_000;
+
+/**
+ * How long a node asks its neighbours for an edition before it asks the manager. They may take
+ * MEMBERS_MAX_MS to learn of a new node.
+ */
+export const EDITION_PATIENCE_MS: number = MEMBERS_MAX_MS + EDITION_ANSWER_MS;
+
+/**
  * How many members a manager sends in whole member lists before it yields to other inputs. This
  * many take a few milliseconds, but hundreds of workers may need a whole list at once.
  */

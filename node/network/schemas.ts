@@ -63,6 +63,16 @@ export const memberSchema: z.ZodType<Member> = z.object({
   isWorker: since(3, z.literal(true).optional()),
 });
 
+const memberDelta = z.object({
+  whole: z.boolean(),
+  upsert: z.array(memberSchema),
+  gone: z.array(nodeRef),
+});
+const excerpt = z.object({
+  hash: text,
+  edition: z.object({ hash: text, digest: text }).nullable(),
+});
+
 const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   z.object({
     kind: z.enum(["nodes", "jobs", "services", "configs", "secrets", "cluster", "token"]),
@@ -212,6 +222,11 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
     z.object({ kind: z.literal("disk-seen"), start: count, seen: diskPosition.nullable() }),
     z.object({ kind: z.literal("session-refused"), session, manager: memberSchema.nullable() }),
     z.object({ kind: z.literal("session-removed"), session, left: z.boolean() }),
+    since(3, z.object({ kind: z.literal("edition-request"), hash: text, base: text.nullable() })),
+    since(
+      3,
+      z.object({ kind: z.literal("edition-reply"), hash: text, members: memberDelta.nullable() }),
+    ),
     z.object({ kind: z.literal("state-mark"), index: count, hash: text }),
     z.object({ kind: z.literal("state-differs"), index: count }),
     z.object({
@@ -227,9 +242,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       isHandedOver: since(3, z.literal(true).optional()),
       index: count,
       featureLevel: count,
-      members: z
-        .object({ whole: z.boolean(), upsert: z.array(memberSchema), gone: z.array(nodeRef) })
-        .nullable(),
+      members: memberDelta.extend({ excerpt: since(3, excerpt.optional()) }).nullable(),
       joinSecret: text,
       memberSecret: since(3, text.optional()),
       memberKey: since(3, text.optional()),

@@ -1,4 +1,4 @@
-import { LOG_BOUNDS, REPLACE_AFTER_MS } from "../../node/core/timing.ts";
+import { LOG_BOUNDS, MEMBER_BOUNDS, REPLACE_AFTER_MS } from "../../node/core/timing.ts";
 import type { SimOptions } from "./options.ts";
 
 /** The options of a run without faults. Each regression lists only what differs. */
@@ -43,6 +43,7 @@ export const CALM = {
   featureLevel: 1,
   replaceAfterMs: REPLACE_AFTER_MS,
   logBounds: LOG_BOUNDS,
+  memberBounds: MEMBER_BOUNDS,
   applyMs: 0,
   fetchMs: 0,
   drill: null,

@@ -7,6 +7,7 @@ import type { Effect, NodeInput } from "../../node/core/effect.ts";
 import type { Member } from "../../node/core/message.ts";
 import type { Request, Response } from "../../node/core/request.ts";
 import { Node } from "../../node/core/node.ts";
+import { digestOf } from "../../node/network/member-digest.ts";
 import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
 import {
   MemoryEngine,
@@ -172,11 +173,13 @@ export class SimHost {
       facts: this.facts,
       orchVersion: "sim",
       logBounds: this.#drawBounds(),
+      memberBounds: this.#world.options.memberBounds,
       replaceAfterMs: this.#world.options.replaceAfterMs,
       massFailurePercent: MASS_FAILURE_PERCENT,
       calendar,
       leaseUntilMs: this.clocks.toProcess(this.#watchdog.untilMs),
       memberKeyOf,
+      digestOf,
       newJoinSecret: () => `secret-${this.id}-${this.now()}`,
     };
     this.node = new Node(config, image, this.disk.readState(), this.#prng.fork(), this.now());

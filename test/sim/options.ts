@@ -1,5 +1,10 @@
 import { Prng } from "../../lib/prng.ts";
-import { LOG_BOUNDS, RAFT_BOUNDS, REPLACE_AFTER_MS } from "../../node/core/timing.ts";
+import {
+  LOG_BOUNDS,
+  MEMBER_BOUNDS,
+  RAFT_BOUNDS,
+  REPLACE_AFTER_MS,
+} from "../../node/core/timing.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { RUN_EVERY_S } from "./kinds.ts";
 
@@ -37,6 +42,8 @@ export interface SimOptions {
    * snapshots are fetched.
    */
   readonly logBounds: typeof LOG_BOUNDS;
+  /** With low bounds, even the nodes of a small cluster fetch the member list from each other. */
+  readonly memberBounds: typeof MEMBER_BOUNDS;
   /** The longest delay before a node applies its next committed entries. */
   readonly applyMs: number;
   /** The fault that is injected after the cluster has converged; null if there is none. */
@@ -192,6 +199,11 @@ function drawBounds(prng: Prng): typeof LOG_BOUNDS {
   return { snapshotEntries, keepEntries, raft: prng.chance(500) ? raft : RAFT_BOUNDS };
 }
 
+function drawMemberBounds(prng: Prng): typeof MEMBER_BOUNDS {
+  const low = { sentMax: prng.pick([0, 0, 2]), longSections: prng.pick([0, 0, 2]) };
+  return prng.chance(600) ? low : MEMBER_BOUNDS;
+}
+
 export function drawOptions(seed: number): SimOptions {
   const prng = new Prng(seed);
   const maybe = (perMille: number, low: number, high: number): number | null => {
@@ -226,6 +238,7 @@ export function drawOptions(seed: number): SimOptions {
     featureLevel: drawLevel(new Prng(seed ^ 0x1e7e)),
     replaceAfterMs: prng.pick([2_000, 10_000, REPLACE_AFTER_MS]),
     logBounds: drawBounds(prng),
+    memberBounds: drawMemberBounds(new Prng(seed ^ 0xed17)),
     applyMs: rate(400, 1_000),
     leaderEveryMs: maybe(500, 400, 3_000),
     drill: prng.chance(800) ? prng.pick(DRILLS) : null,

@@ -167,6 +167,7 @@ export class SimWorld implements HostWorld {
     if (from === this.#clone) return;
     this.#workers.sending(from, to, message);
     if (message.kind === "session-open") this.#sessions.set(from.id, message.session);
+    if (message.kind === "edition-reply" && message.members !== null) this.count("edition sent");
     if (message.kind !== "raft") return;
     this.#checkers.sending(from, message.message);
   }

@@ -54,6 +54,10 @@ export const SENDERS: Readonly<Record<Kind, Sender>> = {
   "session-lease": "asked for the session",
   "session-reports-ack": "asked for the session",
 
+  "edition-request": "member",
+  // The receiver compares the list with the digest that it has from the manager.
+  "edition-reply": "member",
+
   forward: "member",
   forwarded: "asked by that request",
 

@@ -132,7 +132,7 @@ export class Dispatcher implements ManagerPart {
   /** Handles a worker's request to open a session. `membersRevision`: see `SessionTable.open`. */
   opened(
     from: NodeId,
-    { session, raftId, facts: reported, reports }: MessageOf<"session-open">,
+    { session, raftId, facts: reported, reports, members }: MessageOf<"session-open">,
     membersRevision: number,
     now: Millis,
   ): void {
@@ -163,7 +163,7 @@ export class Dispatcher implements ManagerPart {
       if (outcome.kind === "refused") return;
       this.#factsInFlight.set(from, inFlight + 1);
     }
-    sessions.open(from, session, { reports, membersRevision }, now);
+    sessions.open(from, session, { reports, membersRevision, needsAll: members === "" }, now);
     liveness.heard(from, now);
     if (reports.length > 0) {
       this.reported(from, { kind: "session-reports", session, batch: 0, reports }, now);

@@ -1,18 +1,21 @@
 import type { IngressReport } from "../effect.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
+import type { Editions } from "../membership/editions.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { ForwardedRequest, MemberDelta, WorkerMessage } from "../message.ts";
 import type { ReplicaOutput } from "../replica.ts";
 import { EarlyRequests } from "./early-requests.ts";
 import type { Measured } from "../membership/gossip.ts";
 import { Manager } from "./manager.ts";
-import type { CurrentMembers } from "./member-section.ts";
+import type { CurrentMembers, Sharing } from "./member-section.ts";
 import type { ManagerContext } from "./part.ts";
 import type { CommandOf } from "../../../state/command.ts";
 
 export interface ManagerRoleContext extends ManagerContext {
   readonly memberList: MemberList;
+  readonly editions: Editions;
+  readonly memberBounds: Sharing["bounds"];
   /** The node that manages, as far as this node knows. */
   readonly knownManager: () => NodeId | null;
 }
@@ -100,6 +103,18 @@ export class ManagerRole {
     const memberSecret = replica.state.renewal?.memberSecret ?? memberList.secrets.memberSecret;
     if (memberSecret !== this.#keys.memberSecret)
       this.#keys = { memberSecret, memberKey: this.#context.settings.memberKeyOf(memberSecret) };
-    return this.#manager.settle(output, { list, revision, since, index, keys: this.#keys }, now);
+    const members = { list, revision, since, index, keys: this.#keys, sharing: this.#sharing() };
+    return this.#manager.settle(output, members, now);
+  }
+
+  #sharing(): Sharing | undefined {
+    const { replica, memberList, editions, memberBounds } = this.#context;
+    if (replica.state.featureLevel < 3) return undefined;
+    return {
+      bounds: memberBounds,
+      hash: () => memberList.hash,
+      publish: () => editions.publish(),
+      urgentSince: (revision) => memberList.urgentSince(revision),
+    };
   }
 }

@@ -104,12 +104,16 @@ export class SessionTable {
   /**
    * Opens a worker's session, which replaces its earlier one. A full update is due at once.
    * `membersRevision`: the revision of the member list that the worker has; -1 if it is not known.
-   * `reports`: the newest report of each of its tasks.
+   * `needsAll`: it takes no excerpts. `reports`: the newest report of each of its tasks.
    */
   open(
     node: NodeId,
     session: number,
-    opening: { readonly reports: readonly TaskReport[]; readonly membersRevision: number },
+    opening: {
+      readonly reports: readonly TaskReport[];
+      readonly membersRevision: number;
+      readonly needsAll?: boolean;
+    },
     now: Millis,
   ): void {
     if (this.isPast(node, session)) return;
@@ -135,7 +139,15 @@ export class SessionTable {
       batch: repeated?.batch ?? 0,
       sent: new SentTasks(),
       dirty: true,
-      members: { revision: -1, baseRevision: opening.membersRevision, sentAtMs: 0 },
+      members: {
+        node,
+        needsAll: opening.needsAll === true,
+        revision: -1,
+        urgentRevision: -1,
+        baseRevision: opening.membersRevision,
+        near: null,
+        sentAtMs: 0,
+      },
       running: repeated?.running ?? new Map(),
       strays: new Set(),
       livenessUpdate: null,

@@ -2,7 +2,7 @@ import { isVoter, type Membership, logHolderIds } from "../../../consensus/membe
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { isWorker } from "../../../state/nodes/role.ts";
-import { type Neighbours, neighboursOf } from "./rings.ts";
+import { type Neighbours, neighboursOf, Rings } from "./rings.ts";
 import type { Member } from "../message.ts";
 import { FULL_MESH_NODES } from "../timing.ts";
 
@@ -38,4 +38,32 @@ export function connectList(
   if (members.length <= FULL_MESH_NODES) return members.filter(({ id }) => id !== self);
   const wanted = new Set([...subjects, ...observers]);
   return members.filter(({ id, holdsLog }) => id !== self && (holdsLog || wanted.has(id)));
+}
+
+/**
+ * Finds the members that a node needs at once: itself, and those that it connects to. One worker is
+ * among them too, because a job's `node.role` depends on whether there is any.
+ */
+export class NearMembers {
+  readonly #byId: ReadonlyMap<NodeId, Member>;
+  readonly #ofAll: readonly Member[];
+  readonly #rings: Rings;
+
+  constructor(members: readonly Member[]) {
+    this.#byId = new Map(members.map((member) => [member.id, member]));
+    const worker = members.find((member) => member.isWorker === true);
+    this.#ofAll = members.filter((member) => member.holdsLog || member === worker);
+    this.#rings = new Rings([...this.#byId.keys()]);
+  }
+
+  holdsLog(node: NodeId): boolean {
+    return this.#byId.get(node)?.holdsLog === true;
+  }
+
+  /** A member may appear more than once. */
+  of(node: NodeId): readonly Member[] {
+    const { subjects, observers } = this.#rings.of(node);
+    const ids = [node, ...subjects, ...observers];
+    return [...this.#ofAll, ...ids.flatMap((id) => this.#byId.get(id) ?? [])];
+  }
 }

@@ -47,6 +47,8 @@ export class MemberList {
   readonly #changes: {
     readonly revision: number;
     readonly ids: readonly NodeId[];
+    /** Those of them that were removed, or whose rights changed. */
+    readonly urgent: readonly NodeId[];
     /** The hash of the whole list at that revision. */
     readonly hash: string;
   }[] = [];
@@ -130,7 +132,7 @@ export class MemberList {
     if (JSON.stringify(secrets) === JSON.stringify(this.#secrets)) return false;
     this.#secrets = secrets;
     this.#deltas.clear();
-    this.#recordChange([]);
+    this.#recordChange([], []);
     return true;
   }
 
@@ -146,6 +148,10 @@ export class MemberList {
 
   hearIndex(index: number): void {
     this.#heardIndex = Math.max(this.#heardIndex, index);
+  }
+
+  get hash(): string {
+    return this.#hash.text;
   }
 
   /** Increases with every change of the list. */
@@ -221,8 +227,11 @@ export class MemberList {
     // list.
     if (ids.length === 0) return "same";
     this.#replace(members);
+    const urgent: NodeId[] = [];
     for (const id of ids) {
       const [old, member] = [before.get(id), this.#byId.get(id)];
+      if (old !== undefined && (member === undefined || !hasSameRights(old, member)))
+        urgent.push(id);
       if (old !== undefined) this.#hash.remove(old);
       if (member !== undefined) {
         this.#hash.add(member);
@@ -231,14 +240,14 @@ export class MemberList {
         this.#departing.set(id, { member: old, untilMs: now + DEPARTING_MS });
       }
     }
-    this.#recordChange(ids);
+    this.#recordChange(ids, urgent);
     return "new";
   }
 
-  #recordChange(ids: readonly NodeId[]): void {
+  #recordChange(ids: readonly NodeId[], urgent: readonly NodeId[]): void {
     this.#revision += 1;
     const hash = this.#hash.text;
-    this.#changes.push({ revision: this.#revision, ids, hash });
+    this.#changes.push({ revision: this.#revision, ids, urgent, hash });
     this.#revisions.set(hash, this.#revision);
     if (this.#changes.length <= MEMBER_CHANGES_KEPT) return;
     const oldest = this.#changes.shift();
@@ -253,16 +262,23 @@ export class MemberList {
 
   /** The changes since a revision; null if that is too long ago. */
   deltaSince(revision: number): MemberDelta | null {
-    const asked = this.#deltas.get(revision);
-    if (asked !== undefined) return asked;
-    const later = this.#changes.filter((change) => change.revision > revision);
-    if (later.length !== this.#revision - revision) return null;
-    const ids = new Set(later.flatMap((change) => change.ids));
+    const change = this.#deltas.get(revision) ?? this.#since(revision, "ids");
+    if (change !== null) this.#deltas.set(revision, change);
+    return change;
+  }
+
+  /** Like `deltaSince`, but only the removals and the changes of a member's rights. */
+  urgentSince(revision: number): MemberDelta | null {
+    return this.#since(revision, "urgent");
+  }
+
+  #since(revision: number, which: "ids" | "urgent"): MemberDelta | null {
+    const first = this.#changes.length - (this.#revision - revision);
+    if (first < 0 || revision > this.#revision) return null;
+    const ids = new Set(this.#changes.slice(first).flatMap((change) => change[which]));
     const upsert = [...ids].flatMap((id) => this.#byId.get(id) ?? []);
     for (const { id } of upsert) ids.delete(id);
-    const change = { whole: false, upsert, gone: [...ids] };
-    this.#deltas.set(revision, change);
-    return change;
+    return { whole: false, upsert, gone: [...ids] };
   }
 
   /**
@@ -318,8 +334,12 @@ function idsOf(members: readonly Member[]): readonly NodeId[] {
   return members.map(({ id }) => id);
 }
 
+export function inOrder(members: readonly Member[]): Member[] {
+  return members.toSorted((a, b) => (a.id < b.id ? -1 : 1));
+}
+
 /** The members that are in one list only, or that differ between the two. */
-function changed(before: ReadonlyMap<NodeId, Member>, after: readonly Member[]): NodeId[] {
+export function changed(before: ReadonlyMap<NodeId, Member>, after: readonly Member[]): NodeId[] {
   const ids: NodeId[] = [];
   let known = 0;
   for (const member of after) {
@@ -332,12 +352,19 @@ function changed(before: ReadonlyMap<NodeId, Member>, after: readonly Member[]):
   return [...ids, ...[...before.keys()].filter((id) => !there.has(id))];
 }
 
-function isSame(a: Member, b: Member): boolean {
+function hasSameRights(a: Member, b: Member): boolean {
   return (
     a.raftId === b.raftId &&
     a.holdsLog === b.holdsLog &&
     a.votes === b.votes &&
-    a.isWorker === b.isWorker &&
+    a.isWorker === b.isWorker
+  );
+}
+
+export function isSame(a: Member, b: Member): boolean {
+  if (a === b) return true;
+  return (
+    hasSameRights(a, b) &&
     a.name === b.name &&
     a.addresses.length === b.addresses.length &&
     a.addresses.every((address, i) => address === b.addresses[i])

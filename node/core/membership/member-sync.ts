@@ -1,15 +1,17 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { Index, NodeId } from "../../../state/ids.ts";
 import type { Effect } from "../effect.ts";
-import type { Member, AssignmentUpdate, KnownMembers } from "../message.ts";
+import type { Member, MemberDelta, AssignmentUpdate, KnownMembers } from "../message.ts";
 import type { HeldSecrets, Identity } from "../ports/disk.ts";
 import type { Replica } from "../replica.ts";
 import { LOST_MS, SUCCESSION_MS } from "../timing.ts";
 import { membersOf } from "./connection-plan.ts";
+import { EditionFetch, type FetchContext } from "./edition-fetch.ts";
+import type { EditionReply } from "./editions.ts";
 import { MemberHash } from "./member-hash.ts";
-import type { Circle, MemberList } from "./member-list.ts";
+import { type Circle, inOrder, type MemberList } from "./member-list.ts";
 
-export interface MemberSyncContext {
+export interface MemberSyncContext extends FetchContext {
   readonly identity: Identity;
   readonly memberList: MemberList;
   readonly replica: Replica;
@@ -20,6 +22,7 @@ export interface MemberSyncContext {
  * Keeps the member list up to date from these sources:
  * - this node's own log
  * - the updates in its session with the manager
+ * - an edition that the manager has named, from any member
  * - a node that refuses a session and names the manager
  * - an unknown node that has proved the member secret, if this node has lost its cluster
  */
@@ -32,6 +35,13 @@ export class MemberSync {
    */
   readonly #session: Map<NodeId, Member> = new Map();
   #hash: MemberHash = new MemberHash();
+  /** The log index of the last update with members. */
+  #sessionIndex: Index = 0;
+  /** The hash of the manager's list, if the last update had only an excerpt of it. */
+  #wantedHash: string | null = null;
+  #fetch: EditionFetch | null = null;
+  /** Whether this node asks the manager to send all members itself. */
+  #needsAll = false;
   #remembered = "";
   /**
    * The log index of the member list that was last merged from another member; null if there is
@@ -102,47 +112,109 @@ export class MemberSync {
   }
 
   /**
-   * The hash of the member list as managers have sent it in sessions. It tells a manager which
-   * changes this node has missed.
+   * Call this when a session opens. Returns the hash of the member list as managers have sent it,
+   * which tells a manager the changes that this node has missed. So a fetch must not change that
+   * list any longer.
    */
-  get hash(): string {
-    return this.#hash.text;
+  opening(): string {
+    const isPartial = this.isPartial;
+    this.#fetch = null;
+    // No list has the empty hash.
+    if (isPartial) this.#wantedHash = "";
+    return this.#needsAll ? "" : this.#hash.text;
+  }
+
+  /** Whether the list of the session may lack members. */
+  get isPartial(): boolean {
+    return this.#fetch !== null || (this.#wantedHash ?? this.#hash.text) !== this.#hash.text;
+  }
+
+  /** Makes the next session bring all members from the manager. */
+  demandAll(): void {
+    this.#needsAll = true;
+  }
+
+  /** Whether a section would take members away until a fetch ends, and so break their requests. */
+  wouldShrink({ whole, excerpt }: MemberDelta): boolean {
+    const edition = excerpt?.edition ?? null;
+    if (!whole || edition === null || this.#session.size === 0 || this.isPartial) return false;
+    return this.#context.editions.find(edition) === null;
   }
 
   /** Stores the members and the secrets that an update from the manager contains. */
   onUpdate(update: AssignmentUpdate, now: Millis): void {
     const { members, joinSecret, memberKey, index } = update;
-    const { replica, memberList } = this.#context;
-    // The manager's list may be newer than this node's log, for example if the node was removed
-    // from Raft while it was off.
-    const isNewer = !replica.holdsLog || index > replica.raft.appliedIndex;
+    const { memberList, editions } = this.#context;
     if (members === null) return;
+    const edition = members.excerpt?.edition ?? null;
+    const held = edition === null ? null : editions.find(edition);
+    if (edition !== null) this.#fetch = new EditionFetch(this.#context, edition, now);
+    else if (members.whole || update.full) this.#fetch = null;
+    this.#wantedHash = members.excerpt?.hash ?? null;
+    this.#sessionIndex = index;
     if (members.whole) {
+      this.#needsAll = false;
       this.#session.clear();
       this.#hash = new MemberHash();
     }
     for (const id of members.gone) this.#forget(id);
-    for (const member of members.upsert) {
-      this.#forget(member.id);
-      this.#session.set(member.id, member);
-      this.#hash.add(member);
-    }
+    for (const member of members.upsert) this.#put(member);
+    for (const id of members.gone) this.#fetch?.overruled.add(id);
+    for (const { id } of members.upsert) this.#fetch?.overruled.add(id);
+    if (held !== null) this.#complete(held);
     this.#mergedIndex = null;
     const kept = memberKey === undefined ? memberList.secrets.memberSecret : "";
     this.#learnSecrets({ joinSecret, memberSecret: update.memberSecret ?? kept, memberKey }, index);
+    this.#learnSession(now);
+  }
+
+  #learnSession(now: Millis): void {
+    const { replica, memberList } = this.#context;
+    // The manager's list may be newer than this node's log, for example if the node was removed
+    // from Raft while it was off.
+    const isNewer = !replica.holdsLog || this.#sessionIndex > replica.raft.appliedIndex;
     if (isNewer || memberList.isWithoutLog)
-      this.#learn(inOrder([...this.#session.values()]), index, now);
+      this.#learn(inOrder([...this.#session.values()]), this.#sessionIndex, now);
+  }
+
+  /** Asks the next node for the edition that this node lacks, if it is time. */
+  fetch(manager: NodeId, now: Millis): void {
+    this.#fetch?.tick(manager, now);
+  }
+
+  /** Returns false if the sender was asked for the edition and does not have it. */
+  onEdition(from: NodeId, reply: EditionReply, now: Millis): boolean {
+    const members = this.#fetch?.replied(from, reply) ?? null;
+    if (members === null || members === "lacking") return members === null;
+    this.#complete(members);
+    this.#learnSession(now);
+    return true;
+  }
+
+  /** An edition never brings back a removed member, or the rights that a member has lost. */
+  #complete(members: readonly Member[]): void {
+    for (const member of members)
+      if (this.#fetch?.overruled.has(member.id) === false) this.#put(member);
+    this.#fetch = null;
+  }
+
+  #put(member: Member): void {
+    const known = this.#session.get(member.id);
+    if (known === member) return;
+    if (known !== undefined) this.#hash.remove(known);
+    this.#session.set(member.id, member);
+    this.#hash.add(member);
   }
 
   /**
    * The manager's latest information about the node with this raft id. Null if unknown: this node
-   * has had no session yet, or the other node may have just joined.
+   * lacks a part of the list, or the other node may have just joined.
    */
   standingOf(id: NodeId, raftId: number, isHere: boolean): Member | "removed" | null {
     const { memberList, replica } = this.#context;
     const member = this.#session.get(id);
     if (member !== undefined) return member;
-    if (this.#session.size === 0) return null;
+    if (this.#session.size === 0 || this.isPartial) return null;
     // A node that was just removed ends its containers itself. But if it ran on this machine,
     // replacement tasks may start here at once, and must not collide with the old containers.
     if (memberList.knows(id) && !isHere) return null;
@@ -210,10 +282,6 @@ export class MemberSync {
     this.#remembered = text;
     replica.remember({ identity: { ...identity, peers, ...secrets } });
   }
-}
-
-function inOrder(members: readonly Member[]): Member[] {
-  return members.toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }
 
 /** The answer to a lost node that asks who the members are; null if the asker is not a member. */
