@@ -87,6 +87,8 @@ const MAY_SEND: Readonly<Record<string, string>> = {
   "probe-indirect-reply": "manager voter standby worker",
   alerts: "manager voter standby worker",
   restarting: "manager voter standby worker",
+  "edition-request": "manager voter standby worker",
+  "edition-reply": "manager voter standby worker",
   undialable: "manager voter standby worker",
 };
 
@@ -130,7 +132,8 @@ describe("a confined worker", () => {
         .toSorted();
     const probes = ["probe", "probe-indirect", "probe-indirect-reply", "probe-reply"];
     const sessions = ["session-beat", "session-open", "session-reports"];
-    const own = ["alerts", "forward", ...probes, "restarting", ...sessions];
+    const editions = ["edition-reply", "edition-request"];
+    const own = ["alerts", ...editions, "forward", ...probes, "restarting", ...sessions];
     expect(heard()).toEqual(own);
     a.isUp = false;
     receiver.deliver({ kind: "peer-lost", peer: a.id });

@@ -341,7 +341,7 @@ describe("a field", () => {
           !/\.(?:anonymous|hadAnonymous|usedAnonymous)$|command\.ignoreFound$/.test(path.join(".")),
         );
         fc.pre(
-          !/(?:upsert\.\d+\.(?:startsOnce|probe)|\.(?:listens|isCheck)|command\.(?:replaces|guessed))$/.test(
+          !/(?:upsert\.\d+\.(?:startsOnce|probe|active)|\.(?:listens|isCheck)|command\.(?:replaces|guessed))$/.test(
             path.join("."),
           ),
         );
