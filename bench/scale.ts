@@ -21,7 +21,6 @@ import { ScaleWorld } from "./scale/world.ts";
  * good.
  *
  * `--starts` only lets all nodes join and restart, without tasks, and shows who sends how many bytes.
- * 5,000 nodes need `--max-old-space-size=12000`.
  *
  * `--processes` starts real nodes from the bundle on loopback instead, with a hundred tasks of the
  * memory driver each. That needs Linux and /usr/bin/setpriv. `--orch` runs an installed orch,

@@ -380,7 +380,9 @@ export class Node {
     if (this.#worker.isListed || this.#now - this.#firstTickMs >= LIST_PATIENCE_MS)
       this.#session.tick(this.#leader(), askable, beat, this.#now);
     this.#workerOutputs.tick(this.#now);
-    const digest = this.#digests.due(this.#memberList.members, this.#now);
+    // With a part of the list, a node would gossip as often as in a small cluster.
+    const { isPartial } = this.#memberSync;
+    const digest = isPartial ? null : this.#digests.due(this.#memberList.members, this.#now);
     if (digest !== null) this.#effects.push({ kind: "gossip", digest });
     if (this.#memberList.tick(this.#now)) {
       this.#effects.push(this.#memberList.effect());

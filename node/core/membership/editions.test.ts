@@ -33,7 +33,8 @@ class Crowd {
     const { world, manager } = this;
     world.until("all know all", () =>
       [...world.machines.values()].every(
-        ({ node }) => node.manager !== null && node.memberList.hash === manager.node.memberList.hash,
+        ({ node }) =>
+          node.manager !== null && node.memberList.hash === manager.node.memberList.hash,
       ),
     );
   }
@@ -126,15 +127,38 @@ describe("a node that waits for an edition", () => {
     const [removed = node, ...demoted] = crowd.far().slice(0, 3);
     crowd.restartWithoutEdition();
     manager.write({ kind: "node-remove", node: removed.id, force: true }, "rm");
-    for (const { id } of demoted) manager.write({ kind: "node-role", node: id, role: "worker" }, id);
+    for (const { id } of demoted)
+      manager.write({ kind: "node-role", node: id, role: "worker" }, id);
     world.until("they are workers", () => demoted.every((each) => each.node.isWorker));
     world.machines.delete(removed.id);
     world.pass(500);
-    const old = world.sent.find(({ message }) => message.kind === "edition-reply" && message.members);
+    const old = world.sent.find(
+      ({ message }) => message.kind === "edition-reply" && message.members,
+    );
     expect(JSON.stringify(old)).toContain(`"${removed.id}"`);
     expect(node.node.memberList.members.length).toBeLessThan(29);
     node.deliver({ kind: "message", ...present(old, "a reply was lost") });
     expect(node.node.memberList.members).toEqual(manager.node.memberList.members);
+  });
+
+  it("does not gossip, because it does not know how large the cluster is", () => {
+    const crowd = new Crowd(30);
+    const { world, node } = crowd;
+    crowd.restartWithoutEdition();
+    const usage = {
+      cpuMilli: 1,
+      memoryMib: 1,
+      diskMib: 1,
+      load1Milli: 1,
+      networkRxBytesPerS: null,
+      networkTxBytesPerS: null,
+    };
+    const hasGossiped = (): boolean => node.others.some(({ kind }) => kind === "gossip");
+    node.deliver({ kind: "usage", usage });
+    world.pass(1_000);
+    expect(hasGossiped()).toBe(false);
+    world.lose = () => false;
+    world.until("it gossips", hasGossiped);
   });
 
   it("takes no list that differs from the manager's", () => {
@@ -148,7 +172,11 @@ describe("a node that waits for an edition", () => {
       const before = node.node.memberList.members;
       const upsert = members.map((each) => (each.id === far.id ? { ...each, ...change } : each));
       const from = present(crowd.sent("edition-request")[0], "it has asked").to;
-      const message = { kind: "edition-reply", hash, members: { whole: true, upsert, gone: [] } } as const;
+      const message = {
+        kind: "edition-reply",
+        hash,
+        members: { whole: true, upsert, gone: [] },
+      } as const;
       node.deliver({ kind: "message", from, message });
       expect(node.node.memberList.members).toBe(before);
     }
