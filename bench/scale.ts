@@ -20,7 +20,7 @@ import { ScaleWorld } from "./scale/world.ts";
  * second of CPU time for each second of virtual time is too slow, even if all other results are
  * good.
  *
- * `--starts` only lets all nodes join and restart, without tasks, and shows who sends how many bytes.
+ * `--starts` only lets all nodes join and restart, and shows who sends how many bytes.
  *
  * `--processes` starts real nodes from the bundle on loopback instead, with a hundred tasks of the
  * memory driver each. That needs Linux and /usr/bin/setpriv. `--orch` runs an installed orch,

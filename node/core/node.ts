@@ -401,7 +401,7 @@ export class Node {
     const { manager } = this.#session;
     if (manager === null || !this.#memberSync.isPartial) return;
     if (this.#mayHaveLeftovers()) this.#demandAllMembers();
-    else this.#memberSync.fetch(manager, this.#now);
+    else this.#memberSync.askForEdition(manager, this.#now);
   }
 
   /** Only the whole member list tells which containers must end before a task starts here. */

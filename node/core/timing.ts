@@ -102,7 +102,7 @@ export const MEMBER_BOUNDS: Readonly<Record<"sentMax" | "longSections", number>>
   longSections: 4,
 };
 
-/** How many editions a node keeps: the newest, and those that slow neighbours have or still want. */
+/** How many editions a node keeps: the newest, and those that slow neighbours have or want. */
 export const EDITIONS_KEPT = 4;
 
 /** How long a node waits for an edition before it asks another node. One may have a megabyte. */

@@ -50,7 +50,7 @@ export class EditionFetch {
     send(to, { kind: "edition-request", hash: this.#edition.hash, base: this.#base?.hash ?? null });
   }
 
-  /** Returns the edition's members, `lacking` if the sender has failed, or null for a stray reply. */
+  /** Returns the members, `lacking` if the sender has not brought them, or null if not asked. */
   replied(from: NodeId, { hash, members }: EditionReply): readonly Member[] | "lacking" | null {
     if (hash !== this.#edition.hash || !this.#asked.delete(from)) return null;
     this.#nextAtMs = 0;

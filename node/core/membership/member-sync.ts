@@ -39,7 +39,7 @@ export class MemberSync {
   #sessionIndex: Index = 0;
   /** The hash of the manager's list, if the last update had only an excerpt of it. */
   #wantedHash: string | null = null;
-  #fetch: EditionFetch | null = null;
+  #pending: EditionFetch | null = null;
   /** Whether this node asks the manager to send all members itself. */
   #needsAll = false;
   #remembered = "";
@@ -118,7 +118,7 @@ export class MemberSync {
    */
   opening(): string {
     const isPartial = this.isPartial;
-    this.#fetch = null;
+    this.#pending = null;
     // No list has the empty hash.
     if (isPartial) this.#wantedHash = "";
     return this.#needsAll ? "" : this.#hash.text;
@@ -126,7 +126,7 @@ export class MemberSync {
 
   /** Whether the list of the session may lack members. */
   get isPartial(): boolean {
-    return this.#fetch !== null || (this.#wantedHash ?? this.#hash.text) !== this.#hash.text;
+    return this.#pending !== null || (this.#wantedHash ?? this.#hash.text) !== this.#hash.text;
   }
 
   /** Makes the next session bring all members from the manager. */
@@ -148,8 +148,8 @@ export class MemberSync {
     if (members === null) return;
     const edition = members.excerpt?.edition ?? null;
     const held = edition === null ? null : editions.find(edition);
-    if (edition !== null) this.#fetch = new EditionFetch(this.#context, edition, now);
-    else if (members.whole || update.full) this.#fetch = null;
+    if (edition !== null) this.#pending = new EditionFetch(this.#context, edition, now);
+    else if (members.whole || update.full) this.#pending = null;
     this.#wantedHash = members.excerpt?.hash ?? null;
     this.#sessionIndex = index;
     if (members.whole) {
@@ -159,8 +159,8 @@ export class MemberSync {
     }
     for (const id of members.gone) this.#forget(id);
     for (const member of members.upsert) this.#put(member);
-    for (const id of members.gone) this.#fetch?.overruled.add(id);
-    for (const { id } of members.upsert) this.#fetch?.overruled.add(id);
+    for (const id of members.gone) this.#pending?.overruled.add(id);
+    for (const { id } of members.upsert) this.#pending?.overruled.add(id);
     if (held !== null) this.#complete(held);
     this.#mergedIndex = null;
     const kept = memberKey === undefined ? memberList.secrets.memberSecret : "";
@@ -178,13 +178,13 @@ export class MemberSync {
   }
 
   /** Asks the next node for the edition that this node lacks, if it is time. */
-  fetch(manager: NodeId, now: Millis): void {
-    this.#fetch?.tick(manager, now);
+  askForEdition(manager: NodeId, now: Millis): void {
+    this.#pending?.tick(manager, now);
   }
 
   /** Returns false if the sender was asked for the edition and does not have it. */
   onEdition(from: NodeId, reply: EditionReply, now: Millis): boolean {
-    const members = this.#fetch?.replied(from, reply) ?? null;
+    const members = this.#pending?.replied(from, reply) ?? null;
     if (members === null || members === "lacking") return members === null;
     this.#complete(members);
     this.#learnSession(now);
@@ -194,8 +194,8 @@ export class MemberSync {
   /** An edition never brings back a removed member, or the rights that a member has lost. */
   #complete(members: readonly Member[]): void {
     for (const member of members)
-      if (this.#fetch?.overruled.has(member.id) === false) this.#put(member);
-    this.#fetch = null;
+      if (this.#pending?.overruled.has(member.id) === false) this.#put(member);
+    this.#pending = null;
   }
 
   #put(member: Member): void {
