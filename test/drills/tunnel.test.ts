@@ -48,6 +48,24 @@ describe("paths", () => {
     await a.reaches(b, { via: null });
   });
 
+  test("beats replace the probes, and both ends notice a loss in one direction", async () => {
+    const [a, b] = pair();
+    await start(a, b);
+    await a.reaches(b);
+    const counters = "tcp dport 7354 counter; udp dport 7354 counter;";
+    const probes = async (): Promise<string | undefined> => {
+      await b.sh(
+        `nft 'flush ruleset; table ip tally { chain in { type filter hook input priority 0; ${counters} }; }'`,
+      );
+      const tally = (): Promise<string> => b.sh("nft list ruleset");
+      await expect.poll(tally).toMatch(/udp dport 7354 counter packets ([5-9]|\d\d)/);
+      return /tcp dport 7354 counter packets (\d+)/.exec(await tally())?.[1];
+    };
+    await expect.poll(probes, { timeout: 90_000 }).toBe("0");
+    await drop(b, "udp dport 7400");
+    await expect.poll(() => [a.silent, b.silent]).toEqual([["n1"], ["n0"]]);
+  });
+
   test("the one address that works is found, here over IPv6", async () => {
     const [a, b] = pair();
     await a.sh("ip address add fd00::1/64 dev outside nodad");

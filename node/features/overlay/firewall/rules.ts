@@ -304,6 +304,7 @@ function ownTraffic(words: Words): string {
     chain received {
       type filter hook input priority -5
       udp dport ${vxlan} iifname != ${tunnel} drop
+      ip daddr ${own} udp dport ${PROBE_PORT} iifname != ${tunnel} drop
       ct state established, related accept
       ip daddr ${own} tcp dport ${PROBE_PORT} goto refuse
       iifname ${bridge} ip daddr ${own} meta l4proto { tcp, udp } th dport != ${open} goto refuse

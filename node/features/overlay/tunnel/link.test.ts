@@ -20,7 +20,7 @@ class Bench {
 
   pass(ms: number, dead: readonly Link[] = [this.link]): void {
     for (const endMs = this.nowMs + ms; this.nowMs < endMs; this.nowMs += TICK_MS) {
-      for (const link of tickLinks(this.links, this.nowMs)) {
+      for (const link of tickLinks(this.links, this.nowMs, () => {})) {
         this.probes += 1;
         if (!dead.includes(link)) link.answered(this.nowMs);
       }
@@ -161,7 +161,7 @@ test.each([
   const link = new Link(peerAt(0));
   let [tries, wasReported] = [0, false];
   for (let nowMs = 0; nowMs < 15_000; nowMs += TICK_MS) {
-    if (tickLinks([link], nowMs).length > 0 && tries >= turns) link.answered(nowMs);
+    if (tickLinks([link], nowMs, () => {}).length > 0 && tries >= turns) link.answered(nowMs);
     link.foundOutside("public");
     if (link.needsNewSession(nowMs) && link.dial(["a", "b", "public"], nowMs, 1) === "public")
       tries += 1;

@@ -11,6 +11,15 @@ const PROBES_PER_TICK = 15;
 const PROBE_MS = { suspect: 200, watched: 500, missed: 1_000, idle: 10_000 };
 /** Each peer adds this to the wait between idle probes, so a small cluster finds faults sooner. */
 const IDLE_SHARE_MS = 500;
+/**
+ * Beats come a tick sooner than probes, because their arrival is known only to a tick. A peer that
+ * has sent none for `patience` gets only an `offer`.
+ */
+const BEAT_MS = { usual: 400, patience: 2_000, offer: 10_000 };
+/** Beats are sent all at once, so a node that watches more peers only probes them. */
+const MAX_BEATS = 75;
+/** A probe after a beat counts as sent this much earlier, so that silence is found as soon. */
+const BEAT_LEAD_MS = { fine: TICK_MS, doubt: 2 * TICK_MS };
 const SILENCE_MS = 900;
 const SILENCE_PROBES = 3;
 /** WireGuard itself needs 15 seconds to notice that the other side has lost the session. */
@@ -24,6 +33,13 @@ const MEASURE_MS = { again: 1_000, watched: 60_000, idle: 600_000 };
 const SEARCH_MS = { first: 2_000, longest: 300_000 };
 /** A private path that carries TCP but no UDP interrupts the traffic each time it is tried. */
 const MAX_MOVES = 2;
+
+/**
+ * Two nodes that watch each other send beats, which take half the packets of probes. A beat only
+ * puts off the next probe. A node that has to probe anyway says `doubt`, because the other one may
+ * still hear it. See decision 0092.
+ */
+export type Beat = "fine" | "doubt";
 
 /** What this node knows and decides about the tunnel to one peer. No I/O: time is an argument. */
 export class Link {
@@ -41,6 +57,9 @@ export class Link {
   /** The probes since the last answer, and when the first of them was sent. */
   #open = 0;
   #openSinceMs = 0;
+  #beatAtMs = -Infinity;
+  /** The last beat since the last probe. */
+  #beat: Beat | null = null;
   #doubtSinceMs: number | null = null;
   #reportedAtMs = -Infinity;
   #holdMs = 0;
@@ -125,18 +144,50 @@ export class Link {
     return this.#open > 0 && !this.isSilent;
   }
 
+  /** Whether a tick would change nothing. */
+  isResting(peerCount: number, nowMs: number): boolean {
+    const isFine = this.#open === 0 && !this.isSilent && !this.isUnreachable;
+    return isFine && nowMs < this.probeAtMs(peerCount);
+  }
+
   probeAtMs(peerCount: number): number {
     if (this.isSuspect) return this.#probedAtMs + PROBE_MS.suspect;
-    if (this.isWatched) return this.#probedAtMs + PROBE_MS.watched;
+    if (this.#beat === "doubt") return this.#beatAtMs;
+    // The next beat may be late, because the two nodes do not tick together.
+    if (this.isWatched) return this.#probedAtMs + PROBE_MS.watched + (this.#beat ? TICK_MS : 0);
     if (this.row.isDown) return this.#probedAtMs + PROBE_MS.idle;
     const idleMs = Math.min(PROBE_MS.idle, PROBE_MS.missed + peerCount * IDLE_SHARE_MS);
     return this.#probedAtMs + (this.isSilent ? PROBE_MS.missed : idleMs);
   }
 
   probed(nowMs: number): void {
-    if (this.#open === 0) this.#openSinceMs = nowMs;
+    const leadMs = this.#beat === null ? 0 : BEAT_LEAD_MS[this.#beat];
+    if (this.#open === 0) this.#openSinceMs = nowMs - leadMs;
     this.#open += 1;
-    this.#probedAtMs = nowMs;
+    // The repetitions keep their distance from the verdict.
+    this.#probedAtMs = nowMs - (leadMs % PROBE_MS.suspect);
+    this.#beat = null;
+  }
+
+  /** What to send to the peer in this tick. `isProbed`: whether it is about to get a probe. */
+  beatAt(nowMs: number, isProbed: boolean): Beat | null {
+    if (!this.#isCalm) return null;
+    const isBeating = nowMs - this.#beatAtMs < BEAT_MS.patience;
+    if (isBeating && isProbed && this.#beat !== "doubt") return "doubt";
+    return nowMs % (isBeating ? BEAT_MS.usual : BEAT_MS.offer) === 0 ? "fine" : null;
+  }
+
+  heard(beat: Beat, nowMs: number): void {
+    // The first beat is only an offer. Its sender would not follow it with a doubt.
+    const isBeating = nowMs - this.#beatAtMs < BEAT_MS.patience;
+    this.#beatAtMs = nowMs;
+    if (!isBeating || !this.#isCalm || this.#beat === "doubt" || this.#probedAtMs < 0) return;
+    this.#beat = beat;
+    if (beat === "fine") [this.#probedAtMs, this.answeredAtMs] = [nowMs, nowMs];
+  }
+
+  get #isCalm(): boolean {
+    return this.isWatched && this.isAnswering && this.#open === 0;
   }
 
   answered(nowMs: number): void {
@@ -244,8 +295,12 @@ function place({ addresses, port, publicKey, subnet, isDown }: PeerRow): unknown
   return [addresses, port, publicKey, subnet, isDown];
 }
 
-/** Judges all links, and returns those to probe in this tick. Their number has a fixed limit. */
-export function tickLinks(links: readonly Link[], nowMs: number): readonly Link[] {
+/** Judges all links, sends their beats, and returns those to probe. Their number has a limit. */
+export function tickLinks(
+  links: readonly Link[],
+  nowMs: number,
+  send: (link: Link, beat: Beat) => void,
+): readonly Link[] {
   const heardAtMs = Math.max(
     ...links.filter((link) => link.isAnswering).map((link) => link.answeredAtMs),
   );
@@ -255,6 +310,17 @@ export function tickLinks(links: readonly Link[], nowMs: number): readonly Link[
     .filter((link) => link.probeAtMs(links.length) <= nowMs)
     .toSorted((a, b) => Number(b.isSuspect) - Number(a.isSuspect) || dueMs(a) - dueMs(b))
     .slice(0, PROBES_PER_TICK);
+  const watched = links.filter((link) => link.isWatched);
+  for (const link of watched.length > MAX_BEATS ? [] : watched) {
+    const beat = link.beatAt(nowMs, due.includes(link));
+    if (beat !== null) send(link, beat);
+  }
   for (const link of due) link.probed(nowMs);
   return due;
+}
+
+/** Whether `tickLinks` has nothing to do. That holds for most ticks, and is cheaper to find out. */
+export function areResting(links: readonly Link[], nowMs: number): boolean {
+  if (nowMs % BEAT_MS.usual === 0) return false;
+  return links.every((link) => link.isResting(links.length, nowMs));
 }

@@ -5,6 +5,7 @@ import type { TcpAddress } from "../../../../lib/tcp-address.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import { run } from "../command.ts";
 import { PROBE_PORT } from "../site.ts";
+import type { Beat } from "./link.ts";
 import { endpointOf } from "./paths.ts";
 import { TUNNEL_MTU } from "./settings.ts";
 
@@ -13,6 +14,8 @@ const GREETING_BYTES = 1_024;
 /** The headers of IPv4 and UDP. */
 const HEADER_BYTES = 28;
 const RECEIPT_BYTES = 2;
+/** A beat is one byte, its place in this list. Older nodes ignore a packet of that size. */
+const BEATS: readonly Beat[] = ["fine", "doubt"];
 /** WireGuard pads a packet to a multiple of this, so the sizes in between gain nothing. */
 const STEP_BYTES = 16;
 const SMALLEST_MTU = 576;
@@ -72,12 +75,17 @@ function greetingAt({ host, port }: TcpAddress): Promise<string> {
 
 /**
  * Measures which packets get through the tunnel, and confirms the packets of other nodes. It does
- * not depend on ICMP, because many networks drop that.
+ * not depend on ICMP, because many networks drop that. Its socket also carries the beats.
  */
 export class MtuGauge {
   #socket: Socket | null = null;
   /** The largest confirmed size for each address that is being measured. */
   readonly #largest: Map<string, number> = new Map();
+  readonly #onBeat: (address: string, beat: Beat) => void;
+
+  constructor(onBeat: (address: string, beat: Beat) => void) {
+    this.#onBeat = onBeat;
+  }
 
   /** Listens on the node's address, unless it does so already. */
   listen(own: string): void {
@@ -105,13 +113,20 @@ export class MtuGauge {
     return largest === 0 ? null : largest;
   }
 
+  beat(address: string, beat: Beat): void {
+    this.#send(Buffer.of(BEATS.indexOf(beat)), address);
+  }
+
   close(): void {
     this.#socket?.close();
     this.#socket = null;
   }
 
   #receive(message: Buffer, address: string): void {
-    if (message.length === RECEIPT_BYTES) {
+    if (message.length === 1) {
+      const beat = BEATS[message.readUInt8()];
+      if (beat !== undefined) this.#onBeat(address, beat);
+    } else if (message.length === RECEIPT_BYTES) {
       const size = message.readUInt16BE();
       if (SIZES.includes(size) && size > (this.#largest.get(address) ?? Infinity))
         this.#largest.set(address, size);

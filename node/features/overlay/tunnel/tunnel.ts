@@ -13,7 +13,7 @@ import { MAX_UNREACHABLE } from "../../../../state/schemas/overlay.ts";
 import { run } from "../command.ts";
 import { kernelNames, PROBE_PORT, type Site } from "../site.ts";
 import { changePeers, openDevice, readRoutes, readSettings, setAddress } from "./device.ts";
-import { Link, TICK_MS, tickLinks } from "./link.ts";
+import { areResting, type Beat, Link, TICK_MS, tickLinks } from "./link.ts";
 import {
   chooseRelays,
   endpointsOf,
@@ -70,11 +70,15 @@ export class Tunnel {
   readonly #device: string;
   readonly #address: string;
   readonly #services: string;
-  readonly #gauge: MtuGauge = new MtuGauge();
+  readonly #gauge: MtuGauge = new MtuGauge((address, beat) =>
+    this.#byAddress.get(address)?.heard(beat, this.#nowMs),
+  );
   readonly #stopTicks: () => void;
   readonly #inquiry: Repeated;
   readonly #chores: readonly Repeated[];
   #links: ReadonlyMap<NodeId, Link> = new Map();
+  #all: readonly Link[] = [];
+  #byAddress: ReadonlyMap<string, Link> = new Map();
   #measuring: readonly Link[] = [];
   #settings: DeviceSettings | null = null;
   /** Counts ticks instead of real time, so that a stall of this process is nobody's silence. */
@@ -122,6 +126,8 @@ export class Tunnel {
       links.set(row.node, link);
     }
     this.#links = links;
+    this.#all = [...links.values()];
+    this.#byAddress = new Map(this.#all.map((link) => [nodeAddress(link.row.subnet), link]));
     this.#hasRows = true;
     await this.#apply();
   }
@@ -179,10 +185,6 @@ export class Tunnel {
     this.#gauge.close();
   }
 
-  get #all(): readonly Link[] {
-    return [...this.#links.values()];
-  }
-
   /** Chores share the timer of the ticks, so that they do not wake a quiet node. */
   #startChore(work: () => Promise<void>, waitMs: number): Repeated {
     const chore = new Repeated(async () => {
@@ -201,7 +203,10 @@ export class Tunnel {
     if (this.#settings === null) return;
     this.#nowMs += TICK_MS;
     const links = this.#all;
-    for (const { row } of tickLinks(links, this.#nowMs)) void this.probe(row.node);
+    if (this.silent.size + this.unreachable.length === 0 && areResting(links, this.#nowMs)) return;
+    const send = ({ row }: Link, beat: Beat): void =>
+      this.#gauge.beat(nodeAddress(row.subnet), beat);
+    for (const { row } of tickLinks(links, this.#nowMs, send)) void this.probe(row.node);
     const silent = links.filter((link) => link.isSilent).map(({ row }) => row.node);
     const cut = links.filter((link) => link.isUnreachable).map(({ row }) => row.node);
     const unreachable = cut.toSorted().slice(0, MAX_UNREACHABLE);
