@@ -289,7 +289,8 @@ export class NodeLoop implements LocalNode, Inbox {
     const late = now - this.#lastTickMs > 2 * TICK_MS;
     this.#lastTickMs = now;
     if (!late) {
-      this.deliver({ kind: "tick" });
+      // A tick alone is handled at once, which spares a quiet node a turn of its event loop.
+      if (this.#inbox.push({ kind: "tick" }) === 1) this.#turn();
       return;
     }
     this.counts.ticksLate += 1;

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { every } from "./pulse.ts";
+import { every, onPulse, rest } from "./pulse.ts";
 
 test("periodic work shares one timer, which ends with the last of it", async () => {
   const [started, ended] = [
@@ -27,4 +27,17 @@ test("work that is overdue after a stall runs at the next pulse, and other work 
   clock.mockRestore();
   for (const stop of stops) stop();
   expect(late).not.toHaveBeenCalled();
+});
+
+test("a wait ends at a pulse or with its signal, and leaves no timer", async () => {
+  const ended = vi.spyOn(globalThis, "clearInterval");
+  onTestFinished(() => void vi.restoreAllMocks());
+  const [over, once] = [new AbortController(), vi.fn<() => void>()];
+  const long = rest(3_600_000, over.signal);
+  onPulse(500, once);
+  await rest(1_100, over.signal);
+  expect(once).toHaveBeenCalledOnce();
+  over.abort();
+  await Promise.all([long, rest(3_600_000, over.signal)]);
+  expect(ended).toHaveBeenCalledOnce();
 });

@@ -4,6 +4,8 @@
  */
 
 const PULSE_MS = 100;
+/** A shorter wait would change too much if it were rounded to a pulse. */
+const SHORTEST_WAIT_MS = 500;
 
 interface Follower {
   readonly periodMs: number;
@@ -23,6 +25,40 @@ export function every(periodMs: number, work: () => void): () => void {
     const own = setInterval(work, periodMs).unref();
     return () => clearInterval(own);
   }
+  return follow(periodMs, work);
+}
+
+/**
+ * Calls `work` once, at the pulse that is nearest to `delayMs`. Returns a function that cancels
+ * this. The call may come 50 ms early, and does not keep the process alive.
+ */
+export function onPulse(delayMs: number, work: () => void): () => void {
+  if (delayMs < SHORTEST_WAIT_MS) {
+    const own = setTimeout(work, delayMs).unref();
+    return () => clearTimeout(own);
+  }
+  const stop = follow(delayMs, () => {
+    stop();
+    work();
+  });
+  return stop;
+}
+
+/** The wait of a background loop: until `onPulse` calls, or until `signal` aborts. */
+export function rest(delayMs: number, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => {
+    const end = (): void => {
+      cancel();
+      signal.removeEventListener("abort", end);
+      resolve();
+    };
+    const cancel = onPulse(delayMs, end);
+    signal.addEventListener("abort", end);
+  });
+}
+
+function follow(periodMs: number, work: () => void): () => void {
   const follower = { periodMs, work, calledAtMs: performance.now() };
   if (followers.size === 0) timer = setInterval(pulse, PULSE_MS).unref();
   followers.add(follower);

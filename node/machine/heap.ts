@@ -1,6 +1,7 @@
 import { performance } from "node:perf_hooks";
 import { setFlagsFromString } from "node:v8";
 import { orNull } from "../../lib/errors.ts";
+import { every } from "../../runtime/pulse.ts";
 import { HeapPolicy } from "./heap-policy.ts";
 
 /*
@@ -16,14 +17,14 @@ const BAIT_BYTES = 65 << 20;
 export function tendHeap(lookMs: number = LOOK_MS): void {
   const policy = new HeapPolicy();
   let before = performance.eventLoopUtilization();
-  setInterval(() => {
+  every(lookMs, () => {
     const bytes = residentBytes();
     if (bytes === null) return;
     const now = performance.eventLoopUtilization();
     const { utilization } = performance.eventLoopUtilization(now, before);
     before = now;
     if (policy.look(utilization, bytes) === "collect") startCollection();
-  }, lookMs).unref();
+  });
 }
 
 /** Null while this process may open no more files, because the size is read from one. */

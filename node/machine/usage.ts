@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, statfsSync } from "node:fs";
 import { availableParallelism, cpus, freemem, loadavg, totalmem } from "node:os";
 import { performance } from "node:perf_hooks";
+import { orNull } from "../../lib/errors.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import { MAX_FIGURE } from "../../state/schemas/node.ts";
 
@@ -59,6 +60,16 @@ class Smoothed {
 }
 
 function cpuTimes(): { total: number; busy: number } {
+  // `cpus` also reads the model and the speed of each core, which takes long on a large machine.
+  const stat = orNull(() => readFileSync("/proc/stat", "utf8")) ?? "";
+  const [user, nice = 0, system = 0, idle = 0, , irq = 0] =
+    /^cpu +(.*)/.exec(stat)?.[1]?.split(" ").map(Number) ?? [];
+  if (user === undefined) return portableCpuTimes();
+  const busy = user + nice + system + irq;
+  return { total: busy + idle, busy };
+}
+
+function portableCpuTimes(): { total: number; busy: number } {
   let total = 0;
   let idle = 0;
   for (const { times } of cpus()) {
@@ -68,6 +79,9 @@ function cpuTimes(): { total: number; busy: number } {
   return { total, busy: total - idle };
 }
 
+/** The interfaces with hardware. They are looked up again when the list of all has changed. */
+let hardware = { among: "", names: new Set<string>() };
+
 /**
  * The interfaces whose traffic is measured, by name. Null if there is no /proc, as on systems other
  * than Linux.
@@ -75,10 +89,17 @@ function cpuTimes(): { total: number; busy: number } {
 function readInterfaces(): ReadonlyMap<string, Traffic> | null {
   try {
     const all = parseInterfaces(readFileSync("/proc/self/net/dev", "utf8"));
-    return physicalInterfaces(all, (name) => existsSync(`/sys/class/net/${name}/device`));
+    const names = [...all.keys()];
+    if (names.join() !== hardware.among)
+      hardware = { among: names.join(), names: new Set(names.filter(hasDevice)) };
+    return physicalInterfaces(all, (name) => hardware.names.has(name));
   } catch {
     return null;
   }
+}
+
+function hasDevice(name: string): boolean {
+  return existsSync(`/sys/class/net/${name}/device`);
 }
 
 /** The interfaces in the text of /proc/net/dev, without the loopback. */

@@ -8,6 +8,7 @@ import type { Fault } from "../../lib/errors.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { isLine } from "../../state/names.ts";
 import { type EngineAddress, LOOP_HEADER, nameOf } from "./address.ts";
+import { pollList } from "./poll.ts";
 
 /**
  * The time limit for most calls to an engine. Slower calls, such as a pull, have their own limits.
@@ -33,19 +34,25 @@ export async function askEngine(
   limitMs: number,
   known?: FoundDocker,
 ): Promise<FoundDocker> {
-  const client = connect(address);
-  Object.assign(client.modem, { headers: { [LOOP_HEADER]: "1" } });
-  const containers: unknown = await withTimeout(limitMs, (abortSignal) =>
-    client.listContainers({ limit: 1, abortSignal }),
-  );
+  const containers: unknown = await withTimeout(limitMs, async (abortSignal) => {
+    const polled = known && (await pollList(address, "/containers/json?limit=1", abortSignal));
+    return polled ?? connectMarked(address).listContainers({ limit: 1, abortSignal });
+  });
   if (!Array.isArray(containers)) throw new Error("its answer is not a list of containers");
   if (known !== undefined) return known;
+  const client = connectMarked(address);
   // Podman invents a new id for each answer, and starts several programs to describe itself.
   if (await isPodman(client, limitMs)) return { address, id: null };
   // The engine has shown that it works. On a slow machine this answer takes far longer than those.
   const info: unknown = await withTimeout(Math.max(limitMs, 2 * CALL_MS), () => client.info());
   const version = lineIn(info, "ServerVersion");
   return { address, id: lineIn(info, "ID"), ...(version === null ? {} : { version }) };
+}
+
+function connectMarked(address: EngineAddress): Docker {
+  const client = connect(address);
+  Object.assign(client.modem, { headers: { [LOOP_HEADER]: "1" } });
+  return client;
 }
 
 const podmans = new WeakMap<Docker, boolean>();

@@ -128,6 +128,7 @@ export class DockerDriver implements Driver {
     this.#interruptions = new Interruptions({ client: this.#client, isLocal, recorder });
     this.#survey = new Survey({
       client: this.#client,
+      address,
       owner: options,
       interruptions: this.#interruptions,
       busy: () => void this.#record(),

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
-import { pause } from "../../io/waits.ts";
 import { messageOf } from "../../lib/errors.ts";
+import { rest } from "../pulse.ts";
 import { type EngineAddress, engineAddresses, whyNoSocket } from "./address.ts";
 
 /** Whether the machine has a Docker engine that answers. */
@@ -36,7 +36,7 @@ export async function followEngine(
   let told = first;
   let known = first.kind === "there" ? first.address : null;
   while (!signal.aborted) {
-    await pause(ASK_MS, signal, { ref: false });
+    await rest(ASK_MS, signal);
     if (signal.aborted) return;
     const asked = await askEngines(
       known === null ? engineAddresses(env) : [known],

@@ -1,13 +1,15 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { mapParallel } from "../../io/parallel.ts";
-import { pause } from "../../io/waits.ts";
 import { type TaskId, taskId } from "../../state/ids.ts";
 import type { ContainerStatus, OtherContainer } from "../engine.ts";
 import type { Owner } from "../owner.ts";
+import { rest } from "../pulse.ts";
+import type { EngineAddress } from "./address.ts";
 import { textOf, withTimeout } from "./client.ts";
 import type { Interruptions } from "./interruptions.ts";
 import { asStarted, doubtsOf, type Inspection, LastStatuses, SURVEY_MS } from "./last-statuses.ts";
+import { pollList } from "./poll.ts";
 import { isOwn, otherContainer, statusFrom, TASK_LABEL } from "./spec.ts";
 import { containerIdSchema } from "../../state/schemas/task.ts";
 
@@ -21,9 +23,12 @@ const INSPECT_AGAIN_MS = 1_000;
 const PARALLEL_INSPECTIONS = 8;
 /** The event of a check's end may come before Docker has stored its result. */
 const RESULT_MS = 250;
+const FILTERS = { label: [TASK_LABEL] };
+const LIST_PATH = `/containers/json?all=true&filters=${encodeURIComponent(JSON.stringify(FILTERS))}`;
 
 interface SurveyParts {
   readonly client: Docker;
+  readonly address: EngineAddress;
   readonly owner: Owner;
   /** Returns null if the container does not exist. */
   readonly inspect: (containerId: string, task: TaskId) => Promise<ContainerStatus | null>;
@@ -100,7 +105,7 @@ export class Survey {
   async repeat(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const waitMs = this.problem === null ? SURVEY_MS : RETRY_MS;
-      await pause(waitMs, signal, { ref: false });
+      await rest(waitMs, signal);
       if (!signal.aborted) await this.look();
     }
   }
@@ -230,12 +235,12 @@ export class Survey {
   }
 
   async #ask(): Promise<{ all: Docker.ContainerInfo[]; own: Map<TaskId, Docker.ContainerInfo> }> {
-    const { client, owner } = this.#parts;
-    const filters = { label: [TASK_LABEL] };
+    const { client, address, owner } = this.#parts;
     try {
-      const all = await withTimeout(LIST_MS, (abortSignal) =>
-        client.listContainers({ all: true, filters, abortSignal }),
-      );
+      const all = await withTimeout(LIST_MS, async (abortSignal) => {
+        const polled = await pollList<Docker.ContainerInfo>(address, LIST_PATH, abortSignal);
+        return polled ?? client.listContainers({ all: true, filters: FILTERS, abortSignal });
+      });
       if (!Array.isArray(all)) throw new Error("its answer is not a list of containers");
       const own = all.filter((container) => isOwn(container, owner));
       this.problem = null;

@@ -1,6 +1,6 @@
 import { statfs } from "node:fs/promises";
-import { pause } from "../../../io/waits.ts";
 import type { Engines } from "../../../runtime/engines.ts";
+import { rest } from "../../../runtime/pulse.ts";
 import { describePressure, type DiskPressure } from "../../../state/nodes/node-record.ts";
 import type { Inbox } from "../../local-node.ts";
 import { type DiskFigures, diskPressure } from "../../machine/disk-pressure.ts";
@@ -62,7 +62,7 @@ export function followDisks(
   void (async () => {
     while (!signal.aborted) {
       await look();
-      await pause(MEASURE_MS, signal, { ref: false });
+      await rest(MEASURE_MS, signal);
     }
   })();
   return () => stop.abort();

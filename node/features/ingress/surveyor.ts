@@ -1,3 +1,4 @@
+import { onPulse } from "../../../runtime/pulse.ts";
 import type { Tallies } from "../../../state/jobs/canary.ts";
 import type { DomainView, FailoverView, ProxyView } from "../../../contract/ingress.ts";
 import { Repeated } from "../../../io/repeated.ts";
@@ -28,7 +29,7 @@ interface Parts {
 /** Decides when the manager surveys the ingress. Without proxies and routes, only after `wake`. */
 export class Surveyor {
   readonly #parts: Parts;
-  readonly #looks: Repeated = new Repeated(() => this.#look());
+  readonly #looks: Repeated = new Repeated(() => this.#look(), onPulse);
   #term: number | null = null;
   #intervalMs = 0;
   #scale = 1;

@@ -1,6 +1,7 @@
 import { Repeated } from "../../../io/repeated.ts";
 import { backoffMs } from "../../../lib/backoff.ts";
 import { faultOf } from "../../../lib/errors.ts";
+import { onPulse } from "../../../runtime/pulse.ts";
 import { type Notification, type Receiver, takesNotifications } from "../../../state/receivers.ts";
 import type { UserCommand } from "../../core/request.ts";
 import type { LocalNode } from "../../local-node.ts";
@@ -53,7 +54,7 @@ export class Notifier {
 
   /** Returns a function that ends the deliveries. */
   start(): () => void {
-    const looks = new Repeated(() => this.#look());
+    const looks = new Repeated(() => this.#look(), onPulse);
     looks.runWithin(LOOK_MS.receivers);
     return () => looks.stop();
   }

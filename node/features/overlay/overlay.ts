@@ -7,6 +7,7 @@ import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import type { Bridges, Member } from "../../../runtime/docker/bridges.ts";
 import type { EnginePresence } from "../../../runtime/docker/presence.ts";
 import type { Attachment, ContainerSpec } from "../../../runtime/engine.ts";
+import { onPulse } from "../../../runtime/pulse.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import { Directory } from "../../../state/overlay/directory.ts";
@@ -431,7 +432,7 @@ export class Overlay {
         this.#parts.log(`The overlay cannot be maintained: ${text}`);
       this.#failures[chore] = text;
       return CHECK_MS;
-    });
+    }, onPulse);
   }
 
   async #tendLinks(): Promise<void> {

@@ -3,6 +3,7 @@ import { Repeated } from "../../../io/repeated.ts";
 import { pollUntil } from "../../../io/waits.ts";
 import { faultOf, orNull } from "../../../lib/errors.ts";
 import { open, seal } from "../../../runtime/local/sealing.ts";
+import { onPulse } from "../../../runtime/pulse.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import {
   isKeyInUse,
@@ -74,7 +75,7 @@ export interface RotationParts {
  */
 export class KeyRotation {
   readonly #parts: RotationParts;
-  readonly #looks = new Repeated(() => this.#look());
+  readonly #looks = new Repeated(() => this.#look(), onPulse);
   readonly #problems = new Map<KeyName, string>();
   /** The key that this process has made for the next switch. */
   #made: Key | null = null;

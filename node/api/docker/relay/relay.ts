@@ -2,13 +2,13 @@ import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { chmod, chown, mkdir, stat, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { fault, messageOf, OrchError } from "../../../../lib/errors.ts";
 import { startDaemon } from "../../../../runtime/daemon/launch.ts";
 import { Renewal } from "../../../../runtime/daemon/renewal.ts";
 import { engineAddresses } from "../../../../runtime/docker/address.ts";
 import type { ContainerSpec } from "../../../../runtime/engine.ts";
 import type { Engines } from "../../../../runtime/engines.ts";
+import { rest } from "../../../../runtime/pulse.ts";
 import type { TaskId } from "../../../../state/ids.ts";
 import { withSocketAt } from "../../../../state/services/docker-socket.ts";
 import { answers } from "../../socket.ts";
@@ -70,13 +70,14 @@ export class SocketRelay {
     const stop = new AbortController();
     const repeat = async (): Promise<void> => {
       for (;;) {
-        await delay(CHECK_MS, undefined, { signal: stop.signal, ref: false });
+        await rest(CHECK_MS, stop.signal);
+        if (stop.signal.aborted) return;
         await this.#check(parts).catch((error: unknown) =>
           parts.log(`socket relay: ${messageOf(error)}`),
         );
       }
     };
-    repeat().catch(() => undefined);
+    void repeat();
     return () => stop.abort();
   }
 

@@ -54,11 +54,11 @@ export class NameServer {
   #machine: MachineResolvers = machineResolvers();
   #udp: UdpSocket | null = null;
   #unanswered = 0;
+  #second = 0;
 
   constructor(site: Site, names: Names) {
     this.#site = site;
     this.#names = names;
-    setInterval(() => this.#beginSecond(), 1_000).unref();
   }
 
   /** Begins to listen, unless it already does. Throws if that is not possible. */
@@ -103,11 +103,15 @@ export class NameServer {
     this.#udp.close();
   }
 
-  #beginSecond(): void {
+  /** Queries call this instead of a timer, so that an agent without them does not wake up. */
+  #followSeconds(): void {
+    const [before, second] = [this.#second, Math.floor(performance.now() / 1_000)];
+    if (second === before) return;
+    this.#second = second;
     this.#machine = machineResolvers();
     for (const account of this.#accounts.values()) {
       account.queries = 0;
-      account.empty = [new Set(), account.empty[0]];
+      account.empty = [new Set(), second === before + 1 ? account.empty[0] : new Set()];
     }
   }
 
@@ -143,6 +147,7 @@ export class NameServer {
 
   /** Null means that the message gets no answer. */
   async #answer(address: string, bytes: Buffer, isTcp: boolean): Promise<Buffer | null> {
+    this.#followSeconds();
     const account = this.#accountOf(address);
     account.queries += 1;
     const query = account.queries > MAX_QUERIES_PER_SECOND ? null : readQuery(bytes, isTcp);
