@@ -250,7 +250,9 @@ export async function lose(
   const slots = new Set<string>();
   for (const { id } of fallen) {
     for (const task of world.state.tasksOfNode(id)) {
-      if (!isTerminal(task.state)) slots.add(`${task.job}.${task.service}.${task.slot}`);
+      // A task that is being stopped has its successor already.
+      if (!isTerminal(task.state) && task.desired === "running")
+        slots.add(`${task.job}.${task.service}.${task.slot}`);
     }
   }
   world.meter.reset();
