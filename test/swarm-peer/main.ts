@@ -9,18 +9,28 @@ import { Pair, type Result } from "./pair.ts";
 import { NODE, SWARM } from "./parts/cluster.ts";
 import { configSteps, NETWORK, VOLUME } from "./parts/objects.ts";
 import { SERVICE } from "./parts/service.ts";
-import { LARGE_STACK, STACK } from "./parts/stack.ts";
+import { largeStack, STACK } from "./parts/stack.ts";
 import { report } from "./report.ts";
 import { commandOf, GROUPS, type Step } from "./step.ts";
+import { MAX_SERVICES } from "../../state/schemas/job.ts";
 
 /*
  * Runs the same commands of the Docker CLI against a real Swarm and against orch, and prints a
  * table. It fails if they differ in a way that no step declares. Needs root.
  *
- *   npm run compare:swarm -- [--docker PROGRAM]... [--only PART]...
+ *   npm run compare:swarm -- [--docker PROGRAM]... [--only PART]... [--sizes 20,200]
  *
- * Without --docker, it runs once for each `docker` in PATH.
+ * Without --docker, it runs once for each `docker` in PATH. --sizes are the numbers of services in
+ * the part `large`.
  */
+
+const list = { type: "string", multiple: true } as const;
+const { values } = parseArgs({
+  options: { docker: list, only: list, sizes: { type: "string", default: "20,200" } },
+});
+const sizes = values.sizes.split(",").map(Number);
+if (!sizes.every((size) => Number.isInteger(size) && size >= 1 && size <= MAX_SERVICES))
+  refuse(`--sizes takes numbers from 1 to ${MAX_SERVICES}, such as 100,1000`);
 
 const LIMIT_PER_CLI_MS = 20 * 60_000;
 /** Each part removes what it has created. Only the last two change the cluster for good. */
@@ -31,7 +41,7 @@ const PARTS: Readonly<Record<string, readonly Step[]>> = {
   volume: VOLUME,
   service: SERVICE,
   stack: STACK,
-  large: LARGE_STACK,
+  large: sizes.flatMap(largeStack),
   node: NODE,
   swarm: SWARM,
 };
@@ -72,8 +82,6 @@ async function compare(cli: string, parts: readonly string[]): Promise<void> {
   process.stdout.write(`\n## ${docker("--version")}\n${report(results)}\n`);
 }
 
-const list = { type: "string", multiple: true } as const;
-const { values } = parseArgs({ options: { docker: list, only: list } });
 const names = Object.keys(PARTS);
 if (values.only?.some((part) => !names.includes(part)) === true)
   refuse(`--only takes one of these parts: ${names.join(", ")}`);

@@ -6,9 +6,12 @@ import type { OrchFinished } from "../fixtures/orch-process.ts";
 import { need } from "../needs/need.ts";
 import type { Step } from "./step.ts";
 import { judge, type Verdict } from "./verdict.ts";
+import { LOG_FOLDER } from "../../node/storage/layout.ts";
 
 const FILES = join(import.meta.dirname, "files");
 const SOCKETS = { swarm: "/run/docker.sock", orch: "/run/orch/docker.sock" };
+/** The unit of processor time in /proc. */
+const MS_PER_TICK = 10;
 
 type Side = keyof typeof SOCKETS;
 
@@ -16,9 +19,18 @@ interface Run extends OrchFinished {
   readonly elapsedMs: number;
 }
 
+/** What the first node of orch has spent. */
+interface Cost {
+  readonly processorMs: number;
+  /** Without the zeros that fill the segments. */
+  readonly logBytes: number;
+}
+
 export interface Result extends Readonly<Record<Side, Run>> {
   readonly step: Step;
   readonly verdict: Verdict;
+  /** Measured only for a step with a size. */
+  readonly cost: Cost;
 }
 
 /**
@@ -55,8 +67,23 @@ export class Pair {
   async compare(step: Step): Promise<Result> {
     const first = this.#run("swarm", step.script);
     if (step.title !== undefined) await first;
+    const before = await this.#spent(step);
     const [swarm, orch] = await Promise.all([first, this.#run("orch", step.script)]);
-    return { step, swarm, orch, verdict: judge(step, swarm, orch) };
+    const after = await this.#spent(step);
+    const cost = {
+      processorMs: after.processorMs - before.processorMs,
+      logBytes: after.logBytes - before.logBytes,
+    };
+    return { step, swarm, orch, verdict: judge(step, swarm, orch), cost };
+  }
+
+  async #spent({ size }: Step): Promise<Cost> {
+    if (size === undefined) return { processorMs: 0, logBytes: 0 };
+    const text = await this.#machines.orch.at(1).sh(`
+      awk '{ print $14 + $15 }' /proc/$(cat /run/node.daemon)/stat
+      cat orch/${LOG_FOLDER}/* | tr -d '\\0' | wc -c`);
+    const [ticks = 0, logBytes = 0] = text.split("\n").map(Number);
+    return { processorMs: ticks * MS_PER_TICK, logBytes };
   }
 
   async stop(): Promise<void> {

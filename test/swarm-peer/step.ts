@@ -17,6 +17,8 @@ export interface Step {
   readonly differences: readonly Difference[];
   /** If set, the clusters take turns, and the report shows their times under this title. */
   readonly title?: string;
+  /** The number of services, if steps with this title run in several sizes. */
+  readonly size?: number;
 }
 
 export function works(script: string, ...differences: readonly Difference[]): Step {

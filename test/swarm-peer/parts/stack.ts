@@ -65,12 +65,14 @@ export const STACK: readonly Step[] = [
   works("docker stack ls; docker secret ls; docker config ls; docker volume ls"),
 ];
 
-const LARGE = `large_stack 200 | ${DEPLOY} -c - large | sort`;
-
-export const LARGE_STACK: readonly Step[] = [
-  timed("200 services without tasks: deploy", works(LARGE)),
-  timed("200 services: deploy again", works(LARGE)),
-  timed("200 services: list", works("docker stack services large")),
-  timed("200 services: remove", works("docker stack rm large")),
-  works("docker stack ls"),
-];
+export function largeStack(size: number): readonly Step[] {
+  const deploy = works(`large_stack ${size} | ${DEPLOY} -c - large | sort`);
+  const sized = (title: string, step: Step): Step => ({ ...timed(title, step), size });
+  return [
+    sized("deploy without tasks", deploy),
+    sized("deploy again", deploy),
+    sized("list", works("docker stack services large")),
+    sized("remove", works("docker stack rm large")),
+    works("docker stack ls"),
+  ];
+}
