@@ -64,6 +64,7 @@ function withTrueRows(
     if (row.hasNoSpelling === true || same(value, valueAt(plain, row.path))) return [];
     return isAlike(meaning(row, written), meaning(row, plain)) ? [[row.path, value] as const] : [];
   });
+  if (values.length === 0) return plain;
   if (!hasRefused(written)) return withValues(plain, values);
   for (const value of values) {
     const next = withValues(spec, [value]);

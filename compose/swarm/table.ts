@@ -55,7 +55,20 @@ export function withValues(
   spec: unknown,
   values: readonly (readonly [path: string, value: unknown])[],
 ): DockerSpec {
-  return dockerSpecSchema.parse(
-    values.reduce((all, [path, value]) => withValue(all, path, value), spec),
-  );
+  // Each request sets all rows several times, so each object is copied only once.
+  const copies = new Set<unknown>();
+  const isCopy = (value: unknown): value is Record<string, unknown> => copies.has(value);
+  const copyOf = (value: unknown): Record<string, unknown> => {
+    if (isCopy(value)) return value;
+    const copy = isObject(value) ? { ...value } : {};
+    copies.add(copy);
+    return copy;
+  };
+  const root = copyOf(spec);
+  for (const [path, value] of values) {
+    const keys = path.split(".");
+    const last = keys.pop() ?? "";
+    keys.reduce((parent, key) => (parent[key] = copyOf(parent[key])), root)[last] = value;
+  }
+  return dockerSpecSchema.parse(root);
 }

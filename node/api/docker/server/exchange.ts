@@ -18,6 +18,8 @@ import { mapInSlices } from "./pace.ts";
 const MAX_BODY_BYTES = 8 << 20;
 const ITEMS_PER_WRITE = 100;
 const REQUEST_LINE = /^([A-Z]+) (?:https?:\/\/[^/? ]*)?(\/[!-\xff]*) (HTTP\/1\.[01])$/;
+/** Shared, because a stack trace for each request is costly. */
+const OVER = new DOMException("The request has ended", "AbortError");
 
 /** One request of a client, and its answer. */
 export class Exchange {
@@ -48,7 +50,7 @@ export class Exchange {
   /** Stops all work for this request. */
   readonly end = (): void => {
     this.#client.socket.off("close", this.end);
-    this.#over.abort();
+    this.#over.abort(OVER);
   };
 
   get request(): EngineRequest {
@@ -81,8 +83,7 @@ export class Exchange {
 
   async answer(status: number, lines: readonly string[], text = ""): Promise<void> {
     const length = status === 204 ? [] : [`Content-Length: ${Buffer.byteLength(text)}`];
-    await this.#begin(status, [...lines, ...length]);
-    if (text !== "" && this.#request.method !== "HEAD") await this.#client.send(text);
+    await this.#begin(status, [...lines, ...length], this.#request.method === "HEAD" ? "" : text);
   }
 
   async json(status: number, body: unknown): Promise<void> {
@@ -148,13 +149,13 @@ export class Exchange {
     if (isChunked) await this.#client.send(chunkOf(""));
   }
 
-  #begin(status: number, lines: readonly string[]): Promise<void> {
+  #begin(status: number, lines: readonly string[], text = ""): Promise<void> {
     this.#hasAnswered = true;
-    return this.#client.sendHead(`${this.#request.protocol} ${status} ${STATUS_CODES[status]}`, [
-      ...this.answerLines,
-      ...lines,
-      ...(this.isLast ? ["Connection: close"] : []),
-    ]);
+    return this.#client.sendHead(
+      `${this.#request.protocol} ${status} ${STATUS_CODES[status]}`,
+      [...this.answerLines, ...lines, ...(this.isLast ? ["Connection: close"] : [])],
+      text,
+    );
   }
 }
 

@@ -133,8 +133,10 @@ export class HttpConnection {
     if (error instanceof Error) throw new BrokenConnection();
   }
 
-  sendHead(first: string, lines: readonly string[]): Promise<void> {
-    return this.send(Buffer.from([first, ...lines, "", ""].join("\r\n"), "latin1"));
+  /** `text` follows in the same write, so that the other side wakes only once. */
+  sendHead(first: string, lines: readonly string[], text = ""): Promise<void> {
+    const head = Buffer.from([first, ...lines, "", ""].join("\r\n"), "latin1");
+    return this.send(Buffer.concat([head, Buffer.from(text)]));
   }
 
   async *#chunks(): AsyncGenerator<BodyPiece> {
