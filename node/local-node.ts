@@ -1,10 +1,10 @@
 import { z } from "zod";
 import type { StateEvent } from "../state/outcome.ts";
-import { jobSpecSchema } from "../state/schemas/job.ts";
-import type { JobSpec } from "../state/spec.ts";
+import { jobPartSchema } from "../state/schemas/job.ts";
+import type { JobSpec, ServiceSpec } from "../state/spec.ts";
 import type { NodeInput } from "./core/effect.ts";
 import type { Node } from "./core/node.ts";
-import type { Request, Response } from "./core/request.ts";
+import type { Query, Request, Response } from "./core/request.ts";
 
 /** The running core, as the features of its node see it. Tests provide a node in memory. */
 export interface LocalNode {
@@ -22,16 +22,23 @@ export interface Inbox {
   deliver(input: NodeInput): void;
 }
 
-/** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
+/**
+ * Reads a job as the cluster has it now. Undefined if there is none, or nobody answers.
+ * With `near`, services that do not matter for a change of that one may be missing.
+ */
 export async function readJob(
   local: Pick<LocalNode, "node" | "request">,
   job: string,
   timeoutMs: number,
+  near?: ServiceSpec,
 ): Promise<{ readonly spec: JobSpec } | undefined> {
   if (local.node.holdsLog) return local.node.replica.state.jobs.get(job);
-  const read = { kind: "read", query: { kind: "job-spec", job }, stale: false } as const;
-  const response = await local.request(read, timeoutMs);
-  return response.kind === "ok"
-    ? z.object({ spec: jobSpecSchema }).parse(response.body)
-    : undefined;
+  const query: Query =
+    near !== undefined && local.node.featureLevel >= 3
+      ? { kind: "present-spec", job, near }
+      : { kind: "job-spec", job };
+  const response = await local.request({ kind: "read", query, stale: false }, timeoutMs);
+  if (response.kind !== "ok") return undefined;
+  const { spec } = z.object({ spec: jobPartSchema.optional() }).parse(response.body);
+  return spec && { spec };
 }

@@ -13,6 +13,7 @@ import { isUnobserved } from "./replacement-delay.ts";
 import { isWaiting } from "./start-order.ts";
 import type { BusyNodes } from "./busy-nodes.ts";
 import { NodePool } from "./placement/node-pool.ts";
+import { byService, type JobIndex } from "../state/jobs/service-index.ts";
 
 interface Entry {
   readonly job: string;
@@ -169,9 +170,7 @@ function othersOf({ holdReleasedIndex, dateOffsetMs }: ClusterState): string {
   return `${holdReleasedIndex} ${dateOffsetMs}`;
 }
 
-export function globalOfJob({ spec }: Job): readonly string[] {
-  return spec.services.some(isGlobal) ? ["global"] : [];
-}
+export const globalOfJob: JobIndex = byService((service) => (isGlobal(service) ? ["global"] : []));
 
 /**
  * Whether the job's next step follows from the job, its tasks and the nodes alone. Otherwise it may

@@ -1,27 +1,25 @@
 import { portKey } from "./jobs/allocation.ts";
-import type { Job } from "./jobs/job.ts";
+import { byService, type JobIndex } from "./jobs/service-index.ts";
 import { ingressHost } from "./overlay/membership.ts";
 import { networkKeys } from "./overlay/networks.ts";
-import type { JobSpec } from "./spec.ts";
+import type { ServiceSpec } from "./spec.ts";
 import { isTerminal, type Task } from "./tasks/task.ts";
 import { anonymousName, dataMounts, type VolumeRecord } from "./tasks/volume.ts";
 
 /* The indexes that several parts of orch share. See `IndexOf`. */
 
 /** The host ports that have a number in the job, by `portKey`. Stopped services count too. */
-export function portsOfJob({ spec }: { readonly spec: JobSpec }): readonly string[] {
-  return spec.services.flatMap((service) =>
-    service.ports.flatMap(({ host: asked, protocol }, i) => {
-      const host = ingressHost(service, i) ?? asked;
-      return host === null ? [] : portKey({ host, protocol });
-    }),
-  );
+export const portsOfJob: JobIndex = byService(portsOfService);
+
+export function portsOfService(service: ServiceSpec): readonly string[] {
+  return service.ports.flatMap(({ host: asked, protocol }, i) => {
+    const host = ingressHost(service, i) ?? asked;
+    return host === null ? [] : portKey({ host, protocol });
+  });
 }
 
 /** The networks that the job's services join, by `networkKey`. */
-export function networksOfJob({ name, spec }: Job): readonly string[] {
-  return spec.services.flatMap((service) => networkKeys(name, service));
-}
+export const networksOfJob: JobIndex = byService((service, job) => networkKeys(job, service));
 
 /** The names of the data that a task uses now. */
 export function dataOfTask({

@@ -36,7 +36,7 @@ export function identityIn(job: string, name: string, { Name, Labels }: DockerSp
  * Chooses the job and the name of a new service. If Docker's name is taken, returns the service
  * that has it, so that the replicated state refuses the new one.
  */
-export function newIdentity({ services }: References, spec: DockerSpec): Identity {
+export function newIdentity({ services, namesInJob }: References, spec: DockerSpec): Identity {
   const twin = services(spec.Name).find(
     ({ name }) => name.toLowerCase() === spec.Name.toLowerCase(),
   );
@@ -49,14 +49,8 @@ export function newIdentity({ services }: References, spec: DockerSpec): Identit
     ? stack
     : (sibling()?.job ?? freeName(jobNameFrom(stack) || jobNameFrom(spec.Name), jobs));
   const short = nameInStack(stack, spec.Name) ?? "";
-  const taken = services(job)
-    .filter((each) => each.job === job)
-    .map(({ service }) => service);
-  return identityIn(
-    job,
-    freeName(isPlainServiceName(short) ? short : spec.Name, () => taken),
-    spec,
-  );
+  const taken = (name: string): readonly string[] => namesInJob(job, name);
+  return identityIn(job, freeName(isPlainServiceName(short) ? short : spec.Name, taken), spec);
 }
 
 /** Gives the body of a request this name if it has none. */

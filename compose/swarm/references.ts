@@ -45,6 +45,8 @@ export interface References {
   readonly files: (kind: ConfigKind, reference: string) => readonly FileReference[];
   /** `name` may be that of a service, a job or a stack. */
   readonly services: (name: string) => readonly ServiceReference[];
+  /** The names of a job's services, of which `name` may be one in any case. */
+  readonly namesInJob: (job: string, name: string) => readonly string[];
 }
 
 export const NO_REFERENCES: References = {
@@ -52,6 +54,7 @@ export const NO_REFERENCES: References = {
   networkId: (name) => swarmNetworkId(name, undefined),
   files: () => [],
   services: () => [],
+  namesInJob: () => [],
 };
 
 /** Finds a config or secret by Docker's name. The job's own content wins over any other. */

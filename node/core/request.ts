@@ -65,8 +65,11 @@ export type Query =
   | { readonly kind: "job"; readonly job: string }
   /** Asks for a job with everything that was submitted, except the contents of secrets. */
   | { readonly kind: "job-spec"; readonly job: string }
-  /** Asks for the spec of a job that need not exist. No similar names are searched for. */
-  | { readonly kind: "present-spec"; readonly job: string }
+  /**
+   * Asks for the spec of a job that need not exist. No similar names are searched for. With `near`,
+   * it has only the services that matter for a change of that one.
+   */
+  | { readonly kind: "present-spec"; readonly job: string; readonly near?: ServiceSpec | undefined }
   /** Asks for the log index at which a job was created. The answer is null if there is none. */
   | { readonly kind: "job-created"; readonly job: string }
   | { readonly kind: "guarded-by"; readonly secret: string }

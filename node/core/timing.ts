@@ -243,6 +243,11 @@ export const SNAPSHOT_PATIENCE = 10;
 
 /** The shortest time between two scheduling passes, so that a burst of changes needs only one. */
 export const PASS_MS = 20;
+/**
+ * `docker stack deploy` changes one service after the other, and a pass looks at all of them. So
+ * such changes share a pass for this long for each service of the job. No other change waits.
+ */
+export const PASS_MS_PER_SERVICE = 0.5;
 
 /**
  * How many actions a plan may have. This limits the size of its log entry and the time of one pass.

@@ -98,7 +98,14 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   since(2, z.object({ kind: z.literal("eligible-nodes"), service: serviceSchema })),
   since(2, z.object({ kind: z.literal("architectures"), spec: jobSpecSchema })),
   since(3, z.object({ kind: z.literal("present-builds"), spec: jobSpecSchema })),
-  since(2, z.object({ kind: z.literal("present-spec"), job: text })),
+  since(
+    2,
+    z.object({
+      kind: z.literal("present-spec"),
+      job: text,
+      near: since(3, serviceSchema.optional()),
+    }),
+  ),
   since(3, z.object({ kind: z.literal("job-created"), job: text })),
   since(3, z.object({ kind: z.literal("guarded-by"), secret: text })),
   since(3, z.object({ kind: z.literal("overlapping-jobs"), domains: z.array(text) })),

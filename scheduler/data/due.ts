@@ -16,13 +16,13 @@ import {
   takesTurn,
 } from "../../state/data/records.ts";
 import { mayCapture } from "../../state/data/verdict.ts";
-import type { Job } from "../../state/jobs/job.ts";
 import { isEmptying } from "../../state/nodes/node-record.ts";
 import { nameOfVolume } from "../../state/indexes.ts";
 import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { automaticPoints } from "./recovery.ts";
 import { copyMachines, mayHoldCopy } from "./targets.ts";
 import { dueEmptyStarts, type Witness } from "./empty-starts.ts";
+import { byService } from "../../state/jobs/service-index.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
@@ -71,10 +71,9 @@ export function copiedRecords(state: ClusterState): readonly VolumeRecord[] {
     .filter((record) => record.isUsed && wantsCopies(state, record));
 }
 
-function protectedData({ name, spec }: Job): readonly string[] {
-  const services = spec.services.filter(({ protection }) => protection !== undefined);
-  return [...allDataNames({ name, services })];
-}
+const protectedData = byService((service, name) =>
+  service.protection === undefined ? [] : [...allDataNames({ name, services: [service] })],
+);
 
 function mayTry(last: DataOperation | undefined, retryMs: number, now: Millis): boolean {
   if (last === undefined) return true;

@@ -9,6 +9,7 @@ import { NodePool } from "../placement/node-pool.ts";
 import { misfitOn } from "./targets.ts";
 import { otherReplicas } from "../../state/data/disruption.ts";
 import type { Task } from "../../state/tasks/task.ts";
+import { byService } from "../../state/jobs/service-index.ts";
 
 /** What the manager has seen itself. After an outage, the state's times and tasks are stale. */
 export interface Witness {
@@ -43,11 +44,9 @@ export function* dueEmptyStarts(
       }
 }
 
-function startsEmpty({ spec }: Job): readonly string[] {
-  return spec.services.some(({ startsEmptyAfterMs }) => startsEmptyAfterMs !== undefined)
-    ? ["yes"]
-    : [];
-}
+const startsEmpty = byService(({ startsEmptyAfterMs }) =>
+  startsEmptyAfterMs === undefined ? [] : ["yes"],
+);
 
 /**
  * Whether a node without a replica or old data could run the services. Until one can, giving up

@@ -2,7 +2,6 @@ import { ChangeLog } from "../../lib/change-log.ts";
 import { portKey } from "../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { Job } from "../../state/jobs/job.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { ingressPorts } from "../../state/overlay/membership.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
@@ -16,6 +15,7 @@ import { type RankedNodes, Ranking } from "./ranking.ts";
 import { RecordCache } from "./record-cache.ts";
 import type { Replicas } from "./replicas.ts";
 import { canScan, Scan } from "./scan.ts";
+import { byService } from "../../state/jobs/service-index.ts";
 
 /** All rankings together hold at most this many nodes, which takes about 50 MB. */
 const RANKED_NODES_MAX = 1_000_000;
@@ -152,6 +152,4 @@ export class NodePool implements RankedNodes, DraftOwner {
   }
 }
 
-function ingressOf({ spec }: Job): readonly string[] {
-  return spec.services.flatMap(ingressPorts).map(portKey);
-}
+const ingressOf = byService((service) => ingressPorts(service).map(portKey));

@@ -23,6 +23,7 @@ import { classOf, isEligible } from "../placement/filter.ts";
 import { compete } from "../placement/claim-filter.ts";
 import { FutureNode, type Waiting } from "./future-node.ts";
 import { Primaries } from "../placement/primaries.ts";
+import { byService } from "../../state/jobs/service-index.ts";
 
 /** A mistyped priority must not empty a large cluster before somebody can react. */
 export const PREEMPTIONS_PER_MINUTE = 100;
@@ -59,13 +60,9 @@ function hasPriority({ priority }: ServiceSpec): boolean {
   return priority !== undefined;
 }
 
-function prioritiesOf({ spec }: Job): readonly string[] {
-  return spec.services.map((service) => String(priorityOf(service)));
-}
+const prioritiesOf = byService((service) => [String(priorityOf(service))]);
 
-function batchOf({ spec }: Job): readonly string[] {
-  return spec.services.some(isBatch) ? ["batch"] : [];
-}
+const batchOf = byService((service) => (isBatch(service) ? ["batch"] : []));
 
 interface Claimant extends Waiting {
   readonly job: Job;

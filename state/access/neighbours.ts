@@ -17,6 +17,7 @@ import { swarmServiceName } from "../swarm/names.ts";
 import type { Task } from "../tasks/task.ts";
 import { engineVolumeName, type VolumeRecord, withTemplate } from "../tasks/volume.ts";
 import { coversJob, type TokenRights } from "../tokens.ts";
+import { byService, type JobIndex } from "../jobs/service-index.ts";
 
 /** The part of the replicated state that the rights of a token depend on. */
 export interface AccessState {
@@ -136,13 +137,11 @@ export function volumeNameOf(
   return filled.replaceAll(/\{\{[^{}]*\}\}/g, "*");
 }
 
-export function volumesOfJob({ name: job, spec }: Job): readonly string[] {
-  return spec.services.flatMap((service) =>
-    service.volumes.flatMap((each) =>
-      each.kind === "named" ? volumeNameOf(job, service, each) : [],
-    ),
-  );
-}
+export const volumesOfJob: JobIndex = byService((service, job) =>
+  service.volumes.flatMap((each) =>
+    each.kind === "named" ? volumeNameOf(job, service, each) : [],
+  ),
+);
 
 function containersOfJob({ spec }: Job): readonly string[] {
   return spec.services.flatMap(({ options }) => [

@@ -1,13 +1,13 @@
 import { present } from "../../lib/assert.ts";
 import { type Block, ipv4Text } from "../../lib/ip-range.ts";
 import type { NodeId } from "../ids.ts";
-import type { Job } from "../jobs/job.ts";
 import type { NodeFacts, NodeRecord } from "../nodes/node-record.ts";
 import { serviceBlock, subnetAt, subnetCount, taskBlock } from "../overlay/addresses.ts";
 import { addressesOf, type FormerAddress } from "../overlay/address-records.ts";
 import { needsAddress } from "../overlay/membership.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables/tables.ts";
+import { byService } from "../jobs/service-index.ts";
 
 /*
  * Hands out the addresses of the overlay. Each pool is used round-robin, because a node without a
@@ -95,9 +95,7 @@ function addressOfRow({ address }: FormerAddress): readonly string[] {
   return [address];
 }
 
-function addressesOfJob({ spec }: Job): readonly string[] {
-  return spec.services.flatMap(({ overlay }) => overlay?.address ?? []);
-}
+const addressesOfJob = byService(({ overlay }) => (overlay?.address ? [overlay.address] : []));
 
 type Used = Pick<ReadonlySet<string>, "has">;
 

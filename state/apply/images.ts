@@ -13,6 +13,7 @@ import type { Tables } from "../tables/tables.ts";
 import type { Task } from "../tasks/task.ts";
 import { startsFirst } from "../jobs/update-order.ts";
 import { reportCode } from "../tasks/report-code.ts";
+import { serviceNamed } from "../jobs/service-index.ts";
 
 /**
  * Chooses the pin of each service of a submitted job: either its pin in `old` or the newly resolved
@@ -89,7 +90,7 @@ export function presentPin(
   job: Pick<Job, "spec"> | undefined,
   service: ServiceSpec,
 ): ImagePin | undefined {
-  const old = job?.spec.services.find(({ name }) => name === service.name);
+  const old = job && serviceNamed(job.spec, service.name);
   if (old?.image !== service.image || old.options.platform !== service.options.platform)
     return undefined;
   // With `never`, a node uses its local image, so the service must not be pinned to a digest.

@@ -21,10 +21,13 @@ export function checkServiceSizes({ name: job, services }: JobSpec): Fault | nul
   return fault("invalid", message, "Put large values into a config or a volume.", { job, service });
 }
 
-/** Refuses to let a job grow, service by service, until its backup cannot be restored. */
-export function checkGrowth(old: JobSpec | undefined, spec: JobSpec): Fault | null {
-  const bytes = bytesOf(spec);
-  if (bytes <= MAX_GROWN_JOB_MIB << 20 || bytes <= bytesOf(old ?? spec)) return null;
+/**
+ * Refuses to let a job grow, service by service, until its backup cannot be restored. `old` and
+ * `spec` are a part of `whole` before and after the change.
+ */
+export function checkGrowth(whole: JobSpec, old: JobSpec, spec: JobSpec): Fault | null {
+  const growth = bytesOf(spec) - bytesOf(old);
+  if (growth <= 0 || bytesOf(whole) + growth <= MAX_GROWN_JOB_MIB << 20) return null;
   const message = `Job "${spec.name}" would be larger than ${MAX_GROWN_JOB_MIB} MiB`;
   return fault("too-large", message, "Split it into several stacks.", { job: spec.name });
 }

@@ -16,6 +16,7 @@ import { withCreatedNetworks } from "./networks.ts";
 import { routeConflict } from "./job-routes.ts";
 import { checkServiceSizes } from "./job-checks.ts";
 import { isChosen } from "../services/chosen.ts";
+import { byService } from "../jobs/service-index.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };
@@ -220,11 +221,11 @@ function portTaken(job: string, { service, port }: Claim, holder: string): Fault
   );
 }
 
-function privateKeys({ spec: { name, services } }: Pick<Job, "spec">): readonly string[] {
-  return services
-    .flatMap(networksOf)
-    .flatMap((network) => (network.engineName === undefined ? networkKey(name, network) : []));
-}
+const privateKeys = byService((service, job) =>
+  networksOf(service).flatMap((network) =>
+    network.engineName === undefined ? networkKey(job, network) : [],
+  ),
+);
 
 /** `a_b_c` would be both the network `b_c` of the job `a`, and the network `c` of the job `a_b`. */
 function networkConflict(tables: Tables, spec: JobSpec): Fault | null {

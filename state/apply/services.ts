@@ -26,6 +26,8 @@ import { pinFiles } from "./pins.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { checkGrowth, checkModes } from "./job-checks.ts";
 import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
+import { partOf, wholeRollouts, wholeSpec } from "./job-part.ts";
+import { serviceNamed } from "../jobs/service-index.ts";
 
 /* Commands for one service. They leave the other services of its job alone. See decision 0056. */
 
@@ -110,19 +112,21 @@ export function applyServiceRemove(
   change: Change,
 ): Outcome {
   const old = liveJob(tables, job);
-  if (old === undefined || tables.serviceRecords.of(job, name)?.createdVersion !== createdVersion)
+  const service = old && serviceNamed(old.spec, name);
+  if (!old || !service || tables.serviceRecords.of(job, name)?.createdVersion !== createdVersion)
     return refused(noSuchService(job, name));
-  const services = withoutMissing(old.spec.services.filter((each) => each.name !== name));
-  if (services.length === 0) {
+  if (old.spec.services.length === 1) {
     applyJobRemove(tables, { kind: "job-remove", job, force: true }, change);
     return { kind: "done", changed: true, version: old.version };
   }
-  const spec = { name: job, services };
-  const problem = checkSpec(old, spec);
+  const part = partOf(tables, old, service);
+  const services = withoutMissing(part.spec.services.filter((each) => each.name !== name));
+  const problem = checkSpec(part, { name: job, services }, 0);
   if (problem !== null) return refused(problem);
-  const next = nextVersion(withoutSecondStarts(tables, old), spec, name, change);
+  const spec = wholeSpec(old, part, { name: job, services }, name);
+  const next = nextVersion(withoutSecondStarts(tables, old), spec, name, false, change);
   const { version } = next;
-  const rollouts = old.rollouts?.filter(({ service }) => service !== name) ?? [];
+  const rollouts = old.rollouts?.filter((each) => each.service !== name) ?? [];
   const removed = removeTasks(tables, next, [name], change);
   tables.putJob({ ...next, rollouts, removed }, change, name, `version ${version} removes ${name}`);
   return { kind: "done", changed: true, version };
@@ -134,36 +138,33 @@ function putService(tables: Tables, draft: Draft, change: Change): Outcome {
   const present = liveJob(tables, jobName);
   const old = present && { ...withoutDoneRollout(present, name), ...times };
   const stopped = old?.stopped.filter((other) => staysStopped || other !== name) ?? [];
-  const spec = specWith(tables, old, jobName, service, stopped);
+  const part = old && partOf(tables, old, service);
+  const spec = specWith(tables, old, part, { job: jobName, service, stopped });
   if ("code" in spec) return refused(spec);
-  if (old === undefined) return createJob(tables, { spec, ...times }, name, change);
+  if (old === undefined || part === undefined)
+    return createJob(tables, { spec, ...times }, name, change);
   const isHalted = old.stopped.includes(name) || openRollout(old, name)?.state === "paused";
-  if (!isHalted && same(old.spec, spec)) {
+  if (!isHalted && same(part.spec, spec)) {
     const message = `${name} was submitted without a change`;
     tables.serviceRecords.touch(old, name, change);
     tables.putJob({ ...old, modifiedIndex: change.index }, change, name, message);
     return { kind: "done", changed: false, version: old.version };
   }
-  const before = serviceIn(old.spec, name);
-  const after = serviceIn(spec, name) ?? service;
-  const next = nextVersion(withoutSecondStarts(tables, old), spec, name, change);
-  const { version } = next;
+  const before = serviceNamed(part.spec, name);
+  const after = serviceNamed(spec, name) ?? service;
   // As in Swarm, a task that has completed runs again after its service was scaled to 0.
   const isRevived =
     before?.replicas === 0 && after.replicas > 0 && after.restart.condition !== "any";
   const isRenewed = isHalted || isRevived || before === undefined || !hasSameTasks(before, after);
-  const serviceVersions = { ...next.serviceVersions, ...(isRenewed && { [name]: version }) };
-  const started = startRollouts(
-    tables,
-    old,
-    { ...next, serviceVersions, stopped },
-    { kind },
-    change,
-  );
+  const whole = wholeSpec(old, part, spec, name);
+  const next = nextVersion(withoutSecondStarts(tables, old), whole, name, isRenewed, change);
+  const { version } = next;
+  const started = startRollouts(tables, part, { ...next, spec, stopped }, { kind }, change);
+  const job = { ...started, spec: whole, ...wholeRollouts(old, part, started, name) };
   const cause = kind === "rollback" ? `rolls ${name} back` : causeOf(before, after);
   const hasSameCode = before !== undefined && hasSameTasks(before, after);
   const stamp = hasSameCode ? tables.history.stampFrom(jobName, old.version) : undefined;
-  tables.putJob(started, change, name, `version ${version} ${cause}`, stamp);
+  tables.putJob(job, change, name, `version ${version} ${cause}`, stamp);
   return { kind: "done", changed: true, version };
 }
 
@@ -180,16 +181,15 @@ function causeOf(before: ServiceSpec | undefined, after: ServiceSpec): string {
   return isScaled ? `scales ${name} to ${replicas}` : `updates ${name}`;
 }
 
-/** Returns the spec of the job with this service in it. A fault means that nothing was changed. */
+/** Returns the part `old` of a job with this service in it. A fault means that nothing changed. */
 function specWith(
   tables: Tables,
+  whole: Job | undefined,
   old: Job | undefined,
-  job: string,
-  service: ServiceSpec,
-  stopped: readonly string[],
+  { job, service, stopped }: Pick<Draft, "job" | "service"> & Pick<Job, "stopped">,
 ): JobSpec | Fault {
   const { name, replicas } = service;
-  const before = old && serviceIn(old.spec, name);
+  const before = old && serviceNamed(old.spec, name);
   const counts = new Map([[name, replicas]]);
   const known = (old?.spec.services ?? []).map((each) => {
     if (each === before) return service;
@@ -201,18 +201,22 @@ function specWith(
     (replicas > 1 ? checkScale(job, service, replicas) : null) ??
     checkExternal(tables, job, service) ??
     checkSwarmNames(tables, spec) ??
-    checkClaims(tables, old?.spec, spec) ??
-    checkSpec(old, spec) ??
-    checkGrowth(old?.spec, spec) ??
+    checkClaims(tables, whole?.spec, spec) ??
+    checkSpec(old, spec, (whole?.spec.services.length ?? 0) + (before ? 0 : 1)) ??
+    (whole && old && checkGrowth(whole.spec, old.spec, spec)) ??
     joinOverlay(tables, old, spec, { stopped, only: [name] })
   );
 }
 
-/** Checks what `jobSpecSchema` does, but skips the unchanged services, which may be hundreds. */
-function checkSpec(old: Job | undefined, { name: job, services }: JobSpec): Fault | null {
+/** Checks what `jobSpecSchema` does, except for unchanged services. The job has `count` in all. */
+function checkSpec(
+  old: Job | undefined,
+  { name: job, services }: JobSpec,
+  count: number,
+): Fault | null {
   const known = new Set(old?.spec.services);
   const [problem] = [
-    ...(services.length > MAX_SERVICES ? [`it has ${MAX_SERVICES} services already`] : []),
+    ...(count > MAX_SERVICES ? [`it has ${MAX_SERVICES} services already`] : []),
     ...services.flatMap((each) => (known.has(each) ? [] : (problemOf(serviceSchema, each) ?? []))),
     ...jobProblems(services).map(
       ({ path: [index], message }) => `${services[Number(index)]?.name ?? "services"}: ${message}`,
@@ -224,17 +228,28 @@ function checkSpec(old: Job | undefined, { name: job, services }: JobSpec): Faul
 }
 
 /** Returns the next version of a job, which is new only for the service `name`. */
-function nextVersion(old: Job, spec: JobSpec, name: string, change: Change): Job {
+function nextVersion(
+  old: Job,
+  spec: JobSpec,
+  name: string,
+  isRenewed: boolean,
+  change: Change,
+): Job {
   const version = old.version + 1;
-  const byService = (of: (service: string) => number): Job["serviceVersions"] =>
-    Object.fromEntries(spec.services.map((each) => [each.name, of(each.name)]));
+  const serviceVersions: Record<string, number> = {};
+  const retryVersions: Record<string, number> = {};
+  for (const { name: each } of spec.services) {
+    serviceVersions[each] =
+      each === name && isRenewed ? version : (old.serviceVersions[each] ?? version);
+    retryVersions[each] = each === name ? version : retryVersion(old, each);
+  }
   return {
     ...old,
     version,
     spec,
     stopped: old.stopped.filter((other) => other !== name),
-    serviceVersions: byService((each) => old.serviceVersions[each] ?? version),
-    retryVersions: byService((each) => (each === name ? version : retryVersion(old, each))),
+    serviceVersions,
+    retryVersions,
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,
   };
@@ -288,10 +303,6 @@ function removeTasks(
 function liveJob(tables: Tables, name: string): Job | undefined {
   const job = tables.jobs.rows.get(name);
   return job?.removing === true ? undefined : job;
-}
-
-function serviceIn({ services }: JobSpec, name: string): ServiceSpec | undefined {
-  return services.find((service) => service.name === name);
 }
 
 function recordAt(

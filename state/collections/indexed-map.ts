@@ -4,7 +4,13 @@ import { DraftMap, type WritableMap } from "./draft-map.ts";
  * Describes an index: returns the terms under which a row is found. The terms must follow from the
  * row alone. The function itself identifies the index, so it must be a constant of a module.
  */
-export type IndexOf<Row> = (row: Row) => readonly string[];
+export interface IndexOf<Row> {
+  (row: Row): readonly string[];
+  /** For large rows: returns the terms of both, but may leave out those of the parts that stay. */
+  readonly change?: (old: Row, row: Row) => TermChange;
+}
+
+export type TermChange = readonly [before: readonly string[], after: readonly string[]];
 
 /** The rows of a table by their keys, in the order in which the keys were added. */
 export interface Rows<Key, Row> extends ReadonlyMap<Key, Row> {
@@ -17,8 +23,8 @@ export interface Rows<Key, Row> extends ReadonlyMap<Key, Row> {
   /** Returns the rows with these keys in the order of the table. Unknown keys are left out. */
   inOrder(keys: ReadonlySet<Key>): readonly Row[];
   /**
-   * Returns the terms of all rows that were added, replaced or removed since the previous call. The
-   * first call returns all terms. An index can have only one such reader.
+   * Returns at least the terms that a row has gained or lost since the previous call. The first
+   * call returns all terms. An index can have only one such reader.
    */
   takeChanged(index: IndexOf<Row>): readonly string[];
 }
@@ -29,7 +35,8 @@ export interface WritableRows<Key, Row> extends Rows<Key, Row>, WritableMap<Key,
 }
 
 interface Index<Key, Row> {
-  readonly keys: Map<string, Set<Key>>;
+  /** How often each row has the term. */
+  readonly keys: Map<string, Map<Key, number>>;
   /** The row that was set last, because the next change is often to the same one. */
   last: { readonly row: Row; readonly terms: readonly string[] } | null;
   /** Null until somebody calls `takeChanged`. */
@@ -91,7 +98,7 @@ export class IndexedMap<Key, Row> extends Map<Key, Row> implements WritableRows<
 
   /** The keys of the rows with this term, in no fixed order. */
   keysWith(index: IndexOf<Row>, term: string): Iterable<Key> {
-    return this.#index(index).keys.get(term) ?? [];
+    return this.#index(index).keys.get(term)?.keys() ?? [];
   }
 
   /** Sorts keys in the order of the map. */
@@ -114,6 +121,11 @@ export class IndexedMap<Key, Row> extends Map<Key, Row> implements WritableRows<
   #follow(key: Key, row: Row | undefined): void {
     const old = this.get(key);
     for (const [termsOf, index] of this.#indexes) {
+      if (termsOf.change !== undefined && old !== undefined && row !== undefined) {
+        replaceTerms(index, ...termsOf.change(old, row), key);
+        index.last = null;
+        continue;
+      }
       const { last } = index;
       const known = last !== null && last.row === old ? last.terms : null;
       const before = old === undefined ? [] : (known ?? termsOf(old));
@@ -123,7 +135,7 @@ export class IndexedMap<Key, Row> extends Map<Key, Row> implements WritableRows<
   }
 }
 
-/** A job may have thousands of terms, so those at the start that stay are not touched. */
+/** A row may have many terms, so those at the start that stay are not touched. */
 function replaceTerms<Key>(
   { keys, changed }: Pick<Index<Key, unknown>, "keys" | "changed">,
   before: readonly string[],
@@ -133,15 +145,17 @@ function replaceTerms<Key>(
   if (changed !== null) for (const term of [...before, ...after]) changed.add(term);
   let kept = 0;
   while (kept < before.length && before[kept] === after[kept]) kept++;
-  // A row may have a term twice.
-  const staying = kept < before.length && after.length > 0 ? new Set(after) : null;
-  for (const term of before.slice(kept)) {
-    if (staying?.has(term) === true) continue;
-    const others = keys.get(term);
-    others?.delete(key);
-    if (others?.size === 0) keys.delete(term);
+  for (const term of after.slice(kept)) {
+    const counts = keys.get(term) ?? new Map<Key, number>();
+    keys.set(term, counts.set(key, (counts.get(key) ?? 0) + 1));
   }
-  for (const term of after.slice(kept)) keys.set(term, (keys.get(term) ?? new Set<Key>()).add(key));
+  for (const term of before.slice(kept)) {
+    const counts = keys.get(term);
+    const left = (counts?.get(key) ?? 0) - 1;
+    if (left > 0) counts?.set(key, left);
+    else counts?.delete(key);
+    if (counts?.size === 0) keys.delete(term);
+  }
 }
 
 function present<Row>(row: Row | undefined): Row[] {

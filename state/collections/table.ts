@@ -98,12 +98,12 @@ export class Table<Key, Row> implements Section {
     return this.#changes;
   }
 
-  /** Adds a row, or replaces the one with the same key. */
-  put(row: Row): void {
-    const { name, keyOf, hashedText } = this.#descriptor;
+  /** Adds a row, or replaces the one with the same key. `hashed` stands for it in the hash. */
+  put(row: Row, hashed: string = this.#descriptor.hashedText(row)): void {
+    const { name, keyOf } = this.#descriptor;
     this.#rows.set(keyOf(row), row);
     this.#changes += 1;
-    this.#hash.add(`${name} ${hashedText(row)}`);
+    this.#hash.add(`${name} ${hashed}`);
   }
 
   remove(key: Key): void {

@@ -6,7 +6,7 @@ import type {
   ingressSettingsSchema,
   routeSchema,
 } from "../schemas/ingress.ts";
-import type { JobSpec } from "../spec.ts";
+import { byService, type JobIndex } from "../jobs/service-index.ts";
 
 export interface Route extends DataOf<typeof routeSchema> {}
 export interface IngressSettings extends DataOf<typeof ingressSettingsSchema> {}
@@ -43,9 +43,7 @@ export function isGuarded({ password, allow }: Route): boolean {
 }
 
 /** An index of jobs, by `routeKey`. Stopped services count too. */
-export function routesOfJob({ spec }: { readonly spec: JobSpec }): readonly string[] {
-  return spec.services.flatMap(({ routes = [] }) => routes.map(routeKey));
-}
+export const routesOfJob: JobIndex = byService(({ routes = [] }) => routes.map(routeKey));
 
 /** The domains of these jobs, sorted. Those of stopped services keep their certificates. */
 export function domainsOf(

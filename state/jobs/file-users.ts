@@ -5,6 +5,8 @@ import { type StoredFile, storedFiles } from "../services/stored-files.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { ownerOf } from "../services/owner.ts";
+import { listChange } from "../../lib/list-change.ts";
+import { type IndexOf, type TermChange } from "../collections/indexed-map.ts";
 
 /* The indexes that find the users of a config or secret, or of one of its versions. */
 
@@ -34,8 +36,26 @@ export function fileTerms(
 }
 
 /** A job uses the files of its services, and those to which its rollouts can go back. */
-export function filesOfJob({ name, spec, rollouts = [] }: Job): readonly string[] {
-  return fileTerms(name, [...spec.services, ...rollouts.flatMap(({ from }) => from?.spec ?? [])]);
+export const filesOfJob: IndexOf<Job> = Object.assign(
+  ({ name, spec, rollouts = [] }: Job) => jobTerms(name, spec.services, rollouts),
+  {
+    change: (old: Job, job: Job): TermChange => {
+      const services = listChange(old.spec.services, job.spec.services);
+      const rollouts = listChange(old.rollouts ?? [], job.rollouts ?? []);
+      return [
+        jobTerms(job.name, services.gone, rollouts.gone),
+        jobTerms(job.name, services.come, rollouts.come),
+      ];
+    },
+  },
+);
+
+function jobTerms(
+  job: string,
+  services: readonly ServiceSpec[],
+  rollouts: NonNullable<Job["rollouts"]>,
+): readonly string[] {
+  return fileTerms(job, [...services, ...rollouts.flatMap(({ from }) => from?.spec ?? [])]);
 }
 
 /** An ended task uses no files, except a lost one, which may still run. */

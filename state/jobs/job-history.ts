@@ -4,7 +4,7 @@ import { configKey } from "../services/config.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import { same } from "../equal.ts";
 import { fileTerms } from "./file-users.ts";
-import type { Rows } from "../collections/indexed-map.ts";
+import type { IndexOf, Rows, TermChange } from "../collections/indexed-map.ts";
 import { type Job, serviceVersion } from "./job.ts";
 import { openCanary } from "./rollout.ts";
 import type { DataOf } from "../schemas/data.ts";
@@ -13,6 +13,7 @@ import type { commitSchema, stampSchema } from "../schemas/stamp.ts";
 import { accept } from "../collections/snapshot-error.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Table, TableDescriptor } from "../collections/table.ts";
+import { listChange } from "../../lib/list-change.ts";
 
 /** How many versions a job keeps, with its present one. */
 export const MAX_VERSIONS = 50;
@@ -72,8 +73,58 @@ function hashedVersion({
   return `${version} ${hasFailed} ${ownBytes}${extras.join("")}`;
 }
 
-export function filesOfHistory({ job, versions }: Row): readonly string[] {
-  return fileTerms(job, [...new Set(versions.flatMap(({ services }) => services))]);
+/** Counts the services of the newest version, and those that each other one has given up. */
+export const filesOfHistory: IndexOf<Row> = Object.assign(
+  ({ job, versions }: Row) => fileTerms(job, [...newest(versions), ...givenUp(versions)]),
+  {
+    change: (old: Row, { job, versions }: Row): TermChange => {
+      const { gone, come } = listChange(newest(old.versions), newest(versions));
+      const [before, after] = [givenUp(old.versions), givenUp(versions)];
+      return [fileTerms(job, [...before, ...gone]), fileTerms(job, [...after, ...come])];
+    },
+  },
+);
+
+function newest(versions: readonly JobVersion[]): readonly ServiceSpec[] {
+  return versions.at(-1)?.services ?? [];
+}
+
+/** For each list of services, those with files that the list of the next version lacks. */
+const GIVEN_UP = new WeakMap<object, { next: object; services: readonly ServiceSpec[] }>();
+
+function givenUp(versions: readonly JobVersion[]): readonly ServiceSpec[] {
+  return versions.flatMap(({ services }, at) => {
+    const next = versions[at + 1]?.services;
+    if (next === undefined) return [];
+    let known = GIVEN_UP.get(services);
+    if (known?.next !== next) {
+      const { gone, come } = listChange(services, next);
+      const stays = new Set(come);
+      const lost = gone.filter((each) => !stays.has(each) && storedFiles(each).length > 0);
+      GIVEN_UP.set(services, (known = { next, services: lost }));
+    }
+    return known.services;
+  });
+}
+
+/** For the services of a job's newest version, the job's own list with equal services. */
+const ORIGINALS = new WeakMap<readonly ServiceSpec[], readonly ServiceSpec[]>();
+
+/** Versions share their unchanged services, so that these take memory only once. */
+function sharing(
+  last: readonly ServiceSpec[],
+  own: readonly ServiceSpec[],
+): readonly ServiceSpec[] {
+  const { start, gone, come } = listChange(ORIGINALS.get(last) ?? last, own);
+  const before = new Map(last.slice(start, start + gone.length).map((each) => [each.name, each]));
+  const shared = come.map((service) => {
+    const old = before.get(service.name);
+    return old !== undefined && same(old, service) ? old : service;
+  });
+  const services = last.toSpliced(start, gone.length, ...shared);
+  ORIGINALS.delete(last);
+  ORIGINALS.set(services, own);
+  return services;
 }
 
 /** Returns the size of a version of the config or secret with this key. */
@@ -83,10 +134,16 @@ type SizeOf = (key: string, file: StoredFile) => number;
 export class JobHistory {
   readonly #table: Table<string, Row>;
   readonly #sizeOf: SizeOf;
+  readonly #cluster: { readonly featureLevel: number };
   /** The sum of all `ownBytes`. Null if it is not computed yet. */
   #bytes: number | null = null;
 
-  constructor(table: Table<string, Row>, sizeOf: SizeOf) {
+  constructor(
+    table: Table<string, Row>,
+    cluster: { readonly featureLevel: number },
+    sizeOf: SizeOf,
+  ) {
+    this.#cluster = cluster;
     this.#table = table;
     this.#sizeOf = sizeOf;
   }
@@ -130,31 +187,26 @@ export class JobHistory {
     const known = this.of(name);
     const last = known.at(-1);
     if (last?.version === version) return [];
-    // Versions share their unchanged services, so that these take memory only once.
-    const before = new Map(last?.services.map((service) => [service.name, service]));
-    const services = job.spec.services.map((service) => {
-      const old = before.get(service.name);
-      return old !== undefined && same(old, service) ? old : service;
-    });
+    const services = sharing(newest(known), job.spec.services);
     const earlier = known.map((each) =>
       each === last ? { ...each, ownBytes: this.#ownBytes(name, each, services) } : each,
     );
     const next = { version, services, cause, hasFailed: false, ownBytes: 0, createdAtMs };
     const origin = { ...(stamp && { stamp }), ...(by !== undefined && { by }) };
     this.#put(name, [...earlier, { ...next, ...origin, ...marksOf(job, known) }]);
-    const dropped = known.length < MAX_VERSIONS ? [] : [...this.#dropOldest(name)];
+    let dropped = known.length < MAX_VERSIONS ? [] : this.#dropOldest(name);
     // The largest history gives way, so that one job cannot push out the versions of the others.
     while (this.#total() > MAX_HISTORY_BYTES) {
       const largest = [...this.#table.rows.values()].reduce((a, b) =>
         bytesOf(b.versions) > bytesOf(a.versions) ? b : a,
       );
-      dropped.push(...this.#dropOldest(largest.job));
+      dropped = dropped.concat(this.#dropOldest(largest.job));
     }
     return dropped;
   }
 
   putDeployment(job: string, deployment: Deployment): void {
-    this.#table.put({ job, versions: this.of(job), deployment });
+    this.#store({ job, versions: this.of(job), deployment });
   }
 
   /** Records whether the versions from `first` to `last` have failed. */
@@ -177,12 +229,14 @@ export class JobHistory {
   }
 
   #ownBytes(job: string, { services }: JobVersion, next: readonly ServiceSpec[]): number {
-    const shared = new Set(next);
-    const counted = new Set(next.flatMap(storedFiles).map(idOf));
+    const { gone, come } = listChange(services, next);
+    const shared = new Set(come);
+    let counted: Set<string> | undefined;
     let bytes = 0;
-    for (const service of services.filter((each) => !shared.has(each))) {
+    for (const service of gone.filter((each) => !shared.has(each))) {
       bytes += JSON.stringify(service).length;
       for (const file of storedFiles(service)) {
+        counted ??= new Set(next.flatMap(storedFiles).map(idOf));
         if (counted.has(idOf(file))) continue;
         counted.add(idOf(file));
         bytes += this.#sizeOf(configKey(file.external ? null : job, file.name), file);
@@ -199,7 +253,17 @@ export class JobHistory {
 
   #put(job: string, versions: readonly JobVersion[]): void {
     this.#bytes = this.#total() - bytesOf(this.of(job)) + bytesOf(versions);
-    this.#table.put({ ...this.#table.rows.get(job), job, versions });
+    this.#store({ ...this.#table.rows.get(job), job, versions });
+  }
+
+  /** From feature level 3 on, the hash gets only the versions that have changed, and the count. */
+  #store(row: Row): void {
+    if (this.#cluster.featureLevel < 3) return this.#table.put(row);
+    const { come } = listChange(this.of(row.job), row.versions);
+    this.#table.put(
+      row,
+      `${HISTORIES.hashedText({ ...row, versions: come })} ${row.versions.length}`,
+    );
   }
 
   #total(): number {

@@ -5,6 +5,8 @@ import { accept } from "../collections/snapshot-error.ts";
 import type { TableDescriptor } from "../collections/table.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { mayHaveSlot } from "../services/slots.ts";
+import { listChange } from "../../lib/list-change.ts";
+import { same } from "../equal.ts";
 
 /** A job in the replicated state. */
 export interface Job extends DataOf<typeof jobSchema> {}
@@ -28,6 +30,33 @@ export const JOBS: TableDescriptor<string, Job> = {
   },
   hashedText: JSON.stringify,
 };
+
+/**
+ * Stands for a job in the hash of the state after a change of one service. The rest of the job was
+ * hashed when it changed.
+ */
+export function hashedChange(old: Job, job: Job, service: string): string {
+  return JSON.stringify({
+    ...job,
+    spec: differences(old.spec.services, job.spec.services, ({ name }) => name),
+    rollouts: differences(old.rollouts ?? [], job.rollouts ?? [], (each) => each.service),
+    serviceVersions: [service, serviceVersion(job, service)],
+    retryVersions: retryVersion(job, service),
+  });
+}
+
+/** Compares by value, because a node that started from a snapshot shares other objects. */
+function differences<Item>(
+  before: readonly Item[],
+  after: readonly Item[],
+  nameOf: (item: Item) => string,
+): { readonly put: readonly Item[]; readonly removed: readonly string[] } {
+  const { gone, come } = listChange(before, after);
+  const left = new Map(gone.map((item) => [nameOf(item), item]));
+  const put = come.filter((item) => !same(left.get(nameOf(item)), item));
+  for (const item of come) left.delete(nameOf(item));
+  return { put, removed: [...left.keys()] };
+}
 
 /** The job's version that last changed the service. Tasks of earlier versions are outdated. */
 export function serviceVersion(job: Job, service: string): number {

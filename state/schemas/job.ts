@@ -23,6 +23,9 @@ export const jobSpecSchema = z
       context.addIssue({ code: "custom", path: ["services", ...path], message });
   });
 
+/** Some services of a job. They may depend on services that are left out. */
+export const jobPartSchema = z.object({ name: nameSchema, services: z.array(serviceSchema) });
+
 interface JobProblem {
   /** Begins with the index of a service. Empty if the problem concerns several. */
   readonly path: readonly (string | number)[];

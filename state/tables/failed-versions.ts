@@ -12,6 +12,8 @@ export function* failedVersions(
   job: Job,
   tasks: TaskTable,
 ): Generator<readonly [first: number, last: number]> {
+  const failed = job.rollouts?.filter(({ failure }) => failure !== null) ?? [];
+  if (job.version === old.version && failed.length === 0) return;
   for (const service of job.spec.services) {
     const since = serviceVersion(job, service.name);
     // No rollback may choose a version whose canary has not passed.
@@ -22,7 +24,7 @@ export function* failedVersions(
       (isUntried() || isBroken(old, tasks.services(job.name).get(service.name)))
     )
       yield [serviceVersion(old, service.name), old.version];
-    const rollout = job.rollouts?.find((each) => each.service === service.name);
+    const rollout = failed.find((each) => each.service === service.name);
     if (rollout === undefined || rollout.failure === null) continue;
     const { version } = rollout.failure;
     if (version < since) yield [version, since - 1];

@@ -9,6 +9,8 @@ import type { Table } from "../collections/table.ts";
 import { serviceEvent, type ServiceInJob } from "./swarm-events.ts";
 import type { StateEvent, SwarmEvent } from "../outcome.ts";
 import { type ServiceRecord, serviceRecordKey } from "../jobs/service-record.ts";
+import { type ListChange, listChange } from "../../lib/list-change.ts";
+import { byService, serviceNamed } from "../jobs/service-index.ts";
 
 /** The log entry that causes a change. */
 type Entry = Pick<StateEvent, "index" | "timeMs">;
@@ -33,11 +35,8 @@ export class ServiceRecords {
   }
 
   /** Whether a previous spec in this job has configs or secrets. */
-  hasFiles(job: Job | undefined): boolean {
-    const previous = job?.spec.services.flatMap(
-      ({ name }) => this.of(job.name, name)?.previous ?? [],
-    );
-    return previous?.some((spec) => storedFiles(spec).length > 0) ?? false;
+  hasFiles(job: string): boolean {
+    return this.#table.rows.hasAny(jobWithFiles, job);
   }
 
   get rows(): Rows<string, ServiceRecord> {
@@ -46,8 +45,9 @@ export class ServiceRecords {
 
   /** Records that `old` has become `job`. With `only`, no other service counts as changed. */
   follow(old: Job | undefined, job: Job, only: string | null, change: Entry): SwarmEvent[] {
-    const left = new Map(servicesOf(old).map((spec) => [spec.name, { job: old ?? job, spec }]));
-    const events = servicesOf(job).flatMap((spec) => {
+    const { gone, come } = concerned(old, job, only);
+    const left = new Map(gone.map((spec) => [spec.name, { job: old ?? job, spec }]));
+    const events = come.flatMap((spec) => {
       const before = left.get(spec.name);
       left.delete(spec.name);
       if (before === undefined)
@@ -83,7 +83,7 @@ export class ServiceRecords {
 
   /** Records an update that has left the service as it was. Swarm counts that as a change. */
   touch(job: Job, name: string, change: Entry): void {
-    this.#put(job, name, job.spec.services.find((each) => each.name === name) ?? null, change);
+    this.#put(job, name, serviceNamed(job.spec, name) ?? null, change);
   }
 
   #create(job: Job, name: string, isByItself: boolean, { index, timeMs }: Entry): ServiceRecord {
@@ -112,6 +112,27 @@ function servicesOf(job: Job | undefined): readonly ServiceSpec[] {
   return job === undefined || job.removing ? [] : job.spec.services;
 }
 
-function namesOf(job: Job): readonly string[] {
-  return servicesOf(job).map((each) => swarmServiceName(job.name, each).toLowerCase());
+/** Leaves out services that are the same in both lists, but not the service `only`. */
+function concerned(
+  old: Job | undefined,
+  job: Job,
+  only: string | null,
+): Omit<ListChange<ServiceSpec>, "start"> {
+  const [before, after] = [servicesOf(old), servicesOf(job)];
+  const whole = { gone: before, come: after };
+  if (only === null) return whole;
+  const isIt = ({ name }: ServiceSpec): boolean => name === only;
+  const { gone, come } = listChange(before, after);
+  if (gone.some(isIt) || come.some(isIt)) return { gone, come };
+  if (gone.length + come.length > 0) return whole;
+  const own = job.removing ? undefined : serviceNamed(job.spec, only);
+  return own === undefined ? { gone, come } : { gone: [own], come: [own] };
+}
+
+const namesOf = byService((service, job, { removing }) =>
+  removing ? [] : [swarmServiceName(job, service).toLowerCase()],
+);
+
+function jobWithFiles({ job, previous }: ServiceRecord): readonly string[] {
+  return previous !== null && storedFiles(previous).length > 0 ? [job] : [];
 }

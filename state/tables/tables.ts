@@ -19,7 +19,7 @@ import { type Config, configKey, CONFIGS, SECRETS } from "../services/config.ts"
 import { configBytes, type ConfigKind } from "../config-content.ts";
 import { failedVersions } from "./failed-versions.ts";
 import { type Index, type NodeId, slotName } from "../ids.ts";
-import { type Job, JOBS } from "../jobs/job.ts";
+import { hashedChange, type Job, JOBS } from "../jobs/job.ts";
 import { type Deployment, HISTORIES, JobHistory, type Stamp } from "../jobs/job-history.ts";
 import { SERVICE_RECORDS } from "../jobs/service-record.ts";
 import { type NodeRecord, NODES, RETIRED_RAFT_IDS } from "../nodes/node-record.ts";
@@ -43,7 +43,7 @@ import {
   type TableDescriptor,
 } from "../collections/table.ts";
 import { storedFiles } from "../services/stored-files.ts";
-import type { ServiceSpec } from "../spec.ts";
+import type { JobSpec, ServiceSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { hashedText, taskSections } from "./task-sections.ts";
 import { TaskTable } from "./task-table.ts";
@@ -52,6 +52,8 @@ import { socketNews } from "../services/docker-socket.ts";
 import { configEvents, nodeEvents } from "./swarm-events.ts";
 import { ServiceRecords } from "./service-records.ts";
 import { type NetworkRecord, NETWORKS } from "../overlay/networks.ts";
+import { listChange } from "../../lib/list-change.ts";
+import { byService, passServicesOn } from "../jobs/service-index.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {
@@ -117,6 +119,7 @@ export class Tables {
   readonly jobs: Table<string, Job> = this.#table(JOBS);
   readonly history: JobHistory = new JobHistory(
     this.#table(HISTORIES),
+    this.cluster,
     (key, { kind, version }) => {
       const config = this.configsOf(kind).rows.get(key);
       const kept = config?.older.find((each) => each.version === version) ?? config;
@@ -273,15 +276,25 @@ export class Tables {
     message: string | null,
     stamp?: Stamp,
   ): void {
-    this.#mayHaveUnused ||= this.jobs.rows.get(job.name)?.spec.services.some(hasFiles) === true;
-    this.#dropTimetables(job.name, job.spec.services);
-    this.#mayHaveUnused ||= job.rollouts !== undefined || job.spec.services.some(hasFiles);
     const old = this.jobs.rows.get(job.name);
-    this.#mayHaveUnused ||= this.serviceRecords.hasFiles(old);
-    const isMarked = old === undefined && this.cluster.featureLevel >= 3;
-    const createdIndex = isMarked ? change.index : old?.createdIndex;
-    this.jobs.put(createdIndex === job.createdIndex ? job : { ...job, createdIndex });
-    if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, old?.spec, job.spec);
+    const { gone, come } = listChange(old?.spec.services ?? [], job.spec.services);
+    const [before, after] = [
+      { name: job.name, services: gone },
+      { name: job.name, services: come },
+    ];
+    this.#dropTimetables(before, come);
+    this.#mayHaveUnused ||=
+      this.jobs.rows.hasAny(nameIfFiles, job.name) ||
+      come.some(hasFiles) ||
+      job.rollouts !== undefined ||
+      this.serviceRecords.hasFiles(job.name);
+    const { featureLevel } = this.cluster;
+    const createdIndex = old === undefined && featureLevel >= 3 ? change.index : old?.createdIndex;
+    const row = createdIndex === job.createdIndex ? job : { ...job, createdIndex };
+    const isPartial = old !== undefined && service !== null && featureLevel >= 3;
+    this.jobs.put(row, isPartial ? hashedChange(old, row, service) : undefined);
+    if (old !== undefined) passServicesOn(old.spec, job.spec);
+    if (featureLevel >= 2) followAddresses(this.formerAddresses, before, after);
     const swarm = this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
     if (this.history.record(job, cause, stamp, change.by).some(hasFiles))
@@ -289,7 +302,7 @@ export class Tables {
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
       this.history.mark(job.name, first, last, true);
     this.jobChanges.add(job.name);
-    for (const news of socketNews(old?.spec, job.spec))
+    for (const news of socketNews(before, after))
       change.events.push({ ...blank(change, "job"), ...news });
     if (message === null) return;
     change.events.push({ ...blank(change, "job"), job: job.name, service, message, swarm });
@@ -298,7 +311,7 @@ export class Tables {
   /** Removes the record of a job that has no tasks. Another job can then get its name. */
   removeJob(job: Job, change: Change): void {
     this.#mayHaveUnused ||= job.spec.services.some(hasFiles);
-    this.#dropTimetables(job.name, []);
+    this.#dropTimetables(job.spec, []);
     this.jobs.remove(job.name);
     if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, job.spec, undefined);
     if (this.history.remove(job.name).some(hasFiles)) this.#mayHaveUnused = true;
@@ -322,8 +335,8 @@ export class Tables {
   }
 
   /** Removes the timetables of a job's services that have no schedule in `next`. */
-  #dropTimetables(job: string, next: readonly ServiceSpec[]): void {
-    for (const { name, schedule } of this.jobs.rows.get(job)?.spec.services ?? []) {
+  #dropTimetables({ name: job, services }: JobSpec, next: readonly ServiceSpec[]): void {
+    for (const { name, schedule } of services) {
       if (schedule && !next.some((each) => each.name === name && each.schedule !== undefined))
         this.timetables.remove(timetableKey(job, name));
     }
@@ -475,6 +488,8 @@ function nameOfNode({ name }: NodeRecord): readonly string[] {
 function hasFiles(service: ServiceSpec): boolean {
   return storedFiles(service).length > 0;
 }
+
+const nameIfFiles = byService((service, job) => (hasFiles(service) ? [job] : []));
 
 function bytesOf({ data, older }: Config): number {
   return older.reduce((sum, each) => sum + configBytes(each.data), configBytes(data));

@@ -25,6 +25,9 @@ export interface Sample {
   readonly body?: unknown;
 }
 
+/** A client takes some 5 ms from one request to the next. */
+const REQUESTS_PER_TICK = TICK_MS / 5;
+
 const ROOMY = {
   resources: { cpuMilli: 1e6, memoryMib: 1e6, diskMib: 1e6 },
   overlay: OVERLAY_ON,
@@ -91,6 +94,24 @@ export class Bench {
     if (this.state.lastIndex !== lastIndex) this.#settle();
   }
 
+  /** Sends requests of the Docker API without a pause. Returns the bytes that the log has got. */
+  async sendSeries(line: string, samples: readonly Sample[]): Promise<number> {
+    let bytes = 0;
+    const request: Backend["request"] = (asked) => {
+      const id = this.#machine.request(asked);
+      this.#world.settle();
+      return Promise.resolve(this.#machine.answer(id));
+    };
+    for (const [at, sample] of samples.entries()) {
+      this.#emptyLog();
+      await this.#sendDocker(line, sample, { request, featureLevel: this.state.featureLevel });
+      for (const entry of this.#machine.image.entries) bytes += entry.data?.length ?? 0;
+      if ((at + 1) % REQUESTS_PER_TICK === 0) this.#world.pass(TICK_MS);
+    }
+    this.#settle();
+    return bytes;
+  }
+
   /** The simulated disk copies its whole log with each write. The node never reads it again. */
   #emptyLog(): void {
     const { image } = this.#machine;
@@ -115,13 +136,18 @@ export class Bench {
     await route.run({ params, query, headers: {}, body }, context, null);
   }
 
-  async #sendDocker(line: string, { id = "", query = {}, body }: Sample): Promise<void> {
+  async #sendDocker(
+    line: string,
+    { id = "", query = {}, body }: Sample,
+    own: Partial<Backend> = {},
+  ): Promise<void> {
     const target = `${line.replace("{id}", id)}?${new URLSearchParams(query).toString()}`;
     const answer = await dockerRequest({ state: this.state, now: this.#world.now }, target, body, {
       backend: {
         request: (request, timeoutMs) => this.#backend.request(request, timeoutMs),
         inspector: this.#backend.inspector,
         logs: async function* () {},
+        ...own,
       },
       engine: (method) => ({ status: method === "DELETE" ? 204 : 200, body: [] }),
     });

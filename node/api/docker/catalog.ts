@@ -21,6 +21,7 @@ import { STACK_LABEL, swarmConfigName, swarmServiceName } from "../../../state/s
 import { shownNetworks } from "../../../compose/swarm/networks.ts";
 import { idTerms, nameTerm, nameTerms, referenceSearch, type Search, stackTerm } from "./search.ts";
 import { pick } from "../../../compose/swarm/references.ts";
+import { byService, type JobService, servicesByName } from "../../../state/jobs/service-index.ts";
 
 /* The things of the state, under the ids and names that Docker's tools know. */
 
@@ -64,13 +65,15 @@ export function stackOf(job: string, { swarmName, labels }: ServiceSpec): string
   return swarmName === undefined ? job : labels?.[STACK_LABEL];
 }
 
-function termsOfJob({ name, spec }: Job): readonly string[] {
-  return spec.services.flatMap((service) => [
-    ...nameTerms(swarmServiceName(name, service)),
-    stackTerm(stackOf(name, service) ?? ""),
-    jobTerm(name),
-  ]);
+function termsOfService({ job, spec }: JobService): readonly string[] {
+  return [
+    ...nameTerms(swarmServiceName(job, spec)),
+    stackTerm(stackOf(job, spec) ?? ""),
+    jobTerm(job),
+  ];
 }
+
+const termsOfJob = byService((spec, job) => termsOfService({ job, spec }));
 
 /** Finds the services of a job, whatever the case of its name. */
 export function jobTerm(job: string): string {
@@ -90,17 +93,35 @@ export function jobsOf(state: ClusterState, search: Search): readonly Job[] {
 }
 
 export function serviceEntries(state: ClusterState, search: Search): readonly ServiceEntry[] {
-  return servicesIn(state, jobsOf(state, search));
+  const jobs = jobsOf(state, search);
+  if (search === null) return servicesIn(state, jobs);
+  const byId = state.serviceRecords.where(termsOfRecord, ...search);
+  return servicesIn(state, jobs, (rows, job) => {
+    const named = rows.where(termsOfService, ...search).map(({ spec }) => spec.name);
+    const others = byId.flatMap((record) => (record.job === job ? record.name : []));
+    return rows.inOrder(new Set([...named, ...others]));
+  });
 }
 
-export function servicesIn(state: ClusterState, jobs: readonly Job[]): readonly ServiceEntry[] {
-  return jobs.flatMap((job) =>
-    job.spec.services.flatMap((spec) => {
+/** `narrow` may leave out services that the caller does not need. */
+export function servicesIn(
+  state: ClusterState,
+  jobs: readonly Job[],
+  narrow?: (rows: Rows<string, JobService>, job: string) => readonly JobService[],
+): readonly ServiceEntry[] {
+  return jobs.flatMap((job) => {
+    const { services } = job.spec;
+    // An index for each of many small jobs would only take memory.
+    const specs =
+      narrow === undefined || services.length === 1
+        ? services
+        : narrow(servicesByName(job.spec), job.name).map(({ spec }) => spec);
+    return specs.flatMap((spec) => {
       const record = state.serviceRecord(job.name, spec.name);
       if (record === undefined) return [];
       return { id: serviceId(record), name: swarmServiceName(job.name, spec), job, spec, record };
-    }),
-  );
+    });
+  });
 }
 
 function termsOfNode({ id, name }: NodeRecord): readonly string[] {
@@ -174,18 +195,24 @@ function termsOfNetwork(record: NetworkRecord): readonly string[] {
   return [...idTerms(swarmNetworkId(name, record)), nameTerm(name), stack];
 }
 
+function networksOfService({ job, spec }: JobService): readonly string[] {
+  return shownNetworks(spec).map((network) => networkKey(job, network));
+}
+
 /** Names each network once, however many services join it. */
-const joinedBy = oncePer(({ name, spec }: Job): readonly string[] => [
-  ...new Set(spec.services.flatMap(shownNetworks).map((network) => networkKey(name, network))),
-]);
+function joinedBy({ name: job, spec }: Job): readonly string[] {
+  return spec.services.length === 1
+    ? spec.services.flatMap((each) => networksOfService({ job, spec: each })).toSorted()
+    : servicesByName(spec).terms(networksOfService).toSorted();
+}
 
 function termsOfJoined(job: string, network: string): readonly string[] {
   return [...idTerms(swarmNetworkId(network, undefined)), nameTerm(network), stackTerm(job)];
 }
 
-function joinedTermsOfJob(job: Job): readonly string[] {
-  return joinedBy(job).flatMap((network) => termsOfJoined(job.name, network));
-}
+const joinedTermsOfJob = byService((spec, job) =>
+  networksOfService({ job, spec }).flatMap((network) => termsOfJoined(job, network)),
+);
 
 export function networkEntries(state: ClusterState, search: Search): readonly NetworkEntry[] {
   const created = found(state.networks, termsOfNetwork, search).map(({ name }) => name);

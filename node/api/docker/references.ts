@@ -10,10 +10,12 @@ import {
   networkEntries,
   type NetworkEntry,
   serviceEntries,
+  servicesIn,
   stackOf,
 } from "./catalog.ts";
 import { INGRESS, PREDEFINED } from "./objects/network-shape.ts";
 import { nameTerm, referenceSearch, stackTerm } from "./search.ts";
+import { type JobService } from "../../../state/jobs/service-index.ts";
 
 export function referencesOf(state: ClusterState): References {
   const builtIn = [...PREDEFINED, INGRESS];
@@ -41,7 +43,15 @@ export function referencesOf(state: ClusterState): References {
           stack: stackOf(job.name, spec),
         }),
       ),
+    namesInJob: (job, name) =>
+      servicesIn(state, state.jobs.inOrder(new Set([job])), (rows) =>
+        rows.where(shortNameOf, name.toLowerCase()),
+      ).map(({ spec }) => spec.name),
   };
+}
+
+function shortNameOf({ spec }: JobService): readonly string[] {
+  return [spec.name.toLowerCase()];
 }
 
 function networkReference(entry: NetworkEntry): NetworkReference {

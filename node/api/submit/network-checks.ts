@@ -14,12 +14,13 @@ import { needsEngine, networkKey, networksOf } from "../../../state/overlay/netw
 import { isGuarded } from "../../../state/ingress/routes.ts";
 import { traefikLabels } from "../../../state/overlay/traefik/labels.ts";
 import { labelWarning, proxiedService } from "../../../state/overlay/traefik/configuration.ts";
-import { jobSpecSchema } from "../../../state/schemas/job.ts";
+import { networkSchema as joinedSchema } from "../../../state/schemas/network.ts";
 import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
 import type { Cluster } from "../call.ts";
 import { isLimited } from "../own-jobs.ts";
 import { hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
 import { wildcardWarnings } from "./wildcard-warnings.ts";
+import { type DataOf } from "../../../state/schemas/data.ts";
 
 /** Tries the paths of all callers. Returns the steps of one that fails, or else of the first. */
 export async function checkPaths(
@@ -82,6 +83,20 @@ const FIXED_SETTINGS = [
   ["labels", "labels"],
 ] as const;
 
+/** To parse whole services would take longer than all other checks together. */
+const joiningSchema = z.object({
+  name: z.string(),
+  services: z.array(
+    z.object({
+      image: z.string().nullable(),
+      networks: z.array(joinedSchema).optional(),
+      options: z.object({ networkMode: z.string().optional() }),
+      overlay: z.unknown().optional(),
+    }),
+  ),
+});
+type Joining = DataOf<typeof joiningSchema>;
+
 /** Warns about each network of an engine whose settings differ from the job's present ones. */
 export async function changeWarnings(
   spec: JobSpec,
@@ -90,7 +105,7 @@ export async function changeWarnings(
   const { name: job } = spec;
   if (spec.services.every((service) => networksOf(service).length === 0)) return [];
   const read = await cluster.read({ kind: "present-spec", job }).catch(() => null);
-  const old = z.object({ spec: jobSpecSchema }).safeParse(read?.body).data?.spec;
+  const old = z.object({ spec: joiningSchema }).safeParse(read?.body).data?.spec;
   if (old === undefined) return [];
   const isInOverlay = old.services.some(({ overlay }) => overlay !== undefined);
   const before = engineNetworks(old, isInOverlay);
@@ -106,7 +121,7 @@ export async function changeWarnings(
 }
 
 /** The networks that orch creates on an engine for a job, by `networkKey`. */
-function engineNetworks(spec: JobSpec, isInOverlay: boolean): ReadonlyMap<string, NetworkSpec> {
+function engineNetworks(spec: Joining, isInOverlay: boolean): ReadonlyMap<string, NetworkSpec> {
   const networks = spec.services
     .flatMap(networksOf)
     .filter((network) => network.isExternal !== true && (!isInOverlay || needsEngine(network)));

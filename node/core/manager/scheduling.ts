@@ -6,7 +6,7 @@ import type { IsSeenRunning } from "../../../scheduler/start-order.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Tallies } from "../../../state/jobs/canary.ts";
 import type { AppliedEntry } from "../replica.ts";
-import { PASS_MS, PLAN_ACTIONS } from "../timing.ts";
+import { PASS_MS, PASS_MS_PER_SERVICE, PLAN_ACTIONS } from "../timing.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 
@@ -24,6 +24,8 @@ export class Scheduling implements ManagerPart {
   readonly #cache = new PassCache();
   #planInFlight = false;
   #stateChanged = true;
+  /** How long after the last pass the changes of single services need the next one. */
+  #seriesMs = Infinity;
   #lastPassMs: Millis = 0;
   /**
    * When the next pass is due even without a state change, by the cluster clock; null if no pass is
@@ -43,8 +45,12 @@ export class Scheduling implements ManagerPart {
     this.#known = known;
   }
 
-  applied({ outcome }: AppliedEntry): void {
-    if (outcome?.kind === "done" && outcome.changed) this.#stateChanged = true;
+  applied({ outcome, events }: AppliedEntry): void {
+    if (outcome?.kind !== "done" || !outcome.changed) return;
+    const written = events.find(({ type, service, by }) => type === "job" && service && by);
+    const services = this.#context.replica.state.jobs.get(written?.job ?? "")?.spec.services;
+    if (services === undefined) this.#stateChanged = true;
+    else this.#seriesMs = Math.min(this.#seriesMs, services.length * PASS_MS_PER_SERVICE);
   }
 
   /** Takes what the proxies have counted for canaries. */
@@ -57,9 +63,13 @@ export class Scheduling implements ManagerPart {
   plan(now: Millis): void {
     const { replica, settings, clock, lostSince } = this.#context;
     const timeMs = clock.at(now);
-    const isDue = this.#stateChanged || (this.#wakeAtMs !== null && timeMs >= this.#wakeAtMs);
+    const isDue =
+      this.#stateChanged ||
+      now - this.#lastPassMs >= this.#seriesMs ||
+      (this.#wakeAtMs !== null && timeMs >= this.#wakeAtMs);
     if (!isDue || this.#planInFlight || now - this.#lastPassMs < PASS_MS) return;
     this.#lastPassMs = now;
+    this.#seriesMs = Infinity;
     const { massFailurePercent } = settings;
     const busy = busyNodes(replica.state.nodes.values(), this.#known.useOf);
     const passOptions = {

@@ -9,7 +9,7 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 
-/** A tick judges jobs with about this many tasks, and the ticks after a larger one rest. */
+/** A tick judges jobs with about this many tasks or services. The ticks after a larger one rest. */
 const TASKS_PER_TICK = 200;
 /** Nodes are judged this often only to date their conditions. A query always judges them. */
 const MACHINES_MS = { least: 5_000, perNode: 10 } as const;
@@ -44,7 +44,8 @@ export class Verdicts implements ManagerPart {
     for (const job of outdated) {
       if (this.#budget <= 0) break;
       conditions.ofJob(job, timeMs);
-      this.#budget -= 1 + state.tasksOfJob(job).length;
+      const services = state.jobs.get(job)?.spec.services.length ?? 0;
+      this.#budget -= 1 + Math.max(state.tasksOfJob(job).length, services);
     }
     if (now >= this.#machinesAtMs) {
       conditions.ofMachines(queryContext);

@@ -12,6 +12,9 @@ import { EVERYWHERE, topicsOfRow } from "../../../state/overlay/topics.ts";
 import { settingsIn } from "../../../state/ingress/proxies.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
+import { listChange } from "../../../lib/list-change.ts";
+import { type JobService, servicesByName } from "../../../state/jobs/service-index.ts";
+import { type Job } from "../../../state/jobs/job.ts";
 
 /** The rows that have changed. */
 export interface News {
@@ -19,6 +22,12 @@ export interface News {
   readonly services: readonly ChangedRow<string>[];
   readonly endpoints: readonly ChangedRow<TaskId>[];
   readonly replaced: Changed;
+}
+
+/** Some services of a job. The job may no longer have them. */
+interface Part {
+  readonly job: Job;
+  readonly names: ReadonlySet<string>;
 }
 
 /** The overlay's rows for the whole cluster. It looks only at what the events name. */
@@ -41,11 +50,15 @@ export class ClusterRows {
   );
   readonly #nodes: Set<NodeId> = new Set();
   readonly #jobs: Set<string> = new Set();
+  /** The services that events have named, by job. */
+  readonly #services: Map<string, Set<string>> = new Map();
+  /** Each job as its rows show it. */
+  readonly #shown: Map<string, Job> = new Map();
   readonly #tasks: Set<TaskId> = new Set();
   /** The nodes of the noted tasks. */
   readonly #hosts: Set<NodeId> = new Set();
   /** The keys of each job's service rows. */
-  readonly #keys: Map<string, readonly string[]> = new Map();
+  readonly #keys: Map<string, Set<string>> = new Map();
   /** The jobs whose stopped services may still answer ports, which any other job can claim. */
   readonly #stoppingWithPorts: Set<string> = new Set();
   /** The keys of the internal networks, by the job that declares them, and all together. */
@@ -58,10 +71,12 @@ export class ClusterRows {
 
   /** Call this after each entry. */
   note(events: readonly StateEvent[]): void {
-    for (const { type, node, job, task } of events) {
+    for (const { type, node, job, service, task } of events) {
       if (type === "task" && task !== null) this.#tasks.add(task);
       if (type === "task" && node !== null) this.#hosts.add(node);
-      if (type === "job" && job !== null) this.#jobs.add(job);
+      if (type === "job" && job !== null && service === null) this.#jobs.add(job);
+      if (type === "job" && job !== null && service !== null)
+        this.#services.set(job, (this.#services.get(job) ?? new Set<string>()).add(service));
       if (type === "node" && node !== null) this.#nodes.add(node);
     }
   }
@@ -72,7 +87,9 @@ export class ClusterRows {
     for (const job of jobs) {
       const spec = state.jobs.get(job)?.spec;
       const before = this.#declared.get(job) ?? [];
-      const after = spec === undefined ? [] : internalKeys(spec);
+      const isWhole = this.#jobs.has(job);
+      const keys = spec && (isWhole ? internalKeys(spec) : servicesByName(spec).terms(internalOf));
+      const after = keys?.toSorted() ?? [];
       if (same(before, after)) continue;
       for (const key of [...before, ...after]) changed.add(key);
       if (after.length === 0) this.#declared.delete(job);
@@ -103,7 +120,7 @@ export class ClusterRows {
 
   /** The jobs whose stopped services have rows that depend on a changed task or job. */
   *#stoppingJobs(state: ClusterState): Iterable<string> {
-    if (this.#jobs.size > 0) yield* this.#stoppingWithPorts;
+    if (this.#jobs.size + this.#services.size > 0) yield* this.#stoppingWithPorts;
     for (const id of this.#tasks) {
       const job = (state.tasks.get(id) ?? this.directory.endpoints.get(id))?.job;
       if (job !== undefined && state.jobs.get(job)?.stopped[0] !== undefined) yield job;
@@ -115,11 +132,47 @@ export class ClusterRows {
     const rows = serviceRows(job, state);
     const keys = rows.map(({ key }) => key);
     if (keys.length === 0) this.#keys.delete(name);
-    else this.#keys.set(name, keys);
+    else this.#keys.set(name, new Set(keys));
+    if (job === undefined) this.#shown.delete(name);
+    else this.#shown.set(name, job);
     const isStopping = rows.some((row) => job?.stopped.includes(row.name));
     if (job !== undefined && isStopping && portsOfJob(job).length > 0)
       this.#stoppingWithPorts.add(name);
     else this.#stoppingWithPorts.delete(name);
+    return rows;
+  }
+
+  /** Returns the services to look at in each job that need not be looked at as a whole. */
+  #parts(state: ClusterState): readonly Part[] {
+    return [...this.#services].flatMap(([name, named]) => {
+      const [old, job] = [this.#shown.get(name), state.jobs.get(name)];
+      const names = this.#jobs.has(name) ? null : old && job && touched(old, job, named, state);
+      if (job && names) return { job, names };
+      this.#jobs.add(name);
+      return [];
+    });
+  }
+
+  /** Returns the rows of these services, and notes their tasks. */
+  #partRows(state: ClusterState, { job, names }: Part): readonly ServiceRow[] {
+    const services = servicesByName(job.spec).inOrder(names);
+    const rows = serviceRows(
+      job,
+      state,
+      services.map(({ spec }) => spec),
+    );
+    const keys = this.#keys.get(job.name) ?? new Set();
+    for (const name of names) {
+      keys.delete(`${job.name}.${name}`);
+      for (const { task } of this.directory.endpointsOf(`${job.name}.${name}`))
+        this.#tasks.add(task);
+      for (const task of [...(state.slotsOfJob(job.name).get(name)?.values() ?? [])].flat())
+        if (task.address !== null) this.#tasks.add(task.id);
+    }
+    for (const { key } of rows) keys.add(key);
+    if (keys.size === 0) this.#keys.delete(job.name);
+    else this.#keys.set(job.name, keys);
+    this.#shown.set(job.name, job);
     return rows;
   }
 
@@ -131,17 +184,24 @@ export class ClusterRows {
       for (const job of state.jobs.keys()) this.#jobs.add(job);
     }
     this.#followWorkers(state);
-    if (this.#nodes.size + this.#jobs.size + this.#tasks.size === 0) return null;
+    const parts = this.#parts(state);
+    if (this.#nodes.size + this.#jobs.size + this.#tasks.size + parts.length === 0) return null;
     const [nodes, jobs] = [[...this.#nodes], [...this.#jobs]];
-    this.#followInternal(state, jobs);
-    const keysOf = (job: string): readonly string[] => this.#keys.get(job) ?? [];
+    this.#followInternal(state, [...jobs, ...parts.map(({ job }) => job.name)]);
+    const keysOf = (job: string): readonly string[] => [...(this.#keys.get(job) ?? [])];
     const known = [
       ...nodes.flatMap((node) => directory.endpointsOn(node)),
       ...jobs.flatMap(keysOf).flatMap((key) => directory.endpointsOf(key)),
     ];
     const renewed = [...new Set([...jobs, ...this.#stoppingJobs(state)])];
-    const oldKeys = renewed.flatMap(keysOf);
-    const services = renewed.flatMap((job) => this.#serviceRows(state, job));
+    const oldKeys = [
+      ...renewed.flatMap(keysOf),
+      ...parts.flatMap(({ job, names }) => Array.from(names, (name) => `${job.name}.${name}`)),
+    ];
+    const services = [
+      ...renewed.flatMap((job) => this.#serviceRows(state, job)),
+      ...parts.flatMap((part) => this.#partRows(state, part)),
+    ];
     // The row of a lost task also depends on its node and its job.
     const related = [
       ...nodes.flatMap((node) => state.tasksOfNode(node)),
@@ -158,7 +218,7 @@ export class ClusterRows {
       for (const row of directory.endpointsOf(key))
         if (row.state === "unknown") this.#tasks.add(row.task);
     const tasks = [...this.#tasks];
-    for (const noted of [this.#nodes, this.#jobs, this.#tasks]) noted.clear();
+    for (const noted of [this.#nodes, this.#jobs, this.#services, this.#tasks]) noted.clear();
     const endpoints = tasks.flatMap(
       (task) => endpointRow(state.tasks.get(task), state, this.#internal) ?? [],
     );
@@ -178,4 +238,34 @@ export class ClusterRows {
       replaced,
     };
   }
+}
+
+/**
+ * The services whose rows may differ since `old`, if events have named only single services. Null
+ * stands for all.
+ */
+function touched(
+  old: Job,
+  job: Job,
+  named: ReadonlySet<string>,
+  state: ClusterState,
+): ReadonlySet<string> | null {
+  if (old.stopped.length + job.stopped.length > 0 || job.spec.services.length === 1) return null;
+  const rows = servicesByName(job.spec);
+  const { gone, come } = listChange(old.spec.services, job.spec.services);
+  // Routes depend on the job's history, and the task of a renamed service on its heir.
+  const routed = rows.where(routedOf, "routed").map(({ spec }) => spec);
+  const removed = new Set(job.removed?.map(({ service }) => service));
+  const renamed = [...state.slotsOfJob(job.name).keys()].filter(
+    (name) => !rows.has(name) && !removed.has(name),
+  );
+  return new Set([...named, ...renamed, ...[...gone, ...come, ...routed].map(({ name }) => name)]);
+}
+
+function routedOf({ spec }: JobService): readonly string[] {
+  return spec.routes === undefined ? [] : ["routed"];
+}
+
+function internalOf({ job, spec }: JobService): readonly string[] {
+  return internalKeys({ name: job, services: [spec] });
 }

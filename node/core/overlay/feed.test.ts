@@ -25,6 +25,8 @@ import { Pages } from "./pages.ts";
 import { targetsOf } from "../../../state/overlay/targets.ts";
 import { LOSS_WAIT_MS } from "../../../scheduler/rollout/steps.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
+import { serviceCommandOf, serviceStep } from "../../../test/fixtures/service-commands.ts";
+import { ClusterRows } from "./cluster-rows.ts";
 
 const MEMBERS = {
   list: [],
@@ -140,6 +142,28 @@ test("after any commands, the changes add up to what a new manager would send", 
         expect(contents(sessions.rows(id))).toEqual(contents(anew.rows(id)));
     }),
     { numRuns: 60 },
+  );
+});
+
+test("so do the changes of single services", () => {
+  fc.assert(
+    fc.property(fc.array(serviceStep, { minLength: 20, maxLength: 40 }), (steps) => {
+      const { cluster, sessions } = running();
+      const expectLikeNew = (): void => {
+        sessions.sync();
+        const anew = new ClusterRows();
+        anew.refresh(cluster.state);
+        expect(contents(sessions.table.overlay.rows.directory)).toEqual(contents(anew.directory));
+      };
+      for (const step of steps) {
+        cluster.apply(serviceCommandOf(step, cluster.state));
+        expectLikeNew();
+        cluster.pass();
+        cluster.work();
+        expectLikeNew();
+      }
+    }),
+    { numRuns: 12 },
   );
 });
 

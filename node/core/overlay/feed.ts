@@ -1,7 +1,6 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
-import type { Job } from "../../../state/jobs/job.ts";
 import type { OverlayUpdate } from "../../../state/overlay/rows.ts";
 import { isProxied } from "../../../state/overlay/traefik/labels.ts";
 import { waitsForProxy } from "../../../state/overlay/traefik/waiting.ts";
@@ -10,6 +9,7 @@ import type { Task } from "../../../state/tasks/task.ts";
 import { DRAIN_MS, PROXY_DRAIN_MS, SWARM_PROXY_DRAIN_MS } from "../timing.ts";
 import { ClusterRows } from "./cluster-rows.ts";
 import { Subscription } from "./subscription.ts";
+import { byService } from "../../../state/jobs/service-index.ts";
 
 /** A task that is to stop, but whose worker is not told so yet. */
 interface Drain {
@@ -150,9 +150,7 @@ function proxyDrainMs({ jobs }: ClusterState): number {
   return jobs.hasAny(readersOf, "reader") ? SWARM_PROXY_DRAIN_MS : PROXY_DRAIN_MS;
 }
 
-function readersOf({ spec }: Job): readonly string[] {
-  return spec.services.some(({ dockerApi }) => dockerApi !== undefined) ? ["reader"] : [];
-}
+const readersOf = byService(({ dockerApi }) => (dockerApi === undefined ? [] : ["reader"]));
 
 /** The running tasks that use the network of this task, and were not told to stop before it. */
 function sidecarsOf(primary: Task, state: ClusterState): readonly TaskId[] {

@@ -51,9 +51,13 @@ export function peerRow(
  * A stopped service keeps its row until its tasks have ended, because the services that depend on
  * it stop first, and may have last words for it.
  */
-export function serviceRows(job: Job | undefined, cluster: ClusterState): readonly ServiceRow[] {
+export function serviceRows(
+  job: Job | undefined,
+  cluster: ClusterState,
+  services: readonly ServiceSpec[] = job?.spec.services ?? [],
+): readonly ServiceRow[] {
   const stopped = new Set(job?.stopped);
-  return (job?.spec.services ?? []).flatMap((service) => {
+  return services.flatMap((service) => {
     const { name } = service;
     const address = service.overlay?.address ?? null;
     if (job === undefined || address === null) return [];

@@ -34,6 +34,7 @@ import type {
   ServiceAddressView,
 } from "../../../contract/overlay.ts";
 import type { QueryResult } from "./answer.ts";
+import { byService } from "../../../state/jobs/service-index.ts";
 
 /** A service with its job. `key` is `<job>.<service>`. */
 export interface JobService {
@@ -56,9 +57,7 @@ export function internalNetworks(state: ClusterState): Pick<ReadonlySet<string>,
   return { has: (network) => state.jobs.hasAny(internalOfJob, network) };
 }
 
-function internalOfJob({ spec }: Job): readonly string[] {
-  return internalKeys(spec);
-}
+const internalOfJob = byService((service, name) => internalKeys({ name, services: [service] }));
 
 export function isStopped({ job, service }: JobService): boolean {
   return job.stopped.includes(service.name);
@@ -228,10 +227,9 @@ export function newPorts(
   return { ports, nodes: nodes.map(({ id, name }) => ({ id, name })).toSorted(byName) };
 }
 
-function ingressOfJob(job: Job): readonly string[] {
-  const running = servicesOf([job]).filter((member) => !isStopped(member));
-  return running.flatMap(({ service }) => ingressPorts(service).map(portName));
-}
+const ingressOfJob = byService((service, _, { stopped }) =>
+  stopped?.includes(service.name) ? [] : ingressPorts(service).map(portName),
+);
 
 function portsOfTask({ state, ports }: Task): readonly string[] {
   return isTerminal(state) ? [] : ports.map(portName);

@@ -43,6 +43,7 @@ import { forgetPlan } from "./forget-plan.ts";
 import { listReceivers } from "./receivers.ts";
 import { findHolder, listTokens } from "./tokens.ts";
 import { listReboots, planReboots, rebootFacts } from "./reboots.ts";
+import { presentSpec } from "./present-spec.ts";
 
 /** These need nothing but the state. */
 const OF_STATE = [
@@ -133,7 +134,7 @@ function isOfState(query: Query): query is StateQuery {
 function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
   switch (query.kind) {
     case "present-spec":
-      return ok({ spec: state.jobs.get(query.job)?.spec });
+      return ok({ spec: presentSpec(state.jobs.get(query.job)?.spec, query.near) });
     case "job-created": {
       const job = state.jobs.get(query.job);
       return ok(job === undefined ? null : { createdIndex: job.createdIndex });

@@ -31,6 +31,7 @@ import type { Vault } from "../secrets/vault.ts";
 import { adviseAll, type Question } from "./advice.ts";
 import { type Choice, chooseImage, type Copies, type Sources } from "./choice.ts";
 import type { Survey } from "./survey.ts";
+import { serviceNamed } from "../../../state/jobs/service-index.ts";
 
 /** How long a request waits for engines and registries. Docker Hub often needs two seconds. */
 const LIMIT_MS = 5_000;
@@ -108,7 +109,11 @@ export interface ResolverParts {
     readonly node: Pick<Node, "featureLevel" | "holdsLog" | "memberList" | "replica" | "timeMs">;
   };
   /** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
-  readonly job: (name: string, timeoutMs: number) => Promise<KnownJob | undefined>;
+  readonly job: (
+    name: string,
+    timeoutMs: number,
+    near?: ServiceSpec,
+  ) => Promise<KnownJob | undefined>;
   readonly survey: Survey;
   readonly artifacts: Pick<Artifacts, "find">;
   readonly network: Pick<Network, "isConnected">;
@@ -132,7 +137,7 @@ export function imageResolver(
   ]);
   const resolver: ImageResolver = new ImageResolver({
     ...parts,
-    job: (name, timeoutMs) => readJob(parts.local, name, timeoutMs),
+    job: (name, timeoutMs, near) => readJob(parts.local, name, timeoutMs, near),
     ask: (peer, image, signal, isAnonymous) =>
       read(peer, { kind: "image-digest", image, ...(isAnonymous && { isAnonymous }) }, signal),
   });
@@ -236,7 +241,7 @@ export class ImageResolver {
       return answer;
     };
     const [old, pushed] = await Promise.all([
-      this.#parts.job(job.name, limitMsOf(leftMs)),
+      this.#parts.job(job.name, limitMsOf(leftMs), job.services[1] ? undefined : job.services[0]),
       this.#pushed(job, leftMs),
     ]);
     return { old, pushed, endMs, ask, mustBePublic };
@@ -300,7 +305,7 @@ export class ImageResolver {
     };
     const ofJob = {
       present,
-      isUnpinned: old?.spec.services.find((each) => each.name === name)?.image === image,
+      isUnpinned: (old && serviceNamed(old.spec, name))?.image === image,
       isFresh: pull?.kind === "refresh" && this.#logTimeMs() - lastMs < pull.afterMs,
       registry: () => round.ask(image),
     };

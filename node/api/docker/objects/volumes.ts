@@ -1,7 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { faultOf, type OrchError } from "../../../../lib/errors.ts";
-import type { Job } from "../../../../state/jobs/job.ts";
 import { nodeIdSchema } from "../../../../state/schemas/ids.ts";
 import {
   dataNames,
@@ -22,6 +21,7 @@ import { struct } from "../../../../compose/swarm/shape.ts";
 import { PASS, REMOVED } from "./writes.ts";
 import { deleteThroughLog, deleteVolumes } from "../../volume-deletion.ts";
 import { filtersOf } from "../select.ts";
+import { byService } from "../../../../state/jobs/service-index.ts";
 
 /* As in Swarm, volumes belong to the engine of one node. */
 
@@ -48,9 +48,9 @@ function engineNameOf({ name }: VolumeRecord): readonly string[] {
   return [name.includes(TEMPLATE) ? TEMPLATE : name];
 }
 
-function mountedBy({ removing, spec }: Job): readonly string[] {
-  return removing ? [] : [...dataNames(spec)];
-}
+const mountedBy = byService((service, name, { removing }) =>
+  removing ? [] : [...dataNames({ name, services: [service] })],
+);
 
 /**
  * The data that the cluster expects on the engine of the node in the input. If the path names a

@@ -35,8 +35,6 @@ export class Scene {
   readonly state: ClusterState;
   readonly index: number;
   readonly references: References;
-  /** The services of each job that was asked for, by their names. */
-  readonly #services = new Map<string, ReadonlyMap<string, ServiceEntry>>();
   readonly #networks = new Map<string, NetworkEntry>();
 
   constructor(state: ClusterState) {
@@ -51,13 +49,9 @@ export class Scene {
   }
 
   service(job: string, name: string): ServiceEntry | undefined {
-    let services = this.#services.get(job);
-    if (services === undefined) {
-      const entries = servicesIn(this.state, this.state.jobs.inOrder(new Set([job])));
-      services = new Map(entries.map((each) => [each.spec.name, each]));
-      this.#services.set(job, services);
-    }
-    return services.get(name);
+    const jobs = this.state.jobs.inOrder(new Set([job]));
+    const entries = servicesIn(this.state, jobs, (rows) => rows.inOrder(new Set([name])));
+    return entries.find(({ spec }) => spec.name === name);
   }
 
   #network(name: string): NetworkEntry | undefined {

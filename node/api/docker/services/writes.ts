@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { faultOf } from "../../../../lib/errors.ts";
 import { portKey } from "../../../../state/jobs/allocation.ts";
-import { portsOfJob } from "../../../../state/indexes.ts";
+import { portsOfJob, portsOfService } from "../../../../state/indexes.ts";
 import { networkKeys } from "../../../../state/overlay/networks.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
 import { hasSameTasks } from "../../../../state/services/service-change.ts";
@@ -9,7 +9,7 @@ import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmServiceId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import type { UserCommand } from "../../../core/request.ts";
-import type { ClusterReply } from "../../call.ts";
+import type { Cluster, ClusterReply } from "../../call.ts";
 import { serviceEntries, type ServiceEntry, servicesIn } from "../catalog.ts";
 import {
   type DockerCall,
@@ -31,6 +31,7 @@ import { endpointPorts } from "./service-shape.ts";
 import { admitJob } from "../../submit/admission.ts";
 import { enginesWarning } from "../../submit/engines-warning.ts";
 import { splitWarnings } from "../../../core/views/data-warnings.ts";
+import { type JobService } from "../../../../state/jobs/service-index.ts";
 
 /** A request as the state understands it. */
 interface Draft {
@@ -169,7 +170,7 @@ async function submit(
   question: Question<Draft>,
   input: unknown,
 ): Promise<{ readonly version: number; readonly warnings: readonly string[] }> {
-  const { cluster } = call;
+  const cluster = readingNear(call, service);
   const goesBack = question === UPDATE && isRollback(call.request);
   const login = goesBack ? null : await sealLogin(call, service.image);
   const spec = { name: job, services: [service] };
@@ -195,6 +196,18 @@ async function submit(
   const problems = [...admitted.warnings, ...(await enginesWarning(spec, cluster))];
   const texts = problems.map(({ message, hint }) => `${message}. ${hint}`);
   return { version, warnings: [...warnings, ...texts] };
+}
+
+/** Spares the checks of one service the other services of its job, which may be a thousand. */
+function readingNear({ cluster, backend }: DockerCall, near: ServiceSpec): Cluster {
+  if (backend.featureLevel < 3) return cluster;
+  const read: Cluster["read"] = (query) =>
+    cluster.read(
+      query.kind === "present-spec" || query.kind === "job-spec"
+        ? { kind: "present-spec", job: query.job, near }
+        : query,
+    );
+  return { ...cluster, read };
 }
 
 /** Returns the version of the job after the command. */
@@ -254,6 +267,10 @@ function checkAuthSource(
     throw dockerError(500, "service does not have a previous spec");
 }
 
+function portsOf({ spec }: JobService): readonly string[] {
+  return portsOfService(spec);
+}
+
 /** Throws if another service has a port that this one newly asks for. Host ports may be shared. */
 function requireOwnPorts({ state }: Scene, service: ServiceSpec, old: ServiceEntry | null): void {
   const kept = new Set(
@@ -264,7 +281,8 @@ function requireOwnPorts({ state }: Scene, service: ServiceSpec, old: ServiceEnt
   for (const own of endpointPorts(asSubmitted(service))) {
     if (own.PublishedPort === undefined || kept.has(JSON.stringify(own))) continue;
     const key = portKey({ host: own.PublishedPort, protocol: own.Protocol });
-    for (const other of servicesIn(state, state.jobs.where(portsOfJob, key))) {
+    const jobs = state.jobs.where(portsOfJob, key);
+    for (const other of servicesIn(state, jobs, (rows) => rows.where(portsOf, key))) {
       const taken = endpointPorts(other.spec).find(
         (port) =>
           port.PublishedPort === own.PublishedPort &&
