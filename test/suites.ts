@@ -46,7 +46,7 @@ const SYSTEM: Phase = [
 /** The drills that guard orch's promises. Long ones come first, so that the lanes end together. */
 export const DRILLS_OF_EVERY_COMMIT: readonly string[] = `
   floating shop offsite data-moves upgrade old-clients cluster-upgrade data-copies certificates
-  node-add restarts install any-laptop ingress daemons images at-most-one firewall tutorial going-back
+  node-add restarts install any-laptop ingress daemons images at-most-one firewall by-hand going-back
   format-1 recover one-start paths programs haproxy-3`
   .trim()
   .split(/\s+/);

@@ -1,129 +1,119 @@
 import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { afterAll, expect, test, vi } from "vitest";
-import { install } from "../../bench/installation.ts";
-import type { Machine } from "../fixtures/machine.ts";
-import { MemoryLimit } from "../fixtures/memory-limit.ts";
-import { testMachines } from "../fixtures/test-machines.ts";
-import { need } from "../needs/need.ts";
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { present } from "../../lib/assert.ts";
+import { installOrch, packCheckout } from "../fixtures/servers/orch.ts";
+import type { Server } from "../fixtures/servers/server.ts";
+import { testLab } from "../fixtures/servers/test-lab.ts";
+import { importShopImages } from "../fixtures/shop/images.ts";
+import { FLOATING } from "../fixtures/shop/open-shop.ts";
+import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
+import { masked, patternOf, stepsOf } from "../fixtures/transcript.ts";
+import { rcloneProgram } from "../needs/newer.ts";
 
-/**
+/*
  * Runs the commands of the tutorial as they stand, and compares their exit codes and outputs with
- * the text. Only the images, the power switch and what `standIn` replaces are not the reader's.
- * orch runs from its bundle, and each node shares 256 MiB with its helper programs.
+ * the text. Only the public images, the power switch and what `standIn` replaces are not the
+ * reader's. The tests run in order.
  */
 
 const ROOT = join(import.meta.dirname, "../..");
-const TUTORIAL = readFileSync(join(ROOT, "docs/start/tutorial.md"), "utf8");
-const COMPOSE = readFileSync(join(ROOT, "examples/tutorial/compose.yaml"), "utf8");
-
-/** A command after the prompt of a machine, and its output up to the next prompt or the fence. */
-const COMMAND = /^m(?<prompt>\d)# (?<command>.+)\n(?<shown>(?:(?!m\d# |```).*\n)*)/;
-const PLUG = /\*\*Switch m(?<plug>\d) (?<power>on|off)\b/;
-const STEPS = [...TUTORIAL.matchAll(new RegExp(`${COMMAND.source}|${PLUG.source}`, "gm"))];
-
-/** Tests cannot pull images. So one image with Debian's programs gets the names of all three. */
-const PROGRAMS = `
-  add nginx; add redis-server; add redis-cli
-  rm -r www
-  mkdir -p data run etc/nginx/conf.d var/log/nginx var/lib/nginx
-  cp /etc/passwd /etc/group etc/
-  echo 'events {} http { include conf.d/*.conf; }' >etc/nginx/nginx.conf`;
-const SETTINGS: Readonly<Record<string, string>> = {
-  nginx: `-c 'CMD ["nginx", "-g", "daemon off;"]'`,
-  redis: "-c 'WORKDIR /data' -c 'VOLUME /data'",
-};
-
+const STEPS = stepsOf(readFileSync(join(ROOT, "docs/start/tutorial.md"), "utf8"));
+const SLOW = { timeout: 1_200_000 };
+const SOON = { timeout: 120_000, interval: 1_000 };
 /** These commands show a state that the reader may have to wait for. */
-const REPEATED = new Set(["orch ps", "orch node ls"]);
+const REPEATED = new Set(["orch status", "orch node ls", "orch logs shop.worker --tail 1"]);
 
-need("private-engine", "script", "nginx", "redis-server");
-const limits = new Map<Machine, MemoryLimit>();
-// This hook runs after the later one, which ends the machines.
-afterAll(async () => {
-  for (const limit of limits.values()) await vi.waitFor(() => limit.remove(), 10_000);
-});
-const machines = testMachines(3);
-const launcher = await install();
+const rclone = rcloneProgram();
+const lab = await testLab({ servers: 3 });
+const { laptop } = lab;
+const visitors = new Visitors(laptop, [FLOATING]);
+const S3 = `${laptop.host}:9000`;
+/** The server that holds the address. The text calls it s1. */
+let holder = "s1";
 
-async function importImages(machine: Machine): Promise<void> {
-  for (const [, name = "", tag] of COMPOSE.matchAll(/image: (\w+):(\S+)/g)) {
-    const file = join(machines.client.folder, "image.tar");
-    await machine.sh(`docker import ${SETTINGS[name] ?? ""} ${file} ${name}:${tag}`);
-  }
+/** Translates the names of servers between the text and the lab, in both directions. */
+function swapped(text: string): string {
+  return text.replaceAll(new RegExp(`\\b(?:s1|${holder})\\b`, "g"), (name) =>
+    name === holder ? "s1" : holder,
+  );
 }
 
-/** Test machines have no installed package and no systemd. */
-function standIn(command: string): string {
-  return command
-    .replace("/usr/lib/orch", ROOT)
-    .replace("--service", "--detach")
-    .replaceAll(/M(\d)_ADDRESS/g, (_, number: string) => machines.at(Number(number)).host);
+function standIn(text: string): string {
+  return text.replaceAll("192.168.1.50", FLOATING.host).replace("s3.example.com", `http://${S3}`);
 }
 
-/** Runs a command on a terminal if it asks for the token, and types the token there. */
-async function type(
-  machine: Machine,
-  command: string,
-  token: string,
-): Promise<{ readonly code: number | null; readonly output: string }> {
-  const asks = command.startsWith("orch node join");
-  const script = asks ? `script -qec '${command}' /dev/null` : command;
-  const limit = /^orch node (?:init|join|start)/.test(command) ? limits.get(machine)?.entry : "";
-  const lines = ["exec 2>&1", `PATH=${dirname(launcher)}:$PATH`, limit, script];
-  const { code, stdout } = await machine.attempt(lines.join("\n"), asks ? `${token}\n` : "");
-  return { code, output: stdout };
-}
-
-/** Hides what differs between runs: ids, times, the manager, and the places of tasks. */
-function masked(output: string): string {
-  const running = machines.all.filter(({ isOn }) => isOn).map(({ name }) => name);
-  return output
-    .replaceAll(/[ \r]+/g, " ")
-    .replaceAll(/ $/gm, "")
-    .replaceAll(/\b[0-9a-z]{1,3}-\d\b/g, "TASK")
-    .replaceAll(/\b\d+(?:\.\d+)? ?(?:ms|s|m)\b/g, "TIME")
-    .replaceAll(", manager", "")
-    .replaceAll(new RegExp(` (?:${running.join("|")})\\b`, "g"), " NODE");
-}
-
-/** A line with only `…` stands for any number of lines. Elsewhere, `…` is a part of one line. */
-function patternOf(shown: string): RegExp {
-  const literal = masked(shown).replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&");
-  return new RegExp(`^${literal.replaceAll(/^…\n/gm, "(?:.*\n)*").replaceAll("…", ".*")}$`);
+/** Runs a command with the folder and the variables that the previous one has left. */
+async function type(command: string): Promise<{ code: number | null; output: string }> {
+  const script = `exec 2>&1; set +e; . /root/shell
+    ${command}
+    code=$?; { export -p; echo "cd $PWD"; } >/root/shell; exit $code`;
+  const { code, stdout } = await laptop.attempt(script);
+  return { code, output: stdout.replace(/^Using the context .*\n/, "") };
 }
 
 function exitCodeOf(command: string, shown: string): number {
-  if (command.startsWith("orch plan")) return 2;
-  return /^Error: /m.test(shown) ? 1 : 0;
+  if (command.includes("--what-if")) return 2;
+  return /^critical: /m.test(shown) ? 1 : 0;
 }
 
-test("the tutorial works as it is written", { timeout: 600_000 }, async ({ annotate }) => {
-  expect(STEPS.filter(({ groups }) => groups?.["power"] !== undefined)).toHaveLength(2);
-  await machines.start(PROGRAMS);
-  await Promise.all(machines.all.map(importImages));
-  for (const machine of machines.all) limits.set(machine, new MemoryLimit(machine.name, 256));
-  let token = "";
-  for (const { groups: { prompt, command = "", shown = "", plug, power } = {} } of STEPS) {
-    const machine = machines.at(Number(prompt ?? plug));
+async function prepareLaptop(): Promise<void> {
+  const file = await packCheckout(lab.folder);
+  await Promise.all([installOrch(laptop, file), importShopImages(laptop), laptop.put(rclone)]);
+  await laptop.sh(`touch shell; mkdir -p s3/my-bucket
+    systemd-run /root/rclone serve s3 --auth-key YOUR_KEY_ID,YOUR_SECRET_KEY --addr ${S3} /root/s3`);
+}
+
+/** A visitor leaves a file first, which `checkShop` must find again. */
+async function pullPlug(server: Server): Promise<void> {
+  await laptop.sh("cp shop/root.crt .");
+  expect(isConfirmed(await visitors.visit("upload"))).toBe(true);
+  expect(await server.sh(`ip address show to ${FLOATING.host}`)).not.toBe("");
+  await server.powerOff();
+}
+
+/** After the plug and the restore, the shop takes new orders and has lost no upload. */
+async function checkShop(): Promise<void> {
+  await visitors.during(() => visitors.served());
+  expect(await visitors.audit()).toEqual({ lost: [], doubled: [], damaged: [] });
+}
+
+test("the tutorial works as it is written", SLOW, async () => {
+  expect(STEPS.filter(({ kind }) => kind === "plug")).toHaveLength(2);
+  const removal = STEPS.find((step) => "command" in step && step.command.startsWith("orch down"));
+  expect(removal).toBeDefined();
+  await prepareLaptop();
+  for (const step of STEPS) {
+    if (step.kind === "plug") {
+      const server = lab.server(Number(swapped(step.machine).slice(1)));
+      await (step.isOn ? server.powerOn() : pullPlug(server));
+      continue;
+    }
+    const { command, shown } = step;
+    const running = lab.servers.filter(({ isOn }) => isOn).map(({ name }) => swapped(name));
     const check = async (): Promise<void> => {
-      const { code, output } = await type(machine, standIn(command), token);
-      expect({ command, code, output: masked(output) }).toEqual({
+      const { code, output } = await type(swapped(standIn(command)));
+      holder = /^Address: .* \(on (s\d)\)$/m.exec(output)?.[1] ?? holder;
+      expect({ command, code, output: masked(swapped(output), running) }).toEqual({
         command,
         code: exitCodeOf(command, shown),
-        output: expect.stringMatching(patternOf(shown)),
+        output: expect.stringMatching(patternOf(masked(standIn(shown), running))),
       });
-      if (command === "orch node token") token = output.trim();
     };
-    if (power === "off") await machine.powerOff();
-    else if (power === "on") await machine.boot();
-    else if (REPEATED.has(command)) await vi.waitFor(check, { timeout: 90_000, interval: 1_000 });
-    else await check();
+    if (step === removal) await checkShop();
+    await (REPEATED.has(command) ? vi.waitFor(check, SOON) : check());
   }
-  expect(token).not.toBe("");
-  const uses = [...limits.values()].map((limit) => limit.use());
-  await annotate(`Peaks in MiB: ${uses.map(({ peakMib }) => peakMib).join(", ")}`);
-  expect(uses.map(({ peakMib, kills }) => [peakMib > 30, kills])).toEqual(
-    uses.map(() => [true, 0]),
+});
+
+test("the Compose file of the README serves its domain", SLOW, async () => {
+  const [, compose] =
+    /```yaml\n([^]*?)```/.exec(readFileSync(join(ROOT, "README.md"), "utf8")) ?? [];
+  await laptop.sh(
+    `mkdir site; cd site; cat >compose.yaml; echo open >index.html
+    printf 'FROM debian:13-slim\\nCOPY index.html .\\nCMD ["python3", "-m", "http.server"]\\n' >Dockerfile`,
+    present(compose, "the README has a Compose file"),
   );
+  expect(await laptop.sh("cd site; orch run 2>&1")).not.toMatch(/warning/i);
+  const flags = `--cacert root.crt --resolve shop.example.com:443:${FLOATING.host}`;
+  expect(await laptop.sh(`curl -sS ${flags} https://shop.example.com`)).toBe("open");
 });

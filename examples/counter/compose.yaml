@@ -1,6 +1,9 @@
-# The stack of docs/start/tutorial.md: a proxy, an application and a database.
-# It needs the secret `db_password`, and a node with the label `db=yes`.
-name: shop
+# A visitor counter from public images: a proxy, an application and a database. It needs no build.
+#
+#   orch node label NODE db=yes
+#   openssl rand -hex 16 | orch secret set db_password
+#   orch run examples/counter/compose.yaml
+name: counter
 
 services:
   proxy:

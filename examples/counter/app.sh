@@ -16,4 +16,4 @@ if [ -z "$visitors" ]; then
   exit
 fi
 printf 'Content-Type: text/plain\r\n\r\n'
-echo "$GREETING, visitor $visitors! This is the shop on $ORCH_NODE_NAME."
+echo "$GREETING, visitor $visitors! This is the counter on $ORCH_NODE_NAME."
