@@ -14,17 +14,30 @@ class End {
   isMute = false;
   /** Whether only its kernel takes part, as after the end of its node. */
   hasNoNode = false;
+  /** How long its packets are under way. */
+  delayMs = 0;
+  readonly #underWay: { atMs: number; arrive: () => void }[] = [];
+
+  /** Delivers the packets whose time has come. */
+  deliver(): void {
+    while ((this.#underWay[0]?.atMs ?? Infinity) <= this.nowMs) this.#underWay.shift()?.arrive();
+  }
+
+  #send(arrive: () => void): void {
+    if (!this.isMute) this.#underWay.push({ atMs: this.nowMs + this.delayMs, arrive });
+    this.deliver();
+  }
 
   tick(other: End): void {
     this.nowMs += TICK_MS;
     if (this.hasNoNode || areResting([this.link], this.nowMs)) return;
     const send = (_: Link, beat: Beat): void => {
       this.beats += 1;
-      if (!this.isMute) other.link.heard(beat, other.nowMs);
+      this.#send(() => other.link.heard(beat, other.nowMs));
     };
     for (const link of tickLinks([this.link], this.nowMs, send)) {
       this.probes += 1;
-      if (!this.isMute && !other.isMute) link.answered(this.nowMs);
+      this.#send(() => other.#send(() => link.answered(this.nowMs)));
     }
   }
 }
@@ -45,6 +58,7 @@ class Pair {
       if (this.#nowMs % TICK_MS === 0) this.a.tick(this.b);
       const ageMs = this.#nowMs - this.#laterMs;
       if (ageMs >= 0 && ageMs % TICK_MS === 0) this.b.tick(this.a);
+      for (const end of [this.a, this.b]) end.deliver();
     }
     return this;
   }
@@ -63,7 +77,7 @@ test("two nodes that watch each other send only beats, also after a short loss",
     expect(pair.count()).toEqual({ probes: 0, beats: 150 });
     pair.b.isMute = true;
     pair.pass(700).b.isMute = false;
-    expect(pair.pass(3_000).count()).toEqual({ probes: 0, beats: 150 });
+    expect(pair.pass(15_000).count()).toEqual({ probes: 0, beats: 150 });
   }
 });
 
@@ -95,6 +109,19 @@ test("a loss of 0.7 s makes nobody silent", () => {
         expect(a.link.isSilent || b.link.isSilent).toBe(false);
       }
     }
+});
+
+test("a path with a round trip of 0.8 s makes nobody silent", () => {
+  for (const laterMs of STEPS) {
+    const pair = new Pair(laterMs);
+    [pair.a.delayMs, pair.b.delayMs] = [400, 400];
+    let silences = 0;
+    for (let ms = 0; ms < 60_000; ms += STEP_MS) {
+      const { a, b } = pair.pass(STEP_MS);
+      if (a.link.isSilent || b.link.isSilent) silences += 1;
+    }
+    expect(silences).toBe(0);
+  }
 });
 
 test("a machine whose node has ended, or is too old for beats, is probed and not silent", () => {

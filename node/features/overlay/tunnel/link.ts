@@ -57,6 +57,7 @@ export class Link {
   /** The probes since the last answer, and when the first of them was sent. */
   #open = 0;
   #openSinceMs = 0;
+  #repeatedAtMs = -Infinity;
   #beatAtMs = -Infinity;
   /** The last beat since the last probe. */
   #beat: Beat | null = null;
@@ -163,6 +164,7 @@ export class Link {
   probed(nowMs: number): void {
     const leadMs = this.#beat === null ? 0 : BEAT_LEAD_MS[this.#beat];
     if (this.#open === 0) this.#openSinceMs = nowMs - leadMs;
+    else this.#repeatedAtMs = nowMs;
     this.#open += 1;
     // The repetitions keep their distance from the verdict.
     this.#probedAtMs = nowMs - (leadMs % PROBE_MS.suspect);
@@ -171,7 +173,7 @@ export class Link {
 
   /** What to send to the peer in this tick. `isProbed`: whether it is about to get a probe. */
   beatAt(nowMs: number, isProbed: boolean): Beat | null {
-    if (!this.#isCalm) return null;
+    if (!this.#isCalm(nowMs)) return null;
     const isBeating = nowMs - this.#beatAtMs < BEAT_MS.patience;
     if (isBeating && isProbed && this.#beat !== "doubt") return "doubt";
     return nowMs % (isBeating ? BEAT_MS.usual : BEAT_MS.offer) === 0 ? "fine" : null;
@@ -181,13 +183,16 @@ export class Link {
     // The first beat is only an offer. Its sender would not follow it with a doubt.
     const isBeating = nowMs - this.#beatAtMs < BEAT_MS.patience;
     this.#beatAtMs = nowMs;
-    if (!isBeating || !this.#isCalm || this.#beat === "doubt" || this.#probedAtMs < 0) return;
+    if (!isBeating || !this.#isCalm(nowMs)) return;
+    if (this.#beat === "doubt" || this.#probedAtMs < 0) return;
     this.#beat = beat;
     if (beat === "fine") [this.#probedAtMs, this.answeredAtMs] = [nowMs, nowMs];
   }
 
-  get #isCalm(): boolean {
-    return this.isWatched && this.isAnswering && this.#open === 0;
+  /** A slow or lossy path gets no beats, because a probe after one has less time for its answer. */
+  #isCalm(nowMs: number): boolean {
+    const isQuick = this.#open === 0 && nowMs - this.#repeatedAtMs >= BEAT_MS.patience;
+    return this.isWatched && this.isAnswering && isQuick;
   }
 
   answered(nowMs: number): void {
