@@ -41,6 +41,14 @@ test("an answer in chunks is left to the client at once", async () => {
   expect(await poll((socket) => socket.write(head))).toBeNull();
 });
 
+test.each([
+  ["head", ""],
+  ["body", `${OK}[`],
+])("a %s without an end is left to the client", async (_, start) => {
+  const text = start.padEnd(start === "" ? 100_000 : 17_000_000, "x");
+  expect(await poll((socket) => socket.write(text))).toBeNull();
+});
+
 test("an aborted call fails, so that the client does not ask again", async () => {
   const over = new AbortController();
   await expect(poll(() => over.abort(), over)).rejects.toThrow("aborted");

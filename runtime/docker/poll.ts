@@ -9,6 +9,8 @@ import { type EngineAddress, LOOP_HEADER } from "./address.ts";
  */
 
 const HEAD_END = "\r\n\r\n";
+/** An endless answer would outgrow the longest string, and that would end the process. */
+const MAX_CHARACTERS = { head: 16_384, all: 16_000_000 };
 
 /**
  * Gets a list from an engine on a socket. Null if the answer is anything else, or if there is none.
@@ -34,9 +36,10 @@ export function pollList<Row>(
     let bodyAt = -1;
     socket.on("data", (chunk: string) => {
       text += chunk;
+      if (text.length > MAX_CHARACTERS.all) return end(null);
       if (bodyAt < 0) {
         bodyAt = text.indexOf(HEAD_END);
-        if (bodyAt < 0) return;
+        if (bodyAt < 0) return text.length > MAX_CHARACTERS.head ? end(null) : undefined;
         if (!isPlain(text.slice(0, bodyAt))) return end(null);
       }
       // A proxy may keep the connection open, so the end of the list counts as the answer's end.
