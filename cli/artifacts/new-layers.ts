@@ -17,7 +17,9 @@ const MIN_KNOWN_BYTES = 16 << 20;
 const GZIP_FACTOR = 8;
 /** No image has this digest, so no registry can answer a pull with one. */
 const NO_DIGEST = `sha256:${"0".repeat(64)}`;
-const UNTAG_MS = 10_000;
+/** Podman's versions are far lower. It leaves out the health check when it describes an image. */
+const MIN_DOCKER_VERSION = 19;
+const CALL_MS = 10_000;
 
 /**
  * Returns what `unpackImage` would, or null if the image must be saved whole. `known`: its layers
@@ -34,8 +36,11 @@ export async function readNewLayers(
   const isWorthIt = image.hasManifest || (image.bytes - knownBytes) * GZIP_FACTOR < knownBytes;
   // The engine would delete an image with the last of its tags.
   if (wanted.size > 0 && !(isWorthIt && image.isTagged)) return null;
-  const paths = wanted.size === 0 ? new Map<string, string>() : await push(image, folder, wanted);
-  if (!wanted.isSubsetOf(paths)) return null;
+  const [isDescribed, paths] = await Promise.all([
+    describesAllSettings(),
+    wanted.size === 0 ? new Map<string, string>() : push(image, folder, wanted),
+  ]);
+  if (!isDescribed || !wanted.isSubsetOf(paths)) return null;
   const config = join(folder, "config");
   await writeFile(config, image.config, { mode: 0o600 });
   const layers = image.layers.map((hash) => ({
@@ -43,6 +48,12 @@ export async function readNewLayers(
     path: wanted.has(hash) ? (paths.get(hash) ?? null) : null,
   }));
   return [{ hash: await hashOfFile(config), path: config }, ...layers];
+}
+
+async function describesAllSettings(): Promise<boolean> {
+  const words = ["version", "--format={{.Server.Version}}"];
+  const { stdout } = await runProgram("docker", words, { limitMs: CALL_MS });
+  return Number.parseInt(stdout, 10) >= MIN_DOCKER_VERSION;
 }
 
 /** Has the engine push until the wanted layers are here. Returns the layers that have arrived. */
@@ -58,15 +69,17 @@ async function push(
   const docker = (...words: string[]): Promise<unknown> =>
     runProgram("docker", ["image", ...words], { signal: receiver.signal });
   const untag = (): void => {
+    // A push that outlives this process would go on to whoever takes the port next.
+    receiver.abort();
     const words = ["image", "rm", "--no-prune", repository];
-    spawnSync("docker", words, { stdio: "ignore", timeout: UNTAG_MS });
+    spawnSync("docker", words, { stdio: "ignore", timeout: CALL_MS });
   };
   try {
     // On another machine or in another network, this port may belong to somebody else.
     await docker("pull", `${repository}@${NO_DIGEST}`);
     if (!receiver.wasReached) return receiver.paths;
     await withCleanup(untag, async () => {
-      await runProgram("docker", ["image", "tag", image.id, repository], { limitMs: UNTAG_MS });
+      await runProgram("docker", ["image", "tag", image.id, repository], { limitMs: CALL_MS });
       const flags = image.hasManifest ? [`--platform=${image.platform}`] : [];
       if (image.hasManifest) {
         // This store asks for layers by other hashes. A push without layers brings their list.

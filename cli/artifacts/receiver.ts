@@ -40,7 +40,7 @@ export interface Expected {
 export class Receiver {
   /** The files that have arrived, by the hashes of their uncompressed bytes. */
   readonly paths: Map<string, string> = new Map();
-  /** Whether a request has named the repository, which only the engine was told. */
+  /** Whether a request has named the repository, which no other machine or network can guess. */
   wasReached = false;
   /** The digests of the layers in the last manifest, as the engine has compressed them. */
   digests: readonly string[] = [];
@@ -73,6 +73,11 @@ export class Receiver {
     if ((await listening.catch(() => null)) === null) return null;
     this.#silence = setTimeout(() => this.#ended.abort(), SILENCE_MS);
     return `127.0.0.1:${addressSchema.parse(this.#server.address()).port}/${this.#name}`;
+  }
+
+  /** Aborts `signal`, but keeps the port. */
+  abort(): void {
+    this.#ended.abort();
   }
 
   close(): void {
