@@ -5,6 +5,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import { idOf, serviceSpec, taskReport, TestCluster } from "../../../test/fixtures/cluster.ts";
 import type { Member, MemberDelta, AssignmentUpdate } from "../message.ts";
 import {
+  MEMBER_BOUNDS,
   MEMBERS_MAX_MS,
   MEMBERS_MS,
   MEMBERS_PER_TURN,
@@ -158,6 +159,31 @@ describe("a node that was declared down", () => {
 });
 
 describe("the updates of a session", () => {
+  it("bring the changes since an edition, even if no other worker lacks them", () => {
+    const { table, cluster } = new Bench();
+    const list = Array.from({ length: 1_000 }, (_, i) => ({ ...MEMBER, id: idOf(`n${i}`) }));
+    const sharing = {
+      bounds: { ...MEMBER_BOUNDS, longSections: 0 },
+      hash: () => "hash",
+      publish: () => ({ hash: "hash", digest: "digest" }),
+      urgentSince: noChange,
+    };
+    const since = (revision: number): MemberDelta | null => (revision < 0 ? null : noChange());
+    const update = (revision: number, afterMs: number): AssignmentUpdate | undefined => {
+      const members = { list, revision, since, index: 1, keys: KEYS, sharing };
+      return table.updates(cluster.state, members, START + afterMs)[0]?.message;
+    };
+    expect(update(1, 0)?.members?.excerpt).toBeDefined();
+    table.open(A, 2, { ...NEW, needsAll: true }, START);
+    expect(update(2, 0)?.members?.upsert).toBe(list);
+    expect(update(2, MEMBERS_MS)).toBeUndefined();
+    table.open(A, 3, NEW, START + MEMBERS_MS);
+    const excerpt = present(update(2, MEMBERS_MS), "a full update is due");
+    expect(excerpt.members?.excerpt).toBeDefined();
+    table.beat(A, null, excerpt.seq, START + MEMBERS_MS);
+    expect(update(2, MEMBERS_MS + MEMBERS_MAX_MS)?.members).toMatchObject({ whole: false });
+  });
+
   it("begin with all tasks, all members and the join secret", () => {
     const bench = new Bench();
     expect(bench.update()).toMatchObject({

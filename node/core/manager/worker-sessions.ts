@@ -407,6 +407,8 @@ export class SessionTable {
       const session = this.#sessions.get(node);
       const message = session === undefined ? null : this.#updateFor(session, state, members, now);
       if (message !== null) updates.push({ to: node, message });
+      // The edition may be older than the list, whose last change all others may have by now.
+      if (message?.members?.excerpt) this.#membersAtMs ??= now + MEMBERS_MS;
       if (message?.members?.whole === true) named += message.members.upsert.length;
       for (const kind of ["peers", "services", "endpoints"] as const)
         named += message?.overlay?.change[kind].upsert.length ?? 0;
