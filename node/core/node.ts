@@ -200,6 +200,11 @@ export class Node {
     return this.#memberList;
   }
 
+  /** Whether the member list may lack members, because the manager has sent only an excerpt. */
+  get lacksMembers(): boolean {
+    return this.#memberSync.isPartial;
+  }
+
   get isManager(): boolean {
     return this.#role.isManager;
   }

@@ -1,7 +1,9 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { type Machine, NodeWorld } from "../../../test/fixtures/node-world.ts";
+import { Gate } from "../../network/peers/gate.ts";
 import { encodeMessage } from "../../network/wire.ts";
 import type { Member, NodeMessage } from "../message.ts";
 import { EDITION_PATIENCE_MS, MEMBERS_MAX_MS, TICK_MS } from "../timing.ts";
@@ -159,6 +161,25 @@ describe("a node that waits for an edition", () => {
     expect(hasGossiped()).toBe(false);
     world.lose = () => false;
     world.until("it gossips", hasGossiped);
+  });
+
+  it("judges the request of a distant node only when it has the edition", async () => {
+    const crowd = new Crowd(30);
+    const { world, manager, node } = crowd;
+    const far = present(crowd.far()[0], "some node is far");
+    crowd.restartWithoutEdition();
+    const { signal } = new AbortController();
+    const answers = [far.id, idOf("stranger")].map((origin) =>
+      new Gate(node).serve({ kind: "data", peer: manager.id, origin, signal }, () => []),
+    );
+    const outcomes = Promise.allSettled(answers.map((answer) => Array.fromAsync(answer)));
+    await nextTurn();
+    world.lose = () => false;
+    crowd.agree();
+    expect(await outcomes).toMatchObject([
+      { status: "fulfilled" },
+      { reason: { fault: { code: "forbidden" } } },
+    ]);
   });
 
   it("takes no list that differs from the manager's", () => {

@@ -1,12 +1,21 @@
+import { pollUntil } from "../../../io/waits.ts";
 import { present } from "../../../lib/assert.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { type Callers, PEER_REQUESTS } from "../../core/access/peer-requests.ts";
+import {
+  EDITION_ANSWER_MS,
+  EDITION_PATIENCE_MS,
+  MEMBERS_MAX_MS,
+  TICK_MS,
+} from "../../core/timing.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Call } from "./request.ts";
 
 /** How often the caller of a stream is checked while nothing flows. */
 const RECHECK_MS = 1_000;
+/** By then even a node that no neighbour helps has the edition of the member list. */
+const EDITION_WAIT_MS = EDITION_PATIENCE_MS + MEMBERS_MAX_MS + EDITION_ANSWER_MS;
 
 type Bytes = AsyncIterable<Uint8Array>;
 
@@ -34,6 +43,12 @@ export class Gate {
     const [callers] = present(PEER_REQUESTS[kind], "a registered kind has a rule");
     const isRelayed = origin !== undefined && this.#local.node.memberList.isIn("full", peer);
     const from = isRelayed ? nodeId(origin) : peer;
+    // A refusal is final, so it must not rest on an excerpt of the member list.
+    const canJudge = (): boolean => {
+      const { node } = this.#local;
+      return !node.lacksMembers || node.memberList.knows(from) || signal.aborted;
+    };
+    if (!canJudge()) await pollUntil(canJudge, EDITION_WAIT_MS, TICK_MS);
     const refused = new AbortController();
     const check = (): AbortSignal => {
       if (refused.signal.aborted) return refused.signal;
