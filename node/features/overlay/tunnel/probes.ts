@@ -5,6 +5,7 @@ import type { TcpAddress } from "../../../../lib/tcp-address.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import { run } from "../command.ts";
 import { PROBE_PORT } from "../site.ts";
+import { isConntrackCrowded } from "./conntrack.ts";
 import type { Beat } from "./link.ts";
 import { endpointOf } from "./paths.ts";
 import { TUNNEL_MTU } from "./settings.ts";
@@ -113,8 +114,9 @@ export class MtuGauge {
     return largest === 0 ? null : largest;
   }
 
+  /** Beats would pass a full connection table, which drops probes and every new connection. */
   beat(address: string, beat: Beat): void {
-    this.#send(Buffer.of(BEATS.indexOf(beat)), address);
+    if (!isConntrackCrowded()) this.#send(Buffer.of(BEATS.indexOf(beat)), address);
   }
 
   close(): void {
@@ -125,7 +127,7 @@ export class MtuGauge {
   #receive(message: Buffer, address: string): void {
     if (message.length === 1) {
       const beat = BEATS[message.readUInt8()];
-      if (beat !== undefined) this.#onBeat(address, beat);
+      if (beat !== undefined && !isConntrackCrowded()) this.#onBeat(address, beat);
     } else if (message.length === RECEIPT_BYTES) {
       const size = message.readUInt16BE();
       if (SIZES.includes(size) && size > (this.#largest.get(address) ?? Infinity))
