@@ -1,5 +1,5 @@
-import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
-import { lstatSync } from "node:fs";
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { closeSync, lstatSync, openSync, readdirSync } from "node:fs";
 import { connect } from "node:net";
 import { Duplex } from "node:stream";
 import { assert } from "../../lib/assert.ts";
@@ -54,12 +54,7 @@ export interface NewKeeper {
 /** Starts a keeper for `ssh`. Returns null if the system cannot start another process. */
 export function startKeeper(ssh: ChildProcessWithoutNullStreams, socket: string): NewKeeper | null {
   const wasPaused = ssh.stdout.isPaused();
-  const keeper = spawn(process.execPath, [programFile("cli"), "ssh-keeper"], {
-    stdio: ["pipe", "ignore", "ignore", "pipe", ssh.stdin, ssh.stdout, ssh.stderr],
-    env: sshEnvironment(),
-    cwd: "/",
-    detached: true,
-  }).on("error", () => undefined);
+  const keeper = spawnKeeper(ssh);
   // Node.js pauses the pipes that it passes on.
   if (!wasPaused) ssh.stdout.resume();
   ssh.stderr.resume();
@@ -83,4 +78,25 @@ export function startKeeper(ssh: ChildProcessWithoutNullStreams, socket: string)
       for (const pipe of keeper.stdio) pipe?.destroy();
     },
   };
+}
+
+/**
+ * Node.js passes on inherited descriptors with high numbers, such as the lock of `flock 200` or the
+ * pipe of `>(gpg)`. The keeper would hold them for a minute, so it gets /dev/null in their place.
+ */
+function spawnKeeper(ssh: ChildProcessWithoutNullStreams): ChildProcess {
+  const own = ["pipe", "ignore", "ignore", "pipe", ssh.stdin, ssh.stdout, ssh.stderr] as const;
+  const open = orNull(() => readdirSync("/proc/self/fd").map(Number)) ?? [];
+  const nothing = openSync("/dev/null", "r");
+  const stdio = Array.from(
+    { length: Math.max(KEEPER_FD.stderr, ...open) + 1 },
+    (_, fd) => own[fd] ?? (open.includes(fd) ? nothing : "ignore"),
+  );
+  try {
+    const options = { stdio, env: sshEnvironment(), cwd: "/", detached: true };
+    const keeper = spawn(process.execPath, [programFile("cli"), "ssh-keeper"], options);
+    return keeper.on("error", () => undefined);
+  } finally {
+    closeSync(nothing);
+  }
 }

@@ -2,6 +2,7 @@ import { once } from "node:events";
 import {
   appendFileSync,
   chmodSync,
+  chownSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -98,12 +99,35 @@ test("a folder that others can enter gets no socket", async () => {
   expect(readdirSync(join(runtime, FOLDER))).toEqual([]);
 });
 
+test("a runtime folder of another user, which `su` passes on, gets no socket", async () => {
+  chownSync(runtime, 65_534, 65_534);
+  expect(await list("foreign")).toEqual(EMPTY);
+  expect(readdirSync(runtime)).toEqual([]);
+});
+
 test("a login whose link has died is replaced, and so is one whose settings have changed", async () => {
   await list();
   for (const cable of cables) cable.unpipe();
   expect([await list(), await list(), logins()]).toEqual([EMPTY, EMPTY, 2]);
   appendFileSync(laptop.configFile, "Host node\nCompression yes\n");
   expect([await list(), logins()]).toEqual([EMPTY, 3]);
+});
+
+test("the keeper holds no lock or pipe that its command has inherited", async () => {
+  const script = `(flock 200; orch job ls --json) 200>${runtime}/lock; flock -n ${runtime}/lock true`;
+  expect(await finished(spawnOrch(["-c", script], environment(), "pipe", "bash"))).toEqual(EMPTY);
+  expect([await list(), logins()]).toEqual([EMPTY, 1]);
+});
+
+test("a ProxyCommand that variables lead elsewhere does not get the old login", async () => {
+  const proxy = `ssh -l root -W "$WAY:2222" node`;
+  appendFileSync(laptop.configFile, `Host proxied\nProxyCommand ${proxy}\n`);
+  const variables = environment("proxied");
+  const through = (WAY: string, SHLVL: string): Promise<OrchFinished> =>
+    orch(["job", "ls", "--json"], { ...variables, WAY, SHLVL });
+  expect([await through(host, "1"), await through(host, "2"), logins()]).toEqual([EMPTY, EMPTY, 2]);
+  // Nothing listens there.
+  expect((await through(ownHost(), "1")).code).toBe(69);
 });
 
 test("a machine that is now in another cluster gets no request", async () => {

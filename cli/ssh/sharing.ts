@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
-import { lstatSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { lstatSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { isAbsolute, join, resolve } from "node:path";
 import { orNull } from "../../lib/errors.ts";
 import { readSettings, type SshSettings } from "./settings.ts";
-import { type SshTarget, sshUrl } from "./target.ts";
+import { sshEnvironment, type SshTarget, sshUrl } from "./target.ts";
 
 /* Whether commands share a login, and on which socket. See decision 0081. */
 
@@ -23,9 +23,24 @@ export async function sharedSocket(
   const folder = privateFolder();
   if (folder === null || (await statesDefaults(target, settings, folder))) return null;
   // An alias that now leads elsewhere, or another agent, must not get the old login.
-  const identity = [sshUrl(target), settings.text, process.env["SSH_AUTH_SOCK"]].join("\n");
+  const identity = JSON.stringify([sshUrl(target), settings.text, variablesOf(settings)]);
   return join(folder, createHash("sha256").update(identity).digest("hex").slice(0, 16));
 }
+
+/**
+ * The variables that decide where a login leads. A proxy's program may read any, such as
+ * AWS_PROFILE, and a relative path depends on PWD.
+ */
+function variablesOf({ text }: SshSettings): readonly string[] {
+  const needsAll = /^(proxy(command|jump) |identityfile [^~/%])/m.test(text);
+  return Object.entries(sshEnvironment())
+    .filter(([name]) => (needsAll ? !SHELL_NOTES.includes(name) : name === "SSH_AUTH_SOCK"))
+    .map(([name, value]) => `${name}=${value}`)
+    .toSorted();
+}
+
+/** A shell changes these from one command to the next. */
+const SHELL_NOTES = ["_", "SHLVL", "OLDPWD"];
 
 const DEFAULTS = ["controlmaster false", "controlpersist no"];
 const FALLBACKS = ["controlmaster auto", "controlpath /unset", "controlpersist 1"];
@@ -61,7 +76,10 @@ async function statesDefaults(
 /** Whoever can enter this folder can use the logins, so it must be closed to all other users. */
 function privateFolder(): string | null {
   const uid = process.getuid?.();
-  for (const base of [process.env["XDG_RUNTIME_DIR"] ?? "", "/tmp"]) {
+  const runtime = process.env["XDG_RUNTIME_DIR"] ?? "";
+  // After `su`, it belongs to another user, who could replace a folder in it.
+  const isOwn = orNull(() => statSync(runtime).uid) === uid;
+  for (const base of isOwn ? [runtime, "/tmp"] : ["/tmp"]) {
     const folder = join(base, `orch-logins-${uid}`);
     if (!isAbsolute(base) || Buffer.byteLength(folder) > MAX_FOLDER_BYTES) continue;
     orNull(() => mkdirSync(folder, { mode: 0o700 }));
