@@ -120,7 +120,11 @@ function serve(command: Socket, bridge: ClientHttp2Session, spares: Opened[]): v
 /** Connects a stream of a command with one of the bridge. */
 async function relay(near: ServerHttp2Stream, { stream: far, refusal }: Opened): Promise<void> {
   near.on("error", () => undefined);
-  near.once("close", () => (near.readableEnded ? far.resume().close() : far.destroy()));
+  near.once("close", () => {
+    if (!near.readableEnded) return void far.destroy();
+    // If `close` waits for a write, Node.js 24 can send empty frames until its memory is full.
+    far.resume().end(() => far.close());
+  });
   const code = await refusal;
   if (near.closed || near.destroyed) return;
   if (code !== null)
