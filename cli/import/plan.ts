@@ -134,6 +134,7 @@ function planServices(
         name: Spec.Name,
       })),
     services: () => taken,
+    namesInJob: (job) => taken.filter((each) => each.job === job).map(({ service }) => service),
   };
   const plans = swarm.services
     .toSorted((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1))
