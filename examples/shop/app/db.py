@@ -5,7 +5,7 @@ import psycopg
 from psycopg.rows import DictRow, dict_row
 
 
-def connect() -> psycopg.Connection[DictRow]:
+def connect(timeout_s: int = 3) -> psycopg.Connection[DictRow]:
     """Opens a connection on which each statement commits by itself."""
     return psycopg.connect(
         host="db",
@@ -15,7 +15,7 @@ def connect() -> psycopg.Connection[DictRow]:
         autocommit=True,
         row_factory=dict_row,
         # A machine that loses power closes no connection.
-        connect_timeout=3,
+        connect_timeout=timeout_s,
         keepalives_idle=5,
         keepalives_interval=1,
         tcp_user_timeout=10_000,

@@ -2,7 +2,8 @@ from pathlib import Path
 
 import db
 
-with db.connect() as connection:
+# No visitor waits for this, and the machines are busy while a release arrives.
+with db.connect(timeout_s=30) as connection:
     connection.execute("CREATE TABLE IF NOT EXISTS migrations (name text PRIMARY KEY)")
     for file in sorted(Path("migrations").glob("*.sql")):
         with connection.transaction():
