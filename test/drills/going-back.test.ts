@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { DATA_FORMAT } from "../../lib/data-format.ts";
 import type { RealNode } from "../fixtures/real-cluster.ts";
-import { releaseFolder } from "../fixtures/releases.ts";
+import { installedRelease } from "../fixtures/releases.ts";
 import { recorded, releases } from "../releases/recorded.ts";
 import { ReleasedCluster } from "../releases/released-cluster.ts";
 
@@ -24,7 +24,7 @@ const LARGE = JSON.stringify({
 const RELEASES = releases().filter((commit) => recorded(commit).format > 1);
 
 test.for(RELEASES)("%s opens a folder until finalize, then refuses it", LONG, async (commit) => {
-  const build = await releaseFolder(commit);
+  const build = await installedRelease(commit);
   const cluster = new ReleasedCluster(build, { ORCH_DRIVER: "process" });
   onTestFinished(() => cluster.remove());
   const released = (words: string, { dataDir }: RealNode): string =>

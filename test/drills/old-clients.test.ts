@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { releaseFolder } from "../fixtures/releases.ts";
+import { installedRelease } from "../fixtures/releases.ts";
 import { releases } from "../releases/recorded.ts";
 import { recordedSurface } from "../releases/surface-list.ts";
 import { CHECKOUT, Lab, tour } from "../releases/surface-tour.ts";
@@ -28,7 +28,7 @@ test.each(releases())(
   "the commands of %s work with this build's nodes",
   { timeout: TOUR_MS },
   async (commit) => {
-    const builds = { cliBuild: await releaseFolder(commit), nodeBuild: CHECKOUT };
+    const builds = { cliBuild: await installedRelease(commit), nodeBuild: CHECKOUT };
     const { failures, backup } = await tour({
       ...builds,
       commands: commandsOf(commit),
@@ -46,7 +46,7 @@ test.each(releases())(
   "the CLI of %s restores a backup of its own nodes to this build's nodes",
   { timeout: TOUR_MS },
   async (commit) => {
-    const release = await releaseFolder(commit);
+    const release = await installedRelease(commit);
     const cli = { cliBuild: release, json: false };
     const writes = ["orch run", "orch config set", "orch cluster backup"];
     const { backup } = await tour({ ...cli, nodeBuild: release, commands: writes });
@@ -61,7 +61,7 @@ test.each(releases().filter((commit) => commit !== FIRST))(
   "this build's commands work with the nodes of %s",
   { timeout: TOUR_MS },
   async (commit) => {
-    const builds = { cliBuild: CHECKOUT, nodeBuild: await releaseFolder(commit) };
+    const builds = { cliBuild: CHECKOUT, nodeBuild: await installedRelease(commit) };
     const { failures } = await tour({ ...builds, commands: commandsOf(commit), json: false });
     expect(failures).toEqual({});
   },
@@ -71,7 +71,7 @@ test.for(["CLI", "nodes"])(
   "deployments end rightly with the %s of 75d1a11",
   { timeout: TOUR_MS },
   async (older) => {
-    const [release, lab] = [await releaseFolder("75d1a11"), new Lab()];
+    const [release, lab] = [await installedRelease("75d1a11"), new Lab()];
     onTestFinished(() => lab.close());
     await lab.startCluster(older === "nodes" ? release : CHECKOUT);
     const deploy = async (name: string, script: string): Promise<number | null> => {

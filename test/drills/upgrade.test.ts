@@ -11,7 +11,7 @@ import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { IMAGE, server } from "../fixtures/machine-image.ts";
 import { Machines } from "../fixtures/machines.ts";
-import { releaseFolder } from "../fixtures/releases.ts";
+import { installedRelease } from "../fixtures/releases.ts";
 import { Traffic } from "../fixtures/traffic.ts";
 import { plantedBuild } from "../releases/planted-build.ts";
 
@@ -151,7 +151,7 @@ describe.for(UPGRADES)("from $release to $build build", ({ release, level, build
 
   beforeAll(async () => {
     machines = new Machines(3);
-    released = join(await releaseFolder(release), "bin/orch");
+    released = join(await installedRelease(release), "bin/orch");
     if (isPlanted) newer = plantedBuild(join(machines.client.folder, "planted"));
     await machines.start();
     await machines.form(3, released);

@@ -1,10 +1,11 @@
+import { execFileSync } from "node:child_process";
 import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 
 const CHECKOUT = join(import.meta.dirname, "../..");
-const NOT_COPIED = /^(\.|node_modules$|dist$|test$|docs$|bench$)/;
+const NOT_COPIED = /^(\.|node_modules$|dist$|docs$|bench$)/;
 const IMPORT = 'import { z } from "zod";';
 const FIELD = `motto: planted(${FEATURE_LEVEL}, z.string()).optional(),`;
 
@@ -65,7 +66,10 @@ const ADDITIONS: readonly Addition[] = [
   ["node/core/timing.ts", "  raft: RAFT_BOUNDS,", "snapshotEntries: 40,"],
 ];
 
-/** Copies this checkout into a folder, and plants the additions. Returns its `orch`. */
+/**
+ * Copies this checkout into a folder, and plants the additions. Returns the `orch` of its bundle.
+ * From source, a node's first start can take longer than an old manager waits for it.
+ */
 export function plantedBuild(folder: string): string {
   for (const name of readdirSync(CHECKOUT).filter((each) => !NOT_COPIED.test(each)))
     cpSync(join(CHECKOUT, name), join(folder, name), { recursive: true });
@@ -78,5 +82,7 @@ export function plantedBuild(folder: string): string {
       source.replace(after, () => `${after}\n${added}\n`),
     );
   }
-  return join(folder, "bin/orch");
+  const installation = join(folder, "dist/installed");
+  execFileSync(process.execPath, [join(folder, "test/fixtures/installed.ts"), installation]);
+  return join(installation, "bin/orch");
 }

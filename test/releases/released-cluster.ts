@@ -7,6 +7,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import { present } from "../../lib/assert.ts";
 import type { LocalView } from "../../contract/local.ts";
+import { COMPILE_CACHE } from "../fixtures/compile-cache.ts";
 import { RealNode } from "../fixtures/real-cluster.ts";
 
 const WAIT_MS = 60_000;
@@ -36,6 +37,7 @@ export class ReleasedCluster {
     this.#environment = {
       PATH: process.env["PATH"] ?? "",
       HOME: this.folder,
+      NODE_COMPILE_CACHE: COMPILE_CACHE,
       ORCH_NO_DISCOVERY: "true",
       ORCH_NO_OVERLAY: "true",
       ORCH_MIN_FREE_DISK: "0",

@@ -51,6 +51,8 @@ const START_DISTANCE = 100_000;
 const UNFOUND_SEEDS = 60;
 /** The timeout for one search, because a planted bug may cause an endless loop. */
 const HUNT_MAX_MS = 1_800_000;
+/** Most objects of a simulation die young. */
+const LARGE_YOUNG_GENERATION = "--max-semi-space-size=64";
 
 interface Found extends Catch {
   readonly seconds: number;
@@ -85,7 +87,10 @@ function hunt(folder: string, from: number, seeds: number): Promise<Found> {
   const words = ["test/sim/hunt.ts", "--from", `${from}`, "--seeds", `${seeds}`];
   return new Promise((resolve) => {
     const stdio = ["ignore", "pipe", "inherit"] as const;
-    const child = spawn(process.execPath, words, { cwd: folder, stdio: [...stdio] });
+    const child = spawn(process.execPath, [LARGE_YOUNG_GENERATION, ...words], {
+      cwd: folder,
+      stdio: [...stdio],
+    });
     const overdue = setTimeout(() => child.kill("SIGKILL"), HUNT_MAX_MS);
     let output = "";
     child.stdout?.on("data", (data: Buffer) => (output += data.toString()));
