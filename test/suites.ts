@@ -43,16 +43,23 @@ const SYSTEM: Phase = [
   { ...script("planted bugs", "test/sim/mutants.ts", "--quick"), isPatient: true },
 ];
 
+function words(text: string): readonly string[] {
+  return text.trim().split(/\s+/);
+}
+
 /** The drills that guard orch's promises. Long ones come first, so that the lanes end together. */
-export const DRILLS_OF_EVERY_COMMIT: readonly string[] = `
-  floating shop offsite data-moves upgrade old-clients cluster-upgrade data-copies certificates
-  node-add restarts install any-laptop ingress daemons images at-most-one firewall by-hand going-back
-  format-1 recover one-start paths programs haproxy-3`
-  .trim()
-  .split(/\s+/);
+export const DRILLS_OF_EVERY_COMMIT: readonly string[] = words(`
+  cluster-upgrade old-clients ingress shop install node-add certificates upgrade daemons any-laptop
+  images haproxy-3 by-hand restarts programs going-back format-1 at-most-one firewall recover paths
+  one-start`);
+
+/** These boot servers, and take up to 15 minutes each. CI has time for one of them. */
+const LONG_DRILLS = words(`
+  availability canary confinement data-copies data-moves floating incidents notify offsite postgres
+  reboots tutorial yesterday`);
 
 /** So many commits in a row run each of the other drills once. */
-export const ROTATION_COMMITS = 10;
+export const ROTATION_COMMITS: number = LONG_DRILLS.length;
 
 /** Every file in the folder is a drill, so a new one runs without being listed. */
 export function allDrills(): readonly string[] {
@@ -61,10 +68,11 @@ export function allDrills(): readonly string[] {
 }
 
 function rotatingDrills(): readonly string[] {
-  return allDrills().filter((name) => !DRILLS_OF_EVERY_COMMIT.includes(name));
+  const all = new Set([...LONG_DRILLS, ...allDrills()]);
+  return [...all].filter((name) => !DRILLS_OF_EVERY_COMMIT.includes(name));
 }
 
-/** The drills that CI runs for the commit with this number. The rotating ones may be long. */
+/** The drills that CI runs for the commit with this number. */
 export function drillsOfCommit(commitNumber: number): readonly string[] {
   const turn = commitNumber % ROTATION_COMMITS;
   const share = rotatingDrills().filter((_, at) => at % ROTATION_COMMITS === turn);
