@@ -49,14 +49,13 @@ function words(text: string): readonly string[] {
 
 /** The drills that guard orch's promises. Long ones come first, so that the lanes end together. */
 export const DRILLS_OF_EVERY_COMMIT: readonly string[] = words(`
-  cluster-upgrade old-clients ingress shop install node-add certificates upgrade daemons any-laptop
-  images haproxy-3 by-hand restarts programs going-back format-1 at-most-one firewall recover paths
-  one-start`);
+  cluster-upgrade old-clients ingress shop install node-add upgrade certificates daemons haproxy-3
+  restarts by-hand images going-back format-1 at-most-one firewall paths recover one-start`);
 
 /** These boot servers, and take up to 15 minutes each. CI has time for one of them. */
 const LONG_DRILLS = words(`
-  availability canary confinement data-copies data-moves floating incidents notify offsite postgres
-  reboots tutorial yesterday`);
+  any-laptop availability canary confinement data-copies data-moves floating incidents notify
+  offsite postgres programs reboots tutorial yesterday`);
 
 /** So many commits in a row run each of the other drills once. */
 export const ROTATION_COMMITS: number = LONG_DRILLS.length;
