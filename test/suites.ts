@@ -47,7 +47,7 @@ function words(text: string): readonly string[] {
   return text.trim().split(/\s+/);
 }
 
-/** The drills that guard orch's promises. Long ones come first, so that the lanes end together. */
+/** Long ones come first, so that the lanes end together. */
 export const DRILLS_OF_EVERY_COMMIT: readonly string[] = words(`
   cluster-upgrade old-clients ingress shop install node-add upgrade certificates daemons haproxy-3
   restarts by-hand images going-back format-1 at-most-one firewall paths recover one-start`);
