@@ -200,6 +200,19 @@ test("a task can answer before it has read the body", async () => {
   expect(await misled("/refuses?early", /413$/)).toEqual([]);
 });
 
+test("a small body is not answered before it has arrived", async () => {
+  const session = connectHttp2(`https://${HOST}:${HTTPS}`, TLS);
+  onTestFinished(() => session.destroy());
+  const to = (path: string, more = {}) =>
+    session.request({ ":authority": "shop.test", ":path": path, ...more }).resume();
+  const post = to("/closes?early", { ":method": "POST", "content-length": 3 });
+  const answered = once(post, "response");
+  for (let later = 0; later < 3; later++) await once(to("/"), "response");
+  expect(arrived).toHaveLength(0);
+  post.end("a=1");
+  expect([(await answered)[0][":status"], arrived.length]).toEqual([502, 1]);
+});
+
 /** Returns the status or Chromium's error, and how often the request has reached the task. */
 async function postFrom(page: Page, name: string, bytes: number): Promise<readonly unknown[]> {
   const path = `/${name}?${randomUUID()}`;

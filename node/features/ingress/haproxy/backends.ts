@@ -29,8 +29,16 @@ const TO_TASKS = `use_backend tasks unless ${HAS_OPTIONS}
       use_backend grpc if ${IS_GRPC}
       default_backend options`;
 
+/**
+ * A small body goes with its headers. HAProxy 2.6 drops the client if it cannot write a body, and
+ * curl 7.88 loses an answer by HTTP/2 that overtakes its upload.
+ */
+const WAIT_FOR_SMALL_BODY =
+  "http-request wait-for-body time 1h if { req.hdr_val(content-length) 1:16000 }";
+
 /** These rules end a frontend for visitors. */
-export const TO_BACKEND: string = `.if version_atleast(3.0)
+export const TO_BACKEND: string = `${WAIT_FOR_SMALL_BODY}
+      .if version_atleast(3.0)
       # The maps of a process that was replaced no longer change.
       use_backend grpc-hop if { stopping } ${IS_GRPC}
       use_backend only-hop if { stopping } ${HAS_OPTIONS}
@@ -48,13 +56,10 @@ export const TO_BACKEND: string = `.if version_atleast(3.0)
  * request to itself over a new connection. After a reload, the next process has that socket.
  */
 export function hop(setup: ProxySetup): string {
-  // HAProxy 2.6 drops the client if it cannot write a body. So a small one goes with its headers.
-  const gather = "http-request wait-for-body time 1h if { req.hdr_val(content-length) 1:16000 }";
   return `
     backend hop
       # The other side logs the request, because it knows the task.
       http-request set-log-level silent
-      ${gather}
       balance first
       retries 1
       option redispatch 1
@@ -66,7 +71,6 @@ export function hop(setup: ProxySetup): string {
     # The service's address would lead around the rules of a route with options.
     backend only-hop
       http-request set-log-level silent
-      ${gather}
       server hop ${innerAddress(setup, "hop")}
 
     backend grpc-hop
@@ -79,7 +83,7 @@ export function hop(setup: ProxySetup): string {
       http-request set-var(txn.client) req.hdr_ip(x-real-ip)
       http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)
       ${ifLogged(setup, logRules("https", "var(txn.client)"))}
-      ${gather}
+      ${WAIT_FOR_SMALL_BODY}
       ${TO_TASKS}
   `;
 }
