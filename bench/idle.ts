@@ -8,12 +8,12 @@ import { until } from "../test/fixtures/node-process.ts";
 import { bound } from "../test/fixtures/process-cluster.ts";
 import { releaseFolder } from "../test/fixtures/releases.ts";
 import { count, refuse } from "./arguments.ts";
+import { type Contender, orch, SWARM } from "./idle/contenders.ts";
 import { type Cost, costBetween, type Reading, readMeter } from "./idle/meter.ts";
 import { install } from "./installation.ts";
 import { imageAdditions } from "./network/image.ts";
 import { heading, row } from "./network/table.ts";
 import { say } from "./runtime/machine.ts";
-import { type Contender, orch, swarm } from "./updates/contenders.ts";
 
 /**
  * Measures a quiet machine of three, with its engine and one nginx, under orch and under Swarm.
@@ -47,30 +47,25 @@ if (seconds === 0) refuse("--seconds must be at least 1");
 if (process.getuid?.() !== 0) refuse("This benchmark needs root, because it starts engines");
 bound(LIMIT_MS);
 
-type ContenderOn = (machines: Machines) => Contender;
-
-async function deploy(machines: Machines, contenderOn: ContenderOn): Promise<string> {
+async function deploy(machines: Machines, contender: Contender): Promise<void> {
   await machines.start(imageAdditions(false));
-  const contender = contenderOn(machines);
-  await contender.start();
-  await contender.submit(machines.at(1), { number: 1, isBroken: false, monitor: "1s" });
+  await contender.start(machines);
   for (const machine of machines.all) {
     const look = async (): Promise<string | null> => (await machine.sh("docker ps -q")) || null;
     await until(() => `${machine.name} runs no nginx`, look, 60_000, 500);
   }
-  return contender.name;
 }
 
 /** Measures the contenders at the same time, each on its own machines. */
-async function measure(...contenders: readonly ContenderOn[]): Promise<readonly Cost[]> {
-  const clusters: { readonly machines: Machines; name: string }[] = [];
+async function measure(...contenders: readonly Contender[]): Promise<readonly Cost[]> {
+  const clusters: { readonly machines: Machines; readonly name: string }[] = [];
   const read = (): Promise<Reading[][]> =>
     Promise.all(clusters.map(({ machines }) => Promise.all(machines.all.map(readMeter))));
   try {
-    for (const contenderOn of contenders) {
-      const cluster = { machines: new Machines(3), name: "" };
+    for (const contender of contenders) {
+      const cluster = { machines: new Machines(3), name: contender.name };
       clusters.push(cluster);
-      cluster.name = await deploy(cluster.machines, contenderOn);
+      await deploy(cluster.machines, contender);
     }
     await sleep(settleS * 1_000);
     const before = await read();
@@ -93,25 +88,21 @@ function shown(title: string, cost: Cost): Cost {
   return cost;
 }
 
-function orchFrom(launcher: string, name = "orch"): ContenderOn {
-  return (machines) => ({ ...orch(machines), name, start: () => machines.form(3, launcher) });
-}
-
-async function released(commit: string): Promise<ContenderOn> {
+async function released(commit: string): Promise<Contender> {
   if (!/^[0-9a-f]{7,40}$/.test(commit)) refuse(`--release: "${commit}" is not the id of a commit`);
   const folder = await releaseFolder(commit).catch((error: unknown) =>
     refuse(`--release: ${messageOf(error)}`),
   );
-  return orchFrom(await install(folder), `orch ${commit}`);
+  return orch(await install(folder), `orch ${commit}`);
 }
 
 const { release } = values;
 const other = release === undefined ? null : await released(release);
-const today = orchFrom(await install());
+const today = orch(await install());
 say(`${seconds} s, after ${settleS} s of quiet; load ${loadavg()[0]?.toFixed(1)}`);
 const [own, peer] =
   other === null
-    ? [...(await measure(today)), ...(await measure(swarm))]
+    ? [...(await measure(today)), ...(await measure(SWARM))]
     : (await measure(other, today)).toReversed();
 assert(own !== undefined && peer !== undefined, "both were measured");
 const [times, whose] = other === null ? [TIMES_SWARM, "Swarm"] : [TIMES_RELEASE, release];

@@ -17,7 +17,7 @@ import { say } from "./runtime/machine.ts";
  *
  *     npm run bench:network -- [PART…] [--seconds 2] [--rounds 1] [--sizes 10,1000,5000]
  *
- * - `requests`: service addresses and published ports, beside direct connections and Swarm.
+ * - `requests`: service addresses and published ports, beside direct connections.
  * - `lookups`: the time of a lookup, beside Docker's own name server.
  * - `throughput`: one TCP connection with and without the tunnel.
  * - `loss`: how long lookups and connections still go to a machine that is lost.

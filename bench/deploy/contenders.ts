@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import type { Machines } from "../../test/fixtures/machines.ts";
 import { SHOP } from "../../test/fixtures/shop/images.ts";
-import { swarm as plainSwarm } from "../updates/contenders.ts";
+import { formSwarm } from "../idle/contenders.ts";
 import { REGISTRY_PORT } from "./site.ts";
 
 /** One on each server. Otherwise Swarm may move a task to a server that lacks the base. */
@@ -53,7 +53,7 @@ export function swarm(orch: string): Contender {
       const config = { version: "0.1", storage, http: { addr: `:${REGISTRY_PORT}` } };
       await machines.at(1).sh("cat >registry.yml", JSON.stringify(config));
       await machines.at(1).daemon("registry", "docker-registry serve registry.yml");
-      await plainSwarm(machines).start();
+      await formSwarm(machines);
     },
     deploy(machines, version) {
       const on = (host: string): string => `${host}:${REGISTRY_PORT}/shop:${version}`;

@@ -39,16 +39,12 @@ function runAt(from: Machine | Container, command: string): Promise<string> {
 export async function measureRequests(machines: Machines, seconds: number): Promise<void> {
   need("wrk");
   const { caller, near, far } = await deploy(machines);
-  const [client, swarm] = [machines.client, machines.at(4)];
-  await swarm.sh(`docker swarm init --advertise-addr ${swarm.host}
-    docker service create -d --no-resolve-image --sysctl ${NO_TIME_WAIT} -p mode=host,published=8081,target=80 ${IMAGE} ${NGINX}`);
+  const { client } = machines;
   const paths = [
     ["same node: task address", caller, near.address],
     ["same node: service address", caller, (await caller.lookup("near")).join()],
     ["other node: task address", caller, far.address],
     ["other node: service address", caller, (await caller.lookup("far")).join()],
-    ["other node: Swarm, mode: host (not encrypted)", caller, `${swarm.host}:8081`],
-    ["from outside: Swarm, mode: host", client, `${swarm.host}:8081`],
     ["from outside: mode: host", client, `${far.machine.host}:8081`],
     ["from outside: published port, local task", client, `${far.machine.host}:8080`],
     ["from outside: published port, task on another node", client, `${near.machine.host}:8080`],
@@ -77,7 +73,6 @@ export async function measureRequests(machines: Machines, seconds: number): Prom
       row(label, find(/Requests\/sec:\s+(\d+)/), find(/ 50%\s+(\S+)/), find(/ 99%\s+(\S+)/), sum);
     }
   }
-  await swarm.sh("docker swarm leave --force");
 }
 
 export async function measureLookups(machines: Machines): Promise<void> {

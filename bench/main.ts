@@ -1,0 +1,42 @@
+import { spawnSync } from "node:child_process";
+import { cpus } from "node:os";
+import { outputOf } from "../io/programs.ts";
+import { refuse } from "./arguments.ts";
+import { say } from "./runtime/machine.ts";
+
+/**
+ * Measures the figures of docs/performance.md on this build, one benchmark after the other. Needs
+ * root and a quiet machine, and takes about an hour. Fails if a benchmark fails or misses a goal.
+ *
+ *     npm run bench -- [PART…]
+ *
+ * The network and updates need servers with their own kernels: see bench/servers.ts.
+ */
+const PARTS: Readonly<Record<string, string>> = {
+  deploy: "bench:deploy",
+  command: "bench:command -- --rounds 20",
+  stack: "compare:swarm -- --only large --sizes 20,200",
+  plug: "bench:plug -- --faults power",
+  loss: "bench:loss -- --swarm --rounds 3 --swarm-rounds 3 --only loss,",
+  failover: "bench:failover -- --kills 20 --cuts 8 --transfers 10 --etcd-kills 5",
+  consensus: "bench:consensus -- --systems orch,etcd --clients 16,128 --seconds 2",
+  ingress: "bench:ingress -- requests --rounds 3 --seconds 3 --haproxy-3",
+  idle: "bench:idle",
+  logs: "bench:logs -- --megabytes 100 --rounds 3",
+};
+
+const names = Object.keys(PARTS);
+const chosen = process.argv.length > 2 ? process.argv.slice(2) : names;
+if (!chosen.every((name) => names.includes(name))) refuse(`The parts are ${names.join(", ")}`);
+if (process.getuid?.() !== 0) refuse("These benchmarks need root, because they start engines");
+
+const describe = ["describe", "--always", "--dirty", "--exclude=*"];
+const build = (await outputOf("git", describe)).trim();
+say(`Build ${build}, on ${cpus().length} cores of ${cpus()[0]?.model ?? "an unknown processor"}`);
+for (const [name, script] of Object.entries(PARTS).filter(([each]) => chosen.includes(each))) {
+  say(`\n== ${name}: npm run ${script}`);
+  const { status } = spawnSync("npm", ["run", "-s", ...script.split(" ")], { stdio: "inherit" });
+  if (status === 0) continue;
+  say(`\n${name} has failed, or has missed a goal.`);
+  process.exitCode = 1;
+}
