@@ -10,8 +10,8 @@ export interface Mutant {
   /** The code that the bug replaces. It must occur exactly once in the file. */
   readonly find: string;
   readonly replace: string;
-  /** Set if the simulator finds the bug quickly. CI plants only these. */
-  readonly quick?: true;
+  /** Set if the simulator finds the bug quickly. CI plants only these, and begins here. */
+  readonly quickSeed?: number;
   /** Set if the simulator can't find the bug, with the reason. */
   readonly unfound?: string;
 }

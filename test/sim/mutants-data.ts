@@ -26,7 +26,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "a copy that has failed is recorded",
-    quick: true,
+    quickSeed: 11,
     file: "state/apply/data-steps.ts",
     find: "failure || !tables.nodes.rows.has(node)",
     replace: "!tables.nodes.rows.has(node)",
@@ -63,7 +63,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "the data of the old owner is deleted",
-    quick: true,
+    quickSeed: 1,
     file: "state/apply/data-steps.ts",
     find: "tables.keptData.put(left);",
     replace: "drop(tables, left, change);",

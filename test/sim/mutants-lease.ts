@@ -85,7 +85,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     file: "runtime/worker/task.ts",
     find: "return isOrdered && released === null && attempts === 0;",
     replace: "return isOrdered && released === null && attempts < 0;",
-    quick: true,
+    quickSeed: 2,
   },
   {
     rule: "decision 0040",

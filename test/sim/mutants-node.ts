@@ -39,7 +39,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "consensus/replication.ts",
     find: 'if (s.role !== "leader" || !isJoint(s.membership) ||',
     replace: "if (s.id > 0 ||",
-    quick: true,
+    quickSeed: 1,
   },
   {
     rule: 21,
@@ -201,7 +201,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "node/core/replica.ts",
     find: "    this.#state = state;\n    this.#snapshotAtMs = now;",
     replace: "    this.#snapshotAtMs = now;",
-    quick: true,
+    quickSeed: 1,
   },
   {
     rule: 29,
@@ -286,7 +286,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     file: "node/core/access/messages.ts",
     find: 'heartbeat: "voter",',
     replace: 'heartbeat: "member",',
-    quick: true,
+    quickSeed: 7,
   },
   {
     rule: "decision 0028",
@@ -431,7 +431,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0102",
     name: "a deployment fails at a task that is about to be replaced",
-    quick: true,
+    quickSeed: 2,
     file: "conditions/tasks.ts",
     find: 'if (isReplaced === true) return "starting";',
     replace: "",

@@ -11,7 +11,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "consensus/election.ts",
     find: "s.sendDurable({\n    kind: `${m.kind}-reply`",
     replace: "s.send({\n    kind: `${m.kind}-reply`",
-    quick: true,
+    quickSeed: 1,
   },
   {
     rule: 1,
@@ -54,7 +54,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "consensus/election.ts",
     find: "const granted = mayGrant && s.log.isUpToDate(m.lastIndex, m.lastTerm);",
     replace: "const granted = mayGrant;",
-    quick: true,
+    quickSeed: 12,
   },
   {
     rule: 2,
@@ -240,7 +240,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "consensus/replication.ts",
     find: "s.sendDurable({ ...reply, index: matched, rejected: false });",
     replace: "s.send({ ...reply, index: matched, rejected: false });",
-    quick: true,
+    quickSeed: 1,
   },
   {
     rule: 14,
@@ -333,7 +333,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     find: "if (known !== undefined) return { outcome: known, events: [], forgottenOn: [] };",
     replace:
       "if (known !== undefined && index < 0) return { outcome: known, events: [], forgottenOn: [] };",
-    quick: true,
+    quickSeed: 2,
   },
   {
     rule: 18,

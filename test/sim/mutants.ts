@@ -117,7 +117,12 @@ async function huntBug(folder: string, from: number, seeds: number): Promise<Fou
   }
 }
 
-async function judge(mutant: Mutant, starts: number, seeds: number): Promise<Verdict> {
+async function judge(
+  mutant: Mutant,
+  from: number,
+  starts: number,
+  seeds: number,
+): Promise<Verdict> {
   const folder = plant(mutant);
   if (folder === null) {
     const problem = `can't be planted, because ${mutant.file} has changed`;
@@ -127,7 +132,7 @@ async function judge(mutant: Mutant, starts: number, seeds: number): Promise<Ver
     const found: Found[] = [];
     for (let i = 0; i < starts; i++) {
       const most = mutant.unfound === undefined ? seeds : Math.min(seeds, UNFOUND_SEEDS);
-      found.push(await huntBug(folder, 1 + i * START_DISTANCE, most));
+      found.push(await huntBug(folder, from + i * START_DISTANCE, most));
       // Every search must find the bug, so stop after the first one that does not.
       if (found.at(-1)?.seeds === null) break;
     }
@@ -217,8 +222,8 @@ async function main(): Promise<void> {
       write: { type: "boolean", default: false },
     },
   });
-  const isChosen = ({ quick, name }: Mutant): boolean =>
-    (!values.quick || quick === true) &&
+  const isChosen = ({ quickSeed, name }: Mutant): boolean =>
+    (!values.quick || quickSeed !== undefined) &&
     values.only.split(",").some((words) => name.includes(words));
   const chosen = MUTANTS.filter(isChosen);
   const starts = Number(values.starts ?? (values.quick ? 1 : 3));
@@ -228,7 +233,8 @@ async function main(): Promise<void> {
   const worker = async (): Promise<void> => {
     for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
       const [i, mutant] = next;
-      const verdict = await judge(mutant, starts, Number(values.seeds));
+      const from = (values.quick ? mutant.quickSeed : undefined) ?? 1;
+      const verdict = await judge(mutant, from, starts, Number(values.seeds));
       verdicts[i] = verdict;
       process.stdout.write(line(verdict));
     }
