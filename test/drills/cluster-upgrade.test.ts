@@ -21,6 +21,7 @@ import { NODE_SOCKET, type Server } from "../fixtures/servers/server.ts";
 import { addImage, installOverlayTools, runJob } from "../fixtures/servers/tasks.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";
 import { Traffic } from "../fixtures/traffic.ts";
+import { packagesFor } from "../fixtures/servers/orch.ts";
 import { need } from "../needs/need.ts";
 
 /*
@@ -29,7 +30,6 @@ import { need } from "../needs/need.ts";
  * tests run in order.
  */
 
-const CHECKOUT = join(import.meta.dirname, "../..");
 const ARCHITECTURE = process.arch === "x64" ? "amd64" : process.arch;
 const RELEASE = "75d1a11";
 const SLOW = { timeout: 600_000 };
@@ -60,7 +60,7 @@ const FAULT = `if (process.argv.includes("start")) {
 
 /** Makes builds with the same release number from the real packages. */
 const BUILDS_SCRIPT = `
-  npm --prefix '${CHECKOUT}' run package -- --arch ${ARCHITECTURE} --out "$PWD/out"
+  cp -r "$1" out
   dpkg-deb --raw-extract out/*.deb tree
   bundle=tree/usr/lib/orch/dist/bundle
   name() {
@@ -222,7 +222,7 @@ beforeAll(async () => {
   const options = { cwd: lab.folder, env: { ...process.env, FAULT } };
   const [released] = await Promise.all([
     releasePackages(RELEASE, ARCHITECTURE),
-    promisify(execFile)("sh", ["-ec", BUILDS_SCRIPT], options),
+    promisify(execFile)("sh", ["-ec", BUILDS_SCRIPT, "sh", packagesFor(ARCHITECTURE)], options),
     ...lab.servers.flatMap((machine) => [installOverlayTools(machine), addImage(machine)]),
   ]);
   await Promise.all([

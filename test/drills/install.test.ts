@@ -7,6 +7,7 @@ import { releaseNumber } from "../../runtime/installation.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { server } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
+import { packagesFor } from "../fixtures/servers/orch.ts";
 
 /*
  * Installs orch in each way of docs/start/install.md, and runs it on a machine that has no Node.js.
@@ -78,7 +79,7 @@ beforeAll(async () => {
         -o lowerdir=$folder,upperdir=/run/layers$folder/upper,workdir=/run/layers$folder/work
     done
     rm -f /usr/bin/node /usr/bin/npm /usr/sbin/policy-rc.d`);
-  await outside(`npm --prefix "$CHECKOUT" run package -- --arch ${ARCHITECTURE} --out "$PWD/out"`);
+  await outside(`cp -r '${packagesFor(ARCHITECTURE)}' out`);
 }, SLOW_MS);
 
 describe("npm", { timeout: SLOW_MS }, () => {

@@ -1,8 +1,6 @@
-import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync, readFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { beforeAll, expect, test } from "vitest";
 import { ownArchitecture } from "../../cli/packages/node-binary.ts";
 import type { NodeView } from "../../contract/nodes.ts";
@@ -12,6 +10,7 @@ import { PASSWORD } from "../fixtures/servers/base.ts";
 import type { Server } from "../fixtures/servers/server.ts";
 import { addImage } from "../fixtures/servers/tasks.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";
+import { packagesFor } from "../fixtures/servers/orch.ts";
 
 /* From a laptop and three blank machines to a running project. The tests run in order. */
 
@@ -63,10 +62,9 @@ function watchCommands(): () => string {
 
 beforeAll(async () => {
   const out = join(lab.folder, "out");
-  const packager = join(import.meta.dirname, "../../packaging/main.ts");
-  const words = [packager, "--arch", `${ownArchitecture()}`, "--out", out];
+  cpSync(packagesFor(`${ownArchitecture()}`), out, { recursive: true });
   await Promise.all([
-    promisify(execFile)(process.execPath, words).then(() => laptop.put(out)),
+    laptop.put(out),
     laptop.sh("ln -s /opt/checkout/bin/orch /usr/local/bin/orch"),
     addImage(laptop),
   ]);
