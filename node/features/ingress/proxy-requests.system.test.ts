@@ -318,7 +318,7 @@ test("no request fails when the configuration of 75d1a11 is replaced, or comes b
   );
   const change = async (next: Proxy): Promise<void> => {
     const [post, { pid }] = [await keptConnection(), await new Admin(folder).info()];
-    // This request has chosen its backend before the change, and connects after it.
+    // This request begins before the change, and reaches its task after it.
     const headers = { host: "shop.test", expect: "100-continue", "content-length": 1 };
     const slow = request({ createConnection: () => connectTls(TLS), method: "POST", headers });
     await once(slow, "continue");

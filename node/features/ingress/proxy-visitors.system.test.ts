@@ -254,6 +254,21 @@ test("only a route with plain HTTP is served on that port, under the rules of HT
   await expect.poll(() => countsOf("lan.test")).toMatchObject({ requests: 4, errors: 2 });
 });
 
+test("a guard stops a request that was still waiting for its body", async () => {
+  await setRoutes([route("lan.test", { hasPlainHttp: true })]);
+  await supply({});
+  const socket = connect({ host: HOST, port: HTTP, localAddress: VISITOR });
+  const headers =
+    "Host: lan.test\r\nExpect: 100-continue\r\nContent-Length: 1\r\nConnection: close";
+  socket.write(`POST / HTTP/1.1\r\n${headers}\r\n\r\n`);
+  await once(socket, "readable");
+  const routes = [route("lan.test", { hasPlainHttp: true, allow: [EDGE] })];
+  await setRoutes(routes);
+  await supply({}, { guards: guardsOf(routes, LOGINS) });
+  socket.write("a");
+  expect((await text(socket)).match(/(?<=^HTTP\/1.1 )\d+/gm)).toEqual(["100", "403"]);
+});
+
 test("guards hold on the port for HTTP, behind a proxy, and beside a wildcard", async () => {
   const plain = { hasPlainHttp: true } as const;
   const routes = [

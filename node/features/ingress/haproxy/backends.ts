@@ -20,6 +20,7 @@ import {
   PORT_80_SHARE,
   type ProxySetup,
   text,
+  WAIT_FOR_SMALL_BODY,
 } from "./setup.ts";
 import { stickyRules } from "./sticky.ts";
 
@@ -29,16 +30,8 @@ const TO_TASKS = `use_backend tasks unless ${HAS_OPTIONS}
       use_backend grpc if ${IS_GRPC}
       default_backend options`;
 
-/**
- * A small body goes with its headers. HAProxy 2.6 drops the client if it cannot write a body, and
- * curl 7.88 loses an answer by HTTP/2 that overtakes its upload.
- */
-const WAIT_FOR_SMALL_BODY =
-  "http-request wait-for-body time 1h if { req.hdr_val(content-length) 1:16000 }";
-
 /** These rules end a frontend for visitors. */
-export const TO_BACKEND: string = `${WAIT_FOR_SMALL_BODY}
-      .if version_atleast(3.0)
+export const TO_BACKEND: string = `.if version_atleast(3.0)
       # The maps of a process that was replaced no longer change.
       use_backend grpc-hop if { stopping } ${IS_GRPC}
       use_backend only-hop if { stopping } ${HAS_OPTIONS}

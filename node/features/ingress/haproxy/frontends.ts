@@ -11,6 +11,7 @@ import {
   PORT_80_SHARE,
   type ProxySetup,
   text,
+  WAIT_FOR_SMALL_BODY,
 } from "./setup.ts";
 import { visitorRules } from "./visitor.ts";
 
@@ -43,6 +44,8 @@ export function frontends(setup: ProxySetup): string {
 function receive(setup: ProxySetup, scheme: "http" | "https", port: number): string {
   return `${ifLogged(setup, logRules(scheme, "src"))}
       ${visitorRules(setup, scheme, port)}
+      # The route is found after the wait, because it may get a guard meanwhile.
+      ${WAIT_FOR_SMALL_BODY}
       ${ADDRESS_RULES}
       acl health var(txn.path) -m str ${HEALTH_PATH}
       http-request set-log-level silent if health

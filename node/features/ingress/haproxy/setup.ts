@@ -42,6 +42,13 @@ export const ADDRESS_RULES: string = `http-request set-var(txn.host) req.fhdr(ho
       http-request set-var(txn.domain) var(txn.host)
       http-request set-var(txn.domain) var(txn.host),regsub(^[a-z0-9_-]+[.],*.) unless { var(txn.host),map(domains.map) -m found } || { ${POOL} -m found }`;
 
+/**
+ * A small body goes with its headers. HAProxy 2.6 drops the client if it cannot write a body, and
+ * curl 7.88 loses an answer by HTTP/2 that overtakes its upload.
+ */
+export const WAIT_FOR_SMALL_BODY =
+  "http-request wait-for-body time 1h if { req.hdr_val(content-length) 1:16000 }";
+
 export function innerAddress({ userId }: ProxySetup, name: string): string {
   return `unix@${userId === null ? INNER_FOLDER : ""}/${name}.sock`;
 }
