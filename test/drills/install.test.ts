@@ -7,7 +7,7 @@ import { releaseNumber } from "../../runtime/installation.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { server } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
-import { packagesFor } from "../fixtures/servers/orch.ts";
+import { packagesFor, userEnvironment } from "../fixtures/servers/orch.ts";
 
 /*
  * Installs orch in each way of docs/start/install.md, and runs it on a machine that has no Node.js.
@@ -29,12 +29,9 @@ const release = releaseNumber();
  * not those of this checkout. Returns stdout and stderr.
  */
 async function outside(script: string): Promise<string> {
-  const own = Object.entries(process.env).filter(([name]) => !name.startsWith("npm_"));
-  const folders = (process.env["PATH"] ?? "").split(":");
-  const PATH = folders.filter((folder) => !folder.includes("node_modules")).join(":");
   // Otherwise a slow registry would decide how long an installation takes.
   const npm = { npm_config_audit: "false", npm_config_prefer_offline: "true" };
-  const env = { ...Object.fromEntries(own), ...npm, PATH, CHECKOUT };
+  const env = { ...userEnvironment(), ...npm, CHECKOUT };
   const words = ["-ec", `exec 2>&1\n${script}`];
   const done = promisify(execFile)("sh", words, { cwd: home, env });
   return (await done.catch((error) => Promise.reject(new Error(`${error}${error.stdout}`)))).stdout;
