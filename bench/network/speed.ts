@@ -9,7 +9,9 @@ import { heading, row, spread } from "./table.ts";
 const CONNECTIONS = 16;
 const LOOKUPS = 1_000;
 /** Rows reach the same server from the same ports, so its closed sockets delay later rows. */
-const NO_TIME_WAIT = "net.ipv4.tcp_max_tw_buckets=0";
+export const NO_TIME_WAIT = "net.ipv4.tcp_max_tw_buckets=0";
+/** Otherwise the connections of earlier rows would fill the tables. */
+export const FORGET_CLOSED = "conntrack -D -p tcp --state TIME_WAIT >/dev/null || true";
 
 /** Runs a caller and a web server on the first machine, and a web server on the second. */
 async function deploy(machines: Machines): Promise<Record<"caller" | "near" | "far", Container>> {
@@ -60,9 +62,7 @@ export async function measureRequests(machines: Machines, seconds: number): Prom
       "errors",
     );
     for (const [label, from, host] of paths) {
-      // Otherwise the connections of earlier rows would fill the tables.
-      for (const machine of machines.all)
-        await machine.sh("conntrack -D -p tcp --state TIME_WAIT >/dev/null || true");
+      for (const machine of machines.all) await machine.sh(FORGET_CLOSED);
       const flags = `-t1 -c${CONNECTIONS} -d${seconds} --latency -H 'Connection: ${mode}'`;
       const report = await runAt(from, `wrk ${flags} http://${host}/`);
       const find = (pattern: RegExp): string => pattern.exec(report)?.[1] ?? "";

@@ -81,8 +81,6 @@ export class ScaleWorld implements HostWorld {
   readonly count = (): void => {};
   /** The connect list of each node: the members to which it wants a stream. */
   readonly #wanted: Map<NodeId, ReadonlySet<NodeId>> = new Map();
-  /** What the managers have written to their logs. */
-  readonly logged: { entries: number; bytes: number } = { entries: 0, bytes: 0 };
   readonly #editions: WeakMap<readonly Member[], Uint8Array> = new WeakMap();
   #appliedIndex = 0;
   #keys = 0;
@@ -122,7 +120,6 @@ export class ScaleWorld implements HostWorld {
     for (const effect of effects) {
       if (effect.kind === "gossip") this.#gossiped();
       if (effect.kind === "members") this.#connected(host, effect.connect);
-      if (effect.kind === "persist" && host.node?.isManager === true) this.#wrote(effect);
       if (effect.kind !== "events") continue;
       for (const event of effect.events) {
         if (event.index <= this.#appliedIndex) continue;
@@ -131,11 +128,6 @@ export class ScaleWorld implements HostWorld {
       }
     }
     this.#appliedIndex = index;
-  }
-
-  #wrote({ data }: Extract<Effect, { kind: "persist" }>): void {
-    this.logged.entries += data.entries.length;
-    for (const { data: bytes } of data.entries) this.logged.bytes += bytes.length;
   }
 
   #gossiped(): void {

@@ -2,6 +2,7 @@ import { outputOf } from "../../io/programs.ts";
 import { IMAGE, on } from "../../test/fixtures/machine-image.ts";
 import { median } from "../consensus/numbers.ts";
 import { NGINX } from "../network/image.ts";
+import { FORGET_CLOSED, NO_TIME_WAIT } from "../network/speed.ts";
 import { heading, row } from "../network/table.ts";
 import { ORCH, type Site, swarm } from "./site.ts";
 
@@ -24,13 +25,15 @@ async function requestsPerS([label, from, target]: Path, flags: string): Promise
 /** The callers run on the first server, and nginx on the second. */
 export async function measureRequests(site: Site, seconds: number, rounds: number): Promise<void> {
   const [one, two] = site;
-  const contenders = [ORCH, swarm("plain"), swarm("encrypted")];
+  const [plain, encrypted] = [swarm("plain"), swarm("encrypted")];
+  const contenders = [ORCH, plain, encrypted];
   const paths: Path[] = [];
   for (const contender of contenders) {
     const { name, job, port } = contender;
-    const direct = job === "plain" ? [{ target: 80, published: HOST_PORT, mode: "host" }] : [];
+    const direct = contender === plain ? [{ target: 80, published: HOST_PORT, mode: "host" }] : [];
     const caller = { image: IMAGE, command: "sleep 3600", stop_signal: "SIGKILL", deploy: on(one) };
-    const far = { image: IMAGE, command: NGINX, ports: [`${port}:80`, ...direct], deploy: on(two) };
+    const ports = [`${port}:80`, ...direct];
+    const far = { image: IMAGE, command: NGINX, ports, sysctls: [NO_TIME_WAIT], deploy: on(two) };
     await contender.deploy(one, { caller, far });
     const id = await one.sh(`docker ps -q -f 'name=${job}.caller'`);
     const fromCaller: Runner = (command) => one.sh(`docker exec ${id} ${command}`);
@@ -38,14 +41,16 @@ export async function measureRequests(site: Site, seconds: number, rounds: numbe
       paths.push(["between tasks: a host port", fromCaller, `${two.address}:${HOST_PORT}`]);
     paths.push([`between tasks: ${name}`, fromCaller, "far"]);
     // Swarm does not encrypt its routing mesh with this option.
-    if (job !== "encrypted")
+    if (contender !== encrypted)
       paths.push([`from outside: ${name}`, fromHere, `${one.address}:${port}`]);
   }
   const samples = paths.map((path) => ({ path, rates: MODES.map((): number[] => []) }));
   for (let round = 0; round < rounds; round++)
     for (const [at, mode] of MODES.entries())
-      for (const { path, rates } of samples)
+      for (const { path, rates } of samples) {
+        await Promise.all([one, two].map(({ sh }) => sh(FORGET_CLOSED)));
         rates[at]?.push(await requestsPerS(path, `-d${seconds} -H 'Connection: ${mode}'`));
+      }
   heading(`requests per second of ${CONNECTIONS} clients, medians`, ...MODES);
   for (const { path, rates } of samples.toSorted((a, b) => a.path[0].localeCompare(b.path[0])))
     row(path[0], ...rates.map((each) => median(each).toFixed(0)));

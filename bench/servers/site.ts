@@ -29,19 +29,20 @@ export interface Contender {
 
 export const ORCH: Contender = {
   name: "orch",
-  job: "own",
+  job: "bench-orch",
   port: 8080,
-  deploy: (from, services) => from.sh("orch run --name own -", JSON.stringify({ services })),
-  remove: (from) => from.sh("orch down own"),
+  deploy: (from, services) => from.sh("orch run --name bench-orch -", JSON.stringify({ services })),
+  remove: (from) => from.sh("orch down bench-orch"),
 };
 
-export function swarm(job: "plain" | "encrypted"): Contender {
-  const networks = { default: job === "plain" ? {} : { driver_opts: { encrypted: "" } } };
+export function swarm(kind: "plain" | "encrypted"): Contender {
+  const job = `bench-swarm-${kind}`;
+  const networks = { default: kind === "plain" ? {} : { driver_opts: { encrypted: "" } } };
   const deploy = `docker stack deploy --detach=false --quiet --resolve-image never -c - ${job}`;
   return {
-    name: `Swarm, ${job}`,
+    name: `Swarm, ${kind}`,
     job,
-    port: job === "plain" ? 8081 : 8082,
+    port: kind === "plain" ? 8081 : 8082,
     deploy: (from, services) => from.sh(deploy, JSON.stringify({ services, networks })),
     remove: (from) => from.sh(`docker stack rm --detach=false ${job}`),
   };
@@ -57,16 +58,18 @@ export async function setUp(site: Site): Promise<void> {
   need("busybox", "wrk");
   for (const { address, sh } of site)
     if ((await sh("command -v orch; docker info -f '{{.Swarm.LocalNodeState}}'")) !== "inactive")
-      refuse(`${address} already has orch or a Swarm. Use fresh servers, or leave out setup.`);
+      refuse(
+        `${address} already has orch or a Swarm. If an earlier run has set it up, leave out setup.`,
+      );
   const launcher = await install();
   const logins = site.map(({ address }) => `root@${address}`);
-  // The user's own cluster must not get these servers.
+  // The user's own contexts stay as they are.
   const env = { PATH: process.env["PATH"], SSH_AUTH_SOCK: process.env["SSH_AUTH_SOCK"] };
   const script = `cd "$(mktemp -d -p ${dirname(launcher)}/..)"; export HOME=$PWD
     (${imageScript(`${imageAdditions(false)}\nadd wrk`)})
     for login; do ssh -- "$login" docker import - ${IMAGE} <image.tar; done
     rm -r image image.tar
-    ${launcher} node add "$@"`;
+    ${launcher} node add --new-cluster bench "$@"`;
   await outputOf("bash", ["-ec", script, "bash", ...logins], { env });
   const [first, ...others] = site;
   await first.sh(`docker swarm init --advertise-addr ${first.address}`);

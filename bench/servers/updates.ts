@@ -28,7 +28,7 @@ function services(port: number, version: number): object {
 /** A client asks the servers in turn, and repeats no request. */
 export async function measureUpdates(site: Site, updates: number): Promise<void> {
   const [first] = site;
-  heading(`${updates} updates of three replicas`, "requests", "failed", "s for each");
+  heading(`${updates} updates of three replicas`, "requests", "failed", "over 1 s", "s for each");
   for (const contender of [ORCH, swarm("plain")]) {
     await contender.deploy(first, services(contender.port, 0));
     const targets = site.map(({ address }) => `http://${address}:${contender.port}/`);
@@ -41,7 +41,9 @@ export async function measureUpdates(site: Site, updates: number): Promise<void>
     await traffic.next(CALM, ({ isOk }) => isOk);
     const failed = (await traffic.stop()).filter(({ atMs }) => atMs >= startMs);
     const asked = traffic.samples.filter(({ atMs }) => atMs >= startMs);
-    row(contender.name, asked.length, failed.length, eachS.toFixed(0));
+    // A lost SYN is sent again after a second.
+    const slow = asked.filter(({ isOk, tookMs }) => isOk && tookMs >= 1_000);
+    row(contender.name, asked.length, failed.length, slow.length, eachS.toFixed(0));
     for (const text of new Set(failed.map((each) => each.text))) say(`  ${text}`);
     await contender.remove(first);
   }
