@@ -6,10 +6,10 @@ import { reach, setUp } from "./servers/site.ts";
 import { measureUpdates } from "./servers/updates.ts";
 
 /**
- * Compares orch with Swarm on three servers whose kernels have WireGuard and IPVS. Both clusters
+ * Compares orch with Swarm on two or more servers whose kernels have WireGuard and IPVS. Both clusters
  * run on the same servers, and take turns. The servers need Docker, systemd and a login as root.
  *
- *     npm run bench:servers -- HOST HOST HOST [--only setup,requests,updates] [--seconds 5]
+ *     npm run bench:servers -- HOST HOST… [--only setup,requests,updates] [--seconds 5]
  *                              [--rounds 3] [--updates 5]
  *
  * - `setup` installs orch and forms a Swarm. It refuses servers that have either, and both stay.
@@ -31,14 +31,14 @@ const { values, positionals } = parseArgs({
 const parts = values.only.split(",");
 const [seconds, rounds] = [count(values.seconds, "--seconds"), count(values.rounds, "--rounds")];
 const updates = count(values.updates, "--updates");
-const [one, two, three] = positionals;
-if (one === undefined || two === undefined || three === undefined || positionals.length > 3)
-  refuse("Name three servers, each by the address at which the others reach it");
+const [one, two, ...more] = positionals;
+if (one === undefined || two === undefined)
+  refuse("Name two or more servers, each by the address at which the others reach it");
 if (!parts.every((part) => PARTS.includes(part))) refuse(`The parts are ${PARTS.join(", ")}`);
 if ([seconds, rounds, updates].includes(0)) refuse("All numbers must be at least 1");
 bound(LIMIT_MS);
 
-const site = await Promise.all([reach(one), reach(two), reach(three)]);
+const site = await Promise.all([reach(one), reach(two), ...more.map(reach)]);
 if (parts.includes("setup")) await setUp(site);
 if (parts.includes("requests")) await measureRequests(site, seconds, rounds);
 if (parts.includes("updates")) await measureUpdates(site, updates);

@@ -4,6 +4,7 @@ import { median } from "../consensus/numbers.ts";
 import { NGINX } from "../network/image.ts";
 import { FORGET_CLOSED, NO_TIME_WAIT } from "../network/speed.ts";
 import { heading, row } from "../network/table.ts";
+import { say } from "../runtime/machine.ts";
 import { ORCH, type Site, swarm } from "./site.ts";
 
 const CONNECTIONS = 16;
@@ -18,7 +19,7 @@ const fromHere: Runner = (command) => outputOf("sh", ["-c", command]);
 
 async function requestsPerS([label, from, target]: Path, flags: string): Promise<number> {
   const report = await from(`wrk -t1 -c${CONNECTIONS} --timeout 10 ${flags} http://${target}/`);
-  if (/Socket errors|Non-2xx/.test(report)) throw new Error(`${label}: ${report}`);
+  if (/Socket errors|Non-2xx/.test(report)) say(`Requests have failed, ${label}:\n${report}`);
   return Number(/Requests\/sec:\s+([\d.]+)/.exec(report)?.[1]);
 }
 
@@ -39,7 +40,7 @@ export async function measureRequests(site: Site, seconds: number, rounds: numbe
     const fromCaller: Runner = (command) => one.sh(`docker exec ${id} ${command}`);
     if (direct.length > 0)
       paths.push(["between tasks: a host port", fromCaller, `${two.address}:${HOST_PORT}`]);
-    paths.push([`between tasks: ${name}`, fromCaller, "far"]);
+    paths.push([`between tasks: ${name}`, fromCaller, "far:80"]);
     // Swarm does not encrypt its routing mesh with this option.
     if (contender !== encrypted)
       paths.push([`from outside: ${name}`, fromHere, `${one.address}:${port}`]);

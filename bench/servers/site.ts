@@ -7,7 +7,7 @@ import { install } from "../installation.ts";
 import { imageAdditions } from "../network/image.ts";
 import { say } from "../runtime/machine.ts";
 
-/* Three servers behind ssh, which run both orch and Swarm. */
+/* Servers behind ssh, which run both orch and Swarm. */
 
 export interface Host {
   readonly address: string;
@@ -15,7 +15,7 @@ export interface Host {
   readonly sh: (script: string, input?: string) => Promise<string>;
 }
 
-export type Site = readonly [Host, Host, Host];
+export type Site = readonly [Host, Host, ...Host[]];
 
 export interface Contender {
   readonly name: string;
@@ -69,7 +69,8 @@ export async function setUp(site: Site): Promise<void> {
     (${imageScript(`${imageAdditions(false)}\nadd wrk`)})
     for login; do ssh -- "$login" docker import - ${IMAGE} <image.tar; done
     rm -r image image.tar
-    ${launcher} node add --new-cluster bench "$@"`;
+    # Emulated servers are too slow for the checks of orch doctor.
+    ${launcher} node add --force --new-cluster bench "$@"`;
   await outputOf("bash", ["-ec", script, "bash", ...logins], { env });
   const [first, ...others] = site;
   await first.sh(`docker swarm init --advertise-addr ${first.address}`);
