@@ -75,8 +75,8 @@ export async function measure(
   return isMet;
 }
 
-function textOf({ seconds, failed, visits }: Outage): string {
-  return `${seconds.toFixed(1).padStart(5)} s, ${failed} of ${visits} failed`;
+function textOf({ seconds, failed, slow, visits }: Outage): string {
+  return `${seconds.toFixed(1).padStart(5)} s, ${failed} of ${visits} failed, ${slow} were slow`;
 }
 
 async function tasksOn(server: Server): Promise<string> {
