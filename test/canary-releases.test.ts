@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { Prng } from "../lib/prng.ts";
 import { CanaryCluster } from "./fixtures/canary-cluster.ts";
 
-/** CANARY_RELEASES=1000 gives the figure in docs/performance.md. */
+/** For a finer rate of false rollbacks, set CANARY_RELEASES=1000. */
 const RELEASES = Number(process.env["CANARY_RELEASES"] ?? 100);
 
 /** A site with its own traffic and rate of errors. A third have an outage of their database. */
