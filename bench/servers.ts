@@ -6,8 +6,8 @@ import { reach, setUp } from "./servers/site.ts";
 import { measureUpdates } from "./servers/updates.ts";
 
 /**
- * Compares orch with Swarm on two or more servers whose kernels have WireGuard and IPVS. Both clusters
- * run on the same servers, and take turns. The servers need Docker, systemd and a login as root.
+ * Compares orch with Swarm on two or more servers whose kernels have WireGuard and IPVS. Both run
+ * on the same servers, and take turns. The servers need Docker, systemd and a login as root.
  *
  *     npm run bench:servers -- HOST HOST… [--only setup,requests,updates] [--seconds 5]
  *                              [--rounds 3] [--updates 5]
