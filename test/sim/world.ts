@@ -435,6 +435,8 @@ export class SimWorld implements HostWorld {
       if (this.network.isCut(host.id, other.id)) continue;
       this.queue.after(this.#prng.between(1, 15), () => {
         other.deliver({ kind: "peer-lost", peer: host.id });
+        // A real network would connect again to a node that is already back.
+        if (host.isUp) other.deliver({ kind: "peer-up", peer: host.id });
       });
     }
     this.queue.after(awayMs, () => this.#restart(host));
