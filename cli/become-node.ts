@@ -1,12 +1,15 @@
 import { withLeanAllocator } from "../runtime/allocator.ts";
 import { programFile } from "../runtime/installation.ts";
 
-/**
- * V8's flags for a node. They halve V8's young generation. This saves about 25 MiB of memory on an
- * idle node and 100 MiB on a busy one, and costs at most 5 % of the writes per second. A smaller
- * young generation, of a quarter of its normal size, would cost up to 40 %.
- */
-export const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=8"];
+/** V8's flags for a node. */
+export const NODE_FLAGS: readonly string[] = [
+  // Half of the usual young generation saves about 25 MiB on an idle node and 100 MiB on a busy
+  // one, and costs at most 5 % of the writes per second. A quarter would cost up to 40 %.
+  "--max-semi-space-size=8",
+  // After a quiet time, V8 leaves only 8 MiB until the next full collection, and buffers count.
+  // A transfer would then spend more than half of its processor time on collections.
+  "--heap-growing-percent=200",
+];
 
 /** The commands of `orch node` that run or stop a node. node/main.ts reads their flags. */
 const NODE_COMMANDS: readonly string[] = ["init", "join", "start", "stop", "rejoin", "uninstall"];

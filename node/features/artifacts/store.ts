@@ -5,7 +5,7 @@ import { type BlobView, type Manifest, manifestSchema } from "../../../contract/
 import { readJsonFile, replaceFile, syncFolder } from "../../../io/files.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { contentOfBlob } from "../../../runtime/blobs.ts";
-import { noteGarbage, withGarbage } from "./garbage.ts";
+import { noteGarbage, withGarbage } from "../../../io/garbage.ts";
 import { idOf } from "./manifest.ts";
 import { tooLarge } from "./scopes.ts";
 

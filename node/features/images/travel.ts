@@ -8,7 +8,7 @@ import { layerAsBlob } from "../../../runtime/blobs.ts";
 import type { ImageBlobs, ImageLoader, ImageSource, ImageSupply } from "../../../runtime/engine.ts";
 import { type Imaged, imageKeyOf, travelName } from "../../../state/services/image.ts";
 import type { Artifacts } from "../artifacts/artifacts.ts";
-import { withGarbage } from "../artifacts/garbage.ts";
+import { withGarbage } from "../../../io/garbage.ts";
 import type { Held } from "../artifacts/plan.ts";
 import type { ArtifactStore } from "../artifacts/store.ts";
 import type { Amount } from "../artifacts/transfers.ts";

@@ -1,4 +1,5 @@
 import type { Connection, Stream } from "@libp2p/interface";
+import { noteGarbage } from "../../../io/garbage.ts";
 import { fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { NetworkHandlers } from "../../core/ports/network.ts";
@@ -8,7 +9,6 @@ import { FrameInbox } from "./frame-inbox.ts";
 import { BadFrameError, FrameStream, StreamLostError } from "./frame-stream.ts";
 import type { Limits } from "./network-limits.ts";
 import { BULK_FRAME, BULK_PROTOCOL, CHANNEL_PROTOCOL } from "./protocols.ts";
-import { noteSpent } from "./spent-buffers.ts";
 
 /**
  * Answers one request of a peer, on a bulk stream or on a channel. Never rejects. `closing` aborts
@@ -47,7 +47,7 @@ export async function serveBulk(
       for (let at = 0; at < chunk.byteLength; at += limits.bulkChunkBytes) {
         const piece = chunk.subarray(at, at + limits.bulkChunkBytes);
         counters.bytesOut += piece.byteLength;
-        noteSpent(piece.byteLength);
+        noteGarbage(piece.byteLength);
         await frames.write(BULK_FRAME.chunk, piece);
       }
     }
@@ -152,7 +152,7 @@ async function* readStream(
       if (type !== BULK_FRAME.chunk) throw new BadFrameError(`an unexpected frame of type ${type}`);
       if (!hasBegun && input !== null) void sendAll(input, frames, counters);
       hasBegun = true;
-      noteSpent(payload.byteLength);
+      noteGarbage(payload.byteLength);
       yield payload;
     }
   } catch (error) {

@@ -2,8 +2,8 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
 /*
- * V8 frees dead buffers only when it collects for other reasons, or else with a full collection
- * after 64 MB. A transfer would cause several of those each second, and each would pause Raft. A
+ * Buffers lie outside of V8's heap, so V8 lets dead ones pile up and then collects the whole heap.
+ * A transfer would cause several of those collections each second, and each would pause Raft. A
  * collection of the young objects takes a millisecond, and frees the same buffers.
  */
 
@@ -18,8 +18,10 @@ export function noteGarbage(bytes: number): void {
   if (waitingBytes < EVERY_BYTES) return;
   waitingBytes = 0;
   if (collect === undefined) {
+    // Only a context that is made after this flag has the function.
     setFlagsFromString("--expose-gc");
     collect = runInNewContext("gc");
+    setFlagsFromString("--no-expose-gc");
   }
   collect?.({ type: "minor" });
 }
