@@ -4,9 +4,9 @@ import { bridgeFault, bridgeScript } from "./bridge-script.ts";
 import { hasBeat, watchHeartbeat, withoutBeats } from "./heartbeat.ts";
 import { joinKeeper, type NewKeeper, SHARED_SIGNALS, startKeeper } from "./keeper.ts";
 import { lateFault, type LoginPlan, type Patience, planLogin, watchLogin } from "./patience.ts";
-import { KEPT_CHARACTERS, type Login, readGreeting, wireOf } from "./protocol.ts";
+import { KEPT_CHARACTERS, loadHttp2, type Login, readGreeting, wireOf } from "./protocol.ts";
 import { readSettings } from "./settings.ts";
-import { sharedSocket } from "./sharing.ts";
+import { sharedSocket, socketsOf } from "./sharing.ts";
 import { sshEnvironment, type SshTarget } from "./target.ts";
 
 /** A ControlMaster may keep ssh's pipes open, so their end is awaited only for this long. */
@@ -24,11 +24,17 @@ export async function logIn(
   patience: Patience,
   signal: AbortSignal,
 ): Promise<Login> {
-  const settings = await readSettings(target);
+  // The keepers ask their nodes while ssh reads its settings, which then choose one of them.
+  const keepers = new Map(socketsOf(target).map((each) => [each, joinKeeper(each, signal)]));
+  const reading = readSettings(target);
+  loadHttp2();
+  const settings = await reading;
   const socket = await sharedSocket(target, settings);
+  for (const [each, other] of keepers)
+    if (each !== socket) void other.then((login) => login?.wire.destroy());
   const startMs = performance.now();
-  const shared = socket === null ? null : await joinKeeper(socket, signal);
-  if (shared !== null) return shared;
+  const shared = socket === null ? null : await keepers.get(socket);
+  if (shared?.wire.destroyed === false) return shared;
   // A keeper with a dead link must not delay the move to another node.
   const waitedS = Math.round((performance.now() - startMs) / 1_000);
   const plan = planLogin(target, bridgeScript(target), settings, patience, waitedS);

@@ -1,10 +1,9 @@
-import {
-  type ClientHttp2Session,
-  type ClientHttp2Stream,
-  connect,
-  type Http2Session,
-  performServerHandshake,
-  type ServerHttp2Session,
+import type * as Http2 from "node:http2";
+import type {
+  ClientHttp2Session,
+  ClientHttp2Stream,
+  Http2Session,
+  ServerHttp2Session,
 } from "node:http2";
 import { Duplex, type Readable, type Writable } from "node:stream";
 
@@ -66,13 +65,19 @@ function widenWindow(session: Http2Session): void {
   if (!session.destroyed) session.setLocalWindowSize(2 * WINDOW_BYTES);
 }
 
+/** The module is slow to load, so a command loads it while it waits for the greeting. */
+export function loadHttp2(): typeof Http2 {
+  return process.getBuiltinModule("node:http2");
+}
+
 export function clientSession(wire: Duplex): ClientHttp2Session {
-  const session = connect("http://node", { ...SESSION_OPTIONS, createConnection: () => wire });
+  const options = { ...SESSION_OPTIONS, createConnection: () => wire };
+  const session = loadHttp2().connect("http://node", options);
   return session.once("connect", () => widenWindow(session));
 }
 
 export function serverSession(wire: Duplex): ServerHttp2Session {
-  const session = performServerHandshake(wire, SESSION_OPTIONS);
+  const session = loadHttp2().performServerHandshake(wire, SESSION_OPTIONS);
   widenWindow(session);
   return session;
 }

@@ -92,6 +92,12 @@ test("a user who has turned sharing off logs in each time", async () => {
   expect(readdirSync(join(runtime, FOLDER))).toEqual([]);
 });
 
+test("a user who turns sharing off does not get the login that is still there", async () => {
+  await list("later");
+  appendFileSync(laptop.configFile, "Host later\nControlMaster no\n");
+  expect([await list("later"), logins()]).toEqual([EMPTY, 2]);
+});
+
 test("a folder that others can enter gets no socket", async () => {
   mkdirSync(join(runtime, FOLDER));
   chmodSync(join(runtime, FOLDER), 0o777);

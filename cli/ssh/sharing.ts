@@ -1,5 +1,13 @@
 import { createHash } from "node:crypto";
-import { lstatSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { isAbsolute, join, resolve } from "node:path";
 import { orNull } from "../../lib/errors.ts";
 import { readSettings, type SshSettings } from "./settings.ts";
@@ -7,8 +15,10 @@ import { sshEnvironment, type SshTarget, sshUrl } from "./target.ts";
 
 /* Whether commands share a login, and on which socket. See decision 0081. */
 
-/** A socket's path has at most 103 bytes on macOS. The keeper's draft of it needs 25 of them. */
-const MAX_FOLDER_BYTES = 78;
+/** A socket's path has at most 103 bytes on macOS. The keeper's draft of it needs 29 of them. */
+const MAX_FOLDER_BYTES = 74;
+/** The two parts of a socket's name. */
+const DIGITS = { target: 4, identity: 16 } as const;
 
 /**
  * The socket on which commands share their login to `target`. Null if the user's configuration
@@ -24,7 +34,20 @@ export async function sharedSocket(
   if (folder === null || (await statesDefaults(target, settings, folder))) return null;
   // An alias that now leads elsewhere, or another agent, must not get the old login.
   const identity = JSON.stringify([sshUrl(target), settings.text, variablesOf(settings)]);
-  return join(folder, createHash("sha256").update(identity).digest("hex").slice(0, 16));
+  return join(folder, hexOf(sshUrl(target), DIGITS.target) + hexOf(identity, DIGITS.identity));
+}
+
+/** The sockets of earlier commands among which `sharedSocket` may be. */
+export function socketsOf(target: SshTarget): readonly string[] {
+  const folder = process.platform === "win32" ? null : privateFolder();
+  if (folder === null) return [];
+  const pattern = new RegExp(`^${hexOf(sshUrl(target), DIGITS.target)}[0-9a-f]+$`);
+  const names = orNull(() => readdirSync(folder)) ?? [];
+  return names.filter((name) => pattern.test(name)).map((name) => join(folder, name));
+}
+
+function hexOf(text: string, digits: number): string {
+  return createHash("sha256").update(text).digest("hex").slice(0, digits);
 }
 
 /**
