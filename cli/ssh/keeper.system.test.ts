@@ -44,7 +44,7 @@ test("a keeper serves the next command, however the connections of earlier ones 
   });
   await once(node.listen(nodeSocket), "listening");
   const bridge = spawn(installedOrch(), ["ssh-bridge", nodeSocket]);
-  const keeper = present(startKeeper(bridge, socket), "the keeper starts");
+  const keeper = present(startKeeper(bridge, { socket, awaitsFirst: false }), "the keeper starts");
   const children = execSync(`pgrep -P ${process.pid} -f 'ssh-[kb]'`, { encoding: "utf8" });
   onTestFinished(() => {
     for (const pid of children.trim().split("\n")) sendSignal(Number(pid), "SIGKILL");

@@ -13,9 +13,15 @@ import { sshEnvironment } from "./target.ts";
  * To a command, the keeper looks like a bridge. See decision 0081.
  */
 
-/** What a keeper reads from stdin when the bridge has greeted. */
-export interface Handover {
+/** How a keeper offers its login to later commands. */
+export interface Offer {
   readonly socket: string;
+  /** Whether Ctrl-C in the first command may end the login, so that others must not use it yet. */
+  readonly awaitsFirst: boolean;
+}
+
+/** What a keeper reads from stdin when the bridge has greeted. */
+export interface Handover extends Offer {
   readonly sshPid: number;
   readonly isBeating: boolean;
   /** What the command has read after the greeting, in base64. */
@@ -55,7 +61,7 @@ export interface NewKeeper {
 }
 
 /** Starts a keeper for `ssh`. Returns null if the system cannot start another process. */
-export function startKeeper(ssh: ChildProcessWithoutNullStreams, socket: string): NewKeeper | null {
+export function startKeeper(ssh: ChildProcessWithoutNullStreams, offer: Offer): NewKeeper | null {
   const wasPaused = ssh.stdout.isPaused();
   const keeper = spawnKeeper(ssh);
   // Node.js pauses the pipes that it passes on.
@@ -72,7 +78,7 @@ export function startKeeper(ssh: ChildProcessWithoutNullStreams, socket: string)
       const unread = Buffer.from(ssh.stdout.read() ?? "").toString("base64");
       for (const pipe of ssh.stdio) pipe?.destroy();
       ssh.unref();
-      const handover: Handover = { socket, sshPid, isBeating, unread };
+      const handover: Handover = { ...offer, sshPid, isBeating, unread };
       keeper.stdin?.end(JSON.stringify(handover));
       return wireOver(command);
     },

@@ -2,7 +2,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { codeOf, OrchError } from "../../lib/errors.ts";
 import { bridgeFault, bridgeScript } from "./bridge-script.ts";
 import { hasBeat, watchHeartbeat, withoutBeats } from "./heartbeat.ts";
-import { joinKeeper, type NewKeeper, SHARED_SIGNALS, startKeeper } from "./keeper.ts";
+import { joinKeeper, type NewKeeper, type Offer, SHARED_SIGNALS, startKeeper } from "./keeper.ts";
 import { lateFault, type LoginPlan, type Patience, planLogin, watchLogin } from "./patience.ts";
 import { KEPT_CHARACTERS, loadHttp2, type Login, readGreeting, wireOf } from "./protocol.ts";
 import { readSettings } from "./settings.ts";
@@ -38,21 +38,24 @@ export async function logIn(
   // A keeper with a dead link must not delay the move to another node.
   const waitedS = Math.round((performance.now() - startMs) / 1_000);
   const plan = planLogin(target, bridgeScript(target), settings, patience, waitedS);
-  return newLogin(startSsh(plan.words, socket !== null, patience), plan, socket, signal);
+  // Unlike ssh, the program of a ProxyCommand may handle signals although it was to ignore them.
+  const offer =
+    socket === null ? null : { socket, awaitsFirst: /^proxycommand /m.test(settings.text) };
+  return newLogin(startSsh(plan.words, offer !== null, patience), plan, offer, signal);
 }
 
-/** With a `socket`, a keeper gets ssh when the bridge has greeted. */
+/** With an `offer`, a keeper gets ssh when the bridge has greeted. */
 async function newLogin(
   ssh: ChildProcessWithoutNullStreams,
   plan: LoginPlan,
-  socket: string | null,
+  offer: Offer | null,
   signal: AbortSignal,
 ): Promise<Login> {
   let keeper: NewKeeper | null = null;
   let isBeating = false;
   const stop = (): void => {
     keeper?.dismiss();
-    ssh.kill(socket === null ? "SIGTERM" : SHARED_SIGNALS.stop);
+    ssh.kill(offer === null ? "SIGTERM" : SHARED_SIGNALS.stop);
     for (const pipe of ssh.stdio) pipe?.destroy();
   };
   // Ctrl-C does not reach ssh, so its question would stay on the terminal.
@@ -68,10 +71,10 @@ async function newLogin(
       if (isBeating || !hasBeat(text)) return;
       isBeating = true;
       // The keeper starts while the bridge does.
-      if (socket !== null && ssh.stdin.writable) keeper ??= startKeeper(ssh, socket);
+      if (offer !== null && ssh.stdin.writable) keeper ??= startKeeper(ssh, offer);
     });
     const cluster = await greeting(ssh, plan, signal);
-    if (socket !== null && ssh.stdin.writable) keeper ??= startKeeper(ssh, socket);
+    if (offer !== null && ssh.stdin.writable) keeper ??= startKeeper(ssh, offer);
     if (keeper !== null) return { wire: keeper.handOver(isBeating), cluster };
     const wire = wireOf(ssh.stdout, ssh.stdin).once("close", stop);
     ssh.stdout.once("close", () => wire.destroy());

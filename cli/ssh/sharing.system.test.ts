@@ -48,6 +48,9 @@ beforeAll(async () => {
   await once(network.listen(2222, host), "listening");
   const way = `Port 2222\nStrictHostKeyChecking accept-new\nHost * !gate\nHostName ${host}\nUser root`;
   appendFileSync(laptop.configFile, `${way}\nHost apart\nControlMaster no\n`);
+  // Node.js ends at a signal that its parent has ignored.
+  const pipe = "process.stdin.pipe(net.connect(%p, '%h')).pipe(process.stdout)";
+  appendFileSync(laptop.configFile, `Host piped\nProxyCommand ${process.execPath} -e "${pipe}"\n`);
 });
 
 beforeEach(() => {
@@ -146,21 +149,27 @@ test("a machine that is now in another cluster gets no request", async () => {
   expect(api.seen.slice(before).map(({ url }) => url)).toEqual(["/healthz"]);
 });
 
-test("signals for the first command do not end the login of a second", async () => {
-  const waiting: Parameters<ApiHandler>[1][] = [];
-  answer = (_seen, response) => void waiting.push(response);
-  const first = spawnOrch(["job", "ls"], environment(), "pipe");
-  const ended = finished(first);
-  await expect.poll(() => waiting.length, SOON).toBe(1);
-  const second = list();
-  await expect.poll(() => waiting.length, SOON).toBe(2);
-  for (const signal of ["SIGINT", "SIGHUP", "SIGTERM"])
-    process.kill(-present(first.pid, "it runs"), signal);
-  await ended;
-  await expect.poll(() => waiting[0]?.destroyed, SOON).toBe(true);
-  waiting[1]?.end("[]");
-  expect([await second, logins()]).toEqual([EMPTY, 1]);
-});
+test.for([
+  ["node", 1],
+  ["piped", 2],
+] as const)(
+  "signals for the first command do not end the login of a second: %s",
+  async ([alias, count]) => {
+    const waiting: Parameters<ApiHandler>[1][] = [];
+    answer = (_seen, response) => void waiting.push(response);
+    const first = spawnOrch(["job", "ls"], environment(alias), "pipe");
+    const ended = finished(first);
+    await expect.poll(() => waiting.length, SOON).toBe(1);
+    const second = list(alias);
+    await expect.poll(() => waiting.length, SOON).toBe(2);
+    for (const signal of ["SIGINT", "SIGHUP", "SIGTERM"])
+      process.kill(-present(first.pid, "it runs"), signal);
+    await ended;
+    await expect.poll(() => waiting[0]?.destroyed, SOON).toBe(true);
+    waiting[1]?.end("[]");
+    expect([await second, logins()]).toEqual([EMPTY, count]);
+  },
+);
 
 function complete(line: string, variables = environment()): Promise<OrchFinished> {
   return orch(["completion", "zsh", "--candidates"], variables, line.replaceAll(" ", "\n") + "\n");

@@ -47,10 +47,10 @@ export async function runKeeper(): Promise<never> {
     });
   };
   const server = createServer((command) => void greet(count(command), bridge));
-  // Without the socket, the first command must still work.
-  await publish(server, handover.socket).catch(() => server.close());
-  setTimeout(() => server.close(), MAX_AGE_MS);
-  serve(count(new Socket({ fd: KEEPER_FD.command })), bridge, []);
+  const first = count(new Socket({ fd: KEEPER_FD.command })).on("error", () => undefined);
+  if (handover.awaitsFirst) first.once("close", () => void offer(server, handover.socket));
+  else await offer(server, handover.socket);
+  serve(first, bridge, []);
   await ended;
   return process.exit(0);
 }
@@ -65,6 +65,14 @@ function takeSsh({ sshPid, isBeating, unread }: Handover, onEnd: () => void): Cl
   process.once("exit", () => stdout.readableEnded || sendSignal(sshPid, SHARED_SIGNALS.stop));
   const wire = wireOf(stdout, stdin).once("close", onEnd);
   return clientSession(wire).on("error", onEnd).once("goaway", onEnd).once("close", onEnd);
+}
+
+/** Never rejects, because the first command must work without the socket. */
+async function offer(server: Server, path: string): Promise<void> {
+  const leftMs = MAX_AGE_MS - performance.now();
+  if (leftMs <= 0) return;
+  await publish(server, path).catch(() => server.close());
+  setTimeout(() => server.close(), leftMs);
 }
 
 /** Takes the place of an earlier keeper, which goes on serving the commands that it has. */
