@@ -50,6 +50,7 @@ export function buildUsage(
   const history = usageHistory(peers, recorder, {
     dateMs,
     members: () => loop.node.memberList.members,
+    lacksMembers: () => loop.node.lacksMembers,
     isConnected: (node) => node === peers.self || network.isConnected(node),
   });
   return { recorder, history };

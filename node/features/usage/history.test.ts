@@ -14,6 +14,7 @@ const NOW = 30_000_009;
 class Nodes {
   readonly faults = new Map<string, "unreachable" | "invalid">();
   readonly asked: string[] = [];
+  lacksMembers = false;
   readonly #tables: readonly UsageTable[];
   readonly #histories: readonly UsageHistory[];
 
@@ -44,6 +45,7 @@ class Nodes {
     const around = {
       dateMs: () => (NOW + 0.5) * MINUTE_MS,
       members: () => members,
+      lacksMembers: () => this.lacksMembers,
       isConnected: () => true,
     };
     this.#histories = this.#tables.map((table) =>
@@ -73,6 +75,16 @@ test("a service that moves within a step counts once, and a time without it is a
       figures: { cpuMilli: [null, 100, 100], memoryMib: [null, 50, 50], tasks: [null, 1, 1] },
     },
   ]);
+});
+
+test("a node with an excerpt of the member list gives no part as if it were the whole", async () => {
+  const nodes = new Nodes(4);
+  nodes.lacksMembers = true;
+  for (const query of [
+    { of: "job", name: "shop" },
+    { of: "node", name: "n9" },
+  ] as const)
+    await expect(nodes.read(query)).rejects.toMatchObject({ fault: { code: "overloaded" } });
 });
 
 test("the load of a dead node comes from the log holder that has heard it best", async () => {

@@ -15,6 +15,7 @@ import { since } from "../../../state/schemas/levels.ts";
 import type { Member } from "../../core/message.ts";
 import { FULL_MESH_NODES } from "../../core/timing.ts";
 import { unknownNode } from "../../core/views/answer.ts";
+import { membersPending } from "../../network/peers/gate.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { Merger } from "./merge.ts";
 import { LOOK_MS, type UsageRecorder } from "./recorder.ts";
@@ -60,13 +61,15 @@ export const USAGE = {
   answer: partSchema,
 } as const;
 
-/** Collects the history from the nodes that hold it. Throws OrchError `invalid` or `not-found`. */
+/** Collects the history from the nodes that hold it. Throws OrchError. */
 export type UsageHistory = (query: UsageQuery, leftMs: number) => Promise<UsageHistoryView>;
 
 /** What this node knows without a manager. */
 export interface Surroundings {
   dateMs(): number;
   members(): readonly Pick<Member, "id" | "name" | "holdsLog">[];
+  /** Whether `members` is only an excerpt of the list. */
+  lacksMembers(): boolean;
   isConnected(node: Member["id"]): boolean;
 }
 
@@ -80,6 +83,7 @@ export function usageHistory(
     return partOf(recorder.table, asked);
   });
   return async (query, leftMs) => {
+    if (around.lacksMembers()) throw membersPending();
     const members = around.members();
     const { of, name, holders } = subjectOf(query, members);
     // To measure anew, each node must wait for its engine.

@@ -30,6 +30,12 @@ interface Arrival {
 /** `checked` passes on the caller's input for as long as the caller has the right to ask. */
 type Answer = (call: Call, checked: (input: Bytes) => Bytes) => Bytes | Iterable<Uint8Array>;
 
+/** For an answer that would be wrong if it rested on an excerpt of the member list. */
+export function membersPending(): OrchError {
+  const message = "This node does not know all members of the cluster yet";
+  return new OrchError(fault("overloaded", message, "Try again in a few seconds."));
+}
+
 /** Checks the callers of requests between nodes against the table in node/core/access/. */
 export class Gate {
   readonly #local: Pick<LocalNode, "node">;

@@ -1,6 +1,7 @@
 import { STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import { faultOf, messageOf, OrchError } from "../../../../lib/errors.ts";
+import { membersPending } from "../../../network/peers/gate.ts";
 import { type EngineAddress, LOOP_HEADER } from "../../../../runtime/docker/address.ts";
 import type { LocalNode } from "../../../local-node.ts";
 import type { Backend } from "../../backend.ts";
@@ -89,7 +90,7 @@ export class DockerServer {
     const signal = AbortSignal.timeout(ENGINE_READ_MS);
     if (id === backend.local().id) return this.answerPeer(asked, signal);
     const peer = loop.node.memberList.members.find((member) => member.id === id);
-    if (peer === undefined) throw notFound("node", id);
+    if (peer === undefined) throw loop.node.lacksMembers ? membersPending() : notFound("node", id);
     return askPeer(network, peer.id, asked, signal).catch((error: unknown) => {
       throw dockerError(503, messageOf(error));
     });
