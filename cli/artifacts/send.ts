@@ -34,6 +34,7 @@ const PIECE_MS = 1_000;
 const ATTEMPTS = 3;
 /** The node that had the first pieces has gone, or a holder has lost a blob meanwhile. */
 const PASSING: ReadonlySet<string> = new Set(["not-found", "unreachable"]);
+const NO_ROOM: ReadonlySet<string> = new Set(["too-large", "data-unwritable"]);
 
 export function findHeld(
   client: Client,
@@ -68,13 +69,20 @@ export async function sendArtifact(
   for (let attempt = 1; ; attempt++) {
     const { blobs, sources } = await prepare();
     const upload = randomUUID();
+    let isUploaded = false;
     try {
       await uploadAll(client, upload, sources, (doneBytes, totalBytes) =>
         report({ key: about.name, text: "sends", doneBytes, totalBytes }),
       );
+      isUploaded = true;
       return await store(client, { ...about, blobs, upload }, report);
     } catch (error) {
-      if (attempt === ATTEMPTS || !PASSING.has(faultOf(error).code)) throw error;
+      const { code, message } = faultOf(error);
+      const isFull = !isUploaded && client.hasOthers && NO_ROOM.has(code);
+      if (attempt === ATTEMPTS || !(isFull || PASSING.has(code))) throw error;
+      if (!isFull) continue;
+      report({ key: about.name, text: `${message}. Trying another node`, isWarning: true });
+      client.passOverEndpoint();
     }
   }
 }

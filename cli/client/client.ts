@@ -158,6 +158,11 @@ export class Client {
     this.#tunnels = new Tunnels({ timeoutMs, hasOthers: this.hasOthers, neverAsks });
   }
 
+  /** Makes the next call begin with another endpoint. */
+  passOverEndpoint(): void {
+    this.#endpoints = [...this.#endpoints.slice(1), this.endpoint];
+  }
+
   /** A new connection through the ssh or TLS that the calls use. Null for other endpoints. */
   async dial(endpoint: Endpoint): Promise<Duplex | null> {
     return isTunnelled(endpoint) ? this.#tunnels.dial(endpoint) : null;

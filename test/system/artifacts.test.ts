@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, rmSync, watch, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { sendArtifact, sendFile } from "../../cli/artifacts/send.ts";
 import { Client } from "../../cli/client/client.ts";
@@ -18,16 +18,21 @@ beforeAll(async () => {
   const { token } = await cluster.node(1).get<{ token: string }>("/v1/nodes/token");
   cluster.node(4).spawn("join", cluster.node(1).listen, "--token", token, "--no-vote");
   await cluster.node(4).ready();
-  const endpoints = cluster.nodes
-    .toReversed()
-    .map(({ socketPath }) => parseHost(`unix://${socketPath}`, null));
-  client = new Client({ endpoints, timeoutMs: 30_000, onConnected: () => {} });
+  client = newClient();
 });
 
 afterAll(async () => {
   await client.close();
   await cluster.stop();
 });
+
+/** It asks the node that holds no log first. */
+function newClient(): Client {
+  const endpoints = cluster.nodes
+    .toReversed()
+    .map(({ socketPath }) => parseHost(`unix://${socketPath}`, null));
+  return new Client({ endpoints, timeoutMs: 30_000, onConnected: () => {} });
+}
 
 function fileOf(sizeMib: number): string {
   const path = join(cluster.folder, randomBytes(4).toString("hex"));
@@ -87,6 +92,17 @@ test("a file above the budget and a file that has changed on the way are refused
   );
   await expect(sent).rejects.toThrow("is damaged");
   expect(holdersOf(key)).toEqual([]);
+});
+
+test("an upload passes over a node that cannot write it", async () => {
+  const parts = join(cluster.node(4).dataDir, "artifacts/parts");
+  mkdirSync(dirname(parts), { recursive: true });
+  rmSync(parts, { recursive: true, force: true });
+  writeFileSync(parts, "");
+  const own = newClient();
+  onTestFinished(() => own.close().then(() => rmSync(parts)));
+  const key = await sendFile(own, { kind: "package", name: "file", path: fileOf(1) }, () => {});
+  await expect.poll(() => holdersOf(key).length, patient).toBe(3);
 });
 
 test("a lost copy of a needed file is replaced", async () => {
