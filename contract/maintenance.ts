@@ -51,6 +51,10 @@ export const rebalanceSchema = shape("Rebalance", {
     .array(z.object({ task: z.string(), slot: z.string(), message: z.string() }))
     .optional()
     .describe("The tasks whose last move has failed"),
+  crowded: z
+    .array(z.string())
+    .optional()
+    .describe("The services whose replicas share a node, and stay with their anonymous volumes"),
 });
 export interface RebalanceView extends DataOf<typeof rebalanceSchema> {}
 

@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
+import { rebalanceView } from "../../node/core/views/maintenance.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import { allOnA, places, runFor, VOLUME } from "../../test/fixtures/maintenance.ts";
@@ -54,6 +55,17 @@ it.each<Partial<ServiceSpec>>([
   expect(cluster.apply({ kind: "rebalance", tasks })).toMatchObject({ changed: false });
   runFor(cluster, 100);
   expect(places(cluster)).toBe("aaaa");
+});
+
+it("the plan names a service whose replicas stay together because of the image's volumes", () => {
+  const cluster = allOnA(serviceSpec("s", { replicas: 2 }), serviceSpec("single"));
+  expect(rebalanceView(cluster.state, null, cluster.now).crowded).toBeUndefined();
+  for (const task of cluster.live("j")) cluster.report(task, "running", { hasVolumes: true });
+  expect(rebalanceView(cluster.state, null, cluster.now)).toEqual({
+    moves: [],
+    moving: [],
+    crowded: ["j.s"],
+  });
 });
 
 it("a rebalance gives up a move whose new task fails", () => {

@@ -25,8 +25,13 @@ export async function rebalance(
   const plan = await client.get<RebalanceView>(path);
   const tasks = plan.moves.map(({ task }) => task);
   printPlan(context, plan);
+  for (const service of plan.crowded ?? [])
+    say(
+      `Replicas of ${service} share a node, but stay with their anonymous volumes. If such a volume may be lost, mount a tmpfs in its place.`,
+    );
+  const which = plan.crowded === undefined ? "the" : "the other";
   if (plan.moving.length > 0) say(`An earlier rebalance still moves ${taskCount(plan.moving)}.`);
-  else if (tasks.length === 0) return say("No move would spread the tasks more evenly.");
+  else if (tasks.length === 0) return say(`No move would spread ${which} tasks more evenly.`);
   if (flags.plan === true) {
     if (tasks.length > 0) process.exitCode = EXIT_HAS_MOVES;
     return say("Nothing was changed.");

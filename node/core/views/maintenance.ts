@@ -5,6 +5,7 @@ import { isWanted } from "../../../scheduler/maintenance/departures.ts";
 import { type Obstacle, Obstacles } from "../../../scheduler/maintenance/obstacles.ts";
 import { planRebalance } from "../../../scheduler/maintenance/rebalance.ts";
 import { dataGroups } from "../../../state/data/groups.ts";
+import { dataMounts } from "../../../state/tasks/volume.ts";
 import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { slotName } from "../../../state/ids.ts";
@@ -14,7 +15,7 @@ import { isEmptying, type NodeRecord } from "../../../state/nodes/node-record.ts
 import { isBatch, isGlobal } from "../../../state/services/slots.ts";
 import { startsOnce } from "../../../state/tasks/one-start.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
-import { isTerminal, type Task } from "../../../state/tasks/task.ts";
+import { isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
 import { leftBehind } from "./left-behind.ts";
 import type { LossRuleView } from "../../../contract/jobs.ts";
 import type { DrainTaskView, DrainView, RebalanceView } from "../../../contract/maintenance.ts";
@@ -83,11 +84,26 @@ export function rebalanceView(state: ClusterState, job: string | null, now: Mill
     return message === null ? [] : { ...namesOf(task), message };
   });
   const moves = planRebalance(state, jobs, now);
+  const crowded = state.nodes.size > 1 ? crowdedWithVolumes(tasks) : [];
   return {
     moves: moves.map(({ task, from, to }) => ({ ...namesOf(task), from: from.name, to: to.name })),
     moving: tasks.filter((task) => isRebalanced(state, task)).map(({ id }) => id),
     ...(failed.length > 0 && { failed }),
+    ...(crowded.length > 0 && { crowded }),
   };
+}
+
+function crowdedWithVolumes(tasks: readonly Task[]): readonly string[] {
+  const held = tasks.filter(
+    (task) =>
+      task.hasVolumes === true && isUp(task) && dataMounts(task.job, task.spec).length === 0,
+  );
+  return [...Map.groupBy(held, ({ job, service }) => `${job}.${service}`)]
+    .filter(
+      ([, own]) =>
+        new Set(own.map(({ node }) => node)).size < new Set(own.map(({ slot }) => slot)).size,
+    )
+    .map(([name]) => name);
 }
 
 /** Whether a rebalance has marked the task, and its replacement has not passed its trial yet. */
