@@ -79,13 +79,17 @@ test.each(["failing", "stopped"] as const)("a %s route gets no second condition"
 
 test("the routes of a service share one condition, which names the worst", () => {
   const routes = [
-    domainView({ ...ROUTE, serverErrors: { errors: 10, requests: 20 } }),
-    domainView({ ...ROUTE, path: "/api", serverErrors: { errors: 30, requests: 90 } }),
+    domainView({ ...ROUTE, serverErrors: { errors: 10, requests: 20, quietMs: 11_400 } }),
+    domainView({
+      ...ROUTE,
+      path: "/api",
+      serverErrors: { errors: 30, requests: 90, quietMs: 14_000 },
+    }),
   ];
   expect([...serverErrorDrafts("shop.web", routes)]).toMatchObject([
     {
       code: "server-errors",
-      cause: expect.stringContaining("30 of the last 90 requests for shop.test/api"),
+      cause: expect.stringMatching(/30 of the last 90 requests for shop.test\/api.* 11 s ago/),
       diagnosis: { arguments: ["domain", "logs", "shop.test", "--status", "5xx"] },
     },
   ]);

@@ -92,7 +92,8 @@ export function judgeErrors(
       own.some(({ quietMs }) => nowMs - quietMs > (outageMs ?? -Infinity) + AFTERMATH_MS);
     if (!(before.failing.has(name) ? errors >= END_SHARE * requests : begins)) return view;
     failing.add(name);
-    return { ...view, serverErrors: { errors, requests } };
+    const quietMs = Math.min(...own.map((each) => each.quietMs));
+    return { ...view, serverErrors: { errors, requests, quietMs } };
   });
   return { watch: { failing, unservedAtMs }, routes };
 }
@@ -106,11 +107,15 @@ export function* serverErrorDrafts(name: string, routes: readonly DomainView[]):
   if (worst === undefined) return;
   const { errors, requests, route, domain } = worst;
   const others = failing.length === 1 ? "" : `. ${failing.length} of its routes have such errors`;
+  // After a repair, the condition stays until enough requests have proved it.
+  const quietMs = Math.min(...failing.map((each) => each.quietMs));
+  const pause =
+    quietMs < SLOT_MS ? "" : `. The last error was ${Math.floor(quietMs / 1_000)} s ago`;
   yield {
     code: "server-errors",
     severity: "warning",
     summary: `Visitors of ${name} get server errors`,
-    cause: `${errors} of the last ${requests} requests for ${route} got a 5xx status${others}`,
+    cause: `${errors} of the last ${requests} requests for ${route} got a 5xx status${others}${pause}`,
     diagnosis: advice("See the requests", "domain", "logs", domain, "--status", "5xx"),
   };
 }

@@ -122,7 +122,7 @@ export const domainSchema = shape("Domain", {
   problem: problem.describe("Why it is not served, or why its certificate is not renewed"),
   nextAttemptAt: time.nullable().describe("When the manager orders again after a failure"),
   serverErrors: z
-    .object({ errors: count, requests: count })
+    .object({ errors: count, requests: count, quietMs: count.describe("Since the last error") })
     .optional()
     .describe("Present while many of its recent requests get a 5xx"),
 });
