@@ -1,5 +1,5 @@
 import { Argument, Command, CommanderError, Option } from "commander";
-import { ERRORS, faultOf } from "../../lib/errors.ts";
+import { ERRORS, fault, faultOf } from "../../lib/errors.ts";
 import { refuseWrongWords } from "../../lib/strict-help.ts";
 import { exampleFile, releaseNumber } from "../../runtime/installation.ts";
 import type { Shell } from "../completion/scripts.ts";
@@ -41,9 +41,12 @@ import { addBackup } from "./backup.ts";
 export async function runCli(words: readonly string[]): Promise<void> {
   const { printFault } = await import("../output/output.ts");
   // In `orch logs -f | head`, the reader of the pipe ends first. This is not an error.
-  process.stdout.on("error", (error: NodeJS.ErrnoException) =>
-    process.exit(error.code === "EPIPE" ? 0 : 1),
-  );
+  process.stdout.on("error", ({ code, message }: NodeJS.ErrnoException) => {
+    if (code === "EPIPE") process.exit(0);
+    const hint = "The command may have had its effect, so check that before you repeat it.";
+    printFault(fault("data-unwritable", `Cannot write the output: ${message}`, hint), false);
+    process.exit(1);
+  });
   const program = buildProgram();
   try {
     if (words.length === 0) program.outputHelp();

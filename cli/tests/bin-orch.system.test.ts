@@ -17,6 +17,14 @@ afterEach(async () => {
 });
 
 describe("bin/orch", () => {
+  test("says so if its output meets a full disk", async () => {
+    const shell = spawn("/bin/sh", ["-c", '"$0" completion bash >/dev/full', ORCH]);
+    expect(await finished(shell)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("ENOSPC"),
+    });
+  });
+
   test("works through symbolic links, and keeps its pid when it becomes the node", async () => {
     const checkout = join(folder, "checkout");
     for (const part of ["bin", "node", "links"])
