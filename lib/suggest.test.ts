@@ -6,6 +6,7 @@ it.each([
   ["WEB", ["api", "web"], "web"],
   ["frontned", ["frontend", "backend"], "frontend"],
   ["fronten", ["front", "frontend"], "frontend"],
+  ["stauts", ["stats", "status"], "status"],
   ["website", ["api", "web"], null],
   ["top", ["stop"], null],
   ["b", ["a"], null],

@@ -12,7 +12,8 @@ export function suggest(name: string, candidates: Iterable<string>): string | nu
     const known = candidate.toLowerCase();
     if (Math.abs(known.length - wanted.length) >= bestDistance) continue;
     if (known[0] !== wanted[0] || differsInDigits(known, wanted)) continue;
-    const distance = editDistance(wanted, known);
+    // Of two equally near names, a typo more likely means the one of its own length.
+    const distance = editDistance(wanted, known) + (known.length === wanted.length ? 0 : 0.5);
     if (distance < bestDistance) {
       best = candidate;
       bestDistance = distance;

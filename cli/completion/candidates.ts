@@ -32,13 +32,16 @@ export function candidates(program: Command, words: readonly string[], nodeHelp:
   for (const word of wholeWords(words.slice(0, -1))) {
     if (word === "--") return { known: [], kinds: [], values };
     const child = command.commands.find((each) => [each.name(), ...each.aliases()].includes(word));
+    if (awaited?.optional === true && word.startsWith("-")) awaited = undefined;
     if (awaited !== undefined) {
       // bash makes three words of `--name=value`.
       if (word === "=") continue;
       values.set(awaited.long ?? "", word);
       awaited = undefined;
     } else if (word.startsWith("-"))
-      awaited = options.find((each) => each.required && [each.long, each.short].includes(word));
+      awaited = options.find(
+        (each) => (each.required || each.optional) && [each.long, each.short].includes(word),
+      );
     // The arguments of `orch help` are commands.
     else if (child?.name() === "help") continue;
     else if (child === undefined) position += 1;
@@ -55,8 +58,8 @@ export function candidates(program: Command, words: readonly string[], nodeHelp:
     kinds: kindsOf(path.join(" "), value),
     values,
   });
-  if (awaited !== undefined)
-    return offer(choices(awaited.argChoices), /<(.*)>/.exec(awaited.flags)?.[1]);
+  if (awaited !== undefined && (awaited.required || !current.startsWith("-")))
+    return offer(choices(awaited.argChoices), /[<[](.*)[>\]]/.exec(awaited.flags)?.[1]);
   if (current.startsWith("-"))
     return offer(options.map(({ long, description }) => ({ word: long ?? "", description })));
   const last = command.registeredArguments.at(-1);

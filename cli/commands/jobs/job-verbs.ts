@@ -44,7 +44,7 @@ async function parseScale(
   client: Client,
   word: string,
 ): Promise<{ job: string; service: string | null; count: number }> {
-  const [, name, digits] = /^(.+)=(\d{1,9})$/.exec(word) ?? [];
+  const [, name, digits] = /^(.+)=(\d{1,15})$/.exec(word) ?? [];
   const target =
     name === undefined
       ? null
