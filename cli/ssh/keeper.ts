@@ -34,9 +34,6 @@ export const KEEPER_FD = { command: 3, stdin: 4, stdout: 5, stderr: 6 } as const
 /** A shared ssh ignores the usual signals, which are meant for the command that started it. */
 export const SHARED_SIGNALS = { ignored: "INT QUIT HUP TERM TSTP", stop: "SIGALRM" } as const;
 
-/** V8 counts the buffers of an upload against the keeper's tiny heap, and would keep collecting. */
-const KEEPER_HEAP = "--heap-growing-percent=900";
-
 /** A keeper greets after one round trip. If that takes longer, its link may be dead. */
 const GREETING_MS = 1_000;
 
@@ -103,8 +100,7 @@ function spawnKeeper(ssh: ChildProcessWithoutNullStreams): ChildProcess {
   );
   try {
     const options = { stdio, env: sshEnvironment(), cwd: "/", detached: true };
-    const words = [KEEPER_HEAP, programFile("cli"), "ssh-keeper"];
-    const keeper = spawn(process.execPath, words, options);
+    const keeper = spawn(process.execPath, [programFile("cli"), "ssh-keeper"], options);
     return keeper.on("error", () => undefined);
   } finally {
     closeSync(nothing);
