@@ -6,9 +6,9 @@ export const NODE_FLAGS: readonly string[] = [
   // Half of the usual young generation saves about 25 MiB on an idle node and 100 MiB on a busy
   // one, and costs at most 5 % of the writes per second. A quarter would cost up to 40 %.
   "--max-semi-space-size=8",
-  // After a quiet time, V8 leaves only 8 MiB until the next full collection, and buffers count.
-  // A transfer would then spend more than half of its processor time on collections.
-  "--heap-growing-percent=200",
+  // V8 never sets the heap's limit lower than this. Buffers count against that limit, so a
+  // transfer would otherwise spend half of its processor time on full collections.
+  "--initial-old-space-size=96",
 ];
 
 /** The commands of `orch node` that run or stop a node. node/main.ts reads their flags. */

@@ -5,7 +5,7 @@ import { every } from "../../runtime/pulse.ts";
 import { HeapPolicy } from "./heap-policy.ts";
 
 /*
- * A heap grows to three times its content, and a process that handles heartbeats rarely looks
+ * V8 lets a heap grow to four times its content, and a process that handles heartbeats rarely looks
  * idle enough to give that back. V8's mode for saving memory does, but it slows a busy node down.
  */
 
