@@ -17,7 +17,7 @@ const PARTS: Readonly<Record<string, string>> = {
   command: "bench:command -- --rounds 20",
   stack: "compare:swarm -- --only large --sizes 20,200",
   plug: "bench:plug -- --faults power",
-  loss: "bench:loss -- --swarm --rounds 3 --swarm-rounds 3 --only loss,",
+  loss: "bench:loss -- --swarm --rounds 3 --swarm-rounds 3 --only loss.*node$",
   failover: "bench:failover -- --kills 20 --cuts 8 --transfers 10 --etcd-kills 5",
   consensus: "bench:consensus -- --systems orch,etcd --clients 16,128 --seconds 2",
   ingress: "bench:ingress -- requests --rounds 3 --seconds 3 --haproxy-3",

@@ -14,7 +14,7 @@ import { SwarmContender, whyNoSwarm } from "./node-loss/swarm.ts";
  * Measures the time from the failure of a node to the replacement of its tasks. Uses five real
  * nodes, each in its own network namespace. Needs root and Linux.
  *
- *     node bench/node-loss.ts [--rounds 20] [--swarm [--swarm-rounds 5]] [--only WORDS] [--verbose]
+ *     node bench/node-loss.ts [--rounds 20] [--swarm [--swarm-rounds 5]] [--only REGEX] [--verbose]
  *         [--folder DIR]
  *
  * The manager or another node is killed (kill -9), paused (SIGSTOP), cut off (its packets are
@@ -93,7 +93,7 @@ async function single(
   for (const fault of Object.keys(FAULTS).filter(isFault)) {
     for (const victim of VICTIMS) {
       const name = `${fault}, ${victim}`;
-      if (!name.includes(values.only)) continue;
+      if (!name.match(values.only)) continue;
       const ones: One[] = [];
       for (let made = 0; made < times; made++) {
         const one = await loseOne(contender, fault, victim);
@@ -110,7 +110,7 @@ async function double(
   times: number,
   rows: ContenderRow[],
 ): Promise<void> {
-  if (!TWO.includes(values.only)) return;
+  if (!TWO.match(values.only)) return;
   const all: Two[] = [];
   for (let made = 0; made < times; made++) {
     const two = await loseTwo(contender, made);
