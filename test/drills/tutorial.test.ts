@@ -32,10 +32,13 @@ const S3 = `${laptop.host}:9000`;
 /** The server that holds the address. The text calls it s1. */
 let holder = "s1";
 
-/** Translates the names of servers between the text and the lab. Their rows stay sorted. */
+/**
+ * Translates the names of servers between the text and the lab. Their rows stay sorted. The `s3` in
+ * the address of a bucket is no server.
+ */
 function swapped(text: string): string {
   return text
-    .replaceAll(new RegExp(`\\b(?:s1|${holder})\\b`, "g"), (name) =>
+    .replaceAll(new RegExp(`\\b(?:s1|${holder})\\b(?!:http)`, "g"), (name) =>
       name === holder ? "s1" : holder,
     )
     .replaceAll(/(?:^s\d {2}.*\n)+/gm, (rows) => rows.split(/^/m).toSorted().join(""));
