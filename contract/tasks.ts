@@ -29,7 +29,7 @@ export const taskSchema = shape("Task", {
     .enum(["restart", "order", "unseen"])
     .nullable()
     .describe(
-      "Why the container does not run although the state is `running`; null if it runs. restart: it waits for its next attempt. order: its engine or machine has stopped it, and it waits for the engine and for services that it depends on. unseen: its node has just started",
+      "Why the container does not run although the state is `running`; null if it runs. restart: it waits for its next attempt. order: its engine or machine has stopped it, and it waits for the engine and for services that it depends on. unseen: its node has just started, or cannot learn from its engine whether it runs",
     ),
   attempts: count,
   image: z.string().nullable(),

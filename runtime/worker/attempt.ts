@@ -5,7 +5,7 @@ import type { Assignment } from "./checkpoint.ts";
 import { healthOf, withHealth } from "./health.ts";
 import { type EndedAttempt, restartDecision } from "./restart.ts";
 import type { WorkerTask } from "./task.ts";
-import { updateReport, endBackOff, backOff } from "./task.ts";
+import { updateReport, endBackOff, backOff, setUnseen } from "./task.ts";
 import { same } from "../../state/equal.ts";
 import { MAX_VOLUMES } from "../../state/schemas/service.ts";
 
@@ -22,6 +22,7 @@ export function recordStart(
   seen: ContainerStatus | null = null,
 ): void {
   task.container = "running";
+  setUnseen(task, false);
   endBackOff(task);
   const { report } = task;
   if (isTerminal(report.state)) return;

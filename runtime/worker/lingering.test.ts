@@ -8,6 +8,7 @@ import {
   unavailable,
   WorkerBench,
 } from "../../test/fixtures/worker-bench.ts";
+import type { StepKind } from "./task.ts";
 
 const STOPPED = assignment({ desired: "stopped" });
 const FILES = { kind: "bind", source: "/f", target: "/f", readOnly: false, shared: false } as const;
@@ -70,4 +71,27 @@ describe.each<[string, (bench: WorkerBench) => WorkerBench]>([
 test("a leased task that was ending, and is missing from the first list, is stopped", () => {
   const bench = new WorkerBench().granted(60_000).running({ leased: true }).remove();
   expect(bench.reborn().list().steps).toEqual(["stop"]);
+});
+
+describe.each<[string, (bench: WorkerBench) => WorkerBench, StepKind]>([
+  ["is missing just after its start", (bench) => bench.seen("gone"), "start"],
+  ["is listed as never started", (bench) => bench.after(20_000).list(status("created")), "start"],
+  [
+    "is missing twice",
+    (bench) => bench.seen("gone").seen("gone").ended("start", unavailable),
+    "create",
+  ],
+])("a running task whose container %s", (_, doubt, step) => {
+  const unanswered = () => doubt(new WorkerBench().running()).ended(step, unavailable);
+
+  test("is reported as unseen when the engine fails to settle the doubt", () => {
+    const { last, report } = unanswered();
+    expect(report).toMatchObject({ state: "running", pause: "unseen", healthy: false });
+    expect(last.reports).toEqual([report]);
+  });
+
+  test("is reported as running again, in the same attempt, when its container is seen", () => {
+    const { last } = unanswered().seen("running", { startedAtMs: T0 });
+    expect(last.reports).toMatchObject([{ pause: null, healthy: null, attempts: 1 }]);
+  });
 });

@@ -10,7 +10,15 @@ import type { Assignment } from "./checkpoint.ts";
 import { rememberEnd } from "./observation.ts";
 import { mayHaveStarted } from "./one-start.ts";
 import type { Explanation, Goal, StepKind, WorkerTask } from "./task.ts";
-import { advance, updateReport, endBackOff, goalOf, backOff, lastExplanation } from "./task.ts";
+import {
+  advance,
+  updateReport,
+  endBackOff,
+  goalOf,
+  backOff,
+  lastExplanation,
+  setUnseen,
+} from "./task.ts";
 import { endPull } from "./pulls.ts";
 import type { ReportCode } from "../../state/tasks/report-code.ts";
 
@@ -198,6 +206,7 @@ function failStep(task: WorkerTask, kind: StepKind, reason: Fault, now: Millis):
   const goal = goalOf(task);
   const isAttempt = wantsContainer(goal) && (kind === "create" || kind === "start");
   if (goal !== "stop" && !isAttempt) return;
+  if (isAttempt) setUnseen(task, true);
   // The message does not say when the next attempt is. Otherwise each attempt would cause another
   // report.
   const message = withHint(`${reason.message}; trying again`, reason);

@@ -163,6 +163,8 @@ export interface WorkerTask {
    * only an answered stop, or seeing it run, clears this.
    */
   mayLinger: boolean;
+  /** Whether the engine has failed to bring the container back since it was last seen running. */
+  isUnseen: boolean;
   /** The step that the engine is carrying out. Null if there is none. */
   step: StepKind | null;
   /** Whether a probe is in flight. */
@@ -271,6 +273,7 @@ export function newTask(
     // The node may have lost its folder, and a list may leave the container out.
     mayLinger:
       remembered === null && assignment?.leased === true && assignment.desired === "stopped",
+    isUnseen: false,
     step: null,
     isProbed: false,
     nextProbeMs: 0,
@@ -360,6 +363,18 @@ export function updateReport(task: WorkerTask, fields: Partial<TaskReport>): voi
   if (sameReport(next, task.report)) return;
   task.report = next;
   task.changed = true;
+}
+
+/** The report for the manager. A run that is in doubt has not ended, but is not known to go on. */
+export function sentReport({ report, isUnseen }: WorkerTask): TaskReport {
+  const isInDoubt = isUnseen && report.state === "running" && report.pause === null;
+  return isInDoubt ? { ...report, healthy: false, pause: "unseen" } : report;
+}
+
+export function setUnseen(task: WorkerTask, isUnseen: boolean): void {
+  const { pause } = sentReport(task);
+  task.isUnseen = isUnseen;
+  if (sentReport(task).pause !== pause) task.changed = true;
 }
 
 /** A message for people, and its code for programs. */

@@ -13,7 +13,7 @@ import { type Drainable, drainable } from "./drain.ts";
 import type { WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
 import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
-import { endBackOff, goalOf, newTask, nextStep } from "./task.ts";
+import { endBackOff, goalOf, newTask, nextStep, sentReport } from "./task.ts";
 import { refuseSecondStart } from "./one-start.ts";
 import { isPredecessor, mustWait } from "./predecessors.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
@@ -278,7 +278,7 @@ export class Worker {
    * an earlier process.
    */
   reports(): readonly TaskReport[] {
-    const reports = this.#assigned().map((task) => task.report);
+    const reports = this.#assigned().map(sentReport);
     if (this.#listed) return reports;
     this.#hasSentUnchecked = true;
     return reports.map((report) =>
@@ -457,7 +457,7 @@ export class Worker {
       if (!task.changed) continue;
       task.changed = false;
       if (task.assignment === null) continue;
-      reports.push(task.report);
+      reports.push(sentReport(task));
       this.#unsaved.add(task.id);
     }
     return reports;
