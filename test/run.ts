@@ -14,7 +14,7 @@ import {
   type Tally,
   TALLY_FILE,
 } from "./needs/tally.ts";
-import { type Step, SUITES } from "./suites.ts";
+import { lanesOf, type Step, SUITES } from "./suites.ts";
 
 /**
  * Runs the suite of suites.ts that its argument names. If a step fails, the others still run. The
@@ -131,8 +131,7 @@ async function main(): Promise<void> {
   });
   const results: Result[] = [];
   for (const phase of phases) {
-    const queue = phase.values();
-    const lanes = await Promise.all([runInTurn(queue, folder), runInTurn(queue, folder)]);
+    const lanes = await Promise.all(lanesOf(phase).map((lane) => runInTurn(lane, folder)));
     results.push(...lanes.flat());
   }
   clearInterval(line);

@@ -4,6 +4,7 @@ import {
   allDrills,
   DRILLS_OF_EVERY_COMMIT,
   drillsOfCommit,
+  lanesOf,
   ROTATION_COMMITS,
   SUITES,
 } from "./suites.ts";
@@ -36,4 +37,14 @@ test("test:all runs every drill, and all that npm test and CI run, once", () => 
   const others = Array.from({ length: ROTATION_COMMITS }, (_, commit) => commandsOf("ci", commit));
   expect(all).toEqual(expect.arrayContaining([...commandsOf("quick"), ...others.flat()]));
   expect(all).toEqual([...new Set(all)]);
+});
+
+test("test:all runs the long drills one at a time, and the others beside them", () => {
+  const phases = SUITES["all"]?.phases(() => 0) ?? [];
+  const lanes = phases.map((phase) => lanesOf(phase));
+  const second = lanes.flatMap(([, lane = []]) => [...lane].map(({ name }) => name));
+  const first = lanes.flatMap(([lane = []]) => [...lane].map(({ name }) => name));
+  expect(second).toContain("drill shop");
+  expect(first).toEqual(expect.arrayContaining(["drill availability", "drill postgres"]));
+  expect(first).toHaveLength(ROTATION_COMMITS);
 });

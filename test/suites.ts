@@ -10,10 +10,25 @@ export interface Step {
   readonly isTests?: true;
   /** Set if the step is CPU-bound. It gets a lower priority, so that it delays no other step. */
   readonly isPatient?: true;
+  /** Set if two such steps at once overload a machine with two cores. */
+  readonly isHeavy?: true;
 }
 
 /** Two lanes take the steps of a phase in order. The next phase begins when both have ended. */
 export type Phase = readonly Step[];
+
+/** Each step goes to the lane that asks first, but only the first lane takes heavy steps. */
+export function lanesOf(phase: Phase): readonly Iterable<Step>[] {
+  const left = new Set(phase);
+  function* lane(takesHeavy: boolean): Iterable<Step> {
+    for (const step of left) {
+      if (step.isHeavy && !takesHeavy) continue;
+      left.delete(step);
+      yield step;
+    }
+  }
+  return [lane(true), lane(false)];
+}
 
 function vitest(name: string, project: string, ...args: readonly string[]): Step {
   return { name, command: ["vitest", "run", "--project", project, ...args], isTests: true };
@@ -80,7 +95,10 @@ export function drillsOfCommit(commitNumber: number): readonly string[] {
 
 /** One step for each file, because vitest ignores a missing file if it finds another one. */
 function drills(names: readonly string[]): Phase {
-  return names.map((name) => vitest(`drill ${name}`, "drills", `test/drills/${name}.test.ts`));
+  return names.map((name) => {
+    const step = vitest(`drill ${name}`, "drills", `test/drills/${name}.test.ts`);
+    return LONG_DRILLS.includes(name) ? Object.assign(step, { isHeavy: true }) : step;
+  });
 }
 
 const RARE: Phase = [
@@ -106,7 +124,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     phases: () => [
       ...QUICK,
       SYSTEM,
-      drills([...DRILLS_OF_EVERY_COMMIT, ...rotatingDrills()]),
+      drills([...rotatingDrills(), ...DRILLS_OF_EVERY_COMMIT]),
       RARE,
     ],
     installs: true,
