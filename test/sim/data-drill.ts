@@ -1,7 +1,7 @@
 import { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import { copiesOf, keptOf } from "../../state/data/kept.ts";
-import { type DataRequest, openOperations } from "../../state/data/records.ts";
+import { type DataRequest, type KeptData, openOperations } from "../../state/data/records.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { jobPut, serviceSpec } from "../fixtures/cluster.ts";
 import { convergence } from "./convergence.ts";
@@ -127,11 +127,18 @@ export class DataDrill {
     }
   }
 
-  /** A recovery that has ended an install may fail too. `orch status` then asks for another. */
+  /**
+   * A recovery that has ended an install may fail too. `orch status` then asks for another. That
+   * install may have set nothing aside, so the user tries other data after a failure.
+   */
   #recoverAgain(): void {
     const { state, asked } = this.#ledger;
     const kept = keptOf(state, { name: FIRST.volume, slot: 1 }).filter((row) => !row.isPartial);
-    for (const { node, generation } of kept.toSorted((a, b) => b.atMs - a.atMs).slice(0, 1)) {
+    const failed = [...state.dataOperations.values()].filter(({ failure }) => failure !== null);
+    const failures = ({ generation }: KeptData): number =>
+      failed.filter((each) => each.generation === generation).length;
+    const ranked = kept.toSorted((a, b) => failures(a) - failures(b) || b.atMs - a.atMs);
+    for (const { node, generation } of ranked.slice(0, 1)) {
       asked.recover.add(`${node} ${generation}`);
       this.#write(request({ kind: "recover", ...FIRST, node, generation, despiteOwner: false }));
     }
