@@ -85,7 +85,39 @@ test("a task still waits for its predecessor after the node has restarted", () =
   expect(bench.full(next).ended("stop").steps).toEqual(["remove", "create"]);
 });
 
-test("an unknown container does not delay a task that has run", () => {
+describe.each([
+  ["has ended", [status("exited", { exitCode: 0, startedAtMs: T0, finishedAtMs: T0 })], "start"],
+  ["is gone", [], "create"],
+])("a task with data whose container %s, on a node with an old folder,", (_, own, step) => {
+  const container = containerWith(FILES);
+  const restored = (unknown = RUNNING): WorkerBench =>
+    new WorkerBench()
+      .running({ container })
+      .reborn()
+      .list(...own, { ...unknown, task: NEXT });
+
+  test("waits while an unknown container runs, which may be its successor", () => {
+    const bench = restored();
+    expect(bench.steps).toEqual([]);
+    expect(bench.after(60_000).steps).toEqual([]);
+    expect(bench.full(assignment({ container })).steps).toEqual(["stop"]);
+    expect(bench.worker.stepDone(NEXT, "stop", done, bench.now).steps).toMatchObject([
+      { kind: "remove" },
+      { kind: step },
+    ]);
+  });
+
+  test("needs no manager if the unknown container has ended, as after a reboot", () => {
+    expect(restored(status("exited", { exitCode: 0 })).steps).toEqual([step]);
+  });
+});
+
+test("a task with a volume of its image waits for an unknown container too", () => {
+  const bench = new WorkerBench().running().seen("running", { startedAtMs: T0, hasVolumes: true });
+  expect(bench.reborn().list({ ...RUNNING, task: NEXT }).steps).toEqual([]);
+});
+
+test("an unknown container does not delay a task without data that has run", () => {
   const unknown = { ...RUNNING, task: NEXT };
   const bench = new WorkerBench().running().reborn().list(unknown);
   expect(bench.steps).toEqual(["create"]);

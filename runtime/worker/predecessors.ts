@@ -21,10 +21,16 @@ export function mustWait(
   predecessors: readonly WorkerTask[],
 ): boolean {
   if (task.report.attempts === 0) return predecessors.some((other) => mustEndFirst(other, task));
-  // A task that has run was given its resources long ago, and it must restart without a manager.
+  // The node's folder may be an old copy, which does not know the task that has the data by now.
+  if (writesData(task) && predecessors.some(({ spec }) => spec === null)) return true;
+  // Otherwise a task that has run has its resources, and it must restart without a manager.
   // Only a manager can decide about a container that has the goal `ignore`.
   if (step === "start") return false;
   return predecessors.some((other) => goalOf(other) !== "ignore" && mustEndFirst(other, task));
+}
+
+function writesData({ spec, report }: WorkerTask): boolean {
+  return report.hasVolumes === true || (spec !== null && writtenData(spec).length > 0);
 }
 
 function mustEndFirst(ending: WorkerTask, next: WorkerTask): boolean {
