@@ -4,7 +4,9 @@ import {
   assignment,
   imageMissing,
   NEVER,
+  status as statusOf,
   T0,
+  unavailable,
   WorkerBench,
 } from "../../test/fixtures/worker-bench.ts";
 import type { HealthCheck, RestartPolicy } from "../../state/spec.ts";
@@ -133,6 +135,16 @@ describe("a task that depends on other services", () => {
     expect(bench.ended("create").steps).toEqual([]);
     expect(bench.assign(assignment({ ...ordered, released: 0 })).steps).toEqual(["start"]);
     expect(bench.ended("start").report).toMatchObject({ state: "running", attempts: 1 });
+  });
+
+  test.each<[string, (bench: WorkerBench) => WorkerBench]>([
+    ["a second create", (bench) => bench.after(1_000).ended("create")],
+    ["a list", (bench) => bench.list(statusOf("created"))],
+    ["a new process", (bench) => bench.reborn().list(statusOf("created"))],
+  ])("forgets that its engine has failed, once %s has found its container", (_, find) => {
+    const bench = new WorkerBench().list().assign(assignment(ordered)).ended("create", unavailable);
+    expect(bench.report.message).toContain("trying again");
+    expect(find(bench).last.reports).toMatchObject([{ state: "preparing", message: "" }]);
   });
 
   test("is rejected before its release if its image does not exist", () => {

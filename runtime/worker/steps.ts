@@ -73,6 +73,11 @@ export function markForRemoval(task: WorkerTask): void {
   endBackOff(task);
 }
 
+/** A failure that has passed would hide from users which service the task waits for. */
+export function completePreparation(task: WorkerTask): void {
+  if (task.report.state === "preparing") updateReport(task, { message: "", isFailing: false });
+}
+
 /** Reports a task as stopped once its container has ended. */
 export function completeStop(task: WorkerTask, now: Millis): void {
   assert(

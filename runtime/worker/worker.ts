@@ -12,7 +12,14 @@ import { type Assignment, withChange, type WorkerCheckpoint } from "./checkpoint
 import { type Drainable, drainable } from "./drain.ts";
 import type { WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
-import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
+import {
+  applyAssignment,
+  markForRemoval,
+  completePreparation,
+  completeStop,
+  beginStep,
+  endStep,
+} from "./steps.ts";
 import { endBackOff, goalOf, newTask, nextStep, sentReport } from "./task.ts";
 import { refuseSecondStart } from "./one-start.ts";
 import { isPredecessor, mustWait } from "./predecessors.ts";
@@ -444,6 +451,7 @@ export class Worker {
   #finish(task: WorkerTask, now: Millis): void {
     const goal = goalOf(task);
     if (goal === "stop") completeStop(task, now);
+    if (goal === "prepare") completePreparation(task);
     const forgotten = task.assignment === null && task.container === "absent" && !task.mayLinger;
     if (!forgotten) return;
     this.#tasks.delete(task.id);
