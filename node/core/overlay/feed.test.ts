@@ -266,6 +266,27 @@ test("a stop waits for a slow node, but for at most 10 s", () => {
   expect(sessions.desiredAfter(1, task)).toBe("stopped");
 });
 
+test.each([
+  [true, "running"],
+  [false, "stopped"],
+])(
+  "a stop waits until a node has dropped a row that it needs no more (slow: %s)",
+  (isSlow, desired) => {
+    const { cluster, sessions, task } = running();
+    cluster.put("j", on("a", "web"), on("b", "client"));
+    cluster.settle();
+    sessions.sync();
+    expect(sessions.rows(B).endpoints.has(task)).toBe(true);
+    if (isSlow) sessions.slow.add(B);
+    cluster.put("j", on("a", "web"));
+    cluster.settle();
+    sessions.sync();
+    expect(sessions.rows(B).endpoints.has(task)).toBe(false);
+    cluster.apply({ kind: "task-stop", task });
+    expect(sessions.desiredAfter(0, task)).toBe(desired);
+  },
+);
+
 test.each(["never knew the task", "is down", "is cut off"])(
   "a stop does not wait for a node that %s",
   (why) => {

@@ -18,6 +18,8 @@ class SentRows<Key, Row> {
   /** The number of the update that last had each row. */
   readonly seqs: Map<Key, number> = new Map();
   readonly due: Set<Key> = new Set();
+  /** The number of the last update that took a row away which other nodes keep. */
+  withdrawnSeq = 0;
   readonly #index: TopicIndex<Key, Row>;
   readonly #follows: (topic: string) => boolean;
 
@@ -50,7 +52,10 @@ class SentRows<Key, Row> {
       if (row !== null) {
         change.upsert.push(row);
         this.seqs.set(key, page.seq);
-      } else if (this.seqs.delete(key)) change.remove.push(key);
+      } else if (this.seqs.delete(key)) {
+        change.remove.push(key);
+        if (this.#index.rows.has(key)) this.withdrawnSeq = page.seq;
+      }
     }
     return change;
   }
@@ -133,7 +138,8 @@ export class Subscription {
 
   /** Whether the node's kernel may still have an older row of this task. */
   lags(task: TaskId): boolean {
-    const { due, seqs } = this.#endpoints;
-    return due.has(task) || (seqs.get(task) ?? this.#firstSeq) > this.#appliedSeq;
+    const { due, seqs, withdrawnSeq } = this.#endpoints;
+    const neededSeq = seqs.get(task) ?? Math.max(this.#firstSeq, withdrawnSeq);
+    return due.has(task) || neededSeq > this.#appliedSeq;
   }
 }
