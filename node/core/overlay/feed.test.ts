@@ -274,6 +274,7 @@ test.each([
   (isSlow, desired) => {
     const { cluster, sessions, task } = running();
     cluster.put("j", on("a", "web"), on("b", "client"));
+    cluster.put("other", on("a", "web"));
     cluster.settle();
     sessions.sync();
     expect(sessions.rows(B).endpoints.has(task)).toBe(true);
@@ -284,6 +285,9 @@ test.each([
     expect(sessions.rows(B).endpoints.has(task)).toBe(false);
     cluster.apply({ kind: "task-stop", task });
     expect(sessions.desiredAfter(0, task)).toBe(desired);
+    const unrelated = cluster.task("other", "web", 1).id;
+    cluster.apply({ kind: "task-stop", task: unrelated });
+    expect(sessions.desiredAfter(0, unrelated)).toBe("stopped");
   },
 );
 

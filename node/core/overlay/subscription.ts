@@ -18,8 +18,8 @@ class SentRows<Key, Row> {
   /** The number of the update that last had each row. */
   readonly seqs: Map<Key, number> = new Map();
   readonly due: Set<Key> = new Set();
-  /** The number of the last update that took a row away which other nodes keep. */
-  withdrawnSeq = 0;
+  /** The number of the update that took each row away, for rows that still exist. */
+  readonly withdrawnSeqs: Map<Key, number> = new Map();
   readonly #index: TopicIndex<Key, Row>;
   readonly #follows: (topic: string) => boolean;
 
@@ -32,6 +32,7 @@ class SentRows<Key, Row> {
     for (const { key, topics } of changed) {
       if (this.seqs.has(key) || topics.some(this.#follows)) this.due.add(key);
       else this.due.delete(key);
+      if (!this.#index.rows.has(key)) this.withdrawnSeqs.delete(key);
     }
   }
 
@@ -54,7 +55,7 @@ class SentRows<Key, Row> {
         this.seqs.set(key, page.seq);
       } else if (this.seqs.delete(key)) {
         change.remove.push(key);
-        if (this.#index.rows.has(key)) this.withdrawnSeq = page.seq;
+        if (this.#index.rows.has(key)) this.withdrawnSeqs.set(key, page.seq);
       }
     }
     return change;
@@ -134,12 +135,14 @@ export class Subscription {
 
   confirm(seq: number): void {
     this.#appliedSeq = Math.max(this.#appliedSeq, seq);
+    const { withdrawnSeqs } = this.#endpoints;
+    for (const [task, sentSeq] of withdrawnSeqs) if (sentSeq <= seq) withdrawnSeqs.delete(task);
   }
 
   /** Whether the node's kernel may still have an older row of this task. */
   lags(task: TaskId): boolean {
-    const { due, seqs, withdrawnSeq } = this.#endpoints;
-    const neededSeq = seqs.get(task) ?? Math.max(this.#firstSeq, withdrawnSeq);
+    const { due, seqs, withdrawnSeqs } = this.#endpoints;
+    const neededSeq = seqs.get(task) ?? withdrawnSeqs.get(task) ?? this.#firstSeq;
     return due.has(task) || neededSeq > this.#appliedSeq;
   }
 }
