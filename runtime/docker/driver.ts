@@ -47,6 +47,7 @@ import {
   ownLabels,
   platformOf,
   refusal,
+  SLOT_LABEL,
   statusFrom,
   volumesFrom,
   anonymousFrom,
@@ -491,8 +492,10 @@ export class DockerDriver implements Driver {
       );
       this.#hooks.note(task, Config.Labels);
       this.#interruptions.noteSignal(containerId, Reflect.get(Config, "StopSignal"));
+      const slot = Config.Labels?.[SLOT_LABEL];
       const status = {
         ...statusFrom(task, State),
+        ...(slot !== undefined && { slot }),
         ...volumesFrom(Mounts),
         ...anonymousFrom(Config.Labels, Mounts, HostConfig),
       };

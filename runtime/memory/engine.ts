@@ -288,6 +288,7 @@ export class MemoryEngine implements Engine {
       health: hasCheck(container.spec) ? "starting" : null,
       startedAtMs: now,
       finishedAtMs: null,
+      slot: container.spec.slot,
       ...volumesOf(container.spec),
     };
     this.#tell(container);

@@ -455,7 +455,8 @@ export class ProcessDriver implements Driver {
     const record = readRun(folder);
     if (record === null) return false;
     Object.assign(task, { run: record.run, leader: record.leader, adopted: true });
-    task.status = { ...task.status, state: "running", startedAtMs: record.startedAtMs };
+    const slot = task.spec && { slot: task.spec.slot };
+    task.status = { ...task.status, ...slot, state: "running", startedAtMs: record.startedAtMs };
     if (isAlive(record.leader)) {
       const hasCheck = completeCheck(task.spec?.health ?? null) !== null;
       const health = hasCheck ? readHealth(folder, record.run) : null;

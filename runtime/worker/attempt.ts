@@ -31,7 +31,7 @@ export function recordStart(
   if (seen?.hasVolumes === true) updateReport(task, { hasVolumes: true });
   if (seen?.anonymous !== undefined) noteAnonymous(task, seen.anonymous);
   if (report.state === "running" && report.pause === null) {
-    updateReport(task, conditionOf(task, seen, now));
+    updateReport(task, { isFailing: false, ...conditionOf(task, seen, now) });
     return;
   }
   task.healthySinceMs = null;

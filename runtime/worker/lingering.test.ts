@@ -95,3 +95,17 @@ describe.each<[string, (bench: WorkerBench) => WorkerBench, StepKind]>([
     expect(last.reports).toMatchObject([{ pause: null, healthy: null, attempts: 1 }]);
   });
 });
+
+test("a task in doubt that was not healthy is not taken for one that still works", () => {
+  const bench = new WorkerBench()
+    .running()
+    .seen("running", { startedAtMs: T0, health: "starting" });
+  expect(bench.seen("gone").ended("start", unavailable).report.pause).toBe("order");
+});
+
+test("a task whose doubt has lasted long no longer counts as failing when it is seen", () => {
+  const bench = new WorkerBench().running().seen("gone").ended("start", unavailable);
+  for (let retry = 0; retry < 5; retry++) bench.after(31_000).ended("start", unavailable);
+  expect(bench.report.isFailing).toBe(true);
+  expect(bench.seen("running", { startedAtMs: T0 }).report.isFailing).toBe(false);
+});

@@ -32,6 +32,7 @@ export function onStatus(
   isUnobserved: boolean,
   now: Millis,
 ): void {
+  task.foundSlot ??= status.slot ?? null;
   if (task.step === "remove") return;
   switch (status.state) {
     case "created":

@@ -100,11 +100,17 @@ describe.each([
     const bench = restored();
     expect(bench.steps).toEqual([]);
     expect(bench.after(60_000).steps).toEqual([]);
+    expect(bench.report.message).toContain(NEXT);
     expect(bench.full(assignment({ container })).steps).toEqual(["stop"]);
     expect(bench.worker.stepDone(NEXT, "stop", done, bench.now).steps).toMatchObject([
       { kind: "remove" },
       { kind: step },
     ]);
+  });
+
+  test("waits for a container of its own slot, but for none of another", () => {
+    expect(restored({ ...RUNNING, slot: container.slot }).steps).toEqual([]);
+    expect(restored({ ...RUNNING, slot: "other.web.1" }).steps).toEqual([step]);
   });
 
   test("needs no manager if the unknown container has ended, as after a reboot", () => {

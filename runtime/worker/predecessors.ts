@@ -2,7 +2,7 @@ import { isTerminal } from "../../state/tasks/task.ts";
 import { writtenData } from "../../state/tasks/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 import { useSameDevice } from "./devices.ts";
-import { goalOf, nextStep, type WorkerTask } from "./task.ts";
+import { goalOf, nextStep, updateReport, type WorkerTask } from "./task.ts";
 
 /** This file decides which containers must end before a task may be created or started. */
 
@@ -14,23 +14,42 @@ export function isPredecessor(task: WorkerTask): boolean {
   return mayRun && (assignment?.desired !== "running" || isTerminal(task.report.state));
 }
 
-/** Whether the create or start of a task must wait for one of the node's predecessors. */
+/**
+ * Whether the create or start of a task must wait for one of the node's predecessors. A task that
+ * has run reports why.
+ */
 export function mustWait(
   task: WorkerTask,
   step: "create" | "start",
   predecessors: readonly WorkerTask[],
 ): boolean {
   if (task.report.attempts === 0) return predecessors.some((other) => mustEndFirst(other, task));
-  // The node's folder may be an old copy, which does not know the task that has the data by now.
-  if (writesData(task) && predecessors.some(({ spec }) => spec === null)) return true;
+  const rival = rivalOf(task, predecessors);
+  if (rival !== undefined) {
+    const message = `waits until the container of task ${rival.id} has ended, which may use its data`;
+    updateReport(task, { message });
+    return true;
+  }
   // Otherwise a task that has run has its resources, and it must restart without a manager.
   // Only a manager can decide about a container that has the goal `ignore`.
   if (step === "start") return false;
   return predecessors.some((other) => goalOf(other) !== "ignore" && mustEndFirst(other, task));
 }
 
-function writesData({ spec, report }: WorkerTask): boolean {
-  return report.hasVolumes === true || (spec !== null && writtenData(spec).length > 0);
+/**
+ * Returns an unknown container that may write the task's data. The node's folder may be an old
+ * copy, which does not know the task that has the slot by now.
+ */
+function rivalOf(
+  { spec, report }: WorkerTask,
+  predecessors: readonly WorkerTask[],
+): WorkerTask | undefined {
+  if (spec === null || (report.hasVolumes !== true && writtenData(spec).length === 0))
+    return undefined;
+  return predecessors.find(
+    (other) =>
+      other.spec === null && !other.isLeftover && (other.foundSlot ?? spec.slot) === spec.slot,
+  );
 }
 
 function mustEndFirst(ending: WorkerTask, next: WorkerTask): boolean {

@@ -129,6 +129,8 @@ export interface WorkerTask {
   /** The container of the last assignment; null if there was none. */
   spec: ContainerSpec | null;
   report: TaskReport;
+  /** The slot that the engine has named for the container; null if it has named none. */
+  foundSlot: string | null;
   /** Whether the report has changed since it was last sent. */
   changed: boolean;
   /** Whether the container should be removed. */
@@ -259,6 +261,7 @@ export function newTask(
       assignment?.startsOnce === true && report.state === "starting"
         ? { ...report, startedAtMs: report.startedAtMs ?? 0 }
         : report,
+    foundSlot: null,
     changed: false,
     pendingRemoval: false,
     graceMs: assignment?.container.stopGraceMs ?? UNASSIGNED_GRACE_MS,
@@ -368,7 +371,9 @@ export function updateReport(task: WorkerTask, fields: Partial<TaskReport>): voi
 /** The report for the manager. A run that is in doubt has not ended, but is not known to go on. */
 export function sentReport({ report, isUnseen }: WorkerTask): TaskReport {
   const isInDoubt = isUnseen && report.state === "running" && report.pause === null;
-  return isInDoubt ? { ...report, healthy: false, pause: "unseen" } : report;
+  if (!isInDoubt) return report;
+  // The manager assumes that an unseen task still works, which an unhealthy one has not shown.
+  return { ...report, healthy: false, pause: report.healthy === false ? "order" : "unseen" };
 }
 
 export function setUnseen(task: WorkerTask, isUnseen: boolean): void {
