@@ -302,6 +302,7 @@ export class ProcessDriver implements Driver {
     Object.assign(task, { run, leader: record.leader, adopted: false });
     this.#tell(task, {
       state: "running",
+      slot: task.spec.slot,
       exitCode: null,
       message: problem,
       health: completeCheck(task.spec.health) === null ? null : "starting",

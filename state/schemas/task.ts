@@ -41,7 +41,7 @@ const desiredSchema = z.enum(["running", "stopped"]);
  *
  * - `restart`: the task waits for its next attempt.
  * - `order`: its machine or engine has stopped it, and it waits for the engine or its dependencies.
- * - `unseen`: its node has just started, or cannot learn from its engine whether the container runs.
+ * - `unseen`: its node has just started, or its engine fails to say whether the container runs.
  */
 const pauseSchema = z.enum(["restart", "order", "unseen"]).nullable();
 
