@@ -245,6 +245,14 @@ describe("damage", () => {
       expect(message).toMatch(/the log is damaged: .*(blank|holds segment|does not continue)/u);
   });
 
+  test("a blanked last segment is refused, even if the log was closed as soon as it began", async () => {
+    for (const bytes of [70_000, 300_000, 2_000_000]) {
+      const path = await folderOf([append(1, 1, 30), append(2, 1, bytes)]);
+      writeFileSync(segment(path, 2), readFileSync(segment(path, 2)).fill(0));
+      expect((await faultAt(path)).message).toContain("segments 2 and 3 are both blank");
+    }
+  });
+
   test("an older version of a closed segment is refused", async () => {
     const path = newFolder();
     const { disk } = await openAt(path);

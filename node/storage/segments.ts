@@ -105,7 +105,6 @@ export class Segments {
   #format: SegmentFormat = 1;
   #nextFormat: SegmentFormat = 1;
   #keepsAll = false;
-  #isEnding = false;
   #mustTurn = false;
 
   /**
@@ -186,7 +185,7 @@ export class Segments {
 
   /** Waits for the background work and closes the file. No append may be running. */
   async close(): Promise<void> {
-    this.#isEnding = true;
+    // Without its blank successor, a segment that the disk has zeroed would look unused.
     await this.#blank;
     let last: Promise<void> | null = null;
     while (last !== this.#removing) {
@@ -274,7 +273,6 @@ export class Segments {
       const file = await open(temporary, "w", 0o600);
       try {
         for (let at = 0; at < bytes;) {
-          if (this.#isEnding) throw new Error("The log is being closed");
           const length = Math.min(CHUNK.length, bytes - at);
           const { bytesWritten } = await file.write(CHUNK, 0, length, at);
           at += bytesWritten;
