@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { endHaproxy, proxyFolder } from "../../node/features/ingress/haproxy/process.ts";
+import type { Resource } from "../fixtures/acme-gate.ts";
 import type { NodeProcess } from "../fixtures/node-process.ts";
 import { orch } from "../fixtures/orch-process.ts";
 import { Pebble } from "../fixtures/pebble.ts";
@@ -17,10 +18,53 @@ async function command({ dataDir }: NodeProcess, ...words: readonly string[]): P
   if (done.code !== 0) throw new Error(done.stdout + done.stderr);
 }
 
+function created({ gate }: Pebble, resource: Resource, part = ""): number {
+  return gate.seen(resource, part).filter(({ status }) => status === 201).length;
+}
+
+/** Makes a node the manager, and returns its term. */
+function lead(cluster: ProcessCluster, node: NodeProcess): Promise<number> {
+  return vi.waitFor(async () => {
+    if ((await cluster.manager()) !== node) await command(node, "cluster", "transfer", node.name);
+    const view = await node.raft(patient.timeout);
+    if (view?.role !== "leader") throw new Error(`${node.name} does not lead`);
+    return view.term;
+  }, patient);
+}
+
+/**
+ * Has one manager begin an order, and another finish it. Returns false if either has lost its
+ * leadership early.
+ */
+async function handOver(
+  cluster: ProcessCluster,
+  pebble: Pebble,
+  [first, second]: readonly [NodeProcess, NodeProcess],
+  domain: string,
+): Promise<boolean> {
+  const [{ gate }, place] = [pebble, present(pebble.places[0], "a machine")];
+  const web = { image: "shop", expose: [80], deploy: { replicas: 0 }, "x-orch": { domain } };
+  const triggers = (): number => gate.seen("chalZ").filter(({ status }) => status === 200).length;
+  const before = triggers();
+  gate.slowValidation = "validates again";
+  const term = await lead(cluster, first);
+  await pebble.point(domain, [place.host]);
+  await first.put(first.name, { services: { web } });
+  await vi.waitUntil(() => triggers() > before, patient);
+  const termAtTrigger = (await first.raft(patient.timeout))?.term;
+  const orders = created(pebble, "order-plz");
+  const nextTerm = await lead(cluster, second);
+  gate.slowValidation = null;
+  const root = await pebble.root();
+  await vi.waitFor(() => pebble.served(place, domain, root), patient);
+  expect(created(pebble, "order-plz"), "a stored order is never placed again").toBe(orders);
+  return termAtTrigger === term && (await second.raft(patient.timeout))?.term === nextTerm;
+}
+
 test("managers of the release and of today share the account, and finish each other's orders", async () => {
   const pebble = await Pebble.start(3);
   onTestFinished(() => pebble.stop());
-  const { places, gate } = pebble;
+  const { places } = pebble;
   const launcher = join(pebble.folder, "orch");
   const use = (build: string): void =>
     writeFileSync(launcher, `#!/bin/sh\nexec '${build}/bin/orch' "$@"\n`, { mode: 0o755 });
@@ -44,37 +88,20 @@ test("managers of the release and of today share the account, and finish each ot
   need("lego");
   await expect(command(today, "ingress", "enable", ...dns)).rejects.toThrow("feature level 3");
 
-  const lead = (node: NodeProcess): Promise<void> =>
-    vi.waitFor(async () => {
-      if ((await cluster.manager()) !== node) await command(node, "cluster", "transfer", node.name);
-    }, patient);
-  for (const [first, second] of [
+  let domains = 0;
+  for (const managers of [
     [old, today],
     [today, old],
   ] as const) {
-    const [domain, place] = [`${first.name}.test`, present(places[0], "a machine")];
-    const web = { image: "shop", expose: [80], deploy: { replicas: 0 }, "x-orch": { domain } };
-    const before = gate.seen("chalZ").length;
-    gate.slowValidation = "validates again";
-    await lead(first);
-    await pebble.point(domain, [place.host]);
-    await first.put(first.name, { services: { web } });
-    await vi.waitUntil(
-      () =>
-        gate
-          .seen("chalZ")
-          .slice(before)
-          .some(({ status }) => status === 200),
-      patient,
-    );
-    await lead(second);
-    gate.slowValidation = null;
-    const root = await pebble.root();
-    await vi.waitFor(() => pebble.served(place, domain, root), patient);
+    // A manager loads its ACME client for the first order. On a busy machine that can take so long
+    // that another one is elected, who cannot know of an order that is not yet stored.
+    let wasUndisturbed = false;
+    while (!wasUndisturbed) {
+      expect(domains, "elections have disturbed most orders").toBeLessThan(6);
+      wasUndisturbed = await handOver(cluster, pebble, managers, `shop${++domains}.test`);
+    }
+    expect(created(pebble, "order-plz", `shop${domains}.test`)).toBe(1);
   }
-  const created = (["sign-me-up", "order-plz"] as const).map(
-    (resource) => gate.seen(resource).filter(({ status }) => status === 201).length,
-  );
-  expect(created).toEqual([1, 2]);
-  expect(pebble.issued).toBe(2);
+  expect(created(pebble, "sign-me-up")).toBe(1);
+  expect(pebble.issued).toBe(domains);
 });
