@@ -337,6 +337,7 @@ export function engineSuite(setup: EngineSetup): void {
       await bench.runs(specOf(setup, running));
       await bench.runs(specOf(setup, ending, { command: commands.exit(5, 2_000) }));
       const before = await bench.status(running);
+      expect(before).toMatchObject({ slot: "shop.web.1" });
       await bench.driver.close();
       const told = bench.heard.length;
       const { heard } = bench;
@@ -346,7 +347,7 @@ export function engineSuite(setup: EngineSetup): void {
         "the other ended",
         async () => (await bench.status(ending))?.state === "exited",
       );
-      expect(await bench.status(ending)).toMatchObject({ exitCode: 5 });
+      expect(await bench.status(ending)).toMatchObject({ exitCode: 5, slot: "shop.web.1" });
       await bench.does({ kind: "start", task: running });
       expect(await bench.status(running)).toEqual(before);
       await bench.does({ kind: "stop", task: running, graceMs: 5_000 });
