@@ -49,7 +49,7 @@ async function handOver(
   gate.slowValidation = "validates again";
   const term = await lead(cluster, first);
   await pebble.point(domain, [place.host]);
-  await first.put(first.name, { services: { web } });
+  await vi.waitFor(() => first.put(first.name, { services: { web } }), patient);
   await vi.waitUntil(() => triggers() > before, patient);
   const termAtTrigger = (await first.raft(patient.timeout))?.term;
   const orders = created(pebble, "order-plz");
