@@ -4,7 +4,7 @@ import { jobSchema } from "../contract/jobs.ts";
 import { present } from "../lib/assert.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { isUp } from "../state/tasks/task.ts";
-import { jobPut, serviceSpec } from "../test/fixtures/cluster.ts";
+import { jobPut, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 import { members, replicas, ReplicaScene } from "../test/fixtures/replica-scenes.ts";
 import { IndexedMap } from "../state/collections/indexed-map.ts";
 import { holdOn } from "../state/data/disruption.ts";
@@ -261,3 +261,20 @@ test("a drain says for which replica it waits, and force ends that wait at its d
   scene.world.pass(15_000);
   expect(scene.tasks.filter(isUp).map(({ slot }) => slot)).toEqual([1]);
 });
+
+test.each([[[1]], [[1, 3]], [[1, 2, 3]]])(
+  "a plan from before an update leaves the replicas %j, which have started since, to that update",
+  (slots) => {
+    const cluster = new TestCluster();
+    cluster.admit("b", "c", "d");
+    cluster.put("j", replicas());
+    cluster.pass();
+    cluster.put("j", replicas(NEXT));
+    const { actions } = cluster.plan(100);
+    expect(actions.filter(({ kind }) => kind === "stop")).toHaveLength(3);
+    for (const slot of slots) cluster.report(cluster.task("j", "db", slot), "running");
+    cluster.put("j", replicas({ image: "nginx:3" }));
+    cluster.apply({ kind: "plan", actions });
+    expect(cluster.live("j").filter(isUp)).toHaveLength(slots.length);
+  },
+);

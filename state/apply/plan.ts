@@ -32,7 +32,7 @@ import { openRuns, runOfSlot, timetableKey } from "../services/timetable.ts";
 import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
 import { withActivity } from "../tasks/active.ts";
 import { withoutCode } from "../tasks/report-code.ts";
-import { holdOn } from "../data/disruption.ts";
+import { holdOn, isReplicaSet } from "../data/disruption.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -91,6 +91,7 @@ function applyToTask(
     }
     case "stop":
       if (action.reason.code === "scaled-down" && isScaledUp(tables, task)) return false;
+      if (isSuperseded(tables, task, action.reason)) return false;
       if (action.reason.code === "node-emptied" && mayStay(tables, task, change)) return false;
       if (action.reason.code === "overdue")
         return stopTask(tables, { ...task, isOverdue: true }, action.reason, change);
@@ -125,6 +126,14 @@ function applyToTask(
     default:
       return unreachable(action);
   }
+}
+
+/** A version that came after the plan may have a rollout, which takes replicas one at a time. */
+function isSuperseded(tables: Tables, task: Task, reason: ActionOf<"stop">["reason"]): boolean {
+  if (reason.code !== "outdated") return false;
+  const job = tables.data.jobs.get(task.job);
+  if (job === undefined || job.version <= reason.version) return false;
+  return job.spec.services.some((each) => each.name === task.service && isReplicaSet(each));
 }
 
 /** A replica that others need stays on a node that must become empty, until the node's deadline. */
