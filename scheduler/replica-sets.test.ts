@@ -278,3 +278,22 @@ test.each([[[1]], [[1, 3]], [[1, 2, 3]]])(
     expect(cluster.live("j").filter(isUp)).toHaveLength(slots.length);
   },
 );
+
+test.each(["forced", "draining", "cordoned", "active"] as const)(
+  "a late plan of a forced drain takes no second replica from a node that is now %s",
+  (availability) => {
+    const cluster = new TestCluster();
+    cluster.admit("b", "c", "d");
+    cluster.put("j", members());
+    cluster.pass();
+    for (const slot of [1, 2, 3]) cluster.report(cluster.task("j", "db", slot), "running");
+    const node = present(cluster.task("j", "db", 2).node, "the task has a node");
+    cluster.apply({ kind: "node-availability", node, availability: "forced" });
+    const { actions } = cluster.plan(100);
+    expect(actions.filter(({ kind }) => kind === "stop")).toHaveLength(1);
+    cluster.apply({ kind: "node-availability", node, availability });
+    cluster.report(cluster.task("j", "db", 1), "failed");
+    cluster.apply({ kind: "plan", actions });
+    expect(cluster.live("j").filter(isUp)).toHaveLength(2);
+  },
+);

@@ -138,8 +138,9 @@ function isSuperseded(tables: Tables, task: Task, reason: ActionOf<"stop">["reas
 
 /** A replica that others need stays on a node that must become empty, until the node's deadline. */
 function mayStay(tables: Tables, task: Task, { timeMs }: Change): boolean {
-  const emptyByMs = task.node === null ? 0 : (tables.nodes.rows.get(task.node)?.emptyByMs ?? 0);
-  return timeMs < emptyByMs && holdOn(tables.data, task) !== null;
+  const node = task.node === null ? undefined : tables.nodes.rows.get(task.node);
+  // The node has no deadline if its user has called off the force since the plan was made.
+  return timeMs < (node?.emptyByMs ?? Infinity) && holdOn(tables.data, task) !== null;
 }
 
 function create(
