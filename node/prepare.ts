@@ -113,7 +113,7 @@ export async function prepare(
   const owner = ownerOf(identity, dataDir);
   const engines = found.open(owner);
   closers.add(() => engines.close());
-  const watchdog = watchdogOf(dataDir, found, owner, log);
+  const watchdog = watchdogOf(dataDir, engines, owner, log);
   const vault = new Vault(sealingKey, log);
   const files = new FileStore(runtimeFolder(dataDir.path), (job, file) => vault.content(job, file));
   const relay = new SocketRelay(dataDir.path);
@@ -198,12 +198,19 @@ function ownerOf({ clusterId, node, raftId }: Identity, { path }: DataDir): Owne
 
 function watchdogOf(
   { path }: DataDir,
-  { address }: EngineChoice,
+  engines: Engines,
   owner: Owner,
   log: RunOptions["log"],
 ): WatchdogClient {
+  const address = engines.dockerAddress;
   const docker = address === null ? null : { address, ...owner };
-  return new WatchdogClient({ folder: runtimeFolder(path), docker, now: epochMs, log });
+  return new WatchdogClient({
+    folder: runtimeFolder(path),
+    docker,
+    containerIdOf: (task) => engines.containerIdOf(task),
+    now: epochMs,
+    log,
+  });
 }
 
 /**

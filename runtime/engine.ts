@@ -284,6 +284,8 @@ export interface Driver extends Engine {
     input: AsyncIterable<ChannelInput>,
     signal: AbortSignal,
   ): AsyncIterable<ChannelOutput>;
+  /** The engine's id of the task's container, if the driver knows it. */
+  containerIdOf?(task: TaskId): string | undefined;
   /** Measures tasks. Leaves out those that do not run. */
   measure(tasks: readonly TaskId[]): Promise<readonly TaskUsage[]>;
   /** Missing if the driver keeps everything in the node's data folder. */

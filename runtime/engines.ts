@@ -135,6 +135,10 @@ export class Engines {
     return this.#drivers.get("docker")?.storage;
   }
 
+  containerIdOf(task: TaskId): string | undefined {
+    return this.#drivers.get("docker")?.containerIdOf?.(task);
+  }
+
   /** Null if the node has no driver for Docker. */
   get dockerAddress(): EngineAddress | null {
     return this.#drivers.get("docker")?.address ?? null;

@@ -165,6 +165,26 @@ export class DockerDriver implements Driver {
     );
   }
 
+  containerIdOf(task: TaskId): string | undefined {
+    return this.#survey.ids.get(task) ?? this.#survey.unlistedIds.get(task);
+  }
+
+  /**
+   * False only if the engine shows that the task's container does not run. If the engine does not
+   * list the container, this call and later steps use `knownId`.
+   */
+  async mayRun(task: TaskId, knownId: string | undefined): Promise<boolean> {
+    if (knownId !== undefined) this.#survey.ids.set(task, knownId);
+    const listedId = await this.#lookUp(task).catch(() => undefined);
+    const id = listedId ?? knownId;
+    if (id === undefined) return listedId !== null;
+    this.#survey.ids.set(task, id);
+    return this.#inspect(id, task).then(
+      (status) => status?.state === "running",
+      () => true,
+    );
+  }
+
   watch(listener: (status: ContainerStatus) => void): void {
     const first = this.#listener === null;
     this.#listener = listener;

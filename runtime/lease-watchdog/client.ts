@@ -15,6 +15,7 @@ export interface WatchdogOptions {
   readonly folder: string;
   /** How the watchdog reaches the Docker engine. Null if the node has none yet. */
   readonly docker: LeaseRecord["docker"];
+  readonly containerIdOf?: (task: TaskId) => string | undefined;
   /** The node's clock. */
   readonly now: () => Millis;
   readonly log: (line: string) => void;
@@ -76,6 +77,8 @@ export class WatchdogClient {
    * or if the lease has almost expired, for example because this process was suspended.
    */
   async whenReady(): Promise<void> {
+    // The container may have been created since the last write.
+    this.update({ ...this.#guard });
     try {
       await this.#written;
       // Look for the watchdog only after the file was written. A watchdog that is about to end
@@ -100,11 +103,15 @@ export class WatchdogClient {
     let guard: LeaseGuard | null = null;
     while (guard !== this.#guard) {
       guard = this.#guard;
-      const { folder, now } = this.#options;
+      const { folder, now, containerIdOf } = this.#options;
       const docker = this.#docker;
       mkdirSync(folder, { recursive: true, mode: 0o700 });
       const aheadMs = machineUptimeMs() - now();
-      const tasks = guard.tasks.map((leased) => ({ ...leased, untilMs: leased.untilMs + aheadMs }));
+      const tasks = guard.tasks.map((leased) => ({
+        ...leased,
+        untilMs: leased.untilMs + aheadMs,
+        containerId: containerIdOf?.(leased.task),
+      }));
       await writeLease(folder, { untilMs: guard.untilMs + aheadMs, tasks, docker });
     }
   }

@@ -5,7 +5,7 @@ import { ownBuild } from "../daemon/launch.ts";
 import type { EngineAddress } from "../docker/address.ts";
 import { bootId, isAlive, type GroupLeader, ownGroupLeader } from "../process/shim.ts";
 import type { Owner } from "../owner.ts";
-import type { LeaseGuard } from "../worker/lease.ts";
+import type { LeasedTask, LeaseGuard } from "../worker/lease.ts";
 
 /**
  * A node and its watchdog communicate through these files in the data folder. They need not be
@@ -16,8 +16,14 @@ import type { LeaseGuard } from "../worker/lease.ts";
  * change needs a new name, and lease.json must still be written until the old watchdog has ended.
  */
 
+export interface RecordedTask extends LeasedTask {
+  /** Finds a container that the engine's lists leave out. Older builds do not write it. */
+  readonly containerId?: string | undefined;
+}
+
 /** The tasks that must end when the node's lease expires, and the engine that may run them. */
 export interface LeaseRecord extends LeaseGuard {
+  readonly tasks: readonly RecordedTask[];
   /** The engine, and the owner of the node's containers. Null if the node has no engine. */
   readonly docker: (Owner & { readonly address: EngineAddress }) | null;
 }

@@ -7,6 +7,7 @@ import { present } from "../../lib/assert.ts";
 import { taskId } from "../../state/ids.ts";
 import { EngineBench, specOf } from "../../test/compliance/engine.ts";
 import { type DockerEngine, startDockerEngine } from "../../test/fixtures/docker-engine.ts";
+import { EngineProxy } from "../../test/fixtures/engine-proxy.ts";
 import { until } from "../../test/fixtures/node-process.ts";
 import { need } from "../../test/needs/need.ts";
 import { epochMs, machineUptimeMs } from "../clock.ts";
@@ -52,8 +53,14 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
 });
 
-function watchdog(docker: LeaseRecord["docker"] = null): WatchdogClient {
-  const made = new WatchdogClient({ folder, docker, now: epochMs, log: () => undefined });
+function watchdog(docker: LeaseRecord["docker"] = null, driver?: Driver): WatchdogClient {
+  const made = new WatchdogClient({
+    folder,
+    docker,
+    containerIdOf: (task) => driver?.containerIdOf?.(task),
+    now: epochMs,
+    log: () => undefined,
+  });
   closers.push(() => made.end());
   return made;
 }
@@ -100,18 +107,41 @@ describe.each(["process", "docker"])("a leased task with the %s driver", (name) 
     expect(readFileSync(join(folder, "watchdog.log"), "utf8")).toContain(TASK);
   });
 
-  test("is stopped although a new node has replaced the data folder", async () => {
+  test.each(["folder", "log"])("is stopped although its node has lost its %s", async (lost) => {
     const bench = await running(driver(), name === "docker" ? IMAGE : null);
     const old = watchdog(docker());
     old.update(guard(8_000));
     await old.whenReady();
     const leader = present(readWatchdog(folder), "it is ready");
     closers.push(() => signalGroup(leader, "SIGKILL"));
-    rmSync(join(folder, "watchdog.pid"));
+    if (lost === "folder") rmSync(join(folder, "watchdog.pid"));
     await writeLease(folder, { untilMs: machineUptimeMs() + 600_000, tasks: [], docker: null });
     await ended(bench);
     expect(readFileSync(join(folder, "watchdog.log"), "utf8")).toContain(TASK);
   });
+});
+
+test.each([
+  { list: "empty", inspection: null },
+  { list: "empty", inspection: "fails" },
+  { list: "fails", inspection: "fails" },
+  { list: "hangs", inspection: "hangs" },
+] as const)("a container is stopped although its engine lies: %j", async ({ list, inspection }) => {
+  const driver = new DockerDriver({ address: engine.address, ...OWNER });
+  const proxy = new EngineProxy(engine.address.kind === "socket" ? engine.address.path : "");
+  const path = join(folder, "engine.sock");
+  await proxy.listen(path);
+  proxy.harm = (url) => {
+    if (url.includes("/containers/json")) return list;
+    return url.includes("/json") ? inspection : null;
+  };
+  const kept = watchdog({ address: { kind: "socket", path }, ...OWNER }, driver);
+  closers.push(() => proxy.close());
+  const bench = await running(driver, IMAGE);
+  kept.update(guard(8_000));
+  await kept.whenReady();
+  await ended(bench);
+  expect(readFileSync(join(folder, "watchdog.log"), "utf8")).toContain(TASK);
 });
 
 test("a leased task runs as long as the lease is renewed, and is then stopped", async () => {

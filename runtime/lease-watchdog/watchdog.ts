@@ -11,14 +11,16 @@ import type { LeasedTask } from "../worker/lease.ts";
 import {
   type LeaseRecord,
   readLease,
-  readWatchdog,
   readWatchdogs,
+  type RecordedTask,
   removePid,
   writePid,
 } from "./file.ts";
 
 const LOOK_MS = 200;
 const RETRY_MS = 1_000;
+/** An engine that takes longer to say whether a container runs gets the stop anyway. */
+const ANSWER_MS = 2_000;
 /**
  * How long the watchdog waits after the lease has expired. This gives the node time to stop the
  * tasks itself.
@@ -62,16 +64,22 @@ function isPoweringOff(): boolean {
   }
 }
 
+interface WatchedTask extends RecordedTask, Pick<LeaseRecord, "docker"> {
+  /** Leads the task's process group. Undefined if the task has a container, or has never run. */
+  readonly leader: GroupLeader | undefined;
+}
+
 class Watchdog {
   readonly #folder: string;
   readonly #log: (line: string) => void;
   #note: LeaseRecord = { untilMs: 0, tasks: [], docker: null };
-  /** The tasks of a node whose data folder was deleted. A new node's lease does not list them. */
-  #abandoned: readonly LeaseRecord[] = [];
+  /**
+   * A task stays here after it has left the record (see `#forgetIfDone`), because a node that
+   * has lost its data no longer lists tasks that still run.
+   */
+  readonly #tasks: Map<TaskId, WatchedTask> = new Map();
   #busyAtMs: number = machineUptimeMs();
   readonly #ending: Set<TaskId> = new Set();
-  /** The process groups of the tasks, including tasks whose folders have been removed since. */
-  readonly #leaders: Map<TaskId, GroupLeader> = new Map();
 
   constructor(folder: string, log: (line: string) => void) {
     this.#folder = folder;
@@ -92,49 +100,53 @@ class Watchdog {
    */
   check(): boolean {
     const now = machineUptimeMs();
-    this.#read(now);
-    const known = new Set<TaskId>();
-    for (const note of [this.#note, ...this.#abandoned]) {
-      for (const leased of note.tasks) {
-        known.add(leased.task);
-        const leader = readRun(join(this.#folder, "tasks", leased.task))?.leader;
-        if (leader !== undefined) this.#leaders.set(leased.task, leader);
-        if (now < leased.untilMs + LAG_MS) this.#busyAtMs = now;
-        else this.#end(leased, note);
-      }
+    this.#read();
+    for (const watched of this.#tasks.values()) {
+      if (now < watched.untilMs + LAG_MS) this.#busyAtMs = now;
+      else this.#end(watched);
     }
-    for (const task of this.#leaders.keys()) if (!known.has(task)) this.#leaders.delete(task);
     return now - this.#busyAtMs < IDLE_MS;
   }
 
   killProcesses(): void {
-    for (const leader of this.#leaders.values())
-      if (isAlive(leader)) signalGroup(leader, "SIGKILL");
+    for (const { leader } of this.#tasks.values())
+      if (leader !== undefined && isAlive(leader)) signalGroup(leader, "SIGKILL");
   }
 
-  #read(now: number): void {
-    const before = this.#note;
+  #read(): void {
     // If the file is missing or damaged, keep the last record, because its tasks must still end.
-    this.#note = readLease(this.#folder) ?? before;
-    const listed = new Set(this.#note.tasks.map(({ task }) => task));
-    const tasks = before.tasks.filter(({ task }) => !listed.has(task));
-    // In the folder of this watchdog's own node, a task leaves the list only when it has ended.
-    if (tasks.length > 0 && readWatchdog(this.#folder)?.pid !== process.pid)
-      this.#abandoned = [...this.#abandoned, { ...before, tasks }];
-    this.#abandoned = this.#abandoned.filter((note) =>
-      note.tasks.some(({ untilMs, graceMs }) => now < untilMs + graceMs + IDLE_MS),
-    );
+    this.#note = readLease(this.#folder) ?? this.#note;
+    for (const recorded of this.#note.tasks) {
+      const { task } = recorded;
+      const before = this.#tasks.get(task);
+      this.#tasks.set(task, {
+        ...recorded,
+        docker: this.#note.docker ?? before?.docker ?? null,
+        containerId: recorded.containerId ?? before?.containerId,
+        leader: readRun(join(this.#folder, "tasks", task))?.leader ?? before?.leader,
+      });
+    }
   }
 
-  #end(leased: LeasedTask, note: LeaseRecord): void {
-    const { task } = leased;
+  /** Without an id, an engine that lists nothing may be hiding the container. */
+  #forgetIfDone(watched: WatchedTask, mayHaveRun: boolean): void {
+    const { task, leader, containerId, untilMs, graceMs } = watched;
+    if (this.#note.tasks.some((listed) => listed.task === task)) return;
+    const hasEnded = !mayHaveRun && (leader ?? containerId) !== undefined;
+    if (hasEnded || machineUptimeMs() >= untilMs + graceMs + IDLE_MS) this.#tasks.delete(task);
+  }
+
+  #end(watched: WatchedTask): void {
+    const { task } = watched;
     if (this.#ending.has(task)) return;
     this.#ending.add(task);
     const say = (line: string): void => {
       this.#busyAtMs = machineUptimeMs();
       this.#log(line);
     };
-    void endTask(this.#leaders.get(task), note, leased, say)
+    const isExpired = (): boolean => (this.#tasks.get(task)?.untilMs ?? 0) <= machineUptimeMs();
+    void endTask(watched, isExpired, say)
+      .then((mayHaveRun) => this.#forgetIfDone(watched, mayHaveRun))
       .catch(this.#failed)
       .finally(() => this.#ending.delete(task));
   }
@@ -142,23 +154,26 @@ class Watchdog {
   readonly #failed = (error: unknown): void => this.#log(String(error));
 }
 
-/**
- * Ends a task if it runs. `leader` is the process that leads the task's process group. It is
- * undefined if the task has a container instead, or has never run.
- */
+/** Ends a task if it may run. Returns false if it had ended already. */
 async function endTask(
-  leader: GroupLeader | undefined,
-  { docker }: LeaseRecord,
-  leased: LeasedTask,
+  watched: WatchedTask,
+  isExpired: () => boolean,
   say: (line: string) => void,
-): Promise<void> {
+): Promise<boolean> {
+  const { task, leader, docker, containerId } = watched;
   if (leader !== undefined) {
-    if (isAlive(leader)) await stopProcess(leader, leased, say);
-  } else if (docker !== null) {
-    await stopContainer(docker, leased, say);
-    // Wait before the next check, because asking an engine costs more than reading a file.
-    await delay(RETRY_MS);
+    const isRunning = isAlive(leader);
+    if (isRunning) await stopProcess(leader, watched, say);
+    return isRunning;
   }
+  if (docker === null) return false;
+  const driver = new DockerDriver(docker);
+  const mayRun = await Promise.race([driver.mayRun(task, containerId), delay(ANSWER_MS, true)]);
+  // The node may have renewed the lease meanwhile.
+  if (mayRun && isExpired()) await stopContainer(driver, watched, say);
+  // Wait before the next check, because asking an engine costs more than reading a file.
+  await delay(RETRY_MS);
+  return mayRun;
 }
 
 async function stopProcess(
@@ -175,19 +190,10 @@ async function stopProcess(
 }
 
 async function stopContainer(
-  docker: NonNullable<LeaseRecord["docker"]>,
+  driver: DockerDriver,
   { task, graceMs }: LeasedTask,
   say: (line: string) => void,
 ): Promise<void> {
-  const driver = new DockerDriver(docker);
-  const isRunning = await new Promise<boolean>((resolve) => {
-    driver.list((outcome) => {
-      // If the engine cannot list containers, try to stop the task anyway.
-      if (outcome.kind === "failed") resolve(true);
-      else resolve(outcome.statuses.some((one) => one.task === task && one.state === "running"));
-    });
-  });
-  if (!isRunning) return;
   say(`the lease has expired: stopping the container of task ${task}`);
   await new Promise<void>((resolve) => {
     driver.perform({ kind: "stop", task, graceMs }, (outcome) => {

@@ -21,6 +21,8 @@ export interface WatchdogContext {
 export class SimWatchdog {
   readonly #context: WatchdogContext;
   #guard: LeaseGuard = { untilMs: 0, tasks: [] };
+  /** A task that has left the guard stays here until it has ended, as in the real watchdog. */
+  readonly #tasks: Map<string, LeasedTask> = new Map();
 
   constructor(context: WatchdogContext) {
     this.#context = context;
@@ -33,18 +35,21 @@ export class SimWatchdog {
 
   take(guard: LeaseGuard): void {
     this.#guard = guard;
+    for (const leased of guard.tasks) this.#tasks.set(leased.task, leased);
     this.#look(guard);
   }
 
   #look(guard: LeaseGuard): void {
-    if (guard !== this.#guard || guard.tasks.length === 0) return;
+    if (guard !== this.#guard || this.#tasks.size === 0) return;
     const { now, after, engine } = this.#context;
     const running = new Set(engine()?.running());
-    const isOver = ({ untilMs }: LeasedTask): boolean => untilMs + LAG_MS <= now();
-    const late = guard.tasks.filter((leased) => running.has(leased.task) && isOver(leased));
-    for (const { task, graceMs } of late) {
-      this.#context.ended(task);
-      engine()?.perform({ kind: "stop", task, graceMs }, () => {});
+    for (const leased of this.#tasks.values()) {
+      const { task, graceMs, untilMs } = leased;
+      if (now() < untilMs + LAG_MS) continue;
+      if (running.has(task)) {
+        this.#context.ended(task);
+        engine()?.perform({ kind: "stop", task, graceMs }, () => {});
+      } else if (!guard.tasks.includes(leased)) this.#tasks.delete(task);
     }
     // Look again later. Other leases end later, some tasks are still starting, and an engine may
     // have failed to stop a task.
