@@ -17,7 +17,7 @@ import { buildId } from "../installation.ts";
 import { PROCESS_LOG_BOUND, ProcessDriver } from "../process/driver.ts";
 import { bootId, isAlive, signalGroup } from "../process/shim.ts";
 import { WatchdogClient } from "./client.ts";
-import { type LeaseRecord, readWatchdog, writeLease } from "./file.ts";
+import { type LeaseRecord, readLease, readWatchdog, writeLease } from "./file.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 
 /**
@@ -142,6 +142,16 @@ test.each([
   await kept.whenReady();
   await ended(bench);
   expect(readFileSync(join(folder, "watchdog.log"), "utf8")).toContain(TASK);
+});
+
+test("a container that is created after the last renewal is recorded before its start", async () => {
+  const driver = new DockerDriver({ address: engine.address, ...OWNER });
+  const kept = watchdog({ address: engine.address, ...OWNER }, driver);
+  kept.update(guard(600_000));
+  await kept.whenReady();
+  await running(driver, IMAGE);
+  await kept.whenReady();
+  expect(readLease(folder)?.tasks[0]?.containerId).toMatch(/^[0-9a-f]{64}$/);
 });
 
 test("a leased task runs as long as the lease is renewed, and is then stopped", async () => {
