@@ -43,6 +43,11 @@ import type { PeerStatus } from "./tunnel/tunnel.ts";
 const CHECK_MS = 4_000;
 const RETRY_MS = 500;
 const SAVED_ROWS_MS = 3_000;
+/**
+ * A change is saved soon, because a node that restarts without a manager goes back to the saved
+ * rows. Each save writes all rows, so it waits this long for each of them, up to CHECK_MS.
+ */
+const SAVE_EACH_MS = 1;
 /** How long a new node waits for its rows before it says that it is ready. */
 const FIRST_ROWS_MS = 5_000;
 
@@ -370,8 +375,11 @@ export class Overlay {
   async #round(): Promise<number> {
     const revision = this.#received;
     const changed = this.#pending.moveTo(this.directory);
-    if (changed.peers.length + changed.services.length + changed.endpoints.length > 0)
+    if (changed.peers.length + changed.services.length + changed.endpoints.length > 0) {
+      const { peers, services, endpoints } = this.directory;
       this.#isSaved = false;
+      this.#saving.runWithin((peers.size + services.size + endpoints.size) * SAVE_EACH_MS);
+    }
     const isDue = performance.now() >= this.#checkAtMs;
     if (isDue) this.#checkAtMs = performance.now() + CHECK_MS;
     if (isDue && this.#standing.kind === "off") this.#stand(await this.#examine());
