@@ -335,6 +335,31 @@ describe("a lost machine", () => {
   });
 });
 
+test.for([
+  ["unknown", false],
+  ["waiting", false],
+  ["serving", true],
+] as const)(
+  "only a handshake with the service leaves a task that is %s (machine dead: %s)",
+  async ([state, isDead]) => {
+    await cut();
+    await lab.sh("n0", "conntrack -F");
+    // The ingress calls a task like this. Without its entry, the firewall would refuse the answer.
+    const direct = lab.spawn("n0", "socat", "-u", `TCP:${API}:80`, "/dev/null");
+    onTestFinished(() => void direct.kill());
+    const answer = lab.sh(WEB, `echo | socat -t9 - TCP:${TO_API}:80,connect-timeout=20 || true`);
+    const handshakes = (): Promise<string> =>
+      lab.sh("n0", "conntrack -L -p tcp --state SYN_SENT --dport 80");
+    await expect.poll(async () => (await handshakes()).match(/SYN_SENT/g)).toHaveLength(2);
+    await lab.sh("n0", `conntrack -U --orig-dst ${API} --mark 7`);
+    const rest = ROWS.filter(({ address }) => address !== API && address !== DB);
+    const leaving = task("shop.api", API, { ...TASKS[3], state });
+    await lab.update([...rest, leaving, task("shop.api", DB, { node })], isDead);
+    expect(await answer).toContain(WEB);
+    expect(await handshakes()).toContain("mark=7");
+  },
+);
+
 describe("building anew", () => {
   test("lookups are not taken for a change of the rules", async () => {
     await answers(DB, "UDP:10.65.0.2:53");

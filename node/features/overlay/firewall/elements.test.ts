@@ -114,7 +114,7 @@ test("one change among 5,000 services writes one element", () => {
   elements.store.take();
   const change = rows([], [endpoint(7, { service: "j.s7", state: "draining" })]);
   const retired = elements.update(directory.apply(change, false), CALM);
-  expect(retired).toEqual([{ address: "task-7", mayAnswer: true }]);
+  expect(retired).toEqual([{ address: "task-7", answers: "yes" }]);
   expect(elements.store.take()).toEqual({ removed: [["targets", "service-7 . 1"]], added: [] });
 });
 

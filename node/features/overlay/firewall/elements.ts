@@ -25,10 +25,10 @@ export interface Local {
   readonly heldPorts: ReadonlySet<string>;
 }
 
-/** A task that no longer gets new connections. `mayAnswer`: whether it finishes handshakes. */
+/** A task that no longer gets new connections. `answers`: whether it finishes handshakes. */
 export interface Retired {
   readonly address: string;
-  readonly mayAnswer: boolean;
+  readonly answers: "yes" | "maybe" | "no";
 }
 
 /** Turns the rows of the directory into the elements of the kernel's sets. It does no I/O. */
@@ -138,7 +138,9 @@ export class Elements {
     else this.#targets.set(key, targets);
     return left.map(({ task, node, address }) => {
       const state = this.#directory.endpoints.get(task)?.state;
-      return { address, mayAnswer: state === "draining" && !silent.has(node) };
+      if (state === undefined || state === "waiting" || silent.has(node))
+        return { address, answers: "no" };
+      return { address, answers: state === "draining" ? "yes" : "maybe" };
     });
   }
 

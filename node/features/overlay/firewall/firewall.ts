@@ -80,7 +80,7 @@ export class Firewall {
     this.#broken.nudge();
     const hasNewPort = added.some(([set, key]) => set === "ports" && key.startsWith("udp"));
     if (hasNewPort) this.#flows.review(this.#site.range, this.#elements);
-    return this.#flows.forget(retired);
+    return this.#flows.forget(retired, this.#elements);
   }
 
   /** Ends the work in the background. The kernel keeps the rules. */

@@ -6,6 +6,11 @@ import type { Elements, Retired } from "./elements.ts";
 
 /** In a line of `conntrack -L`: the address and port that were called, and who answers. */
 const FLOW = /dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+)/g;
+/**
+ * `conntrack` lists entries before it deletes them, and so breaks a connection whose handshake ends
+ * in between. A task that may be alive gets this long to finish its handshakes first.
+ */
+const HANDSHAKE_MS = 300;
 
 /**
  * Deletes entries of the kernel's connection table that lead to the wrong place. The next packet of
@@ -39,12 +44,22 @@ export class StaleFlows {
     if (!this.#isWorking) await this.#work();
   }
 
-  forget(retired: readonly Retired[]): void {
+  forget(retired: readonly Retired[], elements: Elements): void {
     if (retired.length === 0 || !hasProgram("conntrack")) return;
-    for (const { address, mayAnswer } of retired) {
-      if (!mayAnswer) this.#handshakes.add(`-p tcp --state SYN_SENT --reply-src ${address}`);
-      this.#others.add(`-p udp --reply-src ${address}`);
-    }
+    const { no = [], maybe } = Object.groupBy(retired, ({ answers }) => answers);
+    for (const { address } of retired) this.#others.add(`-p udp --reply-src ${address}`);
+    this.#forgetHandshakes(no);
+    if (maybe === undefined) return;
+    setTimeout(() => {
+      const targets = elements.targetAddresses();
+      this.#forgetHandshakes(maybe.filter(({ address }) => !targets.has(address)));
+    }, HANDSHAKE_MS).unref();
+  }
+
+  /** Spares the callers of a task's own address, such as the ingress. They get no other target. */
+  #forgetHandshakes(retired: readonly Retired[]): void {
+    for (const { address } of retired)
+      this.#handshakes.add(`-p tcp --state SYN_SENT --reply-src ${address} --dst-nat`);
     if (!this.#isWorking) void this.#work();
   }
 
