@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { fault } from "../../lib/errors.ts";
+import { keptOf } from "../../state/data/kept.ts";
 import { orderId, ordersOf } from "../../state/data/orders.ts";
 import {
   type DataRequest,
@@ -8,6 +9,7 @@ import {
   openOperations,
   type Phase,
 } from "../../state/data/records.ts";
+import { isLastResort } from "../../state/data/risk.ts";
 import { SnapshotDecoder, snapshotChunks } from "../../state/snapshot/snapshot.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
@@ -784,3 +786,23 @@ test("the sizes that a node reports cannot make the snapshot unreadable", () => 
   for (const chunk of snapshotChunks(cluster.state.freeze())) decoder.add(chunk);
   expect(decoder.finish().hash()).toBe(cluster.state.hash());
 });
+
+test.for(["is down", "has not ended its install"])(
+  "whole data is a last resort beside newer partial data while the owner %s",
+  (trouble) => {
+    const cluster = new DataCluster(db());
+    cluster.move("b");
+    cluster.run();
+    cluster.move("c");
+    cluster.run("install");
+    cluster.now += 10_000;
+    cluster.liveness("c", "down");
+    cluster.recover("a", IN_PLACE, true);
+    cluster.run(trouble === "is down" ? undefined : "install");
+    if (trouble === "is down") cluster.liveness("a", "down");
+    const rows = keptOf(cluster.state, { name: DB.volume, slot: 1 });
+    expect(rows.slice(0, 2)).toMatchObject([{ nodeName: "c", isPartial: true }, { nodeName: "b" }]);
+    const spared = rows.filter((row) => isLastResort(cluster.state, row));
+    expect(spared.map(({ nodeName }) => nodeName)).toContain("b");
+  },
+);

@@ -2,6 +2,7 @@ import { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import { copiesOf, keptOf } from "../../state/data/kept.ts";
 import { type DataRequest, type KeptData, openOperations } from "../../state/data/records.ts";
+import { isLastResort } from "../../state/data/risk.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { jobPut, serviceSpec } from "../fixtures/cluster.ts";
 import { convergence } from "./convergence.ts";
@@ -160,8 +161,12 @@ export class DataDrill {
       return { kind: "node-availability", node: closed.id, availability: "active" };
     if (roll < 18 && kept !== undefined) {
       const which = { node: kept.node, generation: kept.generation };
-      asked[roll < 14 ? "recover" : "prune"].add(`${kept.node} ${kept.generation}`);
-      if (roll < 14)
+      // The user heeds the warning of `orch volume prune`, or nothing could complete the volume.
+      const isNeeded =
+        state.volumes.get(`${FIRST.volume}.1`)?.isPartial && isLastResort(state, kept);
+      const verb = roll < 14 || isNeeded ? "recover" : "prune";
+      asked[verb].add(`${kept.node} ${kept.generation}`);
+      if (verb === "recover")
         return request({ kind: "recover", ...FIRST, ...which, despiteOwner: prng.chance(500) });
       return { kind: "data-prune", kept: others.map((each) => Object.assign(each, which)) };
     }

@@ -1,7 +1,7 @@
 import type { KeptView, VolumeDetails } from "../../../contract/volume-data.ts";
 import { isUsersFolder } from "../../../state/apply/kept-data.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { liveAround, copiesOf, isKept, keptOf, nameOfKept } from "../../../state/data/kept.ts";
+import { liveAround, copiesOf, isKept, nameOfKept } from "../../../state/data/kept.ts";
 import { dropOrder } from "../../../state/data/orders.ts";
 import { partsOf } from "../../../state/data/dataset.ts";
 import {
@@ -20,6 +20,7 @@ import {
   operationsOn,
   WORK,
 } from "../../../state/data/records.ts";
+import { isLastResort, riskOf } from "../../../state/data/risk.ts";
 import { isAvailable } from "../../../state/data/verdict.ts";
 import { nameOfVolume } from "../../../state/indexes.ts";
 import type { VolumeRecord } from "../../../state/tasks/volume.ts";
@@ -100,7 +101,6 @@ function captureOf(record: VolumeRecord): readonly KeptData[] {
 function keptView(state: ClusterState, row: KeptData, context: DataContext): KeptView {
   const record = state.volumes.get(keyOf(row));
   const progress = row.dropped && progressOn(context, row.node, dropOrder(row).id);
-  const risk = row.kind === "work" || !isKept(state, row) ? null : riskOf(state, row, record);
   return {
     ...namesOf(state, row),
     ...momentOf(state, row),
@@ -108,11 +108,11 @@ function keptView(state: ClusterState, row: KeptData, context: DataContext): Kep
     isWanted:
       liveAround(state, row) !== undefined ||
       (record !== undefined && isWanted(state, row, record)),
-    isLastResort: record !== undefined && (risk === "only" || risk === "newest"),
+    isLastResort: isLastResort(state, row),
     isBeingDeleted: row.dropped !== undefined,
     trouble: progress?.trouble ?? null,
     staysOnDisk: !state.nodes.has(row.node) || (row.generation === IN_PLACE && isUsersFolder(row)),
-    risk,
+    risk: riskOf(state, row),
   };
 }
 
@@ -122,18 +122,4 @@ function isWanted(state: ClusterState, row: KeptData, record: VolumeRecord): boo
     return wantsCopies(state, record) && copiesOf(state, record).includes(row);
   const targets = [...state.backupTargets.keys()];
   return wantsCopies(state, record) || targets.some((each) => wantsBackup(state, record, each));
-}
-
-function riskOf(
-  state: ClusterState,
-  row: KeptData,
-  record: VolumeRecord | undefined,
-): KeptView["risk"] {
-  if (!record?.isUsed || !isAvailable(state, record)) {
-    const all = keptOf(state, row);
-    if (all[0]?.atMs === row.atMs) return all.length === 1 ? "only" : "newest";
-  }
-  // The volume has grown out of its own copies, and out of what a move has left.
-  const isEarlier = row.kind === "copy" || row.isMoved === true;
-  return isEarlier && row.atMs >= (record?.createdAtMs ?? 0) ? null : "other-writes";
 }
