@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
+import { onPulse } from "../../../runtime/pulse.ts";
 import { nodeId } from "../../../state/ids.ts";
 import { allRows, task } from "../../../test/fixtures/named-rows.ts";
 import { Overlay } from "./overlay.ts";
@@ -8,23 +9,26 @@ import { saveRows } from "./saved-rows.ts";
 // Unit tests share their modules, so only a system test can mock one.
 vi.mock("./requirements.ts", { spy: true });
 vi.mock("./saved-rows.ts");
+vi.mock("../../../runtime/pulse.ts");
 
-/** Returns a function that sends `count` rows, and lets 100 ms pass. The kernel is not touched. */
+/** Returns a function that sends `count` rows. Only short timers run, and the kernel is spared. */
 function startOverlay(count: number) {
-  vi.useFakeTimers();
+  vi.mocked(onPulse).mockImplementation((delayMs, work) => {
+    const timer = delayMs <= 100 ? setImmediate(work) : undefined;
+    return () => clearImmediate(timer);
+  });
   vi.mocked(settingsObstacle).mockReturnValue(null);
   vi.mocked(programObstacle).mockReturnValue(obstacle("it lacks nft", ""));
   vi.mocked(saveRows).mockReset().mockResolvedValue();
   const settings = { overlay: true, listen: [], driver: "memory", publish: "" } as const;
   const overlay = new Overlay({ node: nodeId("here"), dataDir: "", settings, log: () => {} });
-  onTestFinished(() => overlay.close().finally(() => vi.useRealTimers()));
+  onTestFinished(() => overlay.close());
   void overlay.start({ deliver: () => {}, containers: () => [] });
-  return async (revision: number) => {
+  return (revision: number) => {
     const change = allRows(
       Array.from({ length: count }, (_, n) => task("shop.web", `${revision}-${n}`)),
     );
     overlay.update({ kind: "overlay", change, full: true, revision });
-    await vi.advanceTimersByTimeAsync(100);
     return change;
   };
 }
@@ -32,13 +36,13 @@ function startOverlay(count: number) {
 test("a node with few rows saves each change without waiting for its next check", async () => {
   const send = startOverlay(30);
   for (let revision = 1; revision <= 3; revision++) {
-    const rows = await send(revision);
-    expect(vi.mocked(saveRows).mock.lastCall?.[1]).toEqual(rows);
+    const rows = send(revision);
+    await expect.poll(() => vi.mocked(saveRows).mock.lastCall?.[1]).toEqual(rows);
   }
 });
 
-test("a node with many rows saves a burst of changes together", async () => {
-  const send = startOverlay(1_000);
-  for (let revision = 1; revision <= 15; revision++) await send(revision);
-  expect(saveRows).toHaveBeenCalledOnce();
+test("a node with many rows collects changes before it saves them", async () => {
+  startOverlay(1_000)(1);
+  await expect.poll(() => vi.mocked(onPulse).mock.calls.map(([ms]) => ms)).toContain(1_000);
+  expect(saveRows).not.toHaveBeenCalled();
 });

@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { type NodeId, nodeId } from "../../../../state/ids.ts";
 import { subnetAt, USUAL_RANGE as range } from "../../../../state/overlay/addresses.ts";
 import { Directory } from "../../../../state/overlay/directory.ts";
@@ -14,11 +14,11 @@ const [HERE, THERE] = [nodeId("here"), nodeId("there")];
 const SITE = { node: HERE, tag: "", folder: "", range, subnet: subnetAt(range, 0), publish: null };
 const OTHERS = [service("shop.web", "10.192.0.1"), task("shop.web", "10.193.0.3")];
 const LEAVING = task("shop.web", "10.193.2.3", { node: THERE });
+/** Its deletion is queued after each change, and shows that the earlier ones have had their turn. */
+const LAST = "10.193.2.9";
 
 /** Returns a function that changes the row of LEAVING. Null removes it. */
 function startFlows() {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
   vi.mocked(hasProgram).mockReturnValue(true);
   vi.mocked(run).mockReset().mockResolvedValue("");
   const [directory, flows, heldPorts] = [new Directory(), new StaleFlows(), new Set<string>()];
@@ -28,19 +28,20 @@ function startFlows() {
     const rows = allRows(change === null ? OTHERS : [...OTHERS, { ...LEAVING, ...change }]);
     const local = { silent: new Set(silent), heldPorts };
     flows.forget(elements.update(directory.apply(rows, true), local), elements);
+    flows.forget([{ address: LAST, answers: "maybe" }], elements);
   };
 }
 
-async function isDeletedWithin(durationMs: number): Promise<boolean> {
-  await vi.advanceTimersByTimeAsync(durationMs);
-  return vi.mocked(run).mock.calls.some(([, args]) => args.includes("SYN_SENT"));
+function isDeleted(address: string): boolean {
+  const { calls } = vi.mocked(run).mock;
+  return calls.some(([, args]) => args.includes("SYN_SENT") && args.includes(address));
 }
 
 test.for([
   [{ state: "draining" }, [], "never"],
-  [{ state: "unknown" }, [], "after a round trip"],
-  [{ state: "unready" }, [], "after a round trip"],
-  [{ role: "passive" }, [], "after a round trip"],
+  [{ state: "unknown" }, [], "later"],
+  [{ state: "unready" }, [], "later"],
+  [{ role: "passive" }, [], "later"],
   [{ state: "waiting" }, [], "at once"],
   [null, [], "at once"],
   [{ state: "serving" }, [THERE], "at once"],
@@ -50,10 +51,9 @@ test.for([
   "a task becomes %j while %j is silent: its handshakes are deleted %s",
   async ([change, silent, when]) => {
     startFlows()(change, silent);
-    expect(await isDeletedWithin(0)).toBe(when === "at once");
-    expect(await isDeletedWithin(200)).toBe(when === "at once");
-    // A client repeats its SYN after a second.
-    expect(await isDeletedWithin(500)).toBe(when !== "never");
+    expect(isDeleted(LEAVING.address)).toBe(when === "at once");
+    await expect.poll(() => isDeleted(LAST)).toBe(true);
+    expect(isDeleted(LEAVING.address)).toBe(when !== "never");
   },
 );
 
@@ -61,5 +61,6 @@ test("a task that serves again at once keeps its handshakes", async () => {
   const change = startFlows();
   change({ state: "unknown" });
   change({ state: "serving" });
-  expect(await isDeletedWithin(10_000)).toBe(false);
+  await expect.poll(() => isDeleted(LAST)).toBe(true);
+  expect(isDeleted(LEAVING.address)).toBe(false);
 });
