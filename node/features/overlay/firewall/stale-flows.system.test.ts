@@ -14,7 +14,7 @@ const [HERE, THERE] = [nodeId("here"), nodeId("there")];
 const SITE = { node: HERE, tag: "", folder: "", range, subnet: subnetAt(range, 0), publish: null };
 const OTHERS = [service("shop.web", "10.192.0.1"), task("shop.web", "10.193.0.3")];
 const LEAVING = task("shop.web", "10.193.2.3", { node: THERE });
-/** Its deletion is queued after each change, and shows that the earlier ones have had their turn. */
+/** Its deletion is queued after each change, and shows that earlier ones are done. */
 const LAST = "10.193.2.9";
 
 /** Returns a function that changes the row of LEAVING. Null removes it. */
