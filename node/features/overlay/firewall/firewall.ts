@@ -21,6 +21,13 @@ import { StaleFlows } from "./stale-flows.ts";
 
 const BRIDGE_SETTINGS = "/proc/sys/net/bridge";
 const FORWARDING = "/proc/sys/net/ipv4/ip_forward";
+/**
+ * `nft get` also fails if any other table changes meanwhile, such as Docker's. That must start no
+ * repair, because packets may be refused while the tables are replaced.
+ */
+const READ_ATTEMPTS = 4;
+/** No attempt begins later than this, because an `nft` that hangs holds up all new rows. */
+const READ_RETRY_MS = 5_000;
 
 interface Paths extends Local {
   readonly mtuOf: (node: NodeId) => number;
@@ -115,12 +122,9 @@ export class Firewall {
   async repair(): Promise<string | null> {
     if (this.#elements === null || this.#local === null) return null;
     void this.#firewalld.tend();
-    const samples = elementCommands("get", this.#table, this.#elements.store.samples());
-    const listing = await nft([], samples)
-      .then(() => this.#list())
-      .catch(() => "");
+    const isIntact = await this.#isIntact(this.#elements.store.samples());
     const hadLostRoutes = await this.#detours.repair();
-    if (listing !== this.#listing) {
+    if (!isIntact) {
       await this.#build(this.#local, false);
       return "another program had changed or removed its rules in nftables";
     }
@@ -165,6 +169,18 @@ export class Firewall {
     const script = elementCommands("delete", table, removed) + elementCommands("add", table, added);
     if (script !== "") await nft([], script);
     return added;
+  }
+
+  /** Whether the kernel has these elements, and the rules as they were built. */
+  async #isIntact(samples: readonly Element[]): Promise<boolean> {
+    const endMs = performance.now() + READ_RETRY_MS;
+    for (let attempt = 0; attempt < READ_ATTEMPTS && performance.now() < endMs; attempt++) {
+      const listing = await nft([], elementCommands("get", this.#table, samples))
+        .then(() => this.#list())
+        .catch(() => null);
+      if (listing !== null) return listing === this.#listing;
+    }
+    return false;
   }
 
   /** Lists the rules without the elements. Since version 1.1.4, a comment has their number. */
