@@ -99,7 +99,8 @@ async function taskProcesses({
     const session = stat.slice(stat.lastIndexOf(")") + 2).split(" ")[3] ?? "";
     sessions.set(pid, session);
     if (session !== pid) continue;
-    const shim = readShim(await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => ""));
+    const cmdline = await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "");
+    const shim = readShim(cmdline.split("\0"));
     if (shim !== null && isWithin(shim.folder, folder)) tasks.set(pid, basename(shim.folder));
   }
   return [...sessions].flatMap(([pid, session]) => {

@@ -1,8 +1,11 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { expect, test } from "vitest";
+import { readFile } from "node:fs/promises";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { need } from "../../test/needs/need.ts";
 import { findOthers } from "./others.ts";
+
+vi.mock("node:fs/promises", { spy: true });
 
 const OWNER = { clusterId: `others-${process.pid}`, nodeId: "self", raftId: 2 };
 
@@ -19,4 +22,21 @@ test.each([
   child.stdin.end();
   await once(child, "exit");
   expect(others.filter(({ owner }) => owner.clusterId === OWNER.clusterId)).toHaveLength(row.found);
+});
+
+// Each read takes several turns of the event loop, and those are long while a node starts.
+test("the processes of a machine are read many at a time", async () => {
+  need("namespaces");
+  const children = Array.from({ length: 32 }, () => spawn("cat"));
+  const answer = Promise.withResolvers<string>();
+  const read = vi.mocked(readFile).mockClear().mockReturnValue(answer.promise);
+  onTestFinished(() => {
+    read.mockReset();
+    for (const child of children) child.kill();
+  });
+  const others = findOthers(OWNER);
+  await expect.poll(() => read.mock.calls.length).toBeGreaterThan(0);
+  expect(read.mock.calls.length).toBeGreaterThanOrEqual(children.length);
+  answer.resolve("");
+  expect(await others).toEqual([]);
 });

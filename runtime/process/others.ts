@@ -1,7 +1,8 @@
-import { readdir, readFile, readlink } from "node:fs/promises";
+import { readlink } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { pollUntil } from "../../io/waits.ts";
 import { type TaskId, taskId } from "../../state/ids.ts";
+import { findProcesses } from "../daemon/processes.ts";
 import type { OtherContainer } from "../engine.ts";
 import type { OwnerId } from "../owner.ts";
 import { releaseLimits } from "./cgroup.ts";
@@ -29,12 +30,12 @@ const LOOK_MS = 50;
  * /proc, such as macOS.
  */
 export async function findOthers({ nodeId }: OwnerId): Promise<OtherTask[]> {
-  const pids = (await readdir("/proc").catch(() => [])).map(Number).filter((pid) => pid > 1);
   const found: OtherTask[] = [];
   const own = await namespacesOf("self");
-  for (const pid of pids) {
-    const shim = readShim(await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => ""));
-    if (shim === null || shim.owner.nodeId === nodeId) continue;
+  for (const { pid, words } of await findProcesses((args) => readShim(args) !== null)) {
+    const shim = readShim(words);
+    // A signal to the process group 1 would reach every process.
+    if (pid === 1 || shim === null || shim.owner.nodeId === nodeId) continue;
     // A program in a container can have any arguments, so it may only look like a shim. A node in
     // another network namespace counts as another machine, because it may have the same address.
     if ((await namespacesOf(pid)) !== own) continue;

@@ -123,14 +123,11 @@ export async function startShim(options: ShimOptions): Promise<ChildProcess> {
   }
 }
 
-/**
- * Reads the arguments of a process, as /proc/<pid>/cmdline contains them. Returns null if the
- * process is not a shim.
- */
+/** Reads the program and arguments of a process. Returns null if the process is not a shim. */
 export function readShim(
-  cmdline: string,
+  args: readonly string[],
 ): Pick<ShimOptions, "folder" | "owner" | "stopGraceMs"> | null {
-  const [, , , name, folder = "", , , owner = "", grace = ""] = cmdline.split("\0");
+  const [, , , name, folder = "", , , owner = "", grace = ""] = args;
   const [clusterId = "", nodeId = "", raftId] = owner.split("/");
   if (name !== SHIM_NAME || raftId === undefined) return null;
   const ids = { clusterId, nodeId, raftId: Number(raftId) };

@@ -118,7 +118,11 @@ describe.for(UPGRADES)("from $release to $build build", ({ release, level, build
   ): Promise<void> {
     await writes.aim(machines.all.filter((other) => other !== machine));
     await machine.end("node", signal);
-    await machine.startNode("start", launcher);
+    // On a busy machine, a release's process driver lists so slowly that the node loses its tasks.
+    // The node remembers the flag, so the next build gets the earlier settings back.
+    if (launcher === released) await machine.sh("cp -p orch/settings.json .");
+    else await machine.sh("[ ! -e settings.json ] || mv settings.json orch");
+    await machine.startNode(launcher === released ? "start --driver docker" : "start", launcher);
     await expect
       .poll(() => machine.get<ClusterView>("/v1/cluster"))
       .toMatchObject({ nodesReady: 3 });
