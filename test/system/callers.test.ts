@@ -195,7 +195,8 @@ test("a non-member gets no stream, even with the cluster's secrets", async () =>
 });
 
 async function docker(node: RealNode, endpoint: string): Promise<string> {
-  const [method = "", path = ""] = endpoint.replace(/\{id\.*\}/, "x").split(" ");
+  // The API finds a node by any prefix of its id, and would remove it. No id has a hyphen.
+  const [method = "", path = ""] = endpoint.replace(/\{id\.*\}/, "no-such-id").split(" ");
   const client = new Client("http://localhost", {
     connect: { socketPath: join(node.dataDir, "docker.sock") },
   });
