@@ -69,7 +69,15 @@ function onTheNode(): boolean {
   writeFileSync(emptyFile, "");
   const empty = "an empty Node.js";
   const commands = new Map([[empty, () => timeMs([process.execPath, emptyFile])]]);
-  for (const words of ["--version", "ps", "node ls", "job status shop", "logs shop", "start shop"])
+  for (const words of [
+    "--version",
+    "ps",
+    "status",
+    "node ls",
+    "job status shop",
+    "logs shop",
+    "start shop",
+  ])
     commands.set(`orch ${words}`, () => timeMs([launcher, ...words.split(" ")]));
   const mediansMs = medians(commands);
   const ratioOf = (name: string): number =>

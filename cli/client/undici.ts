@@ -13,9 +13,33 @@ export const buildConnector: typeof Undici.buildConnector = connector;
 
 export type RequestPool = Pick<Undici.Pool, "request" | "destroy">;
 
+/** How much code of a WebAssembly function runs before V8 optimizes it. */
+const TIERING_BUDGET_BYTES = { usual: 13_000_000, parser: 2_000_000_000 };
+
+/**
+ * undici compiles its parser when it gets its first socket. V8 would optimize the parser after two
+ * answers, and a command cannot exit until that is done. With this budget, it waits for hundreds.
+ */
+function withLateOptimization(connect: Undici.buildConnector.connector): typeof connect {
+  const { setFlagsFromString } = process.getBuiltinModule("node:v8");
+  return (options, onConnected) =>
+    connect(options, (...result) => {
+      setFlagsFromString(`--wasm-tiering-budget=${TIERING_BUDGET_BYTES.parser}`);
+      onConnected(...result);
+      // V8 rejects cached code while any flag differs.
+      setFlagsFromString(`--wasm-tiering-budget=${TIERING_BUDGET_BYTES.usual}`);
+    });
+}
+
 /** Returns a pool of connections to `origin`. It connects when it is first used. */
-export function newPool(origin: string, options: Undici.Pool.Options): RequestPool {
-  return Object.assign(new Pool(origin, { ...options, allowH2: false, useMilo: false }), {
-    request,
-  });
+export function newPool(
+  origin: string,
+  options: Pick<Undici.Pool.Options, "connect" | "pipelining">,
+): RequestPool {
+  const { connect: given } = options;
+  const connect = withLateOptimization(
+    typeof given === "function" ? given : buildConnector({ ...given, allowH2: false }),
+  );
+  const pool = new Pool(origin, { ...options, connect, allowH2: false, useMilo: false });
+  return Object.assign(pool, { request });
 }
