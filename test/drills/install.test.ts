@@ -7,7 +7,7 @@ import { releaseNumber } from "../../runtime/installation.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { server } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
-import { packagesFor, userEnvironment } from "../fixtures/servers/orch.ts";
+import { packagesFor, packCheckout, userEnvironment } from "../fixtures/servers/orch.ts";
 
 /*
  * Installs orch in each way of docs/start/install.md, and runs it on a machine that has no Node.js.
@@ -87,8 +87,8 @@ describe("npm", { timeout: SLOW_MS }, () => {
         tar -c -C "$CHECKOUT" --ignore-failed-read --null -T - | tar -x -C source
       git -C source init -q
       git -C source add -A
-      git -C source -c user.name=test -c user.email=test@localhost commit -qm test
-      npm pack "$CHECKOUT"`);
+      git -C source -c user.name=test -c user.email=test@localhost commit -qm test`);
+    await packCheckout(home);
   }, SLOW_MS);
 
   test("installs the packed file without scripts and without warnings", async () => {

@@ -26,6 +26,8 @@ const USUAL = {
   ip: "iproute2",
   prometheus: "prometheus",
   promtool: "prometheus",
+  mypy: "mypy",
+  pyflakes3: "pyflakes3",
 } as const;
 
 /** They install these too, unless they may not make the namespaces in which they run. */
@@ -43,14 +45,14 @@ const FOR_NAMESPACES = {
   "/usr/sbin/sshd": "openssh-server",
   sudo: "sudo",
   haproxy: "haproxy",
+  mmdebstrap: "mmdebstrap",
+  "apt-ftparchive": "apt-utils",
+  "mkfs.xfs": "xfsprogs",
 } as const;
 
 /** The first drill or benchmark that needs one of these installs it. */
 const RARE = {
-  mmdebstrap: "mmdebstrap",
-  "apt-ftparchive": "apt-utils",
   "mkfs.ext4": "e2fsprogs",
-  "mkfs.xfs": "xfsprogs",
   "mkfs.btrfs": "btrfs-progs",
   faketime: "faketime",
   socat: "socat",
@@ -59,8 +61,6 @@ const RARE = {
   tcpdump: "tcpdump",
   jq: "jq",
   python3: "python3",
-  mypy: "mypy",
-  pyflakes3: "pyflakes3",
   "docker-registry": "docker-registry",
   "/usr/lib/python3/dist-packages/docker/client.py": "python3-docker",
   nginx: "nginx-light",

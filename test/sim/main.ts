@@ -66,12 +66,14 @@ function sayViolation({ seed, problem }: Outcome): void {
  * reproducible.
  */
 function progress(count: number): (done: readonly Outcome[]) => void {
-  const startedMs = performance.now();
-  let nextMs = startedMs + PROGRESS_EVERY_MS;
+  let startedMs: number | undefined;
+  let lines = 0;
   return (done) => {
     const nowMs = performance.now();
-    if (nowMs < nextMs) return;
-    nextMs += PROGRESS_EVERY_MS;
+    // The regressions before the first seed say nothing about the speed.
+    startedMs ??= nowMs;
+    if (nowMs - startedMs < (lines + 1) * PROGRESS_EVERY_MS) return;
+    lines++;
     const perMinute = done.length / ((nowMs - startedMs) / 60_000);
     const left = Math.ceil((count - done.length) / perMinute);
     const bad = done.filter(({ problem }) => problem !== null).length;
@@ -79,6 +81,15 @@ function progress(count: number): (done: readonly Outcome[]) => void {
       `${done.length} of ${count} seeds, ${bad} violations, ${left} min to go at this speed\n`,
     );
   };
+}
+
+/** Runs one thread's share of the regressions. A violation ends the whole run. */
+function checkRegressions(part: number, threads: number): void {
+  for (const { found, options } of REGRESSIONS.filter((_, at) => at % threads === part)) {
+    const { problem } = runOptions(options, null);
+    if (problem !== null)
+      throw new Error(`regression, seed ${options.seed} (${found}): ${problem}`);
+  }
 }
 
 /** Splits the seeds over the cores: each of n threads runs every n-th seed. */
@@ -106,6 +117,7 @@ async function runAll(from: number, count: number): Promise<Outcome[]> {
 }
 
 function runUntilViolation(from: number, count: number): Outcome[] {
+  checkRegressions(0, 1);
   const outcomes: Outcome[] = [];
   for (let seed = from; seed < from + count; seed++) {
     const outcome = runSeed(seed, null);
@@ -179,13 +191,6 @@ async function main(): Promise<void> {
   say(`first seed: ${from}`);
   const started = performance.now();
   checkDeterminism(from);
-  for (const { found, options } of REGRESSIONS) {
-    const { problem } = runOptions(options, null);
-    if (problem === null) continue;
-    say(`regression, seed ${options.seed} (${found}): ${problem}`);
-    process.exitCode = 1;
-    return;
-  }
   const outcomes = values["until-violation"]
     ? runUntilViolation(from, count)
     : await runAll(from, count);
@@ -196,5 +201,6 @@ if (isMainThread) {
   await main();
 } else {
   const { from, count, part, threads } = workerData;
+  checkRegressions(part, threads);
   for (let i = part; i < count; i += threads) parentPort?.postMessage(runSeed(from + i, null));
 }
