@@ -2,6 +2,7 @@ import { defineConfig } from "vitest/config";
 import { tallyReporter } from "./test/needs/tally.ts";
 
 const exclude = ["dist/**", "node_modules/**"];
+const FAILOVER = "test/system/failover.test.ts";
 const runner = "test/needs/runner.ts";
 const setupFiles = ["test/needs/property-seed.ts"];
 
@@ -49,8 +50,11 @@ export default defineConfig({
           ...REAL,
           name: "system",
           include: ["test/system/**/*.test.ts", "**/*.system.test.ts"],
+          exclude: [...exclude, FAILOVER],
         },
       },
+      // `npm test` runs this system test. The flag --exclude has no effect on projects.
+      { test: { ...REAL, name: "failover", include: [FAILOVER] } },
       // `npm run test:engines` starts the engines for these, and may run them as another user.
       { test: { ...REAL, globalSetup: [], name: "engines", include: ["test/engines/*.test.ts"] } },
       {

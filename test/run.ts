@@ -14,7 +14,7 @@ import {
   type Tally,
   TALLY_FILE,
 } from "./needs/tally.ts";
-import { lanesOf, type Step, SUITES } from "./suites.ts";
+import { runPhase, type Step, SUITES } from "./suites.ts";
 
 /**
  * Runs the suite of suites.ts that its argument names. If a step fails, the others still run. The
@@ -64,7 +64,7 @@ async function runCommand(run: Run, tallyFile: string): Promise<boolean> {
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding("utf8").on("data", (text: string) => (run.output += text));
   if (run.step.isPatient && child.pid !== undefined)
-    setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
+    setPriority(child.pid, constants.priority.PRIORITY_LOW);
   try {
     await once(child, "close");
     return child.exitCode === 0;
@@ -101,12 +101,6 @@ async function runStep(step: Step, folder: string): Promise<Result> {
   return { ...tally, row: `${seconds} s  ${step.name}: ${countsOf(tally)}` };
 }
 
-async function runInTurn(steps: Iterable<Step>, folder: string): Promise<readonly Result[]> {
-  const results: Result[] = [];
-  for (const step of steps) results.push(await runStep(step, folder));
-  return results;
-}
-
 function commitNumber(): number {
   return Number(execFileSync("git", ["rev-list", "--count", "HEAD"], { encoding: "utf8" }));
 }
@@ -130,10 +124,8 @@ async function main(): Promise<void> {
     process.exit(130);
   });
   const results: Result[] = [];
-  for (const phase of phases) {
-    const lanes = await Promise.all(lanesOf(phase).map((lane) => runInTurn(lane, folder)));
-    results.push(...lanes.flat());
-  }
+  for (const phase of phases)
+    results.push(...(await runPhase(phase, (step) => runStep(step, folder))));
   clearInterval(line);
   rmSync(folder, { recursive: true, force: true });
   const total = sumOf(results);

@@ -1,11 +1,13 @@
 import { readFileSync } from "node:fs";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   allDrills,
   DRILLS_OF_EVERY_COMMIT,
   drillsOfCommit,
-  lanesOf,
   ROTATION_COMMITS,
+  runPhase,
+  type Step,
   SUITES,
 } from "./suites.ts";
 
@@ -39,12 +41,50 @@ test("test:all runs every drill, and all that npm test and CI run, once", () => 
   expect(all).toEqual([...new Set(all)]);
 });
 
-test("test:all runs the long drills one at a time, and the others beside them", () => {
-  const phases = SUITES["all"]?.phases(() => 0) ?? [];
-  const lanes = phases.map((phase) => lanesOf(phase));
-  const second = lanes.flatMap(([, lane = []]) => [...lane].map(({ name }) => name));
-  const first = lanes.flatMap(([lane = []]) => [...lane].map(({ name }) => name));
-  expect(second).toContain("drill shop");
-  expect(first).toEqual(expect.arrayContaining(["drill availability", "drill postgres"]));
-  expect(first).toHaveLength(ROTATION_COMMITS);
+/** The steps that run after each start, if they end in the order that `scheduler` chooses. */
+async function groupsOf(suite: string, scheduler: fc.Scheduler) {
+  const running = new Set<Step>();
+  const groups: Step[][] = [];
+  const run = async (step: Step) => {
+    groups.push([...running.add(step)]);
+    await scheduler.schedule(Promise.resolve());
+    running.delete(step);
+    return step;
+  };
+  for (const phase of SUITES[suite]?.phases(() => 0) ?? []) {
+    const ended = await scheduler.waitFor(runPhase(phase, run));
+    expect(new Set(ended)).toEqual(new Set(phase));
+  }
+  return groups;
+}
+
+test.for(["ci", "all"])(
+  "%s runs each step once, and never overloads the machine",
+  async (suite) => {
+    const onServers = new Set(
+      allDrills()
+        .filter(bootsServers)
+        .map((name) => `drill ${name}`),
+    );
+    const sizes = new Set<number>();
+    const property = fc.asyncProperty(fc.scheduler(), async (scheduler) => {
+      const groups = await groupsOf(suite, scheduler);
+      expect(groups).toHaveLength(commandsOf(suite).length);
+      for (const group of groups) {
+        sizes.add(group.length);
+        expect(group.filter(({ load }) => load === "heavy").length).toBeLessThan(2);
+        expect(group.filter(({ load }) => load !== "light").length).toBeLessThan(3);
+        expect(group.length).toBeLessThan(group.some(({ name }) => onServers.has(name)) ? 3 : 4);
+      }
+    });
+    await fc.assert(property, { numRuns: 20 });
+    expect([...sizes]).toEqual([1, 2, 3]);
+  },
+);
+
+test("the long drills are the heavy ones", () => {
+  const steps = SUITES["all"]?.phases(() => 0).flat() ?? [];
+  const heavy = steps.filter(({ load }) => load === "heavy").map(({ name }) => name);
+  expect(heavy).toEqual(expect.arrayContaining(["drill availability", "drill postgres"]));
+  expect(heavy).toHaveLength(ROTATION_COMMITS);
 });

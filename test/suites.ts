@@ -10,24 +10,46 @@ export interface Step {
   readonly isTests?: true;
   /** Set if the step is CPU-bound. It gets a lower priority, so that it delays no other step. */
   readonly isPatient?: true;
-  /** Set if two such steps at once overload a machine with two cores. */
-  readonly isHeavy?: true;
+  /**
+   * What the step asks of a machine with two cores. Two heavy steps at once overload it. A busy
+   * step leaves room for only one other. A light step mostly waits, and starts no machines.
+   */
+  readonly load?: "heavy" | "busy" | "light";
 }
 
-/** Two lanes take the steps of a phase in order. The next phase begins when both have ended. */
+/** Steps that run side by side. The next phase begins when all have ended. */
 export type Phase = readonly Step[];
 
-/** Each step goes to the lane that asks first, but only the first lane takes heavy steps. */
-export function lanesOf(phase: Phase): readonly Iterable<Step>[] {
-  const left = new Set(phase);
-  function* lane(takesHeavy: boolean): Iterable<Step> {
-    for (const step of left) {
-      if (step.isHeavy && !takesHeavy) continue;
-      left.delete(step);
-      yield step;
+/** Whether these steps may run at the same time: two of them, or three if one is light. */
+function fitTogether(steps: readonly Step[]): boolean {
+  const count = (wanted: Step["load"]): number =>
+    steps.filter(({ load }) => load === wanted).length;
+  const hasRoom = count("light") > 0 && count("heavy") + count("busy") === 0;
+  return count("heavy") <= 1 && steps.length <= (hasRoom ? 3 : 2);
+}
+
+/** Starts each step as soon as it fits, earlier ones first. Returns results as the steps end. */
+export async function runPhase<Result>(
+  phase: Phase,
+  run: (step: Step) => Promise<Result>,
+): Promise<readonly Result[]> {
+  const waiting = new Set(phase);
+  const running = new Map<Step, Promise<readonly [Step, Result]>>();
+  const results: Result[] = [];
+  while (results.length < phase.length) {
+    for (const step of waiting) {
+      if (!fitTogether([...running.keys(), step])) continue;
+      waiting.delete(step);
+      running.set(
+        step,
+        run(step).then((result) => [step, result]),
+      );
     }
+    const [ended, result] = await Promise.race(running.values());
+    running.delete(ended);
+    results.push(result);
   }
-  return [lane(true), lane(false)];
+  return results;
 }
 
 function vitest(name: string, project: string, ...args: readonly string[]): Step {
@@ -48,12 +70,11 @@ const SIMULATION: Step = {
   ...script("simulation", "test/sim/main.ts", "--seeds", "100"),
   isPatient: true,
 };
-const FAILOVER = "test/system/failover.test.ts";
-const QUICK: readonly Phase[] = [CHECKS, [vitest("failover", "system", FAILOVER), SIMULATION]];
+const QUICK: readonly Phase[] = [CHECKS, [vitest("failover", "failover"), SIMULATION]];
 
-/** The system tests mostly wait, so the other steps run beside them. */
+/** The other steps use the processor while the system tests wait. */
 const SYSTEM: Phase = [
-  vitest("system tests", "system", "--exclude", FAILOVER),
+  vitest("system tests", "system"),
   script("demo", "test/demo/main.ts"),
   { ...script("planted bugs", "test/sim/mutants.ts", "--quick"), isPatient: true },
 ];
@@ -62,10 +83,19 @@ function words(text: string): readonly string[] {
   return text.trim().split(/\s+/);
 }
 
-/** Long ones come first, so that the lanes end together. */
-export const DRILLS_OF_EVERY_COMMIT: readonly string[] = words(`
-  cluster-upgrade old-clients ingress shop install node-add upgrade certificates daemons haproxy-3
-  restarts by-hand images going-back format-1 at-most-one firewall paths recover one-start`);
+// In each list, long drills come first, so that the last ones end together.
+const BUSY_DRILLS = words(
+  "cluster-upgrade old-clients ingress shop install node-add upgrade daemons",
+);
+const LIGHT_DRILLS = words(
+  "certificates haproxy-3 going-back format-1 at-most-one firewall recover",
+);
+
+export const DRILLS_OF_EVERY_COMMIT: readonly string[] = [
+  ...BUSY_DRILLS,
+  ...words("by-hand restarts images paths one-start"),
+  ...LIGHT_DRILLS,
+];
 
 /** These boot servers, and take up to 15 minutes each. CI has time for one of them. */
 const LONG_DRILLS = words(`
@@ -93,12 +123,17 @@ export function drillsOfCommit(commitNumber: number): readonly string[] {
   return [...share, ...DRILLS_OF_EVERY_COMMIT];
 }
 
+function loadOf(drill: string): Pick<Step, "load"> {
+  if (LONG_DRILLS.includes(drill)) return { load: "heavy" };
+  if (BUSY_DRILLS.includes(drill)) return { load: "busy" };
+  return LIGHT_DRILLS.includes(drill) ? { load: "light" } : {};
+}
+
 /** One step for each file, because vitest ignores a missing file if it finds another one. */
 function drills(names: readonly string[]): Phase {
-  return names.map((name) => {
-    const step = vitest(`drill ${name}`, "drills", `test/drills/${name}.test.ts`);
-    return LONG_DRILLS.includes(name) ? Object.assign(step, { isHeavy: true }) : step;
-  });
+  return names.map((name) =>
+    Object.assign(vitest(`drill ${name}`, "drills", `test/drills/${name}.test.ts`), loadOf(name)),
+  );
 }
 
 const RARE: Phase = [
