@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { beforeAll, expect, test, vi } from "vitest";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import type { Machine } from "../fixtures/machine.ts";
 import { on, server } from "../fixtures/machine-image.ts";
 import type { Container } from "../fixtures/machines.ts";
@@ -107,9 +107,13 @@ test("the agent of 42d1f2c finishes its connections and is replaced, and its rel
   const first = await build("first");
   const lasting = two.spawn("busybox nc 127.0.0.1 8080", 120);
   lasting.stdin.write("GET / HTTP/1.0\r\n");
+  // httpd ends a request after a minute of silence, and a restart on a busy machine takes longer.
+  const keepAlive = setInterval(() => lasting.stdin.write("X-Wait: 1\r\n"), 5_000);
+  onTestFinished(() => clearInterval(keepAlive));
   const answer = text(lasting.stdout);
   await changeTo(first, async () => {
     await expect.poll(() => two.log("node"), PATIENCE).toContain("until its open connections");
+    clearInterval(keepAlive);
     lasting.stdin.end("\r\n");
     expect(await answer).toContain("shop.web on m1");
     await expect.poll(() => two.log("node"), PATIENCE).toContain("has handed over");
