@@ -1,4 +1,5 @@
 import type { DeploymentView } from "../contract/conditions.ts";
+import type { IngressCode } from "../contract/ingress.ts";
 import type { JobView } from "../contract/jobs.ts";
 import type { Millis } from "../lib/millis.ts";
 import { parseIsoTime } from "../lib/time.ts";
@@ -25,6 +26,16 @@ type Start = Pick<DeploymentView, "firstVersion" | "startedAt">;
 export const SETTLE_MS = 1_000;
 /** How long a deployment waits for room, a node or an engine, an active task, and health. */
 const PATIENCE_MS = { room: 15_000, machine: 60_000, active: 60_000, health: 600_000 } as const;
+const PROXY_CODES: readonly IngressCode[] = ["proxy-failing", "proxy-unknown", "route-unconfirmed"];
+
+/**
+ * How long a judgement must last before it is the outcome. A proxy may only be slow, and its node
+ * replaces one that has crashed or hangs. So a deployment waits for it as for a machine.
+ */
+export function settleMsOf(failure: Failure | null): number {
+  if (failure === null) return SETTLE_MS;
+  return PROXY_CODES.some((code) => code === failure.routeCode) ? PATIENCE_MS.machine : 0;
+}
 
 /**
  * Says how a deployment stands now. It has succeeded if every service runs or has completed, and

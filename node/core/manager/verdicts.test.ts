@@ -164,6 +164,30 @@ test.each([
   },
 );
 
+test.each([
+  ["proxy-failing", "serving", "succeeded"],
+  ["proxy-unknown", "serving", "succeeded"],
+  ["route-unconfirmed", "serving", "succeeded"],
+  ["proxy-failing", "failing", "failed"],
+  ["proxy-unknown", "failing", "failed"],
+  ["route-unconfirmed", "failing", "failed"],
+] as const)("a deployment waits a minute for %s: %s, %s", (code, state, outcome) => {
+  const scene = new Scene();
+  const after = (spanMs: number, seen: DomainView["state"]) => {
+    survey(scene, seen, seen === "failing" ? code : undefined);
+    scene.world.pass(spanMs);
+    return scene.deployment.outcome;
+  };
+  scene.write({ kind: "config-put", name: INGRESS_SETTINGS, data: "", ifVersion: null });
+  scene.write(jobPut("j", web(ROUTED)));
+  // Neither the age of the tasks nor a moment of success shortens the wait.
+  scene.world.pass(5_000);
+  after(90_000, "waiting");
+  after(500, "serving");
+  expect([after(58_000, "failing"), after(500, state)]).toEqual(["in-progress", "in-progress"]);
+  expect(after(3_000, state)).toBe(outcome);
+});
+
 test("a node without the log says from gossip that there is no manager", () => {
   const scene = new Scene("b");
   scene.kill("a");

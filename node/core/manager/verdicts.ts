@@ -1,4 +1,4 @@
-import { type Failure, SETTLE_MS } from "../../../conditions/deployment.ts";
+import { type Failure, settleMsOf } from "../../../conditions/deployment.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
@@ -25,8 +25,8 @@ interface Parts {
 export class Verdicts implements ManagerPart {
   readonly #context: ManagerContext;
   readonly #parts: Parts;
-  /** When each deployment that looks like a success may end, by its log index. */
-  #settlesAtMs: ReadonlyMap<number, Millis> = new Map();
+  /** Since when each judgement has lasted, by its deployment's log index and its kind. */
+  #judgedAtMs: ReadonlyMap<string, Millis> = new Map();
   readonly #proposed: Set<string> = new Set();
   #budget = 0;
   #machinesAtMs: Millis = 0;
@@ -51,17 +51,20 @@ export class Verdicts implements ManagerPart {
       conditions.ofMachines(queryContext);
       this.#machinesAtMs = now + MACHINES_MS.least + MACHINES_MS.perNode * state.nodes.size;
     }
-    const settling = new Map<number, Millis>();
+    const judgedAtMs = new Map<string, Millis>();
     for (const [name, judgement] of conditions.judgements) {
       if (judgement === "in-progress") continue;
       const [job, index] = [state.jobs.get(name), state.deploymentOf(name)?.index ?? 0];
       const failure = judgement === "succeeded" ? null : judgement;
-      if (failure === null) settling.set(index, this.#settlesAtMs.get(index) ?? now + SETTLE_MS);
-      if (job === undefined || outdated.has(name) || now < (settling.get(index) ?? 0)) continue;
+      const settleMs = settleMsOf(failure);
+      const key = `${index} ${failure?.code ?? "succeeded"} ${settleMs}`;
+      const sinceMs = this.#judgedAtMs.get(key) ?? now;
+      judgedAtMs.set(key, sinceMs);
+      if (job === undefined || outdated.has(name) || now < sinceMs + settleMs) continue;
       if ((failure !== null && failure.code !== "not-served") || this.#isConfirmed(job, index))
         this.#end(job, index, failure, now);
     }
-    this.#settlesAtMs = settling;
+    this.#judgedAtMs = judgedAtMs;
   }
 
   /** Whether the nodes of the job's tasks vouch for them, and the ingress has seen them. */
