@@ -806,3 +806,21 @@ test.for(["is down", "has not ended its install"])(
     expect(spared.map(({ nodeName }) => nodeName)).toContain("b");
   },
 );
+
+test.for([
+  { down: "", spared: "" },
+  { down: "b", spared: "" },
+  { down: "c", spared: "b" },
+  { down: "ac", spared: "b" },
+  { down: "bc", spared: "ba" },
+])("after two moves, with $down down, the last resort is on $spared", ({ down, spared }) => {
+  const cluster = new DataCluster(db());
+  for (const name of "bc") {
+    cluster.move(name);
+    cluster.run();
+  }
+  for (const name of down) cluster.liveness(name, "down");
+  const rows = keptOf(cluster.state, { name: DB.volume, slot: 1 });
+  const names = rows.flatMap((row) => (isLastResort(cluster.state, row) ? row.nodeName : []));
+  expect(names.join("")).toBe(spared);
+});

@@ -7,13 +7,18 @@ export function riskOf(state: DataState, row: KeptData): "only" | "newest" | "ot
   if (row.kind === "work" || !isKept(state, row)) return null;
   const record = state.volumes.get(keyOf(row));
   if (!record?.isUsed || !isAvailable(state, record)) {
-    // Partial data cannot be recovered, so it is no substitute for whole data.
-    const all = keptOf(state, row).filter(({ isPartial }) => !isPartial || row.isPartial);
+    const all = keptOf(state, row).filter((other) => isSubstitute(state, other, row));
     if (all[0]?.atMs === row.atMs) return all.length === 1 ? "only" : "newest";
   }
   // The volume has grown out of its own copies, and out of what a move has left.
   const isEarlier = row.kind === "copy" || row.isMoved === true;
   return isEarlier && row.atMs >= (record?.createdAtMs ?? 0) ? null : "other-writes";
+}
+
+/** Partial data cannot be recovered, and a node that is down may never return. */
+function isSubstitute(state: DataState, other: KeptData, row: KeptData): boolean {
+  const isReady = ({ node }: KeptData): boolean => state.nodes.get(node)?.liveness === "ready";
+  return (!other.isPartial || row.isPartial === true) && (isReady(other) || !isReady(row));
 }
 
 /** Whether this is the best data of a volume that still exists. */
