@@ -21,10 +21,12 @@ test.for([0, 7, 1234])("the commits from number %i on run every drill in one rot
   expect([...new Set(runs.flat())].toSorted()).toEqual(allDrills());
 });
 
+function sourceOf(drill: string) {
+  return readFileSync(`${import.meta.dirname}/drills/${drill}.test.ts`, "utf8");
+}
+
 function bootsServers(drill: string) {
-  return readFileSync(`${import.meta.dirname}/drills/${drill}.test.ts`, "utf8").includes(
-    "testLab(",
-  );
+  return sourceOf(drill).includes("testLab(");
 }
 
 test("each turn has one drill that boots servers, so that all turns take about as long", () => {
@@ -82,9 +84,24 @@ test.for(["ci", "all"])(
   },
 );
 
-test("the long drills are the heavy ones", () => {
+test("a drill with the replicated database runs alone", async () => {
+  const names = allDrills()
+    .filter((name) => sourceOf(name).includes("isReplicated"))
+    .map((name) => `drill ${name}`);
+  expect(names).toContain("drill postgres");
+  const property = fc.asyncProperty(fc.scheduler(), async (scheduler) => {
+    const groups = (await groupsOf("all", scheduler)).map((group) => group.map(({ name }) => name));
+    for (const name of names)
+      expect(groups.filter((group) => group.includes(name))).toEqual([[name]]);
+  });
+  await fc.assert(property, { numRuns: 20 });
+});
+
+test("the long drills are the heavy and the exclusive ones", () => {
   const steps = SUITES["all"]?.phases(() => 0).flat() ?? [];
-  const heavy = steps.filter(({ load }) => load === "heavy").map(({ name }) => name);
+  const heavy = steps
+    .filter(({ load }) => load === "heavy" || load === "exclusive")
+    .map(({ name }) => name);
   expect(heavy).toEqual(expect.arrayContaining(["drill availability", "drill postgres"]));
   expect(heavy).toHaveLength(ROTATION_COMMITS);
 });

@@ -11,10 +11,11 @@ export interface Step {
   /** Set if the step is CPU-bound. It gets a lower priority, so that it delays no other step. */
   readonly isPatient?: true;
   /**
-   * What the step asks of a machine with two cores. Two heavy steps at once overload it. A busy
-   * step leaves room for only one other. A light step mostly waits, and starts no machines.
+   * What the step asks of a machine with two cores. An exclusive step needs both. Two heavy steps
+   * at once overload it. A busy step leaves room for only one other. A light step mostly waits, and
+   * starts no machines.
    */
-  readonly load?: "heavy" | "busy" | "light";
+  readonly load?: "exclusive" | "heavy" | "busy" | "light";
 }
 
 /** Steps that run side by side. The next phase begins when all have ended. */
@@ -24,6 +25,7 @@ export type Phase = readonly Step[];
 function fitTogether(steps: readonly Step[]): boolean {
   const count = (wanted: Step["load"]): number =>
     steps.filter(({ load }) => load === wanted).length;
+  if (count("exclusive") > 0) return steps.length === 1;
   const hasRoom = count("light") > 0 && count("heavy") + count("busy") === 0;
   return count("heavy") <= 1 && steps.length <= (hasRoom ? 3 : 2);
 }
@@ -102,6 +104,9 @@ const LONG_DRILLS = words(`
   any-laptop availability canary confinement data-copies data-moves floating incidents notify
   offsite postgres programs reboots tutorial yesterday`);
 
+/** The replicated shop's health checks and visitors keep their rate, also on a slow machine. */
+const EXCLUSIVE_DRILLS = words("availability postgres");
+
 /** So many commits in a row run each of the other drills once. */
 export const ROTATION_COMMITS: number = LONG_DRILLS.length;
 
@@ -124,6 +129,7 @@ export function drillsOfCommit(commitNumber: number): readonly string[] {
 }
 
 function loadOf(drill: string): Pick<Step, "load"> {
+  if (EXCLUSIVE_DRILLS.includes(drill)) return { load: "exclusive" };
   if (LONG_DRILLS.includes(drill)) return { load: "heavy" };
   if (BUSY_DRILLS.includes(drill)) return { load: "busy" };
   return LIGHT_DRILLS.includes(drill) ? { load: "light" } : {};
