@@ -71,6 +71,13 @@ describe("rule 17: all queues are limited", () => {
     expect(cluster.propose(1, "").kind).toBe("refused");
   });
 
+  it.for([900, 1_000, 50_000])("small proposals do not starve one of %i bytes", (bytes) => {
+    const cluster = clusterOf(3, { maxUncommittedBytes: 1_000 });
+    cluster.elect(1);
+    const kindOf = (size: number) => cluster.propose(1, "x".repeat(size)).kind;
+    expect([100, bytes, 0].map(kindOf)).toEqual(["proposed", "proposed", "refused"]);
+  });
+
   it("a Ready has a limited number of entries to apply", () => {
     const cluster = clusterOf(1, { maxApply: 3 });
     cluster.elect(1);
@@ -95,7 +102,7 @@ describe("rule 17: all queues are limited", () => {
   });
 
   it("uncommitted entries of an earlier leader do not count towards the limit", () => {
-    const cluster = clusterOf(3, { maxUncommittedBytes: 300 });
+    const cluster = clusterOf(3, { maxUncommittedBytes: 200 });
     cluster.elect(1);
     for (let i = 0; i < 2; i++) cluster.propose(1, "x".repeat(100));
     for (const id of [1, 2, 3]) cluster.persist(id);
@@ -109,7 +116,7 @@ describe("rule 17: all queues are limited", () => {
   });
 
   it("committing entries of an earlier leader does not raise the limit", () => {
-    const cluster = clusterOf(3, { maxUncommittedBytes: 300 });
+    const cluster = clusterOf(3, { maxUncommittedBytes: 200 });
     cluster.elect(1);
     for (let i = 0; i < 2; i++) cluster.propose(1, "x".repeat(100));
     cluster.deliver();

@@ -53,7 +53,7 @@ export interface RaftSettings {
   /** The largest total size of the append messages to one follower that have no reply yet. */
   readonly maxInflightBytes: number;
   /**
-   * The largest total size of uncommitted entries. Further proposals are refused, so that a leader
+   * Once uncommitted entries have this total size, further proposals are refused, so that a leader
    * without a quorum does not run out of memory.
    */
   readonly maxUncommittedBytes: number;

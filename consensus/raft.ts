@@ -310,8 +310,8 @@ export class Raft {
     if (s.role !== "leader") return { kind: "refused", reason: "not-leader" };
     if (s.transferee !== NONE) return { kind: "refused", reason: "transferring" };
     const size = data.length + ENTRY_OVERHEAD_BYTES;
-    const isFull =
-      s.uncommittedBytes > 0 && s.uncommittedBytes + size > s.settings.maxUncommittedBytes;
+    // The proposal's own size does not count, or a stream of small ones would starve a large one.
+    const isFull = s.uncommittedBytes >= s.settings.maxUncommittedBytes;
     if (isFull || s.log.committed - s.log.applied > s.settings.maxApplyLag) {
       return { kind: "refused", reason: "overloaded" };
     }
