@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { isUp } from "../../state/tasks/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf } from "../../test/fixtures/cluster.ts";
+import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import { members, ReplicaScene } from "../../test/fixtures/replica-scenes.ts";
 
 function started(workers: string, changes: Partial<ServiceSpec> = {}): ReplicaScene {
@@ -98,4 +99,22 @@ test.each(["node-remove", "node-leave"] as const)("%s needs no delay", (kind) =>
   scene.write({ kind, node: idOf(gone), force: false });
   scene.world.until("it runs elsewhere", () => isUp(scene.replica(3)) && scene.placeOf(3) !== gone);
   expect(owners(scene)).toBe("bcde".replace(gone, ""));
+});
+
+test.each([
+  ["the replica's own machine", true, ["j_files"]],
+  ["another machine", false, []],
+])("if %s joins as a new node, the replica runs there", (_, isSame, usedVolumes) => {
+  const scene = started("bcd");
+  const lost = scene.placeOf(3);
+  scene.lose(lost);
+  scene.world.pass(5_000);
+  const engineId = `engine-${isSame ? lost : "e"}`;
+  scene.world.join("e", scene.a, { mayVote: false, overlay: OVERLAY_ON, engineId });
+  scene.world.pass(90_000);
+  const waiting = scene.conditions().find(({ code }) => code === "data-unavailable");
+  expect(waiting?.remedy?.arguments).toEqual(isSame ? ["node", "rm", lost] : undefined);
+  scene.write({ kind: "node-remove", node: idOf(lost), force: false });
+  scene.world.until("it runs", () => isUp(scene.replica(3)));
+  expect(scene.replica(3)).toMatchObject({ node: idOf("e"), usedVolumes });
 });

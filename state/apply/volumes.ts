@@ -9,6 +9,7 @@ import type { CommandOf } from "../command.ts";
 import { type NodeId, nodeId } from "../ids.ts";
 import { dataOfTask, nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
+import { heirOf, withSameEngineId } from "../nodes/heir.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
@@ -295,23 +296,15 @@ function inherit(tables: Tables, record: VolumeRecord, node: NodeRecord, change:
   tables.putVolume({ ...record, ...moved }, change, message);
 }
 
-/**
- * Called before a node is removed. If the only other node with the same engine id joined after this
- * one had gone down, it is the same machine, and takes over the records. Otherwise the machines
- * were copied from one image, and the id does not say whose data it is.
- */
+/** Called before a node is removed. Its heir takes over the records. */
 export function releaseEngineId(tables: Tables, node: NodeRecord, change: Change): void {
-  const others = [...tables.nodes.rows.values()].filter(
-    ({ id, engineId }) => id !== node.id && engineId !== null && engineId === node.engineId,
-  );
-  const hasJoinedSince = ({ joinedAtMs }: NodeRecord): boolean =>
-    node.liveness === "down" && joinedAtMs >= node.livenessAtMs;
-  const heir = others.find(hasJoinedSince);
-  if (heir !== undefined && others.length === 1) inheritKept(tables, node.id, heir);
+  const others = withSameEngineId(tables.nodes.rows.values(), node);
+  const heir = heirOf(others, node);
+  if (heir !== undefined) inheritKept(tables, node.id, heir);
   for (const row of tables.keptData.rows.where(nodeOfKept, node.id))
     if (others.length > 0 || node.engineId === null) tables.keptData.remove(keptKey(row));
   for (const record of tables.volumes.rows.where(nodeOfVolume, node.id)) {
-    if (heir !== undefined && others.length === 1) {
+    if (heir !== undefined) {
       inherit(tables, record, heir, change);
       continue;
     }

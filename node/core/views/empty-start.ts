@@ -3,6 +3,7 @@ import type { Rescue } from "../../../conditions/data.ts";
 import { hasFreeNode } from "../../../scheduler/data/empty-starts.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { emptyStartOf, replicaOf } from "../../../state/data/empty-start.ts";
+import { heirOf } from "../../../state/nodes/heir.ts";
 import type { VolumeRecord } from "../../../state/tasks/volume.ts";
 import { volumeWords } from "./data-names.ts";
 import { clockTime } from "./reason.ts";
@@ -32,6 +33,13 @@ export function emptyStartAdvice(
     const purpose = "Bring its node back. Only if the other replicas have all data, start empty";
     const remedy = advice(purpose, "volume", "forget", ...volumeWords(state, record));
     return { text: `${never} ${why}`, remedy, isPassing: false };
+  }
+  const owner = state.nodes.get(record.node);
+  const heir = owner && heirOf(state.nodes.values(), owner);
+  if (owner && heir && !hasFreeNode(state, start.dataset)) {
+    const remedy = advice("Remove the old node, and keep the data", "node", "rm", owner.name);
+    const text = `${never} its machine has joined again as ${heir.name}`;
+    return { text, remedy, isPassing: false };
   }
   const when = clock.isPast(start.atMs + state.dateOffsetMs)
     ? "shortly"
