@@ -26,9 +26,11 @@ export class StartOrder {
         this.#readyIndex.setup = index;
     }
     const hasRun = tasks.some(({ service, startedAtMs }) => service === "web" && startedAtMs);
-    for (const { id, service, released, version } of tasks) {
+    for (const { id, service, released, version, isCheck } of tasks) {
       if (service !== "web" || released === null || this.#released.has(id)) continue;
       this.#released.add(id);
+      // A check only gets the image, and starts no container.
+      if (isCheck === true) continue;
       // A slot that waits for its turn in a rollout gets its old version back at once.
       if (version < (job.serviceVersions[service] ?? 0)) continue;
       // Nor does a service that was rolled back need the `setup` of the failed version.
