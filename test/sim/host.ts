@@ -446,9 +446,12 @@ export class SimHost {
     }
     // Encode the message, so that two nodes never share an object.
     const frame = this.#world.isLarge === true ? null : encodeMessage(effect.message);
+    const { life } = this;
     for (const atMs of network.arrivals(this.place, to.place, queue.nowMs)) {
       queue.after(atMs - queue.nowMs, () => {
         if (network.isCut(this.place, to.place) || !to.hears(this)) return;
+        // The real network drops the frames of a replaced stream. Only this message relies on that.
+        if (effect.message.kind === "restarting" && this.isUp && this.life !== life) return;
         const read = frame === null ? effect.message : decodeMessage(frame);
         const message = present(read, "what a node sends can be read");
         to.deliver({ kind: "message", from: this.id, message });
