@@ -58,7 +58,16 @@ export interface KeptView extends DataOf<typeof keptSchema> {}
 export const operationSchema = shape("VolumeOperation", {
   id: text,
   index: count.describe("The log index of its request, which may have begun several operations"),
-  kind: z.enum(["move", "copy", "recover", "restore", "backup", "state-backup", "delete"]),
+  kind: z.enum([
+    "move",
+    "copy",
+    "recover",
+    "restore",
+    "backup",
+    "state-backup",
+    "delete",
+    "snapshot",
+  ]),
   isScheduled: z.boolean(),
   subject: text.describe("Its data, in words"),
   volumes: z.array(names.extend({ isCovered: z.boolean().describe("It has data for the volume") })),

@@ -12,6 +12,7 @@ export const OPERATION_NOUNS = {
   backup: "backup",
   "state-backup": "backup",
   delete: "deletion",
+  snapshot: "snapshot",
 } as const;
 
 const KEPT = {

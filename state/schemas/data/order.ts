@@ -4,6 +4,8 @@ import { countSchema, nodeIdSchema } from "../ids.ts";
 import { pathSchema } from "../services/mount.ts";
 import { backupTargetSchema } from "../services/protection.ts";
 import { containerFields } from "../services/service.ts";
+import { since } from "../levels.ts";
+import { provenanceSchema } from "./lineage.ts";
 
 /*
  * What the manager tells a node to do with data, and what the node answers. Beside the live data,
@@ -112,6 +114,7 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     /** `sinceMs` changes when a volume begins anew. */
     volumes: z.array(volumePartsSchema.extend({ sinceMs: countSchema.optional() })),
     dateMs: z.int(),
+    provenance: since(4, provenanceSchema.optional()),
     /** Set if the node has fetched the capture of a worker into this generation. */
     generation: generationSchema.optional(),
   }),

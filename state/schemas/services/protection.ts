@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { countSchema } from "../ids.ts";
+import { countSchema, nodeIdSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 import { mountTargetSchema } from "./mount.ts";
 
 export const MAX_COPIES = 5;
@@ -28,6 +29,8 @@ export const protectionSchema = z.strictObject({
   recover: z.strictObject({ afterMs: countSchema, maxAgeMs: countSchema }).optional(),
   /** The only backup target that gets the data. True means all of them, and false none. */
   backup: z.union([z.boolean(), backupTargetNameSchema]).optional(),
+  /** False keeps the data out of snapshots. `required` fails a deployment that gets none. */
+  snapshot: since(4, z.union([z.boolean(), z.literal("required")]).optional()),
 });
 
 /** Says which snapshots in a repository are those of one cluster. */
@@ -61,4 +64,6 @@ export const backupTargetRowSchema = backupTargetSchema.extend({
   roundAtMs: countSchema.nullable(),
   /** The moment of the latest backup of the cluster's state. */
   savedAtMs: countSchema.nullable(),
+  /** Set if the repository is on a disk of this node's own machine, and so is lost with it. */
+  onNode: since(4, nodeIdSchema.optional()),
 });
