@@ -5,6 +5,7 @@ import type { Fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { counted, sentences, someInWords } from "../lib/words.ts";
 import { advice, type Clock, type Draft } from "./condition.ts";
+import { type LineageFacts, ofLineage } from "./lineage.ts";
 
 /* The conditions of copies, backups and operations on data. All times are dates. */
 
@@ -50,6 +51,7 @@ export interface VolumeFacts {
   readonly missing: (Omit<Rescue, "isPassing"> & { readonly nodeName: string }) | undefined;
   /** The last copy from before somebody made its folder anew. */
   readonly replaced: MomentView | undefined;
+  readonly lineage?: LineageFacts | undefined;
   /** A step that has completed after the moment to which the data has gone back. */
   readonly undoneStep: string | undefined;
 }
@@ -125,9 +127,10 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       cause: "The services may need what that step has changed in the data",
       remedy: advice("Run the step again", "restart", undoneStep),
     };
+  if (volume.lineage !== undefined) yield* ofLineage(volume, volume.lineage, clock);
   yield* ofLoss(volume);
   yield* ofSchedules(volume, clock);
-  if (volume.missing !== undefined || returned === undefined) return;
+  if (volume.missing !== undefined || volume.lineage?.loss || returned === undefined) return;
   const { nodeName, generation } = returned;
   yield {
     code: "data-returned",

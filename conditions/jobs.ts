@@ -1,7 +1,7 @@
 import type { Advice, Condition } from "../contract/conditions.ts";
 import type { DomainView } from "../contract/ingress.ts";
 import type { JobView, ServiceView } from "../contract/jobs.ts";
-import { parseIsoTime } from "../lib/time.ts";
+import { isoTime, parseIsoTime } from "../lib/time.ts";
 import { counted, listInWords, sentences } from "../lib/words.ts";
 import { isBatch } from "../state/services/slots.ts";
 import { about, advice, type Clock, DOCTOR, type Draft, logsOf, worstFirst } from "./condition.ts";
@@ -20,6 +20,7 @@ import {
   verdictOf,
 } from "./tasks.ts";
 import { type Vacancy, vacancyDraft } from "./active.ts";
+import type { Millis } from "../lib/millis.ts";
 
 /** All that the conditions of a job and the outcome of its deployment follow from. */
 export interface JobFacts {
@@ -43,6 +44,10 @@ export interface JobFacts {
   readonly hasFailed?: boolean;
   /** The steps and services with data that `orch rollback` changes. Null without a target. */
   readonly delicate?: readonly string[] | null;
+  /** When the snapshot was taken to which `orch rollback --with-data` returns. */
+  readonly undoAtMs?: Millis | undefined;
+  /** Why the last deployment has no snapshot. */
+  readonly snapshotFailure?: string | undefined;
   /** The steps that have failed or wait for such a one, with their versions; 0 if optional. */
   readonly failedSteps?: ReadonlyMap<string, number>;
 }
@@ -138,11 +143,27 @@ function* ofFaltering(name: string, tasks: readonly TaskFacts[]): Iterable<Draft
 }
 
 /** Advises `orch rollback` only if that runs no old database or migration. */
-function wayBack({ job, delicate = [] }: JobFacts, cause: string): Pick<Draft, "cause" | "remedy"> {
+function wayBack(facts: JobFacts, cause: string): Pick<Draft, "cause" | "remedy"> {
+  const { job, delicate = [] } = facts;
   if (delicate === null) return { cause };
   if (delicate.length === 0) return { cause, remedy: advice("Go back", "rollback", job.name) };
   const risk = `\`orch rollback\` would run the old ${listInWords(delicate)} on the present data`;
-  return { cause: sentences(cause, risk) };
+  return withData(facts, sentences(cause, risk));
+}
+
+/** The failed version may have changed the data, so that the earlier one cannot use it. */
+function withData(
+  { job, undoAtMs, snapshotFailure }: JobFacts,
+  cause: string,
+): Pick<Draft, "cause" | "remedy"> {
+  const lack =
+    snapshotFailure === undefined ? null : `The update has no snapshot: ${snapshotFailure}`;
+  if (undoAtMs === undefined) return { cause: sentences(cause, lack) };
+  const purpose = `Return to the version and the data of ${isoTime(undoAtMs).slice(0, 19).replace("T", " ")} UTC`;
+  return {
+    cause: sentences(cause, lack),
+    remedy: advice(purpose, "rollback", job.name, "--with-data"),
+  };
 }
 
 /** A folder may hold several jobs, so a plain `orch run` could deploy another one. */
@@ -283,7 +304,7 @@ function* ofRollout(facts: JobFacts, service: ServiceView): Iterable<Draft> {
   const [name, cause] = [`${job.name}.${service.name}`, sentences(failure, message)];
   if (state === "paused") {
     const summary = `The ${kind} of ${name} has failed, and is paused`;
-    const back = kind === "update" ? wayBack(facts, cause) : { cause };
+    const back = kind === "update" ? wayBack(facts, cause) : withData(facts, cause);
     const texts = { summary, ...back, ...culprit(job, service) };
     yield { code: "update-paused", severity: "critical", ...texts };
   } else if (canary?.state === "undecided") {
@@ -320,6 +341,8 @@ function* ofRollback(facts: JobFacts, clock: Clock): Iterable<Draft> {
   const wentBack = rollback?.wentBack ?? back.map(({ name }) => name);
   const staysNew = rollback?.staysNew.filter((name) => !failedSteps?.has(name)) ?? [];
   const accept = ["rollback", job.name, "--to", String(job.version)];
+  const undo = `If the update has changed the data, \`orch rollback ${job.name} --with-data\` returns that too`;
+  const isStuck = states.has("paused");
   yield {
     code: "update-rolled-back",
     severity: "warning",
@@ -331,11 +354,13 @@ function* ofRollback(facts: JobFacts, clock: Clock): Iterable<Draft> {
       unguarded.length === 0
         ? null
         : `It also undoes the new logins or allowed addresses of ${listInWords(unguarded)}`,
+      facts.undoAtMs === undefined || isStuck ? null : undo,
     ),
     since: job.updatedAt,
     // A failed step has its own condition and remedy.
-    remedy:
-      job.deployment && !failedSteps?.size
+    remedy: isStuck
+      ? (withData(facts, "").remedy ?? null)
+      : job.deployment && !failedSteps?.size
         ? advice("Deploy a fix, or accept what runs now", ...accept)
         : null,
     ...culprit(job, first),

@@ -25,6 +25,7 @@ import type { TASK_ROUTES } from "./tasks.ts";
 import type { TOKEN_ROUTES } from "./tokens.ts";
 import type { UPGRADE_ROUTES } from "./upgrade.ts";
 import type { USAGE_ROUTES } from "./usage.ts";
+import type { SNAPSHOT_ROUTES } from "./snapshots.ts";
 import type { VOLUME_DATA_ROUTES } from "./volume-data.ts";
 import type { VOLUME_ROUTES } from "./volumes.ts";
 import type { WHAT_IF_ROUTES } from "./what-if.ts";
@@ -56,6 +57,7 @@ type Tables = typeof API_CA_ROUTES &
   typeof TOKEN_ROUTES &
   typeof UPGRADE_ROUTES &
   typeof USAGE_ROUTES &
+  typeof SNAPSHOT_ROUTES &
   typeof VOLUME_DATA_ROUTES &
   typeof VOLUME_ROUTES &
   typeof WHAT_IF_ROUTES;

@@ -27,6 +27,8 @@ export const CONDITION_CODES = [
   "data-returned",
   "data-missing",
   "data-replaced",
+  "data-older",
+  "writes-lost",
   "step-undone",
   "copy-late",
   "backup-late",

@@ -8,7 +8,7 @@ import { routeSchema } from "../state/schemas/ingress/ingress.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "../state/schemas/jobs/job.ts";
 import { nameSchema } from "../state/schemas/services/service.ts";
 import { volumeRecordSchema } from "../state/schemas/data/volume.ts";
-import { count, problemSchema, shape, time, writeSchema } from "./common.ts";
+import { count, faultSchema, problemSchema, shape, time, writeSchema } from "./common.ts";
 import { imageAdviceSchema, imageQuestionSchema } from "./image-advice.ts";
 import { backupKeySchema, jobParams, NAME_SCHEMA, QUERY, WRITE_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
@@ -141,6 +141,10 @@ export const jobSchema = shape("Job", {
   deployment: deploymentSchema.exactOptional().describe("The last one since feature level 3"),
   conditions: z.array(conditionSchema).exactOptional().describe("Older managers send none"),
   dataWarnings: dataWarningsSchema,
+  snapshot: z
+    .object({ id: count, failure: faultSchema.nullable().describe("Why there is none") })
+    .exactOptional()
+    .describe("The snapshot that the last deployment has taken or tried; absent in lists"),
   createdAt: time,
   createdIndex: count
     .exactOptional()

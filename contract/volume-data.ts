@@ -15,7 +15,7 @@ const text = z.string();
 const place = volumeSchema.pick({ node: true, nodeName: true, nodeStatus: true });
 export interface PlaceView extends DataOf<typeof place> {}
 
-const names = volumeSchema.pick({ name: true, slot: true, job: true }).extend({
+export const names = volumeSchema.pick({ name: true, slot: true, job: true }).extend({
   shortName: text.describe("<job>:./<folder>, <job>.<service> for anonymous volumes, or the name"),
 });
 export interface VolumeNames extends DataOf<typeof names> {}
@@ -30,6 +30,8 @@ const moment = place.extend({
     .enum(["unconfirmed", "missing"])
     .exactOptional()
     .describe("Set if its node may never have set it aside, or did not find it for a recovery"),
+  hasWorked: z.boolean().exactOptional().describe("Whether its services were known to work"),
+  version: count.exactOptional().describe("The version of the job that had this data"),
 });
 export interface MomentView extends DataOf<typeof moment> {}
 
@@ -41,6 +43,7 @@ const keptSchema = shape("KeptData", {
   isLastResort: z
     .boolean()
     .describe("Its volume may need it for a recovery, so a prune takes it only by name"),
+  snapshot: count.exactOptional().describe("The id of the job's snapshot to which it belongs"),
   isBeingDeleted: z.boolean(),
   trouble: faultSchema.nullable().describe("Why the last try to delete it has failed"),
   staysOnDisk: z
@@ -125,6 +128,9 @@ const recoverySchema = shape("RecoveryPlan", {
     .describe("Paths of the machine that start with the new owner's own files, and not empty"),
   services: operationSchema.shape.services,
   newer: z.array(moment).describe("Newer data that is not used"),
+  lastGood: moment
+    .exactOptional()
+    .describe("Older data from the last time that the services worked"),
 });
 export interface RecoveryView extends DataOf<typeof recoverySchema> {}
 
@@ -134,7 +140,7 @@ const startSchema = shape("OperationStart", {
 
 const volume = volumeParams.shape.name;
 const slot = z.int().min(1).default(1);
-const whole = text.regex(/^\d{1,15}$/, "expected a whole number").transform(Number);
+export const whole = text.regex(/^\d{1,15}$/, "expected a whole number").transform(Number);
 const READ_FAULTS = ["not-found", "no-manager", "too-old"] as const;
 const START = {
   method: "POST",
@@ -194,6 +200,14 @@ export const VOLUME_DATA_ROUTES = {
     path: "/v1/volumes/{name}/copy",
     summary: "Begins to copy a volume to other nodes",
     body: z.strictObject({ slot }).nullish(),
+  }),
+  acceptVolume: write({
+    method: "POST",
+    path: "/v1/volumes/{name}/accept",
+    summary: "Lets services go on with data that is older, was made anew, or lacks writes",
+    params: volumeParams,
+    body: z.strictObject({ slot }).nullish(),
+    faults: ["not-found", "conflict", "too-old"],
   }),
   planRecovery: read({
     path: "/v1/volumes/{name}/recovery",

@@ -106,7 +106,7 @@ export function buildFeatures(parts: FeatureParts): Features {
     ...images,
     ...output,
     ...notifyFeatures(parts, startingAll(images, output)),
-    takeOrders: dataOrders({ ...parts, ...images, ensureProgram, repositories }),
+    ...dataOrders({ ...parts, ...images, ensureProgram, repositories }),
     askRepository: (task, signal) => repositories.ask(task, signal),
     get isWorker() {
       return loop.node.isWorker;

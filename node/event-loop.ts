@@ -83,7 +83,9 @@ export interface Supplies {
   readonly supply: ImageSupply;
   readonly folders: EngineStepsParts["folders"];
   readonly saver: Pick<OutputSaver, "soon" | "beforeRemoval">;
-  readonly takeOrders: (orders: readonly DataOrder[]) => void;
+  /** Null means that no manager has said anything, or that the node stops. */
+  readonly takeOrders: (orders: readonly DataOrder[] | null) => void;
+  readonly checkData: EngineStepsParts["checkData"];
 }
 
 /**
@@ -98,7 +100,7 @@ export class NodeLoop implements LocalNode, Inbox {
   #network: Network | null = null;
   #supplies: Supplies | null = null;
   /** Orders can arrive before `start`. */
-  #orders: readonly DataOrder[] = [];
+  #orders: readonly DataOrder[] | null = null;
   #inbox: NodeInput[] = [];
   #stopped = false;
   #hasLeft = false;
@@ -153,6 +155,7 @@ export class NodeLoop implements LocalNode, Inbox {
       drainable: (task) => this.node.drainable(task),
       isStopped: () => this.#stopped,
       saver: () => this.#supplies?.saver,
+      checkData: (container) => this.#supplies?.checkData(container) ?? null,
       folders: {
         provide: (...call) =>
           present(this.#supplies, "a node with tasks has supplies").folders.provide(...call),
@@ -193,7 +196,7 @@ export class NodeLoop implements LocalNode, Inbox {
     for (const stop of this.#stopTimers) stop();
     this.#lists.stop();
     this.#fetching?.abort();
-    this.#supplies?.takeOrders([]);
+    this.#supplies?.takeOrders(null);
   }
 
   /**

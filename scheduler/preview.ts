@@ -9,6 +9,7 @@ import { isBatch } from "../state/services/slots.ts";
 import { isTerminal, type Task, type TaskReport } from "../state/tasks/task.ts";
 import { PassCache } from "./pass-cache.ts";
 import { type PassOptions, schedule } from "./schedule.ts";
+import { snapshotOperations } from "../state/data/records.ts";
 
 /*
  * The manager does nothing else during a preview. So a preview of a large job, or in a large
@@ -55,6 +56,9 @@ export function preview(
   const isChange = outcome.kind === "done" && outcome.changed;
   const job = isChange ? state.jobs.get(submission.spec.name) : undefined;
   if (job === undefined) return { outcome, job, state, events, failures };
+  // No node answers here. The view of the plan finds the snapshot among the ended operations.
+  for (const { id, request } of snapshotOperations(state, job.name))
+    if (request.kind === "snapshot") apply({ kind: "data-cancel", operation: id });
   const replicas = job.spec.services.reduce((sum, service) => sum + service.replicas, 0);
   const passes = Math.min(
     MAX_PASSES,

@@ -43,6 +43,8 @@ import { diffOf, diffsOf, goesFirst, NO_SLOTS } from "./service-diffs.ts";
 import { same } from "../state/equal.ts";
 import { expiresAt } from "./batch/expiry.ts";
 import { holdOn } from "../state/data/disruption.ts";
+import { snapshotOperations } from "../state/data/records.ts";
+import { awaitedSnapshots, isJobHeld } from "../state/data/snapshots.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];
@@ -275,7 +277,9 @@ class Pass {
 
   /** Releases waiting tasks whose dependencies are now ready. */
   release(job: Job, service: ServiceSpec): void {
-    if (service.dependsOn.length === 0 || job.stopped.includes(service.name)) return;
+    const mayWait =
+      service.dependsOn.length > 0 || snapshotOperations(this.#state, job.name).length > 0;
+    if (!mayWait || service.oneOff !== undefined || job.stopped.includes(service.name)) return;
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const tasks = [...slots.values()].flat();
     const version = serviceVersion(job, service.name);
@@ -283,6 +287,10 @@ class Pass {
       (task) => isWaiting(task) && (task.released !== null || task.version >= version),
     );
     if (waiting.length === 0) return;
+    // The first release makes a snapshot due, and another one follows when it has ended.
+    const isCaptured = awaitedSnapshots(this.#state, job.name, service.name).some(
+      ({ request }) => request.kind === "snapshot" && request.isDue,
+    );
     const wait = firstWait(this.#state, job, service, this.#isSeenRunning);
     // A session with the node of a dependency may begin without a change of the state.
     if (wait !== null && firstWait(this.#state, job, service) === null) {
@@ -290,6 +298,7 @@ class Pass {
     }
     const stopped = new Set(this.#actions.map((each) => (each.kind === "stop" ? each.task : null)));
     for (const task of waiting.filter(({ id }) => !stopped.has(id))) {
+      if (isCaptured && task.released === null) continue;
       const dueMs = wait === null ? 0 : releasedAt(job, task, wait, tasks);
       if (dueMs !== null && dueMs <= this.#now) {
         const reason: Reason = { code: "released", isLate: wait !== null };
@@ -364,6 +373,7 @@ class Pass {
   }
 
   #place(job: Job, service: ServiceSpec, diff: ServiceDiff): void {
+    if (isJobHeld(this.#state, job.name)) return;
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const placer = this.#usePlacer().for(job, service, slots.values());
     const { failedNodes: failed } = diff;
@@ -404,6 +414,7 @@ class Pass {
   /** Plans the service's rollout and moves. `planned`: the number of steps before this service. */
   #replace(job: Job, service: ServiceSpec, diff: ServiceDiff, planned: number): void {
     const state = this.#state;
+    if (isJobHeld(state, job.name)) return;
     this.#cache.lookAgainAt(0);
     const from = openRollout(job, service.name)?.from ?? null;
     if (from !== null && diff.returns.length > 0)

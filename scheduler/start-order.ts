@@ -12,6 +12,7 @@ import { openRollout, updatesAhead } from "../state/jobs/rollout.ts";
 import { isBehindFailedStep, isCleared, isStep } from "../state/jobs/steps.ts";
 import { isPassive } from "../state/tasks/active.ts";
 import { isReplicaSet } from "../state/data/disruption.ts";
+import { awaitedSnapshots } from "../state/data/snapshots.ts";
 
 /*
  * Services of a job that depend on others (`depends_on`). Their tasks are placed at once, so that
@@ -235,6 +236,11 @@ export function mayRollOut(
   now: Millis,
 ): boolean {
   const rollout = openRollout(job, service.name);
+  // The old tasks serve while most of the data is copied.
+  const isPreparing = awaitedSnapshots(state, job.name, service.name).some(
+    ({ phase, results }) => phase !== "capture" && results.length === 0,
+  );
+  if (isPreparing && rollout?.failure === null) return false;
   const wait = firstWait(state, job, service);
   if (rollout?.kind === "rollback") return rollout.from === null || wait?.condition !== "completed";
   if (wait?.isPending !== true && updatesAhead(job, service).length > 0) return false;

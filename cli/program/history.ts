@@ -1,6 +1,8 @@
 import type { Command } from "commander";
 import { withContext, withTarget } from "../context.ts";
 import { addTaskRun } from "./daily.ts";
+import type { RollbackFlags } from "../commands/jobs/job-verbs.ts";
+import { addRestoreFlags } from "./snapshot.ts";
 
 const NO_WAIT = ["--no-wait", "do not wait until the job runs"] as const;
 
@@ -30,21 +32,19 @@ export function addJobVerbs(parent: Command): void {
         restart(context, full, flags.wait),
       );
     });
-  parent
+  const back = parent
     .command("rollback")
     .summary("return a job to an earlier version")
     .description("Returns a job to an earlier version, with its images, configs and secrets.")
     .argument("[job]", "the job (default: this folder's job)")
     .option("--to <version>", "the version (default: the newest that differs and has not failed)")
+    .option("--with-data", "also return the data to its snapshot from that version; asks first");
+  addRestoreFlags(back)
     .option(...NO_WAIT)
-    .action(
-      async (job: string | undefined, flags: { to?: string; wait: boolean }, command: Command) => {
-        const { rollback } = await import("../commands/jobs/job-verbs.ts");
-        await withTarget(command, job, "changes", (context, full) =>
-          rollback(context, full, flags),
-        );
-      },
-    );
+    .action(async (job: string | undefined, flags: RollbackFlags, command: Command) => {
+      const { rollback } = await import("../commands/jobs/job-verbs.ts");
+      await withTarget(command, job, "changes", (context, full) => rollback(context, full, flags));
+    });
 }
 
 export function addJobHistory(job: Command): void {

@@ -24,6 +24,7 @@ import { addNode } from "./node.ts";
 import { addImage } from "./image.ts";
 import { addCert, addDomain, addIngress } from "./ingress.ts";
 import { addStatus, addUi } from "./ui.ts";
+import { addSnapshot } from "./snapshot.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
 import { addDown, addPromote, addTrigger, oneOffHint } from "./daily.ts";
@@ -130,6 +131,7 @@ function addCommands(program: Command): void {
   addJob(program);
   addTask(program);
   addVolume(program);
+  addSnapshot(program);
   addImage(program);
   addWhy(program);
   addNetwork(program);

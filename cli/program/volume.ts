@@ -106,6 +106,12 @@ function addOperations(volume: Command): void {
       const { volumeRecover } = await import("../commands/volumes/recover.ts");
       await withContext(command, (context) => volumeRecover(context, name, flags));
     });
+  add("accept", "go on with data that is older, was made anew, or lacks writes").action(
+    async (name: string, flags: OperationFlags, command: Command) => {
+      const { volumeAccept } = await import("../commands/volumes/accept.ts");
+      await withContext(command, (context) => volumeAccept(context, name, flags));
+    },
+  );
   addSnapshotChoice(add("restore", "return a volume to the time of a backup; asks first"))
     .option("--from <name>", "the backup target (default: the one with its latest backup)")
     .option("--node <node>", "where the data goes (default: where it is)")

@@ -8,6 +8,7 @@ export const PROTECTION_KEYS: readonly string[] = [
   "bandwidth",
   "recover",
   "backup",
+  "snapshot",
 ];
 
 export function hasProtection(mount: Tree): boolean {

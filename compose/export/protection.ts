@@ -9,7 +9,7 @@ export function dataKeys(
   mount: VolumeSpec | null,
 ): Section {
   const target = mount && settingTarget(mount);
-  const { copies, everyMs, maxPauseMs, bytesPerSecond, recover, backup } =
+  const { copies, everyMs, maxPauseMs, bytesPerSecond, recover, backup, snapshot } =
     protection.find((each) => each.target === target) ?? {};
   return section({
     replicas: mount !== null && "replicas" in mount ? mount.replicas : null,
@@ -26,6 +26,7 @@ export function dataKeys(
         recover: { start: "empty", after: shortDuration(startsEmptyAfterMs) },
       }),
     backup,
+    snapshot,
   });
 }
 

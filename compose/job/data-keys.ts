@@ -75,6 +75,7 @@ export function readDataKeys(reading: Reading, section: Field | null): DataKeys 
   const bytesPerSecond = at("bandwidth", (field) => readParsed(reading, field, parseBandwidth));
   const recover = at("recover", (field) => readRecover(reading, field));
   const backup = at("backup", (field) => readBackup(reading, field));
+  const snapshot = at("snapshot", (field) => readSnapshot(reading, field));
   const setting = {
     ...(copies !== null && { copies }),
     ...(everyMs !== null && { everyMs }),
@@ -82,6 +83,7 @@ export function readDataKeys(reading: Reading, section: Field | null): DataKeys 
     ...(bytesPerSecond !== null && { bytesPerSecond }),
     ...(recover !== null && { recover }),
     ...(backup !== null && { backup }),
+    ...(snapshot !== null && { snapshot }),
   };
   const field = below(section, "replicas");
   const choice = field && readReplicas(reading, field);
@@ -101,10 +103,15 @@ function readEmptyAfterMs(reading: Reading, field: Field): number {
   return (after && readDurationMs(reading, after, 0, YEAR_MS)) ?? DEFAULT_AFTER_MS;
 }
 
-/** Refuses a key that came with feature level 3, if the cluster is below it. */
-export function requireLevel(reading: Reading, field: Field, featureLevel: number): void {
-  if (featureLevel >= 3) return;
-  const message = `this key needs feature level 3, but the cluster is at level ${featureLevel}`;
+/** Refuses a key if the cluster is below the feature level with which it came. */
+export function requireLevel(
+  reading: Reading,
+  field: Field,
+  featureLevel: number,
+  needed = 3,
+): void {
+  if (featureLevel >= needed) return;
+  const message = `this key needs feature level ${needed}, but the cluster is at level ${featureLevel}`;
   refuse(
     reading,
     field,
@@ -180,8 +187,19 @@ function readRecover(reading: Reading, field: Field): NonNullable<Setting["recov
   return afterMs === null || maxAgeMs === null ? null : { afterMs, maxAgeMs };
 }
 
+function isBoolean(field: Field): boolean {
+  return /^(?:true|false|yes|no|on|off)$/i.test(textOf(field));
+}
+
+function readSnapshot(reading: Reading, field: Field): boolean | "required" | null {
+  if (isBoolean(field)) return readBoolean(reading, field);
+  if (textOf(field) === "required") return "required";
+  const hint = "With required, a deployment fails if it gets no snapshot.";
+  return refuse(reading, field, "must be true, false or required", hint);
+}
+
 function readBackup(reading: Reading, field: Field): string | boolean | null {
-  if (/^(?:true|false|yes|no|on|off)$/i.test(textOf(field))) return readBoolean(reading, field);
+  if (isBoolean(field)) return readBoolean(reading, field);
   const hint = "Write true, false or the name of one backup target.";
   return readParsed(reading, field, (text) => parseWith(backupTargetNameSchema, text, hint));
 }

@@ -130,7 +130,9 @@ function withoutCopies({ setting: { backup } }: DataKeys, field: Field): DataKey
 function readKeys(reading: Reading, { featureLevel }: DataScope, section: Field | null): DataKeys {
   const keys = readDataKeys(reading, section);
   const [first = (keys.replicas ?? keys.empty)?.field] = keys.fields.values();
-  if (first !== undefined) requireLevel(reading, first, featureLevel);
+  const snapshot = keys.fields.get("snapshot");
+  if (snapshot !== undefined) requireLevel(reading, snapshot, featureLevel, 4);
+  else if (first !== undefined) requireLevel(reading, first, featureLevel);
   return keys;
 }
 

@@ -1,4 +1,4 @@
-import type { DataReport } from "../../state/data/records.ts";
+import { type DataReport, LINEAGE_LEVEL } from "../../state/data/records.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
@@ -87,6 +87,7 @@ export class SessionClient {
   readonly #pages: Pages = new Pages();
   /** The orders about data by id, each with its latest report. They outlast a session. */
   #orders: Map<string, DataReport | null> = new Map();
+  #knowsOrders = false;
 
   constructor(context: SessionClientContext) {
     this.#context = context;
@@ -345,7 +346,11 @@ export class SessionClient {
 
   /** Returns the effect for the orders in an accepted update, if they may have changed. */
   dataEffects({ data, full }: Pick<AssignmentUpdate, "data" | "full">): readonly Effect[] {
-    if (data === undefined && (!full || this.#orders.size === 0)) return [];
+    // Until it hears otherwise, a new process keeps the watches of the last one.
+    const isNews =
+      this.#orders.size > 0 || (!this.#knowsOrders && this.#featureLevel >= LINEAGE_LEVEL);
+    if (data === undefined && (!full || !isNews)) return [];
+    this.#knowsOrders = true;
     const orders = data ?? [];
     this.#orders = new Map(orders.map(({ id }) => [id, this.#orders.get(id) ?? null]));
     return [{ kind: "data-orders", orders }];

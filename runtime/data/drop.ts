@@ -23,6 +23,7 @@ import {
 import { removeTree, runTool, statOrNull } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost, Work } from "./work.ts";
+import { removeMark } from "./sights.ts";
 
 const FILES_STAY = fault("invalid", "The node leaves these files alone", "Delete them by hand.");
 
@@ -50,11 +51,18 @@ export async function drop(
 }
 
 /** Deletes a volume, unless a container other than an ended task has it. It may be missing. */
-export async function remove(host: DataHost, { name }: OrderOf<"remove">): Promise<DataResult> {
+export async function remove(
+  host: DataHost,
+  { name, parts }: OrderOf<"remove">,
+): Promise<DataResult> {
   if (host.docker() === null) return {};
-  const engine = await engineOf(host);
+  const [engine, places] = [await engineOf(host), await possiblePlaces(host, parts)];
   await engine.releaseVolume(name);
   await engine.removeVolume(name);
+  for (const place of places) {
+    await removeMark(place);
+    await rmdir(place.store).catch(() => undefined);
+  }
   return {};
 }
 
@@ -77,7 +85,11 @@ async function dropGeneration(
 }
 
 async function dropWork(place: Place, signal: AbortSignal): Promise<void> {
-  for (const folder of [captureFolder(place), incomingFolder(place)])
+  for (const folder of [
+    captureFolder(place),
+    captureFolder({ ...place, isSpare: true }),
+    incomingFolder(place),
+  ])
     await removeSealed(folder, signal);
   await forgetMarks(place);
   await rm(sizeNote(place), { force: true });
@@ -103,6 +115,7 @@ async function dropLeft(host: DataHost, place: Place, signal: AbortSignal): Prom
     if (device === undefined || declared !== null) await engine.removeVolume(name);
   }
   await rm(installerNote(place), { force: true });
+  await removeMark(place);
   return isGone;
 }
 

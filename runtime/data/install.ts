@@ -46,7 +46,8 @@ export async function install(host: DataHost, order: OrderOf<"install">): Promis
   await requireUnused(host, changing, "any");
   for (const place of toFill) await createVolume(host, place);
   for (const place of changing) {
-    if (await exists(captureFolder(place))) await unseal(place, captureFolder(place));
+    for (const folder of [captureFolder(place), captureFolder({ ...place, isSpare: true })])
+      if (await exists(folder)) await unseal(place, folder);
     await withPinned(place.live, (live) => setAside(place, live, asideOf(place)));
   }
   for (const place of toFill) {

@@ -20,6 +20,8 @@ export interface Place {
   readonly anchor: string;
   /** The part's private folder. store.ts says what it contains. */
   readonly store: string;
+  /** Set if the order uses the second capture. */
+  readonly isSpare?: true | undefined;
 }
 
 export type DataKind = "folder" | "file";

@@ -7,8 +7,8 @@ import { flush, removeTree, statOrNull } from "./tools.ts";
 
 /* The folders in a part's store. Each has the data itself under the name `data`. */
 
-export function captureFolder({ store }: Place): string {
-  return join(store, "capture");
+export function captureFolder({ store, isSpare }: Place): string {
+  return join(store, isSpare ? "spare-capture" : "capture");
 }
 
 export function incomingFolder({ store }: Place): string {

@@ -93,7 +93,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     },
     restart: spec.restart,
     leased: spec.partition === "at-most-one",
-    isOrdered: spec.dependsOn.length > 0 || spec.oneOff !== undefined,
+    isOrdered: spec.dependsOn.length > 0 || spec.oneOff !== undefined || task.released === null,
     released: task.released,
     ...(startsOnce(spec) && { startsOnce: true }),
     ...(task.volumesSinceMs !== undefined && { hadAnonymous: true }),
@@ -103,7 +103,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
   };
 }
 
-/** Without this, the next copy of an empty volume would replace the good ones. */
+/** Without this, the next copy or backup of an empty volume would replace the good ones. */
 function usedAnonymous(
   task: Task,
   { volumes, jobs }: Known,
@@ -116,7 +116,7 @@ function usedAnonymous(
   const hasCopies = targets.some(
     (target) => settingOf({ service, mount: undefined, target })?.copies,
   );
-  return hasCopies ? { usedAnonymous: targets } : {};
+  return hasCopies || record.backups?.[0] ? { usedAnonymous: targets } : {};
 }
 
 /** A service can get another deadline without new tasks. */

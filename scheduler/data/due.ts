@@ -23,6 +23,7 @@ import { automaticPoints } from "./recovery.ts";
 import { copyMachines, mayHoldCopy } from "./targets.ts";
 import { dueEmptyStarts, type Witness } from "./empty-starts.ts";
 import { byService } from "../../state/jobs/service-index.ts";
+import { dueDeletions } from "./room.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
@@ -30,12 +31,15 @@ export const RECOVERY_RETRY_MS = 30_000;
 /** Between two operations on the same data, and before the first one. */
 const REST_MS = 5_000;
 
-type Due = CommandOf<"data-request" | "backup-round" | "start-empty">;
+type Due = CommandOf<
+  "data-request" | "backup-round" | "start-empty" | "snapshot-remove" | "data-prune"
+>;
 
 /** Yields the copies, recoveries and backups that the users' settings ask for now. */
 export function* dueRequests(state: ClusterState, now: Millis, witness?: Witness): Iterable<Due> {
   yield* dueFor(state, copiedRecords(state), now);
   yield* dueEmptyStarts(state, now, { witness });
+  yield* dueDeletions(state, now);
   for (const target of state.backupTargets.values())
     if (!target.restoring) yield* dueBackups(state, target, now);
 }
@@ -126,7 +130,9 @@ function dueCopy(
   const fresh = Math.min(...records.map(freshOf));
   if (fresh >= copies || fresh >= copyMachines(state, record, dataset).length) return null;
   if (now < record.createdAtMs + REST_MS || records.some(({ isPartial }) => isPartial)) return null;
-  const last = past.findLast((each) => each.request.kind !== "backup" && !isOpen(each));
+  const last = past.findLast(
+    (each) => !["backup", "snapshot"].includes(each.request.kind) && !isOpen(each),
+  );
   if (!mayTry(last, Math.min(everyMs, RETRY_MS), now)) return null;
   const times = copiesOf(state, record).map(({ atMs }) => atMs + everyMs);
   if (backsOff(state, last, { dueMs: Math.max(record.createdAtMs, ...times), everyMs }, now))

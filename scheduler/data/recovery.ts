@@ -14,7 +14,10 @@ import { usesData, writtenData, type VolumeRecord } from "../../state/tasks/volu
 import { hasRoom, suits } from "./targets.ts";
 
 /** Kept data on one node, from one moment, with which a dataset's services could start. */
-export interface RecoveryPoint extends Pick<KeptData, "node" | "generation" | "kind" | "atMs"> {
+export interface RecoveryPoint extends Pick<
+  KeptData,
+  "node" | "generation" | "kind" | "atMs" | "provenance" | "isLastGood"
+> {
   /** The records of which it has nothing. They would start empty, unless they are host folders. */
   readonly lacks: readonly VolumeRecord[];
   /** Whether its node is up, and may run the services. */
@@ -36,7 +39,7 @@ export function recoveryPoints(state: ClusterState, dataset: Dataset): readonly 
     ...Map.groupBy(rows, ({ node, generation }) => `${node} ${generation}`).values(),
   ].flatMap((group) =>
     group.slice(0, 1).map((first): RecoveryPoint => {
-      const { node, generation, kind, atMs } = first;
+      const { node, generation, kind, atMs, provenance, isLastGood } = first;
       const lacks = dataset.records.filter(
         ({ name, slot, isUsed }) =>
           isUsed && !group.some((row) => row.name === name && row.slot === slot),
@@ -47,7 +50,8 @@ export function recoveryPoints(state: ClusterState, dataset: Dataset): readonly 
         member.engineLostAtMs === null &&
         !isEmptying(member) &&
         suits(state, dataset, member);
-      return { node, generation, kind, atMs, lacks, isUsable, doubt: doubtAbout(state, first) };
+      const doubt = doubtAbout(state, first);
+      return { node, generation, kind, atMs, provenance, isLastGood, lacks, isUsable, doubt };
     }),
   );
   const gaps = ({ lacks }: RecoveryPoint): number =>

@@ -11,6 +11,7 @@ import {
   isTakeover,
   openOperations,
   repositoryOf,
+  snapshotOf,
 } from "../../state/data/records.ts";
 import { folderOn, isReady, replicaOn, verdictOn } from "../../state/data/verdict.ts";
 import type { NodeId } from "../../state/ids.ts";
@@ -35,6 +36,7 @@ const AT_ONCE = {
   restore: 2,
   delete: 4,
   "state-backup": 1,
+  snapshot: 1,
 } as const;
 
 export interface StepContext {
@@ -76,7 +78,9 @@ function isCrowded(state: ClusterState, operation: DataOperation): boolean {
     .filter(
       ({ phase, targets }) => phase !== "install" || targets.every((node) => isReady(state, node)),
     );
-  if (source !== null && alike.length >= AT_ONCE[request.kind]) return true;
+  // The operations of a snapshot wait for each other.
+  if (source !== null && !snapshotOf(operation) && alike.length >= AT_ONCE[request.kind])
+    return true;
   if (!("target" in request)) return false;
   // A backup of the state prunes the repository, for which restic needs it alone.
   const rivals = state.dataOperations.where(
@@ -102,7 +106,7 @@ function targetsOf(context: StepContext, operation: DataOperation): readonly Nod
   const records = recordsOf(state, operation);
   const [record] = records;
   if (request.kind === "state-backup") return [manager];
-  if (record === undefined || request.kind === "delete") return [];
+  if (record === undefined || request.kind === "delete" || request.kind === "snapshot") return [];
   if (request.kind === "backup") return uploadersOf(state, record);
   if (request.kind === "copy") {
     const count = Math.max(1, protectionOf(state, records).copies);

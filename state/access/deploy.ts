@@ -11,6 +11,8 @@ import { coversJob, foreignJobFault, roleFault, type Token } from "../tokens.ts"
 import { type AccessState, Neighbours } from "./neighbours.ts";
 import { type Lack, lackFault } from "./refusal.ts";
 import { serviceNeeds } from "./services.ts";
+import { snapshotsOf } from "../data/snapshots.ts";
+import { SNAPSHOTS_GRANT } from "./grants.ts";
 
 /* What a token with the role `deploy` may do. See decision 0121. */
 
@@ -38,6 +40,10 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "job-trigger": refuseForeign,
   "task-restart": refuseForeignTask,
   "task-stop": refuseForeignTask,
+  "snapshot-create": (state, token, { job }) => refuseChange(state, token, job),
+  "snapshot-remove": refuseSnapshots,
+  "snapshot-restore": refuseRestore,
+  "data-accept": DENIED,
   "job-restore": DENIED,
   "service-put": DENIED,
   "service-rollback": DENIED,
@@ -164,6 +170,32 @@ function refuseRollback(
       ? rollbackTarget(versions, state.jobs.get(job))
       : versions.find(({ version }) => version === to);
   return refuseChange(state, token, job, { asked: target?.services ?? [] });
+}
+
+function refuseSnapshots(
+  state: AccessState,
+  token: Deployer,
+  { job }: { readonly job: string },
+): Fault | null {
+  const hint = `It needs the grant \`${SNAPSHOTS_GRANT}\`, which an admin gives with \`orch token create --allow ${SNAPSHOTS_GRANT}\`.`;
+  const lack = { ...roleFault(token, "restore or delete snapshots"), hint };
+  return (
+    refuseForeign(state, token, { job }) ?? (token.grants.includes(SNAPSHOTS_GRANT) ? null : lack)
+  );
+}
+
+function refuseRestore(
+  state: AccessState,
+  token: Deployer,
+  { job, id, shared }: CommandOf<"snapshot-restore">,
+): Fault | null {
+  const version = snapshotsOf(state, job).find((each) => each.id === id)?.version;
+  const asked = state.versionsOf(job).find((each) => each.version === version)?.services ?? [];
+  return (
+    refuseSnapshots(state, token, { job }) ??
+    (shared.length > 0 ? roleFault(token, "restore data that other jobs use") : null) ??
+    refuseChange(state, token, job, { asked })
+  );
 }
 
 function refuseForeign(

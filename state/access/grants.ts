@@ -18,6 +18,9 @@ interface Kind {
 const MAX_VALUE_CHARACTERS = 480;
 const READ_ONLY = ":ro";
 
+/** Lets a token restore and delete the snapshots of its jobs. It needs feature level 4. */
+export const SNAPSHOTS_GRANT = "snapshots";
+
 const FLAG: Kind = { value: null, isPower: true };
 const NAMES = /^[\w.*-]+$/;
 const LOWER_NAMES = /^[a-z\d_.*-]+$/;
@@ -27,6 +30,7 @@ const KINDS = {
   process: FLAG,
   "docker-socket": FLAG,
   priority: FLAG,
+  [SNAPSHOTS_GRANT]: { value: null, isPower: false },
   capability: kind("NET_ADMIN", true, /^(?!CAP_)[A-Z_*]+$/),
   device: kind("/dev/dri/*", true, /^[\w./:=*-]+$/),
   driver: kind("nfs", true, /^[\w./:*-]+$/),
@@ -44,7 +48,7 @@ const KINDS = {
 
 type KindName = keyof typeof KINDS;
 type Flag = "privileged" | "process" | "docker-socket" | "priority";
-type Named = Exclude<KindName, Flag | "host-path" | "domain" | "port">;
+type Named = Exclude<KindName, Flag | typeof SNAPSHOTS_GRANT | "host-path" | "domain" | "port">;
 
 function kind(example: string, isPower: boolean, form: Pick<RegExp, "test">): Kind {
   return { value: { example, fits: (text) => form.test(text) }, isPower };
@@ -71,12 +75,13 @@ function portsIn(text: string): readonly [first: number, last: number] | null {
 }
 
 /** Returns why a text is no grant, or null if it is one. */
-export function grantFault(text: string): Fault | null {
+export function grantFault(text: string, featureLevel = Infinity): Fault | null {
+  const kinds = keysOf(KINDS).filter((each) => each !== SNAPSHOTS_GRANT || featureLevel >= 4);
   const [, word, value] = /^([^=]*)(?:=(.*))?$/s.exec(text) ?? [];
-  const name = keysOf(KINDS).find((each) => each === word);
+  const name = kinds.find((each) => each === word);
   const refusal = (hint: string): Fault =>
     fault("invalid", `"${plain(text)}" is not a grant`, hint, { grant: text });
-  if (name === undefined) return refusal(`The kinds are ${keysOf(KINDS).join(", ")}.`);
+  if (name === undefined) return refusal(`The kinds are ${kinds.join(", ")}.`);
   const form = KINDS[name].value;
   if (form === null) return value === undefined ? null : refusal(`Write ${name} without a value.`);
   const fits = value !== undefined && value.length <= MAX_VALUE_CHARACTERS && form.fits(value);

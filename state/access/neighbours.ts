@@ -1,5 +1,4 @@
 import type { IndexOf, Rows } from "../collections/indexed-map.ts";
-import type { TaskId } from "../ids.ts";
 import { nameOfVolume, networksOfJob } from "../indexes.ts";
 import { type Route, routeKey, routesOfJob } from "../ingress/routes.ts";
 import type { JobVersion } from "../jobs/job-history.ts";
@@ -18,14 +17,11 @@ import type { Task } from "../tasks/task.ts";
 import { engineVolumeName, type VolumeRecord, withTemplate } from "../tasks/volume.ts";
 import { coversJob, type TokenRights } from "../tokens.ts";
 import { byService, type JobIndex } from "../jobs/service-index.ts";
+import type { DataState } from "../data/records.ts";
 
 /** The part of the replicated state that the rights of a token depend on. */
-export interface AccessState {
-  readonly jobs: Rows<string, Job>;
-  readonly tasks: Rows<TaskId, Task>;
-  readonly volumes: Rows<string, VolumeRecord>;
+export interface AccessState extends DataState {
   readonly networks: Rows<string, NetworkRecord>;
-  tasksOfJob(job: string): readonly Task[];
   versionsOf(job: string): readonly JobVersion[];
 }
 

@@ -4,7 +4,7 @@ import {
   applyBackupTargetRemove,
 } from "./data/backup-targets.ts";
 import { applyDataPrune } from "./data/kept-data.ts";
-import { applyDataResult, applyDataStep } from "./data/steps.ts";
+import { applyDataResult } from "./data/steps.ts";
 import { applyDataCancel, applyDataRequest } from "./data/requests.ts";
 import { endDeployment } from "./jobs/deployments.ts";
 import { unreachable } from "../../lib/assert.ts";
@@ -75,10 +75,18 @@ import { applyHandedOver } from "./nodes/shutdowns.ts";
 import { applyReboot, applyRebootCancel, applyRebootStep } from "./nodes/reboots.ts";
 import { applyKeyRotate, applySealingStep } from "./access/keys.ts";
 import { applyRestartLease, applyRestartLeaseEnd } from "./tasks/restart-leases.ts";
+import { applyDataAccept } from "./data/acceptance.ts";
+import { applySnapshotCreate } from "./data/snapshot-requests.ts";
+import { applySnapshotStep, withSnapshots } from "./snapshots/deployments.ts";
+import { applySnapshotRemove, applySnapshotRestore } from "./snapshots/restore.ts";
 
 /** Applies a command by the rule for its kind. */
-// oxlint-disable-next-line max-lines-per-function -- one switch lists every command
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
+  return withSnapshots(tables, command, change, () => applyKind(tables, command, change));
+}
+
+// oxlint-disable-next-line max-lines-per-function -- one switch lists every command
+function applyKind(tables: Tables, command: Command, change: Change): Outcome {
   switch (command.kind) {
     case "cluster-init":
       return applyInit(tables, command, change);
@@ -200,9 +208,17 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
     case "data-prune":
       return applyDataPrune(tables, command, change);
     case "data-step":
-      return applyDataStep(tables, command, change);
+      return applySnapshotStep(tables, command, change);
     case "data-result":
-      return applyDataResult(tables, command);
+      return applyDataResult(tables, command, change);
+    case "data-accept":
+      return applyDataAccept(tables, command, change);
+    case "snapshot-create":
+      return applySnapshotCreate(tables, command, change);
+    case "snapshot-restore":
+      return applySnapshotRestore(tables, command, change);
+    case "snapshot-remove":
+      return applySnapshotRemove(tables, command, change);
     case "backup-target-put":
       return applyBackupTargetPut(tables, command, change);
     case "backup-target-remove":

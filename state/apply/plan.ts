@@ -36,6 +36,8 @@ import { withActivity } from "../tasks/active.ts";
 import { withoutCode } from "../tasks/report-code.ts";
 import { holdOn, isReplicaSet } from "../data/disruption.ts";
 import { mayRun, hasRoom, isWanted } from "./tasks/fit.ts";
+import { awaitedSnapshots } from "../data/snapshots.ts";
+import { makeDue } from "./data/snapshot-requests.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -115,6 +117,8 @@ function applyToTask(
       if (isTerminal(task.state) || task.desired === "stopped" || task.node === null) return false;
       const waits = task.released === null || task.pause === "order";
       if (!waits || task.released === task.attempts) return false;
+      if (task.released === null && !task.isCheck && awaitsSnapshot(tables, task.job, task.service))
+        return makeDue(tables, task.job, change);
       const released = { ...task, released: task.attempts, modifiedIndex: change.index };
       const time = task.trial === undefined ? {} : { releasedAtMs: change.timeMs };
       tables.putTask({ ...released, ...time }, change, action.reason);
@@ -129,6 +133,12 @@ function applyToTask(
     default:
       return unreachable(action);
   }
+}
+
+function awaitsSnapshot(tables: Tables, job: string, service: string): boolean {
+  return (
+    tables.dataOperations.rows.size > 0 && awaitedSnapshots(tables.data, job, service).length > 0
+  );
 }
 
 /** Since the plan, the task may have begun to serve, or a version with a rollout may have come. */
@@ -168,7 +178,10 @@ function create(
   const batch = batchFields(tables, job, service, action.slot, change);
   if (batch === null) return false;
   // An old version has run before, and must not wait for the updates of other services.
-  const isFree = service.dependsOn.length === 0 || version.version < job.version;
+  const isOrdered =
+    service.dependsOn.length > 0 ||
+    (!version.isCheck && awaitsSnapshot(tables, job.name, service.name));
+  const isFree = !isOrdered || version.version < job.version;
   const slot = tables.tasks.ofSlot(job.name, service.name, action.slot);
   const task: Task = {
     id: taskId(`${change.index.toString(36)}-${created}`),

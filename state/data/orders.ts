@@ -1,7 +1,7 @@
 import { asideOf, type NodeId } from "../ids.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
-import { datasetOf } from "./dataset.ts";
+import { datasetOf, datasetsOf } from "./dataset.ts";
 import { nodeOfDropped } from "./kept.ts";
 import { isHostFolder, protectionOf } from "./protection.ts";
 import {
@@ -12,10 +12,12 @@ import {
   isTakeover,
   type KeptData,
   keyOf,
+  LINEAGE_LEVEL,
   openOperations,
   type OrderOf,
   WORK,
 } from "./records.ts";
+import { expectationOf, watchesOf } from "./watches.ts";
 
 /* A node's orders follow from the state alone, so every manager gives the same ones. */
 
@@ -23,6 +25,7 @@ export function ordersOf(state: DataState, node: NodeId): readonly DataOrder[] {
   return [
     ...state.keptData.where(nodeOfDropped, node).map(dropOrder),
     ...openOperations(state, node).flatMap((operation) => orderOf(state, operation, node) ?? []),
+    ...watchesOf(state, node),
   ];
 }
 
@@ -40,8 +43,9 @@ export function dropOrder(row: KeptData): DataOrder {
   };
 }
 
-export function orderId({ id, phase }: DataOperation): string {
-  return `${id} ${phase}`;
+/** A snapshot may go through a phase again, once older ones have made room. */
+export function orderId({ id, phase, request, phaseAtMs }: DataOperation): string {
+  return request.kind === "snapshot" ? `${id} ${phase} ${phaseAtMs}` : `${id} ${phase}`;
 }
 
 /** Returns the nodes for whose results the present phase still waits. */
@@ -69,11 +73,10 @@ function aheadOfInstall(
 ): Pick<OrderOf<"stage">, "cleared" | "stopping"> {
   const records = isTakeover(operation) ? recordsOf(state, operation) : [];
   if (node === operation.source && records[0] !== undefined) {
-    const { services, tasks } = datasetOf(state, records[0]);
-    const names = [
+    const names = [...datasetsOf(state, records)].flatMap(([, { services, tasks }]) => [
       ...services.map(({ job, service }) => `${job.name}.${service.name}`),
       ...tasks.map(({ job, service }) => `${job}.${service}`),
-    ];
+    ]);
     return { cleared: [], stopping: [...new Set(names)] };
   }
   const own = new Set(records.filter((record) => !isHostFolder(state, record)).map(keyOf));
@@ -103,11 +106,22 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
     parts: volumes.flatMap(({ parts }) => parts),
   };
   const from = phase === "precopy" || phase === "final" || phase === "send" ? READS[phase] : null;
-  if (from !== null && node === source) return { ...order, kind: "serve", from, to: targets };
-  if (!awaited(operation).includes(node)) return null;
   const records = recordsOf(state, operation);
+  const reading = {
+    ...order,
+    ...(state.featureLevel >= LINEAGE_LEVEL && { expected: expectationOf(records) }),
+    ...(operation.isSpare && { isSpare: operation.isSpare }),
+  };
+  if (from !== null && node === source && request.kind !== "snapshot")
+    return { ...reading, kind: "serve", from, to: targets };
+  if (!awaited(operation).includes(node)) return null;
   const { maxPauseMs, bytesPerSecond } = protectionOf(state, records);
-  if (phase === "capture") return { ...order, kind: "capture", maxPauseMs };
+  if (request.kind === "snapshot") {
+    const snapshot = phase === "precopy" ? "prepare" : "keep";
+    const modest = operation.isScheduled && ({ isModest: true } as const);
+    return { ...reading, kind: "capture", maxPauseMs, snapshot, ...modest };
+  }
+  if (phase === "capture") return { ...reading, kind: "capture", maxPauseMs };
   const ahead = aheadOfInstall(state, operation, node);
   if (from !== null && source !== null) {
     const users = from === "live" && records[0] ? datasetOf(state, records[0]).services : [];
@@ -138,14 +152,23 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
   if (target === undefined) return null;
   if (request.kind === "restore")
     return { ...order, ...ahead, kind: "download", target, snapshot: request.snapshot };
+  return { ...order, ...uploadOf(state, operation, node), kind: "upload", target };
+}
+
+function uploadOf(
+  state: DataState,
+  { volumes, dataAtMs, provenance, source, generation }: DataOperation,
+  node: NodeId,
+): Pick<OrderOf<"upload">, "volumes" | "dateMs" | "provenance" | "generation"> {
   return {
-    ...order,
-    kind: "upload",
-    target,
-    volumes: volumes.map((each) =>
-      Object.assign({ sinceMs: state.volumes.get(keyOf(each))?.createdAtMs }, each),
-    ),
-    dateMs: operation.dataAtMs + state.dateOffsetMs,
+    volumes: volumes
+      .filter(({ isCovered }) => isCovered)
+      .map((each) => {
+        const record = state.volumes.get(keyOf(each));
+        return Object.assign({ sinceMs: record?.lineage?.branchMs ?? record?.createdAtMs }, each);
+      }),
+    dateMs: dataAtMs + state.dateOffsetMs,
+    ...(provenance && { provenance }),
     ...(source !== null && node !== source && { generation }),
   };
 }

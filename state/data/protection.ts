@@ -143,7 +143,18 @@ export function wantsBackup(state: DataState, record: VolumeRecord, target: stri
   );
 }
 
+/** A snapshot has the data that backups cover, unless its own setting differs. */
+export function snapshotSetting(state: DataState, record: VolumeRecord): boolean | "required" {
+  const choices = settingsOf(state, record).map(
+    ({ snapshot, backup }) => snapshot ?? (backup === undefined ? undefined : backup !== false),
+  );
+  if (!record.isUsed || choices.length === 0) return false;
+  if (choices.includes("required")) return "required";
+  return choices.includes(true) || !choices.includes(false);
+}
+
 /** Whether the slot runs only on the record's node. Anonymous volumes are usually given up. */
 export function isTied(state: DataState, record: VolumeRecord): boolean {
-  return record.anonymous === undefined || record.anonymous.isTied || wantsCopies(state, record);
+  if (record.anonymous === undefined || record.lineage?.break !== undefined) return true;
+  return record.anonymous.isTied || wantsCopies(state, record);
 }

@@ -89,9 +89,23 @@ export function isOpen({ phase }: DataOperation): boolean {
   return phase !== "done" && phase !== "failed" && phase !== "cancelled";
 }
 
+/** From this level on, data has a lineage, and jobs have snapshots. */
+export const LINEAGE_LEVEL = 4;
+
+/** Whether the operation is a snapshot that is prepared, and waits for its deployment. */
+export function isStandingBy({ request, phase, results }: DataOperation): boolean {
+  return request.kind === "snapshot" && phase === "precopy" && results.length > 0 && !request.isDue;
+}
+
+/** Whether the operation only uploads, so that others can use the second capture meanwhile. */
+export function isUploading({ phase, provenance }: DataOperation): boolean {
+  return phase === "upload" && provenance !== undefined;
+}
+
 /** A queued backup or move lets a copy go first, because its turn may be hours away. */
 export function takesTurn(operation: DataOperation): boolean {
   const { phase, request } = operation;
+  if (isStandingBy(operation) || isUploading(operation)) return false;
   return isOpen(operation) && !(phase === "queued" && ["backup", "move"].includes(request.kind));
 }
 
@@ -129,6 +143,35 @@ function volumesOfOperation({ volumes }: DataOperation): readonly string[] {
   return volumes.map(keyOf);
 }
 
+export function indexOfOperation({ index }: DataOperation): readonly string[] {
+  return [String(index)];
+}
+
+/** Returns the snapshot that the operation takes or restores. */
+export function snapshotOf({ request }: DataOperation): SnapshotId | undefined {
+  return request.kind === "snapshot" || request.kind === "recover" ? request.snapshot : undefined;
+}
+
+export type SnapshotId = Extract<DataRequest, { kind: "snapshot" }>["snapshot"];
+
+/** Returns the operations that take or restore snapshots of the job, the oldest first. */
+export function snapshotOperations(state: DataState, job: string): readonly DataOperation[] {
+  return state.dataOperations.size === 0 ? [] : state.dataOperations.where(jobOfOperation, job);
+}
+
+function jobOfOperation(operation: DataOperation): readonly string[] {
+  const snapshot = snapshotOf(operation);
+  return snapshot === undefined ? [] : [snapshot.job];
+}
+
+/** Returns the operations on other nodes with which this one succeeds or fails. */
+export function siblingsOf(state: DataState, operation: DataOperation): readonly DataOperation[] {
+  const job = snapshotOf(operation)?.job;
+  return (job === undefined ? [] : snapshotOperations(state, job)).filter(
+    ({ id, index }) => index === operation.index && id !== operation.id,
+  );
+}
+
 /** Returns all known backups to a target and restores from it, the oldest first. */
 export function operationsWith(state: DataState, target: string): readonly DataOperation[] {
   return state.dataOperations.where(targetOfOperation, target);
@@ -152,4 +195,5 @@ export const PARTICIPLES = {
   backup: "backed up",
   "state-backup": "backed up",
   delete: "deleted",
+  snapshot: "saved in a snapshot",
 } as const;

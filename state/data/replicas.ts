@@ -1,6 +1,8 @@
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
 import { dataMounts } from "../tasks/volume.ts";
 import { isCopyable } from "./protection.ts";
+import { isReplicaSet } from "./disruption.ts";
+import { isGlobal } from "../services/slots.ts";
 
 /* Says whether the replicas of a service use the same data. */
 
@@ -31,4 +33,13 @@ export function splitUnasked(
       return isCopyable(mount) && dataMounts(job, { ...service, volumes: [mount] }).length > 0;
     });
   return isTogether(service) ? [] : open;
+}
+
+/** Whether the replicas may keep each other's data up to date, so that none may go back alone. */
+export function isReplicated(service: ServiceSpec): boolean {
+  if (isReplicaSet(service)) return true;
+  const hasOwnData = service.volumes.some(
+    (mount) => "shared" in mount && !mount.shared && !mount.readOnly,
+  );
+  return hasOwnData && (service.replicas > 1 || isGlobal(service)) && !isTogether(service);
 }

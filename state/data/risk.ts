@@ -12,7 +12,7 @@ export function riskOf(state: DataState, row: KeptData): "only" | "newest" | "ot
     if (all[0]?.atMs === row.atMs) return all.length === 1 ? "only" : "newest";
   }
   // The volume has grown out of its own copies, and out of what a move has left.
-  const isEarlier = row.kind === "copy" || row.isMoved === true;
+  const isEarlier = row.kind === "copy" || row.isLastGood === true || row.isMoved === true;
   return isEarlier && row.atMs >= (record?.createdAtMs ?? 0) ? null : "other-writes";
 }
 

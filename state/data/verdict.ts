@@ -4,7 +4,7 @@ import type { NodeId } from "../ids.ts";
 import { isBatch } from "../services/slots.ts";
 import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import { isUnknown } from "../tasks/engine.ts";
-import type { Task } from "../tasks/task.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
 import { lacksVolume, recordsOfTask, type VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf, datasetsOf } from "./dataset.ts";
 import { areNested, hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
@@ -16,8 +16,12 @@ import {
   type DataOperation,
   type DataRequest,
   type DataState,
+  isOpen,
   isRescue,
+  isStandingBy,
   isTakeover,
+  isUploading,
+  siblingsOf,
   keyOf,
   operationsOn,
   type Phase,
@@ -25,6 +29,9 @@ import {
   type VolumeId,
 } from "./records.ts";
 import { holdOn, holdText } from "./disruption.ts";
+import { isReplicated } from "./replicas.ts";
+import { breakFault } from "./lineage.ts";
+import { spanInWords } from "../../lib/data-words.ts";
 
 /*
  * Decides whether an operation may leave its phase. `apply` asks again, because the state may have
@@ -39,6 +46,7 @@ const PHASES: Readonly<Record<DataRequest["kind"], readonly Phase[]>> = {
   backup: ["capture", "upload"],
   "state-backup": ["upload"],
   delete: ["remove"],
+  snapshot: ["precopy", "capture"],
 };
 
 /** The services are down in these phases. In the others, a node gives up when its work stalls. */
@@ -48,6 +56,11 @@ const FINAL_MS = 1_800_000;
 export const DROP_MS = 600_000;
 /** An install only renames, so one that takes longer has met an obstacle. */
 const INSTALL_MS = 30_000;
+/**
+ * How long an automatic snapshot may hold up its deployment: until it is prepared, and then while
+ * a service may be down.
+ */
+export const SNAPSHOT_MS = { preparation: 300_000, capture: 30_000 } as const;
 
 export type Verdict =
   | { readonly kind: "go" }
@@ -80,6 +93,7 @@ export function isAvailable(state: DataState, record: VolumeRecord): boolean {
 export function mayCapture(state: DataState, record: VolumeRecord): boolean {
   const node = state.nodes.get(record.node);
   if (node?.liveness !== "ready" || node.engineLostAtMs !== null) return false;
+  if (record.lineage?.break !== undefined) return false;
   return record.isPartial !== true && !(record.isUsed && lacksVolume(node, record.name));
 }
 
@@ -98,6 +112,56 @@ export function isRescued(state: DataState, task: Task): boolean {
 
 /** For a queued operation, `targets` are those that the manager has chosen, if any. */
 export function verdictOn(state: DataState, operation: DataOperation, now: Millis): Verdict {
+  const own = ownVerdict(state, operation, now);
+  if (own.kind !== "go" || operation.phase === "install") return own;
+  // The nodes of a snapshot go through each phase together.
+  const phases = ["queued", ...PHASES[operation.request.kind]];
+  const isBehind = (other: DataOperation): boolean =>
+    other.phase === operation.phase
+      ? other.phase !== "queued" && ownVerdict(state, other, now).kind !== "go"
+      : isOpen(other) && phases.indexOf(other.phase) < phases.indexOf(operation.phase);
+  return siblingsOf(state, operation).some(isBehind)
+    ? { kind: "wait", reason: "the job's data on other nodes" }
+    : GO;
+}
+
+/** A snapshot outlasts a short absence of its node, because the new tasks could not start there. */
+function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis): Verdict {
+  const { request, source, phase, phaseAtMs, isScheduled, results } = operation;
+  const node = source === null ? undefined : state.nodes.get(source);
+  if (isScheduled && node?.liveness === "down" && now < node.livenessAtMs + SNAPSHOT_MS.preparation)
+    return { kind: "wait", reason: `${node.name}, which is down` };
+  const failure = obstacleOf(state, operation) ?? results[0]?.failure;
+  if (failure) return { kind: "fail", failure };
+  if (request.kind === "snapshot" && !state.jobs.has(request.snapshot.job))
+    return fails("The job was removed", "");
+  if (isStandingBy(operation)) return { kind: "wait", reason: "the deployment" };
+  const isWorking = awaited(operation).length > 0;
+  if (!isWorking && phase === "capture") return GO;
+  const wait = isWorking ? WORKING : waitForTurn(state, operation, now);
+  if (wait?.kind !== "wait") return wait ?? waitForStops(state, operation, now) ?? GO;
+  if (!isScheduled || (request.kind === "snapshot" && request.isRequired)) return wait;
+  const limitMs =
+    phase === "capture" || results.length > 0 ? SNAPSHOT_MS.capture : SNAPSHOT_MS.preparation;
+  const sinceMs = Math.max(phaseAtMs, operation.dataAtMs, node?.livenessAtMs ?? 0);
+  const hint = "With `snapshot: required`, the deployment waits for it.";
+  return now < sinceMs + limitMs
+    ? wait
+    : fails(`It has taken more than ${spanInWords(limitMs)}`, hint);
+}
+
+/** A service that stops anyway is captured after its clean stop. */
+function waitForStops(state: DataState, operation: DataOperation, now: Millis): Verdict | null {
+  const task = tasksOf(state, operation).find(
+    ({ desired, spec }) =>
+      desired === "stopped" && now < operation.dataAtMs + spec.stopGraceMs + SNAPSHOT_MS.capture,
+  );
+  if (task === undefined || operation.phase === "queued") return null;
+  return { kind: "wait", reason: `the stop of ${task.job}.${task.service}` };
+}
+
+function ownVerdict(state: DataState, operation: DataOperation, now: Millis): Verdict {
+  if (operation.request.kind === "snapshot") return snapshotVerdict(state, operation, now);
   const { phase, results } = operation;
   const open = awaited(operation);
   // These may have happened at any time, so only the node's word or its removal ends them.
@@ -157,6 +221,10 @@ export function obstacleOf(state: DataState, operation: DataOperation): Fault | 
   ];
   const away = needed.find((node) => !isReady(state, node));
   if (away !== undefined) return awayFault(state, away);
+  // An upload has its capture already, and that may be the last good data.
+  const readsLive = !isRescue(operation) && request.kind !== "delete" && !isUploading(operation);
+  for (const { name, lineage } of readsLive ? records : [])
+    if (lineage?.break !== undefined) return breakFault(name, lineage.break);
   if (
     request.kind === "recover" &&
     !request.despiteOwner &&
@@ -250,12 +318,18 @@ export function hasStalled(state: DataState, operation: DataOperation, now: Mill
 
 function waitForTurn(state: DataState, operation: DataOperation, now: Millis): Verdict | null {
   const { id, source, targets, volumes, request } = operation;
-  const first = operationsOn(state, volumes).find(
-    (each) => takesTurn(each) && !(isRescue(operation) && hasStalled(state, each, now)),
+  const all = operationsOn(state, volumes).filter(
+    (each) =>
+      (takesTurn(each) || (isUploading(each) && request.kind === "backup")) &&
+      !(isRescue(operation) && hasStalled(state, each, now)),
   );
+  // Others may have begun while a snapshot stood by.
+  const active = all.find((each) => each.id !== id && each.phase !== "queued");
+  const first = (request.kind === "snapshot" ? active : undefined) ?? all[0];
   if (first !== undefined && first.id !== id)
     return { kind: "wait", reason: `the ${first.request.kind} of the same data` };
-  const needsSource = source !== null && (request.kind === "copy" || request.kind === "backup");
+  if (operation.phase !== "queued") return null;
+  const needsSource = source !== null && ["copy", "backup", "snapshot"].includes(request.kind);
   for (const node of needsSource ? [source, ...targets] : targets) {
     const [sinceMs, name] = [dropsSince(state, operation, node), state.nodes.get(node)?.name];
     if (sinceMs !== null && now > Math.max(sinceMs, operation.createdAtMs) + DROP_MS)
@@ -269,10 +343,18 @@ function waitForTurn(state: DataState, operation: DataOperation, now: Millis): V
   return null;
 }
 
-/** Returns the tasks that use the operation's volumes where they are now. */
+/**
+ * Returns the tasks that use the operation's volumes where they are now. Before a snapshot is
+ * restored, the job's other tasks stop too, because their code may not fit the earlier data.
+ */
 export function tasksOf(state: DataState, operation: DataOperation): readonly Task[] {
   const datasets = [...datasetsOf(state, recordsOf(state, operation))];
-  return [...new Set(datasets.flatMap(([, { tasks }]) => tasks))];
+  const { request } = operation;
+  const stopping = request.kind === "recover" && request.snapshot;
+  const others = (stopping ? state.tasksOfJob(stopping.job) : []).filter(
+    (task) => task.node !== null && !isTerminal(task.state) && !isReplicated(task.spec),
+  );
+  return [...new Set([...datasets.flatMap(([, { tasks }]) => tasks), ...others])];
 }
 
 /** A stop would interrupt a migration, or count as the failure of an update. */
@@ -293,7 +375,8 @@ function waitForTasks(state: DataState, operation: DataOperation, now: Millis): 
       reason: `the ${busy.trial ? "update" : "run"} of ${busy.job}.${busy.service}`,
     };
   }
-  const task = tasks.find((each) => request.kind === "move" || !isUnknown(each, node));
+  const nodeOf = (task: Task): typeof node => state.nodes.get(task.node ?? source) ?? node;
+  const task = tasks.find((each) => request.kind === "move" || !isUnknown(each, nodeOf(each)));
   if (task === undefined) return null;
   const service = `${task.job}.${task.service}`;
   if (now <= phaseAtMs + task.spec.stopGraceMs + STOP_MS)
@@ -316,6 +399,7 @@ function waitForReplicas(state: DataState, tasks: readonly Task[], phase: Phase)
 
 /** Whether no task may be placed with the record's data now. */
 export function isHeld(state: DataState, record: VolumeRecord): boolean {
+  if (record.lineage?.break !== undefined) return true;
   return record.isPartial === true || state.dataOperations.hasAny(heldBy, keyOf(record));
 }
 

@@ -86,6 +86,18 @@ const queries = z.discriminatedUnion("kind", [
       generation: text.nullable(),
     }),
   ),
+  since(4, z.object({ kind: z.literal("snapshots"), job: text })),
+  /** Without `snapshot`, it takes the one that goes with a rollback to the version `to`. */
+  since(
+    4,
+    z.object({
+      kind: z.literal("snapshot-plan"),
+      job: text,
+      snapshot: count.nullable(),
+      to: count.nullable(),
+      shared: z.array(text),
+    }),
+  ),
   since(3, z.object({ kind: z.literal("conditions") })),
   since(3, z.object({ kind: z.literal("worker-token") })),
   since(3, z.object({ kind: z.literal("connection-key") })),

@@ -347,6 +347,9 @@ function movedData(round: Round): void {
     id,
     body: { node: kept().nodeName, generation: kept().generation, despiteOwner: true },
   }));
+  round.add("acceptVolume", { id });
+  round.add("createJobSnapshot", { id: job });
+  round.add("listJobSnapshots", { id: job });
   round.add("moveVolume", () => ({ id, body: { node: kept().nodeName } }));
   round.add("cancelVolumeOperation", { id: "over" });
   round.add("pruneVolumeData", () => ({

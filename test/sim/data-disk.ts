@@ -142,6 +142,7 @@ export class DataDisk {
         this.live.delete(order.name);
         return {};
       case "serve":
+      case "watch":
         return null;
     }
   }

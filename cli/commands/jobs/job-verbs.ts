@@ -14,6 +14,8 @@ import { fullName } from "../../full-name.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { noteDataWarnings } from "../../output/data-warnings.ts";
 import type { InputOf } from "../../../contract/calls.ts";
+import { noteSnapshot } from "../../output/snapshot-note.ts";
+import { type RestoreFlags, restoreJob } from "../volumes/snapshots.ts";
 
 /** The default timeout, as for `orch run`. */
 const WAIT_MS = 300_000;
@@ -93,18 +95,27 @@ async function restartSlot(
   if (wait) await waitForJob(client, { name, earlier, ports, ...options });
 }
 
-/** `orch rollback JOB [--to VERSION]` */
+export interface RollbackFlags extends RestoreFlags {
+  readonly to?: string;
+  readonly withData?: boolean;
+}
+
+/** `orch rollback JOB [--to VERSION] [--with-data]` */
 export async function rollback(
   context: CommandContext,
   job: string,
-  { to, wait }: { readonly to?: string; readonly wait: boolean },
+  flags: RollbackFlags,
 ): Promise<void> {
+  const { to, wait, withData } = flags;
+  if (flags.volume !== undefined && !withData)
+    throw usageError("--volume needs --with-data", "A rollback without it returns no data.");
   const target = parseTarget(job);
   if (target.kind !== "job-or-task") {
     const hint = `Use \`orch rollback ${target.job}\`. It restarts only the services that differ.`;
     throw usageError("Only a whole job has versions", hint);
   }
   const body = to === undefined ? {} : { to: parseVersion(job, to) };
+  if (withData) return restoreJob(context, job, body, flags);
   await change(context, "rollback", { name: job, body }, wait);
 }
 
@@ -148,6 +159,7 @@ async function change<Verb extends "scale" | "restart" | "rollback" | "promote">
     signal: null,
   };
   const job = wait && !isStopped ? (await waitForJob(client, options)).job : now;
+  if (changed) noteSnapshot(job, progress);
   if (json) printJson(job);
   else if (quiet) print(name);
   else if (isStopped) note(`The job stays stopped until you run \`orch start ${name}\`.`);

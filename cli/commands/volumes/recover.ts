@@ -52,6 +52,8 @@ function* planLines(plan: RecoveryView, dateMs: number): Iterable<string> {
   }
   for (const each of plan.newer.filter(({ kind }) => !plan.despiteOwner || kind !== "copy"))
     yield `Warning: ${keptInWords(each, dateMs)} is newer${each.nodeStatus === "down" ? ", but its node is down" : ""}.`;
+  if (plan.lastGood !== undefined)
+    yield `Warning: the services were not known to work with this data. They did with ${keptInWords(plan.lastGood, dateMs)}, which \`--from ${plan.lastGood.nodeName} --generation ${plan.lastGood.generation}\` chooses.`;
   if (plan.mayStillRun)
     yield `Warning: if ${owner.nodeName} is only cut off, the services may still run and take writes there. Switch it off first if you can.`;
   yield `The data on ${owner.nodeName} is not deleted, but orch never merges it.`;

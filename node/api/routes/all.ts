@@ -23,6 +23,7 @@ import { TOKEN_HANDLERS } from "./tokens.ts";
 import { PROGRAM_HANDLERS } from "./programs.ts";
 import { UPGRADE_HANDLERS } from "./upgrade.ts";
 import { USAGE_HANDLERS } from "./usage.ts";
+import { SNAPSHOT_HANDLERS } from "./snapshots.ts";
 import { VOLUME_DATA_HANDLERS } from "./volume-data.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
 import { WHAT_IF_HANDLERS } from "./what-if.ts";
@@ -43,6 +44,7 @@ export const ROUTES: readonly Route[] = [
   ...ONE_OFF_HANDLERS,
   ...VOLUME_HANDLERS,
   ...VOLUME_DATA_HANDLERS,
+  ...SNAPSHOT_HANDLERS,
   ...BACKUP_HANDLERS,
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,

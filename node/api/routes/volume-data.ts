@@ -29,6 +29,11 @@ export const VOLUME_DATA_HANDLERS = handlersOf(VOLUME_DATA_ROUTES, {
   },
   copyVolume: (call) =>
     start(call, { kind: "copy", volume: call.params.name, slot: call.body?.slot ?? 1 }),
+  acceptVolume: writes(({ params, body }) => ({
+    kind: "data-accept",
+    volume: params.name,
+    slot: body?.slot ?? 1,
+  })),
   planRecovery: reads(({ params, query: { slot = 1, from = null, generation = null } }) => ({
     kind: "recovery-plan",
     volume: params.name,

@@ -26,6 +26,8 @@ export const QUERY_RULES: Readonly<Partial<Record<Query["kind"], QueryRule>>> = 
   node: { role: "view", reach: "no jobs" },
   job: { role: "view", reach: "named job" },
   "job-history": { role: "view", reach: "named job" },
+  snapshots: { role: "view", reach: "named job" },
+  "snapshot-plan": { role: "deploy", reach: "named job" },
   task: { role: "view", reach: "task" },
   why: { role: "view", reach: "task" },
   jobs: VIEW_LIST,

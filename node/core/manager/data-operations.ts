@@ -11,6 +11,7 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 import type { Witness } from "../../../scheduler/data/empty-starts.ts";
+import { nodeOfVolume } from "../../../state/indexes.ts";
 
 /** How often deadlines are checked. Schedules are checked less often the more data there is. */
 const LOOK_MS = 1_000;
@@ -29,6 +30,8 @@ export class DataOperations implements ManagerPart {
   readonly #blockedUntilMs: Map<string, Millis> = new Map();
   #busyNodes: readonly NodeId[] = [];
   #seenChanges = -1;
+  /** A new level may bring standing orders. */
+  #seenLevel = 0;
   #stepAtMs: Millis = 0;
   #dueAtMs: Millis = 0;
 
@@ -63,6 +66,9 @@ export class DataOperations implements ManagerPart {
   /** Call this after entries were applied. A service may be down, so nothing waits for a tick. */
   settle(now: Millis): void {
     const { state } = this.#context.replica;
+    if (state.featureLevel !== this.#seenLevel)
+      for (const node of state.volumes.terms(nodeOfVolume)) this.#sessions.touch(nodeId(node));
+    this.#seenLevel = state.featureLevel;
     if (state.dataChanges === this.#seenChanges) return;
     this.#seenChanges = state.dataChanges;
     const acting = openOperations(state).flatMap(({ source, targets }) =>
@@ -78,7 +84,9 @@ export class DataOperations implements ManagerPart {
   reported(node: NodeId, reports: readonly DataReport[], now: Millis): void {
     const orders = new Set(ordersOf(this.#context.replica.state, node).map(({ id }) => id));
     for (const { order, result } of reports)
-      if (result !== undefined && orders.has(order))
+      // A watch changes with its record, which touches no session.
+      if (!orders.has(order)) this.#sessions.touch(node);
+      else if (result !== undefined)
         this.#propose(`${node} ${order}`, { kind: "data-result", node, order, result }, now);
   }
 

@@ -44,6 +44,7 @@ import { listReceivers } from "./receivers.ts";
 import { findHolder, listTokens } from "./access/tokens.ts";
 import { listReboots, planReboots, rebootFacts } from "./nodes/reboots.ts";
 import { presentSpec } from "./jobs/present-spec.ts";
+import { deploymentSnapshot, listSnapshots, restorePlan } from "./data/snapshots.ts";
 
 /** These need nothing but the state. */
 const OF_STATE = [
@@ -119,6 +120,8 @@ export function answerQuery(
     case "data-operations":
     case "recovery-plan":
     case "backup-targets":
+    case "snapshots":
+    case "snapshot-plan":
       return answerForData(state, query, context);
     case "cluster":
       return ok(clusterView(state, context));
@@ -195,7 +198,13 @@ function answerForData(
   state: ClusterState,
   query: Extract<
     Query,
-    { kind: `volume${string}` | "data-operations" | "recovery-plan" | "backup-targets" }
+    {
+      kind:
+        | `${"volume" | "snapshot"}${string}`
+        | "data-operations"
+        | "recovery-plan"
+        | "backup-targets";
+    }
   >,
   context: QueryContext,
 ): QueryResult {
@@ -206,6 +215,10 @@ function answerForData(
       return ok(volumeUsers(state));
     case "backup-targets":
       return ok(listBackupTargets(state));
+    case "snapshots":
+      return listSnapshots(state, query.job);
+    case "snapshot-plan":
+      return restorePlan(state, query);
     case "volume-forget-plan":
       return forgetPlan(state, query);
     case "volume-data":
@@ -230,6 +243,7 @@ function showJobs(
     ...(query.kind === "job-spec" ? jobSpecView : jobView)(state, job, timeMs),
     conditions: conditions.ofJob(job.name, timeMs),
     ...(query.kind !== "jobs" && dataWarnings(state, job.spec)),
+    ...(query.kind !== "jobs" && deploymentSnapshot(state, job)),
   });
   if (query.kind === "jobs") return ok(inOrder(state.jobs.values()).map(view));
   const job = state.jobs.get(query.job);

@@ -32,13 +32,21 @@ export interface EngineStepsParts {
   readonly knowsTasks: () => boolean;
   readonly drainable: (task: TaskId) => Drainable | null;
   readonly saver: () => Pick<OutputSaver, "beforeRemoval"> | undefined;
+  /** Rejects if the container must not use its data. Null if there is nothing to check. */
+  readonly checkData: (container: ContainerSpec) => Promise<void> | null;
   /** Whether this process is ending. */
   readonly isStopped: () => boolean;
 }
 
+interface Prepared {
+  readonly sources: readonly string[];
+  readonly attachment: Attachment | undefined;
+}
+
 /**
  * Passes the worker's steps to the engines. Before a container is created or started, its configs,
- * secrets and folders must be on the machine, and the overlay must know it. Before a leased task
+ * secrets and folders must be on the machine, its data must be the known one, and the overlay must
+ * know it. Before a leased task
  * starts, the lease watchdog must know it. Before a planned stop, open requests may end.
  * Before a container is removed, its output is saved.
  */
@@ -76,9 +84,11 @@ export class EngineSteps {
     }
     const container = this.#containerOf(step);
     const isGuarded = step.kind === "start" && watchdog.guards(step.task);
+    const checking = container === undefined ? null : this.#parts.checkData(container);
     const waits =
       container !== undefined &&
-      (container.files.length > 0 ||
+      (checking !== null ||
+        container.files.length > 0 ||
         container.folders !== undefined ||
         container.seeds !== undefined ||
         container.dockerApi !== undefined ||
@@ -92,7 +102,8 @@ export class EngineSteps {
       });
       return;
     }
-    this.#prepare(container, isGuarded, pulling).then(
+    const prepare = (): Promise<Prepared> => this.#prepare(container, isGuarded, pulling);
+    (checking?.then(prepare) ?? prepare()).then(
       (prepared) => {
         const whole =
           step.kind === "create"
@@ -136,7 +147,7 @@ export class EngineSteps {
     container: ContainerSpec | undefined,
     isGuarded: boolean,
     pulling: PullContext,
-  ): Promise<{ sources: readonly string[]; attachment: Attachment | undefined }> {
+  ): Promise<Prepared> {
     const { files, folders, watchdog, overlay, relay } = this.#parts;
     if (container !== undefined) this.#waiting.add(container.task);
     const sources = container === undefined ? [] : [...(await files.provide(container))];

@@ -1,15 +1,17 @@
 import { join } from "node:path";
 import { resumeLeftPaused } from "../../../runtime/data/capture/pause-notes.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
-import type { DataOrder } from "../../../state/data/records.ts";
+import type { DataOrder, DataReport } from "../../../state/data/records.ts";
 import type { Inbox, LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { DoneOrders } from "./done-orders.ts";
 import type { HandlerParts, Performer } from "./handlers.ts";
 import { OrderRunner } from "./runner.ts";
 import { DATA } from "./transfer/request.ts";
+import { Watcher } from "./watcher.ts";
 
 const DONE_FILE = "done-orders.json";
+const WATCH_FILE = "watches.json";
 
 interface OrderParts extends HandlerParts {
   readonly loop: LocalNode & Inbox;
@@ -17,8 +19,13 @@ interface OrderParts extends HandlerParts {
   readonly log: (line: string) => void;
 }
 
-/** Returns the function that takes this node's orders. Their code is loaded with the first one. */
-export function dataOrders(parts: OrderParts): (orders: readonly DataOrder[]) => void {
+export interface DataOrders {
+  readonly takeOrders: (orders: readonly DataOrder[] | null) => void;
+  readonly checkData: Watcher["check"];
+}
+
+/** Takes this node's orders. The code for all but watches is loaded with the first one. */
+export function dataOrders(parts: OrderParts): DataOrders {
   const { settings, loop, log } = parts;
   void resumeLeftPaused(runtimeFolder(settings.dataDir));
   let performer: Promise<Performer> | undefined;
@@ -27,12 +34,28 @@ export function dataOrders(parts: OrderParts): (orders: readonly DataOrder[]) =>
   const open = parts.peers.channel(DATA.schema, async function* (...call) {
     yield* (await load()).source.answer(...call);
   });
+  const report = (news: DataReport): void => loop.deliver({ kind: "data-report", report: news });
+  const host = {
+    folder: runtimeFolder(settings.dataDir),
+    docker: () => parts.engines.dockerAddress ?? null,
+  };
+  const watcher = new Watcher({ host, file: join(settings.dataDir, WATCH_FILE), report, log });
   const runner = new OrderRunner({
     perform: async (order, work) => (await load()).perform(order, work),
     done: new DoneOrders(join(settings.dataDir, DONE_FILE)),
-    report: (report) => loop.deliver({ kind: "data-report", report }),
+    report: (news) => {
+      // The order may have failed because the data is not the known one.
+      if (news.result?.failure?.details["break"] !== undefined) watcher.lookAgain();
+      report(news);
+    },
     nodeName: () => loop.node.local().name,
     log,
   });
-  return (orders) => runner.update(orders);
+  return {
+    takeOrders: (orders) => {
+      watcher.update(orders && orders.filter((order) => order.kind === "watch"));
+      runner.update(orders?.filter((order) => order.kind !== "watch") ?? []);
+    },
+    checkData: (container) => watcher.check(container),
+  };
 }

@@ -12,6 +12,8 @@ import type { Repositories } from "../backups/repositories.ts";
 import { Fetcher, type FetcherParts, STALL_MS } from "./transfer/fetcher.ts";
 import { provideServices, type ServiceParts } from "./transfer/services.ts";
 import { DataSource } from "./transfer/source.ts";
+import { placesOf } from "../../../runtime/data/places.ts";
+import { sightsOf } from "../../../runtime/data/sights.ts";
 
 export interface HandlerParts extends ServiceParts {
   readonly loop: Pick<LocalNode, "node">;
@@ -51,7 +53,12 @@ function handlersOf(
     serve: (order, work) => source.serve(order, work),
     fetch: (order, work) => fetcher.fetch(order, work),
     stage: (order, work) => stage(host, order, work),
-    install: (order) => install(host, order),
+    install: async (order) => ({
+      ...(await install(host, order)),
+      sights: await sightsOf(await placesOf(host, order.parts)),
+    }),
+    // The watcher takes these.
+    watch: () => Promise.resolve({}),
     drop: (order, work) => drop(host, order, work),
     remove: (order) => remove(host, order),
     upload: (order, work) => parts.repositories.perform(host, order, work),

@@ -1,4 +1,4 @@
-import { opendir, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { z } from "zod";
 import { isMissing, isNetworkPath } from "../../../runtime/data/paths.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/jobs/job.ts";
@@ -6,6 +6,7 @@ import { since } from "../../../state/schemas/levels.ts";
 import { pathSchema } from "../../../state/schemas/services/mount.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { NamedNode } from "../../network/peers/request.ts";
+import { isEmptyFolder } from "../../../runtime/data/sights.ts";
 
 /** How long a submission waits for all nodes together. */
 const SURVEY_MS = 5_000;
@@ -83,15 +84,5 @@ async function lookAt(path: string): Promise<PathLook> {
     return { kind: isEmpty ? "empty" : "content", identity, isOnNetwork };
   } catch (error) {
     return isMissing(error) ? { kind: "missing", identity: "", isOnNetwork } : UNKNOWN;
-  }
-}
-
-/** A folder that this user may not read, such as that of a database, counts as full. */
-async function isEmptyFolder(path: string): Promise<boolean> {
-  try {
-    for await (const { name } of await opendir(path)) if (name !== "lost+found") return false;
-    return true;
-  } catch {
-    return false;
   }
 }

@@ -4,7 +4,13 @@ import { codeOf, type Fault, fault, faultOf, messageOf, orNull } from "../../../
 import { isDeeperThan } from "../../../lib/json.ts";
 import { plain } from "../../../lib/plain.ts";
 import type { Work } from "../../../runtime/data/work.ts";
-import type { DataOrder, DataReport, DataResult, Part } from "../../../state/data/records.ts";
+import type {
+  DataOrder,
+  DataReport,
+  DataResult,
+  OrderOf,
+  Part,
+} from "../../../state/data/records.ts";
 import type { DoneOrders } from "./done-orders.ts";
 
 const RETRY_FIRST_MS = 250;
@@ -103,9 +109,19 @@ function mustTakeTurns(one: DataOrder, other: DataOrder): boolean {
 
 /** These orders read no generation, and a service may be down while they run. */
 function mayPass(order: DataOrder, slow: DataOrder): boolean {
+  if (slow.kind === "upload") return sparesUpload(order, slow);
   if (slow.kind !== "drop" || slow.what !== "generation") return false;
   if (order.kind === "fetch") return order.from === "stopped";
   return order.kind === "serve" || order.kind === "install";
+}
+
+/** An upload may take hours, and reads only its own capture or generation. */
+function sparesUpload(order: DataOrder, upload: OrderOf<"upload">): boolean {
+  if (order.kind === "capture" || order.kind === "serve") return order.isSpare === true;
+  if (order.kind === "fetch") return order.from === "capture";
+  return (
+    order.kind === "drop" && order.what === "generation" && order.generation !== upload.generation
+  );
 }
 
 function partsOf(order: DataOrder): readonly Part[] {

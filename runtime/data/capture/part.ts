@@ -13,11 +13,19 @@ import {
 } from "../listing.ts";
 import type { Place } from "../places.ts";
 import { cloneCommand, hasReflinks } from "../reflinks.ts";
-import { requireRoom } from "../room.ts";
 import { confined, LIVE_EXITS, RSYNC_FLAGS, rsyncSource } from "../rsync.ts";
-import { captureFolder, dataIn, makeFolder, seal, sealOf, unseal } from "../store.ts";
-import { removeTree, runTool, statOrNull, treeBytes } from "../tools.ts";
+import {
+  captureFolder,
+  dataIn,
+  generationFolder,
+  makeFolder,
+  seal,
+  sealOf,
+  unseal,
+} from "../store.ts";
+import { flush, removeTree, runTool, statOrNull, treeBytes } from "../tools.ts";
 import { areEqual, patchFiles, type Trees } from "./blocks.ts";
+import { syncFolder } from "../../../io/files.ts";
 
 /** A peer with an older generation than these compares all files. */
 const KEPT_LISTINGS = 4;
@@ -30,6 +38,8 @@ export class PartCapture {
   readonly #folder: string;
   readonly #copy: string;
   readonly #scratch: string;
+  /** The listing of an order that has only prepared the copy. It may not exist. */
+  readonly #prepared: string;
   #isCloned = false;
   #flushed: Moment = thisMoment();
   #listings = 0;
@@ -42,7 +52,8 @@ export class PartCapture {
     this.#copy = dataIn(this.#folder);
     this.#scratch = join(this.#folder, "scratch");
     this.earlier = sealOf(this.#folder);
-    this.#copied = this.earlier === null ? null : listingOf(place, this.earlier);
+    this.#prepared = join(this.#folder, "prepared");
+    this.#copied = this.earlier === null ? this.#prepared : listingOf(place, this.earlier);
   }
 
   get #latest(): string {
@@ -61,16 +72,20 @@ export class PartCapture {
     return areEqual(await this.#trees(), await this.#changes(signal), signal);
   }
 
-  /** From here on, the last capture no longer counts. */
-  async begin(signal: AbortSignal): Promise<void> {
+  /** From here on, the last capture no longer counts. Returns how much more room it needs. */
+  async begin(signal: AbortSignal): Promise<number> {
     const { place } = this;
     await unseal(place, this.#folder);
+    // After a failure, the next order must not trust it.
+    if (this.#copied === this.#prepared && (await statOrNull(this.#prepared)) !== null)
+      await rename(this.#prepared, (this.#copied = join(this.#scratch, "prepared")));
+    await removeTree(this.#prepared, signal);
     this.#isCloned = await hasReflinks(place);
     const isFile = (await requireSource(place)) === "file";
     if (this.#isCloned || (await statOrNull(this.#copy))?.isFile() !== isFile)
       await removeTree(this.#copy, signal);
     const liveBytes = this.#isCloned ? 0 : await treeBytes(place.live, signal);
-    await requireRoom(place, liveBytes - (await this.bytes(signal)));
+    return liveBytes - (await this.bytes(signal));
   }
 
   /** Does all that is possible before the pause. */
@@ -82,6 +97,13 @@ export class PartCapture {
     this.#copied = this.#latest;
   }
 
+  /** Leaves the prepared copy to a later order, which then has little to compare. */
+  async suspend(signal: AbortSignal): Promise<void> {
+    if (this.#isCloned) return;
+    await flush(this.#folder, signal);
+    await rename(this.#latest, this.#prepared);
+  }
+
   /** Lists the data once its writers are paused. */
   async listPaused(signal: AbortSignal): Promise<void> {
     await requireSource(this.place);
@@ -91,6 +113,7 @@ export class PartCapture {
 
   async copyPaused(signal: AbortSignal): Promise<void> {
     if (this.#isCloned) {
+      await removeTree(this.#copy, signal);
       await runTool(cloneCommand(this.place.live, this.#copy), signal);
       return;
     }
@@ -127,6 +150,15 @@ export class PartCapture {
     await pruneListings(dirname(listing));
     await rename(this.#latest, listing);
     if (sealOf(this.#folder) !== generation) await seal(this.#folder, generation, signal);
+  }
+
+  /** Turns the complete capture into a generation. A rename needs neither time nor room. */
+  async keep(generation: string): Promise<void> {
+    const folder = generationFolder(this.place, generation);
+    await makeFolder(this.place, folder);
+    await rename(this.#copy, dataIn(folder));
+    for (const each of [folder, dirname(folder), this.place.store]) await syncFolder(each);
+    await unseal(this.place, this.#folder);
   }
 
   bytes(signal: AbortSignal): Promise<number> {

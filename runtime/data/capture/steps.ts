@@ -1,11 +1,15 @@
-import { stat } from "node:fs/promises";
-import { fault, OrchError } from "../../../lib/errors.ts";
+import { dirname } from "node:path";
+import { sum } from "../../../lib/collections.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { DataResult } from "../../../state/data/records.ts";
+import { MAX_PAUSE_MS } from "../../../state/schemas/services/protection.ts";
 import { requireSource } from "../checks.ts";
 import { placesOf } from "../places.ts";
-import { keepingReserve } from "../room.ts";
-import { captureFolder, removeSealed } from "../store.ts";
-import { namesOf, requireNoProcess } from "../users.ts";
+import { keepingReserve, requireRoom } from "../room.ts";
+import { advanceMark, requireDescendants, sightsOf } from "../sights.ts";
+import { captureFolder, dataIn, generationFolder, removeSealed, requireCapture } from "../store.ts";
+import { statOrNull, treeBytes } from "../tools.ts";
+import { containersUsing, namesOf, requireNoProcess } from "../users.ts";
 import { PartCapture } from "./part.ts";
 import { type Capturing, whilePaused } from "./pause.ts";
 
@@ -18,15 +22,24 @@ type Parts = readonly PartCapture[];
 /** Brings the captures of all parts to one moment. See docs/internals/data-on-disk.md. */
 export async function takeCapture(capturing: Capturing, signal: AbortSignal): Promise<DataResult> {
   const { host, order } = capturing;
-  const places = await placesOf(host, order.parts);
+  const { operation, snapshot, isSpare, expected } = order;
+  const places = (await placesOf(host, order.parts)).map((each) =>
+    Object.assign({ isSpare }, each),
+  );
   for (const place of places) await requireSource(place);
+  await requireDescendants(places, expected);
   const parts = places.map((place) => new PartCapture(place));
+  const keptPath = ({ place }: PartCapture): string => dataIn(generationFolder(place, operation));
+  const isKept = await each(
+    parts,
+    async (part) => snapshot === "keep" && (await statOrNull(keptPath(part))) !== null,
+  );
   const free = (): Promise<unknown> =>
     each(parts, ({ place }) => removeSealed(captureFolder(place)));
-  let taken: DataResult = { generation: order.operation };
+  let taken: DataResult = { generation: operation };
   try {
     // A generation never changes, even if its order comes again.
-    if (parts.some(({ earlier }) => earlier !== order.operation))
+    if (!isKept.includes(true) && parts.some(({ earlier }) => earlier !== operation))
       taken = await keepingReserve(
         places,
         signal,
@@ -36,17 +49,25 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
   } finally {
     await each(parts, (part) => part.tidy());
   }
-  const sizes = await each(
-    parts,
-    async (part) => [part.place.part.id, await part.bytes(signal)] as const,
-  );
-  const folders: Record<string, string> = {};
-  for (const { live, part } of places) {
-    const top = await stat(live, { bigint: true });
-    // Inodes are reused at once. A single file is made anew whenever an editor saves it.
-    if (top.isDirectory()) folders[part.id] = `${top.ino} ${top.birthtimeNs}`;
+  if (snapshot === "prepare") return {};
+  for (const part of snapshot === "keep" ? parts.filter((_, i) => !isKept[i]) : []) {
+    requireCapture(part.place);
+    await part.keep(operation);
   }
-  return { ...taken, bytes: Object.fromEntries(sizes), folders };
+  const sizes = await each(parts, async (part) => {
+    const bytes = await (snapshot ? treeBytes(keptPath(part), signal) : part.bytes(signal));
+    return [part.place.part.id, bytes] as const;
+  });
+  const sights = await sightsOf(places);
+  const folders = Object.entries(sights).flatMap(([id, { folder }]) =>
+    folder ? [[id, folder] as const] : [],
+  );
+  return {
+    ...taken,
+    bytes: Object.fromEntries(sizes),
+    folders: Object.fromEntries(folders),
+    ...(expected && { sights }),
+  };
 }
 
 async function update(
@@ -54,23 +75,31 @@ async function update(
   parts: Parts,
   signal: AbortSignal,
 ): Promise<DataResult> {
-  const places = parts.map(({ place }) => place);
+  const [{ host, order }, places] = [capturing, parts.map(({ place }) => place)];
   const finish = async (generation: string, pauseMs: number): Promise<DataResult> => {
     await each(parts, (part) => part.finish(generation, signal));
     return { generation, pauseMs };
   };
   await each(parts, (part) => part.look(signal));
   const earlier = parts[0]?.earlier ?? null;
-  if (earlier !== null && parts.every((part) => part.earlier === earlier)) {
+  // A snapshot takes the capture away, so that needs its room anew.
+  if (!order.snapshot && earlier !== null && parts.every((part) => part.earlier === earlier)) {
     const unchanged = await each(parts, (part) => part.isUnchanged(signal));
     if (unchanged.every(Boolean)) return finish(earlier, 0);
   }
-  await requireNoProcess(capturing.host, places, "write");
-  await each(parts, (part) => part.begin(signal));
-  for (let tries = 0; tries < TRIES; tries++) {
+  await requireNoProcess(host, places, "write");
+  await begin(capturing, parts, signal);
+  if (order.snapshot === "prepare") {
     await prepare(parts, signal);
-    const pauseMs = await whilePaused(capturing, places, (limit) => copy(parts, limit), signal);
-    if (pauseMs !== null) return finish(capturing.order.operation, pauseMs);
+    await each(parts, (part) => part.suspend(signal));
+    return {};
+  }
+  for (let tries = 0; tries < TRIES; tries++) {
+    const pauseMs = await copyAll(capturing, parts, signal);
+    if (pauseMs !== null) {
+      await each(parts, async ({ place }) => order.expected && advanceMark(place, order.expected));
+      return finish(order.operation, pauseMs);
+    }
     for (const part of parts) part.distrust();
     await each(parts, (part) => part.look(signal));
   }
@@ -78,6 +107,60 @@ async function update(
   const hint =
     "Look for a container that keeps restarting, or a writer that is not in a container.";
   throw new OrchError(fault("conflict", message, hint));
+}
+
+async function begin({ order }: Capturing, parts: Parts, signal: AbortSignal): Promise<void> {
+  // No upload reads the first capture now, so the second one is of no more use.
+  if (!order.isSpare)
+    await each(parts, ({ place }) =>
+      removeSealed(captureFolder({ ...place, isSpare: true }), signal),
+    );
+  const needs = await each(parts, async (part) => ({
+    place: part.place,
+    bytes: await part.begin(signal),
+  }));
+  for (const onDisk of Map.groupBy(needs, ({ place }) => dirname(place.store)).values())
+    for (const { place } of onDisk.slice(0, 1))
+      await requireRoom(place, sum(onDisk.map(({ bytes }) => bytes)), order.isModest);
+}
+
+/** Returns the length of the pause, or null if the data has changed meanwhile. */
+async function copyAll(
+  capturing: Capturing,
+  parts: Parts,
+  signal: AbortSignal,
+): Promise<number | null> {
+  const writers = await each(parts, ({ place }) =>
+    containersUsing(capturing.host, [place], "write"),
+  );
+  const busy = parts.filter((_, i) => writers[i]?.length !== 0);
+  // A stopped database may be large, and the other services need not stand still for it.
+  const idle = parts.filter((part) => !busy.includes(part));
+  const steps = [copy(idle, idle, signal), prepare(busy, signal).then(() => true)];
+  await Promise.allSettled(steps);
+  if ((await Promise.all(steps)).includes(false)) return null;
+  const places = parts.map(({ place }) => place);
+  try {
+    return await whilePaused(capturing, places, (limit) => copy(busy, parts, limit), signal);
+  } catch (error) {
+    const cause = faultOf(error);
+    if (cause.details["maxPauseMs"] === undefined) throw error;
+    throw new OrchError({ ...cause, hint: await pauseHint(capturing, busy, signal) });
+  }
+}
+
+/** Measures the work of a pause while the services run, so that the advice is enough. */
+async function pauseHint({ order }: Capturing, parts: Parts, signal: AbortSignal): Promise<string> {
+  const beganMs = performance.now();
+  await each(parts, (part) => part.look(signal));
+  await each(parts, (part) => part.prepare(signal));
+  const neededMs = Math.max(order.maxPauseMs, performance.now() - beganMs);
+  const limitS = 5 * Math.ceil((3 * neededMs) / 5_000);
+  const reflinks =
+    "If large files change, a file system with reflinks, such as XFS or btrfs, shortens the pause.";
+  return limitS * 1000 > MAX_PAUSE_MS
+    ? `No \`max_pause\` is long enough. ${reflinks}`
+    : `The services must stand still for about ${Math.ceil(neededMs / 1000)} s. To allow that, raise \`max_pause\` to ${limitS}s wherever the file sets it, or add \`x-orch: {data: {max_pause: ${limitS}s}}\` at its top. ${reflinks}`;
 }
 
 async function prepare(parts: Parts, signal: AbortSignal): Promise<void> {
@@ -88,12 +171,15 @@ async function prepare(parts: Parts, signal: AbortSignal): Promise<void> {
   await each(parts, (part) => part.prepare(signal));
 }
 
-/** Returns false if the data has changed meanwhile. That also excuses a program that has failed. */
-async function copy(parts: Parts, signal: AbortSignal): Promise<boolean> {
+/**
+ * Copies parts that nothing writes to. Returns false if one of `watched` has changed meanwhile.
+ * That also excuses a program that has failed.
+ */
+async function copy(parts: Parts, watched: Parts, signal: AbortSignal): Promise<boolean> {
   await each(parts, (part) => part.listPaused(signal));
   const copying = each(parts, (part) => part.copyPaused(signal));
   await Promise.allSettled([copying]);
-  if ((await each(parts, (part) => part.isUndisturbed(signal))).includes(false)) return false;
+  if ((await each(watched, (part) => part.isUndisturbed(signal))).includes(false)) return false;
   await copying;
   return true;
 }

@@ -52,7 +52,7 @@ export function applyTokenCreate(
 ): Outcome {
   const { name, digest, role, jobs, grants, lifetimeMs } = command;
   const [id, dateMs] = [tokenIdOf(digest), dateMsOf(tables)];
-  const problem = rightsFault(command);
+  const problem = rightsFault(command, tables.cluster.featureLevel);
   if (problem !== null) return refused(problem);
   const rows = [...tables.tokens.rows.values()];
   const active = rows.filter((row) => tokenStatus(row, dateMs) === "active");
@@ -89,7 +89,10 @@ export function applyTokenCreate(
   return CHANGED;
 }
 
-function rightsFault({ role, jobs, grants }: CommandOf<"token-create">): Fault | null {
+function rightsFault(
+  { role, jobs, grants }: CommandOf<"token-create">,
+  level: number,
+): Fault | null {
   if (role === "deploy" && jobs.length === 0) {
     const hint = "Name them with --job, such as `--job shop` or `--job 'shop-*'`.";
     return fault("invalid", "A token with the role deploy needs its jobs", hint);
@@ -100,7 +103,7 @@ function rightsFault({ role, jobs, grants }: CommandOf<"token-create">): Fault |
   }
   if (role !== "deploy" && grants.length > 0)
     return fault("invalid", "Only a token with the role deploy can have grants", "Leave them out.");
-  return grants.map(grantFault).find((problem) => problem !== null) ?? null;
+  return grants.map((each) => grantFault(each, level)).find((problem) => problem !== null) ?? null;
 }
 
 /** Also revokes expired tokens of the name, because a wrong date could bring them back. */

@@ -67,7 +67,7 @@ export function settleSharing(
       .toSorted((a, b) => a.slot - b.slot);
     if (kept === undefined) continue;
     // The copies and backups of the first slot have other data.
-    const { backups: _backups, ...rest } = kept;
+    const { backups: _backups, lineage: _lineage, ...rest } = kept;
     const record = { ...rest, slot: 1, createdAtMs: change.timeMs, modifiedIndex: change.index };
     tables.putVolume(record, change, `all replicas use the volume ${name} on ${kept.nodeName}`);
     outdateForgotten(tables, record);

@@ -9,6 +9,8 @@ import {
   type DataOperation,
   IN_PLACE,
   isOpen,
+  isRescue,
+  isStandingBy,
   type KeptData,
   keptKey,
   keyOf,
@@ -113,7 +115,12 @@ export function applyDataPrune(
     tables.cluster.featureLevel >= LASTING_INSTALL_LEVEL &&
     hasStalled(tables.data, each, change.timeMs) &&
     !wanted.some(({ node }) => each.targets.includes(node));
-  const busy = operationsOn(tables.data, wanted).find((each) => isOpen(each) && !isApart(each));
+  // Only a recovery reads a snapshot.
+  const isSnapshot = wanted.every((each) => tables.keptData.rows.get(keptKey(each))?.snapshot);
+  const busy = operationsOn(tables.data, wanted).find(
+    (each) =>
+      isOpen(each) && !isApart(each) && !isStandingBy(each) && (!isSnapshot || isRescue(each)),
+  );
   if (busy !== undefined) return refused(inProgress(busy));
   for (const row of tables.keptData.rows.inOrder(new Set(wanted.map(keptKey)))) {
     const live = isUsersFolder(row) ? undefined : liveAround(tables.data, row);

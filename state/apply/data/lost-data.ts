@@ -36,14 +36,15 @@ export function setMissing(tables: Tables, record: VolumeRecord, isMissing: bool
   tables.jobChanges.add(record.job);
 }
 
-/** Called after a capture. Returns the record with the folders that the capture has seen. */
+/** Called after a capture. Returns the record with its folders, unless a lineage follows them. */
 export function followFolders(
   tables: Tables,
   { isMissing: _isMissing, ...record }: VolumeRecord,
   { parts }: VolumeParts,
-  { folders = {} }: DataResult,
+  { folders = {}, sights }: DataResult,
   change: Change,
 ): VolumeRecord {
+  if (sights !== undefined) return record;
   const own = Object.entries(folders).filter(([id]) => parts.some((part) => part.id === id));
   if (own.some(([id, folder]) => (record.folders?.[id] ?? folder) !== folder))
     setCopiesAside(tables, record, change);
@@ -51,22 +52,29 @@ export function followFolders(
 }
 
 /** A recovery needs the whole dataset. Of many times, only the first and the last stay. */
-function setCopiesAside(tables: Tables, record: VolumeRecord, change: Change): void {
+export function setCopiesAside(tables: Tables, record: VolumeRecord, change: Change): void {
   const remade = { volume: record.name, index: change.index };
   for (const each of datasetOf(tables.data, record).records) {
-    const copies = copiesOf(tables.data, each);
+    const good = keptOf(tables.data, each).filter(({ isLastGood }) => isLastGood);
+    const copies = [...copiesOf(tables.data, each), ...good];
     if (copies.length === 0) continue;
     const earlier = keptOf(tables.data, each).filter((row) => row.remade);
     for (const row of earlier)
       if (row.remade?.index !== earlier.at(-1)?.remade?.index) drop(tables, row, change);
-    for (const copy of copies) tables.keptData.put({ ...copy, kind: "aside", remade });
+    for (const { isLastGood: _isLastGood, ...copy } of copies)
+      tables.keptData.put({ ...copy, kind: "aside", remade });
   }
 }
 
 /** Called before an install, which makes the folders anew. A rescue also answers the warning. */
 export function forgetLoss(tables: Tables, record: VolumeRecord, isRescue: boolean): VolumeRecord {
-  for (const { remade, ...row } of isRescue ? keptOf(tables.data, record) : [])
-    if (remade) tables.keptData.put(row);
+  if (isRescue) acceptKept(tables, record);
   const { isMissing: _isMissing, folders: _folders, ...rest } = record;
   return rest;
+}
+
+/** What was kept for an earlier branch now stays until a user prunes it, and warns no more. */
+export function acceptKept(tables: Tables, record: VolumeRecord): void {
+  for (const { remade, isLastGood, ...row } of keptOf(tables.data, record))
+    if (remade ?? isLastGood) tables.keptData.put(row);
 }

@@ -15,6 +15,7 @@ import {
   type DataOperation,
   type DataRequest,
   type DataState,
+  indexOfOperation,
   isOpen,
   isRescue,
   isTakeover,
@@ -76,7 +77,7 @@ export function applyDataRequest(tables: Tables, asked: Asked, change: Change): 
   return { kind: "done", changed: true, version: change.index };
 }
 
-function newOperation(
+export function newOperation(
   tables: Tables,
   { request, isScheduled }: Asked,
   scope: Scope,
@@ -101,23 +102,25 @@ function newOperation(
   };
 }
 
-export function indexOfOperation({ index }: DataOperation): readonly string[] {
-  return [String(index)];
-}
-
 /** A takeover or a deletion does not wait for a copy or a backup, which may take hours. */
-function queue(tables: Tables, operation: DataOperation, change: Change): void {
+export function queue(tables: Tables, operation: DataOperation, change: Change): void {
   if (isTakeover(operation) || operation.request.kind === "delete")
     for (const other of operationsOn(tables.data, operation.volumes).filter(isOpen))
-      if (other.phase !== "install" || tables.cluster.featureLevel < LASTING_INSTALL_LEVEL)
-        endOperation(tables, other, "cancelled", change);
+      if (mustGiveWay(tables, other, operation)) endOperation(tables, other, "cancelled", change);
   if (isTakeover(operation))
     for (const record of recordsOf(tables.data, operation)) setTied(tables, record, true, change);
   tables.dataOperations.put(operation);
   for (const { job } of operation.volumes) tables.jobChanges.add(job);
 }
 
+function mustGiveWay(tables: Tables, other: DataOperation, { request }: DataOperation): boolean {
+  if (other.request.kind === "snapshot") return request.kind !== "move";
+  return other.phase !== "install" || tables.cluster.featureLevel < LASTING_INSTALL_LEVEL;
+}
+
 function scopeOf(state: DataState, request: DataRequest): Scope | Fault {
+  if (request.kind === "snapshot" || (request.kind === "recover" && request.snapshot))
+    return fault("invalid", "Snapshots have their own commands", "Use `orch snapshot`.");
   if (request.kind === "state-backup") return { source: null, volumes: [] };
   if (request.kind === "delete") {
     const { node: id, name } = request;
@@ -171,7 +174,7 @@ export function scopeAround(state: DataState, request: OnVolume, record: VolumeR
   return { ...scope, generation: request.generation, dataAtMs: kept[0]?.atMs ?? 0 };
 }
 
-function volumesOf(
+export function volumesOf(
   state: DataState,
   records: readonly VolumeRecord[],
   covered: boolean,
@@ -213,7 +216,7 @@ function isCovered(
   }
 }
 
-function refusalOf(state: DataState, operation: DataOperation): Fault | null {
+export function refusalOf(state: DataState, operation: DataOperation): Fault | null {
   const { request, volumes } = operation;
   const records = recordsOf(state, operation);
   const busy = operationsOn(state, volumes).find((each) => {

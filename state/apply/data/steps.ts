@@ -14,15 +14,19 @@ import {
   isTakeover,
   keptKey,
   keyOf,
+  isUploading,
   LASTING_INSTALL_LEVEL,
+  LINEAGE_LEVEL,
+  siblingsOf,
+  snapshotOf,
   openOperations,
   operationsOn,
   type Phase,
   type VolumeParts,
   WORK,
 } from "../../data/records.ts";
-import { awayFault, isReady, nextPhase, tasksOf, verdictOn } from "../../data/verdict.ts";
-import { asideOf, type NodeId } from "../../ids.ts";
+import { nextPhase, obstacleOf, tasksOf, verdictOn } from "../../data/verdict.ts";
+import { asideOf } from "../../ids.ts";
 import { isEmptying } from "../../nodes/node-record.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
 import { blank, type Change, type Tables } from "../../tables/tables.ts";
@@ -30,8 +34,13 @@ import type { VolumeRecord } from "../../tasks/volume.ts";
 import { setTied } from "./anonymous-volumes.ts";
 import { ignoreVolume } from "./found-volumes.ts";
 import { stopTask } from "../stop-task.ts";
-import { drop, dropWork, keptRow } from "./kept-data.ts";
+import { dropWork, keptRow } from "./kept-data.ts";
 import { followFolders, forgetLoss, setMissing } from "./lost-data.ts";
+import { followSights, installedLineage } from "./lineage.ts";
+import { nodeOfVolume } from "../../indexes.ts";
+import { watchId } from "../../data/watches.ts";
+import { areWorking, provenanceOf } from "../../data/provenance.ts";
+import { dropCopies, recordCopies, recordSnapshot } from "./generations.ts";
 
 /** An ended operation stays for the client that follows it, and longer if it is the last one. */
 const FOLLOWED_MS = 3_600_000;
@@ -43,7 +52,17 @@ const CONFIRMATION_LEVEL = 4;
 export function applyDataResult(
   tables: Tables,
   { node, order, result }: CommandOf<"data-result">,
+  change: Change,
 ): Outcome {
+  const watched = result.sights
+    ? tables.volumes.rows.where(nodeOfVolume, node).find((each) => watchId(each) === order)
+    : undefined;
+  if (watched !== undefined) {
+    const isOther = followSights(tables, watched, result, change);
+    if (isOther && tables.volumes.rows.get(keyOf(watched))?.lineage?.break === undefined)
+      endReaders(tables, watched, change);
+    return CHANGED;
+  }
   const dropped = tables.keptData.rows
     .where(nodeOfDropped, node)
     .find((row) => dropOrder(row).id === order);
@@ -62,11 +81,22 @@ export function applyDataResult(
   if ([IN_PLACE, WORK].includes(generation) || generation.endsWith(asideOf({ id: "" })))
     return UNCHANGED;
   tables.dataOperations.put({ ...operation, results: [...operation.results, { ...result, node }] });
+  if (operation.request.kind === "snapshot") tables.jobChanges.add(operation.request.snapshot.job);
   const missing = result.failure?.details["missingPart"];
   for (const [{ parts }, record] of withRecords(tables, operation))
     if (operation.phase === "capture" && parts.some(({ id }) => id === missing))
       setMissing(tables, record, true);
   return CHANGED;
+}
+
+/** Called when data begins a branch. What these operations read would count for the new one. */
+export function endReaders(tables: Tables, record: VolumeRecord, change: Change): void {
+  for (const operation of operationsOn(tables.data, [record]))
+    if (
+      operation.request.kind !== "snapshot" &&
+      ["capture", "send", "upload"].includes(operation.phase)
+    )
+      endOperation(tables, operation, "cancelled", change);
 }
 
 export function applyDataStep(
@@ -82,13 +112,27 @@ export function applyDataStep(
   }
   const operation = stored.phase === "queued" ? { ...stored, targets: step.targets } : stored;
   if (verdictOn(tables.data, operation, change.timeMs).kind !== "go") return UNCHANGED;
+  advanceAll(tables, operation, change);
+  return CHANGED;
+}
+
+/** Enters the next phase. The nodes of a snapshot do so in one log entry. */
+export function advanceAll(tables: Tables, operation: DataOperation, change: Change): void {
+  const isJoint = operation.phase !== "queued" && operation.phase !== "install";
+  for (const { id } of [operation, ...(isJoint ? siblingsOf(tables.data, operation) : [])]) {
+    const latest = id === operation.id ? operation : tables.dataOperations.rows.get(id);
+    if (latest?.phase === operation.phase) advance(tables, latest, change);
+  }
+}
+
+function advance(tables: Tables, operation: DataOperation, change: Change): void {
   const [phase, [result]] = [nextPhase(operation), operation.results];
   if (operation.phase !== "install" && operation.phase !== "send")
     measure(tables, operation, change);
-  if (phase === "done") {
-    endOperation(tables, operation, finish(tables, operation, change), change);
-    return CHANGED;
-  }
+  // The capture may have found other data than it was asked for.
+  const obstacle = operation.phase === "capture" ? obstacleOf(tables.data, operation) : null;
+  if (obstacle !== null || phase === "done")
+    return endOperation(tables, operation, obstacle ?? finish(tables, operation, change), change);
   if (isRescue(operation)) endInstalls(tables, { ...operation, phase }, change);
   if (phase === "stop")
     for (const task of tasksOf(tables.data, operation))
@@ -104,8 +148,35 @@ export function applyDataStep(
     generation: result?.generation ?? operation.generation,
     dataAtMs: isNow ? change.timeMs : operation.dataAtMs,
   };
-  putPhase(tables, { ...operation, ...data, results: [] }, phase, change);
-  return CHANGED;
+  const next = { ...withCaptureTerms(tables, operation, phase, change), ...data, results: [] };
+  putPhase(tables, next, phase, change);
+}
+
+/** The services must work before and after a capture. A deployment has judged them for its own. */
+function withCaptureTerms(
+  tables: Tables,
+  operation: DataOperation,
+  phase: Phase,
+  { timeMs }: Change,
+): DataOperation {
+  const [state, { source, provenance, request, volumes }] = [tables.data, operation];
+  if (state.featureLevel < LINEAGE_LEVEL || source === null) return operation;
+  const records = recordsOf(state, operation);
+  if (operation.phase === "capture" && provenance?.hasWorked)
+    return {
+      ...operation,
+      provenance: { ...provenance, hasWorked: areWorking(state, records, timeMs) },
+    };
+  if (phase !== "capture" && request.kind !== "snapshot") return operation;
+  const { isSpare: _isSpare, ...rest } = operation;
+  const isTaken = operationsOn(state, volumes).some(
+    (each) => isUploading(each) && each.targets.length === 0,
+  );
+  return {
+    ...rest,
+    provenance: provenance ?? provenanceOf(state, records, source, timeMs),
+    ...(isTaken && { isSpare: true }),
+  };
 }
 
 /**
@@ -121,7 +192,8 @@ function endInstalls(tables: Tables, rescue: DataOperation, change: Change): voi
 
 function putPhase(tables: Tables, operation: DataOperation, phase: Phase, change: Change): void {
   tables.dataOperations.put({ ...operation, phase, phaseAtMs: change.timeMs });
-  for (const { job } of operation.volumes) tables.jobChanges.add(job);
+  for (const { job } of [...operation.volumes, snapshotOf(operation) ?? []].flat())
+    tables.jobChanges.add(job);
 }
 
 /** Yields the volumes of an operation whose records are still those that it began with. */
@@ -149,6 +221,8 @@ function measure(tables: Tables, operation: DataOperation, change: Change): void
     const capture = operation.phase === "capture" && ({ hasCapture: true } as const);
     const seen = capture && result ? followFolders(tables, record, volume, result, change) : record;
     if (bytes !== null) tables.putVolume({ ...seen, bytes, ...pause, ...capture }, change, null);
+    if (capture && result?.sights && bytes !== null)
+      followSights(tables, record, result, change, operation);
   }
 }
 
@@ -172,7 +246,7 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
     const left = keptRow(tables, volume, record.node, {
       kind: "left",
       generation: IN_PLACE,
-      atMs: lastSeenMs,
+      atMs: record.lineage?.break === undefined ? lastSeenMs : 0,
       ...partial,
       ...(operation.request.kind === "move" && { isMoved: true }),
     });
@@ -204,11 +278,11 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
       ? ({ isUsed: true, isPartial: true } as const)
       : ({ isUsed: false, cause: "lost", createdAtMs: operation.createdAtMs } as const);
     const latest = tables.volumes.rows.get(keyOf(record)) ?? record;
-    tables.putVolume(
-      { ...forgetLoss(tables, latest, operation.request.kind !== "move"), ...owner, ...content },
-      change,
-      null,
-    );
+    const lineage = tables.cluster.featureLevel >= LINEAGE_LEVEL && {
+      lineage: installedLineage(tables, latest, operation, change),
+    };
+    const rest = forgetLoss(tables, latest, isRescue(operation));
+    tables.putVolume({ ...rest, ...owner, ...content, ...lineage }, change, null);
   }
 }
 
@@ -219,11 +293,13 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
     dataAtMs: atMs,
     results: [result],
   } = operation;
-  if (request.kind === "copy") return recordCopies(tables, operation, change);
+  const volumes = [...withRecords(tables, operation)];
+  if (request.kind === "copy") return recordCopies(tables, operation, volumes, change);
+  if (request.kind === "snapshot") return recordSnapshot(tables, operation, request, change);
   if (request.kind === "delete") tables.clearPlace({ name: request.name, slot: 1 }, request.node);
   const target = request.kind === "state-backup" && tables.backupTargets.rows.get(request.target);
   if (target) tables.backupTargets.put({ ...target, savedAtMs: atMs });
-  for (const [volume, { isPartial: _isPartial, ...record }] of withRecords(tables, operation)) {
+  for (const [volume, { isPartial: _isPartial, ...record }] of volumes) {
     if (request.kind === "backup") {
       const others = (record.backups ?? []).filter((each) => each.target !== request.target);
       tables.putVolume(
@@ -232,7 +308,7 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
         null,
       );
     } else if (request.kind === "delete") {
-      for (const row of copiesOf(tables.data, record)) drop(tables, row, change);
+      dropCopies(tables, record, change);
       if (record.pauseMs !== undefined) dropWork(tables, volume, record.node, change);
       tables.removeVolume(record, change, null);
     } else if (volume.isCovered || record.node !== operation.source) {
@@ -244,35 +320,10 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
       else if (volume.parts.length > 0) tables.keptData.remove(keptKey(row));
       else if (stored?.isUnconfirmed) tables.keptData.put(row);
       tables.putVolume(record, change, null);
+      if (result?.sights) followSights(tables, record, result, change);
     }
   }
   return null;
-}
-
-/** An older copy is dropped in the log entry that records its replacement, and never before. */
-function recordCopies(tables: Tables, operation: DataOperation, change: Change): Fault | null {
-  const { generation, dataAtMs: atMs, results, source } = operation;
-  const holders = results.flatMap(({ node, failure }) =>
-    failure || !tables.nodes.rows.has(node) ? [] : node,
-  );
-  const wanted = Math.max(1, protectionOf(tables.data, recordsOf(tables.data, operation)).copies);
-  for (const [volume, record] of holders.length === 0 ? [] : withRecords(tables, operation)) {
-    for (const node of holders)
-      tables.keptData.put(keptRow(tables, volume, node, { kind: "copy", generation, atMs }));
-    const nodes = new Set<NodeId>(holders);
-    for (const copy of copiesOf(tables.data, record)) {
-      if (copy.generation === generation && holders.includes(copy.node)) continue;
-      if (nodes.has(copy.node) || nodes.size >= wanted || copy.node === source)
-        drop(tables, copy, change);
-      else nodes.add(copy.node);
-    }
-  }
-  const [silent] = awaited(operation);
-  const away = source !== null && !isReady(tables.data, source) ? source : silent;
-  return (
-    results.find(({ failure }) => failure)?.failure ??
-    (silent && away ? awayFault(tables.data, away) : null)
-  );
 }
 
 /** Ends an operation in any phase. Its volumes are no longer held, so their tasks start again. */
@@ -292,18 +343,25 @@ export function endOperation(
   );
   cleanUp(tables, operation, end === null, change);
   forgetEnded(tables, operation, change);
+  for (const { id } of end === null ? [] : siblingsOf(tables.data, operation)) {
+    const sibling = tables.dataOperations.rows.get(id);
+    if (sibling && isOpen(sibling) && sibling.phase !== "install")
+      endOperation(tables, sibling, failure ?? "cancelled", change);
+  }
   const {
     request,
     volumes: [first],
     targets,
     isScheduled,
   } = operation;
-  if (first === undefined || (isScheduled && failure === null && !isTakeover(operation))) return;
+  const isRoutine = isScheduled && !isTakeover(operation) && request.kind !== "snapshot";
+  if (first === undefined || (isRoutine && failure === null)) return;
   const receivers = new Set(request.kind === "backup" ? [] : targets);
   const nodes = tables.nodes.rows.inOrder(receivers).map(({ name }) => name);
   const outcome = `${end === null ? "" : "not "}${PARTICIPLES[request.kind]}${nodes.length > 0 ? ` to ${nodes.join(" and ")}` : ""}`;
   const message = `the volume ${first.name} of slot ${first.slot} was ${outcome}${failure ? `: ${failure.message}` : ""}`;
-  change.events.push({ ...blank(change, "job"), job: first.job, node: operation.source, message });
+  const job = snapshotOf(operation)?.job ?? first.job;
+  change.events.push({ ...blank(change, "job"), job, node: operation.source, message });
 }
 
 /** The network knows the other end of a transfer only by its id. */
@@ -347,9 +405,11 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
   const isAbandoned = !isDone && isTakeover(operation) && phase !== "install";
   for (const volume of volumes) {
     const isOrphan = tables.volumes.rows.get(keyOf(volume))?.node !== source;
-    const isSpare =
-      request.kind === "copy" ? isOrphan || !isRepeated : request.kind === "backup" && isOrphan;
+    const isOnce = request.kind === "copy" || (request.kind === "snapshot" && !isDone);
+    const isSpare = isOnce ? isOrphan || !isRepeated : request.kind === "backup" && isOrphan;
     if (isSpare && source !== null && phase !== "queued") dropWork(tables, volume, source, change);
+    if (request.kind === "snapshot" && phase === "capture" && !isDone && source !== null)
+      dropWork(tables, volume, source, change, operation.id);
     for (const node of targets) {
       if (isAbandoned) dropWork(tables, volume, node, change);
       if (mayHaveFetched) dropWork(tables, volume, node, change, generation);

@@ -29,6 +29,7 @@ import {
 } from "../../tasks/volume.ts";
 import { ignoreVolume, outdateFound, setFoundAside } from "./found-volumes.ts";
 import { ownerOf } from "../../services/owner.ts";
+import { isJobHeld } from "../../data/snapshots.ts";
 
 /**
  * Returns the record of data that the slot has on another node, or null if the node may run the
@@ -57,6 +58,7 @@ export function mayUseData(
 ): boolean {
   if (tables.volumes.rows.size === 0 && spec.volumes.length === 0) return true;
   const state = tables.data;
+  if (isJobHeld(state, job)) return false;
   const anonymous = state.volumes.get(volumeKey(anonymousName(job, spec.name), slot));
   if (
     dataElsewhere(tables, job, spec, slot, node) !== null ||
@@ -123,7 +125,13 @@ export function restoreData(
   change: Change,
 ): void {
   const names = allDataNames(job);
-  for (const { backups: _backups, pauseMs: _pauseMs, folders: _folders, ...old } of records) {
+  for (const {
+    backups: _backups,
+    pauseMs: _pauseMs,
+    folders: _folders,
+    lineage: _lineage,
+    ...old
+  } of records) {
     if (!names.has(old.name) || tables.volumes.rows.has(volumeKey(old.name, old.slot))) continue;
     const record = { ...old, createdAtMs: change.timeMs, modifiedIndex: change.index };
     const alike = [...tables.nodes.rows.values()].filter(

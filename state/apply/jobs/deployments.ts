@@ -17,23 +17,29 @@ const DEPLOYING: ReadonlySet<Command["kind"]> = new Set([
   "service-rollback",
 ]);
 
+/** Returns the name of the job that the command asks to run. Null for other commands. */
+export function deployedJob(command: Command): string | null {
+  if (!DEPLOYING.has(command.kind)) return null;
+  return "job" in command ? command.job : "spec" in command ? command.spec.name : null;
+}
+
 /**
  * Begins a deployment if the command, which was just done, asks for a job to run. It does so even
  * if nothing has changed, because the user wants to know whether the job works now.
  */
 export function beginDeployment(tables: Tables, command: Command, change: Change): void {
-  if (tables.cluster.featureLevel < 3 || !DEPLOYING.has(command.kind)) return;
-  const name = "job" in command ? command.job : "spec" in command ? command.spec.name : null;
-  const job = tables.jobs.rows.get(name ?? "");
+  const name = deployedJob(command);
+  if (tables.cluster.featureLevel < 3 || name === null) return;
+  const job = tables.jobs.rows.get(name);
   // A one-off command has its exit code instead.
   if (job?.spec.services[0]?.oneOff !== undefined) return;
   if (job === undefined || job.stopped.length === job.spec.services.length) return;
   begin(tables, job, command.kind !== "job-promote" && job.modifiedIndex === change.index, change);
 }
 
-/** Begins a deployment of the version that the job has already. */
-export function checkAgain(tables: Tables, job: Job, change: Change): void {
-  begin(tables, job, false, change);
+/** Begins a deployment of the version that the job has already, or has just got (`isNew`). */
+export function checkAgain(tables: Tables, job: Job, change: Change, isNew = false): void {
+  begin(tables, job, isNew, change);
 }
 
 function begin(tables: Tables, job: Job, isNew: boolean, change: Change): void {

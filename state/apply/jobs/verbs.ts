@@ -41,7 +41,38 @@ export function applyJobVerb(tables: Tables, command: Verb, change: Change): Out
   if (command.ifVersion !== null && command.ifVersion !== old.version)
     return refused(versionMismatch(old.name, command.ifVersion, old.version));
   const draft = draftOf(tables, old, command);
+  return "code" in draft ? refused(draft) : putDraft(tables, old, draft, command.stamp, change);
+}
+
+/** Returns why the job cannot return to this version, or null. */
+export function returnFault(tables: Tables, job: Job, version: number): Fault | null {
+  const draft = rolledBack(tables, job, version);
+  return "code" in draft ? draft : checkModes(job, draft.spec);
+}
+
+/** Rolls the job back, and also ends the open rollouts of services that have this version. */
+export function returnTo(
+  tables: Tables,
+  job: Job,
+  version: number,
+  cause: string,
+  change: Change,
+): Outcome {
+  const draft = rolledBack(tables, job, version);
   if ("code" in draft) return refused(draft);
+  const renewed = (job.rollouts ?? []).flatMap((each) =>
+    each.state === "done" ? [] : each.service,
+  );
+  return putDraft(tables, job, { ...draft, renewed, cause }, undefined, change);
+}
+
+function putDraft(
+  tables: Tables,
+  old: Job,
+  draft: Draft,
+  own: Verb["stamp"],
+  change: Change,
+): Outcome {
   const { spec, stopped, kind, renewed, cause } = draft;
   const problem = checkModes(old, spec);
   if (problem !== null) return refused(problem);
@@ -60,7 +91,7 @@ export function applyJobVerb(tables: Tables, command: Verb, change: Change): Out
     modifiedIndex: change.index,
   };
   const started = startRollouts(tables, old, job, { kind }, change);
-  const stamp = tables.history.stampFrom(old.name, draft.from ?? old.version, command.stamp);
+  const stamp = tables.history.stampFrom(old.name, draft.from ?? old.version, own);
   tables.putJob(started, change, null, `version ${version} ${cause}`, stamp);
   return { kind: "done", changed: true, version };
 }

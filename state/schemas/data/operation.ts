@@ -4,9 +4,13 @@ import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { since } from "../levels.ts";
 import { backupTargetSchema } from "../services/protection.ts";
+import { provenanceSchema } from "./lineage.ts";
 
 const text = z.string();
 const volume = z.object({ volume: text, slot: z.int().min(1) });
+
+/** A snapshot of a job's data. Its `id` is the log index of its request. */
+const snapshotSchema = z.object({ id: countSchema, job: text, version: countSchema });
 
 /** What a user or a schedule asks for. If `node` is null, the manager chooses. */
 export const dataRequestSchema = z.discriminatedUnion("kind", [
@@ -21,7 +25,23 @@ export const dataRequestSchema = z.discriminatedUnion("kind", [
     node: nodeIdSchema,
     generation: generationSchema,
     despiteOwner: z.boolean(),
+    /** Set if the job also returns to the version of this snapshot. */
+    snapshot: since(4, snapshotSchema.optional()),
   }),
+  /** Captures a job's data on one node. Only `snapshot-create` and deployments ask for this. */
+  since(
+    4,
+    z.object({
+      kind: z.literal("snapshot"),
+      snapshot: snapshotSchema,
+      /** The services whose new tasks wait for it. Empty if a user has asked. */
+      awaiting: z.array(text),
+      /** Set once one of these tasks waits for nothing else. */
+      isDue: z.boolean(),
+      /** Whether the deployment fails without it. */
+      isRequired: z.boolean(),
+    }),
+  ),
   /** `others`: further volumes of the dataset that are taken from the snapshot. */
   volume.extend({
     kind: z.literal("restore"),
@@ -74,6 +94,9 @@ export const dataOperationSchema = z.object({
   dataAtMs: countSchema,
   failure: faultSchema.nullable(),
   createdAtMs: countSchema,
+  provenance: since(4, provenanceSchema.optional()),
+  /** Set if it uses the second capture. */
+  isSpare: since(4, z.literal(true).optional()),
 });
 
 /** Data of a volume on a node, which no task uses. */
@@ -101,6 +124,14 @@ export const keptDataSchema = volumePartsSchema.extend({
   remade: z.object({ volume: text, index: countSchema }).optional(),
   /** Set if the node was told to delete it, and has answered that the files are not its own. */
   staysOnDisk: since(4, z.literal(true).optional()),
+  provenance: since(4, provenanceSchema.optional()),
+  /** Set if it is the last copy from working services. It stays until they work again. */
+  isLastGood: since(4, z.literal(true).optional()),
+  /** Set if it belongs to a snapshot, which has this many `volumes`. */
+  snapshot: since(
+    4,
+    snapshotSchema.extend({ isAutomatic: z.boolean(), volumes: countSchema }).optional(),
+  ),
   /** Set while the node has yet to delete it. */
   dropped: z.object({ index: countSchema, atMs: countSchema }).optional(),
 });
@@ -136,6 +167,25 @@ export const dataUserCommands = [
   since(3, z.object({ kind: z.literal("backup-target-remove"), target: text })),
   /** Backs up everything. The `version` of the outcome is the `index` of the operations. */
   since(3, z.object({ kind: z.literal("backup-round"), target: text, isScheduled: z.boolean() })),
+  /** Goes on with the present data of a volume's services, whatever it lacks. */
+  since(4, volume.extend({ kind: z.literal("data-accept") })),
+  /** The `version` of the outcome is the id of the snapshot, and the `index` of its operations. */
+  since(4, z.object({ kind: z.literal("snapshot-create"), job: text })),
+  since(4, z.object({ kind: z.literal("snapshot-remove"), job: text, id: countSchema })),
+  /**
+   * Returns a job's data and version to those of a snapshot. `shared` names the volumes that return
+   * although other jobs use them. The `version` of the outcome is the `index` of the operations.
+   */
+  since(
+    4,
+    z.object({
+      kind: z.literal("snapshot-restore"),
+      job: text,
+      id: countSchema,
+      shared: z.array(text),
+      ifVersion: countSchema.nullable(),
+    }),
+  ),
 ] as const;
 
 export const dataOwnCommands = [

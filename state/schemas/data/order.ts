@@ -5,7 +5,7 @@ import { pathSchema } from "../services/mount.ts";
 import { backupTargetSchema } from "../services/protection.ts";
 import { containerFields } from "../services/service.ts";
 import { since } from "../levels.ts";
-import { provenanceSchema } from "./lineage.ts";
+import { expectationSchema, provenanceSchema, sightsSchema } from "./lineage.ts";
 
 /*
  * What the manager tells a node to do with data, and what the node answers. Beside the live data,
@@ -61,6 +61,10 @@ const suppliesSchema = z
   .extend({ slot: text });
 /** `live`: containers may write meanwhile. `stopped`: none may run, and nothing may be missed. */
 const from = z.enum(["live", "stopped", "capture"]);
+/** The order fails if the live data does not descend from this. */
+const expected = since(4, expectationSchema.optional());
+/** Set if the order uses a second capture, because a backup still reads the first. */
+const isSpare = since(4, z.literal(true).optional());
 
 /**
  * An order may come again after a restart, and is withdrawn when the manager no longer needs it.
@@ -70,9 +74,36 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
    * Brings the capture of all parts to one moment. Its generation is `operation`, or that of the
    * last capture if nothing has changed.
    */
-  order.extend({ kind: z.literal("capture"), maxPauseMs: countSchema }),
+  order.extend({
+    kind: z.literal("capture"),
+    maxPauseMs: countSchema,
+    expected,
+    isSpare,
+    /**
+     * `prepare` copies what it can without a pause, and completes nothing. `keep` turns the capture
+     * into the generation `operation`.
+     */
+    snapshot: since(4, z.enum(["prepare", "keep"]).optional()),
+    /** Set if the capture must leave so much room that it need not give way at once. */
+    isModest: since(4, z.literal(true).optional()),
+  }),
+  /**
+   * Lasts while the node owns the parts. No task starts with them unless they are as expected. The
+   * node answers only when it has news. `mayMark`: it may create a store for them.
+   */
+  since(
+    4,
+    order.extend({
+      kind: z.literal("watch"),
+      expected: expectationSchema,
+      mayMark: z.boolean(),
+      /** If so, the node also says when `isCramped` changes. */
+      wasCaptured: z.boolean(),
+      isCramped: z.boolean(),
+    }),
+  ),
   /** Lets these nodes read the parts. It has no result. */
-  order.extend({ kind: z.literal("serve"), from, to: z.array(nodeIdSchema) }),
+  order.extend({ kind: z.literal("serve"), from, to: z.array(nodeIdSchema), expected, isSpare }),
   /** Reads a capture into `generation`, or the source's own data into the incoming data. */
   beforeInstall.extend({
     kind: z.literal("fetch"),
@@ -125,6 +156,8 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
 export const dataResultSchema = z.object({
   /** What tells the top folder of each captured part from a new one in the same place. */
   folders: z.record(z.string(), z.string()).optional(),
+  sights: since(4, sightsSchema.optional()),
+  isCramped: since(4, z.boolean().optional()),
   /** Absent if the order was carried out, and all that it wrote is on the disk. */
   failure: faultSchema.optional(),
   generation: generationSchema.optional(),

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { since } from "../levels.ts";
+import { dataLineageSchema } from "./lineage.ts";
 
 /**
  * Where the data of one slot is. The record is made when the slot's first task is placed, and it
@@ -64,6 +65,7 @@ export const volumeRecordSchema = z.object({
   hasCapture: since(3, z.literal(true).optional()),
   /** The moment of its latest backup in each target. */
   backups: since(3, z.array(z.object({ target: z.string(), atMs: countSchema })).optional()),
+  lineage: since(4, dataLineageSchema.optional()),
   createdAtMs: countSchema,
   modifiedIndex: countSchema,
 });

@@ -29,17 +29,15 @@ import {
 import { isReady, replicaOn } from "../../../../state/data/verdict.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
-import { nameOfVolume } from "../../../../state/indexes.ts";
-import { allDataNames, type VolumeRecord } from "../../../../state/tasks/volume.ts";
+import { recordsOfJob, snapshotsOf } from "../../../../state/data/snapshots.ts";
+import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { momentOf, namesOf, placeOf, volumeWords } from "./names.ts";
 import { type DataContext, operationViews, progressOn } from "./operations.ts";
-import { sourceOf } from "./rescue.ts";
+import { newestBackup, sourceOf } from "./rescue.ts";
+import { pointsFor } from "./recovery-plan.ts";
+import { datasetOf } from "../../../../state/data/dataset.ts";
 
 /* Collects what the state knows for the rules of conditions/data.ts. */
-
-export function recordsOfJob({ volumes }: ClusterState, { spec }: Job): readonly VolumeRecord[] {
-  return volumes.size === 0 ? [] : volumes.where(nameOfVolume, ...allDataNames(spec));
-}
 
 export function volumeFacts(
   state: ClusterState,
@@ -61,7 +59,7 @@ export function volumeFacts(
         kind === "left" && !isMoved && !isPartial && isReady(state, node),
     );
     // While the owner is away, its own condition and that of its services say enough.
-    const isDue = record.isUsed && isReady(state, record.node);
+    const isDue = record.isUsed && isReady(state, record.node) && !record.lineage?.break;
     const sinceMs = Math.max(record.createdAtMs, job.updatedAtMs, takeover?.phaseAtMs ?? 0);
     const copies = isDue && hasSettings ? copyFacts(state, record, past, sinceMs) : null;
     const backups = [...state.backupTargets.values()].flatMap((target) => {
@@ -75,7 +73,10 @@ export function volumeFacts(
     const undoneStep = undoneStepOf(state, job, past);
     const source = isDue && record.isMissing ? sourceOf(state, record, timeMs, clock) : null;
     const replaced = keptOf(state, record).findLast(({ remade }) => remade?.volume === record.name);
-    if (![copies, backups[0], moving, returned, undoneStep, source, replaced].some(Boolean))
+    const lineage = lineageFacts(state, record);
+    if (
+      ![copies, backups[0], moving, returned, undoneStep, source, replaced, lineage].some(Boolean)
+    )
       return [];
     return {
       title: volumesInWords([namesOf(state, record)]),
@@ -83,12 +84,36 @@ export function volumeFacts(
       copies,
       backups,
       undoneStep,
+      lineage,
       missing: source ? { ...source, ...placeOf(state, record.node) } : undefined,
       replaced: replaced && momentOf(state, replaced),
       takeover: moving && viewOf(moving),
       returned: returned && momentOf(state, returned),
     };
   });
+}
+
+function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["lineage"] {
+  const { break: found, isReplaced, loss } = record.lineage ?? {};
+  if ((found ?? isReplaced ?? loss) === undefined) return undefined;
+  const copy = pointsFor(state, record, datasetOf(state, record)).find(({ isUsable }) => isUsable);
+  const [backup, { dateOffsetMs }] = [newestBackup(state, record), state];
+  return {
+    nodeName: placeOf(state, record.node).nodeName,
+    break: found,
+    isReplaced,
+    loss: loss && {
+      ...loss,
+      fromMs: loss.fromMs + dateOffsetMs,
+      untilMs: loss.untilMs + dateOffsetMs,
+    },
+    copy: copy && momentOf(state, copy),
+    backup: backup && { ...backup, atMs: backup.atMs + dateOffsetMs },
+    hasSnapshot: snapshotsOf(state, record.job).some(({ rows }) =>
+      rows.some(({ name }) => name === record.name),
+    ),
+    job: record.job,
+  };
 }
 
 /** A user who changes the job afterwards may have gone back to code that fits the data. */

@@ -73,7 +73,16 @@ export function momentOf(state: ClusterState, row: KeptData | RecoveryPoint): Mo
   const doubt = "doubt" in row ? row.doubt : doubtAbout(state, row);
   const nodeName = "nodeName" in row ? row.nodeName : undefined;
   const at = atMs === 0 ? null : dateOf(atMs, state);
-  return { ...placeOf(state, node, nodeName), kind, generation, at, ...(doubt && { doubt }) };
+  const { hasWorked, version = null } = row.provenance ?? {};
+  return {
+    ...placeOf(state, node, nodeName),
+    kind,
+    generation,
+    at,
+    ...(doubt && { doubt }),
+    ...(hasWorked !== undefined && { hasWorked }),
+    ...(version !== null && { version }),
+  };
 }
 
 export function serviceNames({ services }: Dataset): readonly string[] {

@@ -3,13 +3,13 @@ import { sum } from "../../../../lib/collections.ts";
 import { volumesInWords } from "../../../../lib/data-words.ts";
 import { listInWords } from "../../../../lib/words.ts";
 import { nextStep } from "../../../../scheduler/data/steps.ts";
-import { indexOfOperation } from "../../../../state/apply/data/requests.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { datasetOf } from "../../../../state/data/dataset.ts";
 import { awaited, orderId, recordsOf } from "../../../../state/data/orders.ts";
 import {
   type DataOperation,
   type DataProgress,
+  indexOfOperation,
   isOpen,
   type Phase,
 } from "../../../../state/data/records.ts";
@@ -77,7 +77,14 @@ function operationView(
     targets,
     backupTarget,
     phase,
-    message: waitsFor === null ? phaseText(phase, nodes, backupTarget) : `waiting for ${waitsFor}`,
+    message:
+      waitsFor === null
+        ? phaseText(
+            request.kind === "snapshot" && phase === "precopy" ? "capture" : phase,
+            nodes,
+            backupTarget,
+          )
+        : `waiting for ${waitsFor}`,
     waitsFor,
     progress: totalOf(reports),
     trouble: reports.find(({ trouble }) => trouble)?.trouble ?? null,

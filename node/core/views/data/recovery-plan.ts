@@ -49,6 +49,7 @@ export function recoveryPlan(state: ClusterState, asked: Asked, now: Millis): Qu
       partition === "at-most-one" &&
       now >= (downAtMs ?? now) + replacementDelayMs(stopGraceMs, leaseMs),
   );
+  const good = points.find((each) => each.isLastGood && each.atMs < point.atMs);
   return ok({
     owner: placeOf(state, record.node, record.nodeName),
     despiteOwner,
@@ -61,6 +62,7 @@ export function recoveryPlan(state: ClusterState, asked: Asked, now: Millis): Qu
     untouched: untouchedBy(state, dataset, point),
     services: serviceNames(dataset),
     newer: points.filter(({ atMs }) => atMs > point.atMs).map((each) => momentOf(state, each)),
+    ...(good && { lastGood: momentOf(state, good) }),
   } satisfies RecoveryView);
 }
 
@@ -117,7 +119,7 @@ function choose(
   );
   if (meant.length === 0) return refuse("not-found", `There is no such data of ${name}`, pick);
   // A former owner soon gets a new copy too, so the newest is often not what the user means.
-  if (from !== null && meant.length > 1)
+  if (from !== null && meant.filter(({ isLastGood }) => !isLastGood).length > 1)
     return refuse("conflict", `${from} has several versions of ${name}`, pick);
   const hint =
     "Bring the node back, end its drain, move another replica's data away from it, or change the constraints of the services.";

@@ -106,6 +106,7 @@ function keptView(state: ClusterState, row: KeptData, context: DataContext): Kep
     ...namesOf(state, row),
     ...momentOf(state, row),
     bytes: row.bytes,
+    ...(row.snapshot && { snapshot: row.snapshot.id }),
     isWanted:
       liveAround(state, row) !== undefined ||
       (record !== undefined && isWanted(state, row, record)),
@@ -119,6 +120,8 @@ function keptView(state: ClusterState, row: KeptData, context: DataContext): Kep
 
 function isWanted(state: ClusterState, row: KeptData, record: VolumeRecord): boolean {
   if (row.dropped !== undefined) return false;
+  if (row.snapshot !== undefined) return state.jobs.has(row.snapshot.job);
+  if (row.isLastGood) return wantsCopies(state, record);
   if (row.kind !== "work")
     return wantsCopies(state, record) && copiesOf(state, record).includes(row);
   const targets = [...state.backupTargets.keys()];

@@ -38,6 +38,7 @@ import { workOf } from "./schedule.ts";
 import { taskView } from "../tasks/task.ts";
 import { vacanciesOf } from "./vacancies.ts";
 import { isPassive } from "../../../../state/tasks/active.ts";
+import { snapshotFacts } from "../data/snapshots.ts";
 
 /** Collects what the state knows for the conditions of a job. `timeMs`: by the cluster clock. */
 export function jobFacts(
@@ -103,6 +104,7 @@ export function jobFacts(
     flags: versions.findLast(({ stamp }) => stamp?.flags)?.stamp?.flags,
     hasFailed,
     delicate: hasFailed || isPaused(job) ? delicate(state, job, steps) : [],
+    ...snapshotFacts(state, job),
     failedSteps,
     failedRuns: failedRunsOf(state, job),
     vacancies: vacanciesOf(state, job),

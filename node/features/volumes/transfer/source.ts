@@ -16,6 +16,7 @@ import { makePlan, type Offer, offeredData } from "./plan.ts";
 import type { Bytes, DataCall, Step } from "./request.ts";
 import { startRsync } from "./rsync-process.ts";
 import { senderCommand } from "./rsync-words.ts";
+import { requireDescendants } from "../../../../runtime/data/sights.ts";
 
 /** The reader may get its order before the source does. */
 const ORDER_WAIT_MS = 30_000;
@@ -71,7 +72,8 @@ export class DataSource {
       const part = served?.order.parts.find(({ id }) => id === asked.part);
       if (served === undefined || part === undefined || !served.order.to.includes(call.from))
         throw notServed();
-      const place = served.places.get(part.id) ?? (await placeOf(this.#host, part));
+      const { isSpare } = served.order;
+      const place = served.places.get(part.id) ?? { ...(await placeOf(this.#host, part)), isSpare };
       served.places.set(part.id, place);
       const lists = join(marksFolder(place), `for-${served.order.to.indexOf(call.from)}`);
       const offer = { from: served.order.from, place, lists };
@@ -90,10 +92,11 @@ export class DataSource {
   #examine(
     offer: Offer,
     step: Step,
-    { signal, programs }: Served,
+    { order, signal, programs }: Served,
   ): AsyncGenerator<Uint8Array, object> {
     const examine = async (): Promise<object> => {
       if (offer.from === "stopped") await requireUnused(this.#host, [offer.place], "write");
+      if (offer.from !== "capture") await requireDescendants([offer.place], order.expected);
       if (step.kind !== "plan") return {};
       await this.#ensureRsync(signal);
       // An earlier move may have failed, and left its marks.

@@ -1,0 +1,191 @@
+import type { JobSnapshotView, SnapshotRestoreView } from "../../../contract/snapshots.ts";
+import { present } from "../../../lib/assert.ts";
+import { spanInWords, volumesInWords } from "../../../lib/data-words.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { listInWords } from "../../../lib/words.ts";
+import { confirms, requireTerminal } from "../../confirm.ts";
+import type { CommandContext } from "../../context.ts";
+import { formatAge } from "../../duration.ts";
+import { usageError } from "../../errors.ts";
+import { requireRoutes } from "../../ingress/job-routes.ts";
+import { note, print, printJson, printTable } from "../../output/output.ts";
+import { bytes } from "../../output/stats-table.ts";
+import { waitForJob } from "../../wait/job.ts";
+import { followOperations, GOES_ON, readOperations, requireDone } from "../../wait/operations.ts";
+import { waitForServices } from "../../wait/services-back.ts";
+import { tell } from "./operations.ts";
+
+/** The default timeout, as for `orch run`. */
+const WAIT_MS = 300_000;
+
+export interface RestoreFlags {
+  readonly volume?: readonly string[];
+  readonly yes?: boolean;
+  readonly wait: boolean;
+}
+
+/** `orch snapshot create JOB` */
+export async function snapshotCreate(context: CommandContext, name: string): Promise<void> {
+  const { client, json, quiet } = context;
+  const { version } = await client.write("POST /v1/jobs/{name}/snapshots", { name });
+  const id = present(version, "a snapshot has an id");
+  requireDone(await followOperations(context, id));
+  const snapshot = (await client.get("/v1/jobs/{name}/snapshots", { name })).find(
+    (each) => each.id === id,
+  );
+  if (snapshot === undefined)
+    throw new OrchError(noSnapshot(name, `Snapshot ${id} was deleted at once`));
+  if (json) return printJson(snapshot);
+  if (quiet) return print(String(id));
+  note(
+    `Snapshot ${id} has ${volumesInWords(snapshot.volumes)} (${bytes(snapshot.bytes)}) of version ${snapshot.version}.`,
+  );
+  const { staying } = await client
+    .get("/v1/jobs/{name}/restore-plan", { name, snapshot: id })
+    .catch(() => ({ staying: [] }));
+  const lacking = staying.filter(({ jobs }) => jobs.length === 0);
+  if (lacking.length > 0) note(`It leaves out ${volumesInWords(lacking)}.`);
+  note("It is on the same disks as the data, so it is no backup.");
+}
+
+/** `orch snapshot ls JOB` */
+export async function snapshotLs(
+  { client, json, quiet }: CommandContext,
+  name: string,
+): Promise<void> {
+  const all = await client.get("/v1/jobs/{name}/snapshots", { name });
+  if (json) return printJson(all);
+  if (quiet) {
+    for (const { id } of all) print(String(id));
+    return;
+  }
+  printTable(
+    ["ID", "AGE", "VERSION", "KIND", "STATE", "SIZE", "NODES", "VOLUMES"],
+    all.map((each) => [
+      String(each.id),
+      formatAge(client.dateMs - Date.parse(each.at)),
+      String(each.version),
+      each.isAutomatic ? "automatic" : "manual",
+      stateOf(each),
+      bytes(each.bytes),
+      [...new Set(each.volumes.map(({ nodeName }) => nodeName))].join(","),
+      each.volumes.map(({ shortName }) => shortName).join(","),
+    ]),
+  );
+}
+
+function stateOf({ isComplete, hasWorked }: JobSnapshotView): string {
+  if (!isComplete) return "incomplete";
+  return hasWorked ? "worked" : "unproven";
+}
+
+/** `orch snapshot rm JOB ID…`. Deletes nothing if one of the ids is wrong. */
+export async function snapshotRm(
+  context: CommandContext,
+  name: string,
+  words: readonly string[],
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const ids = [...new Set(words.map((word) => parseId(name, word)))];
+  const all = await client.get("/v1/jobs/{name}/snapshots", { name });
+  const unknown = ids.find((id) => !all.some((each) => each.id === id));
+  if (unknown !== undefined)
+    throw new OrchError(noSnapshot(name, `Job "${name}" has no snapshot ${unknown}`));
+  for (const id of ids) {
+    await client.remove("/v1/jobs/{name}/snapshots/{id}", { name, id });
+    if (quiet && !json) print(String(id));
+    tell(context, `Snapshot ${id} is being deleted.`);
+  }
+  if (json) printJson(all.filter(({ id }) => ids.includes(id)));
+}
+
+/** `orch snapshot restore JOB [ID]` */
+export async function snapshotRestore(
+  context: CommandContext,
+  name: string,
+  word: string | undefined,
+  flags: RestoreFlags,
+): Promise<void> {
+  const snapshot =
+    word === undefined
+      ? (await context.client.get("/v1/jobs/{name}/snapshots", { name }))[0]?.id
+      : parseId(name, word);
+  if (snapshot === undefined)
+    throw new OrchError(noSnapshot(name, `Job "${name}" has no snapshot`));
+  await restoreJob(context, name, { snapshot }, flags);
+}
+
+/** Returns a job to a snapshot. It uses the one that it has described, or none. */
+export async function restoreJob(
+  context: CommandContext,
+  name: string,
+  choice: { readonly snapshot?: number; readonly to?: number },
+  flags: RestoreFlags,
+): Promise<void> {
+  const { client, json, quiet, timeoutMs } = context;
+  const shared = flags.volume?.join("\n");
+  const plan = await client.get("/v1/jobs/{name}/restore-plan", { name, ...choice, shared });
+  const asks = flags.yes !== true;
+  if (asks && json) requireTerminal({ plan });
+  if (asks || !(json || quiet)) for (const line of planLines(plan, client.dateMs)) note(line);
+  if (asks) requireTerminal();
+  if (asks && !(await confirms("Restore?"))) return note("Nothing was changed.");
+  const body = { shared: flags.volume === undefined ? [] : plan.volumes.map((each) => each.name) };
+  const input = { name, id: plan.snapshot.id, body };
+  const route = "POST /v1/jobs/{name}/snapshots/{id}/restore";
+  const written = await client.write(route, input, { ifVersion: plan.fromVersion });
+  const index = present(written.version, "a restore is an operation");
+  if (!flags.wait)
+    return json ? printJson(await readOperations(context, [index])) : tell(context, GOES_ON);
+  const operations = await followOperations(context, index);
+  requireDone(operations);
+  tell(
+    context,
+    `The later data is set aside. \`orch volume ls --kept\` lists it, and \`orch volume recover\` returns to it.`,
+  );
+  let job = await client.get("/v1/jobs/{name}", { name });
+  if (job.status !== "stopped") {
+    const [progress, isPatient] = [!json && !quiet, timeoutMs === null];
+    const terms = { version: job.version, changed: true, isPatient, progress, signal: null };
+    ({ job } = await waitForJob(client, { name, ...terms, timeoutMs: timeoutMs ?? WAIT_MS }));
+    await waitForServices(context, operations);
+  }
+  if (json) printJson(job);
+  else if (quiet) print(name);
+  else note(`Job ${name} is ${job.status}, with the data of snapshot ${plan.snapshot.id}.`);
+  if (job.status !== "stopped" && job.deployment?.failure) await requireRoutes(context, job);
+}
+
+function* planLines(plan: SnapshotRestoreView, dateMs: number): Iterable<string> {
+  const { snapshot, toVersion, changed, volumes, staying, services } = plan;
+  const [time, age] = [
+    snapshot.at.slice(0, 19).replace("T", " "),
+    dateMs - Date.parse(snapshot.at),
+  ];
+  yield `This returns ${volumesInWords(volumes)} to snapshot ${snapshot.id}.`;
+  if (toVersion === null)
+    yield `Warning: the history no longer has its version ${snapshot.version}, so the job keeps its present one.`;
+  else if (changed.length > 0)
+    yield `The job returns to version ${toVersion}, which changes ${listInWords(changed)}.`;
+  else yield `The job's services are already those of its version ${toVersion}.`;
+  yield `All writes after ${time} UTC are lost: those of the last ${spanInWords(age)}.`;
+  if (!snapshot.hasWorked) yield "Warning: the services were not known to work at that time.";
+  for (const each of staying)
+    yield each.jobs.length === 0
+      ? `Warning: the snapshot has nothing of ${volumesInWords([each])}, which stays as it is.`
+      : `Warning: ${each.shortName} stays as it is, because ${listInWords(each.jobs)} uses it too. \`--volume ${each.shortName}\` returns it.`;
+  if (services.length > 0) yield `${listInWords(services)} will stop meanwhile.`;
+  yield "The present data is set aside, and not deleted.";
+}
+
+function parseId(job: string, word: string): number {
+  if (/^\d{1,15}$/.test(word)) return Number(word);
+  throw usageError(
+    `"${word}" is not the id of a snapshot`,
+    `\`orch snapshot ls ${job}\` lists them.`,
+  );
+}
+
+function noSnapshot(job: string, message: string): ReturnType<typeof fault> {
+  return fault("not-found", message, `\`orch snapshot ls ${job}\` lists its snapshots.`, { job });
+}

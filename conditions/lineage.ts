@@ -1,0 +1,107 @@
+import type { Advice } from "../contract/conditions.ts";
+import type { MomentView } from "../contract/volume-data.ts";
+import { spanInWords } from "../lib/data-words.ts";
+import type { Millis } from "../lib/millis.ts";
+import { isoTime, parseIsoTime } from "../lib/time.ts";
+import { sentences } from "../lib/words.ts";
+import { type Break, BREAK_WORDS } from "../state/data/lineage.ts";
+import { advice, type Clock, type Draft } from "./condition.ts";
+
+/* The conditions of data that does not descend from the earlier data. All times are dates. */
+
+export interface LineageFacts {
+  readonly job: string;
+  readonly nodeName: string;
+  readonly break: Break | undefined;
+  /** Whether somebody has made it anew, and only backups have the earlier data. */
+  readonly isReplaced: true | undefined;
+  readonly loss: Readonly<{ fromMs: Millis; untilMs: Millis; nodeName: string }> | undefined;
+  /** The data from which `orch volume recover` would start. */
+  readonly copy: MomentView | undefined;
+  readonly backup: Readonly<{ target: string; atMs: Millis }> | undefined;
+  readonly hasSnapshot: boolean;
+}
+
+interface Subject {
+  readonly title: string;
+  readonly words: readonly string[];
+  /** Data of a former owner that is up again. */
+  readonly returned: MomentView | undefined;
+}
+
+export function* ofLineage(subject: Subject, facts: LineageFacts, clock: Clock): Iterable<Draft> {
+  const [{ title, words }, { nodeName, loss }] = [subject, facts];
+  const accept = `\`orch volume accept ${words.join(" ")}\``;
+  if (facts.break !== undefined) {
+    const { text, remedy } = wayBack(subject, facts, clock);
+    yield {
+      code: facts.break === "older" ? "data-older" : "data-replaced",
+      severity: "critical",
+      summary: `${title} on ${nodeName} ${BREAK_WORDS[facts.break]}`,
+      cause: sentences(
+        "No task starts with it, and it gets no copies or backups",
+        facts.break === "unmounted" ? "Mount the disk, and the services start by themselves" : null,
+        text,
+        `If you meant this, run ${accept}`,
+      ),
+      remedy: facts.break === "unmounted" ? null : remedy,
+      diagnosis: advice("See what the nodes keep", "volume", "ls", "--kept"),
+    };
+  } else if (facts.isReplaced)
+    yield {
+      code: "data-replaced",
+      severity: "warning",
+      summary: `${title} was made anew, and may have lost its data`,
+      cause: `The last backup from before that stays. If you meant this, run ${accept}`,
+      remedy: advice("Go back to that backup", "volume", "restore", ...words),
+    };
+  if (loss !== undefined) yield lostWrites(subject, loss);
+}
+
+function wayBack(
+  { words }: Subject,
+  { copy, backup, hasSnapshot, job }: LineageFacts,
+  clock: Clock,
+): { readonly text: string; readonly remedy: Advice | null } {
+  const isBackupNewer = backup && backup.atMs > (copy?.at ? parseIsoTime(copy.at) : -1);
+  const saved = backup && `The backup in ${backup.target} is ${clock.ageOf(backup.atMs)} old`;
+  if (copy !== undefined) {
+    const age = copy.at ? ` is ${clock.ageOf(parseIsoTime(copy.at))} old` : " is of unknown age";
+    const text = sentences(
+      `The copy on ${copy.nodeName}${age}`,
+      isBackupNewer ? (saved ?? null) : null,
+    );
+    if (!isBackupNewer)
+      return { text, remedy: advice("Start from that copy", "volume", "recover", ...words) };
+    return { text, remedy: advice("Start from that backup", "volume", "restore", ...words) };
+  }
+  if (saved)
+    return { text: saved, remedy: advice("Start from that backup", "volume", "restore", ...words) };
+  if (!hasSnapshot) return { text: "No node that is up has a copy", remedy: null };
+  return {
+    text: "A snapshot may have its data",
+    remedy: advice("Choose one", "snapshot", "ls", job),
+  };
+}
+
+function lostWrites(
+  { title, words, returned }: Subject,
+  loss: NonNullable<LineageFacts["loss"]>,
+): Draft {
+  const [from, until] = [loss.fromMs, loss.untilMs].map((ms) =>
+    isoTime(ms).slice(0, 19).replace("T", " "),
+  );
+  const back = returned && `--from ${returned.nodeName} --generation ${returned.generation}`;
+  return {
+    code: "writes-lost",
+    severity: "warning",
+    summary: `${title} was recovered, and lacks the writes of ${spanInWords(loss.untilMs - loss.fromMs)}`,
+    cause: sentences(
+      `It has the copy of ${from} UTC. All writes from then until ${until} UTC are only on ${loss.nodeName}`,
+      returned
+        ? `Copy files out of that data, or go back to it with \`orch volume recover ${words.join(" ")} ${back}\``
+        : "orch keeps them if that node returns",
+    ),
+    remedy: advice("Go on without them", "volume", "accept", ...words),
+  };
+}

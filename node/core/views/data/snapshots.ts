@@ -1,0 +1,114 @@
+import type { JobView } from "../../../../contract/jobs.ts";
+import type { JobSnapshotView, SnapshotRestoreView } from "../../../../contract/snapshots.ts";
+import { sum } from "../../../../lib/collections.ts";
+import { type Fault, fault } from "../../../../lib/errors.ts";
+import type { ClusterState } from "../../../../state/cluster.ts";
+import { datasetsOf } from "../../../../state/data/dataset.ts";
+import { isOpen, type KeptData, snapshotOperations } from "../../../../state/data/records.ts";
+import { isReplicated } from "../../../../state/data/replicas.ts";
+import { findSnapshot, restoreScope } from "../../../../state/data/snapshot-plan.ts";
+import { rollbackSnapshot, type Snapshot, snapshotsOf } from "../../../../state/data/snapshots.ts";
+import type { Job } from "../../../../state/jobs/job.ts";
+import { differing, findVersion, rollbackTarget } from "../../../../state/jobs/job-history.ts";
+import type { Query } from "../../request.ts";
+import { noSuchJob, ok, type QueryResult } from "../answer.ts";
+import { dateOf } from "../date.ts";
+import { fullNameOf, namesOf, placeOf, serviceNames } from "./names.ts";
+import type { JobFacts } from "../../../../conditions/jobs.ts";
+
+type Asked = Extract<Query, { kind: "snapshot-plan" }>;
+
+/** The snapshots of a removed job are listed too, so that a user can delete them. */
+export function listSnapshots(state: ClusterState, job: string): QueryResult {
+  const all = snapshotsOf(state, job);
+  if (all.length === 0 && !state.jobs.has(job)) return noSuchJob(state, job);
+  return ok(all.map((each) => snapshotView(state, each)));
+}
+
+function snapshotView(state: ClusterState, snapshot: Snapshot): JobSnapshotView {
+  const { atMs, rows, ...rest } = snapshot;
+  return {
+    ...rest,
+    at: dateOf(atMs, state),
+    bytes: sum(rows.map(({ bytes }) => bytes ?? 0)),
+    volumes: rows.map((row) => volumeOf(state, row)),
+  };
+}
+
+function volumeOf(state: ClusterState, row: KeptData): JobSnapshotView["volumes"][number] {
+  return { ...namesOf(state, row), nodeName: placeOf(state, row.node).nodeName };
+}
+
+export function restorePlan(state: ClusterState, asked: Asked): QueryResult {
+  const job = state.jobs.get(asked.job);
+  if (job === undefined) return noSuchJob(state, asked.job);
+  const snapshot = choose(state, job, asked);
+  if ("code" in snapshot) return { kind: "refused", fault: snapshot };
+  const shared = asked.shared.map((name) => fullNameOf(state, name) ?? name);
+  const scope = restoreScope(state, job, snapshot, shared);
+  if ("code" in scope) return { kind: "refused", fault: scope };
+  const target = state.versionsOf(job.name).find(({ version }) => version === snapshot.version);
+  const [present, earlier] = [job.spec.services, target?.services ?? job.spec.services];
+  const datasets = datasetsOf(
+    state,
+    scope.returning.map(({ record }) => record),
+  );
+  const own = present.filter((each) => !isReplicated(each) && !job.stopped.includes(each.name));
+  const services = [
+    ...own.map(({ name }) => `${job.name}.${name}`),
+    ...[...datasets].flatMap(([, dataset]) => serviceNames(dataset)),
+  ];
+  return ok({
+    snapshot: snapshotView(state, snapshot),
+    fromVersion: job.version,
+    toVersion: target?.version ?? null,
+    changed: [...new Set([...differing(present, earlier), ...differing(earlier, present)])],
+    volumes: scope.returning.map(({ row }) => volumeOf(state, row)),
+    staying: scope.staying.map(({ record, jobs }) =>
+      Object.assign(namesOf(state, record), { jobs }),
+    ),
+    services: [...new Set(services)].toSorted(),
+  } satisfies SnapshotRestoreView);
+}
+
+function choose(state: ClusterState, job: Job, { snapshot, to }: Asked): Snapshot | Fault {
+  if (snapshot !== null) return findSnapshot(state, job.name, snapshot);
+  const versions = state.versionsOf(job.name);
+  const named = to === null ? undefined : findVersion(job.name, versions, to);
+  if (named !== undefined && "code" in named) return named;
+  const found = rollbackSnapshot(state, job, versions, named);
+  if (found !== undefined) return found;
+  const version = (named ?? rollbackTarget(versions, job))?.version;
+  const what = version === undefined ? "an earlier version" : `version ${version}`;
+  const hint =
+    snapshotsOf(state, job.name).length > 0
+      ? `\`orch snapshot ls ${job.name}\` lists the others, and \`orch snapshot restore\` returns to one.`
+      : "`orch volume restore` uses a backup, and `orch volume recover` a copy.";
+  const message = `Job "${job.name}" has no snapshot from ${what}, so nothing was changed`;
+  return fault("not-found", message, hint, { job: job.name });
+}
+
+/** Says what has become of the snapshot of the job's last deployment. */
+export function deploymentSnapshot(state: ClusterState, { name }: Job): Pick<JobView, "snapshot"> {
+  const firstVersion = state.deploymentOf(name)?.firstVersion ?? Infinity;
+  const last = snapshotOperations(state, name).findLast(
+    ({ request, isScheduled }) =>
+      request.kind === "snapshot" && isScheduled && request.snapshot.version + 1 >= firstVersion,
+  );
+  if (last === undefined || isOpen(last)) return {};
+  const cancelled = last.phase === "cancelled" ? fault("conflict", "It was cancelled", "") : null;
+  return { snapshot: { id: last.index, failure: last.failure ?? cancelled } };
+}
+
+export function snapshotFacts(
+  state: ClusterState,
+  job: Job,
+): Pick<JobFacts, "undoAtMs" | "snapshotFailure"> {
+  if (state.keptData.size + state.dataOperations.size === 0) return {};
+  const versions = state.versionsOf(job.name);
+  const undo = rollbackSnapshot(state, job, versions, undefined);
+  return {
+    undoAtMs: undo?.isAutomatic ? undo.atMs + state.dateOffsetMs : undefined,
+    snapshotFailure: deploymentSnapshot(state, job).snapshot?.failure?.message,
+  };
+}

@@ -1,0 +1,104 @@
+import { datasetOf } from "../../data/dataset.ts";
+import { copiesOf } from "../../data/kept.ts";
+import { BREAK_WORDS, breakOf, isRemade, type Sights } from "../../data/lineage.ts";
+import { type DataOperation, type DataResult, isRescue, keyOf } from "../../data/records.ts";
+import { expectationOf } from "../../data/watches.ts";
+import type { Change, Tables } from "../../tables/tables.ts";
+import { isUp } from "../../tasks/task.ts";
+import type { VolumeRecord } from "../../tasks/volume.ts";
+import { stopTask } from "../stop-task.ts";
+import { setCopiesAside } from "./lost-data.ts";
+
+/* Keeps the lineage of each record. See decision 0131. */
+
+export type Lineage = NonNullable<VolumeRecord["lineage"]>;
+
+export function lineageOf(record: VolumeRecord): Lineage {
+  return record.lineage ?? { ...expectationOf([record]), index: 0 };
+}
+
+/** Each change gives the node's watch another id, so that no earlier answer counts. */
+export function putLineage(
+  tables: Tables,
+  record: VolumeRecord,
+  lineage: Omit<Lineage, "index">,
+  change: Change,
+  message: string | null = null,
+): void {
+  const { folders: _folders, ...latest } = tables.volumes.rows.get(keyOf(record)) ?? record;
+  tables.putVolume({ ...latest, lineage: { ...lineage, index: change.index } }, change, message);
+  for (const { job } of datasetOf(tables.data, latest).services) tables.jobChanges.add(job.name);
+}
+
+/**
+ * Records what the owner has seen. `capture` is set if that has seen it, and only then do its marks
+ * count. Returns whether the data is not the known one.
+ */
+export function followSights(
+  tables: Tables,
+  record: VolumeRecord,
+  { sights = {}, isCramped }: DataResult,
+  change: Change,
+  capture?: DataOperation,
+): boolean {
+  const { break: before, isCramped: wasCramped, ...rest } = lineageOf(record);
+  const known = { ...rest, ...((isCramped ?? wasCramped) && ({ isCramped: true } as const)) };
+  const own = ownSights(record, sights);
+  const found = breakOf(lineageOf(record), own);
+  if (found !== null) {
+    const message = found === before ? null : `the volume ${record.name} ${BREAK_WORDS[found]}`;
+    putLineage(tables, record, { ...known, break: found }, change, message);
+    // A task that runs has the folder with which it began, unless the whole disk has gone back.
+    for (const task of datasetOf(tables.data, record).tasks)
+      if (found === "older" || !isUp(task) || task.pause !== null)
+        stopTask(tables, { ...task, mustRestart: true }, `its data ${BREAK_WORDS[found]}`, change);
+    return true;
+  }
+  const isBranch = isRemade(known, own);
+  const parts = Object.entries(own).map(([id, { isEmpty: _isEmpty, mark, ...place }]) => {
+    const counted = capture ? mark : isBranch ? undefined : known.parts[id]?.mark;
+    return [id, { ...place, ...(counted !== undefined && { mark: counted }) }] as const;
+  });
+  const isOnlyInBackups = copiesOf(tables.data, record).length === 0 && record.backups?.[0];
+  if (isBranch) setCopiesAside(tables, record, change);
+  const next = {
+    ...known,
+    parts: { ...known.parts, ...Object.fromEntries(parts) },
+    ...(capture && { capturedAtMs: capture.dataAtMs }),
+    ...(isBranch && { branchMs: capture?.dataAtMs ?? change.timeMs }),
+    ...(isBranch && isOnlyInBackups && ({ isReplaced: true } as const)),
+  };
+  putLineage(tables, record, next, change, before ? `the volume ${record.name} is back` : null);
+  return isBranch;
+}
+
+/** A worker may report anything, and a result covers the parts of several records. */
+function ownSights(record: VolumeRecord, sights: Sights): Sights {
+  const key = keyOf(record);
+  const ids = record.anonymous?.targets.map((target) => `${key}:${target}`) ?? [key];
+  return Object.fromEntries(Object.entries(sights).filter(([id]) => ids.includes(id)));
+}
+
+/** Returns the lineage for the data that an operation is about to install. */
+export function installedLineage(
+  tables: Tables,
+  record: VolumeRecord,
+  operation: DataOperation,
+  change: Change,
+): Lineage {
+  const { branchMs, capturedAtMs, isReplaced, loss } = lineageOf(record);
+  const kept = { index: change.index, parts: {}, ...(capturedAtMs && { capturedAtMs }) };
+  const branch = branchMs === undefined ? {} : { branchMs };
+  if (!isRescue(operation))
+    return { ...kept, ...branch, ...(isReplaced && { isReplaced }), ...(loss && { loss }) };
+  // A user who has asked for older data has accepted the loss.
+  if (!operation.isScheduled) return { ...kept, ...branch };
+  const untilMs = tables.nodes.rows.get(record.node)?.livenessAtMs ?? change.timeMs;
+  const fromMs = Math.min(operation.dataAtMs, loss?.fromMs ?? Infinity);
+  const isBehindBackup = record.backups?.some(({ atMs }) => atMs > operation.dataAtMs) === true;
+  return {
+    ...kept,
+    ...(isBehindBackup ? { branchMs: change.timeMs } : branch),
+    loss: { fromMs, untilMs: Math.max(fromMs, untilMs), nodeName: record.nodeName },
+  };
+}

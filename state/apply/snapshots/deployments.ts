@@ -1,0 +1,131 @@
+import { type Fault, fault } from "../../../lib/errors.ts";
+import type { Command, CommandOf } from "../../command.ts";
+import { type DataOperation, type DataRequest, LINEAGE_LEVEL } from "../../data/records.ts";
+import { restoresOf, type Snapshot, snapshotsOf } from "../../data/snapshots.ts";
+import { verdictOn } from "../../data/verdict.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
+import type { Change, Tables } from "../../tables/tables.ts";
+import { drop } from "../data/kept-data.ts";
+import { beginSnapshot, makeDue } from "../data/snapshot-requests.ts";
+import { advanceAll, applyDataStep, endOperation } from "../data/steps.ts";
+import { deployedJob, endDeployment } from "../jobs/deployments.ts";
+import { returnTo } from "../jobs/verbs.ts";
+import { stopTask } from "../stop-task.ts";
+import { switchVersion } from "./restore.ts";
+import { sum } from "../../../lib/collections.ts";
+import { sentences } from "../../../lib/words.ts";
+import { applyJobStop } from "../jobs/jobs.ts";
+
+/* Where snapshots and the versions of a job meet. */
+
+/** Applies a command. A new version of a job may get a snapshot, and must not meet a restore. */
+export function withSnapshots(
+  tables: Tables,
+  command: Command,
+  change: Change,
+  apply: () => Outcome,
+): Outcome {
+  const hasData = tables.volumes.rows.size > 0 && tables.cluster.featureLevel >= LINEAGE_LEVEL;
+  if (!hasData) return apply();
+  const old = tables.jobs.rows.get(deployedJob(command) ?? "");
+  const restore = old && restoresOf(tables.data, old.name).find(({ phase }) => phase !== "install");
+  if (old && restore) {
+    const hint = `Wait for its end, or run \`orch volume cancel ${restore.volumes[0]?.name}\`.`;
+    return refused(fault("conflict", `A snapshot of job "${old.name}" is being restored`, hint));
+  }
+  const outcome = apply();
+  const job = old && tables.jobs.rows.get(old.name);
+  if (old && job && job.version > old.version) beginSnapshot(tables, old, job, change);
+  if (command.kind === "deployment-end" && outcome.kind === "done" && outcome.changed)
+    makeDue(tables, command.job, change);
+  return outcome;
+}
+
+/** Applies the step of an operation, with what it means for the job of a snapshot. */
+export function applySnapshotStep(
+  tables: Tables,
+  step: CommandOf<"data-step">,
+  change: Change,
+): Outcome {
+  const operation = tables.dataOperations.rows.get(step.operation);
+  if (operation?.phase !== step.phase) return applyDataStep(tables, step, change);
+  const { request, phase } = operation;
+  if (request.kind === "recover" && request.snapshot && phase === "stop" && !step.failure) {
+    const isDue = verdictOn(tables.data, operation, change.timeMs).kind === "go";
+    const failure = isDue ? switchVersion(tables, request.snapshot, change) : null;
+    if (failure !== null) endOperation(tables, operation, failure, change);
+    // The new version may have other datasets, so the verdict must not be asked again.
+    else if (isDue) advanceAll(tables, operation, change);
+    return isDue ? CHANGED : UNCHANGED;
+  }
+  if (request.kind !== "snapshot") return applyDataStep(tables, step, change);
+  if (step.failure?.code === "too-large" && makesRoom(tables, operation, request, change))
+    return CHANGED;
+  const outcome = applyDataStep(tables, step, change);
+  const failure = tables.dataOperations.rows.get(operation.id)?.failure;
+  if (failure && request.isRequired && !operation.failure)
+    callOff(tables, request, failure, change);
+  return outcome;
+}
+
+type Request = Extract<DataRequest, { kind: "snapshot" }>;
+
+/** Deletes the job's automatic snapshots on the node, and lets the new one begin again. */
+function makesRoom(
+  tables: Tables,
+  operation: DataOperation,
+  { snapshot: { job } }: Request,
+  change: Change,
+): boolean {
+  // Data with which the services have failed must not take the place of better data.
+  if (!operation.provenance?.hasWorked || operation.phase !== "precopy") return false;
+  const earlier = snapshotsOf(tables.data, job).filter(
+    ({ isAutomatic, rows }) => isAutomatic && rows.some(({ node }) => node === operation.source),
+  );
+  const last = earlier.at(-1);
+  if (last === undefined || !mayFitInstead(operation, earlier)) return false;
+  for (const row of last.rows) drop(tables, row, change);
+  tables.dataOperations.put({
+    ...operation,
+    phase: "queued",
+    phaseAtMs: change.timeMs,
+    results: [],
+  });
+  return true;
+}
+
+/** The node says how much room it lacks. Nothing is deleted for a snapshot that cannot fit. */
+function mayFitInstead({ results, source }: DataOperation, earlier: readonly Snapshot[]): boolean {
+  const lacking = results[0]?.failure?.details["lackingBytes"];
+  const rows = earlier.flatMap((each) => each.rows).filter(({ node }) => node === source);
+  return typeof lacking === "number" && sum(rows.map(({ bytes }) => bytes ?? 0)) >= lacking;
+}
+
+/** Ends a deployment that must not go on without its snapshot. No new task has touched the data. */
+function callOff(
+  tables: Tables,
+  { snapshot, awaiting }: Request,
+  why: Fault,
+  change: Change,
+): void {
+  const job = tables.jobs.rows.get(snapshot.job);
+  if (job === undefined || job.removing) return;
+  for (const task of tables.tasks.ofJob(job.name))
+    if (awaiting.includes(task.service) && task.released === null)
+      stopTask(tables, task, "its snapshot has failed", change);
+  const cause = sentences(
+    `The file requires a snapshot, and that has failed: ${why.message}`,
+    why.hint,
+  );
+  const index = tables.history.rows.get(job.name)?.deployment?.index ?? 0;
+  const failure = { code: "update-rolled-back", cause, task: null } as const;
+  endDeployment(
+    tables,
+    { kind: "deployment-end", job: job.name, index, jobIndex: job.modifiedIndex, failure },
+    change,
+  );
+  tables.history.mark(job.name, snapshot.version + 1, job.version, true);
+  const reason = `returns to version ${snapshot.version}, because the snapshot has failed`;
+  if (returnTo(tables, job, snapshot.version, reason, change).kind === "refused")
+    applyJobStop(tables, { kind: "job-stop", job: job.name, service: null }, change);
+}

@@ -1,0 +1,68 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { NodeId } from "../ids.ts";
+import { MONITOR_MS, openRollout } from "../jobs/rollout.ts";
+import { isBatch } from "../services/slots.ts";
+import { isUp, type Task } from "../tasks/task.ts";
+import type { VolumeRecord } from "../tasks/volume.ts";
+import { type Dataset, datasetsOf } from "./dataset.ts";
+import type { DataOperation, DataState } from "./records.ts";
+import type { Job } from "../jobs/job.ts";
+
+/** A task in a crash loop runs most of the time, so one that has started again must last. */
+const STEADY_MS = 60_000;
+
+/** Describes a capture of the records at this moment. `before`: their job until just now. */
+export function provenanceOf(
+  state: DataState,
+  records: readonly VolumeRecord[],
+  writer: NodeId,
+  now: Millis,
+  before?: Job,
+): NonNullable<DataOperation["provenance"]> {
+  return {
+    parentMs: records[0]?.lineage?.capturedAtMs ?? null,
+    writer,
+    version: (before ?? state.jobs.get(records[0]?.job ?? ""))?.version ?? null,
+    hasWorked: areWorking(state, records, now, before),
+  };
+}
+
+/** Whether the services of the data are known to work. Stopped services prove nothing. */
+export function areWorking(
+  state: DataState,
+  records: readonly VolumeRecord[],
+  now: Millis,
+  before?: Job,
+): boolean {
+  const datasets = Array.from(datasetsOf(state, records), ([, dataset]) => dataset);
+  const verdicts = datasets.flatMap((dataset) => verdictsOn(state, dataset, now, before));
+  return verdicts.length > 0 && verdicts.every(Boolean);
+}
+
+function verdictsOn(
+  state: DataState,
+  { services, tasks }: Dataset,
+  now: Millis,
+  before?: Job,
+): boolean[] {
+  return services.flatMap((use) => {
+    const job = before?.name === use.job.name ? before : use.job;
+    const service = job.spec.services.find(({ name }) => name === use.service.name);
+    if (service === undefined) return [];
+    const own = tasks.filter((task) => task.job === job.name && task.service === service.name);
+    const last = state.slotsOfJob(job.name).get(service.name)?.get(1)?.at(-1);
+    if (last?.state === "complete" && service.restart.condition !== "any") return true;
+    if (isBatch(service)) return last?.state === "failed" ? false : [];
+    if (own.length === 0 && (service.replicas === 0 || job.stopped.includes(service.name)))
+      return [];
+    const isUpdated = openRollout(job, service.name)?.state === "running";
+    return own.length > 0 && !isUpdated && own.every((task) => isSteady(task, now));
+  });
+}
+
+function isSteady(task: Task, now: Millis): boolean {
+  const { trial, pause, attempts, healthy, startedAtMs } = task;
+  if (!isUp(task) || trial !== undefined || pause !== null) return false;
+  const neededMs = attempts > 1 ? STEADY_MS : healthy ? 0 : MONITOR_MS;
+  return now - (startedAtMs ?? now) >= neededMs;
+}

@@ -1,0 +1,79 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import { someInWords } from "../../lib/words.ts";
+import type { Job } from "../jobs/job.ts";
+import type { VolumeRecord } from "../tasks/volume.ts";
+import { pathOf, usesOf } from "./protection.ts";
+import { type DataState, type KeptData, keyOf } from "./records.ts";
+import { recordsOfJob, type Snapshot, snapshotsOf } from "./snapshots.ts";
+import { nodeOfVolume } from "../indexes.ts";
+
+/* Decides which data the restore of a snapshot returns. The plan and `apply` share this. */
+
+export interface RestoreScope {
+  readonly returning: readonly { readonly row: KeptData; readonly record: VolumeRecord }[];
+  /** The job's data that stays as it is. `jobs` are the others that use it. */
+  readonly staying: readonly { readonly record: VolumeRecord; readonly jobs: readonly string[] }[];
+}
+
+export function findSnapshot(state: DataState, job: string, id: number): Snapshot | Fault {
+  const hint = `\`orch snapshot ls ${job}\` lists its snapshots.`;
+  return (
+    snapshotsOf(state, job).find((each) => each.id === id) ??
+    fault("not-found", `Job "${job}" has no snapshot ${id}`, hint, { job, snapshot: id })
+  );
+}
+
+/** `shared` names the volumes that return although other jobs use them. */
+export function restoreScope(
+  state: DataState,
+  job: Job,
+  { id, rows, isComplete }: Snapshot,
+  shared: readonly string[],
+): RestoreScope | Fault {
+  const hint = `\`orch snapshot ls ${job.name}\` shows the others, and \`orch volume restore\` uses a backup.`;
+  if (!isComplete) return fault("conflict", `Some data of snapshot ${id} is gone`, hint);
+  const stranger = shared.find((name) => !rows.some((row) => row.name === name));
+  if (stranger !== undefined) {
+    const names = someInWords(rows.map(({ name }) => name));
+    return fault("not-found", `Snapshot ${id} has no volume "${stranger}"`, `It has ${names}.`);
+  }
+  const returning: RestoreScope["returning"][number][] = [];
+  for (const row of rows) {
+    const record = state.volumes.get(keyOf(row));
+    if (record === undefined) {
+      const message = `Snapshot ${id} has ${row.name}, which the job no longer has`;
+      return fault("conflict", message, `Run \`orch rollback ${job.name}\` first, and try again.`);
+    }
+    if (otherJobs(state, job, record).length === 0 || shared.includes(row.name))
+      returning.push({ row, record });
+  }
+  const others = [
+    ...new Set([
+      ...recordsOfJob(state, job),
+      ...rows.flatMap((row) => state.volumes.get(keyOf(row)) ?? []),
+    ]),
+  ];
+  const staying = others
+    .filter((each) => each.isUsed && !returning.some(({ record }) => record === each))
+    .map((record) => ({
+      record,
+      jobs: rows.some((row) => keyOf(row) === keyOf(record)) ? otherJobs(state, job, record) : [],
+    }));
+  if (returning.length > 0) return { returning, staying };
+  const flags = rows.map(({ name }) => `--volume ${name}`).join(" ");
+  const message = `Other jobs use all data of snapshot ${id}, so it returns only if you name it`;
+  return fault("conflict", message, `Add \`${flags}\`.`);
+}
+
+/** Each job has its own record of a path of the machine, and none if it only reads there. */
+function otherJobs(state: DataState, { name }: Job, record: VolumeRecord): readonly string[] {
+  const path = pathOf(record);
+  const alike = state.volumes
+    .where(nodeOfVolume, record.node)
+    .filter(
+      (each) => each === record || (path !== null && `${pathOf(each)}/`.startsWith(`${path}/`)),
+    );
+  const users = alike.flatMap((each) => usesOf(state, each));
+  const names = users.map(({ job, service }) => service.oneOff?.job ?? job.name);
+  return [...new Set(names)].filter((each) => each !== name);
+}

@@ -1,0 +1,171 @@
+import type { Millis } from "../../lib/millis.ts";
+import { nameOfVolume } from "../indexes.ts";
+import type { Job } from "../jobs/job.ts";
+import { differing, type JobVersion, rollbackTarget } from "../jobs/job-history.ts";
+import type { ServiceSpec } from "../spec.ts";
+import { allDataNames, dataMounts, type VolumeRecord } from "../tasks/volume.ts";
+import { isReplicated } from "./replicas.ts";
+import { isKept } from "./kept.ts";
+import { snapshotSetting, type Use, usesOf } from "./protection.ts";
+import { areWorking } from "./provenance.ts";
+import {
+  type DataOperation,
+  type DataState,
+  isOpen,
+  type KeptData,
+  keyOf,
+  type SnapshotId,
+  snapshotOperations,
+} from "./records.ts";
+
+/* A snapshot is the kept data of one job, from one request. See decision 0132. */
+
+/** How many automatic snapshots a job keeps, and for how long. */
+export const AUTOMATIC = { count: 2, ageMs: 7 * 86_400_000 } as const;
+export const MAX_SNAPSHOTS = 20;
+
+export interface Snapshot extends SnapshotId {
+  readonly isAutomatic: boolean;
+  readonly hasWorked: boolean;
+  /** False if some of its data is gone, or is still being captured. */
+  readonly isComplete: boolean;
+  /** It has all writes before this time. */
+  readonly atMs: Millis;
+  readonly rows: readonly KeptData[];
+}
+
+export function jobOfSnapshot({ snapshot, dropped }: KeptData): readonly string[] {
+  return snapshot === undefined || dropped !== undefined ? [] : [snapshot.job];
+}
+
+/** Returns the snapshots of a job, the newest first. */
+export function snapshotsOf(state: DataState, job: string): readonly Snapshot[] {
+  const kept = state.keptData.where(jobOfSnapshot, job).filter((row) => isKept(state, row));
+  return [...Map.groupBy(kept, ({ snapshot }) => snapshot?.id).values()]
+    .flatMap((rows): Snapshot | [] => {
+      if (rows[0]?.snapshot === undefined) return [];
+      const { volumes, ...about } = rows[0].snapshot;
+      return {
+        ...about,
+        hasWorked: rows.every(({ provenance }) => provenance?.hasWorked),
+        isComplete: rows.length === volumes,
+        atMs: Math.min(...rows.map(({ atMs }) => atMs)),
+        rows,
+      };
+    })
+    .toSorted((a, b) => b.id - a.id);
+}
+
+export function recordsOfJob({ volumes }: DataState, { spec }: Job): readonly VolumeRecord[] {
+  return volumes.size === 0 ? [] : volumes.where(nameOfVolume, ...allDataNames(spec));
+}
+
+/** A volume that each replica has for itself is left out, even if the replicas share others. */
+function isOfReplicas({ job, service, mount }: Use): boolean {
+  if (isReplicated(service)) return true;
+  const [data] = mount ? dataMounts(job.name, { ...service, volumes: [mount] }) : [];
+  return service.replicas > 1 && data?.isCommon !== true && data?.readOnly !== true;
+}
+
+/** Returns why a snapshot leaves the data out, or null. */
+export function omissionOf(
+  state: DataState,
+  record: VolumeRecord,
+): "replicated" | "setting" | null {
+  if (usesOf(state, record).some(isOfReplicas)) return "replicated";
+  return snapshotSetting(state, record) === false ? "setting" : null;
+}
+
+/** Returns the records that a snapshot of the job covers. */
+export function coveredRecords(state: DataState, job: Job): readonly VolumeRecord[] {
+  return recordsOfJob(state, job).filter(
+    (record) => record.slot === 1 && omissionOf(state, record) === null,
+  );
+}
+
+/** Returns the open snapshots for which new tasks of the service must wait. */
+export function awaitedSnapshots(
+  state: DataState,
+  job: string,
+  service: string,
+): readonly DataOperation[] {
+  return snapshotOperations(state, job).filter(
+    (each) =>
+      isOpen(each) && each.request.kind === "snapshot" && each.request.awaiting.includes(service),
+  );
+}
+
+/** Returns the open operations that restore a snapshot of the job. */
+export function restoresOf(state: DataState, job: string): readonly DataOperation[] {
+  return snapshotOperations(state, job).filter(
+    (each) => isOpen(each) && each.request.kind === "recover",
+  );
+}
+
+/** Whether the job's tasks are being stopped for a restore, so that no new ones may be placed. */
+export function isJobHeld(state: DataState, job: string): boolean {
+  return restoresOf(state, job).some(({ phase }) => phase === "stop");
+}
+
+export function areAlike(a: readonly ServiceSpec[], b: readonly ServiceSpec[]): boolean {
+  return a.length === b.length && differing(a, b).length === 0;
+}
+
+/** Returns the best snapshot from a version with the same tasks as `target`. */
+function snapshotFor(
+  snapshots: readonly Snapshot[],
+  versions: readonly JobVersion[],
+  target: JobVersion | undefined,
+): Snapshot | undefined {
+  const alike = snapshots.filter(({ version, isComplete }) => {
+    const own = versions.find((each) => each.version === version);
+    return isComplete && own && target && areAlike(own.services, target.services);
+  });
+  return alike.find(({ hasWorked }) => hasWorked) ?? alike[0];
+}
+
+/**
+ * Returns the snapshot that goes with a rollback. If the code has gone back already, the data
+ * follows it, because a plain rollback would return to the release that the user wants to undo.
+ */
+export function rollbackSnapshot(
+  state: DataState,
+  job: Job,
+  versions: readonly JobVersion[],
+  to: JobVersion | undefined,
+): Snapshot | undefined {
+  const all = snapshotsOf(state, job.name);
+  if (to !== undefined || all.length === 0) return snapshotFor(all, versions, to);
+  const other = versions.findLast(({ services }) => !areAlike(services, job.spec.services));
+  const earlier = all.filter(({ version }) => version < (other?.version ?? 0));
+  return (
+    snapshotFor(earlier, versions, versions.at(-1)) ??
+    snapshotFor(all, versions, rollbackTarget(versions, job))
+  );
+}
+
+/**
+ * Returns the automatic snapshots that may go now, and those that may go if room is short. While
+ * the services fail, the last one from before that is in neither list.
+ */
+export function expendable(
+  state: DataState,
+  name: string,
+  versions: readonly JobVersion[],
+  now: Millis,
+): Readonly<Record<"expired" | "spare", readonly Snapshot[]>> {
+  const [job, all] = [state.jobs.get(name), snapshotsOf(state, name)];
+  const undo = job && rollbackSnapshot(state, job, versions, undefined);
+  const good = all.find(({ hasWorked, isComplete }) => hasWorked && isComplete) ?? undo;
+  const records = good?.rows.flatMap((row) => state.volumes.get(keyOf(row)) ?? []) ?? [];
+  const isFailing = job !== undefined && !areWorking(state, records, now);
+  const needed = [isFailing && good, job?.failedSteps?.[0] && undo];
+  const automatic = all.filter(({ isAutomatic }) => isAutomatic);
+  const spare = automatic.filter(({ id }) => !needed.some((each) => each && each.id === id));
+  const isSurplus = (each: Snapshot): boolean =>
+    automatic.indexOf(each) >= AUTOMATIC.count && each.id !== undo?.id;
+  return {
+    spare,
+    expired: spare.filter((each) => isSurplus(each) || now >= each.atMs + AUTOMATIC.ageMs),
+  };
+}

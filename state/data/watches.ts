@@ -1,0 +1,81 @@
+import type { NodeId } from "../ids.ts";
+import { nodeOfVolume } from "../indexes.ts";
+import type { Job } from "../jobs/job.ts";
+import type { ServiceSpec } from "../spec.ts";
+import { engineVolumeName, hostPath, type VolumeRecord } from "../tasks/volume.ts";
+import { partsOf } from "./dataset.ts";
+import type { Expectation } from "./lineage.ts";
+import { isCopyable, isHostFolder, usesOf } from "./protection.ts";
+import { type DataState, keyOf, LINEAGE_LEVEL, type OrderOf, type Part } from "./records.ts";
+
+type Watch = OrderOf<"watch">;
+
+/** Every change of a node's tasks asks for its orders, so they are built once for each record. */
+const BUILT = new WeakMap<VolumeRecord, { job: Job | undefined; watch: Watch | null }>();
+
+/** Returns a standing order for each record of the node that services write to. */
+export function watchesOf(state: DataState, node: NodeId): readonly Watch[] {
+  if (state.featureLevel < LINEAGE_LEVEL) return [];
+  return state.volumes.where(nodeOfVolume, node).flatMap((record) => {
+    const job = state.jobs.get(record.job);
+    let built = BUILT.get(record);
+    if (built === undefined || built.job !== job)
+      BUILT.set(record, (built = { job, watch: watchOf(state, record) }));
+    return built.watch ?? [];
+  });
+}
+
+export function watchId(record: VolumeRecord): string {
+  return `watch ${record.createdAtMs}-${record.lineage?.index ?? 0} ${keyOf(record)}`;
+}
+
+function watchOf(state: DataState, record: VolumeRecord): Watch | null {
+  if (!record.isUsed || record.isPartial) return null;
+  const isCaptured = record.lineage?.capturedAtMs !== undefined || record.folders !== undefined;
+  const isWritten = usesOf(state, record).some(({ mount }) =>
+    mount === undefined ? false : isCopyable(mount) && "readOnly" in mount && !mount.readOnly,
+  );
+  // Anonymous volumes that nothing has saved are often caches.
+  if (!isCaptured && !isWritten) return null;
+  return {
+    kind: "watch",
+    id: watchId(record),
+    operation: "watch",
+    parts: partsOf(state, [record]).flatMap(({ parts }) => parts),
+    expected: expectationOf([record]),
+    mayMark: !isHostFolder(state, record),
+    wasCaptured: isCaptured,
+    isCramped: record.lineage?.isCramped === true,
+  };
+}
+
+/** An earlier release has noted only the folders of its last capture. */
+export function expectationOf(records: readonly VolumeRecord[]): Expectation {
+  const parts = records.flatMap(
+    ({ lineage, folders = {} }): [string, Expectation["parts"][string]][] =>
+      lineage === undefined
+        ? Object.entries(folders).map(([id, folder]) => [id, { folder }])
+        : Object.entries(lineage.parts),
+  );
+  const [found] = records.flatMap(({ lineage }) => lineage?.break ?? []);
+  return { parts: Object.fromEntries(parts), ...(found && { break: found }) };
+}
+
+export function mountsPart(
+  container: Pick<ServiceSpec, "volumes"> & {
+    readonly job: string;
+    readonly slot: string;
+    readonly volumesSinceMs?: number | undefined;
+  },
+  part: Part,
+): boolean {
+  if (part.kind === "anonymous")
+    return part.slot === container.slot && part.sinceMs === container.volumesSinceMs;
+  return container.volumes.some((mount) =>
+    part.kind === "volume"
+      ? mount.kind === "named" && engineVolumeName(container.job, mount) === part.name
+      : mount.kind === "bind" &&
+        hostPath(mount.source) === part.path &&
+        part.id.startsWith(`${container.job}:`),
+  );
+}
