@@ -1,4 +1,5 @@
 import { present } from "../../lib/assert.ts";
+import { sum } from "../../lib/collections.ts";
 import { passedCheck } from "../../state/tasks/check-task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
@@ -6,7 +7,7 @@ import type { Job } from "../../state/jobs/job.ts";
 import { homeOf, isGentlyDrained, mayReturnTo } from "../../state/tasks/maintenance.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
-import type { ServiceSpec } from "../../state/spec.ts";
+import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import { isLive, type Task } from "../../state/tasks/task.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
 import { isGlobal, slotOfNode } from "../../state/services/slots.ts";
@@ -14,8 +15,9 @@ import { type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
 import { BEST, NodeChoice, type Placement, type Rating, SPARE } from "./choice.ts";
 import { type Arrival, type ArrivalsOn, crowdsOut } from "./arrival.ts";
 import { priorityOf } from "../../state/jobs/priority.ts";
-import { isEligible } from "./filter.ts";
+import { fits, isEligible } from "./filter.ts";
 import { apart, chooseFound, type FoundVolume } from "./found-data.ts";
+import { type JobHome, JobHomes } from "./job-homes.ts";
 import type { NodeDraft } from "./node-draft.ts";
 import type { NodePool } from "./node-pool.ts";
 import { type PathHome, PathHomes } from "./path-homes.ts";
@@ -28,6 +30,7 @@ export class Placer {
   readonly #pool: NodePool;
   readonly #data: DataPlaces;
   readonly #homes: PathHomes;
+  readonly #jobHomes: JobHomes;
   readonly #state: ClusterState;
   readonly #arrivalsOn: ArrivalsOn;
   readonly #plannedPrimaries = new Map<string, NodeId>();
@@ -39,6 +42,7 @@ export class Placer {
     this.#state = state;
     this.#data = new DataPlaces(state);
     this.#homes = new PathHomes(state, this.#data);
+    this.#jobHomes = new JobHomes(state, this.#data);
     this.#pool = pool;
   }
 
@@ -56,6 +60,7 @@ export class Placer {
       primaries: new Primaries(this.#state, job, this.#plannedPrimaries),
       data,
       home: this.#homes.of(job, service),
+      jobHome: this.#jobHomes.of(job, service),
       keepsImageVolumes: this.#state.featureLevel >= 2,
       arrivalsOn: this.#arrivalsOn,
     };
@@ -77,6 +82,7 @@ interface Ties {
   readonly primaries: Primaries;
   readonly data: ServiceData | null;
   readonly home: PathHome | null;
+  readonly jobHome: JobHome | null;
   /** Whether a slot stays on its node for a volume that only its image declares. */
   readonly keepsImageVolumes: boolean;
   readonly arrivalsOn: ArrivalsOn;
@@ -91,6 +97,7 @@ export class ServicePlacer {
   /** The data that the tasks use. Null if they can run on any node. */
   readonly #data: ServiceData | null;
   readonly #home: PathHome | null;
+  readonly #jobHome: JobHome | null;
   readonly #keepsImageVolumes: boolean;
   readonly #arrivalsOn: ArrivalsOn;
   readonly #service: ServiceSpec;
@@ -99,7 +106,7 @@ export class ServicePlacer {
 
   constructor(
     pool: NodePool,
-    { primaries, data, home, keepsImageVolumes, arrivalsOn }: Ties,
+    { primaries, data, home, jobHome, keepsImageVolumes, arrivalsOn }: Ties,
     service: ServiceSpec,
     replicas: Replicas,
   ) {
@@ -109,6 +116,7 @@ export class ServicePlacer {
     this.#primaries = primaries;
     this.#data = data;
     this.#home = home;
+    this.#jobHome = jobHome;
     this.#keepsImageVolumes = keepsImageVolumes;
     this.#arrivalsOn = arrivalsOn;
     this.#service = service;
@@ -140,7 +148,10 @@ export class ServicePlacer {
     if (place === null || "code" in place)
       place = home === undefined ? (place ?? choose()) : this.#choice.despiteDrain(home, choose);
     if ("code" in place) replicas.countSlot(earlier, 1);
-    else this.#home?.plan(slot, place.node);
+    else {
+      this.#home?.plan(slot, place.node);
+      this.#jobHome?.nodes.add(place.node);
+    }
     return place;
   }
 
@@ -148,8 +159,8 @@ export class ServicePlacer {
   mayReturn(node: NodeId | null): boolean {
     const home = this.#pool.draftOf(node);
     if (home === undefined) return false;
-    const fits = (): boolean => this.#choice.exclusionOf(home) === null;
-    return isGentlyDrained(home.record) ? this.#choice.despiteDrain(home, fits) : fits();
+    const takes = (): boolean => this.#choice.exclusionOf(home) === null;
+    return isGentlyDrained(home.record) ? this.#choice.despiteDrain(home, takes) : takes();
   }
 
   #drainedHome(earlier: readonly Task[]): NodeDraft | undefined {
@@ -200,7 +211,51 @@ export class ServicePlacer {
     if (near !== null) return near;
     const home = good ?? this.#pressedHome(slot, failed, earlier);
     if (home !== undefined) return this.#choice.take(home, "earlier");
-    return this.#placeAgain(before, failed, earlier) ?? this.#placeFreely(failed, earlier);
+    return (
+      this.#placeAgain(before, failed, earlier) ??
+      this.#placeTogether(failed, earlier) ??
+      this.#placeFreely(failed, earlier)
+    );
+  }
+
+  /**
+   * Places the first task of a single service beside the job's other data, or where that can
+   * follow. Null if no such node is as good by the service's own wishes, or has room.
+   */
+  #placeTogether(
+    failed: FailedNodes,
+    earlier: readonly Task[],
+    among?: ReadonlySet<NodeId | null>,
+  ): Placement | null {
+    const home = this.#jobHome;
+    if (home === null || earlier.some(({ startedAtMs }) => startedAtMs !== null)) return null;
+    // The services that share its data must follow it, so they need room too.
+    const group = this.#data?.group.services ?? [this.#service];
+    const total = (key: keyof Resources): number =>
+      sum(group.map((each) => each.reservations[key]));
+    const reservations = {
+      cpuMilli: total("cpuMilli"),
+      memoryMib: total("memoryMib"),
+      diskMib: total("diskMib"),
+    };
+    const whole = group.map((each) => Object.assign({}, each, { reservations }));
+    const isGood = (draft: NodeDraft): boolean =>
+      among?.has(draft.record.id) !== false &&
+      draft.load.lacks === null &&
+      this.#rate(draft.record, failed) === BEST &&
+      this.#data?.isTakenOn(draft.record.id) !== true &&
+      whole.every((each) => fits(draft, each)) &&
+      this.#choice.isAmongBest(draft);
+    const beside = [...home.nodes].flatMap((id) => this.#pool.draftOf(id) ?? []).find(isGood);
+    if (beside !== undefined) return this.#choice.take(beside, "together");
+    if (home.nodes.size > 0) return null;
+    const others = [...home.services.values()];
+    const first = this.#placeOnBest((node) => {
+      const draft = present(this.#pool.draftOf(node.id), "a ranked node has a draft");
+      return others.every((each) => isEligible(node, each)) && isGood(draft) ? BEST : null;
+    });
+    const isByScore = typeof first?.decision !== "object" || first.decision.avoided === undefined;
+    return isByScore ? first : { ...first, decision: "together" };
   }
 
   /** While its service has another task, a lost one waits rather than keep data from running. */
@@ -327,6 +382,7 @@ export class ServicePlacer {
       placement ??
       this.#placeNearFiles(slot, failed, mayStay ? before : null, earlier) ??
       this.#placeAgain(mayStay ? before : null, failed, earlier) ??
+      this.#placeTogether(failed, earlier) ??
       this.#placeFirst(data, slot, failed);
     const home = "code" in first ? this.#pressedHome(slot, failed, earlier) : undefined;
     if (home === undefined) return first;
@@ -412,10 +468,11 @@ export class ServicePlacer {
     const mayStay = ids.has(before) || this.#hasVolumesOn(before, earlier);
     const placement =
       this.#placeAgain(mayStay ? before : null, failed, earlier) ??
+      (near.length > 1 ? this.#placeTogether(failed, earlier, ids) : null) ??
       this.#placeOnBest((node) => (ids.has(node.id) ? this.#rate(node, failed) : null)) ??
       this.#choice.take(first, "data");
     const isByScore = typeof placement.decision !== "string" && near.length > 1;
-    return isByScore || placement.decision === "earlier"
+    return isByScore || placement.decision === "earlier" || placement.decision === "together"
       ? placement
       : { ...placement, decision: "data" };
   }
