@@ -3,6 +3,7 @@ import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { CONSISTENCIES, noteUnknownOptions, PROPAGATIONS } from "../document/mount.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
+import { noteDatabaseFiles } from "./database-files.ts";
 import { parseSizeMib } from "./quantities.ts";
 import {
   asksForNothing,
@@ -44,18 +45,19 @@ export function readVolumes(
   items: readonly Field[],
   declared: ReadonlyMap<string, TopVolume>,
 ): readonly VolumeSpec[] {
-  const volumes: VolumeSpec[] = [];
+  const volumes = new Map<VolumeSpec, Field>();
   for (const item of items) {
     const mount = item.tree.kind === "map" ? readLong(reading, item) : readShort(reading, item);
     if (mount === null) continue;
     const volume = mount.kind === "named" ? withTop(reading, item, mount, declared) : mount;
     const target = volume.target.replace(/\/+$/, "");
-    const earlier = volumes.find((other) => other.target.replace(/\/+$/, "") === target);
-    if (earlier === undefined) volumes.push(volume);
+    const earlier = volumes.keys().find((other) => other.target.replace(/\/+$/, "") === target);
+    if (earlier === undefined) volumes.set(volume, item);
     else if (JSON.stringify(earlier) !== JSON.stringify(volume))
       refuse(reading, item, `${volume.target} is mounted twice`, "Remove one of the two.");
   }
-  return volumes;
+  noteDatabaseFiles(reading, volumes);
+  return [...volumes.keys()];
 }
 
 const API_SOCKET = "/var/run/docker.sock";
