@@ -23,6 +23,7 @@ const dataWarningSchema = z.object({
     "no-recovery",
     "few-machines",
     "no-backup-target",
+    "starts-empty",
   ]),
   service: z.string().nullable(),
   message: z.string(),

@@ -1,4 +1,5 @@
 import { isProblem } from "../../../conditions/condition.ts";
+import type { DataWarning, JobPutView } from "../../../contract/jobs.ts";
 import { showConditions } from "../../output/conditions.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { ImageFlags } from "../../build/prepare.ts";
@@ -64,11 +65,15 @@ export async function run(
   const { name } = written;
   if (!silent && !written.changed)
     note(`Job ${name} has not changed, and stays at version ${written.version}.`);
-  if (!silent) for (const line of await versionNotes(client, written)) note(line);
+  const [lines, emptied] = silent
+    ? [[], []]
+    : await Promise.all([versionNotes(client, written), emptyPaths(client, written)]);
+  for (const line of lines) note(line);
+  noteDataWarnings(emptied);
   if (!flags.wait || flags.detach === true) {
     // The job was submitted, so a failure of this read must not fail the command.
     const early = silent ? null : await client.get("/v1/jobs/{name}", { name }).catch(() => null);
-    noteDataWarnings(early?.dataWarnings);
+    noteDataWarnings(early?.dataWarnings?.filter(({ code }) => code !== "starts-empty"));
     if (json) printJson(await client.get("/v1/jobs/{name}", { name }));
     else if (quiet) print(name);
     else if (written.changed) note(`Job ${name} was submitted as version ${written.version}.`);
@@ -86,11 +91,24 @@ export async function run(
     signal: null,
   });
   // The volumes that an image declares are known only now.
-  if (!silent) noteDataWarnings(job.dataWarnings);
+  const isNews = ({ code, message }: DataWarning): boolean =>
+    code !== "starts-empty" ||
+    (written.changed && !emptied.some((told) => told.message === message));
+  if (!silent) noteDataWarnings(job.dataWarnings?.filter(isNews));
   if (json) printJson(job);
   else if (quiet) print(name);
   else await report(context.client, written.changed, { job, tasks }, startedMs);
   if (written.hasRoutes || job.deployment?.failure) await requireRoutes(context, job);
+}
+
+/** The user must hear of these before the wait, which may fail for this very reason. */
+async function emptyPaths(
+  client: Client,
+  { name, version, changed }: JobPutView,
+): Promise<readonly DataWarning[]> {
+  if (!changed || version === 1) return [];
+  const job = await client.get("/v1/jobs/{name}", { name }).catch(() => null);
+  return job?.dataWarnings?.filter(({ code }) => code === "starts-empty") ?? [];
 }
 
 async function report(

@@ -10,12 +10,23 @@ import { hasSameTasks } from "../../../../state/services/service-change.ts";
 import type { JobSpec, ServiceSpec } from "../../../../state/spec.ts";
 import { anonymousTargets, engineKey } from "../../../../state/tasks/volume.ts";
 import { serviceOfStep } from "../../../../state/services/pre-start.ts";
+import type { Job } from "../../../../state/jobs/job.ts";
+import { emptyPathWarnings } from "./empty-paths.ts";
 
 const groupsOf = oncePer(dataGroups);
 
-/** Says where the data of a job is less safe than its user may think. */
-export function dataWarnings(state: ClusterState, job: JobSpec): Pick<JobView, "dataWarnings"> {
+/**
+ * Says where the data of a job is less safe than its user may think. `planned`: the job, if the
+ * state does not have this version yet.
+ */
+export function dataWarnings(
+  state: ClusterState,
+  job: JobSpec,
+  planned?: Job,
+): Pick<JobView, "dataWarnings"> {
+  const version = planned ?? state.jobs.get(job.name);
   const all = [
+    ...(version === undefined ? [] : emptyPathWarnings(state, version)),
     ...job.services.flatMap((service) => splitWarnings(job, service, state.featureLevel)),
     ...job.services.flatMap((service) => anonymousWarning(state, job, service) ?? []),
     ...settingWarnings(state, job),
@@ -67,7 +78,7 @@ function anonymousWarning(
   const targets = anonymousOf(state, job.name, service);
   if (targets.length === 0) return null;
   const settings = targets.flatMap(
-    (target) => settingOf({ service, mount: undefined, target }) ?? [],
+    (target) => settingOf({ service, mount: undefined, target }, state.featureLevel) ?? [],
   );
   const copied = settings.filter(({ copies = 0 }) => copies > 0);
   const group = groupsOf(job).get(name);

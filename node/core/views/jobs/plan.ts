@@ -45,7 +45,7 @@ export function answerPlan(
     changed: outcome.changed,
     steps: ORDER.flatMap(of).slice(0, MAX_STEPS),
     counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
-    ...(job && dataWarnings(state, job.spec)),
+    ...(job && dataWarnings(state, job.spec, job)),
     ...(command.paths && job && { pathWarnings: pathWarnings(state, result.state, job.name) }),
   };
   return { kind: "ok", body };
