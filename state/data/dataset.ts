@@ -6,7 +6,14 @@ import { isTerminal, type Task } from "../tasks/task.ts";
 import { anonymousName, dataMounts, type VolumeRecord, withTemplate } from "../tasks/volume.ts";
 import { dataGroups } from "./groups.ts";
 import { pathOf, usesOf } from "./protection.ts";
-import { type DataState, keyOf, type Part, type VolumeParts } from "./records.ts";
+import {
+  type DataState,
+  isOpen,
+  keyOf,
+  operationsOn,
+  type Part,
+  type VolumeParts,
+} from "./records.ts";
 
 /** The data on one node that must stay together, because services share it. */
 export interface Dataset {
@@ -22,6 +29,10 @@ export interface Dataset {
 export function datasetOf(state: DataState, first: VolumeRecord): Dataset {
   // All slots of a name have the same users, so each name is visited once.
   const names = new Set([first.name]);
+  // A move also takes the jobs that share a path. At all other times, each has its own dataset.
+  for (const operation of state.featureLevel < 4 ? [] : operationsOn(state, [first]))
+    if (operation.request.kind === "move" && isOpen(operation))
+      for (const { name } of operation.volumes) names.add(name);
   const records = new Set([first]);
   const services = new Map<string, Dataset["services"][number]>();
   const tasks = new Set<Task>();
