@@ -75,6 +75,10 @@ export const operationSchema = shape("VolumeOperation", {
   subject: text.describe("Its data, in words"),
   volumes: z.array(names.extend({ isCovered: z.boolean().describe("It has data for the volume") })),
   services: z.array(text).describe("The services that use the data, as <job>.<service>"),
+  leftBehind: z
+    .array(z.object({ service: text, path: text, message: text, hint: text }))
+    .exactOptional()
+    .describe("Other services that mount a path of the data, and stay with the old files"),
   source: place.nullable(),
   targets: z.array(place),
   backupTarget: text.nullable(),

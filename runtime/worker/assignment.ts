@@ -106,7 +106,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
 /** Without this, the next copy or backup of an empty volume would replace the good ones. */
 function usedAnonymous(
   task: Task,
-  { volumes, jobs }: Known,
+  { volumes, jobs, featureLevel }: Known,
 ): Pick<Assignment["container"], "usedAnonymous"> {
   if ((task.volumesSinceMs ?? task.anonymous) === undefined || task.isCheck) return {};
   const record = volumes.get(volumeKey(anonymousName(task.job, task.service), task.slot));
@@ -114,7 +114,7 @@ function usedAnonymous(
   if (!service || !record?.anonymous || !record.isUsed || record.node !== task.node) return {};
   const { targets } = record.anonymous;
   const hasCopies = targets.some(
-    (target) => settingOf({ service, mount: undefined, target })?.copies,
+    (target) => settingOf({ service, mount: undefined, target }, featureLevel)?.copies,
   );
   return hasCopies || record.backups?.[0] ? { usedAnonymous: targets } : {};
 }

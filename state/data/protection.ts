@@ -81,19 +81,34 @@ export function isCopyable(mount: VolumeSpec): boolean {
 }
 
 /** A mount's own setting overrides that of its job, which does not cover absolute paths. */
-export function settingOf({
-  service: { protection = [] },
-  mount,
-  target,
-}: Omit<Use, "job">): Setting | null {
+export function settingOf(
+  { service, mount, target }: Omit<Use, "job">,
+  featureLevel: number,
+): Setting | null {
+  const { protection = [] } = service;
   if (mount !== undefined && !isCopyable(mount)) return null;
   const own = protection.find((each) => each.target === target);
   if (own === undefined && mount?.kind === "bind" && mount.relative === undefined) return null;
-  return { target, ...protection.find((each) => each.target === null), ...own };
+  const around = mount === undefined && featureLevel >= 4 ? settingAround(service, target) : {};
+  return { target, ...protection.find((each) => each.target === null), ...around, ...own };
 }
 
-function settingsOf(state: DataState, record: VolumeRecord): readonly Setting[] {
-  return usesOf(state, record).flatMap((use) => settingOf(use) ?? []);
+/**
+ * An anonymous volume is protected like the mount that it lies in. It inherits no key that turns
+ * protection off, because the user may not know that it exists.
+ */
+function settingAround({ volumes, protection = [] }: ServiceSpec, path: string): Partial<Setting> {
+  const [nearest] = volumes
+    .filter(({ target }) => path.startsWith(`${plainTarget(target)}/`))
+    .toSorted((a, b) => b.target.length - a.target.length);
+  const setting = nearest && protection.find(({ target }) => target === settingTarget(nearest));
+  if (setting === undefined) return {};
+  const { target: _target, copies = 0, backup, ...rest } = setting;
+  return { ...rest, ...(copies > 0 && { copies }), ...(backup === true && { backup }) };
+}
+
+export function settingsOf(state: DataState, record: VolumeRecord): readonly Setting[] {
+  return usesOf(state, record).flatMap((use) => settingOf(use, state.featureLevel) ?? []);
 }
 
 /** Whether it is an absolute path that no file has named as data. orch leaves such a path alone. */

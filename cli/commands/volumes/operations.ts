@@ -5,6 +5,7 @@ import { asideOf } from "../../../state/ids.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { orchWith, ownCommand } from "../../output/command-line.ts";
+import { noteDataWarnings } from "../../output/data-warnings.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { bytes } from "../../output/stats-table.ts";
 import { readData, readReplica, readReplicas } from "../../volume-data.ts";
@@ -70,7 +71,11 @@ export async function finishTakeover(
   index: number,
   { detach }: OperationFlags,
 ): Promise<void> {
-  if (detach === true) return report(context, await readOperations(context, [index]), [GOES_ON]);
+  if (detach === true) {
+    const begun = await readOperations(context, [index]);
+    for (const each of begun) tellLeftBehind(context, each);
+    return report(context, begun, [GOES_ON]);
+  }
   const operations = await followOperations(context, index);
   const undoing = await tellPlaces(context, operations);
   requireDone(operations);
@@ -84,6 +89,10 @@ export async function finishTakeover(
   } finally {
     for (const line of undoing) tell(context, line);
   }
+}
+
+function tellLeftBehind({ json, quiet }: CommandContext, { leftBehind }: OperationView): void {
+  if (!json && !quiet) noteDataWarnings(leftBehind);
 }
 
 function undoLine(row: KeptView, hasReplicas: boolean): string {
@@ -100,7 +109,8 @@ export async function tellPlaces(
 ): Promise<readonly string[]> {
   const undoing: string[] = [];
   const { volumes, kept } = await readData(context.client);
-  for (const { id, kind, subject, phase, source, targets, volumes: own } of operations) {
+  for (const operation of operations) {
+    const { id, kind, subject, phase, source, targets, volumes: own } = operation;
     const isOwn = (row: { readonly name: string; readonly slot: number }): boolean =>
       own.some(({ name, slot }) => name === row.name && slot === row.slot);
     const record = volumes.find(isOwn);
@@ -110,6 +120,7 @@ export async function tellPlaces(
       continue;
     }
     tell(context, `The data of ${subject} is now on ${targets[0]?.nodeName}.`);
+    tellLeftBehind(context, operation);
     const old = kept.filter(
       (row) =>
         isOwn(row) &&

@@ -1,12 +1,13 @@
+import { partsOf } from "../../data/dataset.ts";
 import { isTied } from "../../data/protection.ts";
-import { isOpen, isTakeover, operationsOn } from "../../data/records.ts";
+import { IN_PLACE, isOpen, isTakeover, operationsOn } from "../../data/records.ts";
 import { same } from "../../equal.ts";
 import type { NodeId } from "../../ids.ts";
 import { isEmptying } from "../../nodes/node-record.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import type { Task } from "../../tasks/task.ts";
 import { anonymousName, volumeKey, type VolumeRecord } from "../../tasks/volume.ts";
-import { dropCapture } from "./kept-data.ts";
+import { dropCapture, keptRow } from "./kept-data.ts";
 import { newRecord } from "./volumes.ts";
 
 /*
@@ -73,8 +74,7 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
     operationsOn(tables.data, [old]).some((each) => isOpen(each) && isTakeover(each))
   )
     return;
-  if (targets.length === 0 && old) dropCapture(tables, old, change);
-  if (targets.length === 0) return old && tables.removeVolume(old, change, null);
+  if (targets.length === 0) return old && giveUp(tables, old, change);
   const sinceMs =
     task.volumesSinceMs ?? tables.serviceRecords.of(job, service)?.volumesSinceMs ?? 0;
   const isSame = old?.node === node.id && old.anonymous?.sinceMs === sinceMs;
@@ -97,6 +97,16 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
     change,
     null,
   );
+}
+
+/** The volumes stay on the disk, and a version that has them again finds them there. */
+function giveUp(tables: Tables, record: VolumeRecord, change: Change): void {
+  dropCapture(tables, record, change);
+  tables.removeVolume(record, change, null);
+  const content = { kind: "forgotten", generation: IN_PLACE, atMs: change.timeMs } as const;
+  if (tables.cluster.featureLevel >= 4 && tables.nodes.rows.has(record.node))
+    for (const volume of partsOf(tables.data, [record]))
+      tables.keptData.put(keptRow(tables, volume, record.node, content));
 }
 
 export function staysWithAnonymous(tables: Tables, slot: Slot): boolean {

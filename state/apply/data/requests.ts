@@ -3,6 +3,7 @@ import { didYouMean } from "../../../lib/suggest.ts";
 import type { CommandOf } from "../../command.ts";
 import { datasetOf, datasetsOf, partsOf } from "../../data/dataset.ts";
 import { keptOf } from "../../data/kept.ts";
+import { hasFilesOf, movedWith, pathsToName } from "../../data/path-users.ts";
 import {
   dataOfJob,
   isAbandoned,
@@ -153,14 +154,18 @@ function scopeOf(state: DataState, request: DataRequest): Scope | Fault {
 }
 
 export function scopeAround(state: DataState, request: OnVolume, record: VolumeRecord): Scope {
-  const { records } = datasetOf(state, record);
+  const records =
+    request.kind === "move" ? movedWith(state, record) : datasetOf(state, record).records;
   const covered = records.filter((each) => isCovered(state, request, record, each));
   const isInside = (each: VolumeRecord): boolean =>
     covered.some(({ name }) =>
       each.name === name
         ? !each.anonymous && !name.includes("{{")
         : each.name.startsWith(`${name}/`),
-    );
+    ) ||
+    (state.featureLevel >= 4 &&
+      request.kind === "move" &&
+      covered.some((outer) => hasFilesOf(outer, each)));
   const all = records.filter((each) => covered.includes(each) || isInside(each));
   const rest = isTakeover({ request }) ? records.filter((each) => !all.includes(each)) : [];
   const scope = {
@@ -250,8 +255,8 @@ export function refusalOf(state: DataState, operation: DataOperation): Fault | n
       "Use a name with no template but {{.Task.Slot}}.",
     );
   if (request.kind !== "move") return null;
-  const paths = records.flatMap(
-    (each) => (each.name !== request.volume && isHostFolder(state, each) && pathOf(each)) || [],
+  const paths = pathsToName(state, records).flatMap(
+    (each) => (each.name !== request.volume && pathOf(each)) || [],
   );
   const unnamed = paths.filter((path) => !request.paths.includes(path));
   return unnamed.length === 0 ? null : folderFault(request.volume, paths);
@@ -292,7 +297,9 @@ export function evacuate(tables: Tables, node: NodeId, change: Change): void {
       node: null,
       paths: [],
     } as const;
-    const paths = records.flatMap((each) => (isHostFolder(state, each) && pathOf(each)) || []);
+    const paths = pathsToName(state, movedWith(state, record)).flatMap(
+      (each) => pathOf(each) ?? [],
+    );
     const known = paths.length === 0 ? null : folderFault(record.name, paths);
     queueOrFail(
       tables,

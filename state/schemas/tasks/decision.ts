@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 
 /** How a node won against the others. It has pairs instead of objects, because each task has it. */
 export const decisionSchema = z.object({
@@ -17,8 +18,11 @@ export const decisionSchema = z.object({
 
 /**
  * What tied a task to its node, so that no nodes were compared: its data, its primary, a network on
- * one node, an earlier task of its slot, or that it belongs to a global service.
+ * one node, an earlier task of its slot, that it belongs to a global service, or the other data of
+ * its job.
  */
-export const tieSchema = z.enum(["data", "primary", "network", "earlier", "global"]);
+export const tieSchema = z
+  .enum(["data", "primary", "network", "earlier", "global"])
+  .or(since(4, z.literal("together")));
 
 export const decisionOrTieSchema = z.union([tieSchema, decisionSchema]);

@@ -13,6 +13,7 @@ import { volumesInWords } from "../../../../lib/data-words.ts";
 import type { Millis } from "../../../../lib/millis.ts";
 import { copyMachines } from "../../../../scheduler/data/targets.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
+import { datasetOf } from "../../../../state/data/dataset.ts";
 import { copiesOf, keptOf, nodeOfDropped } from "../../../../state/data/kept.ts";
 import { dropOrder, orderId } from "../../../../state/data/orders.ts";
 import { protectionOf, wantsBackup } from "../../../../state/data/protection.ts";
@@ -151,10 +152,13 @@ function copyFacts(
   const copies = copiesOf(state, record).filter(
     ({ node }) => node !== record.node && isReady(state, node),
   );
+  // An upgrade gives copies to an anonymous volume inside a mount. It joins the mount's next one.
+  const around = record.anonymous && copies.length === 0 ? datasetOf(state, record).records : [];
+  const nextMs = around.flatMap((each) => copiesOf(state, each)).map(({ atMs }) => atMs + everyMs);
   return {
     wanted,
     everyMs,
-    sinceMs: sinceMs + state.dateOffsetMs,
+    sinceMs: Math.max(sinceMs, ...nextMs) + state.dateOffsetMs,
     timesMs: copies.map(({ atMs }) => atMs + state.dateOffsetMs),
     waitsFor: first?.kind === "backup" ? first.target : null,
     machines: () => copyMachines(state, record).length,

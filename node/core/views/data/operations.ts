@@ -4,7 +4,7 @@ import { volumesInWords } from "../../../../lib/data-words.ts";
 import { listInWords } from "../../../../lib/words.ts";
 import { nextStep } from "../../../../scheduler/data/steps.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
-import { datasetOf } from "../../../../state/data/dataset.ts";
+import { datasetsOf } from "../../../../state/data/dataset.ts";
 import { awaited, orderId, recordsOf } from "../../../../state/data/orders.ts";
 import {
   type DataOperation,
@@ -17,6 +17,7 @@ import { isReady } from "../../../../state/data/verdict.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import type { QueryContext } from "../answer.ts";
 import { namesOf, placeOf, serviceNames } from "./names.ts";
+import { stayingUsers } from "./staying-users.ts";
 import { dateOf } from "../date.ts";
 import { causeOf } from "../reason.ts";
 
@@ -52,7 +53,8 @@ function operationView(
   context: DataContext,
 ): OperationView {
   const { id, index, request, isScheduled, source, phase, failure } = operation;
-  const [record] = recordsOf(state, operation);
+  const datasets = [...datasetsOf(state, recordsOf(state, operation))];
+  const services = [...new Set(datasets.flatMap(([, each]) => serviceNames(each)))].toSorted();
   const volumes = operation.volumes.map((each) =>
     Object.assign(namesOf(state, each), { isCovered: each.isCovered }),
   );
@@ -72,7 +74,8 @@ function operationView(
     subject:
       request.kind === "delete" ? request.name : volumesInWords(changed) || "the cluster's state",
     volumes,
-    services: record === undefined ? [] : serviceNames(datasetOf(state, record)),
+    services,
+    ...stayingUsers(state, operation, services),
     source: source === null ? null : placeOf(state, source),
     targets,
     backupTarget,

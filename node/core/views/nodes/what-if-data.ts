@@ -110,7 +110,8 @@ export class DataAtStake {
         return { code: "writes-lost", cause, data, ...about };
       }
       // `copies: 0` says that an anonymous volume may be lost.
-      if (record.anonymous && uses.every((use) => settingOf(use)?.copies === 0)) return [];
+      if (record.anonymous && uses.every((use) => settingOf(use, state.featureLevel)?.copies === 0))
+        return [];
       const isUnused = uses.length === 0 && !record.anonymous;
       const cause = sentences(
         "It has no backup, and no copy on a node that is up",
@@ -298,7 +299,9 @@ function recoveryEdits(
     const own = protectionOf(state, [record]);
     const isEnough = own.copies > 0 && all.copies >= copies;
     // The shortest `max_age` counts, so each one that is too short must go.
-    const short = uses.filter((use) => (settingOf(use)?.recover?.maxAgeMs ?? Infinity) <= oldestMs);
+    const short = uses.filter(
+      (use) => (settingOf(use, state.featureLevel)?.recover?.maxAgeMs ?? Infinity) <= oldestMs,
+    );
     const best = own.recover && isEnough ? undefined : bestOf(uses);
     const keys = { copies: Math.max(copies, own.copies), recover };
     for (const use of new Set([...short, ...(best ? [best] : [])])) edits.push(dataEdit(use, keys));
