@@ -44,7 +44,7 @@ import { same } from "../state/equal.ts";
 import { expiresAt } from "./batch/expiry.ts";
 import { holdOn } from "../state/data/disruption.ts";
 import { snapshotOperations } from "../state/data/records.ts";
-import { awaitedSnapshots, isJobHeld } from "../state/data/snapshots.ts";
+import { awaitedSnapshots, isJobHeld } from "../state/job-snapshots/snapshots.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];

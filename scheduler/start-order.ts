@@ -12,7 +12,7 @@ import { openRollout, updatesAhead } from "../state/jobs/rollout.ts";
 import { isBehindFailedStep, isCleared, isStep } from "../state/jobs/steps.ts";
 import { isPassive } from "../state/tasks/active.ts";
 import { isReplicaSet } from "../state/data/disruption.ts";
-import { awaitedSnapshots } from "../state/data/snapshots.ts";
+import { awaitedSnapshots } from "../state/job-snapshots/snapshots.ts";
 
 /*
  * Services of a job that depend on others (`depends_on`). Their tasks are placed at once, so that

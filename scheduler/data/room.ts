@@ -3,7 +3,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { CommandOf } from "../../state/command.ts";
 import { nodeOfDropped } from "../../state/data/kept.ts";
 import { isOpen, type KeptData, keyOf, operationsOn, WORK } from "../../state/data/records.ts";
-import { expendable, jobOfSnapshot, restoresOf } from "../../state/data/snapshots.ts";
+import { expendable, jobOfSnapshot, restoresOf } from "../../state/job-snapshots/snapshots.ts";
 import type { VolumeRecord } from "../../state/tasks/volume.ts";
 
 /* Deletes what protects data, when it is old or takes room that services need. */

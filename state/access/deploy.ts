@@ -11,7 +11,7 @@ import { coversJob, foreignJobFault, roleFault, type Token } from "../tokens.ts"
 import { type AccessState, Neighbours } from "./neighbours.ts";
 import { type Lack, lackFault } from "./refusal.ts";
 import { serviceNeeds } from "./services.ts";
-import { snapshotsOf } from "../data/snapshots.ts";
+import { snapshotsOf } from "../job-snapshots/snapshots.ts";
 import { SNAPSHOTS_GRANT } from "./grants.ts";
 
 /* What a token with the role `deploy` may do. See decision 0121. */

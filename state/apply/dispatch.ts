@@ -77,8 +77,8 @@ import { applyKeyRotate, applySealingStep } from "./access/keys.ts";
 import { applyRestartLease, applyRestartLeaseEnd } from "./tasks/restart-leases.ts";
 import { applyDataAccept } from "./data/acceptance.ts";
 import { applySnapshotCreate } from "./data/snapshot-requests.ts";
-import { applySnapshotStep, withSnapshots } from "./snapshots/deployments.ts";
-import { applySnapshotRemove, applySnapshotRestore } from "./snapshots/restore.ts";
+import { applySnapshotStep, withSnapshots } from "./job-snapshots/deployments.ts";
+import { applySnapshotRemove, applySnapshotRestore } from "./job-snapshots/restore.ts";
 
 /** Applies a command by the rule for its kind. */
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {

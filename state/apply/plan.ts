@@ -36,7 +36,7 @@ import { withActivity } from "../tasks/active.ts";
 import { withoutCode } from "../tasks/report-code.ts";
 import { holdOn, isReplicaSet } from "../data/disruption.ts";
 import { mayRun, hasRoom, isWanted } from "./tasks/fit.ts";
-import { awaitedSnapshots } from "../data/snapshots.ts";
+import { awaitedSnapshots } from "../job-snapshots/snapshots.ts";
 import { makeDue } from "./data/snapshot-requests.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;

@@ -18,7 +18,7 @@ import { clusterView } from "./cluster.ts";
 import { nodeOfKept } from "../../../state/data/kept.ts";
 import { nodeOfVolume } from "../../../state/indexes.ts";
 import { clusterDataConditions } from "./data/facts.ts";
-import { recordsOfJob } from "../../../state/data/snapshots.ts";
+import { recordsOfJob } from "../../../state/job-snapshots/snapshots.ts";
 import { dateOf } from "./date.ts";
 import { jobFacts } from "./jobs/facts.ts";
 import { nodeView } from "./nodes/node.ts";

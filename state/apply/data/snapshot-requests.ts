@@ -9,7 +9,7 @@ import {
   operationsOn,
   snapshotOperations,
 } from "../../data/records.ts";
-import { coveredRecords, MAX_SNAPSHOTS, snapshotsOf } from "../../data/snapshots.ts";
+import { coveredRecords, MAX_SNAPSHOTS, snapshotsOf } from "../../job-snapshots/snapshots.ts";
 import { inProgress, obstacleOf } from "../../data/verdict.ts";
 import { type Job, serviceVersion } from "../../jobs/job.ts";
 import { missingJob } from "../../jobs/missing-job.ts";

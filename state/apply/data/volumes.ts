@@ -29,7 +29,7 @@ import {
 } from "../../tasks/volume.ts";
 import { ignoreVolume, outdateFound, setFoundAside } from "./found-volumes.ts";
 import { ownerOf } from "../../services/owner.ts";
-import { isJobHeld } from "../../data/snapshots.ts";
+import { isJobHeld } from "../../job-snapshots/snapshots.ts";
 
 /**
  * Returns the record of data that the slot has on another node, or null if the node may run the

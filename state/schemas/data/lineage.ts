@@ -19,7 +19,7 @@ const knownSchema = z.object({
   /** The mount point of its disk. */
   mount: z.string().max(4096).optional(),
   /** Counts its captures. The node keeps it on the data's disk, so it goes back with that disk. */
-  mark: countSchema.max(2 ** 50).optional(),
+  mark: countSchema.max(1e14).optional(),
 });
 
 /** What a node sees of each part now, by its id. A missing part has no entry. */

@@ -30,7 +30,7 @@ import {
 import { isReady, replicaOn } from "../../../../state/data/verdict.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
-import { recordsOfJob, snapshotsOf } from "../../../../state/data/snapshots.ts";
+import { recordsOfJob, snapshotsOf } from "../../../../state/job-snapshots/snapshots.ts";
 import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { momentOf, namesOf, placeOf, volumeWords } from "./names.ts";
 import { type DataContext, operationViews, progressOn } from "./operations.ts";

@@ -4,10 +4,10 @@ import type { Job } from "../jobs/job.ts";
 import { differing, type JobVersion, rollbackTarget } from "../jobs/job-history.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { allDataNames, dataMounts, type VolumeRecord } from "../tasks/volume.ts";
-import { isReplicated } from "./replicas.ts";
-import { isKept } from "./kept.ts";
-import { snapshotSetting, type Use, usesOf } from "./protection.ts";
-import { areWorking } from "./provenance.ts";
+import { isReplicated } from "../data/replicas.ts";
+import { isKept } from "../data/kept.ts";
+import { snapshotSetting, type Use, usesOf } from "../data/protection.ts";
+import { areWorking } from "../data/provenance.ts";
 import {
   type DataOperation,
   type DataState,
@@ -16,7 +16,7 @@ import {
   keyOf,
   type SnapshotId,
   snapshotOperations,
-} from "./records.ts";
+} from "../data/records.ts";
 
 /* A snapshot is the kept data of one job, from one request. See decision 0132. */
 

@@ -2,8 +2,8 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { Job } from "../jobs/job.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
-import { pathOf, usesOf } from "./protection.ts";
-import { type DataState, type KeptData, keyOf } from "./records.ts";
+import { pathOf, usesOf } from "../data/protection.ts";
+import { type DataState, type KeptData, keyOf } from "../data/records.ts";
 import { recordsOfJob, type Snapshot, snapshotsOf } from "./snapshots.ts";
 import { nodeOfVolume } from "../indexes.ts";
 

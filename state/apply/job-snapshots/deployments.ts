@@ -1,7 +1,7 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Command, CommandOf } from "../../command.ts";
 import { type DataOperation, type DataRequest, LINEAGE_LEVEL } from "../../data/records.ts";
-import { restoresOf, type Snapshot, snapshotsOf } from "../../data/snapshots.ts";
+import { restoresOf, type Snapshot, snapshotsOf } from "../../job-snapshots/snapshots.ts";
 import { verdictOn } from "../../data/verdict.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
