@@ -5,6 +5,7 @@ import type { DataOf } from "../state/schemas/data-of.ts";
 import { nodeIdSchema } from "../state/schemas/ids.ts";
 import { pathSchema } from "../state/schemas/services/mount.ts";
 import { count, faultSchema, shape, time } from "./common.ts";
+import { conditionSchema } from "./conditions.ts";
 import { flag, NAME_SCHEMA, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 import { volumeParams, volumeSchema } from "./volumes.ts";
@@ -58,6 +59,15 @@ const keptSchema = shape("KeptData", {
 });
 export interface KeptView extends DataOf<typeof keptSchema> {}
 
+const outcomeSchema = z.object({
+  state: z.enum(["in-progress", "succeeded", "failed"]),
+  running: z.array(text).describe("The services that have stayed up for their `monitor` time"),
+  conditions: z
+    .array(conditionSchema)
+    .describe("One for each service that is not back. A problem means that waiting does not help"),
+});
+export interface OutcomeView extends DataOf<typeof outcomeSchema> {}
+
 export const operationSchema = shape("VolumeOperation", {
   id: text,
   index: count.describe("The log index of its request, which may have begun several operations"),
@@ -92,6 +102,11 @@ export const operationSchema = shape("VolumeOperation", {
   failure: faultSchema.nullable(),
   createdAt: time,
   finishedAt: time.nullable(),
+  outcome: outcomeSchema
+    .exactOptional()
+    .describe(
+      "Whether the services are back now. Set for a move, recovery or restore that is done, if it is asked for by `index`",
+    ),
 });
 export interface OperationView extends DataOf<typeof operationSchema> {}
 

@@ -41,8 +41,12 @@ export async function followOperations(
     return isOver ? stuckFault(stuck) : open.map(lineOf);
   });
   if (operations.length > 0 || indexes.length === 0) return operations;
+  throw new OrchError(forgotten());
+}
+
+export function forgotten(): Fault {
   const message = "The cluster no longer knows how the operation has ended";
-  throw new OrchError(fault("unknown", message, "`orch events` and `orch volume ls` show it."));
+  return fault("unknown", message, "`orch events` and `orch volume ls` show it.");
 }
 
 function isStuck({ phase, trouble, waitsFor }: OperationView): boolean {

@@ -16,7 +16,7 @@ import {
   requireDone,
   titleOf,
 } from "../../wait/operations.ts";
-import { waitForServices } from "../../wait/services-back.ts";
+import { followServices, runningAfter } from "../../wait/services-back.ts";
 
 export interface OperationFlags {
   readonly slot?: string;
@@ -80,10 +80,11 @@ export async function finishTakeover(
   const undoing = await tellPlaces(context, operations);
   requireDone(operations);
   try {
-    const running = await waitForServices(context, operations);
+    const judged = await followServices(context, operations);
+    const running = runningAfter(judged);
     report(
       context,
-      operations,
+      judged,
       running.length === 0 ? [] : [`Running again: ${listInWords(running)}.`],
     );
   } finally {

@@ -1,0 +1,199 @@
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { olderOutcome } from "../../../../cli/older-nodes/outcome.ts";
+import type { Reader } from "../../../../cli/older-nodes/facts.ts";
+import { takeoverOf } from "../../../../conditions/services-back.ts";
+import {
+  operationSchema,
+  type OperationView,
+  type OutcomeView,
+} from "../../../../contract/volume-data.ts";
+import { present } from "../../../../lib/assert.ts";
+import type { ServiceSpec } from "../../../../state/spec.ts";
+import { idOf, jobPut, serviceSpec } from "../../../../test/fixtures/cluster.ts";
+import { database, DataScene } from "../../../../test/fixtures/data-scenes.ts";
+import { VOLUME } from "../../../../test/fixtures/maintenance.ts";
+import { NEVER } from "../../../../test/fixtures/scenes.ts";
+import { tokenCreate, withToken } from "../../../../test/fixtures/tokens.ts";
+
+const STEP_MS = 500;
+
+function check(words: string): Pick<ServiceSpec, "health"> {
+  const times = { intervalMs: null, timeoutMs: null, startPeriodMs: null, startIntervalMs: null };
+  return { health: { test: ["CMD", ...words.split(" ")], retries: null, ...times } };
+}
+
+class Watched extends DataScene {
+  get operation(): OperationView {
+    const { index } = present(
+      [...this.a.node.replica.state.dataOperations.values()].findLast((each) => !each.isScheduled),
+      "there is an operation",
+    );
+    const [view] = z.array(operationSchema).parse(this.read({ kind: "data-operations", index }));
+    return present(view, "it is listed");
+  }
+
+  /** Returns when the data is in place. */
+  moveTo(name: string): this {
+    this.world.keepsDelays = true;
+    const request = {
+      kind: "move",
+      volume: "j_files",
+      slot: 1,
+      node: idOf(name),
+      paths: [],
+    } as const;
+    this.write({ kind: "data-request", request, isScheduled: false });
+    this.world.until("the move is done", () => this.operation.phase === "done");
+    return this;
+  }
+
+  /** Replaces the data with its copy, and returns when that is in place. */
+  recover(): this {
+    this.world.keepsDelays = true;
+    const rows = [...this.a.node.replica.state.keptData.values()];
+    const { node, generation } = present(
+      rows.find(({ kind }) => kind === "copy"),
+      "it has a copy",
+    );
+    const from = { volume: "j_files", slot: 1, node, generation, despiteOwner: true };
+    this.write({ kind: "data-request", request: { kind: "recover", ...from }, isScheduled: false });
+    this.world.until("the recovery is done", () => this.operation.phase === "done");
+    return this;
+  }
+
+  /** What a command can read if the manager answers without an outcome. */
+  get lists(): Reader {
+    const tasks = { kind: "tasks", job: "j", service: null, node: null, all: true } as const;
+    const get = async (path: string) =>
+      this.read(path === "/v1/tasks" ? tasks : { kind: "job-spec", job: "j" });
+    const dateMs = this.world.now + this.a.node.replica.state.dateOffsetMs;
+    return Object.assign(Object.create(null), { get, dateMs });
+  }
+}
+
+const JUDGES = {
+  manager: async (scene: Watched) => present(scene.operation.outcome, "the manager judges"),
+  "client of an older manager": (scene: Watched) =>
+    olderOutcome(scene.lists, present(takeoverOf(scene.operation), "it is done")),
+};
+
+for (const [judge, outcomeOf] of Object.entries(JUDGES)) {
+  /** Returns the first outcome that a command would act on, and how long it took. */
+  const ending = async (scene: Watched): Promise<OutcomeView & { readonly afterMs: number }> => {
+    for (let afterMs = 0; afterMs < 700_000; afterMs += STEP_MS) {
+      const outcome = await outcomeOf(scene);
+      if (outcome.state !== "in-progress") return { ...outcome, afterMs };
+      scene.world.pass(STEP_MS);
+    }
+    throw new Error("There is no outcome");
+  };
+
+  test.each([
+    [{}, 5_000],
+    [{ update: { monitorMs: 20_000 } }, 20_000],
+  ])(`${judge}: a service with %j is back after %i ms`, async (changes, monitorMs) => {
+    const end = await ending(new Watched().startOnB(database(undefined, changes)).moveTo("c"));
+    expect(end).toMatchObject({ state: "succeeded", running: ["j.db"], conditions: [] });
+    expect(end.afterMs).toBeGreaterThanOrEqual(monitorMs - STEP_MS);
+    expect(end.afterMs).toBeLessThan(monitorMs + 3_000);
+  });
+
+  test.each([
+    ["exit 1 after 1500", {}, "keeps-failing"],
+    ["exit 1 after 4000", {}, "keeps-failing"],
+    ["exit 1 after 4000", check("pass"), "keeps-failing"],
+    ["exit 1 after 15000", { update: { monitorMs: 20_000 } }, "keeps-failing"],
+    ["exit 1 after 3000", NEVER, "task-failed"],
+  ])(`${judge}: a service that runs "%s" with %j is never back`, async (command, changes, code) => {
+    const scene = new Watched().startOnB(database(undefined, changes));
+    scene.commands.set("db", command);
+    const end = await ending(scene.moveTo("c"));
+    expect(end).toMatchObject({ state: "failed", running: [], conditions: [{ code }] });
+    expect(end.afterMs).toBeLessThan(120_000);
+  });
+
+  test(`${judge}: a client may crash while its database takes minutes to start`, async () => {
+    const web = serviceSpec("web", { volumes: [VOLUME] });
+    const scene = new Watched().startOnB(database(undefined, check("pass after 200000")), web);
+    scene.commands.set("web", "exit 1 after 500");
+    scene.moveTo("c");
+    while (!scene.tasks.some(({ healthy, node }) => healthy === true && node === idOf("c"))) {
+      expect((await outcomeOf(scene)).state).toBe("in-progress");
+      scene.world.pass(STEP_MS);
+    }
+    expect(scene.tasks.some(({ attempts }) => attempts > 3)).toBe(true);
+    scene.commands.clear();
+    expect(await ending(scene)).toMatchObject({ state: "succeeded", running: ["j.db", "j.web"] });
+  });
+
+  test(`${judge}: stopped services and finished work do not count`, async () => {
+    const others = [
+      serviceSpec("idle", { volumes: [VOLUME], replicas: 0 }),
+      serviceSpec("work", { volumes: [VOLUME], type: "batch", command: ["exit", "0"], ...NEVER }),
+    ];
+    const end = await ending(new Watched().startOnB(database(), ...others).moveTo("c"));
+    expect(end).toMatchObject({ state: "succeeded", running: ["j.db"] });
+    expect(end.afterMs).toBeLessThan(10_000);
+  });
+
+  test(`${judge}: a replica that waits for another dead node does not count`, async () => {
+    const scene = new Watched("bcd");
+    scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
+    scene.deploy(database(undefined, { replicas: 2 }));
+    const [first = "", second = ""] = [1, 2].map((slot) =>
+      scene.tasks.find((task) => task.slot === slot)?.node?.slice(3),
+    );
+    scene.lose(second);
+    scene.moveTo("bcd".replace(first, "").replace(second, ""));
+    expect(await ending(scene)).toMatchObject({ state: "succeeded", running: ["j.db"] });
+  });
+
+  test.each([
+    ["sleep", "succeeded"],
+    ["exit 1 after 2000", "failed"],
+  ])(`${judge}: a service in a paused update that runs "%s" has %s`, async (command, state) => {
+    const scene = new Watched().startOnB(database({ copies: 1 }));
+    const update = { failureAction: "pause" } as const;
+    expect(scene.deploy(database({ copies: 1 }, { command: ["exit", "1"], update }))).toBe(
+      "update-paused",
+    );
+    scene.commands.set("db", command);
+    expect(await ending(scene.recover())).toMatchObject({ state });
+  });
+
+  test(`${judge}: an update that begins after the move does not hide a crash`, async () => {
+    const scene = new Watched().startOnB(database());
+    scene.commands.set("db", "exit 1 after 2000");
+    scene.moveTo("c").write(jobPut("j", database(undefined, { command: ["other"] })));
+    expect(await ending(scene)).toMatchObject({ state: "failed" });
+  });
+}
+
+test("a client that still crashes after its database is healthy fails soon", () => {
+  const web = serviceSpec("web", { volumes: [VOLUME] });
+  const scene = new Watched().startOnB(database(undefined, check("pass after 60000")), web);
+  scene.commands.set("web", "exit 1 after 500");
+  scene.moveTo("c").world.pass(150_000);
+  scene.world.until("a crash", () => scene.tasks.some(({ pause }) => pause === "restart"));
+  expect(scene.operation.outcome).toMatchObject({ state: "failed", running: ["j.db"] });
+});
+
+test("a token does not learn why a service of another job is not back", () => {
+  const shared = { ...VOLUME, engineName: "j_files" } as const;
+  const scene = new Watched().startOnB(database());
+  scene.write(jobPut("other", serviceSpec("web", { volumes: [shared], ...NEVER })));
+  scene.write(tokenCreate("j", { role: "view", jobs: ["j"] }));
+  scene.world.pass(10_000);
+  scene.commands.set("web", "exit 7");
+  scene.moveTo("c").world.pass(10_000);
+  const { index, outcome } = scene.operation;
+  expect(outcome?.conditions[0]?.cause).toContain("other.web.1");
+  const query = { kind: "data-operations", index } as const;
+  const id = scene.a.request({ kind: "read", query, stale: false, ...withToken("j") }, 5_000);
+  scene.world.until("an answer", () => scene.a.replies.has(id));
+  const conditions = [{ cause: "It belongs to another job", task: null }];
+  expect(scene.a.answer(id)).toMatchObject({
+    body: [{ outcome: { state: "failed", conditions } }],
+  });
+});

@@ -1,0 +1,51 @@
+import { Clock } from "../../../../conditions/condition.ts";
+import {
+  judgeServices,
+  takeoverOf,
+  type WatchedJob,
+} from "../../../../conditions/services-back.ts";
+import type { OperationView } from "../../../../contract/volume-data.ts";
+import type { Millis } from "../../../../lib/millis.ts";
+import type { ClusterState } from "../../../../state/cluster.ts";
+import type { Job } from "../../../../state/jobs/job.ts";
+import { rulesOf } from "../../../../state/jobs/rollout.ts";
+import { isTerminal } from "../../../../state/tasks/task.ts";
+import { jobFacts } from "./facts.ts";
+import { taskView } from "../tasks/task.ts";
+
+/** Adds the outcome to each move, recovery and restore that is done. */
+export function withOutcomes(
+  state: ClusterState,
+  operations: readonly OperationView[],
+  timeMs: Millis,
+): readonly OperationView[] {
+  const clock = new Clock(timeMs + state.dateOffsetMs);
+  // The moves of a drain may all concern one job.
+  const known = new Map<Job, WatchedJob>();
+  const factsOf = (job: Job): WatchedJob => {
+    const facts = known.get(job) ?? watchedJob(state, job, timeMs);
+    known.set(job, facts);
+    return facts;
+  };
+  return operations.map((operation) => {
+    const takeover = takeoverOf(operation);
+    if (takeover === null) return operation;
+    const jobs = state.jobs.inOrder(
+      new Set(takeover.services.flatMap((name) => name.split(".", 1))),
+    );
+    return { ...operation, outcome: judgeServices(takeover, jobs.map(factsOf), clock) };
+  });
+}
+
+function watchedJob(state: ClusterState, job: Job, timeMs: Millis): WatchedJob {
+  const facts = jobFacts(state, job, timeMs);
+  const listed = new Map(facts.tasks.map((task) => [task.id, task]));
+  const tasks = state.tasksOfJob(job.name).flatMap((task) => {
+    const view = listed.get(task.id) ?? (isTerminal(task.state) ? null : taskView(state, task));
+    return view === null ? [] : { ...view, modifiedIndex: task.modifiedIndex };
+  });
+  const times = job.spec.services.map(
+    (each) => [each.name, rulesOf(each, null).monitorMs] as const,
+  );
+  return { ...facts, routes: [], tasks, monitorMs: new Map(times) };
+}
