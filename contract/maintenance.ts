@@ -1,9 +1,11 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data-of.ts";
 import { MAX_REBALANCE_MOVES } from "../state/tasks/maintenance.ts";
-import { shape } from "./common.ts";
+import { count, shape } from "./common.ts";
+import { conditionSchema } from "./conditions.ts";
 import { EMPTY_BODY, NAME_SCHEMA, nodeParams, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
+import { operationSchema } from "./volume-data.ts";
 import { REBOOT_PHASES, rebootTermsSchema } from "../state/schemas/nodes/reboot.ts";
 
 export const drainSchema = shape("Drain", {
@@ -32,9 +34,21 @@ export const drainSchema = shape("Drain", {
     )
     .optional()
     .describe("Anonymous volumes and files that stay on the node when a task moves away"),
+  missingCopies: z
+    .array(
+      operationSchema.shape.volumes.element.omit({ isCovered: true }).extend({
+        copies: count.describe("How many are on other nodes that are up and not drained"),
+        wanted: count,
+        isComing: z.boolean().describe("A new copy is due or under way"),
+        ...conditionSchema.pick({ summary: true, cause: true, remedy: true }).shape,
+      }),
+    )
+    .exactOptional()
+    .describe("The volumes that lack copies without this node. Older managers send no list"),
 });
 export interface DrainView extends DataOf<typeof drainSchema> {}
 export type DrainTaskView = DrainView["tasks"][number];
+export type MissingCopyView = NonNullable<DrainView["missingCopies"]>[number];
 export type LeftBehindView = NonNullable<DrainView["leftBehind"]>[number];
 
 export const rebalanceSchema = shape("Rebalance", {

@@ -112,7 +112,7 @@ test("a recovery says what is lost, and the data of the returned owner can be ta
   expect(await run("volume recover j_files", 64)).toMatch(/copy on a .* old.*are lost.*cut off/s);
   expect(scene.places).toBe("");
   expect(JSON.parse(await run("volume recover j_files -y --json"))).toMatchObject([
-    { phase: "done" },
+    { phase: "done", outcome: { state: "succeeded", running: ["j.db"] } },
   ]);
   expect(scene.places).toBe("a");
   scene.revive("b");
@@ -294,16 +294,71 @@ test("scripts get no anonymous volumes that a task would leave behind", async ()
 });
 
 test.each(["", " --with-data"])(
-  "a drain%s names the copies that stay on its node",
+  "a drain%s waits for a new copy, and names it if the time is up",
   async (flag) => {
     const scene = new DataScene().startOnB(database({ copies: 1 }));
     const [holder] = scene.a.node.replica.state.keptData.values();
-    const { run } = await serve(scene);
+    const { run, ORCH_HOST } = await serve(scene);
     scene.reports.set("fetch", {});
     const drain = `node drain ${holder?.nodeName}${flag}`;
-    expect(await run(drain)).toContain(`${holder?.nodeName} still has the last copy of j_files`);
+    const warning = `${holder?.nodeName} still has the last copy of j_files`;
+    for (const haste of ["--timeout 2s", "--force"])
+      expect(await run(`${drain} ${haste}`)).toContain(warning);
+    const waiting = start(drain, ORCH_HOST);
+    await expect.poll(waiting.said, SOON).toContain("A new copy is under way");
     scene.reports.clear();
-    scene.world.pass(30_000);
+    expect(await waiting.ended).toEqual([0, null]);
+    expect(waiting.said()).not.toContain("Warning");
     expect(await run(drain)).not.toContain("j_files");
   },
 );
+
+test("with two machines, a drain and a removal say that the moved data has no copy", async () => {
+  const { run } = await serve(new DataScene("b").startOnB(database({ copies: 1 })));
+  const warning = "Warning: j_files has 0 of 1 copies without b.";
+  expect(await run("node drain b --with-data")).toContain(`${warning} No further machine`);
+  expect(await run("node rm b --force")).toContain(warning);
+});
+
+test("the node with the last copy leaves only after a question", async () => {
+  need("script");
+  const { ORCH_HOST } = await serve(new DataScene("b").startOnB(database({ copies: 1 })));
+  const words = ["-qec", `${ORCH} node leave a`, "/dev/null"];
+  const child = spawnOrch(words, { ORCH_HOST }, "pipe", "script");
+  child.stdout?.on("data", (piece) => String(piece).includes("[y/N]") && child.stdin?.write("n\n"));
+  expect((await finished(child)).stdout).toMatch(/last copy of j_files.*Nothing was changed/s);
+});
+
+/** Lets the server answer like a release that lacks this field. */
+function omitField({ backend }: ApiServer, field: string): void {
+  const request = backend.request.bind(backend);
+  backend.request = async (...asked) =>
+    JSON.parse(JSON.stringify(await request(...asked)), (key, value: unknown) =>
+      key === field ? undefined : value,
+    );
+}
+
+test.each(["this", "an older"])(
+  "with a manager of %s release, a database is back only if it outlasts `monitor`",
+  async (release) => {
+    // Virtual time runs many times faster than that of the command.
+    const watched = { ...NEVER, update: { monitorMs: 30_000 } };
+    const scene = new DataScene().startOnB(database({ copies: 1 }, watched));
+    const { run, server } = await serve(scene);
+    if (release !== "this") omitField(server, "outcome");
+    expect(await run("volume recover j_files --from a -y")).toContain("Running again: j.db");
+    scene.world.keepsDelays = true;
+    scene.commands.set("db", "exit 7 after 25000");
+    const said = await run("volume move j_files c", 1);
+    expect(said).toMatch(/The data is in place, but j.db is down.*failed on c.*7.*orch logs/s);
+    expect(said).not.toContain("Running again");
+  },
+);
+
+test("with an older manager, a drain names the last copy at once", async () => {
+  const scene = new DataScene().startOnB(database({ copies: 1 }));
+  const { run, server } = await serve(scene);
+  omitField(server, "missingCopies");
+  scene.reports.set("fetch", {});
+  expect(await run("node drain a")).toMatch(/the last copy of j_files.*wait until/s);
+});

@@ -3,7 +3,7 @@ import { ChangeWatch } from "./change-watch.ts";
 import type { CommandContext } from "../context.ts";
 import { Progress } from "../output/progress.ts";
 
-const WAIT_MS = 300_000;
+export const WAIT_MS = 300_000;
 /** Many tasks change at the same time, so one read after this pause is enough for all of them. */
 const GATHER_MS = 250;
 

@@ -1,6 +1,7 @@
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { DrainTaskView, DrainView } from "../../../contract/maintenance.ts";
 import type { CommandContext } from "../../context.ts";
+import { copyWarnings, waitForCopies } from "../../wait/copies.ts";
 import { drainVerdict } from "../../wait/drain-verdict.ts";
 import { noteLeftBehind } from "../../output/left-behind.ts";
 import { note, print, printJson } from "../../output/output.ts";
@@ -44,15 +45,17 @@ export async function nodeDrain(
     return report(context, written, node, `Node ${name} is draining. ${undo} cancels this.`);
   }
   if (withData) await followData(context, before, written.version);
-  const view = await waitForMoves(
+  const moved = await waitForMoves(
     context,
     () => client.get("/v1/nodes/{id}/drain", { id: node }),
     progress,
     `The drain goes on. ${undo} cancels it.`,
   );
+  const mayWait = !force && drainVerdict(moved).kind === "done";
+  const view = mayWait ? await waitForCopies(context, moved) : moved;
   const verdict = drainVerdict(view);
   const data = await findData(client);
-  if (data !== null && verdict.kind !== "cancelled") noteCopies(data, before);
+  if (data !== null && verdict.kind !== "cancelled") noteCopies(data, view);
   const staying = dataOn(data, node).filter(({ isTied }) => isTied);
   if (staying.length > 0 && verdict.kind !== "cancelled") {
     const message = `The data of ${volumesInWords(staying)} stays on ${name}`;
@@ -71,8 +74,17 @@ export async function nodeDrain(
   throw new OrchError(fault("conflict", `The drain of ${name} was cancelled`, hint, { node }));
 }
 
-/** A drain does not wait for new copies, which may take hours or have no other node to go to. */
-function noteCopies({ volumes }: VolumeDataView, { node, name }: DrainView): void {
+/** Missing copies fail no drain, because the node may only be away for a while. */
+function noteCopies(data: VolumeDataView, view: DrainView): void {
+  const { name, missingCopies } = view;
+  if (missingCopies === undefined) return noteOlderCopies(data, view);
+  for (const line of copyWarnings(missingCopies)) note(line);
+  if (missingCopies.length > 0)
+    note(`Before you remove ${name}, repeat \`orch node drain ${name}\` until it names no volume.`);
+}
+
+/** An older manager does not say whether new copies are coming. */
+function noteOlderCopies({ volumes }: VolumeDataView, { node, name }: DrainView): void {
   const held = volumes.filter(({ copies }) => copies.some((each) => each.node === node));
   const last = held.filter(({ copies }) => copies.every((each) => each.node === node));
   const others = held.filter((each) => !last.includes(each));

@@ -3,6 +3,7 @@ import { listInWords } from "../../../lib/words.ts";
 import type { DrainView } from "../../../contract/maintenance.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 import { ChangeWatch } from "../../wait/change-watch.ts";
+import { copyWarnings } from "../../wait/copies.ts";
 import type { Client } from "../../client/client.ts";
 import { canAsk, confirms } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
@@ -104,12 +105,16 @@ async function mayStopTasks(client: Client, node: NodeView): Promise<boolean> {
   return confirms(`Leave without moving ${stuck.length === 1 ? "it" : "them"}?`);
 }
 
-/** Asks if the node has data that could still move. */
-async function mayLeaveData(client: Client, { id, name }: NodeView): Promise<boolean> {
+/** Asks if the node has data that could still move, or if a volume would be without a copy. */
+async function mayLeaveData(client: Client, node: NodeView): Promise<boolean> {
+  const { id, name } = node;
   const own = dataOn(await findData(client), id).filter(
     ({ nodeStatus, startsEmpty }) => nodeStatus === "ready" && !startsEmpty,
   );
-  if (own.length === 0) return true;
+  const bare =
+    (await findDrain(client, node))?.missingCopies?.filter(({ copies }) => !copies) ?? [];
+  for (const line of copyWarnings(bare)) note(line);
+  if (own.length === 0) return bare.length === 0 || confirms("Leave without a new copy?");
   note(`The data of ${volumesInWords(own)} would stay on ${name}, out of reach of its services.`);
   note(`\`orch node drain ${name} --with-data\` moves it first.`);
   return confirms("Leave without moving it?");
@@ -137,10 +142,8 @@ export async function nodeRm(context: CommandContext, name: string, force: boole
  * Says which data stays on the machine of a node that goes. Call this before the node leaves,
  * because the client may be connected to that node.
  */
-async function dataNotes(
-  client: Client,
-  { id, name, status }: NodeView,
-): Promise<readonly string[]> {
+async function dataNotes(client: Client, member: NodeView): Promise<readonly string[]> {
+  const { id, name, status } = member;
   const data = await findData(client);
   const volumes = await client.get("/v1/volumes");
   const names = new Set(volumes.filter(({ node }) => node === id).map((volume) => volume.name));
@@ -154,6 +157,9 @@ async function dataNotes(
     data?.volumes.filter(
       ({ copies }) => copies.length > 0 && copies.every(({ node }) => node === id),
     ) ?? [];
+  const short = (await findDrain(client, member))?.missingCopies?.filter(
+    (each) => !exposed.some((other) => other.name === each.name && other.slot === each.slot),
+  );
   return [
     replicas.length > 0 &&
       `The data of ${volumesInWords(replicas)} stays on the machine of ${name}. Each replica starts empty on a free node, once the other replicas are healthy.`,
@@ -170,6 +176,7 @@ async function dataNotes(
       "To start them elsewhere without the data, run `orch volume forget NAME --slot N`, as `orch ps` shows it.",
     exposed.length > 0 &&
       `Warning: the last copy of ${volumesInWords(exposed)} goes with ${name}. \`orch volume copy NAME\` makes a new one while the volume's node is up.`,
+    ...(short ?? []).map(({ summary }) => `Warning: ${summary}.`),
   ].filter((line) => line !== false);
 }
 

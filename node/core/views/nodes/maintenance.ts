@@ -15,6 +15,7 @@ import { isTerminal, isUp, type Task } from "../../../../state/tasks/task.ts";
 import { leftBehind } from "../data/left-behind.ts";
 import type { DrainTaskView, DrainView, RebalanceView } from "../../../../contract/maintenance.ts";
 import { departureSteps, failedStep, finalFailure, replacementText, type Step } from "./moves.ts";
+import { missingCopies } from "./missing-copies.ts";
 import { messageText } from "../reason.ts";
 import { holdOn, holdText } from "../../../../state/data/disruption.ts";
 
@@ -49,6 +50,7 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
     availability: isEmptying(node) ? "draining" : (node.availability ?? "active"),
     tasks: steps.map(([task, step]) => ({ ...namesOf(task), ...step })),
     ...(behind.length > 0 && { leftBehind: behind }),
+    missingCopies: missingCopies(state, node),
   };
 }
 
