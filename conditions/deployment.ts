@@ -130,7 +130,7 @@ function isRolling({ services }: JobView): boolean {
 }
 
 /** When the deployment began, or a task last started for the first time. */
-function lastStartMs(tasks: readonly TaskFacts[], startedAt: string): Millis {
+export function lastStartMs(tasks: readonly TaskFacts[], startedAt: string): Millis {
   return tasks.reduce(
     (last, task) => (task.attempts === 1 && task.startedAt ? Math.max(last, startOf(task)) : last),
     parseIsoTime(startedAt),

@@ -241,7 +241,7 @@ export function isQueued({ isTooLarge, reason }: TaskFacts): boolean {
   return reason.excluded.some(({ filter }) => taken.includes(filter));
 }
 
-function explain(task: Judged): Omit<Draft, "code" | "severity" | "summary"> {
+export function explain(task: Judged): Omit<Draft, "code" | "severity" | "summary"> {
   const { id, job, service, slot, state, verdict, forget, rescue, startedAt } = task;
   const attempts = advice("See its attempts", "ps", "--all", `${job}.${service}`);
   const placed = state === "unknown" ? DOCTOR : startedAt === null ? attempts : logsOf(id);

@@ -30,7 +30,7 @@ export function ownCommand(): readonly string[] {
 }
 
 export function commandsOf(
-  { diagnosis, remedy }: Condition,
+  { diagnosis, remedy }: Pick<Condition, "diagnosis" | "remedy">,
   orch: Orch = orchWith(ownCommand()),
 ): Finding["commands"] {
   return [diagnosis, remedy].flatMap((each) =>

@@ -18,7 +18,7 @@ import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 // Covers: cli/wait/services-back conditions/data node/api/routes/volume node/core/manager/data
 // Covers: node/core/views/data/ node/features/volumes/ node/features/volumes/transfer/
 // Covers: runtime/data/ runtime/data/capture/ scheduler/data/ state/apply/data/ state/data/
-// Covers: state/schemas/data/
+// Covers: state/schemas/data/ conditions/services-back node/core/views/jobs/services-back
 
 /*
  * A busy Postgres moves, and each move meets a fault. DATA_MOVES=20 takes the first twenty faults,

@@ -30,6 +30,7 @@ import { findPath } from "./overlay/path.ts";
 import { answerPlan } from "./jobs/plan.ts";
 import { listTasks, newestOfSlot, taskView } from "./tasks/task.ts";
 import { listOperations } from "./data/operations.ts";
+import { withOutcomes } from "./jobs/services-back.ts";
 import { recoveryPlan } from "./data/recovery-plan.ts";
 import { volumeData } from "./data/volume-data.ts";
 import { listVolumes } from "./data/volumes.ts";
@@ -223,8 +224,12 @@ function answerForData(
       return forgetPlan(state, query);
     case "volume-data":
       return volumeData(state, query.volume, context);
-    case "data-operations":
-      return ok(listOperations(state, query.index, context));
+    case "data-operations": {
+      const operations = listOperations(state, query.index, context);
+      return ok(
+        query.index === null ? operations : withOutcomes(state, operations, context.timeMs),
+      );
+    }
     case "recovery-plan":
       return recoveryPlan(state, query, context.timeMs);
     default:

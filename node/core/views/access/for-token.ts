@@ -96,9 +96,22 @@ function ownVolume(volume: string, result: QueryResult, isOwn: IsOwn): QueryResu
 }
 
 function ownRows(body: unknown, isOwn: IsOwn): unknown {
-  const own = (list: unknown): unknown => rowsOf(list).filter((row) => isOwnRow(row, isOwn));
+  const own = (list: unknown): unknown =>
+    rowsOf(list)
+      .filter((row) => isOwnRow(row, isOwn))
+      .map((row) => withOwnCauses(row, isOwn));
   if (!isObject(body)) return own(body);
   return { volumes: own(body["volumes"]), kept: own(body["kept"]), unmeasured: {} };
+}
+
+/** Services of foreign jobs may share the data of an operation, and so decide its outcome. */
+function withOwnCauses(row: unknown, isOwn: IsOwn): unknown {
+  if (!isObject(row) || !isObject(row["outcome"])) return row;
+  const hidden = { cause: "It belongs to another job", task: null, remedy: null, diagnosis: null };
+  const conditions = rowsOf(row["outcome"]["conditions"]).map((each) =>
+    isObject(each) && !isOwnRow(each, isOwn) ? Object.assign({}, each, hidden) : each,
+  );
+  return { ...row, outcome: { ...row["outcome"], conditions } };
 }
 
 function isOwnRow(row: unknown, isOwn: IsOwn): boolean {
