@@ -5,6 +5,7 @@ import {
   backupTargetSchema,
 } from "../state/schemas/services/protection.ts";
 import { volumeRecordSchema } from "../state/schemas/data/volume.ts";
+import { since } from "../state/schemas/levels.ts";
 import { count, named, shape, time } from "./common.ts";
 import { listOf, read, route, write } from "./route.ts";
 
@@ -43,6 +44,13 @@ export interface TargetInput extends DataOf<typeof targetInputSchema> {}
 export const choiceSchema = z.strictObject({
   atMs: count.optional().describe("Only backups up to this date count"),
   cluster: text.max(100).optional().describe("Whose backups count, if several clusters have some"),
+  snapshot: since(
+    4,
+    text
+      .regex(/^[0-9a-f]{8,64}$/, "must be at least 8 characters of the id of a snapshot")
+      .optional()
+      .describe("Chooses this backup, whoever has made it. The other choices then do not count"),
+  ),
 });
 export interface SnapshotChoice extends DataOf<typeof choiceSchema> {}
 
@@ -73,6 +81,9 @@ const targetSchema = shape("BackupTarget", {
   savedAt: time.nullable().describe("The latest backup of the cluster's state"),
   volumes: z.array(volume.extend({ savedAt: time.nullable() })),
   uncovered: uncovered.describe("Data that this target does not get"),
+  onNode: text.optional().describe("The node on whose own disk the repository is"),
+  damage: text.optional().describe("Why its backups cannot be trusted"),
+  hasForeign: z.boolean().optional().describe("Another writer has used the cluster's id"),
 });
 export interface BackupTargetView extends DataOf<typeof targetSchema> {}
 
@@ -83,12 +94,19 @@ const snapshotSchema = shape("BackupSnapshot", {
   jobs: count.nullable().describe("Null unless it has the cluster's state"),
   volumes: z.array(shown),
   bytes: count,
+  version: count.nullable().optional().describe("The version of the data's job"),
+  hasWorked: z.boolean().optional().describe("Whether the services worked with this data"),
+  otherWriter: z
+    .enum(["foreign", "accepted"])
+    .optional()
+    .describe("Set in the list if it has the cluster's id, but the cluster has not made it"),
 });
 export interface SnapshotView extends DataOf<typeof snapshotSchema> {}
 
 const addedSchema = z.object({
   isNew: z.boolean().describe("Whether the repository was created"),
   otherClusters: z.array(text).describe("The other clusters that have backups in it"),
+  onNode: targetSchema.shape.onNode,
 });
 export interface AddedTargetView extends DataOf<typeof addedSchema> {}
 
@@ -109,6 +127,14 @@ const volumePlanSchema = dataPlanSchema.extend({
     .describe(
       "The last snapshots before the volume began anew. If there are any, the user must choose",
     ),
+  working: snapshotSchema
+    .optional()
+    .describe("If the snapshot is from failing services, the last earlier one that is not"),
+  foreign: snapshotSchema.optional().describe("The newest one of another writer with this id"),
+  left: z
+    .array(shown.extend({ command: z.array(text).nullable() }))
+    .optional()
+    .describe("The services' other data, with the arguments of `orch` that would restore it too"),
 });
 export interface VolumePlanView extends DataOf<typeof volumePlanSchema> {}
 
@@ -183,6 +209,14 @@ export const BACKUP_ROUTES = {
     params: targetParams,
     body: z.strictObject({}).nullish(),
     faults: ["too-old", "not-found", "conflict"],
+  }),
+  acceptBackups: write({
+    method: "POST",
+    path: "/v1/backup-targets/{name}/accept",
+    summary: "Lets the reported snapshots of another writer with the cluster's id age out",
+    params: targetParams,
+    body: z.strictObject({}).nullish(),
+    faults: ["too-old", "not-found"],
   }),
   listSnapshots: route({
     ...SLOW,

@@ -43,7 +43,7 @@ export async function restoreFromRepository(
       lines,
     );
   const plan = await take("plan");
-  choice = { cluster: plan.snapshot.cluster, atMs: plan.atMs };
+  choice = { ...choice, cluster: plan.snapshot.cluster, atMs: plan.atMs };
   const backup = await readBackup(Readable.from(lines), repository, () => Promise.resolve());
   tell?.(
     `The backup of cluster ${choice.cluster} is from ${timeAndAge(plan.snapshot, client.dateMs)}.`,

@@ -11,6 +11,7 @@ import type { Client } from "../client/client.ts";
 import { parseFault } from "../client/faults.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge, parseFlagDurationMs } from "../duration.ts";
+import { usageError } from "../errors.ts";
 import { Progress } from "../output/progress.ts";
 import { readTime } from "../time-flags.ts";
 
@@ -19,6 +20,7 @@ import { readTime } from "../time-flags.ts";
 export interface ChoiceFlags {
   readonly at?: string;
   readonly cluster?: string;
+  readonly snapshot?: string;
 }
 
 /** Throws OrchError `too-old` if the cluster cannot have targets. */
@@ -62,8 +64,10 @@ export function parseSpanMs(text: string): number | null {
   return /^[\d.]+$/u.test(text) ? null : parseFlagDurationMs(text);
 }
 
-export function choiceOf({ at, cluster }: ChoiceFlags, dateMs: number): SnapshotChoice {
-  if (at === undefined) return { cluster };
+export function choiceOf({ at, cluster, snapshot }: ChoiceFlags, dateMs: number): SnapshotChoice {
+  if (snapshot !== undefined && (at ?? cluster) !== undefined)
+    throw usageError("--snapshot already names one backup", "Leave out --at and --cluster.");
+  if (at === undefined) return { cluster, snapshot };
   return { cluster, atMs: Math.floor(momentMs(readTime("--at", at), dateMs)) };
 }
 

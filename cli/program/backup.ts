@@ -42,6 +42,14 @@ export function addBackup(program: Command): void {
       await withContext(command, (context) => backupRun(context, name));
     });
   backup
+    .command("accept")
+    .description("let the backups age out that another writer has made under this cluster's id")
+    .argument("<name>")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { backupAccept } = await import("../commands/cluster/backup-targets.ts");
+      await withContext(command, (context) => backupAccept(context, name));
+    });
+  backup
     .command("rm")
     .description("remove a target and its password; the repository stays")
     .argument("<name>")
@@ -63,5 +71,6 @@ export function addCredentials(command: Command): Command {
 export function addSnapshotChoice(command: Command): Command {
   return command
     .option("--at <time>", "use the last backup up to this time, such as 2026-05-01T12:00Z or 2d")
-    .option("--cluster <id>", "whose backups to use, if several clusters share the repository");
+    .option("--cluster <id>", "whose backups to use, if several clusters share the repository")
+    .option("--snapshot <id>", "use this backup, even if a clone of the cluster has made it");
 }

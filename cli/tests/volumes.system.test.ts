@@ -258,6 +258,27 @@ test.each([
   });
 });
 
+test("a restore names failing services, another writer, and the data that it leaves", async () => {
+  const snapshot = { id: "a".repeat(64), at: "2026-05-02T00:00:00.000Z", hasWorked: false };
+  const result = {
+    snapshot,
+    working: { at: "T1" },
+    foreign: { ...snapshot, id: "b".repeat(64) },
+    left: [{ shortName: "j.db", slot: 1, command: ["volume", "restore", "j.db"] }],
+    ...Object.fromEntries(
+      ["earlier", "volumes", "lacking", "untouched", "services"].map((key) => [key, []]),
+    ),
+  };
+  const api = await TestApi.start({
+    "GET /v1/volume-data": sendJson({ volumes: [{ name: "v", slot: 1 }], kept: [] }),
+    "POST /v1/volumes/v/restore-plan": sendJson({ result }),
+  });
+  onTestFinished(() => api.stop());
+  expect((await orch(["volume", "restore", "v"], { ORCH_HOST: api.host })).stderr).toMatch(
+    /failing.*--at T1\n.*--snapshot b{8}\n.*not restored.*`orch volume restore j.db`/,
+  );
+});
+
 test("a drain with data leaves a folder that no service mounts any more", async () => {
   const scene = new DataScene().startOnB(database(undefined, { volumes: [VOLUME, FOLDER] }));
   scene.deploy(database());

@@ -65,7 +65,7 @@ export async function backupAdd(
     );
   if (body.credentials.s3?.sessionToken !== undefined)
     note("Warning: the keys have a session token. Backups will fail when it expires.");
-  noteGaps(target);
+  noteGaps({ ...target, ...added });
   note(
     "Keep the address, the password and any keys outside the cluster. Without them, nobody can restore it.",
   );
@@ -91,7 +91,16 @@ function everyOf({ everyMs }: BackupTargetView): string {
   return `${everyMs / unitMs}${unit}`;
 }
 
-function noteGaps({ name, repository, uncovered, isRestoring }: BackupTargetView): void {
+function noteGaps(target: BackupTargetView): void {
+  const { name, repository, uncovered, isRestoring, onNode, damage, hasForeign } = target;
+  if (onNode !== undefined)
+    note(
+      `Warning: ${name} is on a disk of ${onNode}, and would be lost with that machine. Add a target elsewhere.`,
+    );
+  if (damage !== undefined)
+    note(`Warning: the backups in ${name} are damaged. \`orch status\` says how to repair them.`);
+  if (hasForeign)
+    note(`Warning: ${name} has backups that this cluster has not made. \`orch status\` says more.`);
   for (const each of uncovered)
     note(`${each.name} is not backed up to ${name}, because ${each.reason}.`);
   if (isRestoring)
@@ -141,13 +150,15 @@ export async function snapshotLs(context: CommandContext, name: string): Promise
   const rows = snapshots.map((each) => [
     each.id.slice(0, 8),
     timeOf(each),
-    each.cluster.slice(0, 12),
+    each.cluster.slice(0, 12) + (each.otherWriter ? ` (${each.otherWriter})` : ""),
     bytes(each.bytes),
+    String(each.version ?? "-"),
+    each.hasWorked === undefined ? "-" : each.hasWorked ? "working" : "failing",
     each.jobs === null
       ? volumesInWords(each.volumes)
       : `the state, with ${counted(each.jobs, "job")}`,
   ]);
-  printTable(["ID", "TIME", "CLUSTER", "SIZE", "CONTENT"], rows);
+  printTable(["ID", "TIME", "CLUSTER", "SIZE", "VERSION", "SERVICES", "CONTENT"], rows);
 }
 
 /** `orch backup run [NAME]` */
@@ -167,10 +178,32 @@ export async function backupRun(
   const operations = await followOperations(context, ...indexes);
   const saved = new Set(operations.map(({ subject }) => subject));
   for (const { subject, phase } of operations) if (phase !== "done") saved.delete(subject);
+  const after = (await readTargets(client)).filter(({ name }) => names.includes(name));
+  // A new backup may rely on the damaged files.
+  const isSound = after.every(({ damage }) => damage === undefined);
   if (json) printJson(operations);
-  else if (!quiet) for (const subject of saved) note(`Saved ${subject}.`);
-  if (!json) targets.forEach(noteGaps);
+  else if (!quiet && isSound) for (const subject of saved) note(`Saved ${subject}.`);
+  if (!json) after.forEach(noteGaps);
   requireDone(operations);
+}
+
+/** `orch backup accept NAME` */
+export async function backupAccept(
+  { client, json, quiet }: CommandContext,
+  name: string,
+): Promise<void> {
+  if ((await readTargets(client)).some(({ hasForeign }) => hasForeign === undefined)) {
+    const message = "The cluster is too old to tell its own backups from those of a clone";
+    throw new OrchError(fault("too-old", message, "Run `orch cluster upgrade`."));
+  }
+  const written = await client.write("POST /v1/backup-targets/{name}/accept", { name });
+  if (json) return printJson(written);
+  if (quiet) return print(name);
+  note(
+    written.changed
+      ? `The other writer's backups in ${name} now age out like this cluster's own. If it makes more, they are reported again.`
+      : `No backups of another writer are known in ${name}. \`orch backup run ${name}\` looks for them.`,
+  );
 }
 
 /** `orch backup rm NAME` */

@@ -2,6 +2,7 @@ import type { VolumePlanView } from "../../../contract/backups.ts";
 import { present } from "../../../lib/assert.ts";
 import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { shellLine } from "../../../lib/shell.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { type ChoiceFlags, choiceOf, resultOf, timeAndAge } from "../../backup/repository.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
@@ -54,6 +55,8 @@ export async function volumeRestore(
       note(`Warning: if ${nodeName} is only cut off, the services may still take writes there.`);
     note(`The present data on ${nodeName} is set aside, and not deleted.`);
   }
+  if (!json)
+    for (const warning of warningsOf(plan, flags, client.dateMs)) note(`Warning: ${warning}`);
   if (asks) requireTerminal();
   if (asks && !(await confirms("Restore?"))) return note("Nothing was changed.");
   const body = {
@@ -66,6 +69,22 @@ export async function volumeRestore(
   };
   const { version } = await client.write("POST /v1/volumes/{name}/restore", { name, body });
   await finishTakeover(context, present(version, "a restore is an operation"), flags);
+}
+
+function* warningsOf(plan: VolumePlanView, flags: ChoiceFlags, dateMs: number): Iterable<string> {
+  const { snapshot, working, foreign, left = [] } = plan;
+  // A time never finds the backups of another writer.
+  const flag = flags.snapshot ? `--snapshot ${working?.id.slice(0, 8)}` : `--at ${working?.at}`;
+  if (snapshot.hasWorked === false)
+    yield `the services were failing when this backup was made.${working ? ` For the last one before that, use ${flag}` : ""}`;
+  if (foreign !== undefined)
+    yield `another writer with this cluster's id has a backup from ${timeAndAge(foreign, dateMs)}. For that one, use --snapshot ${foreign.id.slice(0, 8)}`;
+  for (const each of left) {
+    const how = each.command
+      ? `To restore it too, run \`orch ${shellLine(each.command)}\`.`
+      : "This backup does not have it.";
+    yield `the services also have data in ${volumesInWords([each])}, which is not restored. ${how}`;
+  }
 }
 
 function explainMissing(error: unknown): never {
@@ -81,7 +100,7 @@ function requireOneChoice(name: string, plan: VolumePlanView): void {
     (each, index) =>
       `  --at ${each.at}  ${index === 0 ? "the new data" : "earlier data"}, ${bytes(each.bytes)}`,
   );
-  const message = `${name} has recently started empty, so its newest backup may lack the data that you want`;
+  const message = `${name} has recently started empty or from other data, so its newest backup may lack the data that you want`;
   const hint = "Nothing was changed. Repeat the command with one of these flags.";
   throw new OrchError(fault("conflict", [message, ...lines].join("\n"), hint, { plan }));
 }

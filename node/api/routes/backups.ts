@@ -17,6 +17,7 @@ export const BACKUP_HANDLERS = handlersOf(BACKUP_ROUTES, {
     target: params.name,
     isScheduled: false,
   })),
+  acceptBackups: writes(({ params }) => ({ kind: "backup-accept", target: params.name })),
   listSnapshots: asks(({ params: { name } }) => ({ kind: "snapshots", name })),
   planVolumeRestore: asks(({ params: { name }, body }) => ({ kind: "volume", name, input: body })),
   restoreVolume: writes(async ({ cluster, params, body: { at, node: name, ...rest } }) => {

@@ -1,9 +1,24 @@
 import { once } from "node:events";
+import { statfs } from "node:fs/promises";
 import { connect } from "node:net";
 import { resolve } from "node:path";
 import { codeOf, fault, OrchError } from "../../../lib/errors.ts";
 
 const CONNECT_MS = 10_000;
+/** The kernel's numbers for file systems that only one machine mounts. */
+const LOCAL_FILE_SYSTEMS: readonly number[] = Object.values({
+  ext: 0xef53,
+  xfs: 0x58465342,
+  btrfs: 0x9123683e,
+  zfs: 0x2fc12fc1,
+  f2fs: 0xf2f52010,
+  bcachefs: 0xca451a4e,
+  fat: 0x4d44,
+  exfat: 0x2011bab0,
+  ntfs: 0x7366746e,
+  overlay: 0x794c7630,
+  tmpfs: 0x01021994,
+});
 
 /** Returns the one way to write a repository. Throws OrchError `invalid`. */
 export function normalRepository(given: string): string {
@@ -14,6 +29,12 @@ export function normalRepository(given: string): string {
 
 export function isPath(repository: string): boolean {
   return repository.startsWith("/");
+}
+
+/** Whether the repository is on a disk of this machine. */
+export async function isLocal(repository: string): Promise<boolean> {
+  const found = isPath(repository) ? await statfs(repository).catch(() => null) : null;
+  return found !== null && LOCAL_FILE_SYSTEMS.includes(found.type);
 }
 
 /** No error repeats the text, because it may have a password. */

@@ -20,7 +20,8 @@ import type { DataHost, Work } from "../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../state/data/records.ts";
 import { listSnapshots, requireReadable, saveSnapshot } from "./repository.ts";
 import { type Access, isResticBefore, newerResticHint, restic, withoutLabels } from "./restic.ts";
-import { lineageOf, type SavedPart, type Snapshot } from "./snapshots.ts";
+import type { SavedPart, Snapshot } from "./snapshots.ts";
+import { signatureOf } from "./writers.ts";
 
 /* Carries the parts of a dataset between a node's store and a snapshot. */
 
@@ -44,7 +45,7 @@ async function pathToUpload(place: Place, generation: string | undefined): Promi
 export async function uploadData(
   access: Access,
   places: readonly Place[],
-  { target, volumes, dateMs, generation }: OrderOf<"upload">,
+  { target, volumes, dateMs, generation, provenance }: OrderOf<"upload">,
   progress: Work["progress"],
 ): Promise<DataResult> {
   const { signal } = access;
@@ -71,9 +72,9 @@ export async function uploadData(
   const ids = volumes.map(({ name, slot, sinceMs }) => ({ name, slot, sinceMs }));
   await saveSnapshot(
     access,
-    { ...lineageOf(target), dateMs, jobs: null, volumes: ids, parts },
+    { ...signatureOf(target, "data"), dateMs, jobs: null, volumes: ids, parts, provenance },
     progress,
-    null,
+    { cwd: null, isDamaged: target.damage !== undefined },
   );
   return { bytes: Object.fromEntries(parts.map(({ id, bytes }) => [id, bytes])) };
 }
@@ -146,6 +147,8 @@ async function restorePart(
   const words = ["restore", id, "--no-lock", `--target=${scratch}`];
   words.push(`--include=${path.replaceAll(/[\\*?[\]]/gu, String.raw`\$&`)}`);
   if (hasHoles && !fillsHoles) words.push("--sparse");
+  // Older versions can write wrong content from a bad file, and still succeed.
+  if (await isResticBefore(access, "0.13")) words.push("--verify");
   if (!hasLabels) words.push(...(await withoutLabels(access)));
   try {
     await restic(access, words, { onWritten, onLine: () => false });

@@ -10,6 +10,7 @@ import type { Peers } from "../../network/peers/peers.ts";
 import type { Asker, Read } from "../../network/peers/request.ts";
 import { askManager, noManager } from "../../ask-manager.ts";
 import { versionOf } from "../programs/versions.ts";
+import { isLocal } from "./address.ts";
 import {
   type BackupParts,
   MANAGER_MS,
@@ -51,7 +52,7 @@ export class Repositories {
     ]);
     this.#probes = peers.question(BACKUP_PROBE, async ({ repository, marker }) => {
       await (await this.#work()).probe(repository, marker, AbortSignal.timeout(PROBE_MS));
-      return { resticVersion: await versionOf("restic") };
+      return { resticVersion: await versionOf("restic"), isLocal: await isLocal(repository) };
     });
   }
 

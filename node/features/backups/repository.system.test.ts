@@ -4,16 +4,18 @@ import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { outputOf } from "../../../io/programs.ts";
 import { present } from "../../../lib/assert.ts";
+import { OrchError } from "../../../lib/errors.ts";
 import type { Place } from "../../../runtime/data/places.ts";
 import { captureFolder, dataIn, incomingFolder, sealOf } from "../../../runtime/data/store.ts";
-import type { Part } from "../../../state/data/records.ts";
+import type { OrderOf, Part } from "../../../state/data/records.ts";
+import { idOf } from "../../../test/fixtures/cluster.ts";
 import { need } from "../../../test/needs/need.ts";
 import { debianProgram } from "../../../test/needs/newer.ts";
 import { pathOf } from "../../../test/needs/programs.ts";
 import { downloadData, uploadData } from "./data-snapshot.ts";
 import { listSnapshots, openOrCreate, snapshotsToRestore } from "./repository.ts";
 import { type Access, restic } from "./restic.ts";
-import { keepUp } from "./upkeep.ts";
+import { keepUp, type Upkeep } from "./upkeep.ts";
 
 const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
 const TARGET = {
@@ -50,12 +52,12 @@ function captured(): string {
   return dataIn(captureFolder(placeOn("a")));
 }
 
-function upload(dateMs: number): Promise<unknown> {
+function upload(dateMs: number, more: Partial<OrderOf<"upload">> = {}): Promise<unknown> {
   const volumes = [{ name: "job:/data", slot: 1, job: "job", parts: [] }];
   return uploadData(
     access,
     [placeOn("a")],
-    { ...ORDER, kind: "upload", volumes, dateMs },
+    { ...ORDER, kind: "upload", volumes, dateMs, ...more },
     () => {},
   );
 }
@@ -72,8 +74,13 @@ async function download(place: Place, cleared: readonly Part[] = []): Promise<st
   return dataIn(incomingFolder(place));
 }
 
-function prune(): Promise<void> {
-  return keepUp(access, { target: TARGET, dateMs: Date.now() }, () => {});
+function upkeep(more: Partial<OrderOf<"upload">["target"]> = {}): Promise<Upkeep> {
+  return keepUp(access, { target: { ...TARGET, ...more }, dateMs: Date.now() }, () => {});
+}
+
+async function prune(): Promise<void> {
+  const { failure } = await upkeep();
+  if (failure !== undefined) throw new OrchError(failure);
 }
 
 /** Returns a prefix that gives restic's command to the script. */
@@ -134,12 +141,14 @@ describe("on unlike machines", () => {
   });
 });
 
-describe.each([
+const RESTICS = [
   ["the machine's restic", () => pathOf("restic")],
   // It stands in for 0.12, which Debian does not have.
   ["Debian's oldest restic", () => debianProgram("restic", "bullseye")],
   ["Debian's newest restic", () => debianProgram("restic", "sid")],
-])("with %s", (_name, find) => {
+] as const;
+
+describe.each(RESTICS)("with %s", (_name, find) => {
   beforeAll(() => prepare(find));
   afterAll(cleanUp);
 
@@ -246,5 +255,84 @@ describe.each([
     await sh(folder, "mkfifo never");
     const words = ["cat", "config", `--password-file=${folder}/never`];
     await expect(restic(access, words, { stallMs: 1 })).rejects.toThrow("no progress");
+  });
+});
+
+const DAMAGED = { details: { damage: expect.any(String) } };
+const LARGEST = "$(ls -S repository/data/*/* | head -n1)";
+
+function writer(...own: readonly string[]): Pick<OrderOf<"upload">, "target"> {
+  return { target: { ...TARGET, rounds: { own, foreign: [], accepted: [] } } };
+}
+
+/** Does what the hint says, with a restic that is new enough. */
+function repair(script: string): Promise<string> {
+  const command = `${debianProgram("restic", "sid")} --no-cache --repo repository`;
+  return sh(folder, `export RESTIC_PASSWORD=p; restic() { ${command} "$@"; }\n${script}`);
+}
+
+describe.each(RESTICS)("a repository in trouble, with %s", (_name, find) => {
+  const damage = "known";
+  beforeAll(async () => {
+    await prepare(find);
+    await sh(captured(), "head -c 3M /dev/urandom >large");
+  });
+  afterAll(cleanUp);
+
+  test("a missing file is found at once, stops all pruning, and is stored again", async () => {
+    await upload(1);
+    await prune();
+    await sh(folder, `rm ${LARGEST}`);
+    await upload(2);
+    expect(await upkeep()).toEqual({ rounds: [], failure: expect.objectContaining(DAMAGED) });
+    expect((await listSnapshots(access)).snapshots).toHaveLength(2);
+    await repair("restic repair index");
+    await expect(download(placeOn("b"))).rejects.toMatchObject({ fault: DAMAGED });
+    await upload(3, { target: { ...TARGET, damage } });
+    expect(await upkeep({ damage })).toEqual({ rounds: [], isSound: true });
+    expect(await sh(await download(placeOn("b")), "cksum large")).toBe(
+      await sh(captured(), "cksum large"),
+    );
+  });
+
+  test("a bad file fails the check until it is repaired, also if no node has its data", async () => {
+    await sh(folder, `f=${LARGEST}; chmod u+w $f; seq 999 | dd of=$f bs=1 seek=999 conv=notrunc`);
+    await expect(download(placeOn("b"))).rejects.toMatchObject({ fault: DAMAGED });
+    expect((await upkeep({ damage })).failure).toMatchObject(DAMAGED);
+    await repair(`restic check --read-data 2>&1 | grep '^restic repair packs' >advice
+      . ./advice; restic repair index; restic repair snapshots --forget`);
+    await sh(captured(), "rm large");
+    await upload(4, { target: { ...TARGET, damage } });
+    expect(await upkeep({ damage })).toEqual({ rounds: [], isSound: true });
+    expect(await listSnapshots(access)).toMatchObject({ snapshots: [{ dateMs: 4 }] });
+  });
+
+  test("a clone's snapshots are listed and stay, also those without a receipt", async () => {
+    const provenance = { parentMs: null, writer: idOf("a"), version: 7, hasWorked: true };
+    await upload(5, writer("b"));
+    const { receipt } = present((await listSnapshots(access)).snapshots[0], "there is one");
+    await sh(folder, `rm repository/snapshots/${receipt}`);
+    await upload(6, { ...writer("b", "c"), provenance });
+    await upload(7, writer("a"));
+    expect((await upkeep(writer("a").target)).rounds).toEqual(["b", "c", "a"]);
+    expect(await listSnapshots(access)).toMatchObject({
+      snapshots: [{ round: "a" }, { round: "c", provenance }, { dateMs: 4 }],
+      remains: [{ round: "b" }],
+    });
+  });
+});
+
+describe("a check that cannot be made", () => {
+  beforeAll(() => prepare(() => pathOf("restic")));
+  afterAll(cleanUp);
+
+  test.each([
+    "Load(<data/1db853b762>, 0, 0) returned error, retrying after 1s: 503 Service Unavailable",
+    "Load(<data/1db853b762>, 0, 0) failed: read tcp: connection reset by peer",
+  ])("is no damage: %s", async (line) => {
+    const said = `${line}\nFatal: repository contains errors`;
+    wrapRestic(scriptWith(`[ "$2" = check ] || exec "$@"; echo '${said}' >&2; exit 1`));
+    const { failure, isSound } = await upkeep();
+    expect([failure?.details, isSound]).toEqual([{}, undefined]);
   });
 });

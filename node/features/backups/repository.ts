@@ -72,13 +72,21 @@ export async function openOrCreate(
   return true;
 }
 
+interface Row {
+  readonly id: string;
+  readonly cluster: string | undefined;
+  readonly round: string | undefined;
+}
+
 export interface Listing {
   readonly snapshots: readonly Snapshot[];
   /**
    * Snapshots without a receipt, and the reverse, whose paths their cluster has since saved again.
    * Until then, one that has only lost its receipt may be the last with that data.
    */
-  readonly remains: readonly { readonly id: string; readonly cluster: string | undefined }[];
+  readonly remains: readonly Row[];
+  /** All snapshots of orch in restic's sense, complete or not. */
+  readonly rows: readonly Row[];
   /** The ids of the snapshots that restic could not load. */
   readonly unreadable: readonly string[];
 }
@@ -94,6 +102,14 @@ async function readRows(
   return { all, unreadable: files.filter((id) => /^[\da-f]{64}$/u.test(id) && !loaded.has(id)) };
 }
 
+function tagOf(tags: readonly string[] | undefined, name: string): string | undefined {
+  return tags?.find((each) => each.startsWith(`${name}=`))?.slice(name.length + 1);
+}
+
+function rowOf({ id, hostname, tags }: z.infer<typeof listSchema>[number]): Row {
+  return { id, cluster: hostname, round: tagOf(tags, "round") };
+}
+
 export async function listSnapshots(access: Access): Promise<Listing> {
   const first = await readRows(access);
   // A snapshot may just have been forgotten, or one read may have failed.
@@ -102,17 +118,17 @@ export async function listSnapshots(access: Access): Promise<Listing> {
   // Older versions report only the start of a new snapshot's id.
   const byStart = Map.groupBy(rows, ({ id }) => id.slice(0, 8));
   const paired = new Set<string>();
-  const snapshots = rows.flatMap(({ id: receipt, hostname, tags = [] }) => {
-    const tag = (name: string): string =>
-      tags.find((each) => each.startsWith(name))?.slice(name.length) ?? "";
-    const of = tag("receipt=");
+  const snapshots = rows.flatMap(({ id: receipt, hostname, tags }) => {
+    const of = tagOf(tags, "receipt") ?? "";
     const id = byStart
       .get(of.slice(0, 8))
       ?.findLast((row) => row.id.startsWith(of) && row.hostname === hostname)?.id;
     if (id === undefined) return [];
     paired.add(id).add(receipt);
     const about = orNull(() =>
-      aboutSchema.parse(JSON.parse(Buffer.from(tag("about="), "base64url").toString())),
+      aboutSchema.parse(
+        JSON.parse(Buffer.from(tagOf(tags, "about") ?? "", "base64url").toString()),
+      ),
     );
     return about === null ? [] : { ...about, id, receipt };
   });
@@ -122,7 +138,8 @@ export async function listSnapshots(access: Access): Promise<Listing> {
   );
   return {
     snapshots: snapshots.toReversed().toSorted((a, b) => b.dateMs - a.dateMs),
-    remains: older.flatMap(({ id, hostname }) => (paired.has(id) ? [] : { id, cluster: hostname })),
+    remains: older.filter(({ id }) => !paired.has(id)).map(rowOf),
+    rows: rows.map(rowOf),
     unreadable,
   };
 }
@@ -137,27 +154,30 @@ export function requireReadable(
   throw new OrchError(fault("conflict", message, hint, { unreadable }));
 }
 
-/** An unreadable snapshot may be the newest, so only a user who names a time gets another one. */
+/** An unreadable snapshot may be the newest, so only a user who has chosen gets another one. */
 export function snapshotsToRestore(
   listing: Listing,
-  atMs: number | undefined,
+  choice: number | string | undefined,
 ): readonly Snapshot[] {
   const hint = "It may be the newest backup. Try again, or choose among the others with --at.";
-  if (atMs === undefined) requireReadable(listing, hint);
+  if (choice === undefined) requireReadable(listing, hint);
   return listing.snapshots;
 }
 
 /**
  * Stores the parts, or else the content of the folder `cwd`. restic skips a file only if its inode
- * and ctime are as before, and every write to a capture changes one of them.
+ * and ctime are as before, and every write to a capture changes one of them. In a damaged
+ * repository it skips none, so that it stores again what a repair has removed.
  */
 export async function saveSnapshot(
   access: Access,
   about: Omit<About, "bytes">,
   progress: Work["progress"],
-  cwd: string | null,
+  { cwd, isDamaged }: { readonly cwd: string | null; readonly isDamaged: boolean },
 ): Promise<void> {
   const backup = ["backup", "--json", `--host=${about.cluster}`, "--tag=orch"];
+  if (about.round !== undefined) backup.push(`--tag=round=${about.round}`);
+  if (isDamaged) backup.push("--force");
   let last = reportSchema.parse({});
   const onLine = (line: string): boolean => {
     const [before, report] = [last, orNull(() => reportSchema.parse(JSON.parse(line)))];

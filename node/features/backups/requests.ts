@@ -42,6 +42,10 @@ export const BACKUP_PROBE = {
       marker: z.string().regex(/^[\w-]+$/),
     }),
   ),
-  answer: z.object({ resticVersion: since(4, z.string().nullable().optional()) }),
+  answer: z.object({
+    resticVersion: since(4, z.string().nullable().optional()),
+    /** Whether the repository is on a disk of the node's machine. */
+    isLocal: since(4, z.boolean().optional()),
+  }),
 } as const;
 export type Probed = DataOf<typeof BACKUP_PROBE.answer>;

@@ -7,9 +7,11 @@ import { unprotected } from "../../../io/oom-score.ts";
 import type { Credentials } from "../../../contract/backups.ts";
 import { readFileText } from "../../../io/files.ts";
 import { runProgram } from "../../../io/programs.ts";
-import { type ErrorCode, fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { type ErrorCode, type Fault, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { LineDecoder } from "../../../lib/line-buffer.ts";
+import { plain } from "../../../lib/plain.ts";
 import { isBefore, ownReleaseHint, versionIn } from "../../../lib/programs.ts";
+import { REPAIR_HINT } from "../../../lib/repair-hint.ts";
 import { LABEL_ATTRIBUTE } from "../../../runtime/data/selinux.ts";
 import { bootId } from "../../../runtime/local/boot-id.ts";
 import { isPath } from "./address.ts";
@@ -181,10 +183,30 @@ const CAUSES: readonly (readonly [RegExp, ErrorCode, hint: string])[] = [
   ],
 ];
 
+/** "The repository contains errors" is not among these, because a failing server causes it too. */
+const DAMAGES: readonly RegExp[] = [
+  /pack \w+: (?:does not exist|unexpected file size)|packs from index missing|pack size does not/u,
+  /Load\(<data\/.*(?:no such file|key does not exist)/u,
+  /Pack ID does not match|ciphertext verification failed|invalid data returned/u,
+  /not found in (?:the )?(?:new )?(?:index|repository)|Unknown blob/u,
+];
+/** What `restore --verify` finds. A server that has failed meanwhile causes the same. */
+const MISMATCH = /Unexpected content|Invalid file size|ignoring error for .*: stat .*no such/u;
+/** The runner of orders drops details that are too long. */
+const DAMAGE_CHARACTERS = 300;
+
+/** The detail `damage` tells the cluster that the repository is damaged. */
+export function damageFault(damage: string): Fault {
+  return fault("conflict", `The backups are damaged. ${damage}`, REPAIR_HINT, { damage });
+}
+
 function failureOf({ repository, credentials: { s3 } }: Access, complaint: string): OrchError {
-  const [, code = "conflict", hint = "Remove the cause, and try again."] =
-    CAUSES.find(([pattern]) => pattern.test(complaint)) ?? [];
-  const lines = complaint
+  const cause = CAUSES.find(([pattern]) => pattern.test(complaint));
+  const [, code = "conflict", hint = "Remove the cause, and try again."] = cause ?? [];
+  const signs = complaint.includes("returned error") ? DAMAGES : [...DAMAGES, MISMATCH];
+  const damage = complaint.split("\n").find((line) => signs.some((each) => each.test(line)));
+  const isDamaged = cause === undefined && damage !== undefined;
+  const lines = (isDamaged ? damage : complaint)
     .replaceAll(/^(?:Fatal: |.*retrying after \S+ |Is there a repository.*\n.*)/gmu, "")
     .split("\n")
     .flatMap((line) => line.trim().replace(/\.$/u, "") || []);
@@ -193,5 +215,10 @@ function failureOf({ repository, credentials: { s3 } }: Access, complaint: strin
     (text, secret) => (secret === undefined ? text : text.replaceAll(secret, "***")),
     [...new Set(lines)].slice(-4).join("; "),
   );
-  return new OrchError(fault(code, `Repository ${repository}: ${reason.slice(0, 800)}`, hint));
+  const message = `Repository ${repository}: ${reason.slice(0, 800)}`;
+  return new OrchError(
+    isDamaged
+      ? damageFault(plain(message).slice(0, DAMAGE_CHARACTERS))
+      : fault(code, message, hint),
+  );
 }

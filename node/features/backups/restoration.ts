@@ -17,22 +17,23 @@ import { normalRepository } from "./address.ts";
 import { presentState, type TaskContext, write } from "./context.ts";
 import { listSnapshots, openRepository, snapshotsToRestore } from "./repository.ts";
 import { missingJobs, proxiesOf, requireFit, requireNoOwnData } from "./restore-checks.ts";
-import { isLost, planDatasets, savedRecords } from "./restore-plan.ts";
-import {
-  belongsTo,
-  chooseState,
-  historyOf,
-  type Lineage,
-  type Snapshot,
-  snapshotView,
-} from "./snapshots.ts";
+import { chooseBackup, isLost, planDatasets, savedRecords } from "./restore-plan.ts";
+import { belongsTo, type Lineage, type Snapshot, snapshotView } from "./snapshots.ts";
 import {
   readState,
   restoreArtifacts,
   savedCredentials,
   type SavedState,
 } from "./state-snapshot.ts";
-import { accessTo, probeNodes, requireNoRival, rivalOf, storeTarget } from "./targets.ts";
+import {
+  accessTo,
+  probeNodes,
+  requireNoRival,
+  rivalOf,
+  storeTarget,
+  type Target,
+} from "./targets.ts";
+import { adoptedRounds } from "./writers.ts";
 
 /**
  * Does one step of `orch cluster restore --from`. Each step compares the cluster with the backup,
@@ -45,24 +46,18 @@ export async function restoreCluster(
   const [{ step, credentials }, repository] = [input, normalRepository(input.repository)];
   const access = await accessTo(context, repository, credentials);
   await openRepository(access);
-  const snapshots = snapshotsToRestore(await listSnapshots(access), input.atMs);
+  const listing = await listSnapshots(access);
+  const snapshots = snapshotsToRestore(listing, input.snapshot ?? input.atMs);
   const state = await presentState(context);
   const own = [...state.backupTargets.values()].find((each) => each.repository === repository);
-  const atMs = input.atMs ?? own?.restoring?.atMs ?? snapshots[0]?.dateMs ?? 0;
-  const snapshot = chooseState(snapshots, {
-    atMs,
-    cluster: input.cluster ?? own?.restoring?.cluster,
-  });
-  const [saved, history] = [
-    await readState(access, snapshot),
-    historyOf(snapshots, snapshot, atMs),
-  ];
+  const { snapshot, history, atMs, except } = chooseBackup(snapshots, own, input);
+  const saved = await readState(access, snapshot);
   const records = savedRecords(state, saved.state, history);
   const old = present(
     saved.targets.find(({ target }) => target.name === saved.target),
     "a backup has its target",
   );
-  const target = own ?? { ...old.target, repository };
+  const target = own ?? { ...settingsOf(old.target), repository };
   const lineage = own?.lineage ?? { cluster: state.clusterId, ancestors: [] };
   const untilMs = Math.max(Math.ceil(context.artifacts.dateMs), snapshots[0]?.dateMs ?? 0);
   const data = planData(state, saved.state, records, history);
@@ -73,15 +68,15 @@ export async function restoreCluster(
   }
   if (step === "plan") context.attach(saved.lines);
   if (step === "prepare") {
-    await openRepository(access, await probeNodes(context, repository));
+    const { oldNodes, host } = await probeNodes(context, repository);
+    await openRepository(access, oldNodes);
     // A cluster that only fetches one of its own jobs back keeps making backups.
     const isOwn = belongsTo(lineage, snapshot) && !own?.restoring;
     const restoring = isOwn ? null : { cluster: snapshot.cluster, atMs };
-    await storeTarget(
-      context,
-      { ...target, lineage: isOwn ? lineage : heirOf(lineage, snapshot, untilMs), restoring },
-      credentials,
-    );
+    const heir = isOwn ? lineage : heirOf(lineage, snapshot, untilMs, except);
+    // If the target was removed, the backups may have the cluster's own id.
+    const found = { onNode: host?.id, rounds: adoptedRounds(listing, heir.cluster) };
+    await storeTarget(context, { ...target, ...found, lineage: heir, restoring }, credentials);
     await restoreArtifacts(context, access, saved);
   }
   if (step === "finish") {
@@ -105,8 +100,19 @@ export async function restoreCluster(
   };
 }
 
-function heirOf(own: Lineage, { cluster, ancestors }: Lineage, untilMs: number): Lineage {
-  const all = [...own.ancestors, ...ancestors, { cluster, untilMs }];
+/** What the old cluster had found says nothing about this one's nodes and rounds. */
+function settingsOf({ name, repository, everyMs, keep }: Target): Target {
+  return { name, repository, everyMs, keep };
+}
+
+function heirOf(
+  own: Lineage,
+  { cluster, ancestors }: Lineage,
+  untilMs: number,
+  except: readonly string[],
+): Lineage {
+  const last = { cluster, untilMs, ...(except.length > 0 && { except }) };
+  const all = [...own.ancestors, ...ancestors, last];
   const byId = new Map(all.map((each) => [each.cluster, each]));
   byId.delete(own.cluster);
   return { cluster: own.cluster, ancestors: [...byId.values()] };
@@ -182,10 +188,11 @@ async function restoreOtherTargets(
       { cluster: state.clusterId, ancestors: [] },
       target.lineage ?? saved.snapshot,
       untilMs,
+      target.rounds?.foreign.concat(target.rounds.accepted) ?? [],
     );
     await storeTarget(
       context,
-      { ...target, lineage, restoring: null },
+      { ...settingsOf(target), lineage, restoring: null },
       savedCredentials(saved.key, entry),
     );
   }

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import type { SnapshotChoice, VolumePlanView } from "../../../contract/backups.ts";
 import { present } from "../../../lib/assert.ts";
 import { dueRequests } from "../../../scheduler/data/due.ts";
 import type { VolumeSpec } from "../../../state/spec.ts";
@@ -146,4 +147,46 @@ test.each([
   ["notes:/srv/x", "notes:/srv/x"],
 ])("%s is shown as %s, also without a record", (name, shortName) => {
   expect(volumeViews(founded().state, [{ name, slot: 1 }])).toMatchObject([{ shortName }]);
+});
+
+function planFrom(all: readonly Snapshot[], choice: SnapshotChoice = {}): VolumePlanView {
+  const { state } = shopOn("a");
+  const rounds = { own: ["own"], foreign: [], accepted: ["accepted"] };
+  const target = { ...present(state.backupTargets.get("far"), "it was added"), rounds };
+  const record = recordNamed(state, "shop_db", 1);
+  return planVolume(state, record, { target, all, nowMs: 0 }, { ...choice, slot: 1 });
+}
+
+test("the snapshot of another writer is named, and restored only by its id", () => {
+  const all = ["accepted", "clone", "own"].map((id) =>
+    Object.assign({}, SNAPSHOT, { id, round: id }),
+  );
+  for (const choice of [{}, { atMs: 9 }, { cluster: "c" }])
+    expect(planFrom(all, choice).snapshot.id).toBe("own");
+  expect(planFrom(all).foreign?.id).toBe("clone");
+  expect(planFrom(all, { snapshot: "clo" }).snapshot.id).toBe("clone");
+  expect(() => planFrom(all.slice(0, 2))).toThrow("no backup of this cluster's shop_db");
+});
+
+test("a snapshot from failing services comes with the last one before that", () => {
+  const all = [false, false, true, true].map((hasWorked, at) =>
+    Object.assign({}, SNAPSHOT, {
+      id: String(at),
+      dateMs: 9 - at,
+      provenance: { parentMs: null, writer: idOf("a"), version: 4 - at, hasWorked },
+    }),
+  );
+  expect(planFrom(all)).toMatchObject({
+    snapshot: { id: "0", hasWorked: false },
+    working: { id: "2", version: 2 },
+  });
+  expect(planFrom(all, { atMs: 7 }).working).toBeUndefined();
+});
+
+test("the services' data that is not restored is named, with a command if the backup has it", () => {
+  const command = "volume restore shop_log --from far --snapshot 12345678".split(" ");
+  expect(planFrom([{ ...SNAPSHOT, id: "123456789" }]).left).toMatchObject([
+    { volume: "shop_log", command },
+    { volume: "shop_tmp", command: null },
+  ]);
 });

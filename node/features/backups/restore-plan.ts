@@ -1,4 +1,9 @@
-import type { DataPlanView, VolumeChoice, VolumePlanView } from "../../../contract/backups.ts";
+import type {
+  DataPlanView,
+  SnapshotChoice,
+  VolumeChoice,
+  VolumePlanView,
+} from "../../../contract/backups.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { datasetOf, datasetsOf } from "../../../state/data/dataset.ts";
@@ -7,10 +12,13 @@ import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
 import { isReady } from "../../../state/data/verdict.ts";
 import { nodeOfVolume } from "../../../state/indexes.ts";
 import { lacksVolume, type VolumeRecord } from "../../../state/tasks/volume.ts";
+import { volumeWords } from "../../core/views/data/names.ts";
 import {
+  chooseState,
   clustersHint,
   hasVolume,
   historyOf,
+  isFromFailing,
   lineageOf,
   namedLineage,
   noSnapshot,
@@ -18,6 +26,14 @@ import {
   snapshotView,
   volumeViews,
 } from "./snapshots.ts";
+import {
+  lastOfWriters,
+  lineOf,
+  namedSnapshot,
+  ofOneWriter,
+  otherWriter,
+  roundsOf,
+} from "./writers.ts";
 
 /* Decides which data a restore takes from which snapshot. */
 
@@ -74,6 +90,31 @@ function beforeNewBeginning(
   });
 }
 
+/** Returns the volume's snapshots that count for this choice, and the one to restore. */
+function chooseData(
+  all: readonly Snapshot[],
+  target: BackupTarget,
+  record: VolumeRecord,
+  { cluster, snapshot: id, atMs = Infinity }: SnapshotChoice,
+): { readonly snapshot: Snapshot; readonly history: readonly Snapshot[] } {
+  const having = all.filter((each) => hasVolume(each, record));
+  if (id !== undefined) {
+    const snapshot = namedSnapshot(having, id, record.name);
+    return { snapshot, history: historyOf(lineOf(having, snapshot), snapshot) };
+  }
+  const lineage = cluster === undefined ? lineageOf(target) : namedLineage(all, cluster);
+  const isOwn = lineage.cluster === lineageOf(target).cluster;
+  const counted = historyOf(having, lineage).filter((each) => !otherWriter(target, each));
+  const line = new Set(isOwn ? all : ofOneWriter(all, lineage.cluster, atMs));
+  const history = counted.filter((each) => line.has(each));
+  const snapshot = history.find(({ dateMs }) => dateMs <= atMs);
+  if (snapshot !== undefined) return { snapshot, history };
+  const hint = having.some((each) => otherWriter(target, each))
+    ? `Another writer has made some. Choose one of \`orch backup ls ${target.name}\` with --snapshot ID.`
+    : clustersHint(having);
+  throw noSnapshot(`this cluster's ${record.name}`, counted, hint);
+}
+
 /** Without their owner, the services can start only if all their data goes to another node. */
 export function planVolume(
   state: ClusterState,
@@ -83,16 +124,10 @@ export function planVolume(
     all,
     nowMs,
   }: { readonly nowMs: number; readonly target: BackupTarget; readonly all: readonly Snapshot[] },
-  { cluster, atMs = Infinity }: VolumeChoice,
+  choice: VolumeChoice,
 ): VolumePlanView {
-  const having = all.filter((each) => hasVolume(each, record));
-  const history = historyOf(
-    having,
-    cluster === undefined ? lineageOf(target) : namedLineage(all, cluster),
-  );
-  const snapshot = history.find(({ dateMs }) => dateMs <= atMs);
-  if (snapshot === undefined)
-    throw noSnapshot(`this cluster's ${record.name}`, history, clustersHint(having));
+  const { snapshot, history } = chooseData(all, target, record, choice);
+  const isChosen = (choice.atMs ?? choice.snapshot) !== undefined;
   const { records, services } = datasetOf(state, record);
   const needed = records.filter(
     (each) =>
@@ -102,7 +137,14 @@ export function planVolume(
       (each.isUsed && !isReady(state, record.node)),
   );
   const own = history.filter((each) => each.cluster === lineageOf(target).cluster);
-  const earlier = atMs === Infinity ? beforeNewBeginning(own, record, nowMs) : [];
+  const earlier = isChosen ? [] : beforeNewBeginning(own, record, nowMs);
+  const working = isFromFailing(snapshot)
+    ? history.find((each) => each.dateMs < snapshot.dateMs && !isFromFailing(each))
+    : undefined;
+  const foreign = all.find(
+    (each) => !isChosen && hasVolume(each, record) && otherWriter(target, each) === "foreign",
+  );
+  const left = records.filter((each) => each.isUsed && !needed.includes(each));
   const untouched = needed.filter(
     (each) => isHostFolder(state, each) && !hasVolume(snapshot, each),
   );
@@ -112,9 +154,55 @@ export function planVolume(
     untouched: volumeViews(state, untouched),
     snapshot: snapshotView(state, snapshot),
     earlier: earlier.map((each) => snapshotView(state, each)),
+    ...(working && { working: snapshotView(state, working) }),
+    ...(foreign && { foreign: snapshotView(state, foreign) }),
+    left: left.flatMap((each) => {
+      const restore = ["volume", "restore", ...volumeWords(state, each), "--from", target.name];
+      const command = hasVolume(snapshot, each)
+        ? [...restore, "--snapshot", snapshot.id.slice(0, 8)]
+        : null;
+      return volumeViews(state, [each]).map((view) => Object.assign({ command }, view));
+    }),
     target: target.name,
     services: services.map(({ job, service }) => `${job.name}.${service.name}`),
   };
+}
+
+export interface ChosenBackup {
+  /** The state. */
+  readonly snapshot: Snapshot;
+  /** The snapshots from which data may come. */
+  readonly history: readonly Snapshot[];
+  readonly atMs: number;
+  /** The rounds of other writers with the state's id. */
+  readonly except: readonly string[];
+}
+
+/** Chooses what a cluster is restored from. `own` is its target for the repository, if any. */
+export function chooseBackup(
+  all: readonly Snapshot[],
+  own: BackupTarget | undefined,
+  choice: SnapshotChoice,
+): ChosenBackup {
+  const named = choice.snapshot === undefined ? null : namedSnapshot(all, choice.snapshot, "orch");
+  // An earlier step of this restore may have decided against another writer.
+  const refused = new Set(own?.lineage?.ancestors.flatMap(({ except = [] }) => except));
+  const counted = named
+    ? lineOf(all, named)
+    : all.filter((each) => !(own && otherWriter(own, each)) && !refused.has(each.round ?? ""));
+  const atMs = named?.dateMs ?? choice.atMs ?? own?.restoring?.atMs ?? counted[0]?.dateMs ?? 0;
+  const cluster = named?.cluster ?? choice.cluster ?? own?.restoring?.cluster;
+  const guess = chooseState(counted, { atMs, cluster });
+  const line = ofOneWriter(counted, guess.cluster, atMs);
+  const snapshot = chooseState(line, { atMs, cluster: guess.cluster });
+  const ofCluster = all.filter((each) => each.cluster === snapshot.cluster);
+  // The writer's own later rounds stay, so that a volume can still be restored from them.
+  const [only, rival] = lastOfWriters(ofCluster, snapshot.cluster)
+    .map((last) => lineOf(ofCluster, last))
+    .filter((each) => each.includes(snapshot));
+  const kept = new Set(roundsOf(only && !rival ? only : line));
+  const except = roundsOf(ofCluster).filter((round) => !kept.has(round));
+  return { snapshot, history: historyOf(line, snapshot), atMs, except };
 }
 
 /** Returns the records that keep the tasks of restored jobs from starting without their data. */

@@ -1,6 +1,8 @@
 import { isoTime } from "../../../lib/time.ts";
 import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
-import type { Snapshot } from "./snapshots.ts";
+import type { Listing } from "./repository.ts";
+import { isFromFailing, lineageOf, type Snapshot } from "./snapshots.ts";
+import { lastOfWriters, lineOf, otherWriter } from "./writers.ts";
 
 /*
  * restic's own rules would count incomplete snapshots, and cannot follow a volume from one dataset
@@ -44,8 +46,39 @@ export function expired(
     for (const each of keptOf(series)) kept.add(each);
     // Backups of a volume that has begun anew must not push out the last one of its lost data.
     const lives = [...Map.groupBy(group, ({ volume }) => volume.sinceMs).values()];
-    for (const [newest] of lives.slice(0, 1 + EARLIER_LIVES)) kept.add(newest?.snapshot);
+    for (const life of [group, ...lives.slice(0, 1 + EARLIER_LIVES)]) {
+      const newest = life[0]?.snapshot;
+      kept.add(newest);
+      if (isFromFailing(newest))
+        kept.add(life.find(({ snapshot }) => snapshot.provenance?.hasWorked)?.snapshot);
+    }
     for (const state of states) kept.add(series.find(({ dateMs }) => dateMs <= state.dateMs));
   }
   return own.filter((each) => !kept.has(each));
+}
+
+/** Returns the ids, in restic's sense, that the cluster may forget at this date. */
+export function toForget(
+  { snapshots, remains }: Pick<Listing, "snapshots" | "remains">,
+  target: Pick<BackupTarget, "name" | "lineage" | "rounds" | "keep">,
+  dateMs: number,
+): readonly string[] {
+  const { cluster } = lineageOf(target);
+  const isForeign = (each: Parameters<typeof otherWriter>[1]): boolean =>
+    otherWriter(target, each) === "foreign";
+  // A clone also counts on the snapshots from before it was made.
+  const lasts = lastOfWriters(snapshots, cluster).filter(isForeign);
+  const shared = new Set(lasts.flatMap((last) => lineOf(snapshots, last)));
+  // After the date has jumped back, the snapshots that were made last would seem to be old.
+  const past = snapshots.filter((each) => each.dateMs <= dateMs && !isForeign(each));
+  const own = past.filter((each) => otherWriter(target, each) === undefined);
+  // Accepted snapshots age out among the cluster's own, but push none of them out.
+  const gone = [
+    ...expired(own, cluster, target.keep),
+    ...expired(past, cluster, target.keep).filter((each) => otherWriter(target, each)),
+  ];
+  return [
+    ...gone.flatMap((each) => (shared.has(each) ? [] : [each.receipt, each.id])),
+    ...remains.flatMap((each) => (each.cluster === cluster && !isForeign(each) ? each.id : [])),
+  ];
 }

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { idOf } from "../../../test/fixtures/cluster.ts";
 import { expired } from "./retention.ts";
 import { chooseState, historyOf, type Snapshot } from "./snapshots.ts";
 
@@ -84,4 +85,26 @@ test("a volume that has started empty keeps the last snapshot of its lost data",
     }),
   );
   expect(expired(all, "a", ONE)).toEqual([all[1], all[3]]);
+});
+
+/** The newest is first. A digit is its life; `+` has worked, `-` has failed, `?` is unknown. */
+test.each([
+  ["1- 1- 1- 1- 1+ 1+", [0, 1, 2, 4]],
+  ["1+ 1- 1- 1- 1+", [0, 1, 2]],
+  ["1- 1- 1- 1? 1?", [0, 1, 2]],
+  ["2+ 2+ 2+ 2+ 1+ 1+", [0, 1, 2, 4]],
+  ["2+ 2+ 2+ 1- 1- 1+ 1+", [0, 1, 2, 3, 5]],
+  ["6- 5- 4- 3- 2- 1+", [0, 1, 2, 3, 5]],
+])("of the backups %s on one day, the last good one stays", (text, kept) => {
+  const all = text.split(" ").map(([life, mark], at) =>
+    Object.assign(made("a", 1.9 - at / 100, []), {
+      volumes: [{ name: "db", slot: 1, sinceMs: Number(life) }],
+      provenance:
+        mark === "?"
+          ? undefined
+          : { parentMs: null, writer: idOf("a"), version: 1, hasWorked: mark === "+" },
+    }),
+  );
+  const gone = expired(all, "a", { last: 3, daily: 7, weekly: 4, monthly: 6 });
+  expect(all.flatMap((each, at) => (gone.includes(each) ? [] : at))).toEqual(kept);
 });

@@ -6,7 +6,8 @@ import { listInWords } from "../../../lib/words.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { BackupTarget, VolumeId } from "../../../state/data/records.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
-import { lineageSchema } from "../../../state/schemas/services/protection.ts";
+import { provenanceSchema } from "../../../state/schemas/data/lineage.ts";
+import { lineageSchema, roundsSchema } from "../../../state/schemas/services/protection.ts";
 import { shortNameFor } from "../../core/views/data/names.ts";
 
 /* What a snapshot says about itself, and which one counts. Lists have the newest first. */
@@ -30,6 +31,12 @@ export const aboutSchema = lineageSchema.extend({
   jobs: z.int().nullable(),
   volumes: z.array(z.object({ name: z.string(), slot: z.int(), sinceMs: z.int().optional() })),
   parts: z.array(savedPartSchema),
+  provenance: provenanceSchema.optional(),
+  /** Its round, and the earlier ones of its writer. Releases before feature level 4 have none. */
+  round: z.string().optional(),
+  earlier: roundsSchema.optional(),
+  /** The rounds of other writers that a user has accepted. Only a state has them. */
+  accepted: roundsSchema.optional(),
   bytes: z.number(),
 });
 export interface About extends DataOf<typeof aboutSchema> {}
@@ -53,10 +60,20 @@ export function hasVolume({ volumes }: About, { name, slot }: VolumeId): boolean
 
 /** Whether the cluster has made the snapshot, or one from which it was later restored. */
 export function belongsTo({ cluster, ancestors }: Lineage, snapshot: About): boolean {
+  const { dateMs, round = "" } = snapshot;
   return (
     snapshot.cluster === cluster ||
-    ancestors.some((each) => each.cluster === snapshot.cluster && snapshot.dateMs <= each.untilMs)
+    ancestors.some(
+      (each) =>
+        each.cluster === snapshot.cluster &&
+        dateMs <= each.untilMs &&
+        !each.except?.includes(round),
+    )
   );
+}
+
+export function isFromFailing(snapshot: About | undefined): boolean {
+  return snapshot?.provenance?.hasWorked === false;
 }
 
 export function historyOf(
@@ -127,9 +144,11 @@ export function noSnapshot(what: string, later: readonly Snapshot[], hint: strin
 
 export function snapshotView(
   state: ClusterState,
-  { id, cluster, dateMs, jobs, volumes, bytes }: Snapshot,
+  { id, cluster, dateMs, jobs, volumes, bytes, provenance }: Snapshot,
 ): SnapshotView {
-  return { id, cluster, at: isoTime(dateMs), jobs, volumes: volumeViews(state, volumes), bytes };
+  const made = provenance && { version: provenance.version, hasWorked: provenance.hasWorked };
+  const at = isoTime(dateMs);
+  return { id, cluster, at, jobs, volumes: volumeViews(state, volumes), bytes, ...made };
 }
 
 export function volumeViews(

@@ -28,7 +28,8 @@ import {
 } from "./context.ts";
 import { saveSnapshot } from "./repository.ts";
 import { type Access, restic, withoutLabels } from "./restic.ts";
-import { lineageOf, type Snapshot } from "./snapshots.ts";
+import type { Snapshot } from "./snapshots.ts";
+import { signatureOf } from "./writers.ts";
 
 /*
  * The snapshot of the cluster's state:
@@ -95,8 +96,9 @@ export async function uploadState(
     const index = { key, target: target.name, targets, manifests, lacking };
     await replaceFile(join(folder, "backup.jsonl"), `${lines.join("\n")}\n`);
     await replaceFile(join(folder, "index.json"), JSON.stringify(index));
-    const about = { ...lineageOf(target), dateMs, jobs: state.jobs.size, volumes: [], parts: [] };
-    await saveSnapshot(access, about, progress, folder);
+    const about = { dateMs, jobs: state.jobs.size, volumes: [], parts: [] };
+    const how = { cwd: folder, isDamaged: target.damage !== undefined };
+    await saveSnapshot(access, { ...signatureOf(target, "state"), ...about }, progress, how);
     return lacking;
   } finally {
     await rm(folder, { recursive: true, force: true });

@@ -8,13 +8,16 @@ import { isBefore } from "../../../lib/programs.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { BackupTarget, OrderOf } from "../../../state/data/records.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { BACKUP_PREFIX } from "../../../state/names.ts";
+import { withoutNewer } from "../../../state/schemas/levels.ts";
 import { backupTargetSchema } from "../../../state/schemas/services/protection.ts";
 import { isPath, normalRepository } from "./address.ts";
 import { folderOf, presentState, storedCredentials, type TaskContext, write } from "./context.ts";
 import { type Listing, listSnapshots, openOrCreate, openRepository } from "./repository.ts";
 import { type Access, FORMAT_2_SINCE } from "./restic.ts";
 import { belongsTo } from "./snapshots.ts";
+import { adoptedRounds } from "./writers.ts";
 import { isWorker } from "../../../state/nodes/role.ts";
 
 const USUAL = { everyMs: 86_400_000, keep: { last: 3, daily: 7, weekly: 4, monthly: 6 } } as const;
@@ -55,21 +58,25 @@ export async function addTarget(
   const [repository, state] = [normalRepository(input.repository), await presentState(context)];
   requireNoRival(state, { name, repository });
   const access = await accessTo(context, repository, input.credentials);
-  const oldNodes = await (isPath(repository) ? requireShared : probeNodes)(context, repository);
+  const probe = isPath(repository) ? requireShared : probeNodes;
+  const { oldNodes, host } = await probe(context, repository);
   const isNew = await openOrCreate(access, oldNodes);
-  const snapshots = isNew ? [] : (await listSnapshots(access)).snapshots;
+  const { snapshots, rows } = isNew ? { snapshots: [], rows: [] } : await listSnapshots(access);
   const old = state.backupTargets.get(name);
   // A target that is added again still has the backups from before the cluster's restore.
   const { ancestors = [] } = snapshots.find(({ cluster }) => cluster === state.clusterId) ?? {};
   const lineage = old?.lineage ?? { cluster: state.clusterId, ancestors };
   const { everyMs = (old ?? USUAL).everyMs } = input;
   const keep = Object.assign({}, (old ?? USUAL).keep, input.keep);
-  await storeTarget(context, { name, repository, everyMs, keep, lineage }, input.credentials);
+  const found = { onNode: host?.id, rounds: adoptedRounds({ snapshots, rows }, lineage.cluster) };
+  const target = { name, repository, everyMs, keep, lineage, ...found };
+  await storeTarget(context, target, input.credentials);
   const others = snapshots.filter((each) => !belongsTo(lineage, each));
-  return { isNew, otherClusters: [...new Set(others.map(({ cluster }) => cluster))] };
+  const otherClusters = [...new Set(others.map(({ cluster }) => cluster))];
+  return { isNew, otherClusters, onNode: host?.name };
 }
 
-type Target = OrderOf<"upload">["target"];
+export type Target = OrderOf<"upload">["target"];
 
 /** Two targets with one repository would prune each other's snapshots. */
 export function rivalOf(
@@ -102,15 +109,24 @@ export async function storeTarget(
     BACKUP_PREFIX + target.name,
     Buffer.from(JSON.stringify(credentials)),
   );
+  const { featureLevel } = await presentState(context);
+  const whole = backupTargetSchema.parse(target);
   await write(context, {
     kind: "backup-target-put",
-    target: backupTargetSchema.parse(target),
+    target: withoutNewer<Target>(backupTargetSchema, whole, featureLevel) ?? whole,
     sealed,
   });
 }
 
+interface Probes {
+  /** The names of the nodes whose restic knows only format 1. */
+  readonly oldNodes: readonly string[];
+  /** The node on whose own disk the repository is. */
+  readonly host: NodeRecord | undefined;
+}
+
 /** Each node may have a folder of this name, so they must see a file that was just written. */
-async function requireShared(context: TaskContext, repository: string): Promise<readonly string[]> {
+async function requireShared(context: TaskContext, repository: string): Promise<Probes> {
   const marker = `probe-${randomUUID()}`;
   try {
     await mkdir(repository, { recursive: true, mode: 0o700 });
@@ -126,15 +142,12 @@ async function requireShared(context: TaskContext, repository: string): Promise<
   }
 }
 
-/**
- * Throws unless the full members that are up have restic and reach the repository. Returns the
- * names of those whose restic knows only format 1.
- */
+/** Throws unless the full members that are up have restic and reach the repository. */
 export async function probeNodes(
   context: TaskContext,
   repository: string,
   marker: string = "config",
-): Promise<readonly string[]> {
+): Promise<Probes> {
   context.say("checking the nodes");
   const nodes = [...(await presentState(context)).nodes.values()].filter(
     (node) => node.liveness === "ready" && !isWorker(node),
@@ -145,7 +158,8 @@ export async function probeNodes(
       throw new OrchError({ ...cause, message: `Node ${node.name}: ${cause.message}` }, error);
     }),
   );
-  return nodes.flatMap(({ name }, at) =>
+  const oldNodes = nodes.flatMap(({ name }, at) =>
     isBefore(answers[at]?.resticVersion ?? null, FORMAT_2_SINCE) ? name : [],
   );
+  return { oldNodes, host: nodes.find((_, at) => answers[at]?.isLocal) };
 }

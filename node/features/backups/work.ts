@@ -6,7 +6,7 @@ import { placesOf } from "../../../runtime/data/places.ts";
 import { removeTree, statOrNull, treeBytes } from "../../../runtime/data/tools.ts";
 import type { DataHost, Work } from "../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../state/data/records.ts";
-import { isPath, requireServer } from "./address.ts";
+import { isLocal, isPath, requireServer } from "./address.ts";
 import { type BackupParts, folderOf, presentState, type TaskContext } from "./context.ts";
 import { downloadData, uploadData } from "./data-snapshot.ts";
 import { openRepository, snapshotsToRestore } from "./repository.ts";
@@ -17,6 +17,7 @@ import { snapshotView } from "./snapshots.ts";
 import { uploadState } from "./state-snapshot.ts";
 import { addTarget, listingOf, targetNamed } from "./targets.ts";
 import { keepUp } from "./upkeep.ts";
+import { otherWriter } from "./writers.ts";
 
 const MAX_CACHE_BYTES = 1 << 30;
 
@@ -44,15 +45,17 @@ export class RepositoryWork {
       await openRepository(access);
       const places = await placesOf(host, order.parts);
       if (order.kind === "download") return downloadData(access, { host, places }, order, progress);
-      if (order.volumes.length > 0) return uploadData(access, places, order, progress);
+      const findings = { isLocal: await isLocal(access.repository) };
+      if (order.volumes.length > 0)
+        return { ...(await uploadData(access, places, order, progress)), findings };
       const lacking = await uploadState(parts, access, order, progress);
       if (lacking.length > 0) {
         // Nothing is pruned, because an older snapshot may have the only copy.
         const message = `The state was saved without ${someInWords(lacking)}, which no node holds`;
         throw new OrchError(fault("image-missing", message, "Send it again with `orch run`."));
       }
-      await keepUp(access, order, parts.log);
-      return {};
+      const { failure, ...found } = await keepUp(access, order, parts.log);
+      return { findings: { ...findings, ...found, isSaved: true }, ...(failure && { failure }) };
     });
   }
 
@@ -60,10 +63,14 @@ export class RepositoryWork {
     return this.#withCache(async () => {
       const state = await presentState(context);
       if (task.kind === "add") return addTarget(context, task.name, task.input);
-      if (task.kind === "snapshots")
-        return (await listingOf(context, targetNamed(state, task.name))).snapshots.map((each) =>
-          snapshotView(state, each),
+      if (task.kind === "snapshots") {
+        const { snapshots } = await listingOf(context, targetNamed(state, task.name));
+        // A round may have begun meanwhile.
+        const target = targetNamed(await presentState(context), task.name);
+        return snapshots.map((each) =>
+          Object.assign(snapshotView(state, each), { otherWriter: otherWriter(target, each) }),
         );
+      }
       if (task.kind === "cluster") {
         const step = this.#restored.then(() => restoreCluster(context, task.input));
         this.#restored = step.then(
@@ -73,8 +80,10 @@ export class RepositoryWork {
         return step;
       }
       const record = recordNamed(state, task.name, task.input.slot);
-      const target = targetNamed(state, task.input.target ?? usualTarget(state, record));
-      const all = snapshotsToRestore(await listingOf(context, target), task.input.atMs);
+      const name = task.input.target ?? usualTarget(state, record);
+      const listing = await listingOf(context, targetNamed(state, name));
+      const all = snapshotsToRestore(listing, task.input.snapshot ?? task.input.atMs);
+      const target = targetNamed(await presentState(context), name);
       return planVolume(
         state,
         recordNamed(state, task.name, record.slot),

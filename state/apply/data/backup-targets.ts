@@ -3,7 +3,7 @@ import type { CommandOf } from "../../command.ts";
 import { datasetsOf } from "../../data/dataset.ts";
 import { wantsBackup } from "../../data/protection.ts";
 import { isTakeover, operationsWith } from "../../data/records.ts";
-import { CHANGED, type Outcome, refused } from "../../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { applyDataCancel, noSuchTarget, queueOrFail, scopeAround } from "./requests.ts";
 import { endOperation } from "./steps.ts";
@@ -86,12 +86,28 @@ export function applyBackupTargetPut(
     const outcome = applyConfigPut(tables, "secret", secret, change);
     if (outcome.kind === "refused") return outcome;
   }
+  // What the uploads have found may be newer than the command.
+  const { rounds: _rounds, damage: _damage, ...settings } = target;
+  const { onNode: _onNode, ...before } = old ?? { ...target, onNode: undefined };
   tables.backupTargets.put({
     createdAtMs: change.timeMs,
     roundAtMs: null,
     savedAtMs: null,
-    ...old,
-    ...target,
+    ...before,
+    ...settings,
+  });
+  return CHANGED;
+}
+
+/** Accepts only what was reported, so a clone that goes on writing is reported again. */
+export function applyBackupAccept(tables: Tables, { target }: CommandOf<"backup-accept">): Outcome {
+  const row = tables.backupTargets.rows.get(target);
+  if (row === undefined) return noSuchTarget(tables, target);
+  if (!row.rounds?.foreign.length) return UNCHANGED;
+  const { own, foreign, accepted } = row.rounds;
+  tables.backupTargets.put({
+    ...row,
+    rounds: { own, foreign: [], accepted: [...accepted, ...foreign] },
   });
   return CHANGED;
 }

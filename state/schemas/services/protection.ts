@@ -33,12 +33,25 @@ export const protectionSchema = z.strictObject({
   snapshot: since(4, z.union([z.boolean(), z.literal("required")]).optional()),
 });
 
+/**
+ * Each request for backups gets a name from its time and log index. That is in the log before any
+ * upload, and a clone of the cluster never has the same one.
+ */
+export const roundsSchema = z.array(z.string());
+
 /** Says which snapshots in a repository are those of one cluster. */
 export const lineageSchema = z.object({
   /** The cluster's id when the target was added. `orch cluster recover` does not change it. */
   cluster: z.string(),
   /** The clusters from which it was restored, and the date of each restore. */
-  ancestors: z.array(z.object({ cluster: z.string(), untilMs: countSchema })),
+  ancestors: z.array(
+    z.object({
+      cluster: z.string(),
+      untilMs: countSchema,
+      /** The rounds of other writers with that id, such as a clone. */
+      except: since(4, roundsSchema.optional()),
+    }),
+  ),
 });
 
 /** A restic repository. Its password and its credentials are a secret. */
@@ -56,6 +69,27 @@ export const backupTargetSchema = z.object({
   lineage: lineageSchema.optional(),
   /** The backup from which the cluster is being restored. Meanwhile the target gets no backups. */
   restoring: z.object({ cluster: z.string(), atMs: countSchema }).nullable().optional(),
+  /** Set if the repository is on a disk of this node's own machine, and so is lost with it. */
+  onNode: since(4, nodeIdSchema.optional()),
+  /** Who has made the snapshots under the cluster's id. The last of `own` is the present round. */
+  rounds: since(
+    4,
+    z.object({ own: roundsSchema, foreign: roundsSchema, accepted: roundsSchema }).optional(),
+  ),
+  /** What restic has found. It stays until a check passes. */
+  damage: since(4, z.string().optional()),
+});
+
+/** What a node has learned about a repository during an upload. */
+export const findingsSchema = z.object({
+  /** Whether it is on a disk of the node's machine. */
+  isLocal: z.boolean(),
+  /** All rounds that have snapshots under the cluster's id. Absent if some could not be read. */
+  rounds: roundsSchema.optional(),
+  /** Set if a check has passed that would have found the known damage. */
+  isSound: z.literal(true).optional(),
+  /** Set if the state was saved, whatever has failed afterwards. */
+  isSaved: z.literal(true).optional(),
 });
 
 export const backupTargetRowSchema = backupTargetSchema.extend({
@@ -64,6 +98,4 @@ export const backupTargetRowSchema = backupTargetSchema.extend({
   roundAtMs: countSchema.nullable(),
   /** The moment of the latest backup of the cluster's state. */
   savedAtMs: countSchema.nullable(),
-  /** Set if the repository is on a disk of this node's own machine, and so is lost with it. */
-  onNode: since(4, nodeIdSchema.optional()),
 });

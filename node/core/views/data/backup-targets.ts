@@ -2,12 +2,12 @@ import type { BackupTargetView } from "../../../../contract/backups.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { uncoveredBy } from "../../../../state/data/coverage.ts";
 import { wantsBackup } from "../../../../state/data/protection.ts";
-import { shortNameFor } from "./names.ts";
+import { placeOf, shortNameFor } from "./names.ts";
 import { dateOrNull } from "../date.ts";
 
 export function listBackupTargets(state: ClusterState): readonly BackupTargetView[] {
   return [...state.backupTargets.values()].map((row) => {
-    const { name, repository, everyMs, keep } = row;
+    const { name, repository, everyMs, keep, onNode, damage, rounds } = row;
     const volumes = [...state.volumes.values()]
       .filter((record) => wantsBackup(state, record, name))
       .map(({ name: volume, slot, backups }) => {
@@ -26,6 +26,9 @@ export function listBackupTargets(state: ClusterState): readonly BackupTargetVie
         name: shortNameFor(state, each.name),
         reason: each.reason,
       })),
+      ...(onNode !== undefined && { onNode: placeOf(state, onNode).nodeName }),
+      ...(damage !== undefined && { damage }),
+      hasForeign: Boolean(rounds?.foreign.length),
     };
   });
 }
