@@ -32,6 +32,8 @@ export const CONDITION_CODES = [
   "step-undone",
   "copy-late",
   "backup-late",
+  "backup-damaged",
+  "backup-foreign",
   "no-node",
   "task-unknown",
   "unhealthy",

@@ -57,6 +57,7 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "backup-target-put": DENIED,
   "backup-target-remove": DENIED,
   "backup-round": DENIED,
+  "backup-accept": DENIED,
   "receiver-mute": DENIED,
   "receiver-delivery": DENIED,
   "receiver-told": DENIED,

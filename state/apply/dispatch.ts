@@ -1,4 +1,5 @@
 import {
+  applyBackupAccept,
   applyBackupRound,
   applyBackupTargetPut,
   applyBackupTargetRemove,
@@ -223,6 +224,8 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
       return applyBackupTargetPut(tables, command, change);
     case "backup-target-remove":
       return applyBackupTargetRemove(tables, command, change);
+    case "backup-accept":
+      return applyBackupAccept(tables, command);
     case "backup-round":
       return applyBackupRound(tables, command, change);
     case "receiver-mute":

@@ -69,6 +69,7 @@ export const EVERYTHING: readonly string[] = [
   "addBackupTarget",
   "removeBackupTarget",
   "runBackup",
+  "acceptBackups",
   "listSnapshots",
   "planVolumeRestore",
   "restoreVolume",

@@ -55,6 +55,15 @@ function copyWith(scene: DataScene, result: DataResult) {
   scene.world.pass(10_000);
 }
 
+function backUpWith(scene: DataScene, result: DataResult) {
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  scene.startOnB(database()).reports.set("upload", { result });
+  scene.write({
+    kind: "backup-target-put",
+    target: { name: "far", repository: "/far", everyMs: 1e7, keep },
+  });
+}
+
 /** The promotion of a canary is meant to replace its old tasks. */
 function stays({ spec }: Task): boolean {
   return spec.canary === undefined || spec.image === "v2";
@@ -143,6 +152,13 @@ const CAUSES: Record<
       target: { name: "far", repository: "/far", everyMs: 1e7, keep },
     });
   },
+  "backup-damaged": (scene) => {
+    backUpWith(scene, { failure: { ...FULL, details: { damage: "A pack is missing" } } });
+    // The test clears the reports when the cause is over, and the next check then passes.
+    const result = { findings: { isLocal: false, isSound: true } } as const;
+    scene.reports.clear = () => void scene.reports.set("upload", { result });
+  },
+  "backup-foreign": (scene) => backUpWith(scene, { findings: { isLocal: false, rounds: ["x"] } }),
   "service-ended": (scene) => endOnce(scene, "exit 0", {}),
   "step-failed": async (scene, deploy) => {
     await deploy("1");
@@ -176,9 +192,10 @@ test("the manual has every code, and each of its remedies has a test", () => {
 test.each(Object.entries(CAUSES))(
   "the remedy of %s ends it, and harms no task",
   async (code, cause) => {
-    const scene = new DataScene("bcde");
+    const level = ["backup-damaged", "backup-foreign"].includes(code) ? 4 : 3;
+    const scene = new DataScene("bcde", false, level);
     const server = await ApiServer.of(scene.world, scene.a);
-    server.backend.featureLevel = 3;
+    server.backend.featureLevel = level;
     const ticks = setInterval(() => server.pass(100), 50);
     onTestFinished(() => {
       clearInterval(ticks);

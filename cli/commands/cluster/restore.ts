@@ -33,7 +33,7 @@ export async function clusterRestore(
     return restoreFromRepository(context, from, flags);
   if (
     file !== undefined &&
-    (from ?? at ?? cluster ?? passwordFile ?? keysFile ?? install) === undefined
+    (from ?? at ?? cluster ?? flags.snapshot ?? passwordFile ?? keysFile ?? install) === undefined
   )
     return restoreFromFile(context, file, flags);
   throw usageError(

@@ -111,6 +111,7 @@ export const ROUTE_RULES: Readonly<Record<string, RouteRule>> = {
   addBackupTarget: ADMIN,
   removeBackupTarget: ADMIN,
   runBackup: ADMIN,
+  acceptBackups: ADMIN,
   listSnapshots: ADMIN,
   planVolumeRestore: ADMIN,
   restoreVolume: ADMIN,

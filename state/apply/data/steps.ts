@@ -32,6 +32,7 @@ import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
 import { blank, type Change, type Tables } from "../../tables/tables.ts";
 import type { VolumeRecord } from "../../tasks/volume.ts";
 import { setTied } from "./anonymous-volumes.ts";
+import { noteFindings, noteRound } from "./backup-findings.ts";
 import { ignoreVolume } from "./found-volumes.ts";
 import { stopTask } from "../stop-task.ts";
 import { dropWork, keptRow } from "./kept-data.ts";
@@ -80,7 +81,8 @@ export function applyDataResult(
   const { generation = "" } = result;
   if ([IN_PLACE, WORK].includes(generation) || generation.endsWith(asideOf({ id: "" })))
     return UNCHANGED;
-  tables.dataOperations.put({ ...operation, results: [...operation.results, { ...result, node }] });
+  const kept = noteFindings(tables, operation, node, result);
+  tables.dataOperations.put({ ...operation, results: [...operation.results, { ...kept, node }] });
   if (operation.request.kind === "snapshot") tables.jobChanges.add(operation.request.snapshot.job);
   const missing = result.failure?.details["missingPart"];
   for (const [{ parts }, record] of withRecords(tables, operation))
@@ -142,6 +144,7 @@ function advance(tables: Tables, operation: DataOperation, change: Change): void
         `its data is being ${PARTICIPLES[operation.request.kind]}`,
         change,
       );
+  if (phase === "upload") noteRound(tables, operation);
   if (phase === "install") changeOwner(tables, operation, change);
   const isNow = phase === "capture" || phase === "final" || operation.source === null;
   const data = {

@@ -165,6 +165,7 @@ export const dataUserCommands = [
     }),
   ),
   since(3, z.object({ kind: z.literal("backup-target-remove"), target: text })),
+  since(4, z.object({ kind: z.literal("backup-accept"), target: text })),
   /** Backs up everything. The `version` of the outcome is the `index` of the operations. */
   since(3, z.object({ kind: z.literal("backup-round"), target: text, isScheduled: z.boolean() })),
   /** Goes on with the present data of a volume's services, whatever it lacks. */

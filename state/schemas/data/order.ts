@@ -2,7 +2,7 @@ import { z } from "zod";
 import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { pathSchema } from "../services/mount.ts";
-import { backupTargetSchema } from "../services/protection.ts";
+import { backupTargetSchema, findingsSchema } from "../services/protection.ts";
 import { containerFields } from "../services/service.ts";
 import { since } from "../levels.ts";
 import { expectationSchema, provenanceSchema, sightsSchema } from "./lineage.ts";
@@ -164,6 +164,7 @@ export const dataResultSchema = z.object({
   pauseMs: countSchema.optional(),
   /** The size of each part, by its id. For `install`, only the parts that were set aside. */
   bytes: z.record(text, countSchema).optional(),
+  findings: since(4, findingsSchema.optional()),
 });
 
 export const dataProgressSchema = z.object({

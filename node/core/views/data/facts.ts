@@ -1,4 +1,5 @@
 import { isStep } from "../../../../state/jobs/steps.ts";
+import { repositoryDrafts } from "../../../../conditions/backups.ts";
 import { about, Clock } from "../../../../conditions/condition.ts";
 import {
   type BackupFacts,
@@ -198,7 +199,8 @@ export function clusterDataConditions(
     })
     .flatMap((backup) => Array.from(lateBackup("the cluster's state", backup, clock)));
   const stuck = [...state.nodes.values()].flatMap((node) => stuckOn(state, node, context));
-  return [...stuck, ...about("cluster", "", late.slice(0, 1))];
+  const repositories = repositoryDrafts([...state.backupTargets.values()]);
+  return [...stuck, ...about("cluster", "", [...repositories, ...late.slice(0, 1)])];
 }
 
 function stuckOn(
