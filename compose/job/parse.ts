@@ -37,6 +37,7 @@ import { readTopVolumes } from "./top-volumes.ts";
 import { quote, type Tree } from "../document/tree.ts";
 import { withPreStart } from "./pre-start.ts";
 import { withCanaries } from "./canary.ts";
+import { noteIdleOrders } from "./rollout.ts";
 import { withRoutes } from "./routes.ts";
 import { settleSidecars } from "./sidecars.ts";
 import { noteStackRestarts } from "./stack-defaults.ts";
@@ -173,6 +174,7 @@ function readServices(
   checkKinds(reading, linked, fields);
   noteStackRestarts(reading, linked, fields);
   noteSlotNames(reading, field, specs);
+  noteIdleOrders(reading, linked, fields);
   const routed = withRoutes(reading, withData(reading, data, linked, fields), fields, {
     secrets: scope.files.secret,
     featureLevel: data.featureLevel,

@@ -1,7 +1,9 @@
-import type { RolloutConfig } from "../../state/spec.ts";
+import { whySingle } from "../../state/jobs/update-order.ts";
+import type { RolloutConfig, ServiceSpec } from "../../state/spec.ts";
 import { MAX_REPLICAS } from "../../state/schemas/services/service.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
+import { below } from "./demand.ts";
 import { parseComposeDurationMs } from "./quantities.ts";
 import {
   bad,
@@ -11,6 +13,7 @@ import {
   readInteger,
   readParsed,
   readSection,
+  warn,
 } from "./reading.ts";
 import { ROLLOUT } from "./sections.ts";
 
@@ -50,6 +53,31 @@ export function readRollout(reading: Reading, field: Field): RolloutConfig | nul
     ...(order !== null && { order }),
   };
   return Object.keys(config).length === 0 ? null : config;
+}
+
+const SINGLE = {
+  "at-most-one": "it has partition: at-most-one",
+  address: "two tasks cannot have its fixed address",
+  sidecar: "it uses the container of another service",
+  primary: "another service uses its container",
+} as const;
+
+/** Warns of each `order: start-first` that has no effect. `fields` are the services in the file. */
+export function noteIdleOrders(
+  reading: Reading,
+  services: readonly ServiceSpec[],
+  fields: readonly Field[],
+): void {
+  for (const [i, service] of services.entries())
+    for (const key of ["update", "rollback"] as const) {
+      if (service[key]?.order !== "start-first") continue;
+      const field = fields[i] && below(fields[i], "deploy", `${key}_config`, "order");
+      const why = whySingle(services, service);
+      if (!field || why === null) continue;
+      const message = `start-first has no effect on ${service.name}, because ${SINGLE[why]}`;
+      const hint = "Each old task stops before the new one starts. Remove the key to accept that.";
+      warn(reading, field, message, hint);
+    }
 }
 
 /** Reads `x-orch.progress_deadline`. */

@@ -37,16 +37,22 @@ export function hasHostPort(spec: ServiceSpec): boolean {
 
 /** Even `order: start-first` cannot let two tasks of one slot of such a service run. */
 export function mustBeSingle(siblings: readonly ServiceSpec[], spec: ServiceSpec): boolean {
+  return whySingle(siblings, spec) !== null;
+}
+
+/** Returns what keeps two tasks of one slot from running at once, or null if nothing does. */
+export function whySingle(
+  siblings: readonly ServiceSpec[],
+  spec: ServiceSpec,
+): "at-most-one" | "address" | "sidecar" | "primary" | null {
   const hasAddress = spec.networks?.some(
     (each) => (each.ipv4Address ?? each.ipv6Address ?? each.macAddress) !== undefined,
   );
-  return (
-    spec.partition === "at-most-one" ||
-    hasAddress === true ||
-    spec.options.macAddress !== undefined ||
-    primariesOf(spec.options).length > 0 ||
-    siblings.some(({ options }) => primariesOf(options).includes(spec.name))
-  );
+  if (spec.partition === "at-most-one") return "at-most-one";
+  if (hasAddress === true || spec.options.macAddress !== undefined) return "address";
+  if (primariesOf(spec.options).length > 0) return "sidecar";
+  const hasSidecar = siblings.some(({ options }) => primariesOf(options).includes(spec.name));
+  return hasSidecar ? "primary" : null;
 }
 
 export function writesData({
