@@ -85,3 +85,22 @@ it("the API shows a reason with its times in ISO 8601, and none for plain text",
   });
   expect(reasonView("exited with code 1", SAME)).toBeNull();
 });
+
+it.each<Reason>([
+  { code: "data-missing", volume: "v", nodeName: "a" },
+  { code: "data-elsewhere", volume: "v", nodeName: "a", exclusion: null },
+  { code: "data-elsewhere", volume: "v", nodeName: "a", exclusion: { filter: "down", nodes: 1 } },
+  {
+    code: "data-elsewhere",
+    volume: "v",
+    nodeName: "a",
+    exclusion: { filter: "leaving", nodes: 1 },
+  },
+])("giving data up is advised last, and only if no other is known to exist: %j", (reason) => {
+  const forget = ["volume", "forget", "v"];
+  expect(messageText(reason, SAME)).not.toContain("forget");
+  expect(messageText({ ...reason, forget, rescue: "recover" }, SAME)).not.toContain("forget");
+  expect(messageText({ ...reason, forget }, SAME)).toMatch(
+    /, or, only if .*`orch volume forget v`/,
+  );
+});

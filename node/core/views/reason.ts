@@ -7,7 +7,7 @@ import type { ReasonView } from "../../../contract/reason.ts";
 
 /**
  * `forget` has the arguments of the command that gives up the data of the task's own slot. `rescue`
- * names a better way, if there is one.
+ * names a better way, if there is one. With neither, as in an event, nobody has looked for copies.
  */
 type Advised = Reason & { readonly forget?: readonly string[]; readonly rescue?: string };
 export type AdvisedMessage = string | Advised;
@@ -54,7 +54,7 @@ function sentence(reason: Advised, source: ClusterDate): string {
     case "data-outdated":
       return `${reason.nodeName} has outdated data in ${reason.volume}. To start empty there, run \`orch volume prune ${reason.volume}\``;
     case "data-missing":
-      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; ${reason.rescue ?? `restore it there, or run ${forgetCommand(reason)} to start with an empty one`}`;
+      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; ${wayOut(reason, "put it back there")}`;
     case "data-apart":
       return `its volume ${reason.volume} is on ${reason.nodeName}, but its volume ${reason.otherVolume} is on ${reason.otherNodeName}; \`orch volume move\` brings them together, and \`orch volume forget\` gives up one of them`;
     case "waits-for":
@@ -144,21 +144,26 @@ export function mayBeLost(exclusion: Exclusion | null): boolean {
   return exclusion === null || exclusion.filter === "down" || exclusion.filter === "leaving";
 }
 
-function forgetCommand({ volume, forget }: Extract<Advised, { readonly volume: string }>): string {
-  return `\`orch ${forget?.join(" ") ?? `volume forget ${volume}`}\``;
+/** Giving the data up comes last, and only if the cluster is known to have no other. */
+function wayOut({ rescue, forget }: Advised, first: string): string {
+  if (rescue !== undefined) return rescue;
+  if (forget === undefined) return `${first}, or see \`orch status\` for other ways`;
+  return `${first}, or, only if the data is gone for good, run \`orch ${forget.join(" ")}\``;
 }
 
 function dataElsewhere(reason: Extract<Advised, { readonly code: "data-elsewhere" }>): string {
-  const { volume, nodeName, exclusion } = reason;
-  const place = `its volume ${volume} is on ${nodeName}`;
-  if (reason.rescue !== undefined)
-    return `${place}, which ${exclusion === null ? "was removed" : causeOf(exclusion)}; ${reason.rescue}`;
-  const giveUp = `if the data is lost, run ${forgetCommand(reason)}`;
+  const { volume, nodeName, exclusion, rescue, forget } = reason;
   // A reinstalled machine has the name of the node that it replaced.
-  if (exclusion === null)
-    return `its volume ${volume} is on the former node ${nodeName}, which is no longer a member; after ${forgetCommand(reason)}, the task starts on a member that has a volume of this name, or else with an empty one`;
-  const cause = causeOf(exclusion);
-  return mayBeLost(exclusion) ? `${place}, which ${cause}; ${giveUp}` : `${place}, which ${cause}`;
+  if (exclusion === null) {
+    const place = `its volume ${volume} is on the former node ${nodeName}, which is no longer a member`;
+    const then = forget
+      ? "; the task then starts on a member that has a volume of this name, or else with an empty one"
+      : "";
+    return `${place}; ${wayOut(reason, "let that machine join again")}${then}`;
+  }
+  const place = `its volume ${volume} is on ${nodeName}, which ${causeOf(exclusion)}`;
+  if (rescue === undefined && !mayBeLost(exclusion)) return place;
+  return `${place}; ${wayOut(reason, "wait for that node")}`;
 }
 
 function noNodeFits(nodes: number, excluded: readonly Exclusion[]): string {

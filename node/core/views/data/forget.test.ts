@@ -1,7 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { present } from "../../../../lib/assert.ts";
 import { serviceSpec, type TestCluster } from "../../../../test/fixtures/cluster.ts";
+import { database, DataScene } from "../../../../test/fixtures/data-scenes.ts";
 import { clusterAt } from "../../../../test/fixtures/host-paths.ts";
+import { eventView } from "../cluster.ts";
 import { forgetArguments } from "./forget.ts";
 import { taskView } from "../tasks/task.ts";
 
@@ -67,4 +69,45 @@ test("the advice also frees replicas that read the same data", () => {
 test("a stop is advised only for data that the user has singled out, and with the start", () => {
   expect(forget(shop(3, 2), null)).not.toContain("orch stop");
   expect(forget(shop(3, 1), null)).toMatch(/`orch stop shop.web`.*`orch start shop.web`/);
+});
+
+test("a message about an earlier owner does not advise giving up the present data", () => {
+  const cluster = shop(3, 1);
+  lose(cluster, 1, "down");
+  const waiting = cluster.task("shop", "web", 1);
+  const message = { code: "data-elsewhere", volume: "shop_up", exclusion: null } as const;
+  const stale = { ...waiting, message: { ...message, nodeName: "earlier" } };
+  expect(forgetArguments(cluster.state, waiting)).not.toBeNull();
+  expect(taskView(cluster.state, stale).message).not.toContain("forget");
+});
+
+test("no event or task advises giving up data that has a copy", () => {
+  const scene = new DataScene().startOnB(database({ copies: 1 }));
+  scene.lose("b");
+  const { state } = scene.a.node.replica;
+  const texts = [
+    ...scene.a.events.map((event) => eventView(event, state).message),
+    ...scene.tasks.map((task) => taskView(state, task).message),
+  ].filter((text) => text.includes("j_files is on b"));
+  expect(texts).toEqual([
+    expect.stringContaining("`orch status`"),
+    expect.stringContaining("`orch volume recover j_files`"),
+  ]);
+  expect(texts.join()).not.toContain("forget");
+});
+
+test("a restored cluster advises looking for a backup that it does not list", () => {
+  const scene = new DataScene().startOnB(database());
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  const restoring = { cluster: "old", atMs: 1 };
+  const target = { name: "far", repository: "/far", everyMs: null, keep, restoring };
+  scene.write({ kind: "backup-target-put", target, sealed: "A".repeat(80) });
+  scene.lose("b");
+  const { remedy } = present(
+    scene.conditions().find(({ code }) => code === "data-unavailable"),
+    "its data is away",
+  );
+  expect(remedy?.arguments).toEqual(["volume", "restore", "j_files"]);
+  const waiting = present(scene.tasks.at(-1), "a task waits");
+  expect(taskView(scene.a.node.replica.state, waiting).message).not.toContain("forget");
 });

@@ -36,6 +36,9 @@ export function forgetArguments(state: ClusterState, task: Task): readonly strin
   if (task.state !== "pending" || typeof message === "string") return null;
   if (message.code !== "data-elsewhere" && message.code !== "data-missing") return null;
   if (message.code === "data-elsewhere" && !mayBeLost(message.exclusion)) return null;
-  const { slot } = awaitedRecord(state, task) ?? task;
+  const record = awaitedRecord(state, task);
+  // The data has another owner by now, so the command would give up the wrong data.
+  if (record === undefined && state.volumes.has(volumeKey(message.volume, task.slot))) return null;
+  const { slot } = record ?? task;
   return ["volume", "forget", message.volume, "--slot", String(slot)];
 }

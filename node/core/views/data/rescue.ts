@@ -13,7 +13,7 @@ import type { ClusterState } from "../../../../state/cluster.ts";
 import { type Dataset, datasetOf } from "../../../../state/data/dataset.ts";
 import { isKept, keptInPlace, keptOf } from "../../../../state/data/kept.ts";
 import { awaited } from "../../../../state/data/orders.ts";
-import { isTied, protectionOf } from "../../../../state/data/protection.ts";
+import { isTied, protectionOf, wantsBackup } from "../../../../state/data/protection.ts";
 import { isOpen, isTakeover, operationsOn } from "../../../../state/data/records.ts";
 import { isAvailable, isReady } from "../../../../state/data/verdict.ts";
 import type { Task } from "../../../../state/tasks/task.ts";
@@ -39,9 +39,19 @@ export function rescueHint(state: ClusterState, task: Task): string | null {
     return "its service has `recover: empty`";
   if (keptOf(state, record).some(({ isPartial }) => !isPartial))
     return `\`orch volume recover ${words}\` starts it from a copy`;
-  return newestBackup(state, record)
-    ? `\`orch volume restore ${words}\` starts it from a backup`
-    : null;
+  if (newestBackup(state, record))
+    return `\`orch volume restore ${words}\` starts it from a backup`;
+  return unlistedBackup(state, record) === undefined
+    ? null
+    : `\`orch volume restore ${words}\` looks for a backup`;
+}
+
+/** Returns a target that may have the data, because a restored cluster lists no earlier backups. */
+function unlistedBackup(state: ClusterState, record: VolumeRecord): string | undefined {
+  return [...state.backupTargets.values()].find(
+    ({ name, lineage, restoring }) =>
+      (restoring || lineage?.ancestors.length) && wantsBackup(state, record, name),
+  )?.name;
 }
 
 export function newestBackup(
@@ -111,7 +121,8 @@ export function sourceOf(
   clock: Clock,
 ): Omit<Rescue, "isPassing"> | null {
   const [words, backup] = [volumeWords(state, record), newestBackup(state, record)];
-  if (backup === undefined && keptOf(state, record).length === 0) return null;
+  const unlisted = backup ? undefined : unlistedBackup(state, record);
+  if ((backup ?? unlisted) === undefined && keptOf(state, record).length === 0) return null;
   const dataset = datasetOf(state, record);
   const points = pointsFor(state, record, dataset).filter(({ doubt }) => doubt !== "missing");
   const [[best], usable] = [points, points.find(({ isUsable }) => isUsable)];
@@ -128,6 +139,9 @@ export function sourceOf(
     backup && backup.atMs > (usable?.atMs ?? -1)
       ? `The newest backup is in ${backup.target} and is ${age(backup.atMs)}`
       : null,
+    unlisted && !usable
+      ? `${unlisted} may have a backup from before the cluster was restored. If it has none, \`orch volume forget ${words.join(" ")}\` starts empty`
+      : null,
     usable ? automaticText(state, dataset, now, clock) : null,
   );
   const [from, verb] = usable ? ["copy", "recover"] : ["backup", "restore"];
@@ -137,7 +151,7 @@ export function sourceOf(
     verb,
     ...words,
   );
-  return text === "" ? null : { text, remedy: usable || backup ? remedy : null };
+  return text === "" ? null : { text, remedy: usable || backup || unlisted ? remedy : null };
 }
 
 const REFUSALS = {
