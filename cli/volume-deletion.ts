@@ -77,15 +77,19 @@ function placeOf({ name, nodeName, device }: EngineVolumeView): string {
   return `${name} on ${nodeName}${device === null ? "" : ` (the files in ${device} stay)`}`;
 }
 
-/** Deletes as many of the volumes as it can. Then throws OrchError if any may be left. */
+/**
+ * Deletes as many of the volumes as it can. Then throws OrchError if any may be left. `folders` are
+ * deleted already, and are listed with them.
+ */
 export async function deleteVolumes(
   context: CommandContext,
   volumes: readonly EngineVolumeView[],
   silent: readonly string[],
+  folders: readonly EngineVolumeView[] = [],
 ): Promise<void> {
   const { client, json, quiet } = context;
   const kept = await keptWith(client, volumes);
-  const deleted: EngineVolumeView[] = [];
+  const deleted: EngineVolumeView[] = [...folders];
   const failures: Fault[] = [];
   for (const volume of volumes) {
     const { node, name, nodeName } = volume;
@@ -104,7 +108,8 @@ export async function deleteVolumes(
   );
   if (json) printJson(deleted);
   else if (quiet) for (const name of new Set(deleted.map((each) => each.name))) print(name);
-  else if (volumes.length === 0 && silent.length === 0) note("There is no volume to delete.");
+  else if (volumes.length + folders.length + silent.length === 0)
+    note("There is no volume to delete.");
   if (silent.length > 0) failures.push(silentFault(silent));
   const [first] = failures;
   if (first !== undefined)

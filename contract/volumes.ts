@@ -46,10 +46,18 @@ export const volumeSurveySchema = shape("VolumeSurvey", {
 });
 export interface VolumeSurveyView extends DataOf<typeof volumeSurveySchema> {}
 
+const folderUseSchema = z.object({
+  isInHome: z.boolean().describe("orch has made it for its job, and so may delete it"),
+  usedBy: z.array(z.string()).describe("If so, the jobs that mount it or a part of it"),
+  nested: z.array(z.string()).describe("If so, the other data that is inside it or around it"),
+});
+export interface FolderUse extends DataOf<typeof folderUseSchema> {}
+
 export const outlookSchema = shape("ForgetOutlook", {
   foundOn: z.array(z.string()).describe("The nodes whose volume of this name attracts the service"),
   staysOn: z.array(z.string()).describe("The nodes on which the service would get old data again"),
   copiesOn: z.array(z.string()).describe("The nodes that keep a copy of the forgotten data"),
+  folder: folderUseSchema.exactOptional().describe("For a path; absent before feature level 4"),
 });
 export interface ForgetOutlook extends DataOf<typeof outlookSchema> {}
 

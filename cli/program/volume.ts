@@ -52,7 +52,7 @@ export function addVolume(program: Command): void {
   volume
     .command("rm")
     .description("delete volumes with their data on all nodes, if no job uses them; asks first")
-    .argument("[name...]")
+    .argument("[name...]", "a volume, or a folder in a job's home, such as shop:./uploads")
     .option("--anonymous", "delete the anonymous volumes of all removed jobs")
     .option("-y, --yes", YES)
     .action(async (names: string[], flags: VolumeRmFlags, command: Command) => {

@@ -1,7 +1,9 @@
-import type { EngineVolumeView, VolumeView } from "../../../contract/volumes.ts";
+import type { EngineVolumeView } from "../../../contract/volumes.ts";
 import { faultOf, OrchError } from "../../../lib/errors.ts";
+import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
+import { orchWith, ownCommand } from "../../output/command-line.ts";
 import { note } from "../../output/output.ts";
 import { readProject, requireOwnJob } from "../../project.ts";
 import { parseTarget } from "../../target.ts";
@@ -53,7 +55,7 @@ export async function down(
   await removeJobs(context, jobs);
   if (isTold)
     for (const line of [...jobs.map((each) => `Job ${each} was removed.`), ...kept]) note(line);
-  if (isTold) noteFolders(name, await client.get("/v1/volumes"));
+  if (isTold) await noteFolders(client, name);
   await deleteVolumes(context, doomed, silent);
   const rest = isTold ? (await findData(client))?.kept : [];
   if (rest?.some((row) => row.job === name && !row.isWanted && !row.isBeingDeleted))
@@ -74,9 +76,19 @@ export async function declaredExternal(job: string): Promise<readonly string[]> 
   return project?.name === job ? project.externalVolumes : [];
 }
 
-function noteFolders(job: string, records: readonly VolumeView[]): void {
-  for (const { name, nodeName } of records.filter((each) => each.name.startsWith(`${job}:`)))
-    note(`Kept ${name.slice(job.length + 1)} on ${nodeName}, because it is a path of the machine.`);
+async function noteFolders(client: Client, job: string): Promise<void> {
+  const [records, data] = [await client.get("/v1/volumes"), await findData(client)];
+  for (const { name, nodeName } of records.filter((each) => each.name.startsWith(`${job}:`))) {
+    const place = `${name.slice(job.length + 1)} on ${nodeName}`;
+    // Once the job is gone, only a folder in its home has a short name.
+    const short = data?.volumes.find((each) => each.name === name)?.shortName ?? name;
+    const command = orchWith(ownCommand())("volume", "rm", short);
+    note(
+      short === name
+        ? `Kept ${place}, because it is a path of the machine.`
+        : `Kept the folder ${place}. \`${command}\` deletes it.`,
+    );
+  }
 }
 
 /** Chooses the volumes that go with the job, and says why others that it uses stay. */

@@ -4,6 +4,7 @@ import { didYouMean } from "../../../lib/suggest.ts";
 import { obstacleOf } from "../../../contract/volume-obstacle.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
+import { deleteFolders, findFolders, isFolderName } from "../../folder-deletion.ts";
 import { note } from "../../output/output.ts";
 import { findData } from "../../volume-data.ts";
 import { confirmsDeletion, deleteVolumes, silentFault } from "../../volume-deletion.ts";
@@ -23,13 +24,17 @@ export async function volumeRm(
     const hint = "`orch volume ls` lists them. --anonymous chooses those of removed jobs.";
     throw usageError("No volume is named", hint);
   }
-  const survey = await context.client.get("/v1/engine-volumes");
+  const found = await context.client.get("/v1/engine-volumes");
+  const folders = await findFolders(context.client, names.filter(isFolderName));
+  // The engines of other nodes do not matter for a folder.
+  const isOnlyFolders = names.every(isFolderName) && flags.anonymous !== true;
+  const survey = isOnlyFolders ? { ...found, silent: [] } : found;
   const kept = (await findData(context.client))?.kept ?? [];
   const gone = kept.find(
     ({ name, isBeingDeleted }) =>
       names.includes(name) &&
       !isBeingDeleted &&
-      !name.includes("/") &&
+      !isFolderName(name) &&
       !survey.volumes.some((each) => each.name === name),
   );
   if (gone !== undefined && survey.silent.length === 0) {
@@ -38,21 +43,21 @@ export async function volumeRm(
       fault("not-found", message, `\`orch volume prune ${gone.name}\` deletes that.`),
     );
   }
-  const chosen = [...new Set(names)].flatMap((name) => copiesOf(name, survey));
+  const chosen = [...new Set(names)].flatMap((name) =>
+    isFolderName(name) ? [] : copiesOf(name, survey),
+  );
   const isLeft = ({ isAnonymous, usedBy, name }: EngineVolumeView): boolean =>
     isAnonymous && usedBy.length === 0 && !names.includes(name);
   if (flags.anonymous === true) chosen.push(...survey.volumes.filter(isLeft));
-  if (chosen.length > 0 && !(await confirmsDeletion(context, chosen, survey.silent, null, flags)))
+  const all = [...chosen, ...folders];
+  if (all.length > 0 && !(await confirmsDeletion(context, all, survey.silent, null, flags)))
     return note("Nothing was deleted.");
-  await deleteVolumes(context, chosen, survey.silent);
+  await deleteFolders(context, folders);
+  await deleteVolumes(context, chosen, survey.silent, folders);
 }
 
 /** Returns the volume on each node that has it. Throws OrchError if it must not be deleted. */
 function copiesOf(name: string, { volumes, silent }: VolumeSurveyView): EngineVolumeView[] {
-  if (name.includes("/")) {
-    const message = `${name} is a folder of a machine, which orch never deletes`;
-    throw usageError(message, "Delete it on its node, and then run `orch volume forget`.");
-  }
   const copies = volumes.filter((volume) => volume.name === name);
   const [obstacle] = copies.flatMap((volume) => obstacleOf(volume) ?? []);
   if (obstacle !== undefined) throw new OrchError(obstacle);

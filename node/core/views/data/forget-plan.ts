@@ -4,12 +4,14 @@ import { someInWords } from "../../../../lib/words.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { foundElsewhere } from "../../../../state/data/found.ts";
 import { copiesOf, hasOutdated } from "../../../../state/data/kept.ts";
+import { pathOf } from "../../../../state/data/protection.ts";
 import { replicaOn } from "../../../../state/data/verdict.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import { nameOfVolume } from "../../../../state/indexes.ts";
 import { holdsVolume, lacksVolume, type VolumeRecord } from "../../../../state/tasks/volume.ts";
 import type { Query, UserCommand } from "../../request.ts";
 import { noSuchNode, ok, type QueryResult } from "../answer.ts";
+import { folderUse } from "./home-folder.ts";
 import { fullNameOf } from "./names.ts";
 import { noSuchVolume } from "./volumes.ts";
 
@@ -49,6 +51,7 @@ export function forgetPlan(
     foundOn: namesOf(found),
     staysOn: namesOf(nodes.filter(mayBeReused)),
     copiesOn: namesOf(nodes.filter(({ id }) => holders.has(id))),
+    ...(pathOf(first) !== null && { folder: folderUse(state, volume) }),
   };
   const command: UserCommand = {
     kind: "volume-forget",
