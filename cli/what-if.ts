@@ -24,7 +24,8 @@ export function lossHeadline({ nodes, isSafe }: WhatIfView): Badge {
 }
 
 /** Each finding appears once, under all nodes that have it. The worst group comes first. */
-export function lossGroups({ nodes }: WhatIfView, orch: Orch): readonly LossGroup[] {
+export function lossGroups({ nodes, snippets = [] }: WhatIfView, orch: Orch): readonly LossGroup[] {
+  const joined = new Set(snippets.map(({ job }) => job));
   const all = nodes.flatMap(({ name, findings }) => findings.map((finding) => ({ name, finding })));
   const distinct = [...Map.groupBy(all, ({ finding }) => JSON.stringify(finding)).values()]
     .flatMap((same) =>
@@ -33,7 +34,7 @@ export function lossGroups({ nodes }: WhatIfView, orch: Orch): readonly LossGrou
     .toSorted((a, b) => rankOf(a.finding) - rankOf(b.finding));
   return Array.from(Map.groupBy(distinct, ({ names }) => names.join()).values(), (group) => ({
     title: ifDies(group[0]?.names ?? []),
-    findings: group.map(({ finding }) => shown(finding, orch)),
+    findings: group.map(({ finding }) => shown(finding, joined, orch)),
   }));
 }
 
@@ -51,7 +52,8 @@ function ifDies(names: readonly string[]): string {
   return `If ${someInWords(names).replace(/ and (?=\S+(?: more)?$)/, " or ")} dies`;
 }
 
-function shown(finding: Consequence, orch: Orch): ShownLoss {
+/** `joined` are the jobs that have a snippet. */
+function shown(finding: Consequence, joined: ReadonlySet<string>, orch: Orch): ShownLoss {
   const { code, severity, summary, cause, dependents, data, prevention } = finding;
   const size = code === "data-lost" ? (data?.bytes ?? null) : null;
   return {
@@ -64,7 +66,10 @@ function shown(finding: Consequence, orch: Orch): ShownLoss {
     prevention: prevention && {
       purpose: prevention.purpose,
       command: prevention.arguments && orch(...prevention.arguments),
-      edits: prevention.edits.map((edit) => ({ place: placeOf(edit), line: edit.line })),
+      snippets: [...new Set(prevention.edits.flatMap(({ job }) => (joined.has(job) ? job : [])))],
+      edits: prevention.edits
+        .filter(({ job }) => !joined.has(job))
+        .map((edit) => ({ place: placeOf(edit), line: edit.line })),
     },
   };
 }

@@ -12,6 +12,7 @@ import type { LogLineView, TaskView, WhyView } from "./tasks.ts";
 import type { SeriesView } from "./usage.ts";
 import type { KeptView, OperationView, VolumeDetails } from "./volume-data.ts";
 import type { VolumeView } from "./volumes.ts";
+import type { Snippet } from "./what-if.ts";
 
 /*
  * What the page and `orch ui` say to each other over one WebSocket. Both come from one build, so
@@ -118,6 +119,8 @@ export interface ShownLoss {
   readonly prevention: {
     readonly purpose: string;
     readonly command: string | null;
+    /** The jobs whose snippets have its edits. `edits` are those of other jobs. */
+    readonly snippets: readonly string[];
     readonly edits: readonly { readonly place: string; readonly line: string }[];
   } | null;
 }
@@ -268,6 +271,7 @@ export type View =
       readonly at: string;
       readonly headline: Badge;
       readonly groups: readonly LossGroup[];
+      readonly snippets: readonly Snippet[];
       readonly notes: readonly string[];
     }
   | { readonly kind: "requests" }

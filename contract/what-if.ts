@@ -69,10 +69,21 @@ export const nodeLossSchema = z.object({
 });
 export interface NodeLossView extends DataOf<typeof nodeLossSchema> {}
 
+const snippetSchema = z.object({
+  job: z.string(),
+  text: z.string().describe("A Compose file with all edits of the job, to merge into its files"),
+  prices: z.array(z.string()).describe("What its keys cost"),
+});
+export interface Snippet extends DataOf<typeof snippetSchema> {}
+
 const whatIfSchema = shape("WhatIf", {
   isSafe: z.boolean().describe("Whether all nodes were judged, and no finding is critical"),
   nodes: z.array(nodeLossSchema).describe("Nodes that are down already are left out"),
   unjudged: z.array(z.string()).describe("The names of the nodes for which no time was left"),
+  snippets: z
+    .array(snippetSchema)
+    .exactOptional()
+    .describe("Absent in older nodes. A job whose mounts change needs a token that may deploy"),
 });
 export interface WhatIfView extends DataOf<typeof whatIfSchema> {}
 

@@ -37,15 +37,26 @@ test("it names what stops and the lines that prevent it, and changes nothing", a
 If b dies:
   critical: shop.db stops until somebody acts
     The data shop_db is on this machine. Needed by shop.web.
-    Let orch recover from a copy, without the later writes: orch node label a disk=ssd
-      volume db in shop:  x-orch: {copies: 1, recover: {after: 5m, max_age: 1h}}
-      service db in shop:  x-orch: {partition: at-most-one}
+    Let orch recover from a copy, without the later writes, with the snippet for shop below and: orch node label a disk=ssd
   critical: All of shop_db is lost
     It has no backup, and no copy on a node that is up.
-    Keep a copy:
-      volume db in shop:  x-orch: {copies: 1}
+    Keep a copy, with the snippet for shop below.
 
 If a or c dies, nothing stops.
+
+Snippet for shop (merge it into the job's file, or add it with -f):
+
+services:
+  db:
+    x-orch: { partition: at-most-one }
+volumes:
+  db:
+    x-orch: { copies: 1, recover: { after: 5m, max_age: 1h } }
+
+Its price:
+  - With at-most-one, db can have no canary. Each release stops first, so clients get errors for some seconds. Tasks stop when their node loses the manager.
+  - Each copy of changed data pauses the writers for a moment. The data needs its size again on its own disk, and on each node with a copy.
+  - An automatic recovery loses the writes after the last copy. Copies are 15 minutes apart, unless you set \`every\`.
 `,
   });
   expect(await run("--what-if", "c")).toMatchObject({
@@ -57,7 +68,9 @@ If a or c dies, nothing stops.
   expect(server.backend.asked.filter(({ kind }) => kind !== "read")).toEqual([]);
 
   const view: WhatIfView = JSON.parse((await run("--what-if", "b", "--json")).stdout);
-  scene.follow(present(view.nodes[0]?.findings[0]?.prevention, "there is advice"), "b");
+  const advice = present(view.nodes[0]?.findings[0]?.prevention, "there is advice");
+  scene.follow({ ...advice, edits: [] }, "b");
+  scene.paste(view.snippets ?? []);
   const after = await run("--what-if");
   expect(after.code).toBe(0);
   expect(after.stdout).toMatch(

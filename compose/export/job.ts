@@ -46,7 +46,8 @@ export function exportJob(
   );
 }
 
-function yamlText(file: Section): string {
+/** Writes a Compose file. `adjust` may give nodes another style or a tag. */
+export function yamlText(file: Section, adjust?: (document: Document) => void): string {
   const document = new Document(file, { aliasDuplicateObjects: false });
   visit(document, {
     Scalar: (place, scalar) => {
@@ -57,6 +58,7 @@ function yamlText(file: Section): string {
       if (place !== "key") scalar.value = value.replaceAll("$", () => "$$");
     },
   });
+  adjust?.(document);
   const text = document.toString({ lineWidth: 0, doubleQuotedAsJSON: true });
   // Escape these characters, because terminals act on them. They occur only in double quotes, where
   // escapes work.

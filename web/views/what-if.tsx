@@ -1,12 +1,13 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { ShownLoss } from "../../contract/page.ts";
+import type { Snippet } from "../../contract/what-if.ts";
 import { Ago, Badge, Command, Prose, Section } from "../parts/text.tsx";
 import type { ViewOf } from "./view.ts";
 
 const FIRST_GROUPS = 10;
 
-export function WhatIf({ at, headline, groups, notes }: ViewOf<"what-if">): VNode {
+export function WhatIf({ at, headline, groups, snippets, notes }: ViewOf<"what-if">): VNode {
   const [limit, setLimit] = useState(FIRST_GROUPS);
   return (
     <>
@@ -34,7 +35,28 @@ export function WhatIf({ at, headline, groups, notes }: ViewOf<"what-if">): VNod
           Show more ({groups.length - limit} left)
         </button>
       )}
+      {snippets.map((snippet) => (
+        <JobSnippet key={snippet.job} {...snippet} />
+      ))}
     </>
+  );
+}
+
+function JobSnippet({ job, text, prices }: Snippet): VNode {
+  return (
+    <Section title={`Snippet for ${job}`}>
+      <p>
+        <Prose text="Merge it into the job's file, or add it with `-f`." />
+      </p>
+      <p class="snippet">
+        <Command command={text} />
+      </p>
+      {prices.map((price) => (
+        <p key={price}>
+          <Prose text={price} />
+        </p>
+      ))}
+    </Section>
   );
 }
 
@@ -56,6 +78,9 @@ function Loss({ severity, title, reason, prevention }: ShownLoss): VNode {
               <Command command={prevention.command} />
             </p>
           )}
+          {prevention.snippets.map((job) => (
+            <p key={job}>Use the snippet for {job} below.</p>
+          ))}
           {prevention.edits.map(({ place, line }) => (
             <p key={place + line}>
               <span class="dim">{place}</span> <Command command={line} />

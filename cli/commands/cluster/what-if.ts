@@ -1,4 +1,5 @@
 import type { ShownLoss } from "../../../contract/page.ts";
+import type { Snippet } from "../../../contract/what-if.ts";
 import { counted, someInWords } from "../../../lib/words.ts";
 import type { CommandContext } from "../../context.ts";
 import { orchWith, ownCommand } from "../../output/command-line.ts";
@@ -27,7 +28,8 @@ export async function whatIf(
   const orch = orchWith(ownCommand());
   const groups = lossGroups(view, orch);
   if (groups.length > 0) print(paint(view.isSafe ? "green" : "red", lossHeadline(view).text));
-  let left = node === null ? MAX_SHOWN : Infinity;
+  const most = node === null ? MAX_SHOWN : Infinity;
+  let left = most;
   for (const { title, findings } of groups) {
     if (left > 0) {
       print("");
@@ -46,13 +48,30 @@ export async function whatIf(
   ].flatMap((each) => each || []);
   if (groups.length > 0 && notes.length > 0) print("");
   for (const line of notes) print(line);
+  const shown = groups.flatMap(({ findings }) => findings).slice(0, most);
+  const jobs = new Set(shown.flatMap(({ prevention }) => prevention?.snippets ?? []));
+  view.snippets?.filter(({ job }) => jobs.has(job)).forEach(printSnippet);
+}
+
+/** The file is not indented, so that it is valid as it stands. */
+function printSnippet({ job, text, prices }: Snippet): void {
+  print("");
+  print(paint("bold", `Snippet for ${job}`), " (merge it into the job's file, or add it with -f):");
+  print("");
+  for (const line of text.trimEnd().split("\n")) print(paint("cyan", line));
+  if (prices.length === 0) return;
+  print("");
+  print("Its price:");
+  for (const price of prices) print(`  - ${price}`);
 }
 
 function printFinding({ severity, title, reason, prevention }: ShownLoss): void {
   print("  ", paint(COLOURS[severity], `${severity}: ${title}`));
   print(`    ${reason}`);
   if (prevention === null) return;
-  const { purpose, command, edits } = prevention;
-  print(`    ${purpose}:${command === null ? "" : ` ${command}`}`);
+  const { purpose, command, snippets, edits } = prevention;
+  const by = snippets.length === 0 ? "" : `, with the snippet for ${someInWords(snippets)} below`;
+  const end = command === null ? (edits.length === 0 ? "." : ":") : `${by && " and"}: ${command}`;
+  print(`    ${purpose}${by}${end}`);
   for (const { place, line } of edits) print(`      ${place}:  `, paint("cyan", line));
 }

@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { z } from "zod";
 import { ingressFindings, worstFindingsFirst } from "../../../conditions/what-if.ts";
+import { jobSpecSchema } from "../../../state/schemas/jobs/job.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import {
   type Consequence,
@@ -11,7 +12,9 @@ import {
 } from "../../../contract/what-if.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { keyOf } from "../../../state/data/records.ts";
+import type { JobSpec } from "../../../state/spec.ts";
 import { type Cluster, handlersOf, json } from "../call.ts";
+import { snippetsOf } from "../what-if-snippets.ts";
 
 /** The share of the client's time that is kept for the sizes and for the answer. */
 const RESERVE = 0.2;
@@ -43,10 +46,23 @@ export const WHAT_IF_HANDLERS = handlersOf(WHAT_IF_ROUTES, {
       return Object.assign(loss, { findings: worstFindingsFirst(all) });
     });
     const isCritical = nodes.some(({ findings }) => findings[0]?.severity === "critical");
-    const view: WhatIfView = { isSafe: !isCritical && unjudged.length === 0, nodes, unjudged };
+    const snippets = await snippetsOf(nodes, (job) => specOf(cluster, job));
+    const isSafe = !isCritical && unjudged.length === 0;
+    const view: WhatIfView = { isSafe, nodes, unjudged, snippets };
     return json(view, headers);
   },
 });
+
+/** Undefined if the job is gone, or if the caller's token may not read its spec. */
+async function specOf(cluster: Pick<Cluster, "read">, job: string): Promise<JobSpec | undefined> {
+  try {
+    const { body } = await cluster.read({ kind: "present-spec", job });
+    return z.object({ spec: jobSpecSchema.optional() }).parse(body).spec;
+  } catch (error) {
+    if (faultOf(error).code !== "forbidden") throw error;
+    return undefined;
+  }
+}
 
 async function lossOf(cluster: Pick<Cluster, "read">, node: string): Promise<NodeLossView> {
   return nodeLossSchema.parse((await cluster.read({ kind: "what-if", node })).body);

@@ -4,22 +4,25 @@ import type { Edit, Prevention } from "../../../../contract/what-if.ts";
 import { spanInWords, volumesInWords } from "../../../../lib/data-words.ts";
 import { shortDuration } from "../../../../lib/duration.ts";
 import type { Millis } from "../../../../lib/millis.ts";
+import { shellLine } from "../../../../lib/shell.ts";
 import { sentences } from "../../../../lib/words.ts";
 import {
   chooseHolders,
   misfitOn,
   copyMachines,
+  reservationsOf,
   suits,
 } from "../../../../scheduler/data/targets.ts";
-import { NodePool } from "../../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { type Dataset, datasetsOf, partsOf } from "../../../../state/data/dataset.ts";
 import { emptyStartOf, type Replica, replicaOf } from "../../../../state/data/empty-start.ts";
 import { copiesOf, nodeOfKept } from "../../../../state/data/kept.ts";
+import { isPhantom, isScaledAway } from "../../../../state/data/leftover.ts";
 import {
   isAbandoned,
   isCopyable,
   isTied,
+  pathOf,
   protectionOf,
   settingOf,
   type Use,
@@ -36,6 +39,7 @@ import type { Task } from "../../../../state/tasks/task.ts";
 import {
   anonymousName,
   dataMounts,
+  engineKey,
   type VolumeRecord,
   writtenData,
 } from "../../../../state/tasks/volume.ts";
@@ -43,6 +47,7 @@ import { namesOf, placeOf, volumeWords } from "../data/names.ts";
 import { dateOf } from "../date.ts";
 import { emptyStartAdvice } from "../data/empty-start.ts";
 import { causeOf } from "../reason.ts";
+import { folderUse } from "../data/home-folder.ts";
 import { newestBackup } from "../data/rescue.ts";
 import {
   isPin,
@@ -53,6 +58,7 @@ import {
   withoutLabels,
 } from "./what-if-constraints.ts";
 import { twinMachine } from "./what-if-room.ts";
+import type { SpareRoom } from "./what-if-spare.ts";
 
 /** The `after` that is advised. Most machines are back from a reboot by then. */
 const AFTER_MS = 300_000;
@@ -74,17 +80,26 @@ export class DataAtStake {
   readonly #records: readonly VolumeRecord[];
   /** The tasks that can run only where their data is. */
   readonly #tied = new Map<Task, readonly [VolumeRecord, Dataset]>();
-  #pool: NodePool | null = null;
+  readonly #heirs = new Map<Dataset, Heir | string>();
+  readonly #spare: SpareRoom;
 
   /** `after` is the state at the end of the rehearsal. */
-  constructor(state: ClusterState, after: ClusterState, node: NodeRecord, now: Millis) {
+  constructor(
+    state: ClusterState,
+    after: ClusterState,
+    node: NodeRecord,
+    now: Millis,
+    spare: SpareRoom,
+  ) {
+    this.#spare = spare;
     this.#after = after;
     this.#state = state;
     this.#node = node.id;
     this.#now = now;
     this.#records = state.volumes
       .where(nodeOfVolume, node.id)
-      .filter((each) => (each.isUsed || each.cause !== undefined) && !isAbandoned(state, each));
+      .filter((each) => (each.isUsed || each.cause !== undefined) && !isAbandoned(state, each))
+      .filter((each) => !isPhantom(state, each));
     const tied = this.#records.filter((record) => isTied(state, record));
     for (const found of datasetsOf(state, tied))
       for (const task of found[1].tasks) this.#tied.set(task, found);
@@ -112,11 +127,7 @@ export class DataAtStake {
       // `copies: 0` says that an anonymous volume may be lost.
       if (record.anonymous && uses.every((use) => settingOf(use, state.featureLevel)?.copies === 0))
         return [];
-      const isUnused = uses.length === 0 && !record.anonymous;
-      const cause = sentences(
-        "It has no backup, and no copy on a node that is up",
-        isUnused ? `No service uses it, so you may want \`orch volume rm ${name}\`` : null,
-      );
+      const cause = sentences(this.#whyUnsaved(record), disposalOf(state, record, uses));
       const prevention = this.#forReplica(record) ?? this.#forCopy(record, uses);
       return { code: "data-lost", cause, data, prevention, ...about };
     });
@@ -126,14 +137,19 @@ export class DataAtStake {
   lastCopies(): readonly Found[] {
     const state = this.#state;
     const kept = state.keptData.where(nodeOfKept, this.#node);
-    return state.volumes.inOrder(new Set(kept.map(keyOf))).flatMap((record) => {
+    const hasRepository = state.backupTargets.values().some(({ onNode }) => this.#isHere(onNode));
+    const records = hasRepository
+      ? [...state.volumes.values()]
+      : state.volumes.inOrder(new Set(kept.map(keyOf)));
+    return records.flatMap((record) => {
       if (isReady(state, record.node) || this.#newestElsewhere(record) !== undefined) return [];
-      if (!copiesOf(state, record).some(({ node }) => node === this.#node)) return [];
+      const hasCopy = copiesOf(state, record).some(({ node }) => node === this.#node);
+      if ((!hasCopy && !this.#backupHere(record)) || isPhantom(state, record)) return [];
       const { name, slot, bytes = null, nodeName } = record;
       return {
         code: "data-lost",
         subject: volumesInWords([namesOf(state, record)]),
-        cause: `This machine has its last copy, unless ${nodeName} comes back`,
+        cause: `This machine has its last ${hasCopy ? "copy" : "backup"}, unless ${nodeName} comes back`,
         data: { name, slot, bytes, savedAt: null },
       };
     });
@@ -163,12 +179,39 @@ export class DataAtStake {
     return { purpose: "If each replica has all data, say so", edits, arguments: null };
   }
 
+  /** Whether the node is on the machine that dies. Nodes that share an engine are one machine. */
+  #isHere(id: NodeId | undefined): boolean {
+    const [dead, node] = [this.#state.nodes.get(this.#node), id && this.#state.nodes.get(id)];
+    if (!dead || !node) return false;
+    return node === dead || (dead.engineId !== null && engineKey(node) === engineKey(dead));
+  }
+
+  /** Whether the node is up, and stays so. */
+  #survives(id: NodeId): boolean {
+    return isReady(this.#state, id) && !this.#isHere(id);
+  }
+
+  /** Returns a target that has the data on this machine. */
+  #backupHere({ backups = [] }: VolumeRecord): string | undefined {
+    return backups.find(({ target }) => this.#isHere(this.#state.backupTargets.get(target)?.onNode))
+      ?.target;
+  }
+
+  #whyUnsaved(record: VolumeRecord): string {
+    const [here, any] = [this.#backupHere(record), newestBackup(this.#state, record)];
+    if (any === undefined) return "It has no backup, and no copy on a node that is up";
+    const place = here === undefined ? "a node that is away" : "this machine too";
+    return `Its backup in ${here ?? any.target} is on ${place}, and no node that is up has a copy. \`orch backup add\` adds a repository elsewhere`;
+  }
+
   #newestElsewhere(record: VolumeRecord): { what: string; atMs: Millis } | undefined {
     const state = this.#state;
-    const copy = copiesOf(state, record).find(
-      ({ node }) => node !== this.#node && isReady(state, node),
-    );
-    const backup = newestBackup(state, record);
+    const copy = copiesOf(state, record).find(({ node }) => this.#survives(node));
+    const backups = (record.backups ?? []).filter(({ target }) => {
+      const onNode = state.backupTargets.get(target)?.onNode;
+      return onNode === undefined || this.#survives(onNode);
+    });
+    const backup = newestBackup(state, { ...record, backups });
     if (backup !== undefined && backup.atMs > (copy?.atMs ?? -1))
       return { what: `The backup in ${backup.target}`, atMs: backup.atMs };
     return copy && { what: `The copy on ${placeOf(state, copy.node).nodeName}`, atMs: copy.atMs };
@@ -196,13 +239,16 @@ export class DataAtStake {
     const tried = operationsOn(this.#after, [record]).findLast(
       ({ id, request }) => request.kind === "recover" && !state.dataOperations.has(id),
     );
-    const heir = this.#heirOf(record, dataset);
+    const heir = this.#heirs.get(dataset) ?? this.#heirOf(record, dataset);
+    this.#heirs.set(dataset, heir);
     const cause = sentences(
       `The data ${volumesInWords([namesOf(state, record)])} is on this machine`,
       tried?.failure ? `The automatic recovery fails: ${tried.failure.message}` : null,
       !tried?.failure && typeof heir === "string" ? heir : null,
     );
-    return { cause, prevention: typeof heir === "string" ? null : this.#forRecovery(found, heir) };
+    if (typeof heir === "string") return { cause, prevention: null };
+    // A file cannot have both kinds of `recover`, so all findings must advise the same one.
+    return { cause, prevention: this.#forReplica(record) ?? this.#forRecovery(found, heir) };
   }
 
   #obstacleOfReplica(record: VolumeRecord, replica: Replica): Pick<Found, "cause" | "prevention"> {
@@ -232,8 +278,6 @@ export class DataAtStake {
   /** Finds a node that would get a copy and could run the services, or says why there is none. */
   #heirOf(record: VolumeRecord, dataset: Dataset): Heir | string {
     const state = this.#state;
-    // The tasks without data are replaced first, and may take the room.
-    const pool = (this.#pool ??= new NodePool(this.#after, new Map()));
     const asked = Math.max(1, protectionOf(state, dataset.records).copies);
     const constraints = dataset.services.flatMap(({ service }) => service.constraints);
     const changed = (change: (service: ServiceSpec) => ServiceSpec): Dataset => ({
@@ -252,17 +296,33 @@ export class DataAtStake {
     // A recovery tries only two copies.
     for (const copies of asked === 1 ? [1, 2] : [asked])
       for (const node of chooseHolders(state, record, free, copies, this.#now)) {
-        const [draft, missing] = [pool.draftOf(node.id), missingLabels(node, constraints)];
+        const [draft, missing] = [this.#spare.draftOf(node.id), missingLabels(node, constraints)];
         const labels = isAwaited && missing?.length !== 0 ? null : missing;
         const misfit = draft && misfitOn(draft, labels === null ? free : labelled);
         const clash = folderOn(state, { volumes }, node.id);
-        if (misfit === null && clash === null && labels !== null && suits(state, labelled, node))
+        if (misfit === null && clash === null && labels !== null && suits(state, labelled, node)) {
+          this.#spare.takeForRecovery(node.id, reservationsOf(dataset));
           return { copies, node, labels };
+        }
         const obstacle = misfit ? causeOf(misfit.exclusion) : "has the data of another replica";
         why = clash?.message ?? `A copy would not help, because ${node.name} ${obstacle}`;
       }
     return why;
   }
+}
+
+/** Says how to get rid of data that nothing uses. Null if something does. */
+function disposalOf(
+  state: ClusterState,
+  record: VolumeRecord,
+  uses: readonly Use[],
+): string | null {
+  if (isScaledAway(state, record))
+    return `Its replica was scaled away, so you may want \`orch volume forget ${volumeWords(state, record).join(" ")}\``;
+  const folder = pathOf(record) === null ? null : folderUse(state, record.name);
+  if (uses.length > 0 || record.anonymous || folder?.usedBy.length) return null;
+  const words = ["orch", "volume", "rm", record.name, ...(folder?.nested ?? [])];
+  return `No service uses it, so you may want \`${shellLine(words)}\``;
 }
 
 function mayCopy({ name }: VolumeRecord, uses: readonly Use[]): boolean {
@@ -307,8 +367,11 @@ function recoveryEdits(
     for (const use of new Set([...short, ...(best ? [best] : [])])) edits.push(dataEdit(use, keys));
   }
   for (const { job, service } of writers)
-    if (service.partition !== "at-most-one")
-      edits.push(serviceEdit(job, service, "x-orch: {partition: at-most-one}"));
+    if (service.partition !== "at-most-one") {
+      // A file with both is refused.
+      const canary = service.canary === undefined ? "" : ", canary: !reset null";
+      edits.push(serviceEdit(job, service, `x-orch: {partition: at-most-one${canary}}`));
+    }
   return edits;
 }
 

@@ -7,6 +7,7 @@ import { keyOf } from "../../../../state/data/records.ts";
 import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { idOf } from "../../../../test/fixtures/cluster.ts";
 import { LossScene, randomLayout } from "../../../../test/fixtures/loss-scenes.ts";
+import { snippetsOf } from "../../../api/what-if-snippets.ts";
 import { TICK_MS } from "../../timing.ts";
 
 /** The single ones have found bugs. WHAT_IF_SEEDS=100-200 tries other clusters. */
@@ -132,5 +133,28 @@ test.each(SEEDS)("each advice for cluster %i removes its finding", SLOW, (seed) 
       const left = afterAdvice.get(advice)?.findings.filter(isAbout(finding));
       expect(left, `if ${name} dies: ${JSON.stringify(finding)}`).toEqual([]);
     }
+  }
+});
+
+test.each(SEEDS)("the snippets for cluster %i remove their findings", SLOW, async (seed) => {
+  const layout = randomLayout(seed);
+  const first = new LossScene(layout);
+  const snippetsFor = (names: readonly string[]) =>
+    snippetsOf(
+      names.map((name) => first.whatIf(name)),
+      async (job) => first.state.jobs.get(job)?.spec,
+    );
+  // Tasks may move, so only the findings of one node can be followed. Here the file must be valid.
+  new LossScene(layout).paste(await snippetsFor(first.names));
+  for (const name of first.names) {
+    const mended = first
+      .whatIf(name)
+      .findings.filter(({ prevention }) => prevention?.arguments === null);
+    if (mended.length === 0) continue;
+    const scene = new LossScene(layout);
+    scene.paste(await snippetsFor([name]));
+    const { findings } = scene.whatIf(name);
+    const left = mended.flatMap((finding) => findings.filter(isAbout(finding)));
+    expect(left, `if ${name} dies`).toEqual([]);
   }
 });

@@ -25,6 +25,7 @@ import {
   unpinned,
   withoutLabels,
 } from "./what-if-constraints.ts";
+import type { SpareRoom } from "./what-if-spare.ts";
 
 /** Each try ranks all nodes. */
 const MAX_LABEL_TRIES = 3;
@@ -39,6 +40,7 @@ export class RoomAdvice {
   readonly #dead: NodeRecord;
   readonly #busy: BusyNodes;
   readonly #now: Millis;
+  readonly #spare: SpareRoom;
   readonly #placers = new Map<ClusterState, Placer>();
 
   constructor(
@@ -47,7 +49,9 @@ export class RoomAdvice {
     dead: NodeRecord,
     busy: BusyNodes,
     now: Millis,
+    spare: SpareRoom,
   ) {
+    this.#spare = spare;
     this.#before = before;
     this.#after = after;
     this.#dead = dead;
@@ -114,7 +118,8 @@ export class RoomAdvice {
     const nodes: NodeId[] = [];
     for (const slot of slots) {
       const place = own.next(slot, NO_FAILED_NODES, null, []);
-      if ("code" in place) return null;
+      if ("code" in place || !this.#spare.takeForTask(place.node, service.reservations))
+        return null;
       nodes.push(place.node);
     }
     return nodes;

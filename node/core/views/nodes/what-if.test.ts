@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 import { type Consequence, nodeLossSchema } from "../../../../contract/what-if.ts";
 import { present } from "../../../../lib/assert.ts";
-import { serviceSpec } from "../../../../test/fixtures/cluster.ts";
+import { FEATURE_LEVEL } from "../../../../state/feature-level.ts";
+import { idOf, serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { type Layout, LossScene, memory } from "../../../../test/fixtures/loss-scenes.ts";
 import { members, replicas, ReplicaScene } from "../../../../test/fixtures/replica-scenes.ts";
 
@@ -168,3 +169,60 @@ test("a node with more tasks than one turn can place is not called safe", () => 
   );
   expect(findingOf(scene, "undecided").severity).toBe("critical");
 }, 120_000);
+
+/** The database is on b. b2 shares its engine, and the repository is on the node `name`. */
+function withRepositoryOn(name: string): LossScene {
+  const nodes = { b: SSD, b2: { engineId: "engine-b" }, c: {}, d: {} };
+  const j = `services: {db: {image: db, volumes: ["db:/db"], deploy: {${ON_B}}}}\nvolumes: {db: {}}`;
+  const scene = new LossScene({ nodes, files: { j } }, FEATURE_LEVEL);
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  const target = { name: "near", repository: "/near", everyMs: 3_600_000, keep };
+  scene.write({ kind: "backup-target-put", target, sealed: "A".repeat(80) });
+  scene.world.pass(20_000);
+  const rows = scene.state.backupTargets;
+  Object.assign(present(rows.get("near"), "it was added"), { onNode: idOf(name) });
+  return scene;
+}
+
+test.each(["b", "b2"])("a repository on %s does not outlast the machine of b", (name) => {
+  const { cause, data } = findingOf(withRepositoryOn(name), "data-lost");
+  expect(cause).toContain("Its backup in near is on this machine too");
+  expect(data?.savedAt).toBeNull();
+});
+
+test("a repository on another node counts while that node is up", () => {
+  const scene = withRepositoryOn("c");
+  expect(findingOf(scene, "writes-lost").cause).toContain("The backup in near");
+  scene.lose("c");
+  expect(findingOf(scene, "data-lost").cause).toContain("on a node that is away");
+});
+
+test("after a first loss, the machine with the last backup is named", () => {
+  const scene = withRepositoryOn("c");
+  scene.lose("b");
+  expect(summaries(scene, "c")).toContain("All of j_db is lost");
+  expect(summaries(scene, "d")).not.toContain("All of j_db is lost");
+});
+
+function scaledBack(placement: string): LossScene {
+  const scene = sceneOf(
+    `services: {web: {image: web, volumes: ["v:/v"], deploy: {replicas: 2, ${placement}}}}\nvolumes: {v: {}}`,
+  );
+  const edit = { job: "j", kind: "service", name: "web", target: null } as const;
+  const edits = [{ ...edit, line: "deploy: {replicas: 1}" }];
+  scene.follow({ purpose: "", edits, arguments: null }, "b");
+  expect(scene.state.volumes.size).toBe(2);
+  return scene;
+}
+
+function aboutSlot2(scene: LossScene): readonly Consequence[] {
+  const all = scene.names.flatMap((name) => scene.whatIf(name).findings);
+  return all.filter(({ data }) => data?.slot === 2);
+}
+
+test("a slot that was scaled away counts only if it has files of its own", () => {
+  expect(aboutSlot2(scaledBack(ON_B))).toEqual([]);
+  expect(aboutSlot2(scaledBack("placement: {max_replicas_per_node: 1}"))).toMatchObject([
+    { cause: expect.stringContaining("`orch volume forget j_v --slot 2`") },
+  ]);
+});

@@ -29,6 +29,7 @@ import { ok, type QueryResult, type ViewContext } from "../answer.ts";
 import { causeOf, messageText, reasonView } from "../reason.ts";
 import { DataAtStake } from "./what-if-data.ts";
 import { RoomAdvice, twinMachine } from "./what-if-room.ts";
+import { SpareRoom } from "./what-if-spare.ts";
 
 /** The fewest voters of which one may fail. */
 const SAFE_VOTERS = 3;
@@ -70,9 +71,14 @@ export function answerWhatIf(
     quorum === null
       ? rehearseLoss(state, id, timeMs, { busyNodes: busy, massFailurePercent, describe: causeOf })
       : withoutManager(state, node);
-  const hits = hitsOf(state, loss.casualties);
-  const data = new DataAtStake(state, loss.after, node, timeMs);
-  const judging = { loss, data, room: new RoomAdvice(state, loss.after, node, busy, timeMs) };
+  // Services that stop for good have the first claim on the spare room.
+  const hits = hitsOf(state, loss.casualties).toSorted(
+    (a, b) => Number(staysDown(b)) - Number(staysDown(a)),
+  );
+  const spare = new SpareRoom(loss.after);
+  const data = new DataAtStake(state, loss.after, node, timeMs, spare);
+  const room = new RoomAdvice(state, loss.after, node, busy, timeMs, spare);
+  const judging = { loss, data, room };
   const ofServices = hits.flatMap((hit) => [
     ...(quorum === null ? fateOf(hit, judging) : fateWithoutManager(hit)),
     ...minorityOf(hit),
@@ -144,6 +150,10 @@ function hitsOf(state: ClusterState, all: readonly Casualty[]): readonly Hit[] {
     const replicas = isReplicaSet(service) ? otherReplicas(state, job, service, -1).length : 0;
     return { job, service, casualties, replicas, survivors: serving.length, losesActive };
   });
+}
+
+function staysDown({ survivors, casualties }: Hit): boolean {
+  return survivors === 0 && casualties.every(({ waitMs }) => waitMs === null);
 }
 
 function fullName({ job, service }: Pick<Hit, "job" | "service">): string {

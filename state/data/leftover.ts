@@ -1,0 +1,26 @@
+import { nameOfVolume } from "../indexes.ts";
+import { isBatch, isGlobal } from "../services/slots.ts";
+import type { VolumeRecord } from "../tasks/volume.ts";
+import { usesOf } from "./protection.ts";
+import type { DataState } from "./records.ts";
+
+/* Scaling down leaves the records of the slots that are gone. */
+
+/** Whether services mount the data, but none has the record's slot any more. */
+export function isScaledAway(state: DataState, record: VolumeRecord): boolean {
+  if (record.slot === 1) return false;
+  const services = usesOf(state, record).map(({ service }) => service);
+  return (
+    services.length > 0 &&
+    services.every((each) => !isGlobal(each) && !isBatch(each) && each.replicas < record.slot)
+  );
+}
+
+/** Whether such a record has no data of its own, because a lower slot has the same files. */
+export function isPhantom(state: DataState, record: VolumeRecord): boolean {
+  const { name, node, slot, anonymous } = record;
+  if (anonymous !== undefined || name.includes("{{") || !isScaledAway(state, record)) return false;
+  return state.volumes
+    .where(nameOfVolume, name)
+    .some((each) => each.node === node && each.slot < slot && each.isUsed);
+}
