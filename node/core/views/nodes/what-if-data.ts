@@ -17,7 +17,7 @@ import type { ClusterState } from "../../../../state/cluster.ts";
 import { type Dataset, datasetsOf, partsOf } from "../../../../state/data/dataset.ts";
 import { emptyStartOf, type Replica, replicaOf } from "../../../../state/data/empty-start.ts";
 import { copiesOf, nodeOfKept } from "../../../../state/data/kept.ts";
-import { isPhantom, isScaledAway } from "../../../../state/data/leftover.ts";
+import { isPhantom, isScaledAway } from "../../../../state/data/scaled-away.ts";
 import {
   isAbandoned,
   isCopyable,
