@@ -183,3 +183,17 @@ test.each([
   scene.world.pass(5_000);
   expect(find(scene, "data-outdated")?.remedy?.purpose).toMatch(words);
 });
+
+test("a slot that was scaled away, and has the files of another, has no conditions", () => {
+  const pin = { attribute: "node.name", operator: "==", value: "b" } as const;
+  const service = (replicas: number) =>
+    database({ copies: 1, everyMs: 10_000 }, { replicas, constraints: [pin] });
+  const scene = new DataScene().startOnB(service(2));
+  scene.deploy(service(1));
+  scene.reports.set("capture", { result: { failure: FULL } });
+  scene.world.pass(400_000);
+  expect(scene.a.node.replica.state.volumes.size).toBe(2);
+  const said = JSON.stringify(scene.conditions());
+  expect(said).toContain("j_files");
+  expect(said).not.toContain("replica 2");
+});

@@ -16,6 +16,7 @@ import { copyMachines } from "../../../../scheduler/data/targets.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { datasetOf } from "../../../../state/data/dataset.ts";
 import { copiesOf, keptOf, nodeOfDropped } from "../../../../state/data/kept.ts";
+import { isPhantom } from "../../../../state/data/scaled-away.ts";
 import { dropOrder, orderId } from "../../../../state/data/orders.ts";
 import { protectionOf, wantsBackup } from "../../../../state/data/protection.ts";
 import {
@@ -50,6 +51,7 @@ export function volumeFacts(
   const hasSettings = job.spec.services.some(({ protection }) => protection !== undefined);
   const viewOf = operationViews(state, { manager: null, timeMs });
   return recordsOfJob(state, job).flatMap((record) => {
+    if (isPhantom(state, record)) return [];
     const past = operationsOn(state, [record]);
     const takeover = past.filter(isOpen).findLast(isTakeover) ?? past.findLast(isTakeover);
     const moving =
