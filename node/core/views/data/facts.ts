@@ -38,7 +38,6 @@ import { momentOf, namesOf, placeOf, volumeWords } from "./names.ts";
 import { type DataContext, operationViews, progressOn } from "./operations.ts";
 import { newestBackup, sourceOf } from "./rescue.ts";
 import { pointsFor } from "./recovery-plan.ts";
-import { datasetOf } from "../../../../state/data/dataset.ts";
 
 /* Collects what the state knows for the rules of conditions/data.ts. */
 
