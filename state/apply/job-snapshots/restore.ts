@@ -2,7 +2,11 @@ import { type Fault, fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { datasetsOf } from "../../data/dataset.ts";
 import { type DataOperation, keyOf, type SnapshotId } from "../../data/records.ts";
-import { findSnapshot, restoreScope, type RestoreScope } from "../../job-snapshots/restore-scope.ts";
+import {
+  findSnapshot,
+  restoreScope,
+  type RestoreScope,
+} from "../../job-snapshots/restore-scope.ts";
 import { restoresOf, type Snapshot } from "../../job-snapshots/snapshots.ts";
 import { inProgress, obstacleOf } from "../../data/verdict.ts";
 import { missingJob } from "../../jobs/missing-job.ts";

@@ -7,7 +7,11 @@ import { datasetsOf } from "../../../../state/data/dataset.ts";
 import { isOpen, type KeptData, snapshotOperations } from "../../../../state/data/records.ts";
 import { isReplicated } from "../../../../state/data/replicas.ts";
 import { findSnapshot, restoreScope } from "../../../../state/job-snapshots/restore-scope.ts";
-import { rollbackSnapshot, type Snapshot, snapshotsOf } from "../../../../state/job-snapshots/snapshots.ts";
+import {
+  rollbackSnapshot,
+  type Snapshot,
+  snapshotsOf,
+} from "../../../../state/job-snapshots/snapshots.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import { differing, findVersion, rollbackTarget } from "../../../../state/jobs/job-history.ts";
 import type { Query } from "../../request.ts";
