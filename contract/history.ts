@@ -2,7 +2,7 @@ import { z } from "zod";
 import { replicaCountsSchema } from "../state/schemas/command.ts";
 import type { DataOf } from "../state/schemas/data-of.ts";
 import { commitSchema } from "../state/schemas/jobs/stamp.ts";
-import { problemSchema, shape } from "./common.ts";
+import { faultSchema, problemSchema, shape } from "./common.ts";
 import { jobParams, NAME_SCHEMA, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 import { submissionParams, submissionSchema } from "./submission.ts";
@@ -73,6 +73,14 @@ export const planSchema = shape("Plan", {
   ...jobDiffSchema.shape,
   ...previewSchema.shape,
   warnings: z.array(problemSchema),
+  snapshot: z
+    .object({
+      volumes: z.array(text),
+      isRequired: z.boolean().describe("Whether the deployment fails without it"),
+      failure: faultSchema.nullable().describe("Why it would fail, as far as the nodes can tell"),
+    })
+    .exactOptional()
+    .describe("The snapshot that the deployment would take"),
 });
 export interface PlanView extends DataOf<typeof planSchema> {}
 export type PlanStepView = PlanView["steps"][number];

@@ -56,6 +56,7 @@ export const rolloutViewSchema = z
       .nullable()
       .describe("The latest failure, or the one that caused an automatic rollback"),
     failedTask: z.string().optional().describe("The id of the task at which it has failed"),
+    awaitsSnapshot: z.literal(true).optional().describe("Set while a snapshot holds it up"),
     canary: canaryViewSchema.optional().describe("Its figures are recorded at intervals"),
   })
   .describe("The last update or rollback; absent if the service had none or is stopped");

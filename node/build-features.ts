@@ -88,7 +88,7 @@ export function buildFeatures(parts: FeatureParts): Features {
     onSurvey: (report) => loop.deliver({ kind: "ingress-surveyed", report }),
   });
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
-  const withSizes = volumeSizes(peers, {
+  const { withSizes, forecastSnapshot } = volumeSizes(peers, {
     folder: runtimeFolder(settings.dataDir),
     docker: () => engines.dockerAddress ?? null,
   });
@@ -127,6 +127,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       listenersOf,
       volumes: nodeVolumes(peers, engines),
       withSizes,
+      forecastSnapshot,
       usageHistory: usage.history,
       heldKeys: heldKeys(peers, parts.keys),
       askProgram: nodePrograms(peers),

@@ -1,5 +1,8 @@
+import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
+import { sentences } from "../../lib/words.ts";
 import { isOver, stateWord } from "../boundary.ts";
+import { note } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
 import type { Seen } from "./job-errors.ts";
 import { serviceLines } from "./service-lines.ts";
@@ -13,12 +16,24 @@ export class JobProgress extends Progress {
   /** The services whose canaries were seen waiting. */
   readonly #canaries: Set<string> = new Set();
   #told: readonly string[] | null = null;
+  #hasToldSnapshot = false;
 
   /** Says at Ctrl-C that only the wait ends. Returns a function that undoes this. */
   explainInterrupt(job: string): () => void {
     return this.noteAtInterrupt(
       `The deployment goes on. \`orch job status ${job}\` shows its outcome.`,
     );
+  }
+
+  /** Says once whether the deployment can be undone with its data. A script gets only the warning. */
+  showSnapshot({ snapshot }: JobView, isVerbose: boolean): void {
+    if (snapshot === undefined || this.#hasToldSnapshot) return;
+    this.#hasToldSnapshot = true;
+    const { id, failure } = snapshot;
+    if (failure === null) return this.note(`Snapshot ${id} has the data from before this update.`);
+    const why = sentences(failure.message, failure.hint);
+    const line = `Warning: this update has no snapshot, so no rollback can return its data. ${why}`;
+    return isVerbose ? this.note(line) : note(line);
   }
 
   show({ job, tasks, conditions }: Seen): void {

@@ -83,6 +83,7 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       let standing = standingOf(job, tasks, asked, ports, client.dateMs);
       const { judgement, isRecorded, validMs } = standing;
       progress.show(standing);
+      if (options.changed === true) progress.showSnapshot(job, options.progress);
       const isFailed = typeof judgement === "object" && judgement.code !== "not-served";
       const isGoingBack = job.services.some(
         ({ rollout }) => rollout?.kind === "rollback" && rollout.state === "running",
@@ -96,10 +97,9 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       if (options.changed === true && job.version !== compared)
         await requireNotReplaced(client, job, version);
       const done = job.services.reduce((sum, { rollout }) => sum + (rollout?.updated ?? 0), 0);
-      // The cluster ends the wait for a canary itself.
-      const hasCanary = job.services.some(({ rollout }) => rollout?.canary?.state === "serving");
-      if (options.isPatient === true && (done !== updated || hasCanary))
-        [deadlineMs, isTimeUp] = [performance.now() + timeoutMs, isTimeUp && !hasCanary];
+      const isHeld = job.services.some(isHeldByCluster);
+      if (options.isPatient === true && (done !== updated || isHeld))
+        [deadlineMs, isTimeUp] = [performance.now() + timeoutMs, isTimeUp && !isHeld];
       [compared, updated] = [job.version, done];
       const lacksPort = !isRecorded && serving.some((task) => ports.closedPort(task));
       if (failed !== null || (judgement === "in-progress" && !lacksPort)) {
@@ -120,6 +120,11 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
     changes.stop();
     progress.close();
   }
+}
+
+/** The cluster ends the wait for a canary or a snapshot itself. */
+function isHeldByCluster({ rollout }: JobView["services"][number]): boolean {
+  return rollout?.canary?.state === "serving" || rollout?.awaitsSnapshot === true;
 }
 
 /** Takes the outcome from the cluster. Only where that has none, the core's rules run here. */

@@ -22,6 +22,7 @@ import type { ClusterOutput } from "../features/output/output.ts";
 import type { TaskLogs } from "../features/output/task-logs.ts";
 import type { TaskPorts } from "../features/streams/task-ports.ts";
 import type { UsageHistory } from "../features/usage/history.ts";
+import type { ForecastSnapshot } from "../features/volumes/snapshot-forecast.ts";
 import type { WithSizes } from "../features/volumes/sizes.ts";
 import type { NodeVolumes } from "../features/volumes/node-volumes.ts";
 import type { Courier } from "../features/notify/courier.ts";
@@ -89,6 +90,7 @@ export interface Inspector extends OverlayInspector {
   readonly listenersOf: TaskPorts;
   readonly volumes: NodeVolumes;
   readonly withSizes: WithSizes;
+  readonly forecastSnapshot: ForecastSnapshot;
   readonly usageHistory: UsageHistory;
   readonly heldKeys: HeldKeys;
   /** Asks a node about a program, which it first begins to install if `install` is set. */

@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { runProgram } from "../../io/programs.ts";
@@ -9,7 +10,9 @@ import type { Place } from "./places.ts";
 export async function hasReflinks({ live, store }: Place): Promise<boolean> {
   const points = await mountPoints();
   if (mountOf(live, points) !== mountOf(store, points)) return false;
-  const files = [join(store, "probe"), join(store, "probe-clone")] as const;
+  // A plan may ask while a capture does.
+  const probe = join(store, `probe-${randomUUID()}`);
+  const files = [probe, `${probe}-clone`] as const;
   try {
     await writeFile(files[0], "probe");
     return (await runProgram("cp", ["--reflink=always", ...files])).end === 0;

@@ -55,6 +55,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/volumes/transfer/request.ts": ["DATA"],
   "node/features/volumes/path-looks.ts": ["PATHS"],
   "node/features/volumes/sizes.ts": ["VOLUME_SIZES"],
+  "node/features/volumes/snapshot-forecast.ts": ["SNAPSHOT_ROOM"],
   "node/features/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
   "node/features/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/features/metrics/cluster-metrics.ts": ["CENSUS"],

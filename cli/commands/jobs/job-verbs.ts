@@ -14,7 +14,6 @@ import { fullName } from "../../full-name.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { noteDataWarnings } from "../../output/data-warnings.ts";
 import type { InputOf } from "../../../contract/calls.ts";
-import { noteSnapshot } from "../../output/snapshot-note.ts";
 import { type RestoreFlags, restoreJob } from "../volumes/snapshots.ts";
 
 /** The default timeout, as for `orch run`. */
@@ -159,7 +158,6 @@ async function change<Verb extends "scale" | "restart" | "rollback" | "promote">
     signal: null,
   };
   const job = wait && !isStopped ? (await waitForJob(client, options)).job : now;
-  if (changed) noteSnapshot(job, progress);
   if (json) printJson(job);
   else if (quiet) print(name);
   else if (isStopped) note(`The job stays stopped until you run \`orch start ${name}\`.`);

@@ -1,4 +1,5 @@
 import type { PlanView } from "../../../contract/history.ts";
+import { listInWords, sentences } from "../../../lib/words.ts";
 import type { CommandContext } from "../../context.ts";
 import { print, printJson, printTable } from "../../output/output.ts";
 import { submitPlan } from "../../submit/submission.ts";
@@ -47,8 +48,17 @@ function printPlan(view: PlanView): void {
     if (more > 0) print(`And ${more} more`);
     print("");
   }
+  if (view.snapshot !== undefined) print(snapshotLine(view.snapshot));
   const waiting = wait === 0 ? "" : `, ${wait} without a node`;
   print(
     `${place} to place, ${restart} to restart, ${stop} to stop${waiting}. Nothing was changed.`,
   );
+}
+
+function snapshotLine({ volumes, isRequired, failure }: NonNullable<PlanView["snapshot"]>): string {
+  if (failure === null) return `A snapshot of ${listInWords(volumes)} would be taken first.`;
+  const effect = isRequired
+    ? "the update would fail, because the file requires a snapshot"
+    : "the update would go on without a snapshot, so no rollback could return its data";
+  return `Warning: ${effect}. ${sentences(failure.message, failure.hint)}`;
 }

@@ -18,8 +18,9 @@ export const HISTORY_HANDLERS = handlersOf(HISTORY_ROUTES, {
   planJob: async (call, { backend }) => {
     const { command, warnings } = await prepareJobPut(call, backend);
     const { body, headers } = await call.cluster.read({ kind: "job-plan", command });
+    const snapshot = await call.cluster.inspector.forecastSnapshot(body);
     return json(
-      { ...diffOf(command.spec.name, body), ...previewSchema.parse(body), warnings },
+      { ...diffOf(command.spec.name, body), ...previewSchema.parse(body), warnings, ...snapshot },
       headers,
     );
   },

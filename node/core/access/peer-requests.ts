@@ -74,6 +74,7 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   paths: ["full-members", "Asks whether paths exist on a node."],
   "volume-list": ["full-members", "Lists a node's volumes."],
   "volume-sizes": ["full-members", "Measures a node's volumes."],
+  "snapshot-room": ["full-members", "Asks whether a snapshot would fit on a node."],
   "volume-remove": ["full-members", "Deletes a volume."],
   "backup-task": ["full-members", "Adds a backup target, lists its snapshots or restores one."],
   "backup-credentials": ["full-members", "Fetches the credentials of a backup target."],

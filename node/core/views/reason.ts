@@ -50,7 +50,7 @@ function sentence(reason: Advised, source: ClusterDate): string {
     case "data-ambiguous":
       return `a volume ${reason.volume} exists on ${listInWords(reason.nodeNames)}; choose the node with the right data with a constraint (\`node.hostname == NAME\`), or remove the other volumes`;
     case "data-held":
-      return `waits while its volume ${reason.volume} is moved or replaced`;
+      return `waits until the right data is in its volume ${reason.volume}`;
     case "data-outdated":
       return `${reason.nodeName} has outdated data in ${reason.volume}. To start empty there, run \`orch volume prune ${reason.volume}\``;
     case "data-missing":

@@ -7,6 +7,7 @@ import { keyOf, type Part } from "../../../state/data/records.ts";
 import { partSchema } from "../../../state/schemas/data/order.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Peers } from "../../network/peers/peers.ts";
+import { type ForecastSnapshot, snapshotForecast } from "./snapshot-forecast.ts";
 
 /** A node answers with what it knows by then, and goes on measuring for the next question. */
 const ANSWER_MS = 700;
@@ -32,8 +33,16 @@ const answerSchema = volumeDataSchema.extend({
 /** Completes the answer to the query `volume-data` with the sizes that the owners tell in time. */
 export type WithSizes = (answer: unknown) => Promise<VolumeDataView>;
 
-export function volumeSizes(peers: Peers, host: DataHost): WithSizes {
+export function volumeSizes(
+  peers: Peers,
+  host: DataHost,
+): { readonly withSizes: WithSizes; readonly forecastSnapshot: ForecastSnapshot } {
   const cache = new SizeCache((part) => measure(host, part));
+  const forecastSnapshot = snapshotForecast(peers, host, (parts) => cache.sizesOf(parts));
+  return { withSizes: sizesOfOwners(peers, cache), forecastSnapshot };
+}
+
+function sizesOfOwners(peers: Peers, cache: SizeCache): WithSizes {
   const ask = peers.question(VOLUME_SIZES, ({ parts }) => cache.sizesOf(parts));
   return async (answer) => {
     const { volumes, kept, unmeasured } = answerSchema.parse(answer);

@@ -12,6 +12,7 @@ import { isUsersFolder } from "../../../../state/apply/data/kept-data.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { type Dataset, datasetOf } from "../../../../state/data/dataset.ts";
 import { isKept, keptInPlace, keptOf } from "../../../../state/data/kept.ts";
+import { BREAK_WORDS } from "../../../../state/data/lineage.ts";
 import { awaited } from "../../../../state/data/orders.ts";
 import { isTied, protectionOf, wantsBackup } from "../../../../state/data/protection.ts";
 import { isOpen, isTakeover, operationsOn } from "../../../../state/data/records.ts";
@@ -98,6 +99,9 @@ export function rescueOf(
     const text = `A ${OPERATION_NOUNS[open.request.kind]} is under way`;
     return { text, remedy: null, isPassing: message.code === "data-held" };
   }
+  // The data's own condition has the remedy.
+  if (record.lineage?.break !== undefined)
+    return { text: `It ${BREAK_WORDS[record.lineage.break]}`, remedy: null, isPassing: false };
   const empty = emptyStartAdvice(state, record, clock);
   if (empty !== null) return empty;
   const source = sourceOf(state, record, now, clock);

@@ -4,7 +4,12 @@ import { sum } from "../../../../lib/collections.ts";
 import { type Fault, fault } from "../../../../lib/errors.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { datasetsOf } from "../../../../state/data/dataset.ts";
-import { isOpen, type KeptData, snapshotOperations } from "../../../../state/data/records.ts";
+import {
+  isOpen,
+  type KeptData,
+  keyOf,
+  snapshotOperations,
+} from "../../../../state/data/records.ts";
 import { isReplicated } from "../../../../state/data/replicas.ts";
 import { findSnapshot, restoreScope } from "../../../../state/job-snapshots/restore-scope.ts";
 import {
@@ -115,4 +120,25 @@ export function snapshotFacts(
     undoAtMs: undo?.isAutomatic ? undo.atMs + state.dateOffsetMs : undefined,
     snapshotFailure: deploymentSnapshot(state, job).snapshot?.failure?.message,
   };
+}
+
+/** Describes the snapshot that a preview has asked for. The API asks its nodes whether it fits. */
+export function plannedSnapshot(before: ClusterState, after: ClusterState, job: string): object {
+  const operations = snapshotOperations(after, job).filter(({ index }) => index > before.lastIndex);
+  const request = operations[0]?.request;
+  if (request?.kind !== "snapshot") return {};
+  const earlier = snapshotsOf(before, job).flatMap((each) => (each.isAutomatic ? each.rows : []));
+  const nodes = operations.flatMap(({ source: id, volumes, provenance }) => {
+    if (id === null) return [];
+    const rows = provenance?.hasWorked ? earlier.filter(({ node }) => node === id) : [];
+    const captured = volumes.map((each) => before.volumes.get(keyOf(each)));
+    const spareBytes = sum(
+      [...rows, ...captured.filter((each) => each?.hasCapture)].map((each) => each?.bytes ?? 0),
+    );
+    const parts = volumes.flatMap((each) => each.parts);
+    return { id, name: placeOf(before, id).nodeName, parts, spareBytes };
+  });
+  const volumes = operations.flatMap((each) => each.volumes);
+  const names = volumes.map((each) => namesOf(after, each).shortName);
+  return { snapshot: { volumes: names, isRequired: request.isRequired, nodes } };
 }

@@ -11,6 +11,7 @@ import type { PlanStepView } from "../../../../contract/history.ts";
 import { pathWarnings } from "../data/host-paths.ts";
 import type { QueryResult, ViewContext } from "../answer.ts";
 import { messageText } from "../reason.ts";
+import { plannedSnapshot } from "../data/snapshots.ts";
 import { dataWarnings } from "../data/warnings.ts";
 
 const MAX_STEPS = 1_000;
@@ -46,6 +47,7 @@ export function answerPlan(
     steps: ORDER.flatMap(of).slice(0, MAX_STEPS),
     counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
     ...(job && dataWarnings(state, job.spec, job)),
+    ...plannedSnapshot(state, result.state, command.spec.name),
     ...(command.paths && job && { pathWarnings: pathWarnings(state, result.state, job.name) }),
   };
   return { kind: "ok", body };

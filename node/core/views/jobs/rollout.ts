@@ -21,6 +21,8 @@ import { canaryField } from "./canary.ts";
 import { messageText } from "../reason.ts";
 import type { RolloutView } from "../../../../contract/jobs.ts";
 import { holdOn, holdText, isReplicaSet } from "../../../../state/data/disruption.ts";
+import { isStandingBy } from "../../../../state/data/records.ts";
+import { awaitedSnapshots } from "../../../../state/job-snapshots/snapshots.ts";
 
 const CAUSES = {
   ended: "has ended",
@@ -57,11 +59,15 @@ export function rolloutField(
     canary !== null &&
     canary.attemptAtMs !== undefined &&
     (canary.slots.length === 0 || (canary.servesAtMs ?? canary.suspectedAtMs) !== undefined);
+  const awaitsSnapshot = awaitedSnapshots(state, job.name, name).some(
+    (each) => !isStandingBy(each),
+  );
   const messages = {
     done: () => (kind === "update" ? "updated" : "rolled back"),
     paused: () => `the ${kind} is paused, ${progress}${leftText(job, rollout, slots)}`,
     running: () => {
       const wait =
+        (awaitsSnapshot ? "waits for a snapshot of the job's data" : null) ??
         (isShown ? field.canary?.message : null) ??
         roomText(state, job, service, slots) ??
         stepText(job, service, slots) ??
@@ -80,6 +86,7 @@ export function rolloutField(
       message: messages[rollout.state](),
       failure: failure === null ? null : failureText(state, failure),
       ...(failure?.task && state.tasks.has(failure.task) && { failedTask: failure.task }),
+      ...(awaitsSnapshot && { awaitsSnapshot }),
       ...field,
     },
   };
