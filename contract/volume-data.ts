@@ -31,6 +31,8 @@ const moment = place.extend({
     .enum(["unconfirmed", "missing"])
     .exactOptional()
     .describe("Set if its node may never have set it aside, or did not find it for a recovery"),
+  snapshot: count.exactOptional().describe("The id of the job's snapshot to which it belongs"),
+  isLastGood: z.literal(true).exactOptional().describe("It stays because the services fail"),
   hasWorked: z.boolean().exactOptional().describe("Whether its services were known to work"),
   version: count.exactOptional().describe("The version of the job that had this data"),
 });
@@ -44,7 +46,6 @@ const keptSchema = shape("KeptData", {
   isLastResort: z
     .boolean()
     .describe("Its volume may need it for a recovery, so a prune takes it only by name"),
-  snapshot: count.exactOptional().describe("The id of the job's snapshot to which it belongs"),
   isBeingDeleted: z.boolean(),
   trouble: faultSchema.nullable().describe("Why the last try to delete it has failed"),
   staysOnDisk: z

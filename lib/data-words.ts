@@ -38,13 +38,16 @@ interface Kept {
   readonly nodeName: string;
   readonly at: string | null;
   readonly doubt?: string;
+  readonly snapshot?: number;
 }
 
 /** As in "the copy on two (4 minutes old)". */
-export function keptInWords({ kind, nodeName, at, doubt }: Kept, dateMs: Millis): string {
+export function keptInWords(kept: Kept, dateMs: Millis): string {
+  const { kind, nodeName, at, doubt, snapshot } = kept;
+  const what = snapshot === undefined ? KEPT[kind] : `its part of snapshot ${snapshot}`;
   const age = at && `${spanInWords(dateMs - parseIsoTime(at))} old`;
   const remarks = [age, doubt].filter(Boolean).join(", ");
-  return `${KEPT[kind]} on ${nodeName}${remarks && ` (${remarks})`}`;
+  return `${what} on ${nodeName}${remarks && ` (${remarks})`}`;
 }
 
 const UNITS = [

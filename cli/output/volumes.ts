@@ -62,7 +62,7 @@ export function printKept(kept: readonly KeptView[], nowMs: number): void {
       String(row.slot),
       row.nodeName,
       row.isBeingDeleted ? "deleting" : row.nodeStatus,
-      (row.kind === "work" ? "capture" : row.kind) + (row.doubt ? ` (${row.doubt})` : ""),
+      kindOf(row) + (row.doubt ? ` (${row.doubt})` : ""),
       age(row.at, nowMs),
       size(row.bytes),
       row.generation,
@@ -83,4 +83,10 @@ export function printOperations(operations: readonly OperationView[], nowMs: num
     ]),
     (row) => ((operations[row]?.failure ?? operations[row]?.trouble) ? "yellow" : null),
   );
+}
+
+function kindOf({ kind, snapshot, isLastGood }: KeptView): string {
+  if (snapshot !== undefined) return `snapshot ${snapshot}`;
+  if (isLastGood === true) return "last good";
+  return kind === "work" ? "capture" : kind;
 }

@@ -153,7 +153,7 @@ export async function snapshotLs(context: CommandContext, name: string): Promise
     each.cluster.slice(0, 12) + (each.otherWriter ? ` (${each.otherWriter})` : ""),
     bytes(each.bytes),
     String(each.version ?? "-"),
-    each.hasWorked === undefined ? "-" : each.hasWorked ? "working" : "failing",
+    each.hasWorked === undefined ? "-" : each.hasWorked ? "worked" : "unproven",
     each.jobs === null
       ? volumesInWords(each.volumes)
       : `the state, with ${counted(each.jobs, "job")}`,

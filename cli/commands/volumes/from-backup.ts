@@ -76,7 +76,7 @@ function* warningsOf(plan: VolumePlanView, flags: ChoiceFlags, dateMs: number): 
   // A time never finds the backups of another writer.
   const flag = flags.snapshot ? `--snapshot ${working?.id.slice(0, 8)}` : `--at ${working?.at}`;
   if (snapshot.hasWorked === false)
-    yield `the services were failing when this backup was made.${working ? ` For the last one before that, use ${flag}` : ""}`;
+    yield `the services were not known to work when this backup was made.${working ? ` For the last one before that, use ${flag}` : ""}`;
   if (foreign !== undefined)
     yield `another writer with this cluster's id has a backup from ${timeAndAge(foreign, dateMs)}. For that one, use --snapshot ${foreign.id.slice(0, 8)}`;
   for (const each of left) {

@@ -107,6 +107,7 @@ function keptView(state: ClusterState, row: KeptData, context: DataContext): Kep
     ...momentOf(state, row),
     bytes: row.bytes,
     ...(row.snapshot && { snapshot: row.snapshot.id }),
+    ...(row.isLastGood && { isLastGood: true }),
     isWanted:
       liveAround(state, row) !== undefined ||
       (record !== undefined && isWanted(state, row, record)),
