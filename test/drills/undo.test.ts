@@ -62,7 +62,7 @@ test("the snapshot outlasts the manager, whose node dies in the pause", SLOW, as
   await expect.poll(() => isAtGate(owner, "pause"), SOON).toBe(true);
   await owner.sh("systemctl kill -s KILL orch");
   openGate(owner, "pause");
-  await expect.poll(async () => (await visitors.visit("page")).status, SOON).toBe(500);
+  await expect.poll(() => visitors.list("/orders").catch(String), SOON).toContain("error: 500");
   await operator.sh("orch run");
   await undo();
 });
