@@ -4,6 +4,7 @@ import { configEntries, nodeEntries, serviceEntries } from "../../node/api/docke
 import { seal } from "../../runtime/local/sealing.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { ConfigKind } from "../../state/config-content.ts";
+import { snapshotsOf } from "../../state/job-snapshots/snapshots.ts";
 import { editIndex } from "../../state/tasks/maintenance.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import { swarmNetworkId, swarmTaskId } from "../../state/swarm/ids.ts";
@@ -351,6 +352,9 @@ function movedData(round: Round): void {
   round.add("acceptVolume", { id });
   round.add("createJobSnapshot", { id: job });
   round.add("listJobSnapshots", { id: job });
+  const snapshot = (): string => String(snapshotsOf(state, job)[0]?.id);
+  round.add("planSnapshotRestore", () => ({ id: job, query: { snapshot: snapshot() } }));
+  round.add("restoreJobSnapshot, removeJobSnapshot", () => ({ id: job, name: snapshot() }));
   round.add("moveVolume", () => ({ id, body: { node: kept().nodeName } }));
   round.add("cancelVolumeOperation", { id: "over" });
   round.add("pruneVolumeData", () => ({
