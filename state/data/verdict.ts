@@ -320,7 +320,9 @@ function waitForTurn(state: DataState, operation: DataOperation, now: Millis): V
   const { id, source, targets, volumes, request } = operation;
   const all = operationsOn(state, volumes).filter(
     (each) =>
-      (takesTurn(each) || (isUploading(each) && request.kind === "backup")) &&
+      (takesTurn(each) ||
+        (isUploading(each) && request.kind === "backup") ||
+        (isStandingBy(each) && request.kind === "move")) &&
       !(isRescue(operation) && hasStalled(state, each, now)),
   );
   // Others may have begun while a snapshot stood by.
