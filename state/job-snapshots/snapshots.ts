@@ -137,7 +137,12 @@ export function rollbackSnapshot(
   const all = snapshotsOf(state, job.name);
   if (to !== undefined || all.length === 0) return snapshotFor(all, versions, to);
   const other = versions.findLast(({ services }) => !areAlike(services, job.spec.services));
-  const earlier = all.filter(({ version }) => version < (other?.version ?? 0));
+  // A retry has the code of a failed version, and nobody wants that one back.
+  const failed = new Set(versions.flatMap(({ version, hasFailed }) => (hasFailed ? version : [])));
+  const earlier = all.filter(
+    ({ version, hasWorked }) =>
+      version < (other?.version ?? 0) && (hasWorked || !failed.has(version)),
+  );
   return (
     snapshotFor(earlier, versions, versions.at(-1)) ??
     snapshotFor(all, versions, rollbackTarget(versions, job))
