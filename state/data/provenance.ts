@@ -45,7 +45,11 @@ function verdictsOn(
   now: Millis,
   before?: Job,
 ): boolean[] {
-  return services.flatMap((use) => {
+  // The update may have renamed or removed the services that have the data now.
+  const former = tasks.flatMap(({ job, spec }) =>
+    before?.name === job ? { job: before, service: spec } : [],
+  );
+  return [...services, ...former].flatMap((use) => {
     const job = before?.name === use.job.name ? before : use.job;
     const service = job.spec.services.find(({ name }) => name === use.service.name);
     if (service === undefined) return [];
