@@ -1,6 +1,6 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Command, CommandOf } from "../../command.ts";
-import { type DataOperation, type DataRequest, LINEAGE_LEVEL } from "../../data/records.ts";
+import { type DataOperation, type DataRequest, isOpen, LINEAGE_LEVEL } from "../../data/records.ts";
 import { restoresOf, type Snapshot, snapshotsOf } from "../../job-snapshots/snapshots.ts";
 import { verdictOn } from "../../data/verdict.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
@@ -18,6 +18,13 @@ import { applyJobStop } from "../jobs/jobs.ts";
 
 /* Where snapshots and the versions of a job meet. */
 
+const ENDS_OPERATIONS: ReadonlySet<Command["kind"]> = new Set([
+  "data-step",
+  "data-cancel",
+  "data-request",
+  "snapshot-restore",
+]);
+
 /** Applies a command. A new version of a job may get a snapshot, and must not meet a restore. */
 export function withSnapshots(
   tables: Tables,
@@ -33,12 +40,29 @@ export function withSnapshots(
     const hint = `Wait for its end, or run \`orch volume cancel ${restore.volumes[0]?.name}\`.`;
     return refused(fault("conflict", `A snapshot of job "${old.name}" is being restored`, hint));
   }
+  const required = ENDS_OPERATIONS.has(command.kind)
+    ? tables.dataOperations.rows.where(openRequired, "yes")
+    : [];
   const outcome = apply();
+  for (const [, [first]] of Map.groupBy(required, ({ index }) => index))
+    if (first !== undefined) followRequired(tables, first.id, change);
   const job = old && tables.jobs.rows.get(old.name);
   if (old && job && job.version > old.version) beginSnapshot(tables, old, job, change);
   if (command.kind === "deployment-end" && outcome.kind === "done" && outcome.changed)
     makeDue(tables, command.job, change);
   return outcome;
+}
+
+function openRequired(operation: DataOperation): readonly string[] {
+  const { request } = operation;
+  return request.kind === "snapshot" && request.isRequired && isOpen(operation) ? ["yes"] : [];
+}
+
+/** A required snapshot may fail, be cancelled, or give way to a restore. */
+function followRequired(tables: Tables, id: string, change: Change): void {
+  const { request, phase, failure } = tables.dataOperations.rows.get(id) ?? {};
+  if (request?.kind !== "snapshot" || (phase !== "failed" && phase !== "cancelled")) return;
+  callOff(tables, request, failure ?? fault("conflict", "It was cancelled", ""), change);
 }
 
 /** Applies the step of an operation, with what it means for the job of a snapshot. */
@@ -61,11 +85,7 @@ export function applySnapshotStep(
   if (request.kind !== "snapshot") return applyDataStep(tables, step, change);
   if (step.failure?.code === "too-large" && makesRoom(tables, operation, request, change))
     return CHANGED;
-  const outcome = applyDataStep(tables, step, change);
-  const failure = tables.dataOperations.rows.get(operation.id)?.failure;
-  if (failure && request.isRequired && !operation.failure)
-    callOff(tables, request, failure, change);
-  return outcome;
+  return applyDataStep(tables, step, change);
 }
 
 type Request = Extract<DataRequest, { kind: "snapshot" }>;
