@@ -5,7 +5,7 @@ import type { VolumeRecord } from "../tasks/volume.ts";
 import { pathOf, usesOf } from "../data/protection.ts";
 import { type DataState, type KeptData, keyOf } from "../data/records.ts";
 import { recordsOfJob, type Snapshot, snapshotsOf } from "./snapshots.ts";
-import { nodeOfVolume } from "../indexes.ts";
+import { type PathUser, usersOfPath } from "../data/path-users.ts";
 
 /* Decides which data the restore of a snapshot returns. The plan and `apply` share this. */
 
@@ -65,15 +65,14 @@ export function restoreScope(
   return fault("conflict", message, `Add \`${flags}\`.`);
 }
 
-/** Each job has its own record of a path of the machine, and none if it only reads there. */
-function otherJobs(state: DataState, { name }: Job, record: VolumeRecord): readonly string[] {
+/** Returns the users of a path and of all inside it. Each job has its own record of a path. */
+export function pathUsersOf(state: DataState, record: VolumeRecord): readonly PathUser[] {
   const path = pathOf(record);
-  const alike = state.volumes
-    .where(nodeOfVolume, record.node)
-    .filter(
-      (each) => each === record || (path !== null && `${pathOf(each)}/`.startsWith(`${path}/`)),
-    );
-  const users = alike.flatMap((each) => usesOf(state, each));
+  return path === null ? [] : usersOfPath(state, path, record.node);
+}
+
+function otherJobs(state: DataState, { name }: Job, record: VolumeRecord): readonly string[] {
+  const users = [...usesOf(state, record), ...pathUsersOf(state, record)];
   const names = users.map(({ job, service }) => service.oneOff?.job ?? job.name);
   return [...new Set(names)].filter((each) => each !== name);
 }

@@ -4,6 +4,7 @@ import { datasetsOf } from "../../data/dataset.ts";
 import { type DataOperation, keyOf, type SnapshotId } from "../../data/records.ts";
 import {
   findSnapshot,
+  pathUsersOf,
   restoreScope,
   type RestoreScope,
 } from "../../job-snapshots/restore-scope.ts";
@@ -68,7 +69,11 @@ function* drafts(
     const [first] = group;
     if (first === undefined) continue;
     const records = group.map(({ record }) => record);
-    const rest = [...datasetsOf(state, records)]
+    // Other jobs that use a returning path stop too.
+    const sharers = records.flatMap((record) =>
+      pathUsersOf(state, record).flatMap((user) => user.record ?? []),
+    );
+    const rest = [...datasetsOf(state, [...records, ...sharers])]
       .flatMap(([, dataset]) => dataset.records)
       .filter((each) => !records.includes(each));
     // A later image may declare other anonymous volumes.
