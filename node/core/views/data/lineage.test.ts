@@ -1,0 +1,90 @@
+import { expect, test } from "vitest";
+import { idOf, jobPut } from "../../../../test/fixtures/cluster.ts";
+import { database, DataScene, FULL } from "../../../../test/fixtures/data-scenes.ts";
+import { tokenCreate } from "../../../../test/fixtures/tokens.ts";
+
+const VOLUME = { volume: "j_files", slot: 1 };
+const sceneAt = (level = 4) => new DataScene("bc", false, level);
+const find = (scene: DataScene, code: string) =>
+  scene.conditions().find((each) => each.code === code);
+const remedyOf = (scene: DataScene, code: string) => find(scene, code)?.remedy?.arguments.join(" ");
+
+const PROTECTIONS = {
+  "a copy": (scene: DataScene) => scene.startOnB(database({ copies: 1 })),
+  "a backup": (scene: DataScene) => {
+    const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+    const target = { name: "far", repository: "/far", everyMs: 1e7, keep };
+    scene.startOnB(database()).write({ kind: "backup-target-put", target });
+  },
+  "a snapshot": (scene: DataScene) =>
+    scene.startOnB(database()).write({ kind: "snapshot-create", job: "j" }),
+  nothing: (scene: DataScene) => scene.startOnB(database()).see({}),
+};
+const EMPTY = { folder: "new", isEmpty: true };
+
+test.each([
+  ["a copy", { mark: 0 }, "data-older", "volume recover j_files"],
+  ["a backup", { mark: 0 }, "data-older", "volume restore j_files"],
+  ["a snapshot", { mark: 0 }, "data-older", "snapshot ls j"],
+  ["a copy", EMPTY, "data-replaced", "volume recover j_files"],
+  ["nothing", EMPTY, "data-replaced", undefined],
+  ["a copy", { folder: "new", mount: "/" }, "data-replaced", undefined],
+  ["a copy", { folder: "new" }, "data-replaced", "volume recover j_files"],
+  ["a backup", { folder: "new" }, "data-replaced", "volume restore j_files"],
+] as const)(
+  "data with %s that is seen as %j is %s until it is accepted",
+  (protection, sight, code, remedy) => {
+    const scene = sceneAt();
+    PROTECTIONS[protection](scene);
+    scene.world.pass(10_000);
+    expect(scene.problems).toEqual([]);
+    scene.see(sight);
+    expect(scene.problems).toContain(code);
+    expect(remedyOf(scene, code)?.replace(/ --.*/, "")).toBe(remedy);
+    scene.write({ kind: "data-accept", ...VOLUME });
+    scene.world.pass(20_000);
+    expect([scene.problems, scene.places]).toEqual([[], "b"]);
+  },
+);
+
+test("an automatic recovery warns of lost writes, and says where they are", () => {
+  const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
+  const scene = sceneAt().startOnB(database({ copies: 1, recover }, { partition: "at-most-one" }));
+  scene.lose("b");
+  scene.world.pass(70_000);
+  expect(find(scene, "writes-lost")?.cause).toMatch(/only on b.*if that node returns/);
+  scene.revive("b");
+  expect(find(scene, "writes-lost")?.cause).toContain("orch volume recover j_files --from b");
+  scene.write({ kind: "data-accept", ...VOLUME });
+  expect(scene.problems).not.toContain("writes-lost");
+});
+
+test.each([true, false])(
+  "a failed rollback advises --with-data if it has a snapshot: %s",
+  (has) => {
+    const scene = sceneAt().startOnB(database());
+    if (!has) scene.reports.set("capture", { result: { failure: FULL } });
+    scene.commands.set("db", "exit 1");
+    scene.write({ ...jobPut("j", database(undefined, { image: "v2" })), caller: idOf("b") });
+    scene.world.pass(60_000);
+    expect(remedyOf(scene, "update-paused")).toBe(has ? "rollback j --with-data" : undefined);
+    expect(find(scene, "update-paused")?.cause.includes("has no snapshot")).toBe(!has);
+  },
+);
+
+test("a cluster at level 3 refuses the new commands and the new grant", () => {
+  const scene = sceneAt(3).startOnB(database());
+  const commands = [
+    { kind: "data-accept", ...VOLUME },
+    { kind: "snapshot-create", job: "j" },
+    { kind: "snapshot-remove", job: "j", id: 1 },
+    { kind: "snapshot-restore", job: "j", id: 1, shared: [], ifVersion: null },
+  ] as const;
+  for (const command of commands) {
+    const id = scene.a.write(command, command.kind);
+    scene.world.settle();
+    expect(scene.a.answer(id)).toMatchObject({ fault: { code: "too-old" } });
+  }
+  const token = tokenCreate("ci", { role: "deploy", jobs: ["j"], grants: ["snapshots"] });
+  expect(() => scene.write(token)).toThrow("is not a grant");
+});

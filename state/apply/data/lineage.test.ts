@@ -1,0 +1,187 @@
+import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
+import { idOf } from "../../../test/fixtures/cluster.ts";
+import { copied, DataCluster, DB, db } from "../../../test/fixtures/data-cluster.ts";
+import { DiskCluster, SIGHT } from "../../../test/fixtures/disk-cluster.ts";
+import { ordersOf } from "../../data/orders.ts";
+import type { DataRequest, KeptData } from "../../data/records.ts";
+import { watchesOf } from "../../data/watches.ts";
+import type { ServiceSpec } from "../../spec.ts";
+
+const RECOVER = { afterMs: 70_000, maxAgeMs: 3_600_000 };
+const release = (image: string, setting = {}): ServiceSpec =>
+  db({ image, protection: [{ target: null, copies: 1, everyMs: 10_000, ...setting }] });
+const lineageOf = ({ state }: DiskCluster | DataCluster) => state.volumes.get("j_db.1")?.lineage;
+const rowsOf = ({ state }: DiskCluster) => [...state.keptData.values()];
+const accept = (cluster: DiskCluster) => cluster.apply({ kind: "data-accept", ...DB });
+const ask = (cluster: DiskCluster, request: DataRequest) =>
+  cluster.apply({ kind: "data-request", request, isScheduled: false });
+
+function recover(cluster: DiskCluster, row: KeptData | undefined, despiteOwner = false): void {
+  const { node, generation } = present(row, "data is kept");
+  const outcome = ask(cluster, { kind: "recover", ...DB, node, generation, despiteOwner });
+  expect(outcome.kind).toBe("done");
+  cluster.run();
+}
+
+const BREAKS = [
+  ["older", { mark: 0 }],
+  ["empty", { folder: "new", isEmpty: true }],
+  ["unmounted", { folder: "new", mount: "/" }],
+] as const;
+
+/** The task restarts, as after a reboot, and its node looks before the start. */
+function broken(sight: (typeof BREAKS)[number][1]): DiskCluster {
+  const cluster = new DiskCluster(release("v1"));
+  cluster.report(cluster.task("j", "db", 1), "running", { pause: "restart" });
+  cluster.see(sight);
+  return cluster.run();
+}
+
+test.each(BREAKS)("data that is %s gets no task, copy, snapshot or move", (found, sight) => {
+  const cluster = broken(sight);
+  const rows = rowsOf(cluster);
+  expect([lineageOf(cluster)?.break, cluster.skip(3_600_000).images]).toEqual([found, ""]);
+  for (const outcome of [
+    ask(cluster, { kind: "copy", ...DB }),
+    ask(cluster, { kind: "move", ...DB, node: idOf("c"), paths: [] }),
+    cluster.apply({ kind: "snapshot-create", job: "j" }),
+  ])
+    expect(outcome).toMatchObject({ fault: { details: { break: found } } });
+  expect([cluster.deploy(release("v2")).images, rowsOf(cluster)]).toEqual(["", rows]);
+});
+
+const ENDS = {
+  "the known data": (cluster: DiskCluster) => cluster.see({ mark: 1_000 }),
+  "a recovery": (cluster: DiskCluster) => recover(cluster, rowsOf(cluster)[0]),
+  "an acceptance": accept,
+};
+
+test.each(
+  BREAKS.flatMap((each) => Object.entries(ENDS).map((end) => [end[0], each, end[1]] as const)),
+)("%s ends the break %j", (name, [, sight], end) => {
+  const cluster = broken(sight);
+  end(cluster);
+  cluster.run();
+  expect([cluster.images, lineageOf(cluster)?.break]).toEqual(["v1", undefined]);
+  expect(lineageOf(cluster)?.loss).toBeUndefined();
+  const copy = rowsOf(cluster).find(({ kind }) => kind === "copy");
+  expect(copy?.atMs).toBeGreaterThan(cluster.now - 12_000);
+  expect(cluster.kept.includes("aside: v1")).toBe(name === "an acceptance");
+  expect(accept(cluster)).toMatchObject({ changed: false });
+});
+
+test.each(BREAKS)("a task that runs is stopped only for older data: %s", (found, sight) => {
+  const cluster = new DiskCluster(release("v1"));
+  cluster.see(sight);
+  expect(cluster.run().images).toBe(found === "older" ? "" : "v1");
+});
+
+test("a new folder with files keeps its task, and sets the copies aside", () => {
+  const cluster = new DiskCluster(release("v1"));
+  cluster.see({ folder: "new" });
+  expect([cluster.run().trace, cluster.kept]).toEqual([[], ["aside: v1", "copy: v1"]]);
+  expect(rowsOf(cluster).filter(({ remade }) => remade)).toHaveLength(1);
+  accept(cluster);
+  expect(rowsOf(cluster).filter(({ remade }) => remade)).toEqual([]);
+  expect(cluster.kept).toEqual(["aside: v1", "copy: v1"]);
+});
+
+test("an answer counts only from the owner, and for the present watch", () => {
+  const cluster = new DiskCluster(release("v1"));
+  const order = () => present(watchesOf(cluster.state, idOf("a"))[0], "it is watched").id;
+  const result = { sights: { "j_db.1": { ...SIGHT, mark: 0 } } };
+  const earlier = order();
+  cluster.run();
+  cluster.apply({ kind: "data-result", node: idOf("a"), order: earlier, result });
+  cluster.apply({ kind: "data-result", node: idOf("b"), order: order(), result });
+  expect(lineageOf(cluster)?.break).toBeUndefined();
+});
+
+test("an upgrade from level 3 begins to watch, and raises no alarm", () => {
+  const cluster = new DataCluster(copied(1));
+  const result = { bytes: { "j_db.1": 1 }, folders: { "j_db.1": "first" } };
+  cluster.resultOf = () => result;
+  cluster.wait(10_000);
+  expect(ordersOf(cluster.state, idOf("a"))).toEqual([]);
+  const [watch] = watchesOf(cluster.finalized().state, idOf("a"));
+  expect(watch?.expected).toEqual({ parts: { "j_db.1": { folder: "first" } } });
+  const sights = { "j_db.1": { ...SIGHT, isEmpty: true } };
+  cluster.apply({
+    kind: "data-result",
+    node: idOf("a"),
+    order: `${watch?.id}`,
+    result: { sights },
+  });
+  expect(Object.keys(lineageOf(cluster) ?? {}).toSorted()).toEqual(["index", "parts"]);
+  expect([cluster.kept, cluster.places]).toEqual([["copy b"], ["a"]]);
+});
+
+test("the last good copy stays through a failure, its rollback and a retry", () => {
+  const cluster = new DiskCluster(release("v1"));
+  for (const image of ["spoils", "v1", "spoils"]) {
+    cluster.deploy(release(image)).skip(600_000);
+    expect(cluster.kept).toEqual(["aside: v1", "copy: v1 spoils"]);
+  }
+  cluster.deploy(release("v1"));
+  recover(
+    cluster,
+    rowsOf(cluster).find(({ isLastGood }) => isLastGood),
+    true,
+  );
+  expect([cluster.skip(60_000).images, cluster.data()]).toEqual(["v1", "v1"]);
+});
+
+test.each([
+  [
+    "a failed release",
+    (cluster: DiskCluster) =>
+      cluster.put("j", { ...release("bad"), update: { failureAction: "pause" } }),
+  ],
+  [
+    "a stop",
+    (cluster: DiskCluster) => cluster.apply({ kind: "job-stop", job: "j", service: null }),
+  ],
+])("the copy from before %s goes when the services work again", (_what, harm) => {
+  const cluster = new DiskCluster(release("v1"));
+  harm(cluster);
+  expect(cluster.run().skip(600_000).kept).toContain("aside: v1");
+  cluster.deploy(release("v2")).skip(60_000);
+  expect(cluster.kept).toEqual([expect.stringMatching(/^copy: v1.* v2$/)]);
+});
+
+test.each([true, false])("a recovery records lost writes if it is automatic: %s", (isAutomatic) => {
+  const service = release("v1", isAutomatic ? { recover: RECOVER } : {});
+  const cluster = new DiskCluster({ ...service, partition: "at-most-one" });
+  const [[copy], untilMs] = [rowsOf(cluster), cluster.now];
+  cluster.liveness("a", "down");
+  cluster.skip(80_000);
+  if (!isAutomatic) recover(cluster, copy);
+  const loss = isAutomatic ? { fromMs: copy?.atMs, untilMs, nodeName: "a" } : undefined;
+  expect([cluster.run().images, lineageOf(cluster)?.loss]).toEqual(["v1", loss]);
+  ask(cluster, { kind: "move", ...DB, node: null, paths: [] });
+  expect(lineageOf(cluster.run())?.loss).toEqual(loss);
+  expect(accept(cluster)).toMatchObject({ changed: isAutomatic });
+  expect(lineageOf(cluster)?.loss).toBeUndefined();
+});
+
+test("copies and snapshots go on during an upload, and leave its capture alone", () => {
+  const cluster = new DiskCluster(release("v1"));
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  const target = { name: "far", repository: "/far", everyMs: 1e7, keep };
+  cluster.answers.set("upload", null);
+  cluster.apply({ kind: "backup-target-put", target });
+  cluster.run(20, "upload");
+  const orders = () => ordersOf(cluster.state, idOf("a"));
+  for (const phase of ["capture", "send"] as const) {
+    cluster.run(20, phase);
+    expect(orders().filter((order) => "isSpare" in order)).toHaveLength(1);
+  }
+  cluster.deploy(release("v2")).run();
+  expect([cluster.saved, cluster.kept]).toEqual([["v1"], ["copy: v1 v2"]]);
+  expect(cluster.open.filter(({ source }) => source)).toMatchObject([{ phase: "upload" }]);
+  const drops = cluster.log.filter(
+    ({ command }) => command.kind === "data-result" && command.order.includes(" work "),
+  );
+  expect(drops).toEqual([]);
+});

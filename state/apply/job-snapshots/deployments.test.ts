@@ -1,0 +1,254 @@
+import { expect, test } from "vitest";
+import { fault } from "../../../lib/errors.ts";
+import { canaried } from "../../../test/fixtures/canary-cluster.ts";
+import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { DataCluster, db, MOUNT, named } from "../../../test/fixtures/data-cluster.ts";
+import { DiskCluster } from "../../../test/fixtures/disk-cluster.ts";
+import { pinnedTo } from "../../../test/fixtures/node-names.ts";
+import { NEVER } from "../../../test/fixtures/scenes.ts";
+import { SNAPSHOT_MS } from "../../data/verdict.ts";
+import { AUTOMATIC } from "../../job-snapshots/snapshots.ts";
+import type { ServiceSpec } from "../../spec.ts";
+
+type Changes = Partial<ServiceSpec>;
+const v = (image: string, changes: Changes = {}) => db({ image, ...changes });
+const web = (image: string, changes: Changes = {}) => serviceSpec("web", { image, ...changes });
+const setting = (more: object) => ({ protection: [{ target: null, ...more }] });
+const REQUIRED = setting({ snapshot: "required" });
+const FULL = fault("too-large", "The disk is full", "");
+const AFTER_STEP = {
+  dependsOn: [{ service: "step", condition: "completed", isRequired: true, restarts: false }],
+} as const;
+const app = (image: string, changes: Changes = {}) => [
+  v("db", changes),
+  serviceSpec("step", { image, ...NEVER }),
+  web(image, AFTER_STEP),
+];
+const bind = (more: object) => ({
+  volumes: [{ kind: "bind", source: "/srv/up", target: "/up", ...MOUNT, ...more } as const],
+});
+
+test.each<[string, boolean, (version: string) => ServiceSpec[]]>([
+  ["the image of a writer", true, (image) => [v(image)]],
+  ["a step", true, (image) => app(image)],
+  ["the name of the writer", true, (name) => [v("db", { name })]],
+  ["the writer of a folder of the job", true, (image) => [v(image, bind({ relative: "./up" }))]],
+  [
+    "a writer with only snapshots",
+    true,
+    (image) => [v(image, setting({ backup: false, snapshot: true }))],
+  ],
+  ["a variable", false, (V) => [v("db", { environment: { V } })]],
+  ["a service without data", false, (image) => [v("db"), web(image)]],
+  [
+    "a reader",
+    false,
+    (image) => [v("db"), web(image, { volumes: [{ ...named("db"), readOnly: true }] })],
+  ],
+  ["a writer with `snapshot: false`", false, (image) => [v(image, setting({ snapshot: false }))]],
+  ["a writer with `backup: false`", false, (image) => [v(image, setting({ backup: false }))]],
+  ["the writer of a folder of the machine", false, (image) => [v(image, bind({}))]],
+  ["a replicated writer", false, (image) => [v(image, { replicas: 2 })]],
+])("an update of %s takes a snapshot: %s", (_what, takes, job) => {
+  const cluster = new DiskCluster(...job("v1")).deploy(...job("v2"));
+  const snapshot = { version: 1, isAutomatic: true, isComplete: true, hasWorked: true };
+  expect(cluster.snapshots).toMatchObject(takes ? [snapshot] : []);
+  expect(cluster.saved.join()).not.toContain("v2");
+  expect(cluster.trace.includes("keep a")).toBe(takes);
+  expect(cluster.trace.filter((line) => line.startsWith("start"))).not.toEqual([]);
+  expect(cluster.open).toEqual([]);
+});
+
+test.each<[string, (version: string) => ServiceSpec[], string]>([
+  ["stops first", (image) => [v(image)], "prepare a, stop db v1, keep a, start db v2"],
+  [
+    "starts first",
+    (image) => [v(image, { update: { order: "start-first" } })],
+    "prepare a, keep a, start db v2, stop db v1",
+  ],
+  ["has a step", (image) => app(image), "prepare a, keep a, start step v2"],
+  [
+    "has data on two nodes",
+    (image) => [v(image), web("web", { volumes: [named("up")], ...pinnedTo("b") })],
+    "prepare a, prepare b, stop db v1, keep a, keep b, start db v2",
+  ],
+])("the order of an update that %s", (_what, job, order) => {
+  const { trace } = new DiskCluster(...job("v1")).deploy(...job("v2"));
+  expect(trace.join(", ").slice(0, order.length)).toBe(order);
+});
+
+test("a canary waits for the snapshot", () => {
+  const canary = {
+    ...canaried("v1"),
+    update: { order: "start-first" },
+    ...bind({ relative: "./up" }),
+  } as const;
+  const { trace } = new DiskCluster(canary).deploy({ ...canary, image: "v2" });
+  expect(trace.slice(0, 3)).toEqual(["prepare a", "keep a", "start web v2"]);
+});
+
+test("the snapshot of a stopped job is taken before its new version starts", () => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.apply({ kind: "job-stop", job: "j", service: null });
+  cluster.run().deploy(v("v2"));
+  expect([cluster.images, cluster.saved]).toEqual(["v2", ["v1"]]);
+});
+
+test.each(["prepare", "keep"])("a second update during %s shares the snapshot", (step) => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.answers.set(step, null);
+  cluster.put("j", v("v2"));
+  cluster.run(2).put("j", v("v3"));
+  cluster.run(2).answers.clear();
+  expect([cluster.run().data(), cluster.saved]).toEqual(["v1 v3", ["v1"]]);
+  expect(cluster.snapshots[0]?.version).toBe(1);
+});
+
+const LIMITS = [
+  ["prepare", SNAPSHOT_MS.preparation, "v1"],
+  ["keep", SNAPSHOT_MS.capture, ""],
+] as const;
+
+test.each(LIMITS)("a deployment waits for %s at most %i ms", (step, limitMs, meanwhile) => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.answers.set(step, null);
+  cluster.put("j", v("v2"));
+  expect(cluster.run(1).skip(limitMs - 3_000).images).toBe(meanwhile);
+  expect([cluster.run(4).images, cluster.saved]).toEqual(["v2", []]);
+});
+
+test.each(LIMITS)("a deployment that requires a snapshot waits for %s", (step, _ms, meanwhile) => {
+  const cluster = new DiskCluster(v("v1", REQUIRED));
+  cluster.answers.set(step, null);
+  expect(cluster.deploy(v("v2", REQUIRED)).skip(3_600_000).run().images).toBe(meanwhile);
+  cluster.answers.clear();
+  expect([cluster.run().images, cluster.saved]).toEqual(["v2", ["v1"]]);
+});
+
+const ENDS = ["prepare fails", "keep fails", "prepare is cancelled", "keep is cancelled"];
+
+test.each(ENDS.flatMap((end) => [[end, {}] as const, [end, REQUIRED] as const]))(
+  "if %s, only a deployment that requires the snapshot is called off: %j",
+  (end, changes) => {
+    for (const job of [
+      (image: string) => [v(image, changes)],
+      (image: string) => app(image, changes),
+    ]) {
+      const cluster = new DiskCluster(...job("v1"));
+      cluster.answers.set(end.split(" ")[0] ?? "", end.endsWith("fails") ? FULL : null);
+      cluster.deploy(...job("v2"));
+      for (const { id } of cluster.open) cluster.apply({ kind: "data-cancel", operation: id });
+      const isCalledOff = changes === REQUIRED;
+      expect(cluster.run().images).toContain(isCalledOff ? "v1" : "v2");
+      expect(cluster.trace.join().includes("v2")).toBe(!isCalledOff);
+      expect([cluster.saved, cluster.open]).toEqual([[], []]);
+    }
+  },
+);
+
+test("a snapshot fails on all nodes if it fails on one, and leaves nothing", () => {
+  const other = web("web", { volumes: [named("up")], ...pinnedTo("b") });
+  const cluster = new DiskCluster(v("v1"), other);
+  cluster.answers.set("keep b", FULL);
+  expect([cluster.deploy(v("v2"), other).images, cluster.saved]).toEqual(["v2 web", []]);
+  expect([cluster.state.keptData.size, cluster.open]).toEqual([0, []]);
+});
+
+test("a node that was down before the update does not hold it for ever", () => {
+  const other = web("web", { volumes: [named("up")], ...pinnedTo("b") });
+  const cluster = new DiskCluster(v("v1"), other);
+  cluster.liveness("b", "down");
+  expect(cluster.deploy(v("v2"), other).skip(SNAPSHOT_MS.preparation).run().images).toBe("v2");
+});
+
+test("a job keeps two automatic snapshots for a week, and its manual ones for ever", () => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.snapshot();
+  for (const image of ["v2", "v3", "v4"]) cluster.deploy(v(image));
+  expect(cluster.saved).toEqual(["v1 v2 v3", "v1 v2", "v1"]);
+  expect(cluster.skip(AUTOMATIC.ageMs - 100_000).saved).toHaveLength(3);
+  expect(cluster.skip(100_000).saved).toEqual(["v1"]);
+});
+
+test.each([
+  ["age", (cluster: DiskCluster) => cluster.skip(2 * AUTOMATIC.ageMs)],
+  ["a full disk", (cluster: DiskCluster) => cluster.see({ mark: 1_000 }, { isCramped: true })],
+])("only the last good snapshot of failing services outlasts %s", (_what, press) => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2"));
+  for (const image of ["spoils", "v3", "spoils", "v4"]) cluster.deploy(v(image));
+  press(cluster);
+  expect(cluster.run().saved).toEqual(["v1 v2"]);
+});
+
+test("on a full disk, the idle capture goes first, and then the oldest automatic snapshot", () => {
+  const copies = setting({ copies: 1, everyMs: 3_600_000 });
+  const cluster = new DiskCluster(v("v1", copies));
+  cluster.snapshot();
+  cluster.deploy(v("v2", copies)).deploy(v("v3", copies)).skip(3_600_000);
+  const [ids, since] = [cluster.snapshots.map(({ id }) => id), cluster.log.length];
+  cluster.see({ mark: 1_000 }, { isCramped: true });
+  const deletions = cluster
+    .run()
+    .log.slice(since)
+    .flatMap(({ command }) =>
+      command.kind === "snapshot-remove"
+        ? command.id
+        : command.kind === "data-prune"
+          ? "capture"
+          : [],
+    );
+  expect([deletions, cluster.saved]).toEqual([["capture", ids[1], ids[0]], ["v1"]]);
+});
+
+test.each([
+  ["it would fit then", "v2", 100, []],
+  ["it would not fit even then", "v2", 101, ["v1"]],
+  ["the services fail", "spoils", 100, ["v1"]],
+])(
+  "an earlier snapshot makes room only for one that is as good: %s",
+  (_what, image, lackingBytes, saved) => {
+    const cluster = new DiskCluster(v("v1")).deploy(v(image));
+    cluster.answers.set("prepare", { ...FULL, details: { lackingBytes } });
+    expect(cluster.deploy(v("v3")).saved).toEqual(saved);
+    expect(cluster.trace).toContain("start db v3");
+  },
+);
+
+test("a snapshot by hand leaves replicated services alone", () => {
+  const replicas = web("web", { replicas: 2, volumes: [named("own")] });
+  const cluster = new DiskCluster(v("v1"), replicas);
+  cluster.snapshot();
+  expect(cluster.snapshots).toMatchObject([{ rows: [{ name: "j_db" }], isAutomatic: false }]);
+  expect(cluster.trace).toEqual(["prepare a", "keep a"]);
+  const refusal = new DiskCluster(replicas).apply({ kind: "snapshot-create", job: "j" });
+  expect(refusal).toMatchObject({ fault: { code: "not-found" } });
+});
+
+test("an update right after a request by hand waits for that snapshot", () => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.apply({ kind: "snapshot-create", job: "j" });
+  expect([cluster.deploy(v("v2")).images, cluster.saved]).toEqual(["v2", ["v1"]]);
+});
+
+test.each(["precopy", "capture"] as const)(
+  "a move during the %s of a snapshot loses nothing",
+  (phase) => {
+    const cluster = new DiskCluster(v("v1"));
+    cluster.put("j", v("v2"));
+    cluster.run(5, phase);
+    const request = { kind: "move", volume: "j_db", slot: 1, node: idOf("b"), paths: [] } as const;
+    cluster.apply({ kind: "data-request", request, isScheduled: false });
+    expect([cluster.run(60).images, cluster.saved, cluster.open]).toEqual(["v2", ["v1"], []]);
+    expect([cluster.task("j", "db", 1).node, cluster.data()]).toEqual([idOf("b"), "v1 v2"]);
+  },
+);
+
+test("a cluster at level 3 takes no snapshot", () => {
+  const cluster = new DataCluster(v("v1"));
+  cluster.put("j", v("v2"));
+  cluster.settle();
+  expect([cluster.state.dataOperations.size, cluster.task("j", "db", 1).spec.image]).toEqual([
+    0,
+    "v2",
+  ]);
+});

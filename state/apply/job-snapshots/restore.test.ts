@@ -1,0 +1,255 @@
+import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
+import { fault } from "../../../lib/errors.ts";
+import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { DB, db, MOUNT, named } from "../../../test/fixtures/data-cluster.ts";
+import { DiskCluster } from "../../../test/fixtures/disk-cluster.ts";
+import { pinnedTo } from "../../../test/fixtures/node-names.ts";
+import { NEVER } from "../../../test/fixtures/scenes.ts";
+import { tokenCreate, withToken } from "../../../test/fixtures/tokens.ts";
+import type { Command } from "../../command.ts";
+import { rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
+import type { ServiceSpec } from "../../spec.ts";
+
+const v = (image: string, changes: Partial<ServiceSpec> = {}) => db({ image, ...changes });
+const both = (image: string) => [
+  v(image),
+  serviceSpec("web", { image, volumes: [named("up")], ...pinnedTo("b") }),
+];
+const ROLLBACK = { kind: "job-rollback", job: "j", to: null, ifVersion: null } as const;
+const CONFLICT = { kind: "refused", fault: { code: "conflict" } };
+const PHASES = ["stage", "stop", "install"] as const;
+
+/** Does what `orch rollback --with-data` does. */
+function undo(cluster: DiskCluster): DiskCluster {
+  const { state } = cluster;
+  const job = present(state.jobs.get("j"), "the job exists");
+  const { id } = present(
+    rollbackSnapshot(state, job, state.versionsOf("j"), undefined),
+    "it has one",
+  );
+  cluster.trace.length = 0;
+  expect(cluster.restore(id).kind).toBe("done");
+  return cluster;
+}
+
+const updated = () => new DiskCluster(...both("v1")).deploy(...both("v2"));
+const stateOf = (cluster: DiskCluster) => [cluster.images, cluster.data(), cluster.data("j_up.1")];
+const [OLD, NEW] = [
+  ["v1 v1", "v1", "v1"],
+  ["v2 v2", "v1 v2", "v1 v2"],
+];
+
+test.each([
+  ["a good release", "v3"],
+  ["a release that went back by itself", "bad"],
+  ["a rollback that has failed", "spoils"],
+  ["a paused release", "spoils!"],
+  ["a plain rollback", "v3 back"],
+  ["a plain rollback of a paused release", "spoils! back"],
+  ["a retry", "spoils spoils"],
+  ["a paused retry", "spoils! back spoils!"],
+  ["several failed fixes", "spoils v3 v4 v5"],
+  ["several paused fixes", "spoils! v3! v4! v5!"],
+  ["a failure and the old file", "spoils! v2"],
+])("a rollback with data undoes %s", (_what, story) => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2"));
+  for (const word of story.split(" ")) {
+    const pauses = word.endsWith("!") ? ({ update: { failureAction: "pause" } } as const) : {};
+    if (word === "back") cluster.apply(ROLLBACK);
+    else cluster.put("j", v(word.replace("!", ""), pauses));
+    cluster.run();
+  }
+  const later = cluster.data();
+  undo(cluster).run();
+  expect([cluster.images, cluster.data(), cluster.kept]).toEqual([
+    "v2",
+    "v1 v2",
+    [`aside: ${later}`],
+  ]);
+  expect(cluster.trace.filter((line) => !line.startsWith("stop"))).toEqual(["start db v2"]);
+});
+
+test.each(["v2", "bad"])(
+  "a rollback with data undoes the step %s, and stops all tasks first",
+  (next) => {
+    const dependsOn = [
+      { service: "step", condition: "completed", isRequired: true, restarts: false },
+    ] as const;
+    const app = (image: string) => [
+      v("db"),
+      serviceSpec("step", { image, ...NEVER, volumes: [named("db")] }),
+      serviceSpec("web", { image, dependsOn }),
+    ];
+    const cluster = undo(new DiskCluster(...app("v1")).deploy(...app(next)));
+    expect(cluster.run(5, "install").images).toBe("");
+    expect([cluster.run().images, cluster.data()]).toEqual(["db v1", "db v1"]);
+    expect(cluster.trace.filter((line) => line.startsWith("start") && line.endsWith(next))).toEqual(
+      [],
+    );
+  },
+);
+
+test("version and data return together on two nodes, however late one of them is", () => {
+  const cluster = undo(updated());
+  cluster.answers.set("stage b", null);
+  expect([stateOf(cluster.run()), cluster.trace]).toEqual([NEW, []]);
+  cluster.answers.clear();
+  cluster.answers.set("install b", null);
+  expect(cluster.run().trace).not.toContain("start web v1");
+  cluster.answers.clear();
+  expect(stateOf(cluster.run())).toEqual(OLD);
+  expect([cluster.kept, cluster.saved]).toEqual([["aside: v1 v2", "aside: v1 v2"], ["v1 + v1"]]);
+});
+
+test("a restore that fails on one node changes nothing", () => {
+  const cluster = undo(updated());
+  cluster.answers.set("stage b", fault("too-large", "The disk is full", ""));
+  expect([stateOf(cluster.run()), cluster.trace, cluster.open]).toEqual([NEW, [], []]);
+});
+
+test.each(PHASES)("a cancel in the phase %s leaves all or nothing", (phase) => {
+  const cluster = undo(updated()).run(5, phase);
+  cluster.apply({ kind: "data-cancel", operation: `${cluster.open[0]?.id}` });
+  expect([stateOf(cluster.run()), cluster.open]).toEqual([phase === "install" ? OLD : NEW, []]);
+});
+
+test.each(PHASES)("a node that is down in the phase %s leaves all or nothing", (phase) => {
+  const cluster = undo(updated()).run(5, phase);
+  cluster.liveness("b", "down");
+  cluster.run().skip(600_000).liveness("b", "ready");
+  expect([stateOf(cluster.run()), cluster.open]).toEqual([phase === "install" ? OLD : NEW, []]);
+});
+
+test.each(PHASES)("nothing disturbs a restore in the phase %s", (phase) => {
+  const cluster = undo(updated()).run(5, phase);
+  const id = present(cluster.snapshots[0], "it has one").id;
+  const request = { kind: "move", ...DB, node: idOf("c"), paths: [] } as const;
+  const commands: Command[] = [
+    { kind: "data-request", request, isScheduled: false },
+    { kind: "snapshot-create", job: "j" },
+    { kind: "snapshot-remove", job: "j", id },
+  ];
+  for (const command of commands) expect(cluster.apply(command)).toMatchObject(CONFLICT);
+  if (phase !== "install")
+    for (const outcome of [
+      cluster.put("j", ...both("v3")),
+      cluster.apply(ROLLBACK),
+      cluster.restore(id),
+    ])
+      expect(outcome).toMatchObject(CONFLICT);
+  expect(stateOf(cluster.run())).toEqual(OLD);
+});
+
+test("an update during the install starts on the restored data, after a snapshot of it", () => {
+  const cluster = undo(updated())
+    .run(5, "install")
+    .deploy(...both("v3"));
+  expect(stateOf(cluster)).toEqual(["v3 v3", "v1 v3", "v1 v3"]);
+  expect(cluster.saved[0]).toBe("v1 + v1");
+  expect(cluster.snapshots[0]?.version).toBe(3);
+});
+
+test("a second restore during the install ends with its own version and data", () => {
+  const cluster = updated();
+  const later = cluster.snapshot();
+  undo(cluster).run(5, "install").restore(later);
+  expect([stateOf(cluster.run()), cluster.open]).toEqual([NEW, []]);
+});
+
+test.each(["stage", "stop"] as const)(
+  "a job that is removed in the phase %s keeps its data",
+  (phase) => {
+    const cluster = undo(updated()).run(5, phase);
+    cluster.apply({ kind: "job-remove", job: "j", force: true });
+    expect([stateOf(cluster.run()), cluster.open]).toEqual([["", "v1 v2", "v1 v2"], []]);
+  },
+);
+
+test("a restore stays stopped in a stopped job", () => {
+  const cluster = updated();
+  cluster.apply({ kind: "job-stop", job: "j", service: null });
+  expect(stateOf(undo(cluster.run()).run())).toEqual(["", "v1", "v1"]);
+});
+
+test("a restore after a move takes the services back to the snapshot's node", () => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2"));
+  const request = { kind: "move", ...DB, node: idOf("b"), paths: [] } as const;
+  cluster.apply({ kind: "data-request", request, isScheduled: false });
+  undo(cluster.run()).run();
+  expect([cluster.images, cluster.data(), cluster.task("j", "db", 1).node]).toEqual([
+    "v1",
+    "v1",
+    idOf("a"),
+  ]);
+});
+
+test("a restore during the snapshot of an update does not let the update touch the data", () => {
+  const cluster = new DiskCluster(v("v1"));
+  const id = cluster.snapshot();
+  cluster.answers.set("keep", null).set("stage", null);
+  cluster.deploy(v("v2", { protection: [{ target: null, snapshot: "required" }] })).restore(id);
+  expect(cluster.run().data()).toBe("v1");
+});
+
+test("a new job of the same name does not get the version of another one's snapshot", () => {
+  const cluster = new DiskCluster(v("v1"));
+  const id = cluster.snapshot();
+  cluster.apply({ kind: "job-remove", job: "j", force: true });
+  cluster.run().deploy(v("w1")).deploy(v("w2")).restore(id);
+  expect([cluster.run().images, cluster.data()]).toEqual(["w2", "v1 w2"]);
+});
+
+test.each([false, true])(
+  "a folder that another job uses returns only if it is named: %s",
+  (isNamed) => {
+    const folder = { kind: "bind", source: "/srv/up", target: "/up", ...MOUNT } as const;
+    const own = { volumes: [named("db"), folder], protection: [{ target: "/up", backup: true }] };
+    const cluster = new DiskCluster(v("v1", own));
+    cluster.put("other", serviceSpec("web", { volumes: [folder], ...pinnedTo("a") }));
+    const id = cluster.run().snapshot();
+    cluster.deploy(v("v2", own));
+    expect(cluster.restore(id, "j_nothing")).toMatchObject({ fault: { code: "not-found" } });
+    cluster.restore(id, ...(isNamed ? ["j:/srv/up"] : []));
+    expect([cluster.run().data(), cluster.data("j:/srv/up.1")]).toEqual([
+      "v1",
+      isNamed ? "v1" : "v1 v2",
+    ]);
+    expect(cluster.trace.includes("stop web nginx:1")).toBe(isNamed);
+  },
+);
+
+test("a folder that another job only reads does not return unasked", () => {
+  const folder = { kind: "bind", source: "/srv/up", target: "/up", ...MOUNT } as const;
+  const cluster = new DiskCluster(
+    v("v1", { volumes: [folder], protection: [{ target: "/up", backup: true }] }),
+  );
+  cluster.put(
+    "other",
+    serviceSpec("web", { volumes: [{ ...folder, readOnly: true }], ...pinnedTo("a") }),
+  );
+  expect(cluster.restore(cluster.run().snapshot())).toMatchObject(CONFLICT);
+});
+
+test.each([
+  ["no grant", ["j"], [], "create"],
+  ["all earlier flags", ["*"], ["privileged", "process", "docker-socket", "priority"], "create"],
+  ["the grant", ["j"], ["snapshots"], "create restore remove"],
+  ["the grant for another job", ["k"], ["snapshots"], ""],
+])("what a token with %s may do with snapshots", (_what, jobs, grants, allowed) => {
+  const cluster = new DiskCluster(v("v1"));
+  const [job, id] = ["j", cluster.snapshot()];
+  expect(cluster.apply(tokenCreate("ci", { role: "deploy", jobs, grants })).kind).toBe("done");
+  const commands: Record<string, Command> = {
+    create: { kind: "snapshot-create", job },
+    shared: { kind: "snapshot-restore", job, id, shared: ["j_db"], ifVersion: null },
+    restore: { kind: "snapshot-restore", job, id, shared: [], ifVersion: null },
+    remove: { kind: "snapshot-remove", job, id },
+    accept: { kind: "data-accept", ...DB },
+  };
+  const done = Object.entries(commands).flatMap(([word, command]) => {
+    const outcome = cluster.run().apply(command, null, withToken("ci"));
+    return outcome.kind === "done" ? word : [];
+  });
+  expect(done.join(" ")).toBe(allowed);
+});
