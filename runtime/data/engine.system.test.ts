@@ -114,6 +114,22 @@ test("all parts are from one moment, and only running writers are paused and res
   expect(await statesOf(writer, usersOwn)).toEqual(["running", "paused"]);
 });
 
+test("a part without a writer is copied while the writers of the others run", async () => {
+  const { root, place } = dataDisk();
+  shell(root, "mkdir idle; echo whole > idle/f");
+  const writer = await start(["other:/a"]);
+  const [busy, idle] = [await volume("other"), await place("idle")];
+  const { reached, open } = gate();
+  const taking = capture(host, captureOrder("a", busy, idle), WORK);
+  await reached();
+  expect([await statesOf(writer), shell(captureFolder(idle), "cat data/f")]).toEqual([
+    ["running"],
+    "whole\n",
+  ]);
+  open();
+  expect((await taking).pauseMs).toBeGreaterThan(0);
+});
+
 test.each(["unpaused", "started", "outside"])(
   "a capture is taken again after a writer: %s",
   async (how) => {

@@ -106,11 +106,17 @@ const CAUSES: Record<
     for (const inode of "12")
       copyWith(scene, { bytes: { "j_files.1": 1 }, folders: { "j_files.1": inode } });
   },
+  "data-older": (scene) => scene.startOnB(database({ copies: 1 }), web()).see({ mark: 0 }),
   "data-returned": (scene) => {
     scene.startOnB(database()).lose("b");
     scene.write({ kind: "volume-forget", volume: "j_files", slot: 1 });
     scene.world.pass(5_000);
     scene.revive("b");
+  },
+  "writes-lost": (scene) => {
+    const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
+    scene.startOnB(database({ copies: 1, recover }, { partition: "at-most-one" })).lose("b");
+    scene.world.pass(70_000);
   },
   "step-undone": (scene) => {
     const db = database({ copies: 1 });
@@ -181,6 +187,8 @@ const CAUSES: Record<
   "update-rolled-back": (scene) => breakUpdate(scene, {}),
 };
 
+const AT_LEVEL_4 = new Set(["data-older", "writes-lost", "backup-damaged", "backup-foreign"]);
+
 test("the manual has every code, and each of its remedies has a test", () => {
   const manual = read("docs/guides/status.md");
   const pageOf = (code: string) =>
@@ -192,7 +200,7 @@ test("the manual has every code, and each of its remedies has a test", () => {
 test.each(Object.entries(CAUSES))(
   "the remedy of %s ends it, and harms no task",
   async (code, cause) => {
-    const level = ["backup-damaged", "backup-foreign"].includes(code) ? 4 : 3;
+    const level = AT_LEVEL_4.has(code) ? 4 : 3;
     const scene = new DataScene("bcde", false, level);
     const server = await ApiServer.of(scene.world, scene.a);
     server.backend.featureLevel = level;

@@ -1,0 +1,72 @@
+import { expect, onTestFinished, test } from "vitest";
+import { ApiServer } from "../../test/fixtures/api-server.ts";
+import { orch } from "../../test/fixtures/api.ts";
+import { database, DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
+
+async function serve(level = 4) {
+  const scene = new DataScene("bc", false, level).startOnB(database({ copies: 1 }));
+  const server = await ApiServer.of(scene.world, scene.a);
+  server.backend.featureLevel = level;
+  const ticks = setInterval(() => server.pass(300), 50);
+  onTestFinished(() => {
+    clearInterval(ticks);
+    return server.stop();
+  });
+  /** Returns all that the command prints. */
+  const run = async (line: string, code = 0) => {
+    const done = await orch(line.split(" "), { ORCH_HOST: `unix://${server.folder}/orch.sock` });
+    expect(done).toEqual({ ...done, code });
+    return done.stdout + done.stderr;
+  };
+  const image = () => scene.a.node.replica.state.jobs.get("j")?.spec.services[0]?.image;
+  return { scene, run, image };
+}
+
+const NEXT = database({ copies: 1 }, { image: "v2" });
+
+test("a snapshot is taken, listed, restored and deleted", async () => {
+  const { scene, run, image } = await serve();
+  expect(await run("snapshot restore j --yes", 1)).toContain("has no snapshot");
+  const id = (await run("snapshot create j -q")).trim();
+  expect(await run("snapshot ls j")).toMatch(
+    new RegExp(`${id} .* 1 +manual +worked +4.00 MiB +b `),
+  );
+  scene.deploy(NEXT);
+  expect(await run(`snapshot restore j ${id}`, 64)).toMatch(/version 1.*All writes after.*--yes/s);
+  expect(image()).toBe("v2");
+  expect(await run(`snapshot restore j ${id} --yes`)).toContain(
+    `running, with the data of snapshot ${id}`,
+  );
+  expect([image(), scene.places, scene.problems]).toEqual(["nginx:1", "b", []]);
+  await run(`snapshot rm j ${id} 1`, 1);
+  expect(await run(`snapshot rm j ${id}`)).toContain("is being deleted");
+  expect(await run("snapshot ls j -q")).toMatch(/^\d+\n$/);
+  scene.reports.set("capture", { result: { failure: FULL } });
+  expect(await run("snapshot create j", 1)).toContain(FULL.message);
+});
+
+test("a failed rollback prints the command that returns version and data", async () => {
+  const { scene, run, image } = await serve();
+  expect(await run("rollback j --with-data --yes", 1)).toContain("nothing was changed");
+  scene.deploy(NEXT);
+  scene.commands.set("db", "exit 1");
+  expect(await run("rollback j", 1)).toContain("orch rollback j --with-data");
+  scene.commands.clear();
+  expect(await run("rollback j --with-data --yes")).toContain("set aside");
+  expect([image(), scene.places, scene.problems]).toEqual(["nginx:1", "b", []]);
+});
+
+test("older data is accepted once", async () => {
+  const { scene, run } = await serve();
+  scene.see({ mark: 0 });
+  expect(await run("status", 1)).toContain("orch volume accept j_files");
+  expect(await run("volume accept j_files")).toContain("Nothing was deleted");
+  expect(await run("volume accept j_files")).toContain("Nothing is wrong");
+  await expect.poll(() => scene.places).toBe("b");
+});
+
+test("a cluster at level 3 says that it is too old", async () => {
+  const { run } = await serve(3);
+  for (const line of ["snapshot create j", "volume accept j_files"])
+    expect(await run(line, 1)).toContain("feature level");
+});

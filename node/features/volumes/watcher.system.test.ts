@@ -1,0 +1,112 @@
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { placeOf } from "../../../runtime/data/places.ts";
+import { sightsOf, writeMark } from "../../../runtime/data/sights.ts";
+import type { DataReport, OrderOf } from "../../../state/data/records.ts";
+import { taskId } from "../../../state/ids.ts";
+import { specOf } from "../../../test/compliance/engine.ts";
+import { MOUNT } from "../../../test/fixtures/data-cluster.ts";
+import { dataDisk, shell } from "../../../test/fixtures/data-disk.ts";
+import { Watcher } from "./watcher.ts";
+
+/** The folder `disk/live` has files and the mark 3, and a watch expects that. */
+async function setUp() {
+  const { root, host } = dataDisk();
+  shell(
+    root,
+    "mkdir -p disk/live; mount -t tmpfs -o size=8m none disk; mkdir disk/live; touch disk/live/f",
+  );
+  const live = join(root, "disk/live");
+  const part = { kind: "path", id: `j:${live}.1`, path: live } as const;
+  const own = await placeOf(host, part);
+  await writeMark(own, 3);
+  const expected = { parts: await sightsOf([own]) };
+  const terms = { mayMark: true, wasCaptured: true, isCramped: false };
+  const watch: OrderOf<"watch"> = {
+    kind: "watch",
+    id: "1",
+    operation: "watch",
+    parts: [part],
+    expected,
+    ...terms,
+  };
+  const [file, reports] = [join(root, "watches.json"), [] as DataReport[]];
+  const start = (): Watcher => {
+    const watcher = new Watcher({
+      host,
+      file,
+      report: (report) => reports.push(report),
+      log: expect.unreachable,
+    });
+    onTestFinished(() => watcher.update(null));
+    return watcher;
+  };
+  const volumes = [{ kind: "bind", source: live, target: "/data", ...MOUNT }] as const;
+  const container = specOf({ image: null, commands: { forever: [] } }, taskId("t"), {
+    job: "j",
+    volumes,
+  });
+  const change = (script: string) => shell(root, `mark="${own.store}/mark"; ${script}`);
+  return { watch, file, reports, start, container, change };
+}
+
+test.each([
+  ["older", 'printf 2 > "$mark"', 'printf 3 > "$mark"'],
+  ["empty", "mv disk/live disk/old; mkdir disk/live", "rmdir disk/live; mv disk/old disk/live"],
+  [
+    "unmounted",
+    "mkdir away; mount --bind disk away; umount disk; touch disk/live/f",
+    "mount --bind away disk",
+  ],
+] as const)(
+  "data that is %s after a restart gets no container until it is back",
+  async (found, harm, mend) => {
+    const { watch, file, reports, start, container, change } = await setUp();
+    const first = start();
+    first.update([watch]);
+    await first.check(container);
+    await expect.poll(() => existsSync(file)).toBe(true);
+    first.update(null);
+    expect(reports).toEqual([]);
+    change(harm);
+    const second = start();
+    await expect(second.check(container)).rejects.toHaveProperty("fault.details.break", found);
+    expect(second.check({ ...container, job: "other" })).toBeNull();
+    // The first orders of the manager get the news again.
+    reports.length = 0;
+    second.update([watch]);
+    await expect.poll(() => reports.length).toBeGreaterThan(0);
+    const expected = { ...watch.expected, break: found };
+    second.update([{ ...watch, id: "2", expected }]);
+    await expect(second.check(container)).rejects.toHaveProperty("fault.details.break", found);
+    change(mend);
+    await expect
+      .poll(() => reports.at(-1))
+      .toMatchObject({ order: "2", result: { sights: watch.expected.parts } });
+    await second.check(container);
+  },
+);
+
+test("a deleted store is no alarm, and gets its mark again", async () => {
+  const { watch, reports, start, container, change } = await setUp();
+  change("rm -r disk/.orch-store");
+  const watcher = start();
+  watcher.update([watch]);
+  await watcher.check(container);
+  expect([change('cat "$mark"'), reports]).toEqual(["3", []]);
+});
+
+test("a node says when its disk is almost full, and when it has room again", async () => {
+  const { watch, reports, start, container, change } = await setUp();
+  const watcher = start();
+  watcher.update([watch]);
+  await watcher.check(container);
+  change("fallocate -l 7500K disk/filler");
+  await expect.poll(() => reports.at(-1)?.result?.isCramped).toBe(true);
+  watcher.update([{ ...watch, id: "2", isCramped: true }]);
+  change("rm disk/filler");
+  await expect
+    .poll(() => reports.at(-1))
+    .toMatchObject({ order: "2", result: { isCramped: false } });
+});

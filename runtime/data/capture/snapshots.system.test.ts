@@ -1,0 +1,129 @@
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import type { OrderOf } from "../../../state/data/records.ts";
+import {
+  captureOrder,
+  dataDisk,
+  describeTree,
+  ODD_FILES,
+  shell,
+  WORK,
+} from "../../../test/fixtures/data-disk.ts";
+import type { Place } from "../places.ts";
+import { sightsOf } from "../sights.ts";
+import { captureFolder, dataIn, generationFolder, sealOf } from "../store.ts";
+import { capture } from "./client.ts";
+
+const keptIn = (place: Place, operation = "s") => dataIn(generationFolder(place, operation));
+const inodesOf = (folder: string) => shell(folder, "find . -printf '%i\\n'").trim().split("\n");
+/** Changes a file in place, and keeps its size and time. */
+const SLY_CHANGE = "touch -r owned ../time; printf new 1<> owned; touch -r ../time owned";
+
+async function setUp(type: "ext4" | "xfs" = "ext4", script = ODD_FILES) {
+  const { root, host, place } = dataDisk(type);
+  shell(root, `echo old > file; mkdir live; cd live; ${script}`);
+  const [folder, file] = [await place("live"), await place("file")];
+  const take = (operation: string, more: Partial<OrderOf<"capture">> = {}) =>
+    capture(
+      host,
+      { ...captureOrder(operation, folder, file), expected: { parts: {} }, ...more },
+      WORK,
+    );
+  return { root, folder, file, take };
+}
+
+test.each(["ext4", "xfs"] as const)(
+  "a snapshot on %s is the data at its end, and never changes",
+  async (type) => {
+    const { folder, file, take } = await setUp(type);
+    await take("a");
+    expect(await take("s", { snapshot: "prepare" })).toEqual({});
+    expect([sealOf(captureFolder(folder)), existsSync(keptIn(folder))]).toEqual([null, false]);
+    shell(folder.live, `${SLY_CHANGE}; rm fifo; echo more > added; echo new > ../file`);
+    const tree = describeTree(folder.live);
+    expect(await take("s", { snapshot: "keep" })).toMatchObject({ generation: "s" });
+    shell(folder.live, "printf later 1<> hard; echo later > ../file");
+    await take("b");
+    expect([describeTree(keptIn(folder)), readFileSync(keptIn(file), "utf8")]).toEqual([
+      tree,
+      "new\n",
+    ]);
+    const later = dataIn(captureFolder(folder));
+    expect(describeTree(later)).toBe(describeTree(folder.live));
+    const others = new Set([folder.live, later].flatMap(inodesOf));
+    expect(inodesOf(keptIn(folder)).filter((inode) => others.has(inode))).toEqual([]);
+  },
+);
+
+// Each script undoes the end of the order, as if the node had been killed there. $1 is the store of
+// the folder, and $2 that of the file, which is kept last.
+const back = (store: string) =>
+  `mv "${store}/generations/s/data" "${store}/capture"; printf s > "${store}/capture/seal"`;
+
+test.each([
+  ["before its answer", "", "old"],
+  ["before it has removed a seal", 'printf s > "$2/capture/seal"', "old"],
+  ["between two parts", back("$2"), "old"],
+  ["before the first part", `${back("$1")}; ${back("$2")}`, "old"],
+  ["between two seals", `${back("$1")}; ${back("$2")}; rm "$2/capture/seal"`, "new"],
+])("a snapshot that was killed %s is from one moment", async (_when, script, moment) => {
+  const { root, folder, file, take } = await setUp("ext4", "echo old > f");
+  await take("s", { snapshot: "keep" });
+  shell(root, `set -- "${folder.store}" "${file.store}"\n${script}\necho new | tee file > live/f`);
+  expect(await take("s", { snapshot: "keep" })).toMatchObject({ generation: "s" });
+  const contents = (paths: string[]) => paths.map((path) => readFileSync(path, "utf8").trim());
+  expect(contents([join(keptIn(folder), "f"), keptIn(file)])).toEqual([moment, moment]);
+  await take("b");
+  expect(contents([dataIn(captureFolder(file))])).toEqual(["new"]);
+});
+
+test("a prepared copy that a killed order has half changed is not trusted", async () => {
+  const { folder, take } = await setUp();
+  await take("s", { snapshot: "prepare" });
+  shell(
+    dataIn(captureFolder(folder)),
+    `${SLY_CHANGE}; mkdir -p ../scratch; mv ../prepared ../scratch`,
+  );
+  await take("s", { snapshot: "keep" });
+  expect(describeTree(keptIn(folder))).toBe(describeTree(folder.live));
+});
+
+test("an automatic snapshot leaves more room than one by hand, and says what it lacks", async () => {
+  const { root, folder, take } = await setUp("ext4", "head -c 5M /dev/urandom > f");
+  // The copy would leave 8 % of the disk.
+  shell(
+    root,
+    "set -- $(stat -fc '%a %b %S' .); fallocate -l $((($1 - $2 * 8 / 100) * $3 - 5242880)) filler",
+  );
+  await expect(take("s", { snapshot: "prepare", isModest: true })).rejects.toMatchObject({
+    fault: { code: "too-large", details: { lackingBytes: expect.any(Number) } },
+  });
+  expect(existsSync(captureFolder(folder))).toBe(false);
+  await take("t", { snapshot: "keep" });
+  expect(describeTree(keptIn(folder, "t"))).toBe(describeTree(folder.live));
+});
+
+test("the second capture leaves the first alone, and goes when that is free again", async () => {
+  const { folder, take } = await setUp("ext4", "echo old > f");
+  const spare = captureFolder({ ...folder, isSpare: true });
+  await take("a");
+  shell(folder.live, "echo new > f");
+  await take("b", { isSpare: true });
+  const contents = [captureFolder(folder), spare].map((each) => shell(each, "cat seal data/f"));
+  expect(contents).toEqual(["aold\n", "bnew\n"]);
+  await take("c");
+  expect(existsSync(spare)).toBe(false);
+});
+
+test("a capture of changed data raises its mark, and none is taken of older data", async () => {
+  const { folder, take } = await setUp("ext4", "echo old > f");
+  const markAfter = async (operation: string) => (await take(operation)).sights?.["live"]?.mark;
+  expect([await markAfter("a"), await markAfter("b")]).toEqual([1, 1]);
+  shell(folder.live, "echo new > f");
+  expect(await markAfter("c")).toBe(2);
+  const expected = { parts: await sightsOf([folder]) };
+  shell(folder.live, `echo old > f; printf 1 > "${folder.store}/mark"`);
+  await expect(take("d", { expected })).rejects.toHaveProperty("fault.details.break", "older");
+  expect(shell(captureFolder(folder), "cat seal data/f; ls -A data")).toBe("cnew\nf\n");
+});
