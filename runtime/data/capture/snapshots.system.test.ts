@@ -16,6 +16,7 @@ import { captureFolder, dataIn, generationFolder, sealOf } from "../store.ts";
 import { capture } from "./client.ts";
 
 const keptIn = (place: Place, operation = "s") => dataIn(generationFolder(place, operation));
+const contents = (paths: string[]) => paths.map((path) => readFileSync(path, "utf8").trim());
 const inodesOf = (folder: string) => shell(folder, "find . -printf '%i\\n'").trim().split("\n");
 /** Changes a file in place, and keeps its size and time. */
 const SLY_CHANGE = "touch -r owned ../time; printf new 1<> owned; touch -r ../time owned";
@@ -72,7 +73,6 @@ test.each([
   await take("s", { snapshot: "keep" });
   shell(root, `set -- "${folder.store}" "${file.store}"\n${script}\necho new | tee file > live/f`);
   expect(await take("s", { snapshot: "keep" })).toMatchObject({ generation: "s" });
-  const contents = (paths: string[]) => paths.map((path) => readFileSync(path, "utf8").trim());
   expect(contents([join(keptIn(folder), "f"), keptIn(file)])).toEqual([moment, moment]);
   await take("b");
   expect(contents([dataIn(captureFolder(file))])).toEqual(["new"]);
@@ -110,8 +110,8 @@ test("the second capture leaves the first alone, and goes when that is free agai
   await take("a");
   shell(folder.live, "echo new > f");
   await take("b", { isSpare: true });
-  const contents = [captureFolder(folder), spare].map((each) => shell(each, "cat seal data/f"));
-  expect(contents).toEqual(["aold\n", "bnew\n"]);
+  const seen = [captureFolder(folder), spare].map((each) => shell(each, "cat seal data/f"));
+  expect(seen).toEqual(["aold\n", "bnew\n"]);
   await take("c");
   expect(existsSync(spare)).toBe(false);
 });

@@ -43,7 +43,7 @@ test.each<[string, boolean, (version: string) => ServiceSpec[]]>([
   [
     "a reader",
     false,
-    (image) => [v("db"), web(image, { volumes: [{ ...named("db"), readOnly: true }] })],
+    (image) => [v("db"), web(image, { volumes: [Object.assign(named("db"), { readOnly: true })] })],
   ],
   ["a writer with `snapshot: false`", false, (image) => [v(image, setting({ snapshot: false }))]],
   ["a writer with `backup: false`", false, (image) => [v(image, setting({ backup: false }))]],

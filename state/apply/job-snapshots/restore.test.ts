@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { fault } from "../../../lib/errors.ts";
-import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { DB, db, MOUNT, named } from "../../../test/fixtures/data-cluster.ts";
 import { DiskCluster } from "../../../test/fixtures/disk-cluster.ts";
 import { pinnedTo } from "../../../test/fixtures/node-names.ts";
@@ -130,14 +130,15 @@ test.each(PHASES)("nothing disturbs a restore in the phase %s", (phase) => {
     { kind: "snapshot-create", job: "j" },
     { kind: "snapshot-remove", job: "j", id },
   ];
-  for (const command of commands) expect(cluster.apply(command)).toMatchObject(CONFLICT);
   if (phase !== "install")
-    for (const outcome of [
-      cluster.put("j", ...both("v3")),
-      cluster.apply(ROLLBACK),
-      cluster.restore(id),
-    ])
-      expect(outcome).toMatchObject(CONFLICT);
+    commands.push(jobPut("j", ...both("v3")), ROLLBACK, {
+      kind: "snapshot-restore",
+      job: "j",
+      id,
+      shared: [],
+      ifVersion: null,
+    });
+  for (const command of commands) expect(cluster.apply(command)).toMatchObject(CONFLICT);
   expect(stateOf(cluster.run())).toEqual(OLD);
 });
 

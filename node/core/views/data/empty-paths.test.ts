@@ -5,7 +5,7 @@ import { volumeDataSchema } from "../../../../contract/volume-data.ts";
 import type { ServiceSpec, VolumeSpec } from "../../../../state/spec.ts";
 import { jobPut, serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { MOUNT, named } from "../../../../test/fixtures/data-cluster.ts";
-import { Scene } from "../../../../test/fixtures/scenes.ts";
+import { DataScene } from "../../../../test/fixtures/data-scenes.ts";
 
 const volume = (name: string, target = "/data"): VolumeSpec => ({ ...named(name), target });
 const anonymous = (target = "/data"): VolumeSpec => ({
@@ -22,15 +22,15 @@ function messagesOf(view: unknown): readonly string[] {
 }
 
 /** Deploys the service. The plan and the job must give the same warnings, however late one asks. */
-function update(scene: Scene, service: ServiceSpec): readonly string[] {
+function update(scene: DataScene, service: ServiceSpec): readonly string[] {
   const planned = messagesOf(scene.read({ kind: "job-plan", command: jobPut("j", service) }));
   expect(scene.deploy(service)).toBe("succeeded");
   expect(messagesOf(scene.read({ kind: "job", job: "j" }))).toEqual(planned);
   return planned;
 }
 
-function begin(service: ServiceSpec): Scene {
-  const scene = new Scene("", false, 4);
+function begin(service: ServiceSpec): DataScene {
+  const scene = new DataScene("", false, 4);
   expect(update(scene, service)).toEqual([]);
   return scene;
 }
