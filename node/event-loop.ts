@@ -384,8 +384,8 @@ export class NodeLoop implements LocalNode, Inbox {
         this.#parts.overlay.update(effect);
         return;
       case "data-orders":
-        this.#orders = effect.orders;
-        this.#supplies?.takeOrders(effect.orders);
+        this.#orders = [...effect.orders, ...effect.watches.values()];
+        this.#supplies?.takeOrders(this.#orders);
         return;
       case "gossip":
         return this.#network?.gossip(encodeDigest(effect.digest));

@@ -176,7 +176,12 @@ export type Effect =
    * All orders about data. Begin those with a new id, and abort those that are gone. Orders with a
    * part in common must not overlap, so a new one waits until the aborted one has ended.
    */
-  | { readonly kind: "data-orders"; readonly orders: readonly DataOrder[] }
+  | {
+      readonly kind: "data-orders";
+      readonly orders: readonly DataOrder[];
+      /** The further, standing orders. Later inputs change this map. */
+      readonly watches: ReadonlyMap<string, DataOrder>;
+    }
   /** New lines of the task log, for clients that watch it. */
   | { readonly kind: "events"; readonly events: readonly StateEvent[] }
   | { readonly kind: "gossip"; readonly digest: Digest }

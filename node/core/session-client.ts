@@ -1,4 +1,5 @@
-import { type DataReport, LINEAGE_LEVEL } from "../../state/data/records.ts";
+import { type DataOrder, type DataReport, LINEAGE_LEVEL } from "../../state/data/records.ts";
+import type { Watch } from "../../state/data/watches.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
@@ -85,8 +86,11 @@ export class SessionClient {
   /** The revision of the newest `overlay` effect, and of the newest one that is in the kernel. */
   readonly #revisions = { given: 0, applied: 0 };
   readonly #pages: Pages = new Pages();
-  /** The orders about data by id, each with its latest report. They outlast a session. */
-  #orders: Map<string, DataReport | null> = new Map();
+  /** The orders about data, and the latest report of each. They outlast a session. */
+  #orders: readonly DataOrder[] = [];
+  #orderIds: ReadonlySet<string> = new Set();
+  readonly #watches: Map<string, Watch> = new Map();
+  readonly #dataReports: Map<string, DataReport> = new Map();
   #knowsOrders = false;
 
   constructor(context: SessionClientContext) {
@@ -147,7 +151,7 @@ export class SessionClient {
         this.#revisions.applied > this.#earlierRevision
           ? this.#revisions.applied - this.#revisionBase
           : 0;
-      const data = [...this.#orders.values()].filter((report) => report !== null);
+      const data = [...this.#dataReports.values()];
       this.#context.send(this.#manager, {
         kind: "session-beat",
         session: this.#session,
@@ -345,21 +349,35 @@ export class SessionClient {
   }
 
   /** Returns the effect for the orders in an accepted update, if they may have changed. */
-  dataEffects({ data, full }: Pick<AssignmentUpdate, "data" | "full">): readonly Effect[] {
+  dataEffects({
+    data,
+    watches,
+    full,
+  }: Pick<AssignmentUpdate, "data" | "watches" | "full">): readonly Effect[] {
     // Until it hears otherwise, a new process keeps the watches of the last one.
     const isNews =
-      this.#orders.size > 0 || (!this.#knowsOrders && this.#featureLevel >= LINEAGE_LEVEL);
-    if (data === undefined && (!full || !isNews)) return [];
+      this.#orders.length + this.#watches.size > 0 ||
+      (!this.#knowsOrders && this.#featureLevel >= LINEAGE_LEVEL);
+    if ((data ?? watches) === undefined && (!full || !isNews)) return [];
     this.#knowsOrders = true;
-    const orders = data ?? [];
-    this.#orders = new Map(orders.map(({ id }) => [id, this.#orders.get(id) ?? null]));
-    return [{ kind: "data-orders", orders }];
+    this.#orders = data ?? (full ? [] : this.#orders);
+    this.#orderIds = new Set(this.#orders.map(({ id }) => id));
+    if (full) this.#watches.clear();
+    for (const id of watches?.remove ?? []) this.#watches.delete(id);
+    for (const watch of watches?.upsert ?? []) this.#watches.set(watch.id, watch);
+    for (const id of this.#dataReports.keys())
+      if (!this.#isOrdered(id)) this.#dataReports.delete(id);
+    return [{ kind: "data-orders", orders: this.#orders, watches: this.#watches }];
+  }
+
+  #isOrdered(id: string): boolean {
+    return this.#orderIds.has(id) || this.#watches.has(id);
   }
 
   /** A result goes with the next tick, because a service may be down until it arrives. */
   dataReported(report: DataReport): void {
-    if (!this.#orders.has(report.order) || this.#orders.get(report.order)?.result) return;
-    this.#orders.set(report.order, report);
+    if (!this.#isOrdered(report.order) || this.#dataReports.get(report.order)?.result) return;
+    this.#dataReports.set(report.order, report);
     if (report.result !== undefined) this.#beatAtMs = 0;
   }
 

@@ -17,7 +17,7 @@ import {
   type OrderOf,
   WORK,
 } from "./records.ts";
-import { expectationOf, watchesOf } from "./watches.ts";
+import { expectationOf } from "./watches.ts";
 
 /* A node's orders follow from the state alone, so every manager gives the same ones. */
 
@@ -25,7 +25,6 @@ export function ordersOf(state: DataState, node: NodeId): readonly DataOrder[] {
   return [
     ...state.keptData.where(nodeOfDropped, node).map(dropOrder),
     ...openOperations(state, node).flatMap((operation) => orderOf(state, operation, node) ?? []),
-    ...watchesOf(state, node),
   ];
 }
 

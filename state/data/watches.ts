@@ -1,35 +1,28 @@
 import type { NodeId } from "../ids.ts";
-import { nodeOfVolume } from "../indexes.ts";
-import type { Job } from "../jobs/job.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { engineVolumeName, hostPath, type VolumeRecord } from "../tasks/volume.ts";
 import { partsOf } from "./dataset.ts";
 import type { Expectation } from "./lineage.ts";
 import { isCopyable, isHostFolder, usesOf } from "./protection.ts";
-import { type DataState, keyOf, LINEAGE_LEVEL, type OrderOf, type Part } from "./records.ts";
+import { type DataState, keyOf, type OrderOf, type Part } from "./records.ts";
 
-type Watch = OrderOf<"watch">;
+export type Watch = OrderOf<"watch">;
 
-/** Every change of a node's tasks asks for its orders, so they are built once for each record. */
-const BUILT = new WeakMap<VolumeRecord, { job: Job | undefined; watch: Watch | null }>();
-
-/** Returns a standing order for each record of the node that services write to. */
-export function watchesOf(state: DataState, node: NodeId): readonly Watch[] {
-  if (state.featureLevel < LINEAGE_LEVEL) return [];
-  return state.volumes.where(nodeOfVolume, node).flatMap((record) => {
-    const job = state.jobs.get(record.job);
-    let built = BUILT.get(record);
-    if (built === undefined || built.job !== job)
-      BUILT.set(record, (built = { job, watch: watchOf(state, record) }));
-    return built.watch ?? [];
-  });
+/** Returns the record whose present watch has this id, if the node owns it. */
+export function watchedBy(state: DataState, node: NodeId, id: string): VolumeRecord | undefined {
+  return state.volumes.where(idOfWatch, id).find((record) => record.node === node);
 }
 
-export function watchId(record: VolumeRecord): string {
+function idOfWatch(record: VolumeRecord): readonly string[] {
+  return [watchId(record)];
+}
+
+function watchId(record: VolumeRecord): string {
   return `watch ${record.createdAtMs}-${record.lineage?.index ?? 0} ${keyOf(record)}`;
 }
 
-function watchOf(state: DataState, record: VolumeRecord): Watch | null {
+/** Returns the standing order for the owner of a record that services write to. */
+export function watchOf(state: DataState, record: VolumeRecord): Watch | null {
   if (!record.isUsed || record.isPartial) return null;
   const isCaptured = record.lineage?.capturedAtMs !== undefined || record.folders !== undefined;
   const isWritten = usesOf(state, record).some(({ mount }) =>

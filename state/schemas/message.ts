@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { dataOrderSchema, dataReportSchema } from "./data/order.ts";
+import { dataOrderSchema, dataReportSchema, watchSchema } from "./data/order.ts";
 import { changeSchema } from "./data-of.ts";
 import { assignmentSchema, taskReportSchema } from "./tasks/task.ts";
 import { countSchema, nodeIdSchema, raftIdSchema, taskIdSchema } from "./ids.ts";
@@ -162,8 +162,10 @@ export const messageSchema = z.discriminatedUnion("kind", [
     /** In a full update, all assignments. Otherwise their changes, or absent if there are none. */
     tasks: changeSchema(assignmentSchema, taskIdSchema).optional(),
     overlay: overlayUpdateSchema.optional(),
-    /** All orders about data. Absent if they are unchanged, or if a full update has none. */
+    /** All orders but watches. Absent if they are unchanged, or if a full update has none. */
     data: since(3, z.array(dataOrderSchema).optional()),
+    /** The standing orders, by their ids. A full update replaces them all. */
+    watches: since(4, changeSchema(watchSchema, text).optional()),
     /** Absent until the cluster replaces a key. */
     keys: since(3, keyOrdersSchema.optional()),
     /** Tells the node to reboot its machine, if this is still the id of its boot. */

@@ -384,7 +384,7 @@ export class SimHost {
         this.isSeeking = effect.on;
         return;
       case "data-orders":
-        return this.takeOrders?.(effect.orders);
+        return this.takeOrders?.([...effect.orders, ...effect.watches.values()]);
       case "events":
       case "note":
       case "overlay":

@@ -5,6 +5,7 @@ import type { Command } from "../../../state/command.ts";
 import { nodeOfDropped } from "../../../state/data/kept.ts";
 import { ordersOf } from "../../../state/data/orders.ts";
 import { type DataReport, openOperations } from "../../../state/data/records.ts";
+import { watchedBy } from "../../../state/data/watches.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { causeOf } from "../views/reason.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
@@ -82,11 +83,10 @@ export class DataOperations implements ManagerPart {
 
   /** A node repeats each result until its order is withdrawn. */
   reported(node: NodeId, reports: readonly DataReport[], now: Millis): void {
-    const orders = new Set(ordersOf(this.#context.replica.state, node).map(({ id }) => id));
+    const { state } = this.#context.replica;
+    const orders = new Set(ordersOf(state, node).map(({ id }) => id));
     for (const { order, result } of reports)
-      // A watch changes with its record, which touches no session.
-      if (!orders.has(order)) this.#sessions.touch(node);
-      else if (result !== undefined)
+      if (result !== undefined && (orders.has(order) || watchedBy(state, node, order)))
         this.#propose(`${node} ${order}`, { kind: "data-result", node, order, result }, now);
   }
 

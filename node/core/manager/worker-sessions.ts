@@ -1,4 +1,4 @@
-import type { DataReport } from "../../../state/data/records.ts";
+import { type DataReport, LINEAGE_LEVEL } from "../../../state/data/records.ts";
 import { backoffMs } from "../../../lib/backoff.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { Usage } from "../../../runtime/engine.ts";
@@ -13,6 +13,7 @@ import { type Drained, OverlayFeed } from "../overlay/feed.ts";
 import { SentTasks, type Source } from "../sent-tasks.ts";
 import { MEMBERS_MS, MEMBERS_PER_TURN, UPDATE_LOST_MAX_MS, UPDATE_LOST_MS } from "../timing.ts";
 import { type CurrentMembers, MemberSection, type SentMembers } from "./member-section.ts";
+import { changedWatches, SentWatches } from "./watch-feed.ts";
 import { anonymousName, volumeKey } from "../../../state/tasks/volume.ts";
 import { same } from "../../../state/equal.ts";
 import { keyOrders } from "../../../state/keys.ts";
@@ -49,6 +50,7 @@ interface WorkerSession {
   batch: number;
   /** The assignments that were sent since the last full update began. */
   sent: SentTasks;
+  watches: SentWatches;
   /** Whether rows for this node may have changed since the last update. */
   dirty: boolean;
   readonly members: SentMembers;
@@ -138,6 +140,7 @@ export class SessionTable {
       ackedSeq: 0,
       batch: repeated?.batch ?? 0,
       sent: new SentTasks(),
+      watches: new SentWatches(),
       dirty: true,
       members: {
         node,
@@ -412,6 +415,10 @@ export class SessionTable {
     if (this.#members.take(members)) this.#membersAtMs ??= now;
     if (this.#membersAtMs !== null && now >= this.#membersAtMs) this.#findBehind(now);
     for (const node of this.overlay.refresh(state, now)) this.#due.add(node);
+    for (const [node, key] of state.featureLevel < LINEAGE_LEVEL ? [] : changedWatches(state)) {
+      this.#sessions.get(node)?.watches.touch(key);
+      this.touch(node);
+    }
     const updates: { to: NodeId; message: AssignmentUpdate }[] = [];
     let named = 0;
     this.#hasMore = false;
@@ -479,7 +486,7 @@ export class SessionTable {
     const newRows = !isUnderWay && this.overlay.isDue(record.id);
     if (!session.dirty && !newMembers && !newLiveness && !newRows) return null;
     if (full) this.overlay.forget(record.id);
-    if (full) session.sent = new SentTasks();
+    if (full) [session.sent, session.watches] = [new SentTasks(), new SentWatches()];
     const seq = Math.max(session.seq + 1, session.firstSeq);
     const overlay = this.overlay.take(record.id, state, seq, session.dirty);
     // New tasks come with the last page if they can, because they need its rows to start.
@@ -488,10 +495,11 @@ export class SessionTable {
     const change = isTasksDue ? session.sent.take(record, this.#source(state)) : null;
     const tasks = change ?? (full ? { upsert: [], remove: [] } : null);
     const data = isTasksDue ? session.sent.takeOrders(record, state) : null;
+    const watches = isTasksDue ? session.watches.take(record.id, state) : null;
     if (isTasksDue) session.dirty = false;
     const hasNews = newMembers || newLiveness || session.featureLevel < state.featureLevel;
     const machine = this.#machineOrders(record, state);
-    const isEmpty = tasks === null && overlay === null && data === null;
+    const isEmpty = tasks === null && overlay === null && data === null && watches === null;
     if (isEmpty && !hasNews && same(machine, session.machine)) return null;
     session.machine = machine;
     session.featureLevel = state.featureLevel;
@@ -523,6 +531,7 @@ export class SessionTable {
       ...(tasks === null ? {} : { tasks }),
       ...(overlay === null ? {} : { overlay }),
       ...(data === null ? {} : { data }),
+      ...(watches && { watches }),
       ...machine,
       members: hasMembers ? this.#members.changeFor(session.members, full, now) : null,
     };

@@ -2,10 +2,9 @@ import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { idOf } from "../../../test/fixtures/cluster.ts";
 import { copied, DataCluster, DB, db } from "../../../test/fixtures/data-cluster.ts";
-import { DiskCluster, SIGHT } from "../../../test/fixtures/disk-cluster.ts";
+import { DiskCluster, SIGHT, watchOn } from "../../../test/fixtures/disk-cluster.ts";
 import { ordersOf } from "../../data/orders.ts";
 import type { DataRequest, KeptData } from "../../data/records.ts";
-import { watchesOf } from "../../data/watches.ts";
 import type { ServiceSpec } from "../../spec.ts";
 
 const RECOVER = { afterMs: 70_000, maxAgeMs: 3_600_000 };
@@ -89,7 +88,7 @@ test("a new folder with files keeps its task, and sets the copies aside", () => 
 
 test("an answer counts only from the owner, and for the present watch", () => {
   const cluster = new DiskCluster(release("v1"));
-  const order = () => present(watchesOf(cluster.state, idOf("a"))[0], "it is watched").id;
+  const order = () => watchOn(cluster).id;
   const result = { sights: { "j_db.1": { ...SIGHT, mark: 0 } } };
   const earlier = order();
   cluster.run();
@@ -103,14 +102,13 @@ test("an upgrade from level 3 begins to watch, and raises no alarm", () => {
   const result = { bytes: { "j_db.1": 1 }, folders: { "j_db.1": "first" } };
   cluster.resultOf = () => result;
   cluster.wait(10_000);
-  expect(ordersOf(cluster.state, idOf("a"))).toEqual([]);
-  const [watch] = watchesOf(cluster.finalized().state, idOf("a"));
-  expect(watch?.expected).toEqual({ parts: { "j_db.1": { folder: "first" } } });
+  const watch = watchOn(cluster.finalized());
+  expect(watch.expected).toEqual({ parts: { "j_db.1": { folder: "first" } } });
   const sights = { "j_db.1": { ...SIGHT, isEmpty: true } };
   cluster.apply({
     kind: "data-result",
     node: idOf("a"),
-    order: `${watch?.id}`,
+    order: watch.id,
     result: { sights },
   });
   expect(Object.keys(lineageOf(cluster) ?? {}).toSorted()).toEqual(["index", "parts"]);

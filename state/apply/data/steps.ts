@@ -38,8 +38,7 @@ import { stopTask } from "../stop-task.ts";
 import { dropWork, keptRow } from "./kept-data.ts";
 import { followFolders, forgetLoss, setMissing } from "./lost-data.ts";
 import { followSights, installedLineage } from "./lineage.ts";
-import { nodeOfVolume } from "../../indexes.ts";
-import { watchId } from "../../data/watches.ts";
+import { watchedBy } from "../../data/watches.ts";
 import { areWorking, provenanceOf } from "../../data/provenance.ts";
 import { dropCopies, recordCopies, recordSnapshot } from "./generations.ts";
 
@@ -55,9 +54,7 @@ export function applyDataResult(
   { node, order, result }: CommandOf<"data-result">,
   change: Change,
 ): Outcome {
-  const watched = result.sights
-    ? tables.volumes.rows.where(nodeOfVolume, node).find((each) => watchId(each) === order)
-    : undefined;
+  const watched = result.sights ? watchedBy(tables.data, node, order) : undefined;
   if (watched !== undefined) {
     const isOther = followSights(tables, watched, result, change);
     if (isOther && tables.volumes.rows.get(keyOf(watched))?.lineage?.break === undefined)

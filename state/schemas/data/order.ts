@@ -67,6 +67,19 @@ const expected = since(4, expectationSchema.optional());
 const isSpare = since(4, z.literal(true).optional());
 
 /**
+ * Lasts while the node owns the parts. No task starts with them unless they are as expected. The
+ * node answers only when it has news. `mayMark`: it may create a store for them.
+ */
+export const watchSchema = order.extend({
+  kind: z.literal("watch"),
+  expected: expectationSchema,
+  mayMark: z.boolean(),
+  /** If so, the node also says when `isCramped` changes. */
+  wasCaptured: z.boolean(),
+  isCramped: z.boolean(),
+});
+
+/**
  * An order may come again after a restart, and is withdrawn when the manager no longer needs it.
  */
 export const dataOrderSchema = z.discriminatedUnion("kind", [
@@ -87,21 +100,7 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     /** Set if the capture must leave so much room that it need not give way at once. */
     isModest: since(4, z.literal(true).optional()),
   }),
-  /**
-   * Lasts while the node owns the parts. No task starts with them unless they are as expected. The
-   * node answers only when it has news. `mayMark`: it may create a store for them.
-   */
-  since(
-    4,
-    order.extend({
-      kind: z.literal("watch"),
-      expected: expectationSchema,
-      mayMark: z.boolean(),
-      /** If so, the node also says when `isCramped` changes. */
-      wasCaptured: z.boolean(),
-      isCramped: z.boolean(),
-    }),
-  ),
+  since(4, watchSchema),
   /** Lets these nodes read the parts. It has no result. */
   order.extend({ kind: z.literal("serve"), from, to: z.array(nodeIdSchema), expected, isSpare }),
   /** Reads a capture into `generation`, or the source's own data into the incoming data. */

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { idOf, jobPut } from "../../../../test/fixtures/cluster.ts";
 import { database, DataScene, FULL } from "../../../../test/fixtures/data-scenes.ts";
+import { watchOn } from "../../../../test/fixtures/disk-cluster.ts";
 import { tokenCreate } from "../../../../test/fixtures/tokens.ts";
 
 const VOLUME = { volume: "j_files", slot: 1 };
@@ -71,6 +72,29 @@ test.each([true, false])(
     expect(find(scene, "update-paused")?.cause.includes("has no snapshot")).toBe(!has);
   },
 );
+
+test("a node has the present watches of its own data, from level 4 on", () => {
+  expect(sceneAt(3).startOnB(database()).machine("b").watches.size).toBe(0);
+  const scene = sceneAt().startOnB(database());
+  const expectWatches = (owner: string): void => {
+    for (const name of "abc")
+      expect([...scene.machine(name).watches.values()]).toEqual(
+        name === owner ? [watchOn(scene.a.node.replica, "j_files.1")] : [],
+      );
+  };
+  expectWatches("b");
+  scene.see({});
+  expectWatches("b");
+  scene.lose("b");
+  scene.revive("b");
+  expectWatches("b");
+  scene.move("c");
+  expectWatches("c");
+  scene.write({ kind: "job-remove", job: "j", force: true });
+  scene.world.until("it is gone", () => scene.a.node.replica.state.jobs.size === 0);
+  scene.world.pass(1_000);
+  expectWatches("");
+});
 
 test("a cluster at level 3 refuses the new commands and the new grant", () => {
   const scene = sceneAt(3).startOnB(database());
