@@ -70,7 +70,8 @@ test("an image's volume that a mount replaces stays listed, and the advice bring
   const kept = (): readonly string[] =>
     volumeDataSchema
       .parse(scene.read({ kind: "volume-data", volume: null }))
-      .kept.map(({ shortName, nodeName }) => `${shortName} ${nodeName}`);
+      .kept.filter(({ snapshot }) => snapshot === undefined)
+      .map(({ shortName, nodeName }) => `${shortName} ${nodeName}`);
   const first = names();
   expect(update(scene, db(volume("new")))).toEqual([expect.stringContaining(OF_DB)]);
   expect(kept()).toEqual(["j.db a"]);
