@@ -8,6 +8,7 @@ import { z } from "zod";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { canaried } from "../../../test/fixtures/canary-cluster.ts";
+import { snapshotsOf } from "../../../state/job-snapshots/snapshots.ts";
 import { database, DataScene } from "../../../test/fixtures/data-scenes.ts";
 import { withOldFields } from "../../../lib/old-names.ts";
 import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../../lib/errors.ts";
@@ -226,7 +227,9 @@ test("every answer matches its schema in the document", async () => {
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");
   const rest = ROUTES.filter(
-    (route) => !(route.id in LEVEL_3_EXAMPLES) && !NEED_A_REPOSITORY.has(route.id),
+    (route) =>
+      !(route.id in { ...LEVEL_3_EXAMPLES, ...LEVEL_4_EXAMPLES }) &&
+      !NEED_A_REPOSITORY.has(route.id),
   );
   for (const route of rest.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
     const named = route.path.replace(/(nodes|why-not).{\w+}/, "$1/a").replace("{name}", "shop");
@@ -282,6 +285,15 @@ const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   listOutput: undefined,
   searchOutput: undefined,
 };
+const LEVEL_4_EXAMPLES: Record<string, unknown> = {
+  acceptBackups: undefined,
+  acceptVolume: {},
+  createJobSnapshot: undefined,
+  listJobSnapshots: undefined,
+  planSnapshotRestore: undefined,
+  restoreJobSnapshot: {},
+  removeJobSnapshot: undefined,
+};
 /** test/system/backups.test.ts and the drill `offsite` call these. */
 const NEED_A_REPOSITORY = new Set([
   "addBackupTarget",
@@ -322,6 +334,34 @@ test("every answer of feature level 3 matches its schema in the document", async
     server.pass(10_000);
   }
   expect(scene.places).toBe("b");
+});
+
+test("every answer of feature level 4 matches its schema in the document", async () => {
+  const scene = new DataScene("bc", false, 4).startOnB(database());
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  scene.write({
+    kind: "backup-target-put",
+    target: { name: "j", repository: "/j", everyMs: null, keep },
+  });
+  await server.stop();
+  server = await ApiServer.of(scene.world, scene.a);
+  server.backend.featureLevel = 4;
+  const snapshots = () => snapshotsOf(scene.a.node.replica.state, "j");
+  for (const [id, body] of Object.entries(LEVEL_4_EXAMPLES)) {
+    const route = present(
+      ROUTES.find((each) => each.id === id),
+      "it is a route",
+    );
+    const snapshot = String(snapshots()[0]?.id);
+    const path = route.path
+      .replace("volumes/{name}", "volumes/j_files")
+      .replace("{id}", snapshot)
+      .replace("restore-plan", `restore-plan?snapshot=${snapshot}`)
+      .replace(/{\w+}/, "j");
+    await expectDeclared(route, { path, body });
+    server.pass(10_000);
+  }
+  expect([scene.places, snapshots()]).toEqual(["b", []]);
 });
 
 async function expectDeclared(
