@@ -25,7 +25,7 @@ export class JobProgress extends Progress {
     );
   }
 
-  /** Says once whether the deployment can be undone with its data. A script gets only the warning. */
+  /** Says once whether the update can be undone with its data. A script gets only a warning. */
   showSnapshot({ snapshot }: JobView, isVerbose: boolean): void {
     if (snapshot === undefined || this.#hasToldSnapshot) return;
     this.#hasToldSnapshot = true;

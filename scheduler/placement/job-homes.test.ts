@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { whyView } from "../../node/core/views/tasks/why.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { MOUNT, named } from "../../test/fixtures/data-cluster.ts";
 
 type Changes = Partial<ServiceSpec>;
@@ -84,4 +84,14 @@ test("a job from before the upgrade stays, a new service joins it, and `orch why
   expect(whyView(old.state, old.task("j", "new", 1)).message).toBe(
     "j.new.1 was placed on a, because the single services of a job that have data prefer one node",
   );
+});
+
+test.each([
+  ["cpu", "aa"],
+  ["memory", "ab"],
+] as const)("a node that lacks %s for the moment gives %s", (lacks, nodes) => {
+  const on = cluster();
+  run(on, withData("db"));
+  on.busyNodes = new Map([[idOf("a"), { lacks, points: 200 }]]);
+  expect(run(on, withData("db"), withData("web"))).toBe(nodes);
 });

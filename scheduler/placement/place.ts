@@ -241,7 +241,6 @@ export class ServicePlacer {
     const whole = group.map((each) => Object.assign({}, each, { reservations }));
     const isGood = (draft: NodeDraft): boolean =>
       among?.has(draft.record.id) !== false &&
-      draft.load.lacks === null &&
       this.#rate(draft.record, failed) === BEST &&
       this.#data?.isTakenOn(draft.record.id) !== true &&
       whole.every((each) => fits(draft, each)) &&

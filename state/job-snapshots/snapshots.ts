@@ -143,10 +143,16 @@ export function rollbackSnapshot(
     ({ version, hasWorked }) =>
       version < (other?.version ?? 0) && (hasWorked || !failed.has(version)),
   );
-  return (
-    snapshotFor(earlier, versions, versions.at(-1)) ??
-    snapshotFor(all, versions, rollbackTarget(versions, job))
-  );
+  const [same, before] = [
+    snapshotFor(earlier, versions, versions.at(-1)),
+    snapshotFor(all, versions, rollbackTarget(versions, job)),
+  ];
+  // A release that is deployed again is newer than the one that it replaces.
+  const firstOf = (services: readonly ServiceSpec[] = []): number =>
+    versions.findIndex((each) => areAlike(each.services, services));
+  return firstOf(job.spec.services) < firstOf(other?.services)
+    ? (same ?? before)
+    : (before ?? same);
 }
 
 /**

@@ -76,7 +76,7 @@ export class Watcher {
       this.update(Array.from(this.#entries.values(), ({ watch }) => watch));
   }
 
-  /** Rejects with OrchError `conflict` if the container must not use its data. Null if it has none. */
+  /** Rejects with OrchError `conflict` if the container must not use its data. Null without data. */
   check(container: ContainerSpec): Promise<void> | null {
     const own = (): readonly Entry[] =>
       [...this.#entries.values()].filter(({ watch }) =>

@@ -19,7 +19,7 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import type { VolumeRecord } from "../../tasks/volume.ts";
 import { drop, keptRow } from "./kept-data.ts";
 
-/* Records the generations that copies and snapshots have made, and drops those that they replace. */
+/* Records the generations of copies and snapshots, and drops those that they replace. */
 
 /** An older copy is dropped in the log entry that records its replacement, and never before. */
 export function recordCopies(

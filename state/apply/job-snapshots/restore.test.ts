@@ -70,6 +70,12 @@ test.each([
   expect(cluster.trace.filter((line) => !line.startsWith("stop"))).toEqual(["start db v2"]);
 });
 
+test("a rollback with data undoes only the last deployment of a good release", () => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2")).deploy(v("v1")).deploy(v("v2"));
+  undo(cluster).run();
+  expect([cluster.images, cluster.data()]).toEqual(["v1", "v1 v2"]);
+});
+
 test.each(["v2", "bad"])(
   "a rollback with data undoes the step %s, and stops all tasks first",
   (next) => {
