@@ -6,18 +6,28 @@ import type { Lab } from "../../test/fixtures/servers/lab.ts";
 import type { Server } from "../../test/fixtures/servers/server.ts";
 import { importShopImages } from "../../test/fixtures/shop/images.ts";
 import { say } from "../runtime/machine.ts";
-import { deploy, move, orch, prune, secondsOf, STEP_S } from "./site.ts";
+import { deploy, move, orch, prune, secondsOf, STEP_S, submit } from "./site.ts";
 
 const JOB = "db";
 /** The size of an empty database with its log, and what each step of pgbench's scale adds. */
 const SIZE_MB = { empty: 40, step: 15.7 } as const;
 const COPIES = 3;
+const SERVICE = {
+  image: "postgres:17",
+  environment: { POSTGRES_PASSWORD_FILE: "/etc/hostname" },
+  stop_grace_period: "60s",
+} as const;
+const FILE_SYSTEMS = [
+  [3, "XFS"],
+  [1, "ext4"],
+] as const;
 
 /** A Postgres on the cluster, under pgbench. */
 export class Postgres {
   readonly #lab: Lab;
   #home: Server;
   #sizeMb: number | null = null;
+  #releases = 0;
 
   constructor(lab: Lab) {
     this.#lab = lab;
@@ -29,12 +39,7 @@ export class Postgres {
     if (this.#sizeMb === sizeMb) return;
     if (this.#sizeMb === null) {
       await importShopImages(this.#lab.laptop);
-      const service = {
-        image: "postgres:17",
-        environment: { POSTGRES_PASSWORD_FILE: "/etc/hostname" },
-        stop_grace_period: "60s",
-      };
-      await deploy(this.#lab, JOB, service, PGDATA);
+      await deploy(this.#lab, JOB, SERVICE, PGDATA);
       await this.#ready();
       // Without these, the filling would write everything twice, and leave a large log.
       for (const setting of ["max_wal_size = 80", "wal_level = minimal", "max_wal_senders = 0"])
@@ -66,10 +71,7 @@ export class Postgres {
   }
 
   async measurePauses(): Promise<void> {
-    for (const [number, fileSystem] of [
-      [3, "XFS"],
-      [1, "ext4"],
-    ] as const) {
+    for (const [number, fileSystem] of FILE_SYSTEMS) {
       await this.#moveTo(this.#lab.server(number));
       const stop = await this.#load("-c 4");
       const pausesMs: (number | null)[] = [];
@@ -82,6 +84,37 @@ export class Postgres {
         `Pauses under pgbench, ${this.#sizeMb} MB on ${fileSystem}: ${pausesMs.join(", ")} ms (goal: under 1,000)`,
       );
     }
+  }
+
+  /** Gives it another image, first without a snapshot and then with one. */
+  async measureSnapshots(): Promise<void> {
+    for (const [number, fileSystem] of FILE_SYSTEMS) {
+      await this.#moveTo(this.#lab.server(number));
+      await prune(this.#lab);
+      const plainS = await this.#downtimeS(() => this.#release(false));
+      const beforeMb = await this.#usedMb();
+      const addedS = (await this.#downtimeS(() => this.#release("required"))) - plainS;
+      const addedMb = (await this.#usedMb()) - beforeMb;
+      await orch(this.#lab, `snapshot rm ${JOB} $(orch snapshot ls -q ${JOB})`);
+      say(
+        `Snapshot of ${this.#sizeMb} MB on ${fileSystem}: ${addedS.toFixed(1)} s more than the ${plainS.toFixed(1)} s of an update without it (goal at 400 MB: under 1), and ${addedMb} MB of disk`,
+      );
+    }
+  }
+
+  async #release(snapshot: false | "required"): Promise<void> {
+    const image = `postgres:release-${++this.#releases}`;
+    const dockerfile = `FROM ${SERVICE.image}\nLABEL release=${this.#releases}`;
+    await this.#lab.laptop.sh(`docker build --quiet --tag ${image} -`, dockerfile);
+    await submit(this.#lab, JOB, { ...SERVICE, image, volumes: [`data:${PGDATA}`] }, { snapshot });
+    await this.#ready();
+  }
+
+  async #usedMb(): Promise<number> {
+    return Number.parseInt(
+      await this.#home.sh("sync -f /var; df -BMB --output=used /var | tail -1"),
+      10,
+    );
   }
 
   /** The time from the last of 20 transactions a second until the next Postgres takes clients. */

@@ -33,14 +33,16 @@ export async function deploy(
   service: object,
   target: string,
 ): Promise<void> {
-  const compose = {
-    services: { main: { ...service, volumes: [`data:${target}`] } },
-    // The default limit of copies is below what the servers can send.
-    volumes: { data: { "x-orch": { bandwidth: "10G" } } },
-  };
-  await lab.laptop.sh(`orch run --name ${job} -`, JSON.stringify(compose));
+  await submit(lab, job, { ...service, volumes: [`data:${target}`] });
   await move(lab, job, lab.server(1));
   await prune(lab);
+}
+
+export function submit(lab: Lab, job: string, main: object, keys: object = {}): Promise<string> {
+  // The default limit of copies is below what the servers can send.
+  const volumes = { data: { "x-orch": { bandwidth: "10G", ...keys } } };
+  const compose = JSON.stringify({ services: { main }, volumes });
+  return lab.laptop.sh(`orch run --name ${job} -`, compose, STEP_S);
 }
 
 export function orch(lab: Lab, words: string): Promise<string> {
