@@ -2,15 +2,18 @@ import { lstat, opendir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { readFileText, replaceFile } from "../../io/files.ts";
 import { OrchError } from "../../lib/errors.ts";
-import { breakFault, breakOf, type Expectation, type Sights } from "../../state/data/lineage.ts";
+import {
+  breakFault,
+  breakOf,
+  type Expectation,
+  ON_NETWORK,
+  type Sights,
+} from "../../state/data/lineage.ts";
 import { isMissing, isNetworkPath, mountOf, mountPoints } from "./paths.ts";
 import type { Place } from "./places.ts";
 import { makeFolder } from "./store.ts";
 
 /* Looks at what shows where live data comes from. state/data/lineage.ts judges it. */
-
-/** The identity of every folder on a network file system, whose inodes may change with a mount. */
-export const ON_NETWORK = "network";
 
 function markFile({ store }: Place): string {
   return join(store, "mark");

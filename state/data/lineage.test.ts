@@ -8,7 +8,7 @@ test.each([
   ["the same", {}, undefined, null, false],
   ["a capture that the log has missed", { mark: 6 }, undefined, null, false],
   ["the known folder, emptied", { isEmpty: true }, undefined, null, false],
-  ["a deleted store", { mark: undefined }, undefined, null, false],
+  ["a missing mark", { mark: undefined }, undefined, null, true],
   ["the known folder on another mount point", { mount: "/mnt" }, undefined, null, true],
   ["a smaller mark", { mark: 4 }, undefined, "older", true],
   ["a smaller mark again", { mark: 4 }, "older", "older", false],

@@ -8,24 +8,32 @@ export type Break = DataOf<typeof breakSchema>;
 export interface Expectation extends DataOf<typeof expectationSchema> {}
 export type Sights = DataOf<typeof sightsSchema>;
 
+/** The identity of every folder on a network file system, whose inodes may change with a mount. */
+export const ON_NETWORK = "network";
+
 /**
  * Returns why no task may start with the data, or null. A folder that somebody has made anew and
  * filled is no break, because tools replace folders. It begins a branch.
  */
 export function breakOf(expected: Expectation, sights: Sights): Break | null {
-  for (const [id, { folder, mount, mark = 0 }] of Object.entries(expected.parts)) {
+  for (const [id, { folder, mount, mark = 0, mayBeEmpty }] of Object.entries(expected.parts)) {
     const sight = sights[id];
     // Other checks refuse missing data.
     if (sight === undefined && expected.break !== undefined) return expected.break;
     if (sight === undefined) continue;
-    if (folder === undefined || sight.folder === folder) {
-      // Somebody may have deleted the store, which says nothing about the data.
+    if (isSameFolder(folder, sight)) {
+      // A missing mark is too little evidence to stop a service. It begins a branch.
       if ((sight.mark ?? (expected.break === "older" ? -1 : mark)) < mark) return "older";
     } else if (expected.break !== undefined) return expected.break;
     else if (isBelow(mount, sight.mount)) return "unmounted";
-    else if (sight.isEmpty) return "empty";
+    else if (sight.isEmpty && !mayBeEmpty) return "empty";
   }
   return null;
+}
+
+/** An earlier release has noted inodes also for network file systems. */
+function isSameFolder(known: string | undefined, { folder }: Sights[string]): boolean {
+  return known === undefined || folder === known || folder === ON_NETWORK;
 }
 
 function isBelow(inner: string | undefined, outer: string | undefined): boolean {
@@ -33,10 +41,12 @@ function isBelow(inner: string | undefined, outer: string | undefined): boolean 
   return outer === "/" || inner.startsWith(`${outer}/`);
 }
 
-/** Whether one of the folders is not the known one. */
+/** Whether one of the folders is not the known one, or is from before its first mark. */
 export function isRemade({ parts }: Expectation, sights: Sights): boolean {
   return Object.entries(sights).some(
-    ([id, { folder }]) => (parts[id]?.folder ?? folder) !== folder,
+    ([id, sight]) =>
+      !isSameFolder(parts[id]?.folder, sight) ||
+      (sight.mark === undefined && Boolean(parts[id]?.mark)),
   );
 }
 
@@ -54,7 +64,7 @@ export function isNews(expected: Expectation, sights: Sights): boolean {
 /** Completes a sentence that begins with the name of the data. */
 export const BREAK_WORDS: Readonly<Record<Break, string>> = {
   older: "has gone back to an earlier time",
-  empty: "was made anew, and is empty",
+  empty: "was made anew without its files",
   unmounted: "is on a disk that is not mounted",
 };
 

@@ -141,8 +141,8 @@ function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis
   const wait = isWorking ? WORKING : waitForTurn(state, operation, now);
   if (wait?.kind !== "wait") return wait ?? waitForStops(state, operation, now) ?? GO;
   if (!isScheduled || (request.kind === "snapshot" && request.isRequired)) return wait;
-  const limitMs =
-    phase === "capture" || results.length > 0 ? SNAPSHOT_MS.capture : SNAPSHOT_MS.preparation;
+  const isUrgent = phase === "capture" || results.length > 0 || "isUrgent" in request;
+  const limitMs = isUrgent ? SNAPSHOT_MS.capture : SNAPSHOT_MS.preparation;
   const sinceMs = Math.max(phaseAtMs, operation.dataAtMs, node?.livenessAtMs ?? 0);
   const hint = "With `snapshot: required`, the deployment waits for it.";
   return now < sinceMs + limitMs

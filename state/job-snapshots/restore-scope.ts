@@ -54,7 +54,7 @@ export function restoreScope(
     ]),
   ];
   const staying = others
-    .filter((each) => each.isUsed && !returning.some(({ record }) => record === each))
+    .filter((each) => each.isUsed && !returning.some(({ record }) => isWithin(each, record)))
     .map((record) => ({
       record,
       jobs: rows.some((row) => keyOf(row) === keyOf(record)) ? otherJobs(state, job, record) : [],
@@ -75,4 +75,9 @@ function otherJobs(state: DataState, { name }: Job, record: VolumeRecord): reado
   const users = [...usesOf(state, record), ...pathUsersOf(state, record)];
   const names = users.map(({ job, service }) => service.oneOff?.job ?? job.name);
   return [...new Set(names)].filter((each) => each !== name);
+}
+
+/** A folder returns with all that is in it. */
+function isWithin(inner: VolumeRecord, outer: VolumeRecord): boolean {
+  return inner === outer || (inner.node === outer.node && inner.name.startsWith(`${outer.name}/`));
 }

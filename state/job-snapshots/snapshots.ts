@@ -121,7 +121,32 @@ function snapshotFor(
     const own = versions.find((each) => each.version === version);
     return isComplete && own && target && areAlike(own.services, target.services);
   });
-  return alike.find(({ hasWorked }) => hasWorked) ?? alike[0];
+  // Stopped services prove nothing, so only a failure speaks against a newer snapshot.
+  const worked = alike.find(({ hasWorked }) => hasWorked);
+  return alike.find((each) => !worked || !hasFailedBetween(versions, worked, each));
+}
+
+function hasFailedBetween(
+  versions: readonly JobVersion[],
+  earlier: Pick<SnapshotId, "version">,
+  later: Pick<SnapshotId, "version">,
+): boolean {
+  return versions.some(
+    ({ version, hasFailed }) => hasFailed && version > earlier.version && version <= later.version,
+  );
+}
+
+/** Returns the automatic snapshots that may give up their room for that of an operation. */
+export function replaceable(
+  state: DataState,
+  versions: readonly JobVersion[],
+  { request, source, provenance }: DataOperation,
+): readonly Snapshot[] {
+  // Data with which a release has failed must not take the place of better data.
+  if (request.kind !== "snapshot" || !provenance?.hasWorked) return [];
+  return snapshotsOf(state, request.snapshot.job)
+    .filter(({ isAutomatic, rows }) => isAutomatic && rows.some(({ node }) => node === source))
+    .filter((each, i) => i > 0 || !hasFailedBetween(versions, each, request.snapshot));
 }
 
 /**
@@ -167,10 +192,13 @@ export function expendable(
 ): Readonly<Record<"expired" | "spare", readonly Snapshot[]>> {
   const [job, all] = [state.jobs.get(name), snapshotsOf(state, name)];
   const undo = job && rollbackSnapshot(state, job, versions, undefined);
-  const good = all.find(({ hasWorked, isComplete }) => hasWorked && isComplete) ?? undo;
+  const good =
+    all.find(({ hasWorked, isComplete }) => hasWorked && isComplete) ?? undo ?? all.at(-1);
   const records = good?.rows.flatMap((row) => state.volumes.get(keyOf(row)) ?? []) ?? [];
-  const isFailing = job !== undefined && !areWorking(state, records, now);
-  const needed = [isFailing && good, job?.failedSteps?.[0] && undo];
+  const isFailing = job
+    ? !areWorking(state, records, now)
+    : records.some(({ lastJob }) => lastJob?.hasWorked === false);
+  const needed = [isFailing && good, (isFailing || job?.failedSteps?.[0]) && undo];
   const automatic = all.filter(({ isAutomatic }) => isAutomatic);
   const spare = automatic.filter(({ id }) => !needed.some((each) => each && each.id === id));
   const isSurplus = (each: Snapshot): boolean =>

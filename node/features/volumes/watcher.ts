@@ -5,10 +5,16 @@ import { pause, within } from "../../../io/waits.ts";
 import { messageOf, OrchError } from "../../../lib/errors.ts";
 import { type Place, possiblePlaces } from "../../../runtime/data/places.ts";
 import { isCramped } from "../../../runtime/data/room.ts";
-import { ON_NETWORK, sightsOf, writeMark } from "../../../runtime/data/sights.ts";
+import { sightsOf, writeMark } from "../../../runtime/data/sights.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";
 import type { ContainerSpec } from "../../../runtime/engine.ts";
-import { breakFault, breakOf, isNews, type Sights } from "../../../state/data/lineage.ts";
+import {
+  breakFault,
+  breakOf,
+  isNews,
+  ON_NETWORK,
+  type Sights,
+} from "../../../state/data/lineage.ts";
 import type { DataReport, OrderOf } from "../../../state/data/records.ts";
 import { mountsPart } from "../../../state/data/watches.ts";
 import { dataOrderSchema } from "../../../state/schemas/data/order.ts";
@@ -135,9 +141,10 @@ export class Watcher {
     for (const place of entry.places ?? []) {
       const sight = sights[place.part.id];
       if (sight === undefined || sight.folder === ON_NETWORK) continue;
-      // With a mark from the start, a missing one means only that somebody has deleted it.
-      if (mayMark && sight.mark === undefined && breakOf(expected, sights) === null)
-        await writeMark(place, expected.parts[place.part.id]?.mark ?? 0).catch(() => undefined);
+      // A disk that goes back to before the first capture then has a smaller mark.
+      const isFirst = sight.mark === undefined && !expected.parts[place.part.id]?.mark;
+      if (mayMark && isFirst && breakOf(expected, sights) === null)
+        await writeMark(place, 0).catch(() => undefined);
       isFull ||= entry.watch.wasCaptured && (await isCramped(place, entry.watch.isCramped));
     }
     if (isNews(expected, sights) || isFull !== entry.watch.isCramped)

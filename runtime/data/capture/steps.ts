@@ -1,6 +1,7 @@
 import { dirname } from "node:path";
 import { sum } from "../../../lib/collections.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { ON_NETWORK } from "../../../state/data/lineage.ts";
 import type { DataResult } from "../../../state/data/records.ts";
 import { MAX_PAUSE_MS } from "../../../state/schemas/services/protection.ts";
 import { requireSource } from "../checks.ts";
@@ -60,7 +61,7 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
   });
   const sights = await sightsOf(places);
   const folders = Object.entries(sights).flatMap(([id, { folder }]) =>
-    folder ? [[id, folder] as const] : [],
+    folder && folder !== ON_NETWORK ? [[id, folder] as const] : [],
   );
   return {
     ...taken,

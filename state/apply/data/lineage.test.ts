@@ -1,8 +1,9 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { idOf } from "../../../test/fixtures/cluster.ts";
-import { copied, DataCluster, DB, db } from "../../../test/fixtures/data-cluster.ts";
+import { copied, DataCluster, DB, db, MOUNT } from "../../../test/fixtures/data-cluster.ts";
 import { DiskCluster, SIGHT, watchOn } from "../../../test/fixtures/disk-cluster.ts";
+import { ON_NETWORK } from "../../data/lineage.ts";
 import { ordersOf } from "../../data/orders.ts";
 import type { DataRequest, KeptData } from "../../data/records.ts";
 import type { ServiceSpec } from "../../spec.ts";
@@ -182,4 +183,28 @@ test("copies and snapshots go on during an upload, and leave its capture alone",
     ({ command }) => command.kind === "data-result" && command.order.includes(" work "),
   );
   expect(drops).toEqual([]);
+});
+
+test("a disk from before its first mark runs on, and replaces no copy", () => {
+  const cluster = new DiskCluster(release("v1"));
+  cluster.see({});
+  expect([cluster.run().images, cluster.kept]).toEqual(["v1", ["aside: v1", "copy: v1"]]);
+});
+
+test.each([
+  [{ isEmpty: true }, undefined],
+  [{ mount: "/" }, "unmounted"],
+])("a path that nobody has named as data, made anew with %j, has the break %s", (sight, found) => {
+  const path = { kind: "bind", source: "/mnt/data/x", target: "/x", ...MOUNT } as const;
+  const cluster = new DiskCluster(db({ volumes: [path] }));
+  const [id] = [...cluster.state.volumes.keys()];
+  cluster.see({}, {}, id);
+  cluster.see({ folder: "new", ...sight }, {}, id);
+  expect([...cluster.state.volumes.values()].map(({ lineage }) => lineage?.break)).toEqual([found]);
+});
+
+test("data on a network file system raises no alarm, whatever was noted of it", () => {
+  const cluster = new DiskCluster(release("v1"));
+  cluster.see({ folder: ON_NETWORK, mount: "/nfs", mark: 99, isEmpty: true });
+  expect([lineageOf(cluster)?.break, cluster.kept]).toEqual([undefined, ["copy: v1"]]);
 });

@@ -1,6 +1,7 @@
 import { datasetOf } from "../../data/dataset.ts";
 import { copiesOf } from "../../data/kept.ts";
 import { BREAK_WORDS, breakOf, isRemade, type Sights } from "../../data/lineage.ts";
+import { isHostFolder } from "../../data/protection.ts";
 import { type DataOperation, type DataResult, isRescue, keyOf } from "../../data/records.ts";
 import { expectationOf } from "../../data/watches.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
@@ -55,9 +56,10 @@ export function followSights(
     return true;
   }
   const isBranch = isRemade(known, own);
+  const scratch = isHostFolder(tables.data, record) && ({ mayBeEmpty: true } as const);
   const parts = Object.entries(own).map(([id, { isEmpty: _isEmpty, mark, ...place }]) => {
     const counted = capture ? mark : isBranch ? undefined : known.parts[id]?.mark;
-    return [id, { ...place, ...(counted !== undefined && { mark: counted }) }] as const;
+    return [id, { ...place, ...scratch, ...(counted !== undefined && { mark: counted }) }] as const;
   });
   const isOnlyInBackups = copiesOf(tables.data, record).length === 0 && record.backups?.[0];
   if (isBranch) setCopiesAside(tables, record, change);

@@ -8,6 +8,7 @@ import {
   isOpen,
   operationsOn,
   snapshotOperations,
+  takesTurn,
 } from "../../data/records.ts";
 import { coveredRecords, MAX_SNAPSHOTS, snapshotsOf } from "../../job-snapshots/snapshots.ts";
 import { inProgress, obstacleOf } from "../../data/verdict.ts";
@@ -61,32 +62,52 @@ export function applySnapshotCreate(
   return { kind: "done", changed: true, version: change.index };
 }
 
-/** Called after a user has given `old` a new version. Its risky tasks then wait for a snapshot. */
-export function beginSnapshot(tables: Tables, old: Job, job: Job, change: Change): void {
-  const state = tables.data;
-  const changed = job.spec.services.filter(({ name }) => serviceVersion(job, name) > old.version);
-  const suspects = changed.filter(
-    (each) => isStep(job.spec, each.name) || hasOtherImage(old, each),
-  );
-  const records = suspects.length === 0 ? [] : coveredRecords(state, job);
+interface Release {
+  /** Undefined for a new job, which may take over the data of a removed one. */
+  readonly old: Job | undefined;
+  readonly job: Job;
+  readonly isRollback: boolean;
+}
+
+/** Called after a user has given a job a new version. Its risky tasks then wait for a snapshot. */
+export function beginSnapshot(tables: Tables, release: Release, change: Change): void {
+  const [state, { old, job, isRollback }] = [tables.data, release];
+  const records = coveredRecords(state, job);
+  const last = records.find(({ lastJob }) => lastJob)?.lastJob;
+  if (records.length === 0 || (old ?? last) === undefined) return;
   const writers = records
     .flatMap((record) => usesOf(state, record))
     .filter(({ mount }) => !(mount && "readOnly" in mount && mount.readOnly));
-  const awaiting = suspects
-    .filter(
-      (each) => isStep(job.spec, each.name) || writers.some(({ service }) => service === each),
-    )
-    .map(({ name }) => name);
-  if (records.length === 0 || awaiting.length === 0) return;
-  const isRequired = records.some((record) => snapshotSetting(state, record) === "required");
+  const isRisky = (each: ServiceSpec): boolean => {
+    const isMigration = isStep(job.spec, each.name);
+    if (!isMigration && !writers.some(({ service }) => service === each)) return false;
+    if (old === undefined)
+      return each.image !== null && !last?.images.includes(identityOf(each) ?? "");
+    return (
+      serviceVersion(job, each.name) > old.version && (isMigration || hasOtherImage(old, each))
+    );
+  };
+  const awaiting = job.spec.services.filter(isRisky).map(({ name }) => name);
+  if (awaiting.length === 0) return;
+  // Nothing may keep a user from leaving a bad release.
+  const isRequired =
+    !isRollback && records.some((record) => snapshotSetting(state, record) === "required");
+  const terms = { isRequired, ...(isRollback && ({ isUrgent: true } as const)) };
   // No task has passed an open snapshot, so it serves this version too.
   const open = openSnapshots(tables, job.name);
   for (const [operation, request] of open) {
     const all = [...new Set([...request.awaiting, ...awaiting])];
-    tables.dataOperations.put({ ...operation, request: { ...request, awaiting: all, isRequired } });
+    tables.dataOperations.put({ ...operation, request: { ...request, ...terms, awaiting: all } });
   }
   const isDue = awaiting.every((name) => job.stopped.includes(name));
-  if (open.length === 0) queueAll(tables, old, records, { awaiting, isDue, isRequired }, change);
+  const before = old ?? { ...job, version: last?.version ?? 0 };
+  const asked = { ...terms, awaiting, isDue, ...(old ? {} : { hasWorked: last?.hasWorked }) };
+  if (open.length === 0) queueAll(tables, before, records, asked, change);
+}
+
+/** Equal for two services with the same image. */
+export function identityOf(service: ServiceSpec): string | null {
+  return imageKeyOf(service) ?? service.image;
 }
 
 function hasOtherImage(old: Job, service: ServiceSpec): boolean {
@@ -119,28 +140,30 @@ export function makeDue(tables: Tables, job: string, change: Change): boolean {
   return waiting.length > 0;
 }
 
-/** A copy may take hours, and its schedule begins it again. */
+/** A copy or a first capture may take hours, and its schedule begins it again. */
 function endScheduledCopies(tables: Tables, { volumes }: DataOperation, change: Change): void {
   for (const other of operationsOn(tables.data, volumes))
-    if (isOpen(other) && other.isScheduled && other.request.kind === "copy")
+    if (takesTurn(other) && other.isScheduled && ["copy", "backup"].includes(other.request.kind))
       endOperation(tables, other, "cancelled", change);
 }
 
-type Terms = Omit<Request, "kind" | "snapshot">;
+/** `hasWorked` is set if the services that have written the data are gone. */
+type Terms = Omit<Request, "kind" | "snapshot"> & { readonly hasWorked?: boolean | undefined };
 
 /** Each gets its id when it is read, so read the next one only after this one is queued. */
 function* drafts(
   tables: Tables,
   job: Job,
   records: readonly VolumeRecord[],
-  terms: Terms,
+  { hasWorked, ...terms }: Terms,
   change: Change,
 ): Iterable<DataOperation> {
   const snapshot = { id: change.index, job: job.name, version: job.version };
   const request = { kind: "snapshot", snapshot, ...terms } as const;
   for (const [source, own] of Map.groupBy(records, ({ node }) => node)) {
     const volumes = volumesOf(tables.data, own, true);
-    const provenance = provenanceOf(tables.data, own, source, change.timeMs, job);
+    const found = provenanceOf(tables.data, own, source, change.timeMs, job);
+    const provenance = { ...found, hasWorked: hasWorked ?? found.hasWorked };
     const asked = { request, isScheduled: terms.awaiting.length > 0 };
     yield newOperation(tables, asked, { source, volumes, provenance }, change);
   }

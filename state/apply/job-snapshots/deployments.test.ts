@@ -252,3 +252,51 @@ test("a cluster at level 3 takes no snapshot", () => {
     "v2",
   ]);
 });
+
+const PAUSES = { update: { failureAction: "pause" } } as const;
+
+function after(cluster: DiskCluster, kind: "job-stop" | "job-remove"): DiskCluster {
+  const outcome = cluster.apply({ kind, job: "j", service: null, force: true });
+  expect(outcome.kind).toBe("done");
+  return cluster.run();
+}
+
+test.each([
+  ["v1", []],
+  ["spoils", ["v1"]],
+])("a job that is removed and run again with %s has the snapshots %j", (image, saved) => {
+  const cluster = after(new DiskCluster(v("v1")), "job-remove").deploy(v(image));
+  expect([cluster.saved, cluster.snapshots.every((each) => each.hasWorked)]).toEqual([saved, true]);
+});
+
+test("a new job does not start without the snapshot that it requires", () => {
+  const cluster = after(new DiskCluster(v("v1")), "job-remove");
+  cluster.answers.set("prepare", FULL);
+  expect(cluster.deploy(v("spoils", REQUIRED)).data()).toBe("v1");
+});
+
+test("a rollback goes on without the snapshot that the file requires", () => {
+  const cluster = new DiskCluster(v("v1", REQUIRED)).deploy(v("bad", { ...REQUIRED, ...PAUSES }));
+  cluster.answers.set("prepare", null);
+  cluster.apply({ kind: "job-rollback", job: "j", to: null, ifVersion: null });
+  expect(cluster.run(SNAPSHOT_MS.capture / 1000 + 10).images).toBe("v1");
+});
+
+test.each(["job-stop", "job-remove"] as const)(
+  "the data from before a failed upgrade outlasts a full disk, old age and a %s",
+  (kind) => {
+    const cluster = new DiskCluster(v("v1")).deploy(v("v2"));
+    if (kind === "job-stop") after(cluster, kind);
+    cluster.deploy(v("spoils", PAUSES)).deploy(v("v3", PAUSES)).deploy(v("v4", PAUSES));
+    cluster.see({ mark: 99 }, { isCramped: true });
+    if (kind === "job-remove") after(cluster, kind);
+    expect(cluster.run().skip(2 * AUTOMATIC.ageMs).saved).toContain("v1 v2");
+  },
+);
+
+test("the retry of a failed step does not delete the snapshot from before it", () => {
+  const cluster = new DiskCluster(...app("v1")).deploy(...app("bad"));
+  const before = cluster.snapshots;
+  cluster.answers.set("prepare", fault("too-large", "", "", { lackingBytes: 1 }));
+  expect([before.length, cluster.deploy(...app("v2")).snapshots]).toEqual([1, before]);
+});

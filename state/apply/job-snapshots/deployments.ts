@@ -1,12 +1,24 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Command, CommandOf } from "../../command.ts";
-import { type DataOperation, type DataRequest, isOpen, LINEAGE_LEVEL } from "../../data/records.ts";
-import { restoresOf, type Snapshot, snapshotsOf } from "../../job-snapshots/snapshots.ts";
+import {
+  type DataOperation,
+  type DataRequest,
+  isOpen,
+  keyOf,
+  LINEAGE_LEVEL,
+} from "../../data/records.ts";
+import {
+  coveredRecords,
+  replaceable,
+  restoresOf,
+  type Snapshot,
+} from "../../job-snapshots/snapshots.ts";
+import { areWorking } from "../../data/provenance.ts";
 import { verdictOn } from "../../data/verdict.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { drop } from "../data/kept-data.ts";
-import { beginSnapshot, makeDue } from "../data/snapshot-requests.ts";
+import { beginSnapshot, identityOf, makeDue } from "../data/snapshot-requests.ts";
 import { advanceAll, applyDataStep, endOperation } from "../data/steps.ts";
 import { deployedJob, endDeployment } from "../jobs/deployments.ts";
 import { returnTo } from "../jobs/verbs.ts";
@@ -34,7 +46,8 @@ export function withSnapshots(
 ): Outcome {
   const hasData = tables.volumes.rows.size > 0 && tables.cluster.featureLevel >= LINEAGE_LEVEL;
   if (!hasData) return apply();
-  const old = tables.jobs.rows.get(deployedJob(command) ?? "");
+  const name = deployedJob(command) ?? "";
+  const old = tables.jobs.rows.get(name);
   const restore = old && restoresOf(tables.data, old.name).find(({ phase }) => phase !== "install");
   if (old && restore) {
     const hint = `Wait for its end, or run \`orch volume cancel ${restore.volumes[0]?.name}\`.`;
@@ -43,13 +56,35 @@ export function withSnapshots(
   const required = ENDS_OPERATIONS.has(command.kind)
     ? tables.dataOperations.rows.where(openRequired, "yes")
     : [];
+  if (command.kind === "job-remove") return noteRemoval(tables, command.job, change, apply);
   const outcome = apply();
   for (const [, [first]] of Map.groupBy(required, ({ index }) => index))
     if (first !== undefined) followRequired(tables, first.id, change);
-  const job = old && tables.jobs.rows.get(old.name);
-  if (old && job && job.version > old.version) beginSnapshot(tables, old, job, change);
+  // A restored job gets its data afterwards.
+  const job = command.kind === "job-restore" ? undefined : tables.jobs.rows.get(name);
+  const isRollback = command.kind === "job-rollback" || command.kind === "service-rollback";
+  if (job && job.version > (old?.version ?? 0))
+    beginSnapshot(tables, { old, job, isRollback }, change);
   if (command.kind === "deployment-end" && outcome.kind === "done" && outcome.changed)
     makeDue(tables, command.job, change);
+  return outcome;
+}
+
+/** `orch down` and `orch run` with another image are an update too, so the data remembers the job. */
+function noteRemoval(tables: Tables, name: string, change: Change, remove: () => Outcome): Outcome {
+  const job = tables.jobs.rows.get(name);
+  if (job === undefined || job.removing) return remove();
+  const records = coveredRecords(tables.data, job);
+  const lastJob = {
+    version: job.version,
+    images: [...new Set(job.spec.services.flatMap((each) => identityOf(each) ?? []))],
+    hasWorked: areWorking(tables.data, records, change.timeMs),
+  };
+  const outcome = remove();
+  for (const key of outcome.kind === "done" ? records.map(keyOf) : []) {
+    const record = tables.volumes.rows.get(key);
+    if (record !== undefined) tables.putVolume({ ...record, lastJob }, change, null);
+  }
   return outcome;
 }
 
@@ -97,11 +132,8 @@ function makesRoom(
   { snapshot: { job } }: Request,
   change: Change,
 ): boolean {
-  // Data with which the services have failed must not take the place of better data.
-  if (!operation.provenance?.hasWorked || operation.phase !== "precopy") return false;
-  const earlier = snapshotsOf(tables.data, job).filter(
-    ({ isAutomatic, rows }) => isAutomatic && rows.some(({ node }) => node === operation.source),
-  );
+  if (operation.phase !== "precopy") return false;
+  const earlier = replaceable(tables.data, tables.history.of(job), operation);
   const last = earlier.at(-1);
   if (last === undefined || !mayFitInstead(operation, earlier)) return false;
   for (const row of last.rows) drop(tables, row, change);

@@ -260,3 +260,12 @@ test.each([
   });
   expect(done.join(" ")).toBe(allowed);
 });
+
+test("a snapshot of stopped services is preferred to a much older one", () => {
+  const cluster = new DiskCluster(v("v1"));
+  const early = cluster.snapshot();
+  cluster.skip(86_400_000).apply({ kind: "job-stop", job: "j", service: null });
+  const { state } = cluster.run().deploy(v("spoils", { update: { failureAction: "pause" } }));
+  const job = present(state.jobs.get("j"), "the job exists");
+  expect(rollbackSnapshot(state, job, state.versionsOf("j"), undefined)?.id).toBeGreaterThan(early);
+});

@@ -30,7 +30,8 @@ export const breakSchema = z.enum(["older", "empty", "unmounted"]);
 
 /** What a node should find. With `break`, only the known folders will do. */
 export const expectationSchema = z.object({
-  parts: z.record(z.string(), knownSchema),
+  /** `mayBeEmpty`: nobody has named the path as data, and it may be scratch space. */
+  parts: z.record(z.string(), knownSchema.extend({ mayBeEmpty: z.literal(true).optional() })),
   break: breakSchema.optional(),
 });
 

@@ -40,6 +40,8 @@ export const dataRequestSchema = z.discriminatedUnion("kind", [
       isDue: z.boolean(),
       /** Whether the deployment fails without it. */
       isRequired: z.boolean(),
+      /** Set for a rollback, whose user must not wait long. */
+      isUrgent: z.literal(true).optional(),
     }),
   ),
   /** `others`: further volumes of the dataset that are taken from the snapshot. */

@@ -66,6 +66,13 @@ export const volumeRecordSchema = z.object({
   /** The moment of its latest backup in each target. */
   backups: since(3, z.array(z.object({ target: z.string(), atMs: countSchema })).optional()),
   lineage: since(4, dataLineageSchema.optional()),
+  /** The last job with this data that was removed, as it was then. */
+  lastJob: since(
+    4,
+    z
+      .object({ version: countSchema, images: z.array(z.string()), hasWorked: z.boolean() })
+      .optional(),
+  ),
   createdAtMs: countSchema,
   modifiedIndex: countSchema,
 });

@@ -15,6 +15,7 @@ import { tooEarlyFault } from "../../../../state/feature-level.ts";
 import { isReplicated } from "../../../../state/data/replicas.ts";
 import { findSnapshot, restoreScope } from "../../../../state/job-snapshots/restore-scope.ts";
 import {
+  replaceable,
   rollbackSnapshot,
   type Snapshot,
   snapshotsOf,
@@ -133,10 +134,11 @@ export function plannedSnapshot(before: ClusterState, after: ClusterState, job: 
   const operations = snapshotOperations(after, job).filter(({ index }) => index > before.lastIndex);
   const request = operations[0]?.request;
   if (request?.kind !== "snapshot") return {};
-  const earlier = snapshotsOf(before, job).flatMap((each) => (each.isAutomatic ? each.rows : []));
-  const nodes = operations.flatMap(({ source: id, volumes, provenance }) => {
+  const nodes = operations.flatMap((operation) => {
+    const { source: id, volumes } = operation;
     if (id === null) return [];
-    const rows = provenance?.hasWorked ? earlier.filter(({ node }) => node === id) : [];
+    const earlier = replaceable(before, before.versionsOf(job), operation);
+    const rows = earlier.flatMap((each) => each.rows).filter(({ node }) => node === id);
     const captured = volumes.map((each) => before.volumes.get(keyOf(each)));
     const spareBytes = sum(
       [...rows, ...captured.filter((each) => each?.hasCapture)].map((each) => each?.bytes ?? 0),
