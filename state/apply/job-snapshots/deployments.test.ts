@@ -256,7 +256,9 @@ test("a cluster at level 3 takes no snapshot", () => {
 const PAUSES = { update: { failureAction: "pause" } } as const;
 
 function after(cluster: DiskCluster, kind: "job-stop" | "job-remove"): DiskCluster {
-  const outcome = cluster.apply({ kind, job: "j", service: null, force: true });
+  const outcome = cluster.apply(
+    kind === "job-stop" ? { kind, job: "j", service: null } : { kind, job: "j", force: true },
+  );
   expect(outcome.kind).toBe("done");
   return cluster.run();
 }
