@@ -1,23 +1,21 @@
-import { present } from "../../lib/assert.ts";
 import type { Prng } from "../../lib/prng.ts";
-import type { ContainerSpec } from "../../runtime/engine.ts";
-import type { ClusterState } from "../../state/cluster.ts";
-import { type DataOrder, IN_PLACE } from "../../state/data/records.ts";
-import type { NodeId } from "../../state/ids.ts";
-import { type Content, DataDisk, type DiskWorld, type Place } from "./data-disk.ts";
-import type { SimHost } from "./host.ts";
+import {
+  type DataOrder,
+  type DataResult,
+  IN_PLACE,
+  type OrderOf,
+} from "../../state/data/records.ts";
+import { contains, type Content, type Contents, type Place } from "./data-content.ts";
+import type { DataDisk } from "./data-disk.ts";
+import { DataDisks } from "./data-disks.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
 
 export const BANK = "bank";
 
 /** Follows every write of the job `BANK`, and checks the invariants of data (decision 0103). */
-export class Ledger implements DiskWorld {
-  readonly world: SimWorld;
-  readonly prng: Prng;
-  readonly disks: Map<NodeId, DataDisk> = new Map();
-  readonly snapshots: DiskWorld["snapshots"] = new Map();
-  failsPerMille = 0;
+export class Ledger extends DataDisks {
+  readonly snapshots: Map<string, Contents> = new Map();
   /** The largest age of an automatic recovery. Null if the job allows none. */
   maxAgeMs: number | null = null;
   /** What a user has asked to recover from, and to prune, as a node and a generation. */
@@ -32,47 +30,38 @@ export class Ledger implements DiskWorld {
   readonly #recorded: Map<string, number> = new Map();
   readonly #placed: Set<string> = new Set();
   readonly #pruned: Content[] = [];
-  #state: ClusterState | null = null;
 
   constructor(world: SimWorld, prng: Prng) {
-    this.world = world;
-    this.prng = prng;
-    for (const host of world.hosts.values()) {
-      const disk = new DataDisk(host, this);
-      this.disks.set(host.id, disk);
-      host.takeOrders = (orders) => disk.take(orders);
-    }
+    super(world, prng, BANK);
   }
 
-  /** The newest state that any node has had. */
-  get state(): ClusterState {
-    for (const { node } of this.world.hosts.values())
-      if (node && node.replica.state.lastIndex >= (this.#state?.lastIndex ?? 0))
-        this.#state = node.replica.state;
-    return present(this.#state, "a node has run");
+  upload({ parts, dateMs }: OrderOf<"upload">, contents: Contents): DataResult {
+    if (parts.length > 0) this.snapshots.set(String(dateMs), contents);
+    return {};
   }
 
-  hasStray(host: SimHost): boolean {
-    return runningOn(host).some(
-      ({ task }) => (this.state.tasks.get(task)?.state ?? "lost") === "lost",
-    );
+  download(backup: string): Contents | undefined {
+    return this.snapshots.get(backup);
   }
 
   write(): void {
     for (const { id, node } of this.state.tasksOfJob(BANK)) if (node !== null) this.#placed.add(id);
     for (const disk of this.disks.values())
-      for (const spec of runningOn(disk.host))
+      for (const spec of this.runningOn(disk.host))
         for (const mount of spec.volumes) {
           const name =
             mount.kind === "named"
               ? `${BANK}_${mount.name}`
               : `${spec.slot} ${spec.volumesSinceMs}`;
-          const place = disk.live.get(name) ?? { content: { before: null }, operation: "" };
+          const place = disk.live.get(name) ?? this.newPlace();
           disk.live.set(name, place);
           this.#checkWriter(mount.target, place, spec.task, `${spec.task} on ${disk.host.id}`);
           place.content = { before: place.content };
         }
     this.#checkCopies();
+    for (const { name, lineage } of this.state.volumes.values())
+      if (lineage?.break !== undefined || lineage?.isReplaced)
+        throw new Violation("no false break", `${name} counts as ${lineage.break ?? "replaced"}`);
   }
 
   #checkWriter(mount: string, place: Place, task: string, who: string): void {
@@ -115,7 +104,7 @@ export class Ledger implements DiskWorld {
       for (const content of contents)
         this.#chosen.set(content, isAsked || this.#chosen.get(content) === true);
     } else if (order.kind === "install") {
-      if (runningOn(host).length > 0)
+      if (this.runningOn(host).length > 0)
         throw new Violation("one owner", `${order.id} replaces data that is in use`);
       const isAsked = contents.some((content) => this.#chosen.get(content));
       for (const disk of isAsked ? this.disks.values() : [])
@@ -138,39 +127,4 @@ export class Ledger implements DiskWorld {
         throw new Violation("the last copy stays", `${key} is deleted, but no copy has its writes`);
     }
   }
-
-  /**
-   * Returns data on a disk that the cluster does not know, so that nobody could find or delete it.
-   */
-  unknownData(): string | null {
-    const rows = [...this.state.keptData.values()];
-    const known = new Set(
-      rows.flatMap(({ node, generation, parts }) =>
-        parts.map(({ id }) => `${node} ${generation} ${id}`),
-      ),
-    );
-    for (const { node, name, slot } of this.state.volumes.values())
-      known.add(`${node} ${IN_PLACE} ${name}.${slot}`);
-    for (const [node, { generations, incoming, live }] of this.disks) {
-      const places = [...live.keys()].flatMap((name) =>
-        name.includes(" ") ? [] : `${IN_PLACE} ${name}.1`,
-      );
-      const unknown = [...generations.keys(), ...incoming.keys(), ...places].find(
-        (key) => !known.has(`${node} ${key}`),
-      );
-      if (unknown !== undefined) return `${node} has ${unknown}, which the cluster does not know`;
-    }
-    return null;
-  }
-}
-
-function runningOn({ machine }: SimHost): readonly ContainerSpec[] {
-  return [...machine.containers.values()].flatMap(({ spec, status }) =>
-    spec.job === BANK && status.state === "running" ? spec : [],
-  );
-}
-
-function contains(content: Content | null, wanted: Content): boolean {
-  for (let at = content; at !== null; at = at.before) if (at === wanted) return true;
-  return false;
 }

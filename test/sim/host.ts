@@ -1,5 +1,6 @@
 import type { DataOrder } from "../../state/data/records.ts";
 import { present } from "../../lib/assert.ts";
+import type { Fault } from "../../lib/errors.ts";
 import type { Prng } from "../../lib/prng.ts";
 import { MASS_FAILURE_PERCENT, TICK_MS } from "../../node/core/timing.ts";
 import { removedFault } from "../../node/core/shutdown.ts";
@@ -15,7 +16,7 @@ import {
   type StepFate,
   memoryMachine,
 } from "../../runtime/memory/engine.ts";
-import type { EngineStep } from "../../runtime/engine.ts";
+import type { ContainerSpec, EngineStep } from "../../runtime/engine.ts";
 import type { SnapshotMeta } from "../../consensus/snapshot.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
@@ -96,8 +97,9 @@ export class SimHost {
   #inbox: NodeInput[] = [];
   /** The step that this engine refuses for the job of drain-drill.ts. */
   refuses: "create" | "start" | null = null;
-  /** Only data-drill.ts causes orders, and carries them out. */
-  takeOrders: ((orders: readonly DataOrder[]) => void) | null = null;
+  /** The drills of data replace these two, and give the machine files. */
+  takeOrders: (orders: readonly DataOrder[]) => void = (orders) => this.#obey(orders);
+  checkData: ((container: ContainerSpec) => Fault | null) | null = null;
   stalledUntilMs = 0;
   /** Whose connections the newest process of this node accepts. */
   members: Pick<ReadonlySet<NodeId>, "has"> = new Set();
@@ -228,7 +230,19 @@ export class SimHost {
     const delayMs = this.#prng.between(1, 50);
     const fails = this.#world.faultsOn && this.#prng.chance(engineFaultPerMille);
     const refusal = hasPickyEngines ? refusalOf(this, step, this.#world.faultsOn) : null;
-    return { delayMs, fault: fails || !this.hasEngine ? NO_ANSWER : refusal };
+    if (fails || !this.hasEngine) return { delayMs, fault: NO_ANSWER };
+    const started = step.kind === "start" ? this.machine.containers.get(step.task) : undefined;
+    const container = step.kind === "create" ? step.spec : started?.spec;
+    return { delayMs, fault: refusal ?? (container && this.checkData?.(container)) ?? null };
+  }
+
+  /** Without files, each order that has a result just succeeds. */
+  #obey(orders: readonly DataOrder[]): void {
+    for (const { id: order, kind } of orders)
+      if (kind !== "serve" && kind !== "watch")
+        this.#world.queue.after(this.#prng.between(1, 1_500), () =>
+          this.deliver({ kind: "data-report", report: { order, result: {} } }),
+        );
   }
 
   #tickLater(life: number): void {
@@ -384,7 +398,7 @@ export class SimHost {
         this.isSeeking = effect.on;
         return;
       case "data-orders":
-        return this.takeOrders?.([...effect.orders, ...effect.watches.values()]);
+        return this.takeOrders([...effect.orders, ...effect.watches.values()]);
       case "events":
       case "note":
       case "overlay":

@@ -31,7 +31,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     name: "a copy that has failed is recorded",
     needs: (run) => run.movesData && isNewest(run),
     quickSeed: 11,
-    file: "state/apply/data/steps.ts",
+    file: "state/apply/data/generations.ts",
     find: "failure || !tables.nodes.rows.has(node)",
     replace: "!tables.nodes.rows.has(node)",
   },

@@ -66,7 +66,7 @@ export class ReplicaDrill {
   #prepare(host: SimHost): void {
     host.machine.isActive = ({ task }) => task === this.#primary;
     host.takeOrders = (orders) => {
-      for (const { id: order } of orders.filter(({ kind }) => kind !== "serve"))
+      for (const { id: order } of orders.filter(({ kind }) => kind !== "serve" && kind !== "watch"))
         this.#world.queue.after(this.#prng.between(1, 1_500), () =>
           host.deliver({ kind: "data-report", report: { order, result: {} } }),
         );
