@@ -22,6 +22,7 @@ export const CALM = {
   hasFirstStarts: false,
   hasOldData: false,
   movesData: false,
+  spoilsData: false,
   hasReplicas: false,
   hasPaths: false,
   hasCommands: false,

@@ -11,6 +11,7 @@ import { jobPut, serviceSpec } from "../fixtures/cluster.ts";
 import { convergence } from "./convergence.ts";
 import { BANK, Ledger } from "./data-ledger.ts";
 import type { NodeId } from "../../state/ids.ts";
+import { failMachine, MACHINE_FAULTS } from "./machine-faults.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
 
@@ -225,16 +226,8 @@ export class DataDrill {
   #fail(node: NodeId, awayMs: number): void {
     const host = this.#world.hosts.get(node);
     if (host?.isUp !== true) return;
-    const [world, how] = [this.#world, this.#prng.pick(["crash", "power loss", "pause", "cut"])];
-    const { engine } = host;
-    this.#calmAtMs = Math.max(this.#calmAtMs, world.queue.nowMs + awayMs);
-    world.say(`${how} of ${host.id} for ${awayMs} ms`);
-    if (how === "pause") host.pause();
-    else if (how === "cut") world.isolate(host);
-    else world.crash(host, how, awayMs);
-    for (const task of how === "power loss" ? (engine?.running() ?? []) : [])
-      engine?.interrupt(task, 255);
-    world.queue.after(awayMs, () => (how === "cut" ? world.network.heal() : host.resume()));
+    this.#calmAtMs = Math.max(this.#calmAtMs, this.#world.queue.nowMs + awayMs);
+    failMachine(this.#world, host, this.#prng.pick(MACHINE_FAULTS), awayMs);
   }
 
   #write(command: UserCommand): void {

@@ -43,7 +43,12 @@ export function seedsFor(
 /** The other runs have no quorum to lose, or spend most of their time outside Raft. */
 function suitsRaft(run: SimOptions): boolean {
   const isCostly =
-    run.movesData || run.hasReplicas || run.hasKinds || run.hasOverlay || run.hasReleases;
+    run.movesData ||
+    run.spoilsData ||
+    run.hasReplicas ||
+    run.hasKinds ||
+    run.hasOverlay ||
+    run.hasReleases;
   return run.nodes >= 2 && run.nodes <= 7 && !isCostly;
 }
 

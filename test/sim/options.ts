@@ -92,6 +92,8 @@ export interface SimOptions {
   readonly hasOldData: boolean;
   /** Whether, at the end, data is moved, copied and recovered while nodes fail. */
   readonly movesData: boolean;
+  /** Whether, at the end, disks and releases spoil data, and a user restores snapshots. */
+  readonly spoilsData: boolean;
   /** Whether users also run a replica set, which is put through a drill of its own at the end. */
   readonly hasReplicas: boolean;
   /** Whether a user runs jobs with paths that only one machine has. */
@@ -276,6 +278,7 @@ export function drawOptions(seed: number): SimOptions {
     hasPaths: new Prng(seed ^ 0x9a74).chance(200),
     hasCommands: new Prng(seed ^ 0xc0de).chance(200),
     movesData: seed % 5 === 1,
+    spoilsData: seed % 10 === 3,
     hasReplicas: seed % 5 === 4,
     hasOldData: seed % 4 === 3,
     editsServices: new Prng(seed ^ 0x5e7c).chance(200),

@@ -37,6 +37,7 @@ import { Registers } from "./registers.ts";
 import { Violation } from "./violation.ts";
 import { Workers } from "./workers.ts";
 import { Workload } from "./workload.ts";
+import { LineageDrill } from "./lineage-drill.ts";
 import { ReplicaDrill } from "./replica-drill.ts";
 
 const CLUSTER = "simulatedcluster";
@@ -149,12 +150,14 @@ export class SimWorld implements HostWorld {
     this.#verify();
     if (this.options.movesData) new DataDrill(this).run();
     if (this.options.hasReplicas && new ReplicaDrill(this).run()) this.#checkers.replay();
-    // The drill of data keeps watching the machines, and knows only its own job.
-    if (this.options.hasReleases && !this.options.movesData) {
+    if (this.options.spoilsData && new LineageDrill(this).run()) this.#checkers.replay();
+    // The drills of data keep watching the machines, and know only their own jobs.
+    const hasDisks = this.options.movesData || this.options.spoilsData;
+    if (this.options.hasReleases && !hasDisks) {
       this.until(this.queue.nowMs + STORM_MS);
       updateLateStarters(this, () => void this.#checkers.replay());
     }
-    if (this.options.announcesRestart && !this.options.movesData) {
+    if (this.options.announcesRestart && !hasDisks) {
       this.until(this.queue.nowMs + STORM_MS);
       if (restartLeased(this)) this.#checkers.replay();
     }
