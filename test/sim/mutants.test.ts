@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { DATA_MUTANTS } from "./mutants-data.ts";
 import { LEASE_MUTANTS } from "./mutants-lease.ts";
+import { LINEAGE_MUTANTS } from "./mutants-lineage.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
@@ -13,6 +14,7 @@ const MUTANTS = [
   ...LEASE_MUTANTS,
   ...OVERLAY_MUTANTS,
   ...DATA_MUTANTS,
+  ...LINEAGE_MUTANTS,
   ...REPLICA_MUTANTS,
 ].map(({ name, file, find }) => {
   return { name, file, find };

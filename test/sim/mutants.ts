@@ -7,6 +7,7 @@ import type { Catch } from "./hunt.ts";
 import { headingOf, type Mutant, seedsFor } from "./mutant.ts";
 import { DATA_MUTANTS } from "./mutants-data.ts";
 import { LEASE_MUTANTS } from "./mutants-lease.ts";
+import { LINEAGE_MUTANTS } from "./mutants-lineage.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
@@ -27,6 +28,7 @@ const MUTANTS: readonly Mutant[] = [
   ...LEASE_MUTANTS,
   ...OVERLAY_MUTANTS,
   ...DATA_MUTANTS,
+  ...LINEAGE_MUTANTS,
   ...REPLICA_MUTANTS,
 ];
 const FOLDERS = [
