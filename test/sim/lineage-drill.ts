@@ -46,7 +46,7 @@ export class LineageDrill {
     if (featureLevel < 3 || nodes.size < 2 || nodes.size > 5 || isLeaving) return false;
     this.#settle();
     if (featureLevel < LINEAGE_LEVEL) this.#upgrade();
-    if (this.#user.terms.protection.recover && this.#prng.chance(400)) this.#loseOwner();
+    if (this.#user.terms.protection.recover && this.#prng.chance(600)) this.#loseOwner();
     for (let storms = 0; storms < 2; storms++) {
       this.#prove();
       this.#storm();
@@ -120,10 +120,10 @@ export class LineageDrill {
     const [acts, harms, damages] = [
       prng.pick([0, 8, 25]),
       prng.pick([0, 40, 120]),
-      prng.pick([0, 5]),
+      prng.pick([0, 4, 12]),
     ];
     ledger.failsPerMille = prng.pick([0, 30, 100]);
-    for (const disk of prng.chance(200) ? ledger.disks.values() : [])
+    for (const disk of prng.chance(300) ? ledger.disks.values() : [])
       disk.slowAt = prng.chance(200) ? "prepare" : "keep";
     if (prng.chance(700)) {
       const version = ledger.state.jobs.get(STORE)?.version ?? 0;
@@ -136,7 +136,7 @@ export class LineageDrill {
       if (prng.chance(acts)) this.#user.act();
       if (prng.chance(damages)) this.#damage(prng.pick(VOLUMES));
       if (prng.chance(damages)) ledger.faults.takeImage(prng.pick(VOLUMES));
-      if (prng.chance(damages)) ledger.faults.undo(prng.pick(VOLUMES));
+      if (prng.chance(3)) ledger.faults.undo(prng.pick(VOLUMES));
       if (prng.chance(3)) this.#fill();
       if (prng.chance(1)) this.#clone();
       this.#harm(harms);
@@ -182,7 +182,7 @@ export class LineageDrill {
       if (phase === "done" && isOfSnapshot)
         world.count(request.kind === "snapshot" ? "job snapshot" : "restore of a job snapshot");
       if (!prng.chance(isOfSnapshot ? perMille : perMille / 8)) continue;
-      const victim = prng.pick([source, targets[0] ?? source, this.#manager?.id]);
+      const [victim] = prng.shuffle([source, targets[0] ?? source, this.#manager?.id]);
       const host = victim ? world.hosts.get(victim) : undefined;
       const awayMs = prng.chance(200) ? LONGEST_FAULT_MS : prng.between(50, 8_000);
       if (host?.isUp) this.#fail(host, prng.pick(MACHINE_FAULTS), awayMs);

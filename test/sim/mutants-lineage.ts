@@ -1,8 +1,11 @@
 import { isNewest, type Mutant } from "./mutant.ts";
 import type { SimOptions } from "./options.ts";
 
-function hasDrill({ spoilsData, nodes }: SimOptions): boolean {
-  return spoilsData && nodes >= 2 && nodes <= 5;
+/** The other runs skip the drill, or spend most of their time before it. */
+function hasDrill(run: SimOptions): boolean {
+  const isCostly = run.hasKinds || run.hasOverlay || run.requestEveryMs < 250;
+  const keepsSize = run.churnEveryMs === null && run.rareEveryMs === null;
+  return run.spoilsData && run.nodes >= 2 && run.nodes <= 3 && keepsSize && !isCostly;
 }
 
 function spoils(run: SimOptions): boolean {
