@@ -7,6 +7,7 @@ import { offences } from "./fixtures/offences.ts";
 import { headingOf } from "./sim/mutant.ts";
 import { DATA_MUTANTS } from "./sim/mutants-data.ts";
 import { LEASE_MUTANTS } from "./sim/mutants-lease.ts";
+import { LINEAGE_MUTANTS } from "./sim/mutants-lineage.ts";
 import { NODE_MUTANTS } from "./sim/mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./sim/mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./sim/mutants-raft.ts";
@@ -216,6 +217,7 @@ test("docs/internals/mutants.md lists all planted bugs", () => {
     ...DATA_MUTANTS,
     ...LEASE_MUTANTS,
     ...REPLICA_MUTANTS,
+    ...LINEAGE_MUTANTS,
     ...OVERLAY_MUTANTS,
   ];
   expect(new Set(listed)).toEqual(

@@ -54,8 +54,10 @@ export class JobSnapshotCheck {
         this.#followRestore(operation, request.snapshot.version);
       if (request.kind !== "snapshot") continue;
       const old = this.#taken.get(id);
-      const sinceMs =
-        old?.operation.phaseAtMs === operation.phaseAtMs ? old.sinceMs : world.queue.nowMs;
+      // A node that fails often counts as down for a while after its return.
+      const isDown = operation.source && state.nodes.get(operation.source)?.liveness === "down";
+      const isSame = old?.operation.phaseAtMs === operation.phaseAtMs && !isDown;
+      const sinceMs = isSame ? old.sinceMs : world.queue.nowMs;
       this.#taken.set(id, { operation, sinceMs });
       const isBounded = operation.isScheduled && !this.isRequired && operation.results.length === 0;
       if (!isBounded || (phase !== "queued" && phase !== "precopy" && phase !== "capture"))

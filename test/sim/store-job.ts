@@ -33,13 +33,16 @@ export function drawTerms(prng: Prng, featureLevel: number): StoreTerms {
   return { protection, isStubborn: prng.chance(500) };
 }
 
-export function servicesOf(terms: StoreTerms, { image, step, stepFails }: Release): ServiceSpec[] {
-  const of = (release: number): Partial<ServiceSpec> => ({
+function inRelease(release: number): Partial<ServiceSpec> {
+  return {
     image: `sim:${release}`,
     command: ["run"],
     stopGraceMs: 2_000,
     restart: { condition: "any", delayMs: 1_000, maxAttempts: null, windowMs: 5_000 },
-  });
+  };
+}
+
+export function servicesOf(terms: StoreTerms, { image, step, stepFails }: Release): ServiceSpec[] {
   const keeps = (name: string): Partial<ServiceSpec> => ({
     partition: "at-most-one",
     protection: [terms.protection],
@@ -50,13 +53,13 @@ export function servicesOf(terms: StoreTerms, { image, step, stepFails }: Releas
   const migration = { ...ONCE, command: ["exit", stepFails ? "1" : "0", "after", "1500"] };
   return [
     serviceSpec("db", {
-      ...of(image),
+      ...inRelease(image),
       ...keeps("books"),
       ...(terms.isStubborn && { command: ["stubborn"] }),
     }),
-    serviceSpec("gallery", { ...of(0), ...keeps("photos") }),
-    serviceSpec("migrate", { ...of(step), ...migration, ...awaits("db", "started") }),
-    serviceSpec("web", { ...of(step), ...awaits("migrate") }),
+    serviceSpec("gallery", { ...inRelease(0), ...keeps("photos") }),
+    serviceSpec("migrate", { ...inRelease(step), ...migration, ...awaits("db", "started") }),
+    serviceSpec("web", { ...inRelease(step), ...awaits("migrate") }),
   ];
 }
 
