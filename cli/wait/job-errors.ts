@@ -80,7 +80,12 @@ export function failedError(
       : [],
   );
   const details = { job: name, failure, output, ...(isUpdate ? { rollouts } : tasksOf(seen)) };
-  const hint = [...commands, next].join(" ");
+  // The conditions of a failed update have this advice already.
+  const undo =
+    !isUpdate && seen.job.snapshot?.failure === null
+      ? [`If the update has damaged the data: \`orch rollback ${name} --with-data\`.`]
+      : [];
+  const hint = [...commands, ...undo, next].join(" ");
   return new OrchError(
     fault(isUpdate ? "rollout-failed" : "cannot-place", lines.join("\n"), hint, details),
   );

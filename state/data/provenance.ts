@@ -1,6 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeId } from "../ids.ts";
 import { MONITOR_MS, openRollout } from "../jobs/rollout.ts";
+import { reachedFrom } from "../jobs/steps.ts";
 import { isBatch } from "../services/slots.ts";
 import { isUp, type Task } from "../tasks/task.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
@@ -36,7 +37,29 @@ export function areWorking(
 ): boolean {
   const datasets = Array.from(datasetsOf(state, records), ([, dataset]) => dataset);
   const verdicts = datasets.flatMap((dataset) => verdictsOn(state, dataset, now, before));
-  return verdicts.length > 0 && verdicts.every(Boolean);
+  const isHurt = (dataset: Dataset): boolean => hasFailingClient(state, dataset, now);
+  return verdicts.length > 0 && verdicts.every(Boolean) && !datasets.some(isHurt);
+}
+
+/** A database runs well without its tables. Only the services that depend on it show the damage. */
+function hasFailingClient(state: DataState, { services }: Dataset, now: Millis): boolean {
+  return [...Map.groupBy(services, ({ job }) => job)].some(([job, uses]) =>
+    job.spec.services.some((client) => {
+      const needs = reachedFrom(job.spec, client, (each) => each.dependsOn.map((on) => on.service));
+      if (!uses.some(({ service }) => needs.has(service.name))) return false;
+      const slots = state.slotsOfJob(job.name).get(client.name)?.values() ?? [];
+      const tasks = Array.from(slots).flatMap((each) => each.at(-1) ?? []);
+      if (client.schedule !== undefined || job.stopped.includes(client.name)) return false;
+      return tasks.length > 0 && tasks.every((task) => isFailing(task, now));
+    }),
+  );
+}
+
+function isFailing(task: Task, now: Millis): boolean {
+  const isFaltering = task.attempts > 1 || task.pause === "restart" || task.healthy === false;
+  return (
+    task.state === "failed" || (task.state === "running" && isFaltering && !isSteady(task, now))
+  );
 }
 
 function verdictsOn(

@@ -28,6 +28,12 @@ async function codes(): Promise<readonly string[]> {
   return all.filter(({ severity }) => severity !== "info").map(({ code }) => code);
 }
 
+/** The worker fails without its table, and the command says how to get that back. */
+async function release(): Promise<void> {
+  const { code, stderr } = await lab.laptop.attempt("cd shop; orch run");
+  expect([code, stderr]).toEqual([1, expect.stringContaining("orch rollback shop --with-data")]);
+}
+
 async function undo(): Promise<void> {
   expect(await visitors.visit("order")).toMatchObject({ status: 500 });
   await operator.sh("orch rollback shop --with-data --yes");
@@ -48,7 +54,7 @@ test("the shop takes orders, and has its data on two nodes", SLOW, async () => {
 test("a migration that drops a table is undone with one command", SLOW, async () => {
   const plan = await lab.laptop.attempt(`cd shop; ${DROP}; orch plan`);
   expect(plan.stdout).toMatch(/A snapshot of shop_\w+ and shop_\w+ would be taken/);
-  await operator.sh("orch run");
+  await release();
   const [snapshot] = await ask<readonly JobSnapshotView[]>(lab, "/v1/jobs/shop/snapshots");
   expect(new Set(snapshot?.volumes.map(({ nodeName }) => nodeName)).size).toBe(2);
   await undo();
@@ -63,7 +69,6 @@ test("the snapshot outlasts the manager, whose node dies in the pause", SLOW, as
   await owner.sh("systemctl kill -s KILL orch");
   openGate(owner, "pause");
   await expect.poll(() => visitors.list("/orders").catch(String), SOON).toContain("error: 500");
-  await operator.sh("orch run");
   await undo();
 });
 

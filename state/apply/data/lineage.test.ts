@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
-import { idOf } from "../../../test/fixtures/cluster.ts";
+import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { copied, DataCluster, DB, db, MOUNT } from "../../../test/fixtures/data-cluster.ts";
 import { DiskCluster, SIGHT, watchOn } from "../../../test/fixtures/disk-cluster.ts";
 import { ON_NETWORK } from "../../data/lineage.ts";
@@ -207,4 +207,16 @@ test("data on a network file system raises no alarm, whatever was noted of it", 
   const cluster = new DiskCluster(release("v1"));
   cluster.see({ folder: ON_NETWORK, mount: "/nfs", mark: 99, isEmpty: true });
   expect([lineageOf(cluster)?.break, cluster.kept]).toEqual([undefined, ["copy: v1"]]);
+});
+
+test.each([
+  ["depends on the database", ["db"], ["aside: v1", "copy: v1"]],
+  ["has nothing to do with it", [], ["copy: v1"]],
+])("the last good copy while a failing service %s", (_what, needs, kept) => {
+  const dependsOn = needs.map(
+    (service) => ({ service, condition: "started", isRequired: true, restarts: false }) as const,
+  );
+  const cluster = new DiskCluster(release("v1"));
+  cluster.deploy(release("v1"), serviceSpec("web", { image: "bad", dependsOn }));
+  expect(cluster.run().kept).toEqual(kept);
 });
