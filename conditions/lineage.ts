@@ -10,7 +10,6 @@ import { advice, type Clock, type Draft } from "./condition.ts";
 /* The conditions of data that does not descend from the earlier data. All times are dates. */
 
 export interface LineageFacts {
-  readonly job: string;
   readonly nodeName: string;
   readonly break: Break | undefined;
   /** Whether somebody has made it anew, and only backups have the earlier data. */
@@ -19,7 +18,7 @@ export interface LineageFacts {
   /** The data from which `orch volume recover` would start. */
   readonly copy: MomentView | undefined;
   readonly backup: Readonly<{ target: string; atMs: Millis }> | undefined;
-  readonly hasSnapshot: boolean;
+  readonly snapshot: Readonly<{ id: number; job: string; atMs: Millis }> | undefined;
 }
 
 interface Subject {
@@ -58,29 +57,44 @@ export function* ofLineage(subject: Subject, facts: LineageFacts, clock: Clock):
   if (loss !== undefined) yield lostWrites(subject, loss);
 }
 
+/** Names all sources, and advises the newest. */
 function wayBack(
   { words }: Subject,
-  { copy, backup, hasSnapshot, job }: LineageFacts,
+  { copy, backup, snapshot }: LineageFacts,
   clock: Clock,
 ): { readonly text: string; readonly remedy: Advice | null } {
-  const isBackupNewer = backup && backup.atMs > (copy?.at ? parseIsoTime(copy.at) : -1);
-  const saved = backup && `The backup in ${backup.target} is ${clock.ageOf(backup.atMs)} old`;
-  if (copy !== undefined) {
-    const age = copy.at ? ` is ${clock.ageOf(parseIsoTime(copy.at))} old` : " is of unknown age";
-    const text = sentences(
-      `The copy on ${copy.nodeName}${age}`,
-      isBackupNewer ? (saved ?? null) : null,
-    );
-    if (!isBackupNewer)
-      return { text, remedy: advice("Start from that copy", "volume", "recover", ...words) };
-    return { text, remedy: advice("Start from that backup", "volume", "restore", ...words) };
-  }
-  if (saved)
-    return { text: saved, remedy: advice("Start from that backup", "volume", "restore", ...words) };
-  if (!hasSnapshot) return { text: "No node that is up has a copy", remedy: null };
+  const kept = copy?.kind === "copy" ? "copy" : "earlier data";
+  const sources = [
+    copy && {
+      name: `The ${kept} on ${copy.nodeName}`,
+      atMs: copy.at ? parseIsoTime(copy.at) : 0,
+      remedy: advice(`Start from that ${kept}`, "volume", "recover", ...words),
+    },
+    backup && {
+      name: `The backup in ${backup.target}`,
+      atMs: backup.atMs,
+      remedy: advice("Start from that backup", "volume", "restore", ...words),
+    },
+    snapshot && {
+      name: `Snapshot ${snapshot.id}`,
+      atMs: snapshot.atMs,
+      remedy: advice(
+        "Return the whole job to that snapshot",
+        "snapshot",
+        "restore",
+        snapshot.job,
+        String(snapshot.id),
+      ),
+    },
+  ]
+    .filter((each) => each !== undefined)
+    .toSorted((a, b) => b.atMs - a.atMs);
+  const ages = sources.map(
+    ({ name, atMs }) => `${name} is ${atMs === 0 ? "of unknown age" : `${clock.ageOf(atMs)} old`}`,
+  );
   return {
-    text: "A snapshot may have its data",
-    remedy: advice("Choose one", "snapshot", "ls", job),
+    text: sentences(...ages) || "No node that is up has a copy",
+    remedy: sources[0]?.remedy ?? null,
   };
 }
 

@@ -28,6 +28,10 @@ const restoreSchema = shape("SnapshotRestorePlan", {
   toVersion: count.nullable().describe("Null if the history no longer has the snapshot's version"),
   changed: z.array(text).describe("The services that differ between these versions"),
   volumes: snapshotSchema.shape.volumes.describe("The data that returns"),
+  moving: snapshotSchema.shape.volumes.describe(
+    "The data that returns on another node than it is on",
+  ),
+  changesProtection: z.boolean().describe("Whether the keys for copies and backups differ"),
   staying: z
     .array(
       names.extend({

@@ -20,7 +20,8 @@ export function addRestoreFlags(command: Command): Command {
 export function addSnapshot(program: Command): void {
   const snapshot = program
     .command("snapshot")
-    .description("save and restore a job's data together with its version");
+    .description("save and restore a job's data together with its version")
+    .commandsGroup("Jobs:");
   snapshot
     .command("create")
     .description("take a snapshot on the nodes that have the data; pauses the services briefly")

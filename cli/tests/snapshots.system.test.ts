@@ -56,6 +56,15 @@ test("a failed rollback prints the command that returns version and data", async
   expect([image(), scene.places, scene.problems]).toEqual(["nginx:1", "b", []]);
 });
 
+test("a plain rollback says how to get the data back too", async () => {
+  const { scene, run } = await serve();
+  scene.deploy(NEXT);
+  const id = (await run("snapshot ls j -q")).trim();
+  expect(await run("rollback j")).toContain(`orch snapshot restore j ${id}`);
+  const output = await run(`snapshot restore j ${id} --yes`);
+  expect(output).not.toContain("from before this update");
+});
+
 test("older data is accepted once", async () => {
   const { scene, run } = await serve();
   scene.see({ mark: 0 });
@@ -67,6 +76,6 @@ test("older data is accepted once", async () => {
 
 test("a cluster at level 3 says that it is too old", async () => {
   const { run } = await serve(3);
-  for (const line of ["snapshot create j", "volume accept j_files"])
+  for (const line of ["snapshot create j", "rollback j --with-data", "volume accept j_files"])
     expect(await run(line, 1)).toContain("feature level");
 });

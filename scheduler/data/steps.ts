@@ -180,11 +180,10 @@ function refusalOn(
   const hint = "Choose another node.";
   if (misfit !== null) {
     const message = `${misfit.service} could not run on ${name}: ${describe(misfit.exclusion)}`;
-    return fault(
-      "cannot-place",
-      message,
-      "Choose another node, or change the service or the node first.",
-    );
+    const next = snapshotOf(operation)
+      ? `A snapshot returns only on the node that has it. If that is drained, run \`orch node undrain ${name}\`.`
+      : "Choose another node, or change the service or the node first.";
+    return fault("cannot-place", message, next);
   }
   if (!otherMachines(state, record).includes(draft.record))
     return fault("cannot-place", `Node ${name} takes no data, or has no engine of its own`, hint);

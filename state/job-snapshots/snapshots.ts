@@ -126,6 +126,14 @@ function snapshotFor(
   return alike.find((each) => !worked || !hasFailedBetween(versions, worked, each));
 }
 
+/** Whether the job has left the services of the snapshot's version, and got them again. */
+function wasReturnedTo(versions: readonly JobVersion[], snapshot: Snapshot): boolean {
+  const [own, ...later] = versions.filter(({ version }) => version >= snapshot.version);
+  if (own?.version !== snapshot.version) return false;
+  const isAlike = later.map(({ services }) => areAlike(services, own.services));
+  return isAlike.includes(false) && isAlike.lastIndexOf(true) > isAlike.indexOf(false);
+}
+
 function hasFailedBetween(
   versions: readonly JobVersion[],
   earlier: Pick<SnapshotId, "version">,
@@ -201,8 +209,10 @@ export function expendable(
   const needed = [isFailing && good, (isFailing || job?.failedSteps?.[0]) && undo];
   const automatic = all.filter(({ isAutomatic }) => isAutomatic);
   const spare = automatic.filter(({ id }) => !needed.some((each) => each && each.id === id));
+  // A plain rollback and the next fix must not push out the data from before the bad release.
+  const beforeBad = automatic.find((each) => wasReturnedTo(versions, each));
   const isSurplus = (each: Snapshot): boolean =>
-    automatic.indexOf(each) >= AUTOMATIC.count && each.id !== undo?.id;
+    automatic.indexOf(each) >= AUTOMATIC.count && each.id !== undo?.id && each !== beforeBad;
   return {
     spare,
     expired: spare.filter((each) => isSurplus(each) || now >= each.atMs + AUTOMATIC.ageMs),

@@ -27,7 +27,7 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
     name: "an empty folder counts as a branch",
     needs: spoils,
     file: "state/data/lineage.ts",
-    find: 'else if (sight.isEmpty) return "empty";',
+    find: 'else if (sight.isEmpty && !mayBeEmpty) return "empty";',
     replace: "",
   },
   {
@@ -123,8 +123,8 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
     name: "a migration gets no snapshot",
     needs: spoils,
     file: "state/apply/data/snapshot-requests.ts",
-    find: "isStep(job.spec, each.name) || hasOtherImage(old, each)",
-    replace: "!isStep(job.spec, each.name) && hasOtherImage(old, each)",
+    find: "isMigration || hasOtherImage(old, each)",
+    replace: "!isMigration && hasOtherImage(old, each)",
   },
   {
     rule: "decision 0132",
@@ -139,7 +139,7 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
     name: "the last good snapshot gives way while the services fail",
     needs: spoils,
     file: "state/job-snapshots/snapshots.ts",
-    find: "[isFailing && good, job?.failedSteps?.[0] && undo]",
+    find: "[isFailing && good, (isFailing || job?.failedSteps?.[0]) && undo]",
     replace: "[]",
   },
   {

@@ -15,6 +15,7 @@ import { fault, OrchError } from "../../../lib/errors.ts";
 import { noteDataWarnings } from "../../output/data-warnings.ts";
 import type { InputOf } from "../../../contract/calls.ts";
 import { type RestoreFlags, restoreJob } from "../volumes/snapshots.ts";
+import { tell } from "../volumes/operations.ts";
 
 /** The default timeout, as for `orch run`. */
 const WAIT_MS = 300_000;
@@ -115,7 +116,16 @@ export async function rollback(
   }
   const body = to === undefined ? {} : { to: parseVersion(job, to) };
   if (withData) return restoreJob(context, job, body, flags);
+  // The rollback may take a snapshot itself, so this asks first.
+  const plan = await context.client
+    .get("/v1/jobs/{name}/restore-plan", { name: job, ...body })
+    .catch(() => null);
   await change(context, "rollback", { name: job, body }, wait);
+  if (plan !== null)
+    tell(
+      context,
+      `The data stays as it is. If the later version has damaged it: \`orch snapshot restore ${job} ${plan.snapshot.id}\`.`,
+    );
 }
 
 /** `orch job promote JOB|JOB.SERVICE` */

@@ -13,7 +13,7 @@ import { bytes } from "../../output/stats-table.ts";
 import { waitForJob } from "../../wait/job.ts";
 import { followOperations, GOES_ON, readOperations, requireDone } from "../../wait/operations.ts";
 import { waitForServices } from "../../wait/services-back.ts";
-import { tell } from "./operations.ts";
+import { tell, tellPlaces } from "./operations.ts";
 
 /** The default timeout, as for `orch run`. */
 const WAIT_MS = 300_000;
@@ -139,10 +139,10 @@ export async function restoreJob(
     return json ? printJson(await readOperations(context, [index])) : tell(context, GOES_ON);
   const operations = await followOperations(context, index);
   requireDone(operations);
-  tell(
-    context,
-    `The later data is set aside. \`orch volume ls --kept\` lists it, and \`orch volume recover\` returns to it.`,
-  );
+  const undoing = await tellPlaces(context, operations);
+  if (plan.changed.length > 0)
+    tell(context, `To get the later version again: orch rollback ${name} --to ${plan.fromVersion}`);
+  for (const line of undoing) tell(context, line);
   let job = await client.get("/v1/jobs/{name}", { name });
   if (job.status !== "stopped") {
     const [progress, isPatient] = [!json && !quiet, timeoutMs === null];
@@ -168,6 +168,10 @@ function* planLines(plan: SnapshotRestoreView, dateMs: number): Iterable<string>
   else if (changed.length > 0)
     yield `The job returns to version ${toVersion}, which changes ${listInWords(changed)}.`;
   else yield `The job's services are already those of its version ${toVersion}.`;
+  if (plan.changesProtection)
+    yield "Warning: that version has other keys for copies and backups, and they return too.";
+  for (const each of plan.moving)
+    yield `${volumesInWords([each])} and its services move to ${each.nodeName}, which has the snapshot.`;
   yield `All writes after ${time} UTC are lost: those of the last ${spanInWords(age)}.`;
   if (!snapshot.hasWorked) yield "Warning: the services were not known to work at that time.";
   for (const each of staying)

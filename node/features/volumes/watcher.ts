@@ -82,7 +82,7 @@ export class Watcher {
       this.update(Array.from(this.#entries.values(), ({ watch }) => watch));
   }
 
-  /** Rejects with OrchError `conflict` if the container must not use its data. Null without data. */
+  /** Rejects with OrchError `conflict` if the data must not be used. Null if there is none. */
   check(container: ContainerSpec): Promise<void> | null {
     const own = (): readonly Entry[] =>
       [...this.#entries.values()].filter(({ watch }) =>

@@ -302,3 +302,9 @@ test("the retry of a failed step does not delete the snapshot from before it", (
   cluster.answers.set("prepare", fault("too-large", "", "", { lackingBytes: 1 }));
   expect([before.length, cluster.deploy(...app("v2")).snapshots]).toEqual([1, before]);
 });
+
+test("a plain rollback and later fixes do not push out the data from before a bad release", () => {
+  const cluster = new DiskCluster(v("v1"));
+  for (const image of ["v2", "v1", "v3", "v4"]) cluster.deploy(v(image));
+  expect(cluster.saved).toEqual(["v1 v2 v3", "v1 v2", "v1"]);
+});

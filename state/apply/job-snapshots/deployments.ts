@@ -27,6 +27,7 @@ import { switchVersion } from "./restore.ts";
 import { sum } from "../../../lib/collections.ts";
 import { sentences } from "../../../lib/words.ts";
 import { applyJobStop } from "../jobs/jobs.ts";
+import { isStep } from "../../jobs/steps.ts";
 
 /* Where snapshots and the versions of a job meet. */
 
@@ -70,7 +71,7 @@ export function withSnapshots(
   return outcome;
 }
 
-/** `orch down` and `orch run` with another image are an update too, so the data remembers the job. */
+/** `orch down` and `orch run` can be an update too, so the data remembers its job. */
 function noteRemoval(tables: Tables, name: string, change: Change, remove: () => Outcome): Outcome {
   const job = tables.jobs.rows.get(name);
   if (job === undefined || job.removing) return remove();
@@ -168,6 +169,9 @@ function callOff(
   const cause = sentences(
     `The file requires a snapshot, and that has failed: ${why.message}`,
     why.hint,
+    awaiting.some((name) => isStep(job.spec, name))
+      ? "The job goes back as with `orch rollback`, so its earlier steps run again"
+      : null,
   );
   const index = tables.history.rows.get(job.name)?.deployment?.index ?? 0;
   const failure = { code: "update-rolled-back", cause, task: null } as const;

@@ -100,6 +100,9 @@ function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["l
   const { break: found, isReplaced, loss } = record.lineage ?? {};
   if ((found ?? isReplaced ?? loss) === undefined) return undefined;
   const copy = pointsFor(state, record, datasetOf(state, record)).find(({ isUsable }) => isUsable);
+  const snapshot = snapshotsOf(state, record.job).find(
+    ({ rows, isComplete }) => isComplete && rows.some(({ name }) => name === record.name),
+  );
   const [backup, { dateOffsetMs }] = [newestBackup(state, record), state];
   return {
     nodeName: placeOf(state, record.node).nodeName,
@@ -112,10 +115,11 @@ function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["l
     },
     copy: copy && momentOf(state, copy),
     backup: backup && { ...backup, atMs: backup.atMs + dateOffsetMs },
-    hasSnapshot: snapshotsOf(state, record.job).some(({ rows }) =>
-      rows.some(({ name }) => name === record.name),
-    ),
-    job: record.job,
+    snapshot: snapshot && {
+      id: snapshot.id,
+      job: snapshot.job,
+      atMs: snapshot.atMs + dateOffsetMs,
+    },
   };
 }
 
@@ -129,6 +133,8 @@ function undoneStepOf(
     (each) => each.phase === "done" && isTakeover(each) && each.request.kind !== "move",
   );
   if (rescue === undefined || rescue.phaseAtMs < job.updatedAtMs) return undefined;
+  // A snapshot returns with the version whose steps it has had.
+  if (rescue.request.kind === "recover" && rescue.request.snapshot) return undefined;
   const step = job.spec.services.find(({ name }) => {
     const last = state.tasksOfSlot(job.name, name, 1).at(-1);
     const endMs = last?.state === "complete" ? (last.finishedAtMs ?? 0) : 0;

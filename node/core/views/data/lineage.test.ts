@@ -26,7 +26,7 @@ const EMPTY = { folder: "new", isEmpty: true };
 test.each([
   ["a copy", { mark: 0 }, "data-older", "volume recover j_files"],
   ["a backup", { mark: 0 }, "data-older", "volume restore j_files"],
-  ["a snapshot", { mark: 0 }, "data-older", "snapshot ls j"],
+  ["a snapshot", { mark: 0 }, "data-older", "snapshot restore j"],
   ["a copy", EMPTY, "data-replaced", "volume recover j_files"],
   ["nothing", EMPTY, "data-replaced", undefined],
   ["a copy", { folder: "new", mount: "/" }, "data-replaced", undefined],
@@ -41,7 +41,7 @@ test.each([
     expect(scene.problems).toEqual([]);
     scene.see(sight);
     expect(scene.problems).toContain(code);
-    expect(remedyOf(scene, code)?.replace(/ --.*/, "")).toBe(remedy);
+    expect(remedyOf(scene, code)?.replace(/ (--.*|\d+)$/, "")).toBe(remedy);
     scene.write({ kind: "data-accept", ...VOLUME });
     scene.world.pass(20_000);
     expect([scene.problems, scene.places]).toEqual([[], "b"]);

@@ -79,12 +79,20 @@ export function restorePlan(state: ClusterState, asked: Asked): QueryResult {
     fromVersion: job.version,
     toVersion: target?.version ?? null,
     changed: [...new Set([...differing(present, earlier), ...differing(earlier, present)])],
+    changesProtection: protectionText(present) !== protectionText(earlier),
     volumes: scope.returning.map(({ row }) => volumeOf(state, row)),
+    moving: scope.returning.flatMap(({ row, record }) =>
+      row.node === record.node ? [] : volumeOf(state, row),
+    ),
     staying: scope.staying.map(({ record, jobs }) =>
       Object.assign(namesOf(state, record), { jobs }),
     ),
     services: [...new Set(services)].toSorted(),
   } satisfies SnapshotRestoreView);
+}
+
+function protectionText(services: Job["spec"]["services"]): string {
+  return JSON.stringify(services.flatMap(({ protection }) => protection ?? []));
 }
 
 function choose(state: ClusterState, job: Job, { snapshot, to }: Asked): Snapshot | Fault {
@@ -109,9 +117,10 @@ export function deploymentSnapshot(state: ClusterState, { name }: Job): Pick<Job
   const firstVersion = state.deploymentOf(name)?.firstVersion ?? Infinity;
   const last = snapshotOperations(state, name).findLast(
     ({ request, isScheduled }) =>
-      request.kind === "snapshot" && isScheduled && request.snapshot.version + 1 >= firstVersion,
+      request.kind !== "snapshot" || (isScheduled && request.snapshot.version + 1 >= firstVersion),
   );
-  if (last === undefined || isOpen(last)) return {};
+  // A restore is a deployment without a snapshot.
+  if (last?.request.kind !== "snapshot" || isOpen(last)) return {};
   const cancelled = last.phase === "cancelled" ? fault("conflict", "It was cancelled", "") : null;
   return { snapshot: { id: last.index, failure: last.failure ?? cancelled } };
 }
