@@ -258,7 +258,7 @@ test.each([
   });
 });
 
-test("a restore names failing services, another writer, and the data that it leaves", async () => {
+test("a restore names unproven data, another writer, and the data that it leaves", async () => {
   const snapshot = { id: "a".repeat(64), at: "2026-05-02T00:00:00.000Z", hasWorked: false };
   const result = {
     snapshot,
@@ -275,7 +275,7 @@ test("a restore names failing services, another writer, and the data that it lea
   });
   onTestFinished(() => api.stop());
   expect((await orch(["volume", "restore", "v"], { ORCH_HOST: api.host })).stderr).toMatch(
-    /failing.*--at T1\n.*--snapshot b{8}\n.*not restored.*`orch volume restore j.db`/,
+    /not known to work.*--at T1\n.*--snapshot b{8}\n.*not restored.*`orch volume restore j.db`/,
   );
 });
 

@@ -99,6 +99,6 @@ test("an empty substitute waits until its user accepts it", SLOW, async () => {
   expect(await owner.sh("docker ps -q --filter volume=shop_uploads")).toBe("");
 
   await operator.sh("orch volume accept shop_uploads");
-  await visitors.served();
+  await order();
   await expect.poll(codes, SOON).toEqual([]);
 });

@@ -118,7 +118,11 @@ beforeAll(async () => {
   // The one-off command of the job alien has a name that fits the second pattern.
   await addToken("view-shop", { role: "view", jobs: ["shop", "alien-*"] });
   const grants = ["process", "domain=shop.test", "image=localhost/*"];
-  await addToken("deploy", { role: "deploy", jobs: ["shop", "alien-*"], grants });
+  await addToken("deploy", {
+    role: "deploy",
+    jobs: ["shop", "alien-*"],
+    grants: [...grants, "snapshots"],
+  });
   await addToken("admin", { role: "admin" });
   await addToken("revoked", { role: "admin" });
   await asAdmin("DELETE", "/v1/tokens/revoked");
@@ -149,6 +153,7 @@ function sampleOf(route: Route, job: string): Sample {
     .replace(/(nodes|output|why-not)\/{\w+}/, ROUTE_RULES[route.id]?.worker ? "$1/n3" : "$1/n1")
     .replace("tasks/{id}", `tasks/${job}.web.1`)
     .replace("{upload}/{hash}", `${randomUUID()}/${HASH}?offset=0`)
+    .replace("snapshots/{id}", "snapshots/1")
     .replace("{program}", "haproxy")
     .replace("networks/{name}", `networks/${job}_default`)
     .replaceAll(/{\w+}/g, job);
@@ -237,8 +242,10 @@ function verdictFor(role: "view" | "deploy", isLimited: boolean, { id }: Route):
   return isHighEnough && !(isLimited && rule.reach === "all jobs") ? "allowed" : "forbidden";
 }
 
-function verdictOf({ id }: Route, status: number): Verdict {
+function verdictOf({ id }: Route, { status, said }: { status: number; said: string }): Verdict {
   if (status === 401 || status === 403) return status === 401 ? "unauthorized" : "forbidden";
+  // The job has no data, so a caller who sees it still finds no snapshot.
+  if (status === 404 && /has no (?:snapshot|data for a snapshot)/.test(said)) return "allowed";
   return status === 404 && ROUTE_RULES[id]?.reach === "own jobs" ? "hidden" : "allowed";
 }
 
@@ -270,8 +277,7 @@ test("every route treats every caller as the table says", async () => {
   const counts = [];
   for (const [via, token, expected] of CALLERS) {
     const found: Record<string, unknown> = {};
-    for (const route of IN_ORDER)
-      found[route.id] = verdictOf(route, (await ask(via, token, route)).status);
+    for (const route of IN_ORDER) found[route.id] = verdictOf(route, await ask(via, token, route));
     if (found["removeJob"] === "allowed") await runShopAgain();
     const table = Object.fromEntries(ROUTES.map((route) => [route.id, expected(route)]));
     expect({ via, token, found }).toEqual({ via, token, found: table });
