@@ -39,7 +39,10 @@ export function applySnapshotCreate(
     const hint =
       "It has what backups cover, except the data of replicated services. An absolute path needs `x-orch: {backup: true}`.";
     return refused(
-      fault("not-found", `Job "${name}" has no data for a snapshot`, hint, { job: name }),
+      fault("not-found", `Job "${name}" has no data for a snapshot`, hint, {
+        job: name,
+        snapshot: null,
+      }),
     );
   }
   if (snapshotsOf(state, name).filter(({ isAutomatic }) => !isAutomatic).length >= MAX_SNAPSHOTS) {

@@ -109,7 +109,7 @@ function choose(state: ClusterState, job: Job, { snapshot, to }: Asked): Snapsho
       ? `\`orch snapshot ls ${job.name}\` lists the others, and \`orch snapshot restore\` returns to one.`
       : "`orch volume restore` uses a backup, and `orch volume recover` a copy.";
   const message = `Job "${job.name}" has no snapshot from ${what}, so nothing was changed`;
-  return fault("not-found", message, hint, { job: job.name });
+  return fault("not-found", message, hint, { job: job.name, snapshot: null });
 }
 
 /** Says what has become of the snapshot of the job's last deployment. */
