@@ -88,13 +88,18 @@ test.each([
   },
 );
 
-test("a deleted store is no alarm, and gets its mark again", async () => {
+test("a missing mark holds no task, and is reported before the node writes a new one", async () => {
   const { watch, reports, start, container, change } = await setUp();
   change("rm -r disk/.orch-store");
   const watcher = start();
   watcher.update([watch]);
   await watcher.check(container);
-  expect([change('cat "$mark"'), reports]).toEqual(["3", []]);
+  const sights = reports[0]?.result?.sights ?? {};
+  expect(Object.values(sights).map(({ mark }) => mark)).toEqual([undefined]);
+  expect(change('cat "$mark" 2>/dev/null || echo none')).toContain("none");
+  watcher.update([{ ...watch, id: "2", expected: { parts: sights } }]);
+  await watcher.check(container);
+  expect(change('cat "$mark"')).toBe("0");
 });
 
 test("a node says when its disk is almost full, and when it has room again", async () => {
