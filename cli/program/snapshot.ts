@@ -1,10 +1,9 @@
 import type { Command } from "commander";
-import type { RestoreFlags } from "../commands/volumes/snapshots.ts";
+import type * as Snapshots from "../commands/volumes/snapshots.ts";
 import { withContext, withTarget } from "../context.ts";
 
 const JOB = ["[job]", "the job (default: this folder's job)"] as const;
-const load = (): Promise<typeof import("../commands/volumes/snapshots.ts")> =>
-  import("../commands/volumes/snapshots.ts");
+const load = (): Promise<typeof Snapshots> => import("../commands/volumes/snapshots.ts");
 
 /** Adds the flags of the commands that return data. */
 export function addRestoreFlags(command: Command): Command {
@@ -41,10 +40,17 @@ export function addSnapshot(program: Command): void {
     .argument("<job>", "the job")
     .argument("[id]", "the snapshot (default: the newest)")
     .option("--no-wait", "do not wait until the job runs")
-    .action(async (job: string, id: string | undefined, flags: RestoreFlags, command: Command) => {
-      const { snapshotRestore } = await load();
-      await withContext(command, (context) => snapshotRestore(context, job, id, flags));
-    });
+    .action(
+      async (
+        job: string,
+        id: string | undefined,
+        flags: Snapshots.RestoreFlags,
+        command: Command,
+      ) => {
+        const { snapshotRestore } = await load();
+        await withContext(command, (context) => snapshotRestore(context, job, id, flags));
+      },
+    );
   snapshot
     .command("rm")
     .description("delete snapshots")

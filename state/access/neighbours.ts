@@ -13,8 +13,7 @@ import {
 import { referencesOf } from "../schemas/services/sidecar.ts";
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
 import { swarmServiceName } from "../swarm/names.ts";
-import type { Task } from "../tasks/task.ts";
-import { engineVolumeName, type VolumeRecord, withTemplate } from "../tasks/volume.ts";
+import { engineVolumeName, withTemplate } from "../tasks/volume.ts";
 import { coversJob, type TokenRights } from "../tokens.ts";
 import { byService, type JobIndex } from "../jobs/service-index.ts";
 import type { DataState } from "../data/records.ts";

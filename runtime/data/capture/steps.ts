@@ -24,8 +24,8 @@ type Parts = readonly PartCapture[];
 export async function takeCapture(capturing: Capturing, signal: AbortSignal): Promise<DataResult> {
   const { host, order } = capturing;
   const { operation, snapshot, isSpare, expected } = order;
-  const places = (await placesOf(host, order.parts)).map((each) =>
-    Object.assign({ isSpare }, each),
+  const places = (await placesOf(host, order.parts)).map((place) =>
+    Object.assign({ isSpare }, place),
   );
   for (const place of places) await requireSource(place);
   await requireDescendants(places, expected);
