@@ -111,7 +111,7 @@ async function update(
 }
 
 async function begin({ order }: Capturing, parts: Parts, signal: AbortSignal): Promise<void> {
-  // No upload reads the first capture now, so the second one is of no more use.
+  // The spare capture can go, because no upload reads the first one now.
   if (!order.isSpare)
     await each(parts, ({ place }) =>
       removeSealed(captureFolder({ ...place, isSpare: true }), signal),

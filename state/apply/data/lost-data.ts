@@ -73,7 +73,7 @@ export function forgetLoss(tables: Tables, record: VolumeRecord, isRescue: boole
   return rest;
 }
 
-/** What was kept for an earlier branch now stays until a user prunes it, and warns no more. */
+/** Ends the warning about an earlier branch's data, which stays until a user prunes it. */
 export function acceptKept(tables: Tables, record: VolumeRecord): void {
   for (const { remade, isLastGood, ...row } of keptOf(tables.data, record))
     if (remade ?? isLastGood) tables.keptData.put(row);

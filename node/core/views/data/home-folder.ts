@@ -8,7 +8,7 @@ import { isInHome, pathName } from "../../../../state/tasks/volume.ts";
 /** Says what stands in the way of deleting a folder. `name` is `<job>:<path>`. */
 export function folderUse(state: ClusterState, name: string): FolderUse {
   const job = name.slice(0, name.indexOf(":"));
-  // A mount of the whole machine, as a monitor has it, is no use of the folder.
+  // A service that mounts the whole machine, such as a monitor, does not count.
   const touches = (other: string): boolean =>
     isInHome(job, other) && (other === name || areNested(other, name));
   const usedBy = [...state.jobs.values()].filter(({ spec }) =>
