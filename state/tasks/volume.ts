@@ -1,3 +1,4 @@
+import { oncePer } from "../../lib/once-per.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { DataOf } from "../schemas/data-of.ts";
 import { MAX_NODE_VOLUMES } from "../schemas/nodes/node.ts";
@@ -276,9 +277,10 @@ export function recordsOfTask(
 }
 
 /** Returns the names of all data that the services of a job use. */
-export function dataNames({ name: job, services }: JobSpec): ReadonlySet<string> {
-  return new Set(services.flatMap((service) => dataMounts(job, service).map(({ name }) => name)));
-}
+export const dataNames: (job: JobSpec) => ReadonlySet<string> = oncePer(
+  ({ name: job, services }) =>
+    new Set(services.flatMap((service) => dataMounts(job, service).map(({ name }) => name))),
+);
 
 /** The same, and the names that the anonymous volumes of its services would have. */
 export function allDataNames(job: JobSpec): ReadonlySet<string> {

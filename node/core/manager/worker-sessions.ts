@@ -97,6 +97,7 @@ export class SessionTable {
   /** When to look for workers that lack the newest member list; null if none does. */
   #membersAtMs: Millis | null = null;
   #hasMore = false;
+  #watchedIndex = 0;
   #startedAtMs: Millis;
 
   constructor(now: Millis) {
@@ -406,6 +407,14 @@ export class SessionTable {
     return { state, holdsStop };
   }
 
+  #touchWatches(state: ClusterState): void {
+    this.#watchedIndex = state.lastIndex;
+    for (const [node, key] of state.featureLevel < LINEAGE_LEVEL ? [] : changedWatches(state)) {
+      this.#sessions.get(node)?.watches.touch(key);
+      this.touch(node);
+    }
+  }
+
   /** Returns the updates that are due now, and counts them as sent. */
   updates(
     state: ClusterState,
@@ -415,10 +424,7 @@ export class SessionTable {
     if (this.#members.take(members)) this.#membersAtMs ??= now;
     if (this.#membersAtMs !== null && now >= this.#membersAtMs) this.#findBehind(now);
     for (const node of this.overlay.refresh(state, now)) this.#due.add(node);
-    for (const [node, key] of state.featureLevel < LINEAGE_LEVEL ? [] : changedWatches(state)) {
-      this.#sessions.get(node)?.watches.touch(key);
-      this.touch(node);
-    }
+    if (state.lastIndex !== this.#watchedIndex) this.#touchWatches(state);
     const updates: { to: NodeId; message: AssignmentUpdate }[] = [];
     let named = 0;
     this.#hasMore = false;
