@@ -1,6 +1,7 @@
 import type { KeptView } from "../contract/volume-data.ts";
 import { keptInWords, volumesInWords } from "../lib/data-words.ts";
 import { fault, faultOf } from "../lib/errors.ts";
+import { listInWords } from "../lib/words.ts";
 import type { CommandContext } from "./context.ts";
 import { note } from "./output/output.ts";
 import { bytes } from "./output/stats-table.ts";
@@ -94,4 +95,16 @@ export async function deleteKept(
     else if (!json && !quiet) note(`${row.staysOnDisk ? "Forgot" : "Deleted"} ${line}.`);
   }
   return pruned;
+}
+
+/** Names the snapshots among kept data that a move or a leaving node leaves behind. */
+export function snapshotNotes(kept: readonly KeptView[]): readonly string[] {
+  const rows = kept.filter(({ snapshot, isBeingDeleted }) => snapshot && !isBeingDeleted);
+  return Array.from(
+    Map.groupBy(rows, ({ nodeName }) => nodeName),
+    ([node, own]) => {
+      const names = listInWords([...new Set(own.map(({ shortName }) => shortName))]);
+      return `The snapshots of ${names} stay on ${node}, and can be restored only while that node takes tasks.`;
+    },
+  );
 }

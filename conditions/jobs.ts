@@ -159,11 +159,15 @@ function withData(
   const lack =
     snapshotFailure === undefined ? null : `The update has no snapshot: ${snapshotFailure}`;
   if (undoAtMs === undefined) return { cause: sentences(cause, lack) };
-  const purpose = `Return to the version and the data of ${isoTime(undoAtMs).slice(0, 19).replace("T", " ")} UTC`;
+  const purpose = `Return to the version and the data of ${utcText(undoAtMs)}`;
   return {
     cause: sentences(cause, lack),
     remedy: advice(purpose, "rollback", job.name, "--with-data"),
   };
+}
+
+function utcText(dateMs: Millis): string {
+  return `${isoTime(dateMs).slice(0, 19).replace("T", " ")} UTC`;
 }
 
 /** A folder may hold several jobs, so a plain `orch run` could deploy another one. */
@@ -341,7 +345,7 @@ function* ofRollback(facts: JobFacts, clock: Clock): Iterable<Draft> {
   const wentBack = rollback?.wentBack ?? back.map(({ name }) => name);
   const staysNew = rollback?.staysNew.filter((name) => !failedSteps?.has(name)) ?? [];
   const accept = ["rollback", job.name, "--to", String(job.version)];
-  const undo = `If the update has changed the data, \`orch rollback ${job.name} --with-data\` returns that too`;
+  const undo = `If the update has changed the data, \`orch rollback ${job.name} --with-data\` returns it to ${utcText(facts.undoAtMs ?? 0)}`;
   const isStuck = states.has("paused");
   yield {
     code: "update-rolled-back",

@@ -76,6 +76,8 @@ export const planSchema = shape("Plan", {
   snapshot: z
     .object({
       volumes: z.array(text),
+      omitted: z.array(text).describe("The data that it leaves out"),
+      isMeasured: z.boolean().describe("False if a node could not tell in time whether it fits"),
       isRequired: z.boolean().describe("Whether the deployment fails without it"),
       failure: faultSchema.nullable().describe("Why it would fail, as far as the nodes can tell"),
     })

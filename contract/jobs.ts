@@ -24,6 +24,7 @@ const dataWarningSchema = z.object({
     "few-machines",
     "no-backup-target",
     "starts-empty",
+    "mount-point",
   ]),
   service: z.string().nullable(),
   message: z.string(),
@@ -144,7 +145,11 @@ export const jobSchema = shape("Job", {
   conditions: z.array(conditionSchema).exactOptional().describe("Older managers send none"),
   dataWarnings: dataWarningsSchema,
   snapshot: z
-    .object({ id: count, failure: faultSchema.nullable().describe("Why there is none") })
+    .object({
+      id: count,
+      failure: faultSchema.nullable().describe("Why there is none"),
+      omitted: z.array(z.string()).describe("The data that it leaves out"),
+    })
     .exactOptional()
     .describe("The snapshot that the last deployment has taken or tried; absent in lists"),
   createdAt: time,

@@ -79,3 +79,9 @@ test("a cluster at level 3 says that it is too old", async () => {
   for (const line of ["snapshot create j", "rollback j --with-data", "volume accept j_files"])
     expect(await run(line, 1)).toContain("feature level");
 });
+
+test("a move names the snapshots that stay behind", async () => {
+  const { run } = await serve();
+  await run("snapshot create j");
+  expect(await run("volume move j_files c")).toContain("The snapshots of j_files stay on b");
+});

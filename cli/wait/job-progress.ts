@@ -1,6 +1,6 @@
 import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { sentences } from "../../lib/words.ts";
+import { listInWords, sentences } from "../../lib/words.ts";
 import { isOver, stateWord } from "../boundary.ts";
 import { note } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
@@ -29,8 +29,10 @@ export class JobProgress extends Progress {
   showSnapshot({ snapshot }: JobView, isVerbose: boolean): void {
     if (snapshot === undefined || this.#hasToldSnapshot) return;
     this.#hasToldSnapshot = true;
-    const { id, failure } = snapshot;
-    if (failure === null) return this.note(`Snapshot ${id} has the data from before this update.`);
+    const { id, failure, omitted } = snapshot;
+    const except = omitted.length > 0 ? `, except ${listInWords(omitted)}` : "";
+    if (failure === null)
+      return this.note(`Snapshot ${id} has the data from before this update${except}.`);
     const why = sentences(failure.message, failure.hint);
     const line = `Warning: this update has no snapshot, so no rollback can return its data. ${why}`;
     return isVerbose ? this.note(line) : note(line);

@@ -13,6 +13,7 @@ import {
   generationFolder,
   incomingFolder,
   installerNote,
+  installSource,
   makeFolder,
   sealOf,
   sizeNote,
@@ -33,9 +34,10 @@ export async function install(host: DataHost, order: OrderOf<"install">): Promis
   const places = await placesOf(host, order.parts);
   const cleared = await possiblePlaces(host, order.cleared);
   const [toFill, toClear]: [Place[], Place[]] = [[], []];
+  const sourceOf = (place: Place): string => installSource(place, order.operation);
   for (const place of places) {
     requireSealed(place, order.operation);
-    if (await exists(dataIn(incomingFolder(place)))) toFill.push(place);
+    if (await exists(dataIn(sourceOf(place)))) toFill.push(place);
   }
   const asideOf = (place: Place): string => dataIn(generationFolder(place, order.aside));
   // All clearing precedes the first part, which may lie inside a cleared folder.
@@ -52,14 +54,16 @@ export async function install(host: DataHost, order: OrderOf<"install">): Promis
   }
   for (const place of toFill) {
     await replaceFile(installerNote(place), host.folder);
-    await withPinned(place.live, (live) => rename(dataIn(incomingFolder(place)), live));
-    await syncFolder(incomingFolder(place));
+    await withPinned(place.live, (live) => rename(dataIn(sourceOf(place)), live));
+    await syncFolder(sourceOf(place));
   }
   // A cleared volume needs its folder. A cleared path begins anew, as on a node without it.
   for (const place of cleared)
     if (place.part.kind !== "path" && (await exists(asideOf(place))))
       await withPinned(place.live, (live) => mkdir(live, { recursive: true }));
-  return describeAside([...places, ...cleared], asideOf);
+  const hasConsumed = places.some((place) => sourceOf(place) !== incomingFolder(place));
+  const aside = await describeAside([...places, ...cleared], asideOf);
+  return { ...aside, ...(hasConsumed && { hasConsumed }) };
 }
 
 /**

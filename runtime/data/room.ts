@@ -46,6 +46,10 @@ export async function requireRoom(place: Place, bytes: number, isModest = false)
   throw new OrchError(fault("too-large", message, hint, { lackingBytes }));
 }
 
+export function isOutOfRoom(error: unknown): boolean {
+  return faultOf(error).code === "too-large" || codeOf(error) === "ENOSPC";
+}
+
 /**
  * Runs `write`, and aborts its signal when a disk reaches its reserve. If room has run out, it
  * calls `free` to delete the partial data, and throws.
@@ -68,7 +72,7 @@ export async function keepingReserve<Result>(
     return await write(AbortSignal.any([signal, full.signal]));
   } catch (error) {
     const cause: unknown = full.signal.aborted ? full.signal.reason : error;
-    if (faultOf(cause).code === "too-large" || codeOf(cause) === "ENOSPC") await free();
+    if (isOutOfRoom(cause)) await free();
     throw cause;
   } finally {
     ended.abort();

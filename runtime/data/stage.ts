@@ -6,7 +6,7 @@ import { requireSource } from "./checks.ts";
 import { requireClearWay } from "./install.ts";
 import { type Place, placesOf } from "./places.ts";
 import { cloneCommand, hasReflinks } from "./reflinks.ts";
-import { keepingReserve, requireRoom } from "./room.ts";
+import { isOutOfRoom, keepingReserve, requireRoom } from "./room.ts";
 import { confined } from "./rsync.ts";
 import {
   dataIn,
@@ -14,6 +14,7 @@ import {
   incomingFolder,
   openIncoming,
   removeSealed,
+  sealGeneration,
   sealIncoming,
 } from "./store.ts";
 import { runTool, statOrNull, treeBytes } from "./tools.ts";
@@ -54,10 +55,18 @@ export async function stage(
     for (const place of places) await removeSealed(incomingFolder(place));
   };
   await free();
-  await keepingReserve(places, work.signal, copyAll, free);
+  let consumed: string | null = null;
+  try {
+    await keepingReserve(places, work.signal, copyAll, free);
+  } catch (error) {
+    if (!order.mayConsume || generation === null || !isOutOfRoom(error)) throw error;
+    consumed = generation;
+  }
   if (generation === null) await requireUnused(host, places, "write");
   await requireClearWay(host, places, order);
-  for (const place of places) await sealIncoming(place, operation, work.signal);
+  for (const place of places)
+    if (consumed === null) await sealIncoming(place, operation, work.signal);
+    else await sealGeneration(place, consumed, operation);
   return { bytes: Object.fromEntries(sources.map(({ place, bytes }) => [place.part.id, bytes])) };
 }
 

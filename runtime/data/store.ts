@@ -60,6 +60,27 @@ export function sealIncoming(place: Place, operation: string, signal: AbortSigna
   return seal(incomingFolder(place), operation, signal);
 }
 
+/** Lets this operation install the generation itself, which needs no room. */
+export async function sealGeneration(
+  place: Place,
+  generation: string,
+  operation: string,
+): Promise<void> {
+  await openIncoming(place);
+  await replaceFile(sourceNote(place, operation), generation, { sync: "folder" });
+  await replaceFile(join(incomingFolder(place), "seal"), operation, { sync: "folder" });
+}
+
+/** The folder whose data this operation installs. */
+export function installSource(place: Place, operation: string): string {
+  const generation = readFileText(sourceNote(place, operation));
+  return generation === null ? incomingFolder(place) : generationFolder(place, generation);
+}
+
+function sourceNote(place: Place, operation: string): string {
+  return join(incomingFolder(place), `source-${operation}`);
+}
+
 /** Returns the generation of the capture. Throws OrchError `not-found` if it is not complete. */
 export function requireCapture(place: Place): string {
   const generation = sealOf(captureFolder(place));

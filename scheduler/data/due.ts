@@ -52,14 +52,11 @@ export function* dueFor(
 ): Iterable<Due> {
   for (const [record, dataset] of datasetsOf(state, records)) {
     const past = operationsOn(state, dataset.records);
-    if (past.some(takesTurn)) continue;
-    const request = (mayCapture(state, record) ? dueCopy : dueRecovery)(
-      state,
-      record,
-      dataset,
-      past,
-      now,
-    );
+    const isThere = mayCapture(state, record);
+    // A snapshot may wait for the dead owner, and a recovery cancels it.
+    if (past.some((each) => takesTurn(each) && (isThere || each.request.kind !== "snapshot")))
+      continue;
+    const request = (isThere ? dueCopy : dueRecovery)(state, record, dataset, past, now);
     if (request !== null) yield scheduled(request);
   }
 }

@@ -15,6 +15,7 @@ import {
   LINEAGE_LEVEL,
   openOperations,
   type OrderOf,
+  snapshotOf,
   WORK,
 } from "./records.ts";
 import { expectationOf } from "./watches.ts";
@@ -143,6 +144,7 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
       ...ahead,
       kind: "stage",
       generation: generation === IN_PLACE ? null : generation,
+      ...(snapshotOf(operation) && { mayConsume: true }),
     };
   if (phase === "install")
     return { ...order, kind: "install", cleared: ahead.cleared, aside: asideOf(operation) };

@@ -47,15 +47,28 @@ function hasFailingClient(state: DataState, { services }: Dataset, now: Millis):
     job.spec.services.some((client) => {
       const needs = reachedFrom(job.spec, client, (each) => each.dependsOn.map((on) => on.service));
       if (!uses.some(({ service }) => needs.has(service.name))) return false;
+      if (client.schedule !== undefined) return false;
       const slots = state.slotsOfJob(job.name).get(client.name)?.values() ?? [];
-      const tasks = Array.from(slots).flatMap((each) => each.at(-1) ?? []);
-      if (client.schedule !== undefined || job.stopped.includes(client.name)) return false;
+      // A stop or a retry proves nothing, so the last task that has shown something counts.
+      const tasks = Array.from(slots).flatMap(
+        (slot) => slot.findLast((task) => isFailing(task, now) || hasServed(task, now)) ?? [],
+      );
       return tasks.length > 0 && tasks.every((task) => isFailing(task, now));
     }),
   );
 }
 
+function hasServed(task: Task, now: Millis): boolean {
+  return task.state === "complete" || lastRunMs(task, now) >= STEADY_MS || isSteady(task, now);
+}
+
+function lastRunMs({ startedAtMs, finishedAtMs }: Task, now: Millis): number {
+  return (finishedAtMs ?? now) - (startedAtMs ?? Infinity);
+}
+
 function isFailing(task: Task, now: Millis): boolean {
+  if (task.state === "stopped")
+    return task.isFailing || (task.attempts > 1 && lastRunMs(task, now) < STEADY_MS);
   const isFaltering = task.attempts > 1 || task.pause === "restart" || task.healthy === false;
   return (
     task.state === "failed" || (task.state === "running" && isFaltering && !isSteady(task, now))

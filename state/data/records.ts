@@ -109,6 +109,10 @@ export function takesTurn(operation: DataOperation): boolean {
   return isOpen(operation) && !(phase === "queued" && ["backup", "move"].includes(request.kind));
 }
 
+export function takesCapture({ request: { kind } }: DataOperation): boolean {
+  return kind === "copy" || kind === "backup" || kind === "snapshot";
+}
+
 /** Whether the operation gives its volumes another owner, or other content. */
 export function isTakeover({ request: { kind } }: Pick<DataOperation, "request">): boolean {
   return kind === "move" || kind === "recover" || kind === "restore";

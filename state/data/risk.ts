@@ -23,8 +23,11 @@ function isSubstitute(state: DataState, other: KeptData, row: KeptData): boolean
   return (!other.isPartial || row.isPartial === true) && (isReady(other) || !isReady(row));
 }
 
-/** Whether this is the best data of a volume that still exists. */
+/** Whether this may be the best data of a volume that still exists. */
 export function isLastResort(state: DataState, row: KeptData): boolean {
   const risk = riskOf(state, row);
-  return state.volumes.has(keyOf(row)) && (risk === "only" || risk === "newest");
+  return (
+    state.volumes.has(keyOf(row)) &&
+    (row.snapshot !== undefined || risk === "only" || risk === "newest")
+  );
 }

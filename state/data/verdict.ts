@@ -25,6 +25,7 @@ import {
   keyOf,
   operationsOn,
   type Phase,
+  takesCapture,
   takesTurn,
   type VolumeId,
 } from "./records.ts";
@@ -125,12 +126,31 @@ export function verdictOn(state: DataState, operation: DataOperation, now: Milli
     : GO;
 }
 
-/** A snapshot outlasts a short absence of its node, because the new tasks could not start there. */
+/**
+ * Whether a snapshot can wait for the return of its node. It cannot if that keeps a rollback
+ * waiting, or a service that may have stopped for its update on another node.
+ */
+function isPatient(state: DataState, operation: DataOperation): boolean {
+  const { request } = operation;
+  if (request.kind !== "snapshot" || request.isUrgent) return false;
+  const elsewhere = siblingsOf(state, operation)
+    .flatMap((each) => recordsOf(state, each))
+    .flatMap((record) => usesOf(state, record));
+  return (
+    !request.isDue || !elsewhere.some(({ service }) => request.awaiting.includes(service.name))
+  );
+}
+
 function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis): Verdict {
-  const { request, source, phase, phaseAtMs, isScheduled, results } = operation;
+  const { request, source, phase, phaseAtMs, dataAtMs, isScheduled, results } = operation;
   const node = source === null ? undefined : state.nodes.get(source);
-  if (isScheduled && node?.liveness === "down" && now < node.livenessAtMs + SNAPSHOT_MS.preparation)
-    return { kind: "wait", reason: `${node.name}, which is down` };
+  const mayWait = isPatient(state, operation);
+  const sinceMs = Math.max(phaseAtMs, dataAtMs, mayWait ? (node?.livenessAtMs ?? 0) : 0);
+  if (isScheduled && node?.liveness === "down") {
+    const hurriedMs = mayWait ? Infinity : sinceMs + SNAPSHOT_MS.capture;
+    if (now < Math.min(node.livenessAtMs + SNAPSHOT_MS.preparation, hurriedMs))
+      return { kind: "wait", reason: `${node.name}, which is down` };
+  }
   const failure = obstacleOf(state, operation) ?? results[0]?.failure;
   if (failure) return { kind: "fail", failure };
   if (request.kind === "snapshot" && !state.jobs.has(request.snapshot.job))
@@ -143,7 +163,6 @@ function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis
   if (!isScheduled || (request.kind === "snapshot" && request.isRequired)) return wait;
   const isUrgent = phase === "capture" || results.length > 0 || "isUrgent" in request;
   const limitMs = isUrgent ? SNAPSHOT_MS.capture : SNAPSHOT_MS.preparation;
-  const sinceMs = Math.max(phaseAtMs, operation.dataAtMs, node?.livenessAtMs ?? 0);
   const hint = "With `snapshot: required`, the deployment waits for it.";
   return now < sinceMs + limitMs
     ? wait
@@ -331,7 +350,7 @@ function waitForTurn(state: DataState, operation: DataOperation, now: Millis): V
   if (first !== undefined && first.id !== id)
     return { kind: "wait", reason: `the ${first.request.kind} of the same data` };
   if (operation.phase !== "queued") return null;
-  const needsSource = source !== null && ["copy", "backup", "snapshot"].includes(request.kind);
+  const needsSource = source !== null && takesCapture(operation);
   for (const node of needsSource ? [source, ...targets] : targets) {
     const [sinceMs, name] = [dropsSince(state, operation, node), state.nodes.get(node)?.name];
     if (sinceMs !== null && now > Math.max(sinceMs, operation.createdAtMs) + DROP_MS)

@@ -78,6 +78,6 @@ function otherJobs(state: DataState, { name }: Job, record: VolumeRecord): reado
 }
 
 /** A folder returns with all that is in it. */
-function isWithin(inner: VolumeRecord, outer: VolumeRecord): boolean {
+export function isWithin(inner: VolumeRecord, outer: VolumeRecord): boolean {
   return inner === outer || (inner.node === outer.node && inner.name.startsWith(`${outer.name}/`));
 }

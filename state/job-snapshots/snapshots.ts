@@ -1,12 +1,13 @@
 import type { Millis } from "../../lib/millis.ts";
-import { nameOfVolume } from "../indexes.ts";
+import { jobOfVolume, nameOfVolume } from "../indexes.ts";
 import type { Job } from "../jobs/job.ts";
 import { differing, type JobVersion, rollbackTarget } from "../jobs/job-history.ts";
 import type { ServiceSpec } from "../spec.ts";
-import { allDataNames, dataMounts, type VolumeRecord } from "../tasks/volume.ts";
+import { dataMounts, dataNames, type VolumeRecord } from "../tasks/volume.ts";
 import { isReplicated } from "../data/replicas.ts";
 import { isKept } from "../data/kept.ts";
-import { snapshotSetting, type Use, usesOf } from "../data/protection.ts";
+import { ON_NETWORK } from "../data/lineage.ts";
+import { pathOf, snapshotSetting, type Use, usesOf } from "../data/protection.ts";
 import { areWorking } from "../data/provenance.ts";
 import {
   type DataOperation,
@@ -57,7 +58,15 @@ export function snapshotsOf(state: DataState, job: string): readonly Snapshot[] 
 }
 
 export function recordsOfJob({ volumes }: DataState, { spec }: Job): readonly VolumeRecord[] {
-  return volumes.size === 0 ? [] : volumes.where(nameOfVolume, ...allDataNames(spec));
+  if (volumes.size === 0) return [];
+  // Each change of a stack asks this, and few of its services have anonymous volumes.
+  const anonymous = volumes
+    .where(jobOfVolume, spec.name)
+    .filter(
+      (each) =>
+        each.anonymous && spec.services.some(({ name }) => name === each.anonymous?.service),
+    );
+  return volumes.where(nameOfVolume, ...dataNames(spec), ...anonymous.map(({ name }) => name));
 }
 
 /** A volume that each replica has for itself is left out, even if the replicas share others. */
@@ -67,20 +76,23 @@ function isOfReplicas({ job, service, mount }: Use): boolean {
   return service.replicas > 1 && data?.isCommon !== true && data?.readOnly !== true;
 }
 
-/** Returns why a snapshot leaves the data out, or null. */
-export function omissionOf(
-  state: DataState,
-  record: VolumeRecord,
-): "replicated" | "setting" | null {
-  if (usesOf(state, record).some(isOfReplicas)) return "replicated";
-  return snapshotSetting(state, record) === false ? "setting" : null;
+/** Whether the data is a mount point or on a network share, which no restore can replace. */
+export function isIrreplaceable(state: DataState, record: VolumeRecord): boolean {
+  const known = record.lineage?.parts[keyOf(record)];
+  if (known?.mount === undefined) return false;
+  const devices = usesOf(state, record).map(({ mount }) =>
+    mount?.kind === "named" ? mount.driver?.options["device"] : undefined,
+  );
+  return known.folder === ON_NETWORK || [pathOf(record), ...devices].includes(known.mount);
 }
 
 /** Returns the records that a snapshot of the job covers. */
 export function coveredRecords(state: DataState, job: Job): readonly VolumeRecord[] {
-  return recordsOfJob(state, job).filter(
-    (record) => record.slot === 1 && omissionOf(state, record) === null,
-  );
+  return recordsOfJob(state, job).filter((record) => {
+    if (record.slot !== 1 || usesOf(state, record).some(isOfReplicas)) return false;
+    const setting = snapshotSetting(state, record);
+    return setting === "required" || (setting && !isIrreplaceable(state, record));
+  });
 }
 
 /** Returns the open snapshots for which new tasks of the service must wait. */
@@ -126,6 +138,14 @@ function snapshotFor(
   return alike.find((each) => !worked || !hasFailedBetween(versions, worked, each));
 }
 
+/** A plain rollback and the next fix must not push out the data from before the bad release. */
+function beforeBadRelease(
+  versions: readonly JobVersion[],
+  snapshots: readonly Snapshot[],
+): Snapshot | undefined {
+  return snapshots.find((each) => each.isAutomatic && wasReturnedTo(versions, each));
+}
+
 /** Whether the job has left the services of the snapshot's version, and got them again. */
 function wasReturnedTo(versions: readonly JobVersion[], snapshot: Snapshot): boolean {
   const [own, ...later] = versions.filter(({ version }) => version >= snapshot.version);
@@ -151,10 +171,14 @@ export function replaceable(
   { request, source, provenance }: DataOperation,
 ): readonly Snapshot[] {
   // Data with which a release has failed must not take the place of better data.
-  if (request.kind !== "snapshot" || !provenance?.hasWorked) return [];
-  return snapshotsOf(state, request.snapshot.job)
+  if (request.kind !== "snapshot" || request.isUrgent || !provenance?.hasWorked) return [];
+  if (restoresOf(state, request.snapshot.job).length > 0) return [];
+  const all = snapshotsOf(state, request.snapshot.job);
+  const beforeBad = beforeBadRelease(versions, all);
+  return all
     .filter(({ isAutomatic, rows }) => isAutomatic && rows.some(({ node }) => node === source))
-    .filter((each, i) => i > 0 || !hasFailedBetween(versions, each, request.snapshot));
+    .filter((each, i) => i > 0 || !hasFailedBetween(versions, each, request.snapshot))
+    .filter((each) => each !== beforeBad);
 }
 
 /**
@@ -209,8 +233,7 @@ export function expendable(
   const needed = [isFailing && good, (isFailing || job?.failedSteps?.[0]) && undo];
   const automatic = all.filter(({ isAutomatic }) => isAutomatic);
   const spare = automatic.filter(({ id }) => !needed.some((each) => each && each.id === id));
-  // A plain rollback and the next fix must not push out the data from before the bad release.
-  const beforeBad = automatic.find((each) => wasReturnedTo(versions, each));
+  const beforeBad = beforeBadRelease(versions, all);
   const isSurplus = (each: Snapshot): boolean =>
     automatic.indexOf(each) >= AUTOMATIC.count && each.id !== undo?.id && each !== beforeBad;
   return {

@@ -1,5 +1,10 @@
 import type { ContainerSpec } from "../../runtime/engine.ts";
-import { type DataOperation, type DataOrder, isOpen } from "../../state/data/records.ts";
+import {
+  type DataOperation,
+  type DataOrder,
+  isOpen,
+  isStandingBy,
+} from "../../state/data/records.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Content, Place } from "./data-content.ts";
 import type { DataDisk } from "./data-disk.ts";
@@ -54,12 +59,17 @@ export class JobSnapshotCheck {
         this.#followRestore(operation, request.snapshot.version);
       if (request.kind !== "snapshot") continue;
       const old = this.#taken.get(id);
-      // A node that fails often counts as down for a while after its return.
       const isDown = operation.source && state.nodes.get(operation.source)?.liveness === "down";
-      const isSame = old?.operation.phaseAtMs === operation.phaseAtMs && !isDown;
+      const holdsDatabase =
+        request.isDue &&
+        request.awaiting.includes("db") &&
+        !operation.volumes.some(({ name }) => name === BOOKS);
+      const isExcused = isDown && !holdsDatabase && !request.isUrgent;
+      const isSame =
+        old?.operation.phaseAtMs === operation.phaseAtMs && !isExcused && !isStandingBy(operation);
       const sinceMs = isSame ? old.sinceMs : world.queue.nowMs;
       this.#taken.set(id, { operation, sinceMs });
-      const isBounded = operation.isScheduled && !this.isRequired && operation.results.length === 0;
+      const isBounded = operation.isScheduled && !this.isRequired;
       if (!isBounded || (phase !== "queued" && phase !== "precopy" && phase !== "capture"))
         continue;
       if (world.queue.nowMs > Math.max(sinceMs, calmAtMs) + LIMIT_MS[phase] * 1.1 + LATE_MS)

@@ -166,9 +166,13 @@ export class LineageLedger extends DataDisks {
       ),
     );
     // Of the folders that were made anew many times, only the first and the last stay.
-    const isBetween = [...this.state.keptData.values()].some(
-      (row) => row.remade && key === `${row.node} ${row.generation} ${row.parts[0]?.id}`,
-    );
+    const rows = [...this.state.keptData.values()].filter(({ parts }) => parts[0]?.id === part);
+    const own = rows.find((row) => row.remade && key === `${row.node} ${row.generation} ${part}`);
+    const staying = rows.filter((row) => row.kind === "aside" && !row.snapshot && !row.dropped);
+    const isBetween =
+      own &&
+      staying.some(({ atMs }) => atMs < own.atMs) &&
+      staying.some(({ atMs }) => atMs > own.atMs);
     if (isBetween) return void this.#proven.delete(part);
     if (!copies.some((other) => contains(other, content)))
       throw new Violation("only a descendant replaces", `${key} goes, but no copy has its writes`);

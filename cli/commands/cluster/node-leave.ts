@@ -8,6 +8,7 @@ import type { Client } from "../../client/client.ts";
 import { canAsk, confirms } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
+import { snapshotNotes } from "../../kept-data.ts";
 import { knownSecretsNotes } from "../../output/known-secrets.ts";
 import { noteLeftBehind } from "../../output/left-behind.ts";
 import { note, print, printJson } from "../../output/output.ts";
@@ -176,6 +177,7 @@ async function dataNotes(client: Client, member: NodeView): Promise<readonly str
       "To start them elsewhere without the data, run `orch volume forget NAME --slot N`, as `orch ps` shows it.",
     exposed.length > 0 &&
       `Warning: the last copy of ${volumesInWords(exposed)} goes with ${name}. \`orch volume copy NAME\` makes a new one while the volume's node is up.`,
+    ...snapshotNotes(data?.kept.filter(({ node }) => node === id) ?? []),
     ...(short ?? []).map(({ summary }) => `Warning: ${summary}.`),
   ].filter((line) => line !== false);
 }

@@ -55,8 +55,14 @@ function printPlan(view: PlanView): void {
   );
 }
 
-function snapshotLine({ volumes, isRequired, failure }: NonNullable<PlanView["snapshot"]>): string {
-  if (failure === null) return `A snapshot of ${listInWords(volumes)} would be taken first.`;
+function snapshotLine(snapshot: NonNullable<PlanView["snapshot"]>): string {
+  const { volumes, omitted, isMeasured, isRequired, failure } = snapshot;
+  if (failure === null)
+    return sentences(
+      `A snapshot of ${listInWords(volumes)} would be taken first`,
+      omitted.length > 0 ? `It leaves out ${listInWords(omitted)}` : null,
+      isMeasured ? null : "Its nodes have not said yet whether it fits, so plan again in a minute",
+    );
   const effect = isRequired
     ? "the update would fail, because the file requires a snapshot"
     : "the update would go on without a snapshot, so no rollback could return its data";

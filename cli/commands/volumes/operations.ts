@@ -4,6 +4,7 @@ import { listInWords } from "../../../lib/words.ts";
 import { asideOf } from "../../../state/ids.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
+import { snapshotNotes } from "../../kept-data.ts";
 import { orchWith, ownCommand } from "../../output/command-line.ts";
 import { noteDataWarnings } from "../../output/data-warnings.ts";
 import { note, print, printJson } from "../../output/output.ts";
@@ -122,6 +123,8 @@ export async function tellPlaces(
     }
     tell(context, `The data of ${subject} is now on ${targets[0]?.nodeName}.`);
     tellLeftBehind(context, operation);
+    const staying = kept.filter((row) => isOwn(row) && row.node !== targets[0]?.node);
+    for (const line of snapshotNotes(staying)) tell(context, line);
     const old = kept.filter(
       (row) =>
         isOwn(row) &&

@@ -128,6 +128,7 @@ export async function restoreJob(
   const asks = flags.yes !== true;
   if (asks && json) requireTerminal({ plan });
   if (asks || !(json || quiet)) for (const line of planLines(plan, client.dateMs)) note(line);
+  for (const line of planWarnings(plan)) note(`Warning: ${line}`);
   if (asks) requireTerminal();
   if (asks && !(await confirms("Restore?"))) return note("Nothing was changed.");
   const body = { shared: flags.volume === undefined ? [] : plan.volumes.map((each) => each.name) };
@@ -140,6 +141,9 @@ export async function restoreJob(
   const operations = await followOperations(context, index);
   requireDone(operations);
   const undoing = await tellPlaces(context, operations);
+  const left = await client.get("/v1/jobs/{name}/snapshots", { name });
+  if (!left.some(({ id, isComplete }) => id === plan.snapshot.id && isComplete))
+    note(`Warning: snapshot ${plan.snapshot.id} is used up, and cannot be restored again.`);
   if (plan.changed.length > 0)
     tell(context, `To get the later version again: orch rollback ${name} --to ${plan.fromVersion}`);
   for (const line of undoing) tell(context, line);
@@ -157,29 +161,35 @@ export async function restoreJob(
 }
 
 function* planLines(plan: SnapshotRestoreView, dateMs: number): Iterable<string> {
-  const { snapshot, toVersion, changed, volumes, staying, services } = plan;
+  const { snapshot, toVersion, changed, volumes, services } = plan;
   const [time, age] = [
     snapshot.at.slice(0, 19).replace("T", " "),
     dateMs - Date.parse(snapshot.at),
   ];
   yield `This returns ${volumesInWords(volumes)} to snapshot ${snapshot.id}.`;
-  if (toVersion === null)
-    yield `Warning: the history no longer has its version ${snapshot.version}, so the job keeps its present one.`;
-  else if (changed.length > 0)
+  if (changed.length > 0)
     yield `The job returns to version ${toVersion}, which changes ${listInWords(changed)}.`;
-  else yield `The job's services are already those of its version ${toVersion}.`;
-  if (plan.changesProtection)
-    yield "Warning: that version has other keys for copies and backups, and they return too.";
+  else if (toVersion !== null)
+    yield `The job's services are already those of its version ${toVersion}.`;
   for (const each of plan.moving)
     yield `${volumesInWords([each])} and its services move to ${each.nodeName}, which has the snapshot.`;
   yield `All writes after ${time} UTC are lost: those of the last ${spanInWords(age)}.`;
-  if (!snapshot.hasWorked) yield "Warning: the services were not known to work at that time.";
+  if (services.length > 0) yield `${listInWords(services)} will stop meanwhile.`;
+  yield "The present data is set aside, and not deleted. The snapshot stays if its disk has room for a copy.";
+}
+
+/** A script gets these too, because the restore may do less than it expects. */
+function* planWarnings(plan: SnapshotRestoreView): Iterable<string> {
+  const { snapshot, toVersion, staying } = plan;
+  if (toVersion === null)
+    yield `the history no longer has its version ${snapshot.version}, so the job keeps its present one.`;
+  if (plan.changesProtection)
+    yield "that version has other keys for copies and backups, and they return too.";
+  if (!snapshot.hasWorked) yield "the services were not known to work at that time.";
   for (const each of staying)
     yield each.jobs.length === 0
-      ? `Warning: the snapshot has nothing of ${volumesInWords([each])}, which stays as it is.`
-      : `Warning: ${each.shortName} stays as it is, because ${listInWords(each.jobs)} uses it too. \`--volume ${each.shortName}\` returns it.`;
-  if (services.length > 0) yield `${listInWords(services)} will stop meanwhile.`;
-  yield "The present data is set aside, and not deleted.";
+      ? `the snapshot has nothing of ${volumesInWords([each])}, which stays as it is.`
+      : `${each.shortName} stays as it is, because ${listInWords(each.jobs)} uses it too. \`--volume ${each.shortName}\` returns it.`;
 }
 
 function parseId(job: string, word: string): number {

@@ -230,7 +230,10 @@ describe.each(RESTICS)("with %s", (_name, find) => {
   test("a damaged snapshot is named, and the others are restored only by choice", async () => {
     const file = `snapshots/${"0".repeat(64)}`;
     await sh(folder, `seq 100 >repository/${file}`);
-    await expect(upload(5)).rejects.toThrow(`Cannot read ${file}`);
+    const damage = expect.stringContaining(`Cannot read ${file}`);
+    await expect(upload(5)).rejects.toMatchObject({
+      fault: { message: damage, details: { damage } },
+    });
     const listing = await listSnapshots(access);
     expect(() => snapshotsToRestore(listing, undefined)).toThrow(`Cannot read ${file}`);
     expect(snapshotsToRestore(listing, 5)).toMatchObject([{ dateMs: 4 }]);

@@ -144,14 +144,17 @@ export async function listSnapshots(access: Access): Promise<Listing> {
   };
 }
 
+const MOVE_OUT = "If that lasts, move the damaged files out of the repository";
+
 /** Throws OrchError `conflict` if the listing lacks a snapshot. */
 export function requireReadable(
   { unreadable }: Pick<Listing, "unreadable">,
-  hint: string = "If that lasts, move the damaged files out of the repository.",
+  hint: string = `${MOVE_OUT}.`,
 ): void {
   if (unreadable.length === 0) return;
   const message = `Cannot read ${someInWords(unreadable.map((id) => `snapshots/${id}`))} in the repository`;
-  throw new OrchError(fault("conflict", message, hint, { unreadable }));
+  const details = { unreadable, damage: `${message}. ${MOVE_OUT}` };
+  throw new OrchError(fault("conflict", message, hint, details));
 }
 
 /** An unreadable snapshot may be the newest, so only a user who has chosen gets another one. */

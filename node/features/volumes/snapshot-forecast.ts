@@ -3,7 +3,7 @@ import { z } from "zod";
 import { faultSchema } from "../../../contract/common.ts";
 import type { PlanView } from "../../../contract/history.ts";
 import { sum } from "../../../lib/collections.ts";
-import { type Fault, faultOf } from "../../../lib/errors.ts";
+import { faultOf } from "../../../lib/errors.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";
 import type { Part } from "../../../state/data/records.ts";
 import { partSchema } from "../../../state/schemas/data/order.ts";
@@ -17,13 +17,14 @@ const needSchema = z.object({ parts: z.array(partSchema).readonly(), spareBytes:
 
 export const SNAPSHOT_ROOM = {
   schema: since(4, needSchema.extend({ kind: z.literal("snapshot-room") })),
-  answer: z.object({ failure: faultSchema.nullable() }),
+  answer: z.object({ failure: faultSchema.nullable(), isMeasured: z.boolean() }),
 } as const;
 
 const planSchema = z.object({
   snapshot: z
     .object({
       volumes: z.array(z.string()),
+      omitted: z.array(z.string()),
       isRequired: z.boolean(),
       nodes: z.array(needSchema.extend({ id: z.string(), name: z.string() })),
     })
@@ -38,33 +39,38 @@ type SizesOf = (parts: readonly Part[]) => Promise<Record<string, number>>;
 export function snapshotForecast(peers: Peers, host: DataHost, sizesOf: SizesOf): ForecastSnapshot {
   const ask = peers.question(SNAPSHOT_ROOM, (need) =>
     requireFit(host, need, sizesOf).then(
-      () => ({ failure: null }),
-      (error: unknown) => ({ failure: faultOf(error) }),
+      (isMeasured) => ({ failure: null, isMeasured }),
+      (error: unknown) => ({ failure: faultOf(error), isMeasured: true }),
     ),
   );
   return async (plan) => {
     const { snapshot } = planSchema.parse(plan);
     if (snapshot === undefined) return {};
     const { nodes, ...rest } = snapshot;
-    const failures = nodes.map(async ({ id, name, ...need }): Promise<Fault | null> => {
+    const questions = nodes.map(async ({ id, name, ...need }) => {
       const answers = await ask.all([{ id, name }], { kind: "snapshot-room", ...need }, ASK_MS);
-      const failure = answers.get(id)?.failure;
-      return failure ? { ...failure, message: `On ${name}: ${failure.message}` } : null;
+      const { failure, isMeasured } = answers.get(id) ?? { failure: null, isMeasured: false };
+      const named = failure && { ...failure, message: `On ${name}: ${failure.message}` };
+      return { failure: named, isMeasured };
     });
-    return { snapshot: { ...rest, failure: (await Promise.all(failures)).find(Boolean) ?? null } };
+    const all = await Promise.all(questions);
+    const failure = all.find((each) => each.failure)?.failure ?? null;
+    return { snapshot: { ...rest, failure, isMeasured: all.every((each) => each.isMeasured) } };
   };
 }
 
-/** Throws as the capture would. A part that cannot be measured in time counts as empty. */
+/** Throws as the capture would. Returns false if a part could not be measured in time. */
 async function requireFit(
   host: DataHost,
   { parts, spareBytes }: z.infer<typeof needSchema>,
   sizesOf: SizesOf,
-): Promise<void> {
+): Promise<boolean> {
+  const { requireReplaceable } = await import("../../../runtime/data/checks.ts");
   const { placesOf } = await import("../../../runtime/data/places.ts");
   const { hasReflinks } = await import("../../../runtime/data/reflinks.ts");
   const { requireRoom } = await import("../../../runtime/data/room.ts");
   const [places, sizes] = await Promise.all([placesOf(host, parts), sizesOf(parts)]);
+  for (const place of places) await requireReplaceable(host, place);
   for (const onDisk of Map.groupBy(places, ({ store }) => dirname(store)).values()) {
     const [first] = onDisk;
     const isFree = first === undefined || (await hasReflinks(first).catch(() => false));
@@ -72,4 +78,5 @@ async function requireFit(
     if (first !== undefined && bytes >= spareBytes)
       await requireRoom(first, bytes - spareBytes, true);
   }
+  return parts.every(({ id }) => id in sizes);
 }

@@ -20,6 +20,7 @@ import { mountsPart } from "../../../state/data/watches.ts";
 import { dataOrderSchema } from "../../../state/schemas/data/order.ts";
 
 type Watch = OrderOf<"watch">;
+type Lane = "local" | "other";
 
 /** How often a disk with captures is measured, and data that is not the known one is looked at. */
 const LOOK_MS = 1_000;
@@ -46,8 +47,8 @@ interface Entry {
 export class Watcher {
   readonly #parts: WatcherParts;
   #entries: ReadonlyMap<string, Entry>;
-  /** One look at a time, so that a file system that hangs blocks only one thread. */
-  #queue: Promise<unknown> = Promise.resolve();
+  /** One look at a time in each, so that a file system that hangs blocks only one thread. */
+  readonly #queues: Map<Lane, Promise<unknown>> = new Map();
   #saving: Promise<unknown> = Promise.resolve();
   #rounds: AbortController | undefined;
 
@@ -73,7 +74,8 @@ export class Watcher {
     // A look before the first orders had nobody to tell.
     if (this.#rounds === undefined) for (const entry of this.#entries.values()) entry.isDue = true;
     this.#rounds = new AbortController();
-    void this.#follow(this.#rounds.signal);
+    for (const entries of Map.groupBy(this.#entries.values(), laneOf).values())
+      void this.#follow(entries, this.#rounds.signal);
   }
 
   lookAgain(): void {
@@ -100,8 +102,7 @@ export class Watcher {
     });
   }
 
-  async #follow(signal: AbortSignal): Promise<void> {
-    const entries = [...this.#entries.values()];
+  async #follow(entries: readonly Entry[], signal: AbortSignal): Promise<void> {
     while (!signal.aborted && entries.some((entry) => entry.isDue || isFollowed(entry.watch))) {
       const disks = new Map<string, Promise<boolean>>();
       for (const entry of entries) {
@@ -115,6 +116,7 @@ export class Watcher {
         };
         const isChanged =
           watch.wasCaptured &&
+          laneOf(entry) === "local" &&
           (await Promise.all(places.map(isCrampedNow))).includes(true) !== watch.isCramped;
         if (entry.isDue || isChanged || watch.expected.break !== undefined) await this.#look(entry);
       }
@@ -124,8 +126,9 @@ export class Watcher {
 
   /** Tells the manager any news. Null if the node cannot look now. */
   #look(entry: Entry): Promise<Sights | null> {
-    const look = this.#queue.then(() => this.#lookNow(entry)).catch(() => null);
-    this.#queue = look;
+    const earlier = this.#queues.get(laneOf(entry)) ?? Promise.resolve();
+    const look = earlier.then(() => this.#lookNow(entry)).catch(() => null);
+    this.#queues.set(laneOf(entry), look);
     return look;
   }
 
@@ -155,4 +158,10 @@ export class Watcher {
 
 function isFollowed(watch: Watch): boolean {
   return watch.wasCaptured || watch.expected.break !== undefined;
+}
+
+/** A dead network share must not hold up the checks of data that is known to be on local disks. */
+function laneOf({ watch }: Entry): Lane {
+  const known = Object.values(watch.expected.parts);
+  return known.length > 0 && known.every(({ folder }) => folder !== ON_NETWORK) ? "local" : "other";
 }

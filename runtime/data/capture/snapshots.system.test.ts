@@ -3,15 +3,19 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { OrderOf } from "../../../state/data/records.ts";
 import {
+  ALONE,
   captureOrder,
   dataDisk,
   describeTree,
   ODD_FILES,
+  orderFor,
   shell,
   WORK,
 } from "../../../test/fixtures/data-disk.ts";
+import { install } from "../install.ts";
 import type { Place } from "../places.ts";
 import { sightsOf } from "../sights.ts";
+import { stage } from "../stage.ts";
 import { captureFolder, dataIn, generationFolder, sealOf } from "../store.ts";
 import { capture } from "./client.ts";
 
@@ -31,7 +35,7 @@ async function setUp(type: "ext4" | "xfs" = "ext4", script = ODD_FILES) {
       { ...captureOrder(operation, folder, file), expected: { parts: {} }, ...more },
       WORK,
     );
-  return { root, folder, file, take };
+  return { root, host, folder, file, take };
 }
 
 test.each(["ext4", "xfs"] as const)(
@@ -126,4 +130,24 @@ test("a capture of changed data raises its mark, and none is taken of older data
   shell(folder.live, `echo old > f; printf 1 > "${folder.store}/mark"`);
   await expect(take("d", { expected })).rejects.toHaveProperty("fault.details.break", "older");
   expect(shell(captureFolder(folder), "cat seal data/f; ls -A data")).toBe("cnew\nf\n");
+});
+
+test.each([
+  ["1M", undefined],
+  ["20M", true],
+])("a snapshot of %s on a disk of 64M returns, and is used up: %s", async (size, isUsedUp) => {
+  const { host, folder, file, take } = await setUp("ext4", `head -c ${size} /dev/urandom > f`);
+  const [tree, order] = [describeTree(folder.live), { ...orderFor("r", folder, file), ...ALONE }];
+  await take("s", { snapshot: "keep" });
+  shell(folder.live, "printf spoiled 1<> f; echo spoiled > ../file");
+  await stage(host, { ...order, kind: "stage", generation: "s", mayConsume: true }, WORK);
+  // The user may still cancel.
+  expect(describeTree(keptIn(folder))).toBe(tree);
+  // An order may come again.
+  for (let time = 0; time < 2; time++) {
+    const { hasConsumed } = await install(host, { ...order, kind: "install", aside: "aside" });
+    expect([hasConsumed, describeTree(folder.live)]).toEqual([isUsedUp, tree]);
+  }
+  expect(contents([file.live, keptIn(file, "aside")])).toEqual(["old", "spoiled"]);
+  expect(existsSync(keptIn(folder))).toBe(!isUsedUp);
 });

@@ -4,7 +4,7 @@ import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { ON_NETWORK } from "../../../state/data/lineage.ts";
 import type { DataResult } from "../../../state/data/records.ts";
 import { MAX_PAUSE_MS } from "../../../state/schemas/services/protection.ts";
-import { requireSource } from "../checks.ts";
+import { requireReplaceable, requireSource } from "../checks.ts";
 import { placesOf } from "../places.ts";
 import { keepingReserve, requireRoom } from "../room.ts";
 import { advanceMark, requireDescendants, sightsOf } from "../sights.ts";
@@ -28,6 +28,8 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
     Object.assign({ isSpare }, place),
   );
   for (const place of places) await requireSource(place);
+  // A snapshot that cannot return would only promise an undo.
+  for (const place of snapshot === "prepare" ? places : []) await requireReplaceable(host, place);
   await requireDescendants(places, expected);
   const parts = places.map((place) => new PartCapture(place));
   const keptPath = ({ place }: PartCapture): string => dataIn(generationFolder(place, operation));
@@ -96,7 +98,9 @@ async function update(
     return {};
   }
   for (let tries = 0; tries < TRIES; tries++) {
-    const pauseMs = await copyAll(capturing, parts, signal);
+    // A writer may come and go, and a pause is short enough to fall between its writes.
+    const idle = tries === 0 ? await withoutWriters(capturing, parts) : [];
+    const pauseMs = await copyAll(capturing, parts, idle, signal);
     if (pauseMs !== null) {
       await each(parts, async ({ place }) => order.expected && advanceMark(place, order.expected));
       return finish(order.operation, pauseMs);
@@ -125,18 +129,20 @@ async function begin({ order }: Capturing, parts: Parts, signal: AbortSignal): P
       await requireRoom(place, sum(onDisk.map(({ bytes }) => bytes)), order.isModest);
 }
 
+async function withoutWriters({ host }: Capturing, parts: Parts): Promise<Parts> {
+  const writers = await each(parts, ({ place }) => containersUsing(host, [place], "write"));
+  return parts.filter((_, i) => writers[i]?.length === 0);
+}
+
 /** Returns the length of the pause, or null if the data has changed meanwhile. */
 async function copyAll(
   capturing: Capturing,
   parts: Parts,
+  idle: Parts,
   signal: AbortSignal,
 ): Promise<number | null> {
-  const writers = await each(parts, ({ place }) =>
-    containersUsing(capturing.host, [place], "write"),
-  );
-  const busy = parts.filter((_, i) => writers[i]?.length !== 0);
   // A stopped database may be large, and the other services need not stand still for it.
-  const idle = parts.filter((part) => !busy.includes(part));
+  const busy = parts.filter((part) => !idle.includes(part));
   const steps = [copy(idle, idle, signal), prepare(busy, signal).then(() => true)];
   await Promise.allSettled(steps);
   if ((await Promise.all(steps)).includes(false)) return null;

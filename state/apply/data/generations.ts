@@ -109,6 +109,13 @@ export function recordSnapshot(
   return null;
 }
 
+/** Called when a restore has had no room for a copy, so that its snapshot is the live data now. */
+export function dropConsumed(tables: Tables, operation: DataOperation, change: Change): void {
+  const names = operation.volumes.flatMap(({ name, isCovered }) => (isCovered ? name : []));
+  for (const row of tables.keptData.rows.where(nameOfKept, ...names))
+    if (row.snapshot && row.generation === operation.generation) drop(tables, row, change);
+}
+
 /** Called when a user deletes a volume. Data that may have other writes stays. */
 export function dropCopies(tables: Tables, record: VolumeRecord, change: Change): void {
   const copies = copiesOf(tables.data, record);

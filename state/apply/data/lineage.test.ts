@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
+import { fault } from "../../../lib/errors.ts";
 import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { copied, DataCluster, DB, db, MOUNT } from "../../../test/fixtures/data-cluster.ts";
 import { DiskCluster, SIGHT, watchOn } from "../../../test/fixtures/disk-cluster.ts";
@@ -219,4 +220,33 @@ test.each([
   const cluster = new DiskCluster(release("v1"));
   cluster.deploy(release("v1"), serviceSpec("web", { image: "bad", dependsOn }));
   expect(cluster.run().kept).toEqual(kept);
+});
+
+test("the last good copy outlasts the stop of a failing client, until that works again", () => {
+  const dependsOn = [
+    { service: "db", condition: "started", isRequired: true, restarts: false },
+  ] as const;
+  const job = (image: string) => [release("v1"), serviceSpec("web", { image, dependsOn })];
+  const cluster = new DiskCluster(release("v1")).deploy(...job("bad"));
+  cluster.apply({ kind: "job-stop", job: "j", service: "web" });
+  expect(cluster.run().skip(600_000).kept).toEqual(["aside: v1", "copy: v1"]);
+  expect(cluster.deploy(...job("good")).run().kept).toEqual(["copy: v1"]);
+});
+
+test("a scratch path that is new after a boot leaves the copies alone", () => {
+  const path = { kind: "bind", source: "/srv/scratch", target: "/srv/scratch", ...MOUNT } as const;
+  const cluster = new DiskCluster({ ...release("v1"), volumes: [...db().volumes, path] });
+  for (const folder of ["first", "second"]) cluster.see({ folder }, {}, "j:/srv/scratch.1");
+  expect(cluster.run().kept).toEqual(["copy: v1"]);
+});
+
+test.each(["capture", "prepare", "keep"])("a first %s that fails keeps no room", (step) => {
+  const cluster = new DiskCluster(db({ image: "v1" }));
+  for (const each of ["capture", step])
+    cluster.answers.set(each, fault("conflict", "Too slow", ""));
+  cluster.answers.set("drop", null);
+  cluster.deploy(release(step === "capture" ? "v1" : "v2"));
+  expect(ordersOf(cluster.state, idOf("a"))).toContainEqual(
+    expect.objectContaining({ what: "work" }),
+  );
 });

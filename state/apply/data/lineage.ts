@@ -1,9 +1,10 @@
 import { datasetOf } from "../../data/dataset.ts";
 import { copiesOf } from "../../data/kept.ts";
 import { BREAK_WORDS, breakOf, isRemade, type Sights } from "../../data/lineage.ts";
-import { isHostFolder } from "../../data/protection.ts";
+import { isHostFolder, pathOf } from "../../data/protection.ts";
 import { type DataOperation, type DataResult, isRescue, keyOf } from "../../data/records.ts";
 import { expectationOf } from "../../data/watches.ts";
+import { nodeOfVolume } from "../../indexes.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { isUp } from "../../tasks/task.ts";
 import type { VolumeRecord } from "../../tasks/volume.ts";
@@ -55,8 +56,9 @@ export function followSights(
         stopTask(tables, { ...task, mustRestart: true }, `its data ${BREAK_WORDS[found]}`, change);
     return true;
   }
-  const isBranch = isRemade(known, own);
   const scratch = isHostFolder(tables.data, record) && ({ mayBeEmpty: true } as const);
+  // Scratch space may be new after each boot, which says nothing about the other data.
+  const isBranch = isRemade(known, own) && (!scratch || known.capturedAtMs !== undefined);
   const parts = Object.entries(own).map(([id, { isEmpty: _isEmpty, mark, ...place }]) => {
     const counted = capture ? mark : isBranch ? undefined : known.parts[id]?.mark;
     return [id, { ...place, ...scratch, ...(counted !== undefined && { mark: counted }) }] as const;
@@ -79,6 +81,23 @@ function ownSights(record: VolumeRecord, sights: Sights): Sights {
   const key = keyOf(record);
   const ids = record.anonymous?.targets.map((target) => `${key}:${target}`) ?? [key];
   return Object.fromEntries(Object.entries(sights).filter(([id]) => ids.includes(id)));
+}
+
+/** An install also replaces the folders that other records have in its paths. */
+export function forgetInnerFolders(
+  tables: Tables,
+  { volumes, targets }: DataOperation,
+  change: Change,
+): void {
+  const covered = volumes.filter(({ isCovered }) => isCovered);
+  const paths = covered.flatMap((each) => pathOf(each) ?? []);
+  if (paths.length === 0) return;
+  for (const record of tables.volumes.rows.where(nodeOfVolume, ...targets)) {
+    if (record.lineage === undefined || covered.some(({ name }) => name === record.name)) continue;
+    const { break: _break, ...rest } = record.lineage;
+    if (paths.some((path) => `${pathOf(record)}/`.startsWith(`${path}/`)))
+      putLineage(tables, record, { ...rest, parts: {} }, change);
+  }
 }
 
 /** Returns the lineage for the data that an operation is about to install. */

@@ -74,9 +74,11 @@ interface Release {
 
 /** Called after a user has given a job a new version. Its risky tasks then wait for a snapshot. */
 export function beginSnapshot(tables: Tables, release: Release, change: Change): void {
-  const [state, { old, job, isRollback }] = [tables.data, release];
+  const [state, { job, isRollback }] = [tables.data, release];
   const records = coveredRecords(state, job);
   const last = records.find(({ lastJob }) => lastJob)?.lastJob;
+  const old = last?.isSnapshotOwed ? undefined : release.old;
+  if (last?.isSnapshotOwed) setSnapshotOwed(tables, job, false);
   if (records.length === 0 || (old ?? last) === undefined) return;
   const writers = records
     .flatMap((record) => usesOf(state, record))
@@ -106,6 +108,14 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
   const before = old ?? { ...job, version: last?.version ?? 0 };
   const asked = { ...terms, awaiting, isDue, ...(old ? {} : { hasWorked: last?.hasWorked }) };
   if (open.length === 0) queueAll(tables, before, records, asked, change);
+}
+
+export function setSnapshotOwed(tables: Tables, job: Job, isSnapshotOwed: boolean): void {
+  for (const record of coveredRecords(tables.data, job)) {
+    if (record.lastJob === undefined) continue;
+    const { isSnapshotOwed: _before, ...rest } = record.lastJob;
+    tables.volumes.put({ ...record, lastJob: isSnapshotOwed ? { ...rest, isSnapshotOwed } : rest });
+  }
 }
 
 /** Equal for two services with the same image. */

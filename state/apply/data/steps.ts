@@ -19,6 +19,7 @@ import {
   LINEAGE_LEVEL,
   siblingsOf,
   snapshotOf,
+  takesCapture,
   openOperations,
   operationsOn,
   type Phase,
@@ -37,10 +38,10 @@ import { ignoreVolume } from "./found-volumes.ts";
 import { stopTask } from "../stop-task.ts";
 import { dropWork, keptRow } from "./kept-data.ts";
 import { followFolders, forgetLoss, setMissing } from "./lost-data.ts";
-import { followSights, installedLineage } from "./lineage.ts";
+import { followSights, forgetInnerFolders, installedLineage } from "./lineage.ts";
 import { watchedBy } from "../../data/watches.ts";
 import { areWorking, provenanceOf } from "../../data/provenance.ts";
-import { dropCopies, recordCopies, recordSnapshot } from "./generations.ts";
+import { dropConsumed, dropCopies, recordCopies, recordSnapshot } from "./generations.ts";
 
 /** An ended operation stays for the client that follows it, and longer if it is the last one. */
 const FOLLOWED_MS = 3_600_000;
@@ -323,6 +324,8 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
       if (result?.sights) followSights(tables, record, result, change);
     }
   }
+  if (result?.hasConsumed) dropConsumed(tables, operation, change);
+  if (isTakeover(operation)) forgetInnerFolders(tables, operation, change);
   return null;
 }
 
@@ -396,6 +399,17 @@ function subjectOf({ request, volumes: [first] }: DataOperation): readonly strin
   ];
 }
 
+/** Only a complete capture is listed, so no full disk could make a failed first one give way. */
+function leavesUnlistedCapture(
+  { data: state }: Tables,
+  operation: DataOperation,
+  volume: VolumeParts,
+): boolean {
+  if (state.featureLevel < LINEAGE_LEVEL || !takesCapture(operation)) return false;
+  const isNeeded = operationsOn(state, [volume]).some((each) => isOpen(each) && takesCapture(each));
+  return !isNeeded && state.volumes.get(keyOf(volume))?.hasCapture !== true;
+}
+
 function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, change: Change): void {
   const { phase, volumes, targets, source, generation, request } = operation;
   const records = recordsOf(tables.data, operation);
@@ -407,7 +421,9 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
     const isOrphan = tables.volumes.rows.get(keyOf(volume))?.node !== source;
     const isOnce = request.kind === "copy" || (request.kind === "snapshot" && !isDone);
     const isSpare = isOnce ? isOrphan || !isRepeated : request.kind === "backup" && isOrphan;
-    if (isSpare && source !== null && phase !== "queued") dropWork(tables, volume, source, change);
+    const isUnlisted = !isDone && leavesUnlistedCapture(tables, operation, volume);
+    if ((isSpare || isUnlisted) && source !== null && phase !== "queued")
+      dropWork(tables, volume, source, change);
     if (request.kind === "snapshot" && phase === "capture" && !isDone && source !== null)
       dropWork(tables, volume, source, change, operation.id);
     for (const node of targets) {

@@ -6,6 +6,8 @@ import { DataCluster, db, MOUNT, named } from "../../../test/fixtures/data-clust
 import { DiskCluster } from "../../../test/fixtures/disk-cluster.ts";
 import { pinnedTo } from "../../../test/fixtures/node-names.ts";
 import { NEVER } from "../../../test/fixtures/scenes.ts";
+import { ON_NETWORK } from "../../data/lineage.ts";
+import { isLastResort } from "../../data/risk.ts";
 import { SNAPSHOT_MS } from "../../data/verdict.ts";
 import { AUTOMATIC } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
@@ -161,6 +163,33 @@ test("a node that was down before the update does not hold it for ever", () => {
   expect(cluster.deploy(v("v2"), other).skip(SNAPSHOT_MS.preparation).run().images).toBe("v2");
 });
 
+test.each([
+  ["stays down", {}, "v2"],
+  ["comes and goes", {}, "v2"],
+  ["stays down", REQUIRED, "v1"],
+])("a stopped database waits only briefly for another node that %s: %j", (how, keys, image) => {
+  const other = web("web", { volumes: [named("up")], ...pinnedTo("b") });
+  const cluster = new DiskCluster(v("v1", keys), other);
+  cluster.answers.set("keep b", null);
+  cluster.put("j", v("v2", keys), other);
+  expect(cluster.run(1).images).toBe("web");
+  for (let ms = 0; ms <= SNAPSHOT_MS.capture; ms += 5_000) {
+    cluster.liveness("b", how === "stays down" || ms % 10_000 === 0 ? "down" : "ready");
+    cluster.run(5);
+  }
+  expect(cluster.images).toContain(image);
+});
+
+test("a snapshot outlasts a reboot of the database's own node", () => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.answers.set("keep", null);
+  cluster.put("j", v("v2"));
+  cluster.run(1).liveness("a", "down");
+  cluster.skip(120_000).liveness("a", "ready");
+  cluster.run(5).answers.clear();
+  expect([cluster.run().images, cluster.saved]).toEqual(["v2", ["v1"]]);
+});
+
 test("a job keeps two automatic snapshots for a week, and its manual ones for ever", () => {
   const cluster = new DiskCluster(v("v1"));
   cluster.snapshot();
@@ -176,7 +205,7 @@ test.each([
 ])("only the last good snapshot of failing services outlasts %s", (_what, press) => {
   const cluster = new DiskCluster(v("v1")).deploy(v("v2"));
   for (const image of ["spoils", "v3", "spoils", "v4"]) cluster.deploy(v(image));
-  press(cluster);
+  press(cluster.endDeployment());
   expect(cluster.run().saved).toEqual(["v1 v2"]);
 });
 
@@ -184,7 +213,7 @@ test("on a full disk, the idle capture goes first, and then the oldest automatic
   const copies = setting({ copies: 1, everyMs: 3_600_000 });
   const cluster = new DiskCluster(v("v1", copies));
   cluster.snapshot();
-  cluster.deploy(v("v2", copies)).deploy(v("v3", copies)).skip(3_600_000);
+  cluster.deploy(v("v2", copies)).deploy(v("v3", copies)).endDeployment().skip(3_600_000);
   const [ids, since] = [cluster.snapshots.map(({ id }) => id), cluster.log.length];
   cluster.see({ mark: 1_000 }, { isCramped: true });
   const deletions = cluster
@@ -290,7 +319,7 @@ test.each(["job-stop", "job-remove"] as const)(
     const cluster = new DiskCluster(v("v1")).deploy(v("v2"));
     if (kind === "job-stop") after(cluster, kind);
     cluster.deploy(v("spoils", PAUSES)).deploy(v("v3", PAUSES)).deploy(v("v4", PAUSES));
-    cluster.see({ mark: 99 }, { isCramped: true });
+    cluster.endDeployment().see({ mark: 99 }, { isCramped: true });
     if (kind === "job-remove") after(cluster, kind);
     expect(cluster.run().skip(2 * AUTOMATIC.ageMs).saved).toContain("v1 v2");
   },
@@ -307,4 +336,83 @@ test("a plain rollback and later fixes do not push out the data from before a ba
   const cluster = new DiskCluster(v("v1"));
   for (const image of ["v2", "v1", "v3", "v4"]) cluster.deploy(v(image));
   expect(cluster.saved).toEqual(["v1 v2 v3", "v1 v2", "v1"]);
+});
+
+const LACKS_A_BYTE = { ...FULL, details: { lackingBytes: 1 } };
+
+test.each<[string, (cluster: DiskCluster) => unknown]>([
+  [
+    "a rollback",
+    (cluster) => cluster.apply({ kind: "job-rollback", job: "j", to: null, ifVersion: null }),
+  ],
+  ["the earlier file", (cluster) => cluster.deploy(v("v1"))],
+  ["the earlier file and a fix", (cluster) => cluster.deploy(v("v1")).deploy(v("v3"))],
+])("the data from before a release makes no room for %s", (_what, goBack) => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2"));
+  cluster.answers.set("prepare", LACKS_A_BYTE);
+  goBack(cluster);
+  expect(cluster.run().saved).toEqual(["v1"]);
+});
+
+test("a snapshot gives way to a full disk only when its deployment has ended", () => {
+  const cluster = new DiskCluster(...app("v1"));
+  cluster.put("j", ...app("v2"));
+  cluster.run().see({ mark: 1_000 }, { isCramped: true });
+  expect(cluster.run().saved).toEqual(["db"]);
+  expect(cluster.endDeployment().run().saved).toEqual([]);
+});
+
+test("a snapshot gives way to a copy only after an hour", () => {
+  const copies = setting({ copies: 1, everyMs: 10_000 });
+  const cluster = new DiskCluster(v("v1", copies));
+  cluster.answers.set("capture", LACKS_A_BYTE);
+  expect(cluster.deploy(v("v2", copies)).endDeployment().skip(3_000_000).saved).toEqual(["v1"]);
+  expect(cluster.skip(600_000).saved).toEqual([]);
+});
+
+test.each<[string, (cluster: DiskCluster) => DiskCluster]>([
+  ["a second run", (cluster) => cluster.deploy(v("spoils", REQUIRED))],
+  ["a removal and a run", (cluster) => after(cluster, "job-remove").deploy(v("spoils", REQUIRED))],
+  [
+    "a start",
+    (cluster) => {
+      cluster.apply({ kind: "job-start", job: "j", service: null });
+      return cluster.run();
+    },
+  ],
+])("%s does not get a new job past its required snapshot", (_what, retry) => {
+  const cluster = after(new DiskCluster(v("v1")), "job-remove");
+  cluster.answers.set("prepare", FULL);
+  expect(retry(cluster.deploy(v("spoils", REQUIRED))).data()).toBe("v1");
+  cluster.answers.clear();
+  expect([retry(cluster).data(), cluster.saved]).toEqual(["v1 spoils", ["v1"]]);
+});
+
+test("an automatic recovery does not wait for a snapshot on the dead node", () => {
+  const recover = { afterMs: 70_000, maxAgeMs: 200_000 };
+  const keys = {
+    ...setting({ copies: 1, everyMs: 10_000, recover }),
+    partition: "at-most-one",
+  } as const;
+  const cluster = new DiskCluster(v("v1", keys));
+  cluster.answers.set("prepare", null);
+  cluster.deploy(v("v2", keys)).liveness("a", "down");
+  expect(cluster.skip(80_000).run().state.volumes.get("j_db.1")?.nodeName).not.toBe("a");
+});
+
+test.each([{ mount: "/srv/up" }, { folder: ON_NETWORK }])(
+  "a snapshot leaves out data that no restore could replace: %j",
+  (sight) => {
+    const other = web("web", bind({ relative: "./up" }));
+    const cluster = new DiskCluster(v("v1"), other);
+    cluster.see(sight, {}, "j:/srv/up.1");
+    expect(cluster.deploy(v("v2"), other).snapshots).toMatchObject([{ rows: [{ name: "j_db" }] }]);
+  },
+);
+
+test("no bare prune takes the snapshots of a removed job", () => {
+  const { state, snapshots } = after(new DiskCluster(v("v1")).deploy(v("spoils")), "job-remove");
+  expect(snapshots.flatMap(({ rows }) => rows.map((row) => isLastResort(state, row)))).toEqual([
+    true,
+  ]);
 });

@@ -18,7 +18,7 @@ import { verdictOn } from "../../data/verdict.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { drop } from "../data/kept-data.ts";
-import { beginSnapshot, identityOf, makeDue } from "../data/snapshot-requests.ts";
+import { beginSnapshot, identityOf, makeDue, setSnapshotOwed } from "../data/snapshot-requests.ts";
 import { advanceAll, applyDataStep, endOperation } from "../data/steps.ts";
 import { deployedJob, endDeployment } from "../jobs/deployments.ts";
 import { returnTo } from "../jobs/verbs.ts";
@@ -84,7 +84,8 @@ function noteRemoval(tables: Tables, name: string, change: Change, remove: () =>
   const outcome = remove();
   for (const key of outcome.kind === "done" ? records.map(keyOf) : []) {
     const record = tables.volumes.rows.get(key);
-    if (record !== undefined) tables.putVolume({ ...record, lastJob }, change, null);
+    if (record !== undefined && !record.lastJob?.isSnapshotOwed)
+      tables.putVolume({ ...record, lastJob }, change, null);
   }
   return outcome;
 }
@@ -182,6 +183,7 @@ function callOff(
   );
   tables.history.mark(job.name, snapshot.version + 1, job.version, true);
   const reason = `returns to version ${snapshot.version}, because the snapshot has failed`;
-  if (returnTo(tables, job, snapshot.version, reason, change).kind === "refused")
-    applyJobStop(tables, { kind: "job-stop", job: job.name, service: null }, change);
+  if (returnTo(tables, job, snapshot.version, reason, change).kind !== "refused") return;
+  applyJobStop(tables, { kind: "job-stop", job: job.name, service: null }, change);
+  setSnapshotOwed(tables, job, true);
 }

@@ -269,3 +269,29 @@ test("a snapshot of stopped services is preferred to a much older one", () => {
   const job = present(state.jobs.get("j"), "the job exists");
   expect(rollbackSnapshot(state, job, state.versionsOf("j"), undefined)?.id).toBeGreaterThan(early);
 });
+
+test("a snapshot that a restore has used up is no longer listed", () => {
+  const cluster = updated();
+  cluster.installed = { hasConsumed: true };
+  expect([stateOf(undo(cluster).run()), cluster.saved]).toEqual([OLD, []]);
+});
+
+test("a folder inside a restored one raises no alarm", () => {
+  const volumes = ["/up", "/up/tmp"].map(
+    (target) =>
+      ({
+        kind: "bind",
+        source: `/srv${target}`,
+        relative: `.${target}`,
+        target,
+        ...MOUNT,
+      }) as const,
+  );
+  const keys = { volumes, protection: [{ target: "/up/tmp", backup: false }] };
+  const [cluster, inner] = [new DiskCluster(v("v1", keys)), "j:/srv/up/tmp.1"];
+  cluster.see({}, {}, inner);
+  undo(cluster.deploy(v("v2", keys)))
+    .run()
+    .see({ folder: "new", isEmpty: true }, {}, inner);
+  expect(cluster.state.volumes.get(inner)?.lineage).not.toHaveProperty("break");
+});

@@ -114,7 +114,12 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     services: z.array(suppliesSchema),
   }),
   /** Copies a generation to the incoming data. Null means what was left in the parts' places. */
-  beforeInstall.extend({ kind: z.literal("stage"), generation: generationSchema.nullable() }),
+  beforeInstall.extend({
+    kind: z.literal("stage"),
+    generation: generationSchema.nullable(),
+    /** Without room for a copy, the install then puts the generation itself in place. */
+    mayConsume: since(4, z.literal(true).optional()),
+  }),
   /**
    * Puts the incoming data in place, and empties the places of `cleared`. What was there becomes
    * the generation `aside`. The node tries until it succeeds, and never does it twice.
@@ -157,6 +162,8 @@ export const dataResultSchema = z.object({
   folders: z.record(z.string(), z.string()).optional(),
   sights: since(4, sightsSchema.optional()),
   isCramped: since(4, z.boolean().optional()),
+  /** Set if an install has put the generation itself in place. */
+  hasConsumed: since(4, z.literal(true).optional()),
   /** Absent if the order was carried out, and all that it wrote is on the disk. */
   failure: faultSchema.optional(),
   generation: generationSchema.optional(),

@@ -70,7 +70,13 @@ export const volumeRecordSchema = z.object({
   lastJob: since(
     4,
     z
-      .object({ version: countSchema, images: z.array(z.string()), hasWorked: z.boolean() })
+      .object({
+        version: countSchema,
+        images: z.array(z.string()),
+        hasWorked: z.boolean(),
+        /** Set if the next job was stopped for want of a snapshot, so that its start needs one. */
+        isSnapshotOwed: z.literal(true).optional(),
+      })
       .optional(),
   ),
   createdAtMs: countSchema,

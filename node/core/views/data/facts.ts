@@ -100,8 +100,11 @@ function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["l
   const { break: found, isReplaced, loss } = record.lineage ?? {};
   if ((found ?? isReplaced ?? loss) === undefined) return undefined;
   const copy = pointsFor(state, record, datasetOf(state, record)).find(({ isUsable }) => isUsable);
+  // A snapshot shares the fate of its disk.
+  const harmed = found === "older" || found === "unmounted" ? record.node : null;
   const snapshot = snapshotsOf(state, record.job).find(
-    ({ rows, isComplete }) => isComplete && rows.some(({ name }) => name === record.name),
+    ({ rows, isComplete }) =>
+      isComplete && rows.some(({ name, node }) => name === record.name && node !== harmed),
   );
   const [backup, { dateOffsetMs }] = [newestBackup(state, record), state];
   return {

@@ -1,8 +1,12 @@
 import { expect, test } from "vitest";
+import { present } from "../../../../lib/assert.ts";
+import { db, MOUNT } from "../../../../test/fixtures/data-cluster.ts";
 import { idOf, jobPut } from "../../../../test/fixtures/cluster.ts";
 import { database, DataScene, FULL } from "../../../../test/fixtures/data-scenes.ts";
-import { watchOn } from "../../../../test/fixtures/disk-cluster.ts";
+import { DiskCluster, watchOn } from "../../../../test/fixtures/disk-cluster.ts";
 import { tokenCreate } from "../../../../test/fixtures/tokens.ts";
+import { deploymentSnapshot } from "./snapshots.ts";
+import { dataWarnings } from "./warnings.ts";
 
 const VOLUME = { volume: "j_files", slot: 1 };
 const sceneAt = (level = 4) => new DataScene("bc", false, level);
@@ -26,7 +30,8 @@ const EMPTY = { folder: "new", isEmpty: true };
 test.each([
   ["a copy", { mark: 0 }, "data-older", "volume recover j_files"],
   ["a backup", { mark: 0 }, "data-older", "volume restore j_files"],
-  ["a snapshot", { mark: 0 }, "data-older", "snapshot restore j"],
+  ["a snapshot", { mark: 0 }, "data-older", undefined],
+  ["a snapshot", EMPTY, "data-replaced", "snapshot restore j"],
   ["a copy", EMPTY, "data-replaced", "volume recover j_files"],
   ["nothing", EMPTY, "data-replaced", undefined],
   ["a copy", { folder: "new", mount: "/" }, "data-replaced", undefined],
@@ -111,4 +116,15 @@ test("a cluster at level 3 refuses the new commands and the new grant", () => {
   }
   const token = tokenCreate("ci", { role: "deploy", jobs: ["j"], grants: ["snapshots"] });
   expect(() => scene.write(token)).toThrow("is not a grant");
+});
+
+test("a job says which data its snapshot leaves out, and warns of a mount point", () => {
+  const disk = { kind: "bind", source: "/mnt/up", target: "/up", ...MOUNT } as const;
+  const keys = { volumes: [...db().volumes, disk], protection: [{ target: "/up", backup: true }] };
+  const cluster = new DiskCluster(db({ image: "v1", ...keys }));
+  cluster.see({ mount: "/mnt/up" }, {}, "j:/mnt/up.1");
+  const { state } = cluster.deploy(db({ image: "v2", ...keys }));
+  const job = present(state.jobs.get("j"), "the job exists");
+  expect(deploymentSnapshot(state, job).snapshot).toMatchObject({ omitted: ["j:/mnt/up"] });
+  expect(dataWarnings(state, job.spec).dataWarnings?.[0]?.code).toBe("mount-point");
 });

@@ -4,17 +4,25 @@ import { sum } from "../../../../lib/collections.ts";
 import { type Fault, fault } from "../../../../lib/errors.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { datasetsOf } from "../../../../state/data/dataset.ts";
+import { recordsOf } from "../../../../state/data/orders.ts";
 import {
+  type DataOperation,
   isOpen,
   type KeptData,
   keyOf,
   LINEAGE_LEVEL,
+  siblingsOf,
   snapshotOperations,
 } from "../../../../state/data/records.ts";
 import { tooEarlyFault } from "../../../../state/feature-level.ts";
 import { isReplicated } from "../../../../state/data/replicas.ts";
-import { findSnapshot, restoreScope } from "../../../../state/job-snapshots/restore-scope.ts";
 import {
+  findSnapshot,
+  isWithin,
+  restoreScope,
+} from "../../../../state/job-snapshots/restore-scope.ts";
+import {
+  recordsOfJob,
   replaceable,
   rollbackSnapshot,
   type Snapshot,
@@ -122,7 +130,22 @@ export function deploymentSnapshot(state: ClusterState, { name }: Job): Pick<Job
   // A restore is a deployment without a snapshot.
   if (last?.request.kind !== "snapshot" || isOpen(last)) return {};
   const cancelled = last.phase === "cancelled" ? fault("conflict", "It was cancelled", "") : null;
-  return { snapshot: { id: last.index, failure: last.failure ?? cancelled } };
+  const omitted = omittedBy(state, name, [last, ...siblingsOf(state, last)]);
+  return { snapshot: { id: last.index, failure: last.failure ?? cancelled, omitted } };
+}
+
+/** Names the job's data that was there when these operations began, and that they do not save. */
+function omittedBy(
+  state: ClusterState,
+  name: string,
+  operations: readonly DataOperation[],
+): readonly string[] {
+  const [job, saved] = [state.jobs.get(name), operations.flatMap((each) => recordsOf(state, each))];
+  const names = (job ? recordsOfJob(state, job) : [])
+    .filter(({ isUsed, createdAtMs }) => isUsed && createdAtMs <= (operations[0]?.createdAtMs ?? 0))
+    .filter((record) => !saved.some((outer) => isWithin(record, outer)))
+    .map((record) => namesOf(state, record).shortName);
+  return [...new Set(names)];
 }
 
 export function snapshotFacts(
@@ -146,7 +169,7 @@ export function plannedSnapshot(before: ClusterState, after: ClusterState, job: 
   const nodes = operations.flatMap((operation) => {
     const { source: id, volumes } = operation;
     if (id === null) return [];
-    const earlier = replaceable(before, before.versionsOf(job), operation);
+    const earlier = replaceable(before, after.versionsOf(job), operation);
     const rows = earlier.flatMap((each) => each.rows).filter(({ node }) => node === id);
     const captured = volumes.map((each) => before.volumes.get(keyOf(each)));
     const spareBytes = sum(
@@ -157,5 +180,12 @@ export function plannedSnapshot(before: ClusterState, after: ClusterState, job: 
   });
   const volumes = operations.flatMap((each) => each.volumes);
   const names = volumes.map((each) => namesOf(after, each).shortName);
-  return { snapshot: { volumes: names, isRequired: request.isRequired, nodes } };
+  return {
+    snapshot: {
+      volumes: names,
+      omitted: omittedBy(after, job, operations),
+      isRequired: request.isRequired,
+      nodes,
+    },
+  };
 }

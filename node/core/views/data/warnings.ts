@@ -3,7 +3,7 @@ import { oncePer } from "../../../../lib/once-per.ts";
 import { counted, someInWords } from "../../../../lib/words.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { dataGroups } from "../../../../state/data/groups.ts";
-import { settingOf } from "../../../../state/data/protection.ts";
+import { settingOf, snapshotSetting, wantsCopies } from "../../../../state/data/protection.ts";
 import { splitUnasked } from "../../../../state/data/replicas.ts";
 import { isEmptying } from "../../../../state/nodes/node-record.ts";
 import { hasSameTasks } from "../../../../state/services/service-change.ts";
@@ -11,6 +11,8 @@ import type { JobSpec, ServiceSpec } from "../../../../state/spec.ts";
 import { anonymousTargets, engineKey } from "../../../../state/tasks/volume.ts";
 import { serviceOfStep } from "../../../../state/services/pre-start.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
+import { isIrreplaceable, recordsOfJob } from "../../../../state/job-snapshots/snapshots.ts";
+import { shortNameFor } from "./names.ts";
 import { emptyPathWarnings } from "./empty-paths.ts";
 
 const groupsOf = oncePer(dataGroups);
@@ -27,11 +29,25 @@ export function dataWarnings(
   const version = planned ?? state.jobs.get(job.name);
   const all = [
     ...(version === undefined ? [] : emptyPathWarnings(state, version)),
+    ...(version === undefined ? [] : mountPointWarnings(state, version)),
     ...job.services.flatMap((service) => splitWarnings(job, service, state.featureLevel)),
     ...job.services.flatMap((service) => anonymousWarning(state, job, service) ?? []),
     ...settingWarnings(state, job),
   ];
   return all.length === 0 ? {} : { dataWarnings: all };
+}
+
+function mountPointWarnings(state: ClusterState, job: Job): readonly DataWarning[] {
+  const records = recordsOfJob(state, job).filter(
+    (each) =>
+      isIrreplaceable(state, each) && (snapshotSetting(state, each) || wantsCopies(state, each)),
+  );
+  return Array.from(new Set(records.map(({ name }) => shortNameFor(state, name))), (name) => ({
+    code: "mount-point",
+    service: null,
+    message: `${name} is a mount point or on a network share. It gets no snapshots, no restore can replace it, and orch may not notice if it goes back in time`,
+    hint: "Keep the data in a folder inside a local disk, and mount that folder.",
+  }));
 }
 
 export function splitWarnings(
