@@ -5,6 +5,7 @@ import { until } from "../../test/fixtures/node-process.ts";
 import type { Lab } from "../../test/fixtures/servers/lab.ts";
 import type { Server } from "../../test/fixtures/servers/server.ts";
 import { importShopImages } from "../../test/fixtures/shop/images.ts";
+import { quantile } from "../consensus/numbers.ts";
 import { say } from "../runtime/machine.ts";
 import { deploy, move, orch, prune, secondsOf, STEP_S, submit } from "./site.ts";
 
@@ -12,6 +13,7 @@ const JOB = "db";
 /** The size of an empty database with its log, and what each step of pgbench's scale adds. */
 const SIZE_MB = { empty: 40, step: 15.7 } as const;
 const COPIES = 3;
+const SNAPSHOTS = 3;
 const SERVICE = {
   image: "postgres:17",
   environment: { POSTGRES_PASSWORD_FILE: "/etc/hostname" },
@@ -91,13 +93,19 @@ export class Postgres {
     for (const [number, fileSystem] of FILE_SYSTEMS) {
       await this.#moveTo(this.#lab.server(number));
       await prune(this.#lab);
-      const plainS = await this.#downtimeS(() => this.#release(false));
-      const beforeMb = await this.#usedMb();
-      const addedS = (await this.#downtimeS(() => this.#release("required"))) - plainS;
-      const addedMb = (await this.#usedMb()) - beforeMb;
-      await orch(this.#lab, `snapshot rm ${JOB} $(orch snapshot ls -q ${JOB})`);
+      const [plainS, withS]: [number[], number[]] = [[], []];
+      let addedMb = 0;
+      for (let round = 0; round < SNAPSHOTS; round++) {
+        plainS.push(await this.#downtimeS(() => this.#release(false)));
+        const beforeMb = await this.#usedMb();
+        withS.push(await this.#downtimeS(() => this.#release("required")));
+        addedMb = (await this.#usedMb()) - beforeMb;
+        await orch(this.#lab, `snapshot rm ${JOB} $(orch snapshot ls -q ${JOB})`);
+      }
+      const usualS = quantile(plainS, 0.5);
+      const added = withS.map((each) => (each - usualS).toFixed(2)).join(", ");
       say(
-        `Snapshot of ${this.#sizeMb} MB on ${fileSystem}: ${addedS.toFixed(1)} s more than the ${plainS.toFixed(1)} s of an update without it (goal at 400 MB: under 1), and ${addedMb} MB of disk`,
+        `Snapshots of ${this.#sizeMb} MB on ${fileSystem}: ${added} s more than the ${usualS.toFixed(1)} s of an update without one (goal at 400 MB: under 1), and ${addedMb} MB of disk`,
       );
     }
   }

@@ -1,4 +1,4 @@
-import { constants, createReadStream } from "node:fs";
+import { constants, createReadStream, readSync } from "node:fs";
 import { type FileHandle, open, readlink, unlink } from "node:fs/promises";
 import { codeOf } from "../../../lib/errors.ts";
 
@@ -10,6 +10,8 @@ import { codeOf } from "../../../lib/errors.ts";
 export interface Trees {
   readonly live: string;
   readonly copy: string;
+  /** Blocking reads of cached files take a third of the time, but could outlast a pause's limit. */
+  readonly mayBlock: boolean;
 }
 
 interface Entry {
@@ -17,9 +19,14 @@ interface Entry {
   readonly name: Buffer;
 }
 
-type Buffers = readonly [live: Buffer, copy: Buffer];
+type Reader = readonly [live: Buffer, copy: Buffer, mayBlock: boolean];
 
 const CHUNK_BYTES = 1024 * 1024;
+/** Two such chunks fit the processor's cache. */
+const BLOCKING_CHUNK_BYTES = 256 * 1024;
+/** One read in so many does not block, so that signals and timers get their turn. */
+const BLOCKING_READS = 32;
+const FILES_AT_ONCE = 4;
 const BLOCK_BYTES = 4096;
 /** Linux's flag for a handle that only names a file. Opening a device or a fifo has effects. */
 const O_PATH = 0o10000000;
@@ -33,8 +40,19 @@ export async function patchFiles(
   entries: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const buffers = newBuffers();
-  for await (const { inode, name } of filesIn(entries, signal)) {
+  const files = filesIn(entries, signal);
+  const workers = Array.from({ length: FILES_AT_ONCE }, () => patchEach(trees, files, signal));
+  await Promise.allSettled(workers);
+  await Promise.all(workers);
+}
+
+async function patchEach(
+  trees: Trees,
+  files: AsyncIterable<Entry>,
+  signal: AbortSignal,
+): Promise<void> {
+  const reader = newReader(trees);
+  for await (const { inode, name } of files) {
     const path = pathOf(trees.copy, name);
     await withFile(path, "r+", async (copy) => {
       const isPatched = await withFile(pathOf(trees.live, name), "r", async (live) => {
@@ -43,7 +61,7 @@ export async function patchFiles(
         if (wanted.ino !== inode || had.nlink > 1) return false;
         const size = Number(wanted.size);
         if (had.size !== size) await copy.truncate(size);
-        for await (const [at, bytes] of differences(live, copy, size, buffers, signal))
+        for await (const [at, bytes] of differences(live, copy, size, reader, signal))
           for (let done = 0; done < bytes.length;)
             done += (await copy.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
         return true;
@@ -60,13 +78,13 @@ export async function areEqual(
   entries: string,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const buffers = newBuffers();
+  const reader = newReader(trees);
   for await (const { name } of filesIn(entries, signal)) {
     const isEqual = await withFile(pathOf(trees.copy, name), "r", (copy) =>
       withFile(pathOf(trees.live, name), "r", async (live) => {
         const [{ size }, had] = await Promise.all([live.stat(), copy.stat()]);
         if (size !== had.size) return false;
-        return (await differences(live, copy, size, buffers, signal).next()).done === true;
+        return (await differences(live, copy, size, reader, signal).next()).done === true;
       }),
     );
     if (!isEqual) return false;
@@ -74,8 +92,9 @@ export async function areEqual(
   return true;
 }
 
-function newBuffers(): Buffers {
-  return [Buffer.alloc(CHUNK_BYTES), Buffer.alloc(CHUNK_BYTES)];
+function newReader({ mayBlock }: Trees): Reader {
+  const bytes = mayBlock ? BLOCKING_CHUNK_BYTES : CHUNK_BYTES;
+  return [Buffer.alloc(bytes), Buffer.alloc(bytes), mayBlock];
 }
 
 /** Yields the position and the live content of each run of blocks that differ. */
@@ -83,16 +102,16 @@ async function* differences(
   live: FileHandle,
   copy: FileHandle,
   size: number,
-  [wanted, had]: Buffers,
+  [wanted, had, mayBlock]: Reader,
   signal: AbortSignal,
 ): AsyncGenerator<readonly [number, Buffer]> {
-  for (let position = 0; position < size;) {
+  for (let [position, chunk] = [0, 1]; position < size; chunk++) {
     signal.throwIfAborted();
-    const reads = await Promise.all([
-      live.read(wanted, { position }),
-      copy.read(had, { position }),
-    ]);
-    const length = Math.min(...reads.map(({ bytesRead }) => bytesRead));
+    const read = async (file: FileHandle, buffer: Buffer): Promise<number> =>
+      mayBlock && chunk % BLOCKING_READS !== 0
+        ? readSync(file.fd, buffer, { position })
+        : (await file.read(buffer, { position })).bytesRead;
+    const length = Math.min(...(await Promise.all([read(live, wanted), read(copy, had)])));
     if (length === 0) return;
     const differs = (from: number, bytes: number): boolean => {
       const to = Math.min(length, from + bytes);

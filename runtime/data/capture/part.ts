@@ -111,14 +111,15 @@ export class PartCapture {
     await list(this.place, this.#latest, this.#flushed, signal);
   }
 
-  async copyPaused(signal: AbortSignal): Promise<void> {
+  /** `isIdle`: the part has no writer, so that nothing is paused for it. */
+  async copyPaused(isIdle: boolean, signal: AbortSignal): Promise<void> {
     if (this.#isCloned) {
       await removeTree(this.#copy, signal);
       await runTool(cloneCommand(this.place.live, this.#copy), signal);
       return;
     }
     const changes = await this.#changes(signal);
-    await patchFiles(await this.#trees(), changes, signal);
+    await patchFiles(await this.#trees(isIdle), changes, signal);
     if ((await requireSource(this.place)) === "file")
       return this.#rsync([...RSYNC_FLAGS, "--size-only"], signal);
     // The patched files get their times first, or the last pass would copy them again.
@@ -178,8 +179,8 @@ export class PartCapture {
     return changes;
   }
 
-  async #trees(): Promise<Trees> {
-    return { live: this.place.live, copy: dataIn(await realpath(this.#folder)) };
+  async #trees(mayBlock = true): Promise<Trees> {
+    return { live: this.place.live, copy: dataIn(await realpath(this.#folder)), mayBlock };
   }
 
   async #rsync(

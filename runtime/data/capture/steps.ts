@@ -143,12 +143,12 @@ async function copyAll(
 ): Promise<number | null> {
   // A stopped database may be large, and the other services need not stand still for it.
   const busy = parts.filter((part) => !idle.includes(part));
-  const steps = [copy(idle, idle, signal), prepare(busy, signal).then(() => true)];
+  const steps = [copy(idle, idle, true, signal), prepare(busy, signal).then(() => true)];
   await Promise.allSettled(steps);
   if ((await Promise.all(steps)).includes(false)) return null;
   const places = parts.map(({ place }) => place);
   try {
-    return await whilePaused(capturing, places, (limit) => copy(busy, parts, limit), signal);
+    return await whilePaused(capturing, places, (limit) => copy(busy, parts, false, limit), signal);
   } catch (error) {
     const cause = faultOf(error);
     if (cause.details["maxPauseMs"] === undefined) throw error;
@@ -182,9 +182,14 @@ async function prepare(parts: Parts, signal: AbortSignal): Promise<void> {
  * Copies parts that nothing writes to. Returns false if one of `watched` has changed meanwhile.
  * That also excuses a program that has failed.
  */
-async function copy(parts: Parts, watched: Parts, signal: AbortSignal): Promise<boolean> {
+async function copy(
+  parts: Parts,
+  watched: Parts,
+  areIdle: boolean,
+  signal: AbortSignal,
+): Promise<boolean> {
   await each(parts, (part) => part.listPaused(signal));
-  const copying = each(parts, (part) => part.copyPaused(signal));
+  const copying = each(parts, (part) => part.copyPaused(areIdle, signal));
   await Promise.allSettled([copying]);
   if ((await each(watched, (part) => part.isUndisturbed(signal))).includes(false)) return false;
   await copying;
