@@ -20,6 +20,11 @@ export function generationFolder({ store }: Place, generation: string): string {
   return join(store, "generations", generation);
 }
 
+/** This file marks a generation that may become live data, and so must share no file. */
+export function snapshotNote(place: Place, generation: string): string {
+  return join(generationFolder(place, generation), "snapshot");
+}
+
 /** Where a generation is while it is written. */
 export function unfinishedFolder({ store }: Place, generation: string): string {
   return join(store, "unfinished", generation);

@@ -15,7 +15,6 @@ import {
   LINEAGE_LEVEL,
   openOperations,
   type OrderOf,
-  snapshotOf,
   WORK,
 } from "./records.ts";
 import { expectationOf } from "./watches.ts";
@@ -144,7 +143,9 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
       ...ahead,
       kind: "stage",
       generation: generation === IN_PLACE ? null : generation,
-      ...(snapshotOf(operation) && { mayConsume: true }),
+      ...(request.kind === "recover" &&
+        request.snapshot &&
+        request.mayConsume && { mayConsume: true }),
     };
   if (phase === "install")
     return { ...order, kind: "install", cleared: ahead.cleared, aside: asideOf(operation) };

@@ -1,10 +1,11 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeId } from "../ids.ts";
+import { isStep } from "../jobs/steps.ts";
 import { isBatch } from "../services/slots.ts";
 import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import { isUnknown } from "../tasks/engine.ts";
-import { isTerminal, type Task } from "../tasks/task.ts";
+import { isLive, isTerminal, isUp, type Task } from "../tasks/task.ts";
 import { lacksVolume, recordsOfTask, type VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf, datasetsOf } from "./dataset.ts";
 import { areNested, hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
@@ -128,17 +129,18 @@ export function verdictOn(state: DataState, operation: DataOperation, now: Milli
 
 /**
  * Whether a snapshot can wait for the return of its node. It cannot if that keeps a rollback
- * waiting, or a service that may have stopped for its update on another node.
+ * waiting, or a service down on another node.
  */
-function isPatient(state: DataState, operation: DataOperation): boolean {
-  const { request } = operation;
+function isPatient(state: DataState, { request, source }: DataOperation): boolean {
   if (request.kind !== "snapshot" || request.isUrgent) return false;
-  const elsewhere = siblingsOf(state, operation)
-    .flatMap((each) => recordsOf(state, each))
-    .flatMap((record) => usesOf(state, record));
-  return (
-    !request.isDue || !elsewhere.some(({ service }) => request.awaiting.includes(service.name))
-  );
+  const job = state.jobs.get(request.snapshot.job);
+  if (job === undefined) return false;
+  const waits = (task: Task): boolean =>
+    isLive(task) && task.released === null && (task.node ?? source) !== source;
+  return !Array.from(state.slotsOfJob(job.name)).some(([service, slots]) => {
+    const tasks = [...slots.values()].flat();
+    return tasks.some(waits) && !tasks.some(isUp) && !isStep(job.spec, service);
+  });
 }
 
 function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis): Verdict {

@@ -6,6 +6,7 @@ import {
   isStandingBy,
 } from "../../state/data/records.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
+import { isLive } from "../../state/tasks/task.ts";
 import type { Content, Place } from "./data-content.ts";
 import type { DataDisk } from "./data-disk.ts";
 import type { LineageLedger } from "./lineage-ledger.ts";
@@ -14,6 +15,7 @@ import { Violation } from "./violation.ts";
 
 /** The bounds of decision 0132. */
 const LIMIT_MS = { queued: 300_000, precopy: 300_000, capture: 30_000 } as const;
+const NODE_MS = 300_000;
 /** The manager looks at deadlines once a second, and its step must commit. */
 const LATE_MS = 8_000;
 
@@ -22,6 +24,11 @@ interface Restore {
   readonly index: number;
   readonly services: readonly ServiceSpec[];
   readonly lastVersion: number;
+}
+
+/** A snapshot's time begins anew with each phase, when it is prepared, and with a rollback. */
+function stepOf({ phaseAtMs, results, request }: DataOperation): string {
+  return `${phaseAtMs} ${results.length} ${"isUrgent" in request}`;
 }
 
 /** Checks the snapshots of the job `STORE` against what the disks hold (decision 0132). */
@@ -59,20 +66,19 @@ export class JobSnapshotCheck {
         this.#followRestore(operation, request.snapshot.version);
       if (request.kind !== "snapshot") continue;
       const old = this.#taken.get(id);
-      const isDown = operation.source && state.nodes.get(operation.source)?.liveness === "down";
-      const holdsDatabase =
-        request.isDue &&
-        request.awaiting.includes("db") &&
-        !operation.volumes.some(({ name }) => name === BOOKS);
-      const isExcused = isDown && !holdsDatabase && !request.isUrgent;
+      const isExcused = !request.isUrgent && this.#mayAwaitNode(operation);
       const isSame =
-        old?.operation.phaseAtMs === operation.phaseAtMs && !isExcused && !isStandingBy(operation);
+        old !== undefined &&
+        stepOf(old.operation) === stepOf(operation) &&
+        !isExcused &&
+        !isStandingBy(operation);
       const sinceMs = isSame ? old.sinceMs : world.queue.nowMs;
       this.#taken.set(id, { operation, sinceMs });
       const isBounded = operation.isScheduled && !this.isRequired;
       if (!isBounded || (phase !== "queued" && phase !== "precopy" && phase !== "capture"))
         continue;
-      if (world.queue.nowMs > Math.max(sinceMs, calmAtMs) + LIMIT_MS[phase] * 1.1 + LATE_MS)
+      const limitMs = request.isUrgent ? LIMIT_MS.capture : LIMIT_MS[phase];
+      if (world.queue.nowMs > Math.max(sinceMs, calmAtMs) + limitMs * 1.1 + LATE_MS)
         throw new Violation("bounded snapshots", `${id} holds a deployment in ${phase}`);
     }
     for (const { version, services } of state.versionsOf(STORE)) {
@@ -92,6 +98,20 @@ export class JobSnapshotCheck {
         this.#awaited.set(release, new Set(ids.filter((id) => !wereEnded.includes(id))));
       }
     }
+  }
+
+  /** Whether its node is down for at most five minutes, and no service elsewhere is down for it. */
+  #mayAwaitNode({ source }: DataOperation): boolean {
+    const { state } = this.#ledger;
+    const node = source === null ? undefined : state.nodes.get(source);
+    if (node?.liveness !== "down" || state.timeMs > node.livenessAtMs + NODE_MS) return false;
+    return ["db", "gallery", "web"].every((service) => {
+      const tasks = state.tasksOfSlot(STORE, service, 1).filter(isLive);
+      return (
+        tasks.length === 0 ||
+        tasks.some((each) => each.released !== null || (each.node ?? source) === source)
+      );
+    });
   }
 
   #followRestore({ index, phase }: DataOperation, version: number): void {

@@ -1,4 +1,4 @@
-import { readdir, realpath, rename } from "node:fs/promises";
+import { readdir, realpath, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { listingOf } from "../changes.ts";
 import { requireSource } from "../checks.ts";
@@ -21,6 +21,7 @@ import {
   makeFolder,
   seal,
   sealOf,
+  snapshotNote,
   unseal,
 } from "../store.ts";
 import { flush, removeTree, runTool, statOrNull, treeBytes } from "../tools.ts";
@@ -157,6 +158,7 @@ export class PartCapture {
   async keep(generation: string): Promise<void> {
     const folder = generationFolder(this.place, generation);
     await makeFolder(this.place, folder);
+    await writeFile(snapshotNote(this.place, generation), "");
     await rename(this.#copy, dataIn(folder));
     for (const each of [folder, dirname(folder), this.place.store]) await syncFolder(each);
     await unseal(this.place, this.#folder);

@@ -416,3 +416,17 @@ test("no bare prune takes the snapshots of a removed job", () => {
     true,
   ]);
 });
+
+test("a removal during a snapshot does not get the next run past it", () => {
+  const cluster = new DiskCluster(v("v1", REQUIRED));
+  cluster.answers.set("prepare", null);
+  after(cluster.deploy(v("spoils", REQUIRED)), "job-remove").answers.clear();
+  expect(cluster.deploy(v("spoils", REQUIRED)).saved).toEqual(["v1"]);
+});
+
+test("a service that is down behind a step waits only briefly for another node", () => {
+  const other = serviceSpec("up", { image: "up", volumes: [named("up")], ...pinnedTo("b") });
+  const cluster = after(new DiskCluster(...app("v1"), other), "job-remove");
+  cluster.liveness("b", "down");
+  expect(cluster.deploy(...app("v2"), other).run().images).toBe("db v2");
+});

@@ -8,6 +8,7 @@ import {
   LINEAGE_LEVEL,
 } from "../../data/records.ts";
 import {
+  awaitedSnapshots,
   coveredRecords,
   replaceable,
   restoresOf,
@@ -76,9 +77,12 @@ function noteRemoval(tables: Tables, name: string, change: Change, remove: () =>
   const job = tables.jobs.rows.get(name);
   if (job === undefined || job.removing) return remove();
   const records = coveredRecords(tables.data, job);
+  const started = job.spec.services.filter(
+    (each) => awaitedSnapshots(tables.data, name, each.name).length === 0,
+  );
   const lastJob = {
     version: job.version,
-    images: [...new Set(job.spec.services.flatMap((each) => identityOf(each) ?? []))],
+    images: [...new Set(started.flatMap((each) => identityOf(each) ?? []))],
     hasWorked: areWorking(tables.data, records, change.timeMs),
   };
   const outcome = remove();

@@ -8,6 +8,7 @@ import { pinnedTo } from "../../../test/fixtures/node-names.ts";
 import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { tokenCreate, withToken } from "../../../test/fixtures/tokens.ts";
 import type { Command } from "../../command.ts";
+import { ordersOf } from "../../data/orders.ts";
 import { rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 
@@ -294,4 +295,18 @@ test("a folder inside a restored one raises no alarm", () => {
     .run()
     .see({ folder: "new", isEmpty: true }, {}, inner);
   expect(cluster.state.volumes.get(inner)?.lineage).not.toHaveProperty("break");
+});
+
+test.each([
+  ["its version returns", "", true],
+  ["the bad release would start on it", "removed", false],
+  ["nothing would start on it", "removed, stopped", true],
+])("a restore may use up its snapshot if %s: %s %s", (_when, story, mayConsume) => {
+  const cluster = new DiskCluster(v("v1"));
+  if (story.includes("removed")) cluster.apply({ kind: "job-remove", job: "j", force: true });
+  cluster.run().deploy(v("spoils"));
+  if (story.includes("stopped")) cluster.apply({ kind: "job-stop", job: "j", service: null });
+  cluster.restore(present(cluster.snapshots.at(-1), "it has one").id);
+  const orders = ordersOf(cluster.run(5, "stage").state, idOf("a"));
+  expect(orders.map((order) => "mayConsume" in order)).toEqual([mayConsume]);
 });

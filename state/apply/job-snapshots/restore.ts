@@ -61,7 +61,10 @@ function* drafts(
   { returning }: RestoreScope,
   change: Change,
 ): Iterable<DataOperation> {
-  const state = tables.data;
+  const [state, snapshot] = [tables.data, { id, job, version }];
+  const { spec, stopped = [] } = state.jobs.get(job) ?? {};
+  // Otherwise the release that has spoiled the data could start on its only good copy.
+  const mayConsume = isOfJob(tables, snapshot) || stopped.length === spec?.services.length;
   for (const group of Map.groupBy(
     returning,
     ({ row, record }) => `${row.node} ${record.node}`,
@@ -86,7 +89,6 @@ function* drafts(
       });
     });
     const { name: volume, slot, node, generation, atMs: dataAtMs } = first.row;
-    const snapshot = { id, job, version };
     const request = {
       kind: "recover",
       volume,
@@ -95,6 +97,7 @@ function* drafts(
       generation,
       despiteOwner: true,
       snapshot,
+      ...(mayConsume && { mayConsume }),
     } as const;
     const volumes = [...covered, ...volumesOf(state, rest, false)];
     const scope = { source: first.record.node, volumes, generation, dataAtMs };

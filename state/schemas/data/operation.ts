@@ -27,6 +27,8 @@ export const dataRequestSchema = z.discriminatedUnion("kind", [
     despiteOwner: z.boolean(),
     /** Set if the job also returns to the version of this snapshot. */
     snapshot: since(4, snapshotSchema.optional()),
+    /** Set if the snapshot itself may become the data, for want of room for a copy. */
+    mayConsume: since(4, z.literal(true).optional()),
   }),
   /** Captures a job's data on one node. Only `snapshot-create` and deployments ask for this. */
   since(

@@ -5,6 +5,7 @@ import {
   finishGeneration,
   generationFolder,
   makeFolder,
+  snapshotNote,
   unfinishedFolder,
 } from "../../../../runtime/data/store.ts";
 import { removeTree, statOrNull, treeBytes } from "../../../../runtime/data/tools.ts";
@@ -32,8 +33,10 @@ export async function planGeneration(reader: Reader, generation: string): Promis
   }
   const basis =
     last === null ? null : await basisAt(dataIn(generationFolder(place, last)), offered.kind);
-  const plan = basis === null ? { ...offered, changes: null } : offered;
-  const compares = basis !== null && plan.changes === null && !(await hasHardLinks(basis, signal));
+  const isSnapshot = last !== null && (await statOrNull(snapshotNote(place, last))) !== null;
+  const mayShare = basis !== null && !isSnapshot;
+  const plan = mayShare ? offered : { ...offered, changes: null };
+  const compares = mayShare && plan.changes === null && !(await hasHardLinks(basis, signal));
   const readBytes = changedBytes(plan);
   const run = async (): Promise<void> => {
     await makeFolder(place, folder);

@@ -15,6 +15,7 @@ import {
   incomingFolder,
   seal,
   sealOf,
+  snapshotNote,
   unfinishedFolder,
 } from "../../../../runtime/data/store.ts";
 import type { DataHost } from "../../../../runtime/data/work.ts";
@@ -327,4 +328,19 @@ test("data from a machine without SELinux leaves the target's labels alone", asy
   // This fails if a label is gone.
   sh(data, "setfattr -x security.selinux . stays");
   expect(contentOf(data)).toBe(contentOf(from.live));
+});
+
+test("a copy shares no file with a snapshot, which may become live data", async () => {
+  await settle();
+  await capture("g1");
+  await transfer("capture");
+  sh(folder, `touch ${snapshotNote(to, "g1")}`);
+  await capture("g2");
+  await transfer("capture", { generation: "g2" });
+  const copy = dataIn(generationFolder(to, "g2"));
+  expect([contentOf(copy), sh(copy, "find . -type f -links +1")]).toEqual([
+    contentOf(from.live),
+    "",
+  ]);
+  expect(sentBytes).toBeLessThan(500_000);
 });
