@@ -47,12 +47,13 @@ export async function sightsOf(places: readonly Place[]): Promise<Sights> {
       throw error;
     });
     if (top === null) continue;
-    const mark = markOf(place);
+    const [mark, mount] = [markOf(place), mountOf(place.live, points)];
     // Inodes are reused at once. A single file is made anew whenever an editor saves it.
     const folder = (await isNetworkPath(place.live)) ? ON_NETWORK : `${top.ino} ${top.birthtimeNs}`;
     sights.set(place.part.id, {
       ...(top.isDirectory() && { folder }),
-      mount: mountOf(place.live, points),
+      mount,
+      ...(mount !== mountOf(place.store, points) && { isMountPoint: true }),
       ...(mark !== undefined && { mark }),
       isEmpty: top.isDirectory() && (await isEmptyFolder(place.live)),
     });

@@ -1,3 +1,5 @@
+import { isFailing } from "../data/provenance.ts";
+import { LINEAGE_LEVEL } from "../data/records.ts";
 import type { TaskMessage } from "../tasks/reason.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
@@ -5,7 +7,9 @@ import { isTerminal, type Task } from "../tasks/task.ts";
 /** Tells a task to stop. A pending task ends at once. Returns whether this changed anything. */
 export function stopTask(tables: Tables, task: Task, reason: TaskMessage, change: Change): boolean {
   if (isTerminal(task.state) || task.desired === "stopped") return false;
-  const told: Task = { ...task, desired: "stopped", modifiedIndex: change.index };
+  const isWitness = task.spec.dependsOn.length > 0 && tables.cluster.featureLevel >= LINEAGE_LEVEL;
+  const evidence = isWitness && isFailing(task, change.timeMs) && ({ wasFailing: true } as const);
+  const told: Task = { ...task, ...evidence, desired: "stopped", modifiedIndex: change.index };
   if (task.state !== "pending") {
     tables.putTask(told, change, typeof reason === "string" ? `told to stop: ${reason}` : reason);
     return true;

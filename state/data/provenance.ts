@@ -59,16 +59,13 @@ function hasFailingClient(state: DataState, { services }: Dataset, now: Millis):
 }
 
 function hasServed(task: Task, now: Millis): boolean {
-  return task.state === "complete" || lastRunMs(task, now) >= STEADY_MS || isSteady(task, now);
+  const ranMs = (task.finishedAtMs ?? now) - (task.startedAtMs ?? Infinity);
+  return task.state === "complete" || ranMs >= STEADY_MS || isSteady(task, now);
 }
 
-function lastRunMs({ startedAtMs, finishedAtMs }: Task, now: Millis): number {
-  return (finishedAtMs ?? now) - (startedAtMs ?? Infinity);
-}
-
-function isFailing(task: Task, now: Millis): boolean {
-  if (task.state === "stopped")
-    return task.isFailing || (task.attempts > 1 && lastRunMs(task, now) < STEADY_MS);
+/** Whether the task speaks against the data of the services that it depends on. */
+export function isFailing(task: Task, now: Millis): boolean {
+  if (task.desired === "stopped") return task.wasFailing === true;
   const isFaltering = task.attempts > 1 || task.pause === "restart" || task.healthy === false;
   return (
     task.state === "failed" || (task.state === "running" && isFaltering && !isSteady(task, now))

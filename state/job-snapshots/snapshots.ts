@@ -7,7 +7,7 @@ import { dataMounts, dataNames, type VolumeRecord } from "../tasks/volume.ts";
 import { isReplicated } from "../data/replicas.ts";
 import { isKept } from "../data/kept.ts";
 import { ON_NETWORK } from "../data/lineage.ts";
-import { pathOf, snapshotSetting, type Use, usesOf } from "../data/protection.ts";
+import { snapshotSetting, type Use, usesOf } from "../data/protection.ts";
 import { areWorking } from "../data/provenance.ts";
 import {
   type DataOperation,
@@ -77,13 +77,9 @@ function isOfReplicas({ job, service, mount }: Use): boolean {
 }
 
 /** Whether the data is a mount point or on a network share, which no restore can replace. */
-export function isIrreplaceable(state: DataState, record: VolumeRecord): boolean {
-  const known = record.lineage?.parts[keyOf(record)];
-  if (known?.mount === undefined) return false;
-  const devices = usesOf(state, record).map(({ mount }) =>
-    mount?.kind === "named" ? mount.driver?.options["device"] : undefined,
-  );
-  return known.folder === ON_NETWORK || [pathOf(record), ...devices].includes(known.mount);
+export function isIrreplaceable({ lineage }: VolumeRecord): boolean {
+  const parts = Object.values(lineage?.parts ?? {});
+  return parts.some(({ folder, isMountPoint }) => isMountPoint ?? folder === ON_NETWORK);
 }
 
 /** Returns the records that a snapshot of the job covers. */
@@ -91,7 +87,7 @@ export function coveredRecords(state: DataState, job: Job): readonly VolumeRecor
   return recordsOfJob(state, job).filter((record) => {
     if (record.slot !== 1 || usesOf(state, record).some(isOfReplicas)) return false;
     const setting = snapshotSetting(state, record);
-    return setting === "required" || (setting && !isIrreplaceable(state, record));
+    return setting === "required" || (setting && !isIrreplaceable(record));
   });
 }
 

@@ -151,3 +151,12 @@ test.each([
   expect(contents([file.live, keptIn(file, "aside")])).toEqual(["old", "spoiled"]);
   expect(existsSync(keptIn(folder))).toBe(!isUsedUp);
 });
+
+test("a mount point is reported also behind a link, and gets no snapshot", async () => {
+  const { root, host, place } = dataDisk();
+  shell(root, "mkdir disk; mount -t tmpfs -o size=1m none disk; ln -s disk link");
+  const link = await place("link");
+  expect(await sightsOf([link])).toMatchObject({ link: { isMountPoint: true } });
+  const order = { ...captureOrder("s", link), snapshot: "prepare" } as const;
+  await expect(capture(host, order, WORK)).rejects.toThrow("is a mount point");
+});

@@ -222,16 +222,23 @@ test.each([
   expect(cluster.run().kept).toEqual(kept);
 });
 
-test("the last good copy outlasts the stop of a failing client, until that works again", () => {
-  const dependsOn = [
-    { service: "db", condition: "started", isRequired: true, restarts: false },
-  ] as const;
-  const job = (image: string) => [release("v1"), serviceSpec("web", { image, dependsOn })];
-  const cluster = new DiskCluster(release("v1")).deploy(...job("bad"));
-  cluster.apply({ kind: "job-stop", job: "j", service: "web" });
-  expect(cluster.run().skip(600_000).kept).toEqual(["aside: v1", "copy: v1"]);
-  expect(cluster.deploy(...job("good")).run().kept).toEqual(["copy: v1"]);
-});
+test.each([{ pause: "restart" }, { healthy: false }, { attempts: 2 }] as const)(
+  "the last good copy outlasts the stop of a failing client, until that works again: %j",
+  (trouble) => {
+    const dependsOn = [
+      { service: "db", condition: "started", isRequired: true, restarts: false },
+    ] as const;
+    const job = (image: string) => [release("v1"), serviceSpec("web", { image, dependsOn })];
+    const cluster = new DiskCluster(release("v1")).deploy(...job("first")).skip(600_000);
+    cluster.report(cluster.task("j", "web", 1), "running", {
+      ...trouble,
+      startedAtMs: cluster.now,
+    });
+    cluster.apply({ kind: "job-stop", job: "j", service: "web" });
+    expect(cluster.run().skip(600_000).kept).toEqual(["aside: v1", "copy: v1"]);
+    expect(cluster.deploy(...job("good")).run().kept).toEqual(["copy: v1"]);
+  },
+);
 
 test("a scratch path that is new after a boot leaves the copies alone", () => {
   const path = { kind: "bind", source: "/srv/scratch", target: "/srv/scratch", ...MOUNT } as const;

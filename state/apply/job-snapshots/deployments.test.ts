@@ -400,7 +400,7 @@ test("an automatic recovery does not wait for a snapshot on the dead node", () =
   expect(cluster.skip(80_000).run().state.volumes.get("j_db.1")?.nodeName).not.toBe("a");
 });
 
-test.each([{ mount: "/srv/up" }, { folder: ON_NETWORK }])(
+test.each([{ isMountPoint: true }, { folder: ON_NETWORK }] as const)(
   "a snapshot leaves out data that no restore could replace: %j",
   (sight) => {
     const other = web("web", bind({ relative: "./up" }));

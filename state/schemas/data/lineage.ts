@@ -18,6 +18,8 @@ const knownSchema = z.object({
   folder: z.string().max(100).optional(),
   /** The mount point of its disk. */
   mount: z.string().max(4096).optional(),
+  /** Set if its store is on another mount, so that no rename can replace it. */
+  isMountPoint: z.literal(true).optional(),
   /** Counts its captures. The node keeps it on the data's disk, so it goes back with that disk. */
   mark: countSchema.max(1e14).optional(),
 });

@@ -149,6 +149,8 @@ export const taskSchema = z.object({
    * node can run it, the scheduler moves it there.
    */
   isFailing: z.boolean(),
+  /** Set if it depends on other services, and did not work when it was told to stop. */
+  wasFailing: since(4, z.literal(true).optional()),
   exitCode: z.int().nullable(),
   /** Explains the task's state, for example why the task is pending or how it ended. */
   message: messageSchema,

@@ -122,7 +122,7 @@ test("a job says which data its snapshot leaves out, and warns of a mount point"
   const disk = { kind: "bind", source: "/mnt/up", target: "/up", ...MOUNT } as const;
   const keys = { volumes: [...db().volumes, disk], protection: [{ target: "/up", backup: true }] };
   const cluster = new DiskCluster(db({ image: "v1", ...keys }));
-  cluster.see({ mount: "/mnt/up" }, {}, "j:/mnt/up.1");
+  cluster.see({ isMountPoint: true }, {}, "j:/mnt/up.1");
   const { state } = cluster.deploy(db({ image: "v2", ...keys }));
   const job = present(state.jobs.get("j"), "the job exists");
   expect(deploymentSnapshot(state, job).snapshot).toMatchObject({ omitted: ["j:/mnt/up"] });

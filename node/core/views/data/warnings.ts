@@ -39,8 +39,7 @@ export function dataWarnings(
 
 function mountPointWarnings(state: ClusterState, job: Job): readonly DataWarning[] {
   const records = recordsOfJob(state, job).filter(
-    (each) =>
-      isIrreplaceable(state, each) && (snapshotSetting(state, each) || wantsCopies(state, each)),
+    (each) => isIrreplaceable(each) && (snapshotSetting(state, each) || wantsCopies(state, each)),
   );
   return Array.from(new Set(records.map(({ name }) => shortNameFor(state, name))), (name) => ({
     code: "mount-point",
