@@ -78,7 +78,8 @@ export class Upgrades {
 
   #raise(level: number, now: Millis, settled: (outcome: Outcome | null) => void): void {
     for (const [node, facts] of this.#ahead) {
-      if (!this.#replica.state.nodes.has(node)) continue;
+      // The log may not take all at once, so each try goes on where the last one has ended.
+      if ((this.#replica.state.nodes.get(node)?.featureLevel ?? level) >= level) continue;
       const proposal = this.#proposals.propose({ kind: "node-facts", node, facts }, now);
       if (proposal.kind === "refused") return settled(null);
     }
