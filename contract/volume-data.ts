@@ -85,6 +85,10 @@ export const operationSchema = shape("VolumeOperation", {
   isScheduled: z.boolean(),
   subject: text.describe("Its data, in words"),
   volumes: z.array(names.extend({ isCovered: z.boolean().describe("It has data for the volume") })),
+  datasets: z
+    .array(z.array(text))
+    .exactOptional()
+    .describe("Its volumes in groups that a recovery takes together, if there are several"),
   services: z.array(text).describe("The services that use the data, as <job>.<service>"),
   leftBehind: z
     .array(z.object({ service: text, path: text, message: text, hint: text }))

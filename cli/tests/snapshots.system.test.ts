@@ -2,6 +2,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { orch } from "../../test/fixtures/api.ts";
 import { database, DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
+import { named } from "../../test/fixtures/data-cluster.ts";
+import { pinnedTo } from "../../test/fixtures/node-names.ts";
 
 async function serve(level = 4) {
   const scene = new DataScene("bc", false, level).startOnB(database({ copies: 1 }));
@@ -84,4 +86,16 @@ test("a move names the snapshots that stay behind", async () => {
   const { run } = await serve();
   await run("snapshot create j");
   expect(await run("volume move j_files c")).toContain("The snapshots of j_files stay on b");
+});
+
+test("the printed undo of a restore covers all services with data", async () => {
+  const { scene, run } = await serve();
+  const other = database(undefined, { name: "other", volumes: [named("more")], ...pinnedTo("b") });
+  scene.deploy(database({ copies: 1 }), other);
+  await run("snapshot create j");
+  scene.reports.set("install", { result: { bytes: { "j_files.1": 1, "j_more.1": 1 } } });
+  const output = await run("snapshot restore j --yes");
+  const steps = [...output.matchAll(/step . of 2\): orch (volume recover (\S+) .*)/g)];
+  expect(new Set(steps.map((step) => step[2]))).toEqual(new Set(["j_files", "j_more"]));
+  for (const [, command] of steps) await run(`${command} --yes`);
 });

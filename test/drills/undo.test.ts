@@ -37,7 +37,7 @@ async function release(): Promise<void> {
 async function undo(): Promise<void> {
   expect(await visitors.visit("order")).toMatchObject({ status: 500 });
   const output = await operator.sh("orch rollback shop --with-data --yes");
-  expect(output).toContain("To undo this: orch volume recover shop_db");
+  expect(output).toMatch(/To undo this \(step . of 2\): orch volume recover shop_db/);
   await order();
   expect(await visitors.audit()).toEqual(ALL_KEPT);
 }

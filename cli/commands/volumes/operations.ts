@@ -97,11 +97,11 @@ function tellLeftBehind({ json, quiet }: CommandContext, { leftBehind }: Operati
   if (!json && !quiet) noteDataWarnings(leftBehind);
 }
 
-function undoLine(row: KeptView, hasReplicas: boolean): string {
+function undoLine(row: KeptView, hasReplicas: boolean, step: string): string {
   const { shortName, slot, nodeName, nodeStatus, generation } = row;
   const words = [shortName, ...(hasReplicas ? ["--slot", String(slot)] : []), "--from", nodeName];
   const command = orchWith(ownCommand())("volume", "recover", ...words, "--generation", generation);
-  return `To undo this${nodeStatus === "ready" ? "" : ` when ${nodeName} is back`}: ${command}`;
+  return `To undo this${step}${nodeStatus === "ready" ? "" : ` when ${nodeName} is back`}: ${command}`;
 }
 
 /** Says where the data of ended operations and their old data are. Returns how to undo them. */
@@ -109,7 +109,7 @@ export async function tellPlaces(
   context: CommandContext,
   operations: readonly OperationView[],
 ): Promise<readonly string[]> {
-  const undoing: string[] = [];
+  const undoing: KeptView[] = [];
   const { volumes, kept } = await readData(context.client);
   for (const operation of operations) {
     const { id, kind, subject, phase, source, targets, volumes: own } = operation;
@@ -131,11 +131,10 @@ export async function tellPlaces(
         !row.isBeingDeleted &&
         (row.kind === "left" ? row.node === source?.node : row.generation === asideOf({ id })),
     );
-    const replaced = old.find(({ node }) => node === source?.node);
-    if (replaced !== undefined && kind !== "move")
-      undoing.push(
-        undoLine(replaced, volumes.filter(({ name }) => name === replaced.name).length > 1),
-      );
+    for (const names of operation.datasets ?? [own.map(({ name }) => name)]) {
+      const replaced = old.find(({ node, name }) => node === source?.node && names.includes(name));
+      if (replaced !== undefined && kind !== "move") undoing.push(replaced);
+    }
     const nodes = listInWords([...new Set(old.map(({ nodeName }) => nodeName))]);
     if (old.length > 0)
       tell(
@@ -143,7 +142,10 @@ export async function tellPlaces(
         `The old data stays on ${nodes}. \`orch volume prune\` lists it, and asks before it deletes.`,
       );
   }
-  return undoing;
+  return undoing.map((row, at) => {
+    const step = undoing.length > 1 ? ` (step ${at + 1} of ${undoing.length})` : "";
+    return undoLine(row, volumes.filter(({ name }) => name === row.name).length > 1, step);
+  });
 }
 
 /** `orch volume copy VOLUME` */

@@ -143,7 +143,9 @@ export async function restoreJob(
   const undoing = await tellPlaces(context, operations);
   const left = await client.get("/v1/jobs/{name}/snapshots", { name });
   if (!left.some(({ id, isComplete }) => id === plan.snapshot.id && isComplete))
-    note(`Warning: snapshot ${plan.snapshot.id} is used up, and cannot be restored again.`);
+    note(
+      `Warning: snapshot ${plan.snapshot.id} is used up, and cannot be restored again. To undo this restore, first make room for a copy of the data.`,
+    );
   if (plan.changed.length > 0)
     tell(context, `To get the later version again: orch rollback ${name} --to ${plan.fromVersion}`);
   for (const line of undoing) tell(context, line);

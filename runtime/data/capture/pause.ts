@@ -96,7 +96,7 @@ async function pauseAll(
 }
 
 function tooLong(places: readonly Place[], maxPauseMs: number): OrchError {
-  const message = `A copy of ${namesOf(places)} needs a pause of more than ${maxPauseMs / 1000} s, so it was discarded and the containers run again`;
+  const message = `A copy of ${namesOf(places)} needs a pause of more than ${maxPauseMs / 1000} s, so it was given up and the containers run again`;
   const hint =
     "Raise `max_pause`. If large files change, a file system with reflinks, such as XFS or btrfs, shortens the pause.";
   return new OrchError(fault("conflict", message, hint, { maxPauseMs }));

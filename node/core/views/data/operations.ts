@@ -74,6 +74,9 @@ function operationView(
     subject:
       request.kind === "delete" ? request.name : volumesInWords(changed) || "the cluster's state",
     volumes,
+    ...(datasets.length > 1 && {
+      datasets: datasets.map(([, { records }]) => records.map(({ name }) => name)),
+    }),
     services,
     ...stayingUsers(state, operation, services),
     source: source === null ? null : placeOf(state, source),

@@ -44,7 +44,7 @@ function mountPointWarnings(state: ClusterState, job: Job): readonly DataWarning
   return Array.from(new Set(records.map(({ name }) => shortNameFor(state, name))), (name) => ({
     code: "mount-point",
     service: null,
-    message: `${name} is a mount point or on a network share. It gets no snapshots, no restore can replace it, and orch may not notice if it goes back in time`,
+    message: `${name} is a mount point or on a network share. It gets no snapshots, no restore or move can replace it, and orch may not notice if it goes back in time`,
     hint: "Keep the data in a folder inside a local disk, and mount that folder.",
   }));
 }
