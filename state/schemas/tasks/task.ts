@@ -149,8 +149,6 @@ export const taskSchema = z.object({
    * node can run it, the scheduler moves it there.
    */
   isFailing: z.boolean(),
-  /** Set if it depends on other services, and did not work when it was told to stop. */
-  wasFailing: since(4, z.literal(true).optional()),
   exitCode: z.int().nullable(),
   /** Explains the task's state, for example why the task is pending or how it ended. */
   message: messageSchema,
@@ -217,6 +215,8 @@ export const taskSchema = z.object({
   restartLease: since(4, countSchema.optional()),
   /** Set from its very first start with data until any of its runs has passed a check. */
   isPreparing: since(4, z.literal(true).optional()),
+  /** Set if it depends on other services, and did not work when it was told to stop. */
+  wasFailing: since(4, z.literal(true).optional()),
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
