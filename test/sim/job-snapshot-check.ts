@@ -4,6 +4,7 @@ import {
   type DataOrder,
   isOpen,
   isStandingBy,
+  siblingsOf,
 } from "../../state/data/records.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive } from "../../state/tasks/task.ts";
@@ -67,7 +68,14 @@ export class JobSnapshotCheck {
       if (request.kind !== "snapshot") continue;
       const old = this.#taken.get(id);
       const isExcused = !request.isUrgent && this.#mayAwaitNode(operation);
+      // The other node's own operation has the limit for this wait.
+      const awaitsSibling =
+        operation.results.length > 0 &&
+        siblingsOf(state, operation).some(
+          (each) => each.results.length === 0 || this.#mayAwaitNode(each),
+        );
       const isSame =
+        !awaitsSibling &&
         old !== undefined &&
         stepOf(old.operation) === stepOf(operation) &&
         !isExcused &&
@@ -77,7 +85,10 @@ export class JobSnapshotCheck {
       const isBounded = operation.isScheduled && !this.isRequired;
       if (!isBounded || (phase !== "queued" && phase !== "precopy" && phase !== "capture"))
         continue;
-      const limitMs = request.isUrgent ? LIMIT_MS.capture : LIMIT_MS[phase];
+      const isDown = operation.source && state.nodes.get(operation.source)?.liveness === "down";
+      const isHurried =
+        request.isUrgent === true || isDown === true || operation.results.length > 0;
+      const limitMs = isHurried ? LIMIT_MS.capture : LIMIT_MS[phase];
       if (world.queue.nowMs > Math.max(sinceMs, calmAtMs) + limitMs * 1.1 + LATE_MS)
         throw new Violation("bounded snapshots", `${id} holds a deployment in ${phase}`);
     }

@@ -1,4 +1,4 @@
-import { readdir, realpath, rename, writeFile } from "node:fs/promises";
+import { readdir, realpath, rename } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { listingOf } from "../changes.ts";
 import { requireSource } from "../checks.ts";
@@ -26,7 +26,7 @@ import {
 } from "../store.ts";
 import { flush, removeTree, runTool, statOrNull, treeBytes } from "../tools.ts";
 import { areEqual, patchFiles, type Trees } from "./blocks.ts";
-import { syncFolder } from "../../../io/files.ts";
+import { replaceFile, syncFolder } from "../../../io/files.ts";
 
 /** A peer with an older generation than these compares all files. */
 const KEPT_LISTINGS = 4;
@@ -158,7 +158,7 @@ export class PartCapture {
   async keep(generation: string): Promise<void> {
     const folder = generationFolder(this.place, generation);
     await makeFolder(this.place, folder);
-    await writeFile(snapshotNote(this.place, generation), "");
+    await replaceFile(snapshotNote(this.place, generation), "");
     await rename(this.#copy, dataIn(folder));
     for (const each of [folder, dirname(folder), this.place.store]) await syncFolder(each);
     await unseal(this.place, this.#folder);

@@ -417,11 +417,14 @@ test("no bare prune takes the snapshots of a removed job", () => {
   ]);
 });
 
-test("a removal during a snapshot does not get the next run past it", () => {
-  const cluster = new DiskCluster(v("v1", REQUIRED));
+test.each([
+  ["a database", (image: string) => [v(image, REQUIRED)], "v1"],
+  ["a step that shares its image", (image: string) => app(image, REQUIRED), "db"],
+])("a removal during a snapshot does not get %s past it", (_what, job, saved) => {
+  const cluster = new DiskCluster(...job("v1"));
   cluster.answers.set("prepare", null);
-  after(cluster.deploy(v("spoils", REQUIRED)), "job-remove").answers.clear();
-  expect(cluster.deploy(v("spoils", REQUIRED)).saved).toEqual(["v1"]);
+  after(cluster.deploy(...job("v2")), "job-remove").answers.clear();
+  expect(cluster.deploy(...job("v2")).saved).toEqual([saved]);
 });
 
 test("a service that is down behind a step waits only briefly for another node", () => {

@@ -77,12 +77,14 @@ function noteRemoval(tables: Tables, name: string, change: Change, remove: () =>
   const job = tables.jobs.rows.get(name);
   if (job === undefined || job.removing) return remove();
   const records = coveredRecords(tables.data, job);
-  const started = job.spec.services.filter(
-    (each) => awaitedSnapshots(tables.data, name, each.name).length === 0,
-  );
+  const images = new Set(job.spec.services.flatMap((each) => identityOf(each) ?? []));
+  // An image that still waits for its snapshot has not met the data.
+  for (const each of job.spec.services)
+    if (awaitedSnapshots(tables.data, name, each.name).length > 0)
+      images.delete(identityOf(each) ?? "");
   const lastJob = {
     version: job.version,
-    images: [...new Set(started.flatMap((each) => identityOf(each) ?? []))],
+    images: [...images],
     hasWorked: areWorking(tables.data, records, change.timeMs),
   };
   const outcome = remove();
