@@ -101,6 +101,9 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
   // No task has passed an open snapshot, so it serves this version too.
   const open = openSnapshots(tables, job.name);
   for (const [operation, request] of open) {
+    // A rollback requires no snapshot, so it must not choose a version that never got its own.
+    if (request.isRequired)
+      tables.history.mark(job.name, request.snapshot.version + 1, job.version - 1, true);
     const all = [...new Set([...request.awaiting, ...awaiting])];
     tables.dataOperations.put({ ...operation, request: { ...request, ...terms, awaiting: all } });
   }

@@ -433,3 +433,15 @@ test("a service that is down behind a step waits only briefly for another node",
   cluster.liveness("b", "down");
   expect(cluster.deploy(...app("v2"), other).run().images).toBe("db v2");
 });
+
+test.each(["v2 back back", "v2 v3 back"])(
+  "no rollback starts a release that never got its required snapshot: %s",
+  (story) => {
+    const cluster = new DiskCluster(v("v1", REQUIRED));
+    cluster.answers.set("prepare", null);
+    for (const word of story.split(" "))
+      if (word !== "back") cluster.deploy(v(word, REQUIRED));
+      else cluster.apply({ kind: "job-rollback", job: "j", to: null, ifVersion: null });
+    expect([cluster.run(60).images, cluster.data()]).toEqual(["v1", "v1"]);
+  },
+);
