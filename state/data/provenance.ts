@@ -9,6 +9,8 @@ import { type Dataset, datasetsOf } from "./dataset.ts";
 import type { DataOperation, DataState } from "./records.ts";
 import type { Job } from "../jobs/job.ts";
 
+type Health = Pick<NonNullable<DataOperation["provenance"]>, "hasWorked" | "hasRun">;
+
 /** A task in a crash loop runs most of the time, so one that has started again must last. */
 const STEADY_MS = 60_000;
 
@@ -24,7 +26,7 @@ export function provenanceOf(
     parentMs: records[0]?.lineage?.capturedAtMs ?? null,
     writer,
     version: (before ?? state.jobs.get(records[0]?.job ?? ""))?.version ?? null,
-    hasWorked: areWorking(state, records, now, before),
+    ...healthOf(state, records, now, before),
   };
 }
 
@@ -33,12 +35,26 @@ export function areWorking(
   state: DataState,
   records: readonly VolumeRecord[],
   now: Millis,
-  before?: Job,
 ): boolean {
+  return healthOf(state, records, now).hasWorked;
+}
+
+/** Data never replaces the last of a higher grade. Nothing speaks against an earlier release's. */
+export function gradeOf(health: Health | undefined): number {
+  return health?.hasWorked === false ? Number(health.hasRun ?? false) : 2;
+}
+
+export function healthOf(
+  state: DataState,
+  records: readonly VolumeRecord[],
+  now: Millis,
+  before?: Job,
+): Health {
   const datasets = Array.from(datasetsOf(state, records), ([, dataset]) => dataset);
   const verdicts = datasets.flatMap((dataset) => verdictsOn(state, dataset, now, before));
   const isHurt = (dataset: Dataset): boolean => hasFailingClient(state, dataset, now);
-  return verdicts.length > 0 && verdicts.every(Boolean) && !datasets.some(isHurt);
+  if (verdicts.length === 0 || verdicts.includes(false)) return { hasWorked: false };
+  return datasets.some(isHurt) ? { hasWorked: false, hasRun: true } : { hasWorked: true };
 }
 
 /** A database runs well without its tables. Only the services that depend on it show the damage. */

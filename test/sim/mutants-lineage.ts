@@ -75,7 +75,7 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
     name: "a copy from failing services replaces the last good one",
     needs: spoils,
     file: "state/apply/data/generations.ts",
-    find: "hasWorked(copy) && own?.provenance.hasWorked === false",
+    find: "isBetter(copy)",
     replace: "false",
   },
   {

@@ -1,4 +1,5 @@
 import { isoTime } from "../../../lib/time.ts";
+import { gradeOf } from "../../../state/data/provenance.ts";
 import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
 import type { Listing } from "./repository.ts";
 import { isFromFailing, lineageOf, type Snapshot } from "./snapshots.ts";
@@ -50,7 +51,11 @@ export function expired(
       const newest = life[0]?.snapshot;
       kept.add(newest);
       if (isFromFailing(newest))
-        kept.add(life.find(({ snapshot }) => snapshot.provenance?.hasWorked)?.snapshot);
+        for (const grade of [1, 2])
+          kept.add(
+            life.find(({ snapshot: { provenance } }) => provenance && gradeOf(provenance) >= grade)
+              ?.snapshot,
+          );
     }
     for (const state of states) kept.add(series.find(({ dateMs }) => dateMs <= state.dateMs));
   }

@@ -87,9 +87,10 @@ test("a volume that has started empty keeps the last snapshot of its lost data",
   expect(expired(all, "a", ONE)).toEqual([all[1], all[3]]);
 });
 
-/** The newest is first. A digit is its life; `+` has worked, `-` has failed, `?` is unknown. */
+/** Newest first. A digit is the life. `+` has worked, `~` run, `-` failed, and `?` is unknown. */
 test.each([
   ["1- 1- 1- 1- 1+ 1+", [0, 1, 2, 4]],
+  ["1- 1- 1- 1~ 1~ 1+", [0, 1, 2, 3, 5]],
   ["1+ 1- 1- 1- 1+", [0, 1, 2]],
   ["1- 1- 1- 1? 1?", [0, 1, 2]],
   ["2+ 2+ 2+ 2+ 1+ 1+", [0, 1, 2, 4]],
@@ -102,7 +103,13 @@ test.each([
       provenance:
         mark === "?"
           ? undefined
-          : { parentMs: null, writer: idOf("a"), version: 1, hasWorked: mark === "+" },
+          : {
+              parentMs: null,
+              writer: idOf("a"),
+              version: 1,
+              hasWorked: mark === "+",
+              ...(mark === "~" && { hasRun: true }),
+            },
     }),
   );
   const gone = expired(all, "a", { last: 3, daily: 7, weekly: 4, monthly: 6 });

@@ -3,6 +3,7 @@ import type { Fault } from "../../../lib/errors.ts";
 import { copiesOf, keptOf, nameOfKept } from "../../data/kept.ts";
 import { awaited, recordsOf } from "../../data/orders.ts";
 import { protectionOf } from "../../data/protection.ts";
+import { gradeOf } from "../../data/provenance.ts";
 import {
   type DataOperation,
   type DataRequest,
@@ -36,11 +37,11 @@ export function recordCopies(
   for (const [volume, record] of holders.length === 0 ? [] : volumes) {
     // Data that has not changed is as good as it was.
     const twin = keptOf(tables.data, record).find(
-      (row) => row.generation === generation && hasWorked(row),
+      (row) => row.generation === generation && gradeOf(row.provenance) > gradeOf(provenance),
     );
-    const own = provenance && {
-      provenance: { ...provenance, hasWorked: provenance.hasWorked || twin !== undefined },
-    };
+    const better = twin && (twin.provenance ?? { hasWorked: true });
+    const own = provenance && { provenance: { ...provenance, ...better } };
+    const isBetter = (row: KeptData): boolean => gradeOf(row.provenance) > gradeOf(own?.provenance);
     for (const node of holders)
       tables.keptData.put(
         keptRow(tables, volume, node, { kind: "copy", generation, atMs, ...own }),
@@ -50,12 +51,12 @@ export function recordCopies(
       if (copy.generation === generation && holders.includes(copy.node)) continue;
       if (!nodes.has(copy.node) && nodes.size < wanted && copy.node !== source)
         nodes.add(copy.node);
-      else if (hasWorked(copy) && own?.provenance.hasWorked === false)
-        tables.keptData.put({ ...copy, kind: "aside", isLastGood: true });
+      else if (isBetter(copy)) tables.keptData.put({ ...copy, kind: "aside", isLastGood: true });
       else if (!isUploaded(tables, copy)) drop(tables, copy, change);
     }
-    for (const row of own?.provenance.hasWorked ? keptOf(tables.data, record) : [])
-      if (row.isLastGood && row.atMs >= record.createdAtMs) drop(tables, row, change);
+    for (const row of own ? keptOf(tables.data, record) : [])
+      if (row.isLastGood && !isBetter(row) && row.atMs >= record.createdAtMs)
+        drop(tables, row, change);
   }
   const [silent] = awaited(operation);
   const away = source !== null && !isReady(tables.data, source) ? source : silent;
@@ -63,11 +64,6 @@ export function recordCopies(
     results.find(({ failure }) => failure)?.failure ??
     (silent && away ? awayFault(tables.data, away) : null)
   );
-}
-
-/** Nothing speaks against the copy of an earlier release. */
-function hasWorked({ provenance }: KeptData): boolean {
-  return provenance?.hasWorked !== false;
 }
 
 /** A full member uploads a worker's data from a generation, which may also be its copy. */

@@ -257,3 +257,13 @@ test.each(["capture", "prepare", "keep"])("a first %s that fails keeps no room",
     expect.objectContaining({ what: "work" }),
   );
 });
+
+test("a client that has failed for long does not cost the last copy of a running database", () => {
+  const dependsOn = [
+    { service: "db", condition: "started", isRequired: true, restarts: false },
+  ] as const;
+  const cluster = new DiskCluster(release("v1"));
+  for (const image of ["v1", "v2", "v3", "spoils"])
+    cluster.deploy(release(image), serviceSpec("web", { image: "bad", dependsOn })).run();
+  expect(cluster.kept).toEqual(["aside: v1", "aside: v1 v2 v3", "copy: v1 v2 v3 spoils"]);
+});

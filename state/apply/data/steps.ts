@@ -40,7 +40,7 @@ import { dropWork, keptRow } from "./kept-data.ts";
 import { followFolders, forgetLoss, setMissing } from "./lost-data.ts";
 import { followSights, forgetInnerFolders, installedLineage } from "./lineage.ts";
 import { watchedBy } from "../../data/watches.ts";
-import { areWorking, provenanceOf } from "../../data/provenance.ts";
+import { gradeOf, healthOf, provenanceOf } from "../../data/provenance.ts";
 import { dropConsumed, dropCopies, recordCopies, recordSnapshot } from "./generations.ts";
 
 /** An ended operation stays for the client that follows it, and longer if it is the last one. */
@@ -163,11 +163,11 @@ function withCaptureTerms(
   const [state, { source, provenance, request, volumes }] = [tables.data, operation];
   if (state.featureLevel < LINEAGE_LEVEL || source === null) return operation;
   const records = recordsOf(state, operation);
-  if (operation.phase === "capture" && provenance?.hasWorked)
-    return {
-      ...operation,
-      provenance: { ...provenance, hasWorked: areWorking(state, records, timeMs) },
-    };
+  if (operation.phase === "capture" && provenance !== undefined) {
+    const [{ hasRun: _hasRun, ...origin }, after] = [provenance, healthOf(state, records, timeMs)];
+    const isWorse = gradeOf(after) < gradeOf(provenance);
+    return isWorse ? { ...operation, provenance: { ...origin, ...after } } : operation;
+  }
   if (phase !== "capture" && request.kind !== "snapshot") return operation;
   const { isSpare: _isSpare, ...rest } = operation;
   const isTaken = operationsOn(state, volumes).some(

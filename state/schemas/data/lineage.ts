@@ -10,6 +10,8 @@ export const provenanceSchema = z.object({
   version: countSchema.nullable(),
   /** Whether its services were known to work with this data. */
   hasWorked: z.boolean(),
+  /** Set if they ran well themselves, and only a service that depends on them has failed. */
+  hasRun: z.literal(true).optional(),
 });
 
 /** What the cluster has last seen of a part on its owner. */
