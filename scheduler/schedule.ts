@@ -5,7 +5,7 @@ import type { PlanAction } from "../state/command.ts";
 import { isUnknown } from "../state/tasks/engine.ts";
 import { taskId } from "../state/ids.ts";
 import { type Job, serviceVersion } from "../state/jobs/job.ts";
-import { LATE_ROLLOUT_LEVEL, missingRollout } from "../state/jobs/old-tasks.ts";
+import { LATE_ROLLOUT_LEVEL, missingRollout, needsRollout } from "../state/jobs/old-tasks.ts";
 import { mayHaveBegun } from "../state/tasks/one-start.ts";
 import type { Exclusion, Reason, TaskMessage } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
@@ -197,7 +197,12 @@ class Pass {
     if (service !== null && this.#beginsRollout(job, service)) return;
     const planned = this.#actions.length + this.#later.length;
     if (diff.wakeAtMs !== null) this.#wakeAt(diff.wakeAtMs);
-    for (const { task, reason } of diff.stops) this.#add({ kind: "stop", task: task.id, reason });
+    for (const { task, reason } of diff.stops) {
+      // Below level 4, no rollout begins for an old replica that returns, and others may need it.
+      const isLate = reason.code === "outdated" && needsRollout(job, task) && !task.trial;
+      if (isLate && holdOn(this.#state, task)?.code === "unhealthy") this.#cache.lookAgainAt(0);
+      else this.#add({ kind: "stop", task: task.id, reason });
+    }
     for (const task of diff.losses) this.#lose(task);
     if (service !== null && diff.placements.length + diff.failing.length > 0)
       this.#place(job, service, diff);
