@@ -8,7 +8,7 @@ import { isReplicated } from "../data/replicas.ts";
 import { isKept } from "../data/kept.ts";
 import { ON_NETWORK } from "../data/lineage.ts";
 import { snapshotSetting, type Use, usesOf } from "../data/protection.ts";
-import { areWorking } from "../data/provenance.ts";
+import { areWorking, gradeOf } from "../data/provenance.ts";
 import {
   type DataOperation,
   type DataState,
@@ -223,10 +223,18 @@ export function expendable(
   const good =
     all.find(({ hasWorked, isComplete }) => hasWorked && isComplete) ?? undo ?? all.at(-1);
   const records = good?.rows.flatMap((row) => state.volumes.get(keyOf(row)) ?? []) ?? [];
-  const isFailing = job
-    ? !areWorking(state, records, now)
-    : records.some(({ lastJob }) => lastJob?.hasWorked === false);
-  const needed = [isFailing && good, (isFailing || job?.failedSteps?.[0]) && undo];
+  // A task may run on with a folder that is gone.
+  const isBroken = records.some(({ lineage }) => lineage?.break !== undefined);
+  const isFailing =
+    isBroken ||
+    (job
+      ? !areWorking(state, records, now)
+      : records.some(({ lastJob }) => lastJob?.hasWorked === false));
+  // A client may fail for weeks, so the last one whose own services ran stays too.
+  const ran = all.find(
+    ({ isComplete, rows }) => isComplete && rows.every(({ provenance }) => gradeOf(provenance) > 0),
+  );
+  const needed = isFailing ? [good, ran, undo] : [job?.failedSteps?.[0] && undo];
   const automatic = all.filter(({ isAutomatic }) => isAutomatic);
   const spare = automatic.filter(({ id }) => !needed.some((each) => each && each.id === id));
   const beforeBad = beforeBadRelease(versions, all);

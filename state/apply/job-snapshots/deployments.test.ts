@@ -445,3 +445,27 @@ test.each(["v2 back back", "v2 v3 back"])(
     expect([cluster.run(60).images, cluster.data()]).toEqual(["v1", "v1"]);
   },
 );
+
+const on = (service: string) =>
+  ({ dependsOn: [{ service, condition: "started", isRequired: true, restarts: false }] }) as const;
+
+test.each([
+  ["v4 v5", {}],
+  ["v3 spoils v3", PAUSES],
+])("the last snapshot of a running database stays while its client fails: %s", (fixes, keys) => {
+  const cluster = new DiskCluster(v("v1"));
+  for (const image of `v1 v2 v3 spoils ${fixes}`.split(" "))
+    cluster
+      .deploy(v(image, keys), web("bad", { ...on("db"), environment: { image } }))
+      .endDeployment();
+  expect(cluster.saved).toContain("v1 v2 v3");
+});
+
+test.each([
+  ["empty", { folder: "new", isEmpty: true }],
+  ["unmounted", { folder: "new", mount: "/" }],
+])("the snapshot of data that is %s outlasts its age", (_what, sight) => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2")).endDeployment();
+  cluster.skip(AUTOMATIC.ageMs - 600_000).see(sight);
+  expect(cluster.skip(700_000).saved).toEqual(["v1"]);
+});
