@@ -12,7 +12,7 @@ import { advice, type Clock, type Draft } from "./condition.ts";
 export interface LineageFacts {
   readonly nodeName: string;
   readonly break: Break | undefined;
-  /** Whether somebody has made it anew, and only backups have the earlier data. */
+  /** Whether somebody has made it anew, and only backups or snapshots have the earlier data. */
   readonly isReplaced: true | undefined;
   readonly loss: Readonly<{ fromMs: Millis; untilMs: Millis; nodeName: string }> | undefined;
   /** The data from which `orch volume recover` would start. */
@@ -29,7 +29,7 @@ interface Subject {
 }
 
 export function* ofLineage(subject: Subject, facts: LineageFacts, clock: Clock): Iterable<Draft> {
-  const [{ title, words }, { nodeName, loss }] = [subject, facts];
+  const [{ title, words }, { nodeName, loss, backup, snapshot }] = [subject, facts];
   const accept = `\`orch volume accept ${words.join(" ")}\``;
   if (facts.break !== undefined) {
     const { text, remedy } = wayBack(subject, facts, clock);
@@ -51,8 +51,14 @@ export function* ofLineage(subject: Subject, facts: LineageFacts, clock: Clock):
       code: "data-replaced",
       severity: "warning",
       summary: `${title} was made anew, and may have lost its data`,
-      cause: `The last backup from before that stays. If you meant this, run ${accept}`,
-      remedy: advice("Go back to that backup", "volume", "restore", ...words),
+      cause: sentences(
+        backup ? "The last backup from before that stays" : null,
+        snapshot ? `Snapshot ${snapshot.id} has the data from before that, and stays` : null,
+        `If you meant this, run ${accept}`,
+      ),
+      remedy: backup
+        ? advice("Go back to that backup", "volume", "restore", ...words)
+        : wayBack(subject, { ...facts, copy: undefined }, clock).remedy,
     };
   if (loss !== undefined) yield lostWrites(subject, loss);
 }

@@ -5,7 +5,7 @@ import { differing, type JobVersion, rollbackTarget } from "../jobs/job-history.
 import type { ServiceSpec } from "../spec.ts";
 import { dataMounts, dataNames, type VolumeRecord } from "../tasks/volume.ts";
 import { isReplicated } from "../data/replicas.ts";
-import { isKept } from "../data/kept.ts";
+import { isKept, keptOf } from "../data/kept.ts";
 import { ON_NETWORK } from "../data/lineage.ts";
 import { snapshotSetting, type Use, usesOf } from "../data/protection.ts";
 import { areWorking, gradeOf } from "../data/provenance.ts";
@@ -17,6 +17,7 @@ import {
   keyOf,
   type SnapshotId,
   snapshotOperations,
+  type VolumeId,
 } from "../data/records.ts";
 
 /* A snapshot is the kept data of one job, from one request. See decision 0132. */
@@ -142,6 +143,26 @@ function beforeBadRelease(
   return snapshots.find((each) => each.isAutomatic && wasReturnedTo(versions, each));
 }
 
+/** Returns the last snapshot from before a branch of the data, until a user accepts that. */
+export function beforeBranch(
+  state: DataState,
+  snapshots: readonly Snapshot[],
+  volume: VolumeId,
+): Snapshot | undefined {
+  const { branchMs, isReplaced } = state.volumes.get(keyOf(volume))?.lineage ?? {};
+  if (branchMs === undefined) return undefined;
+  if (!isReplaced && !keptOf(state, volume).some(({ remade }) => remade)) return undefined;
+  return snapshots.find(
+    ({ isComplete, rows }) =>
+      isComplete && rows.some((row) => keyOf(row) === keyOf(volume) && row.atMs < branchMs),
+  );
+}
+
+/** Leaves out those that no later snapshot descends from, and that nothing may replace. */
+function withoutBranched(state: DataState, all: readonly Snapshot[]): readonly Snapshot[] {
+  return all.filter((each) => !each.rows.some((row) => beforeBranch(state, all, row) === each));
+}
+
 /** Whether the job has left the services of the snapshot's version, and got them again. */
 function wasReturnedTo(versions: readonly JobVersion[], snapshot: Snapshot): boolean {
   const [own, ...later] = versions.filter(({ version }) => version >= snapshot.version);
@@ -171,7 +192,7 @@ export function replaceable(
   if (restoresOf(state, request.snapshot.job).length > 0) return [];
   const all = snapshotsOf(state, request.snapshot.job);
   const beforeBad = beforeBadRelease(versions, all);
-  return all
+  return withoutBranched(state, all)
     .filter(({ isAutomatic, rows }) => isAutomatic && rows.some(({ node }) => node === source))
     .filter((each, i) => i > 0 || !hasFailedBetween(versions, each, request.snapshot))
     .filter((each) => each !== beforeBad);
@@ -235,7 +256,7 @@ export function expendable(
     ({ isComplete, rows }) => isComplete && rows.every(({ provenance }) => gradeOf(provenance) > 0),
   );
   const needed = isFailing ? [good, ran, undo] : [job?.failedSteps?.[0] && undo];
-  const automatic = all.filter(({ isAutomatic }) => isAutomatic);
+  const automatic = withoutBranched(state, all).filter(({ isAutomatic }) => isAutomatic);
   const spare = automatic.filter(({ id }) => !needed.some((each) => each && each.id === id));
   const beforeBad = beforeBadRelease(versions, all);
   const isSurplus = (each: Snapshot): boolean =>

@@ -5,6 +5,7 @@ import { isHostFolder, pathOf } from "../../data/protection.ts";
 import { type DataOperation, type DataResult, isRescue, keyOf } from "../../data/records.ts";
 import { expectationOf } from "../../data/watches.ts";
 import { nodeOfVolume } from "../../indexes.ts";
+import { snapshotsOf } from "../../job-snapshots/snapshots.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { isUp } from "../../tasks/task.ts";
 import type { VolumeRecord } from "../../tasks/volume.ts";
@@ -63,17 +64,24 @@ export function followSights(
     const counted = capture ? mark : isBranch ? undefined : known.parts[id]?.mark;
     return [id, { ...place, ...scratch, ...(counted !== undefined && { mark: counted }) }] as const;
   });
-  const isOnlyInBackups = copiesOf(tables.data, record).length === 0 && record.backups?.[0];
+  const isReplaced = isBranch && isSavedWithoutCopies(tables, record);
   if (isBranch) setCopiesAside(tables, record, change);
   const next = {
     ...known,
     parts: { ...known.parts, ...Object.fromEntries(parts) },
     ...(capture && { capturedAtMs: capture.dataAtMs }),
     ...(isBranch && { branchMs: capture?.dataAtMs ?? change.timeMs }),
-    ...(isBranch && isOnlyInBackups && ({ isReplaced: true } as const)),
+    ...(isReplaced && ({ isReplaced: true } as const)),
   };
   putLineage(tables, record, next, change, before ? `the volume ${record.name} is back` : null);
   return isBranch;
+}
+
+/** Copies that are set aside carry the warning about a branch. Backups and snapshots cannot. */
+function isSavedWithoutCopies({ data: state }: Tables, record: VolumeRecord): boolean {
+  if (copiesOf(state, record).length > 0) return false;
+  const rows = snapshotsOf(state, record.job).flatMap((each) => each.rows);
+  return record.backups?.[0] !== undefined || rows.some((row) => keyOf(row) === keyOf(record));
 }
 
 /** A worker may report anything, and a result covers the parts of several records. */

@@ -469,3 +469,16 @@ test.each([
   cluster.skip(AUTOMATIC.ageMs - 600_000).see(sight);
   expect(cluster.skip(700_000).saved).toEqual(["v1"]);
 });
+
+test.each([{}, setting({ copies: 1, everyMs: 3_600_000 })])(
+  "the snapshot from before a branch stays until that is accepted: %j",
+  (keys) => {
+    const cluster = new DiskCluster(v("v1", keys)).deploy(v("v2", keys)).endDeployment();
+    cluster.see({ folder: "new", mark: 99 });
+    for (const image of ["v3", "v4"]) cluster.deploy(v(image, keys)).endDeployment();
+    cluster.see({ folder: "new", mark: 999 }, { isCramped: true });
+    expect(cluster.run().skip(2 * AUTOMATIC.ageMs).saved).toEqual(["v1"]);
+    cluster.apply({ kind: "data-accept", volume: "j_db", slot: 1 });
+    expect(cluster.run().saved).toEqual([]);
+  },
+);

@@ -48,7 +48,7 @@ export const dataLineageSchema = expectationSchema.extend({
   branchMs: countSchema.optional(),
   /** Set while its disk is so full that captures and automatic snapshots must give way. */
   isCramped: z.literal(true).optional(),
-  /** Set from a branch without copies until a user accepts it. Only backups have the old data. */
+  /** Set from a branch without copies until a user accepts it, if backups or snapshots exist. */
   isReplaced: z.literal(true).optional(),
   /** The writes that an automatic recovery has left on `nodeName`, until a user accepts that. */
   loss: z.object({ fromMs: countSchema, untilMs: countSchema, nodeName: z.string() }).optional(),

@@ -32,7 +32,11 @@ import {
 import { isReady, replicaOn } from "../../../../state/data/verdict.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
-import { recordsOfJob, snapshotsOf } from "../../../../state/job-snapshots/snapshots.ts";
+import {
+  beforeBranch,
+  recordsOfJob,
+  snapshotsOf,
+} from "../../../../state/job-snapshots/snapshots.ts";
 import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { momentOf, namesOf, placeOf, volumeWords } from "./names.ts";
 import { type DataContext, operationViews, progressOn } from "./operations.ts";
@@ -102,10 +106,14 @@ function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["l
   const copy = pointsFor(state, record, datasetOf(state, record)).find(({ isUsable }) => isUsable);
   // A snapshot shares the fate of its disk.
   const harmed = found === "older" || found === "unmounted" ? record.node : null;
-  const snapshot = snapshotsOf(state, record.job).find(
-    ({ rows, isComplete }) =>
-      isComplete && rows.some(({ name, node }) => name === record.name && node !== harmed),
-  );
+  const all = snapshotsOf(state, record.job);
+  const snapshot =
+    found === undefined
+      ? beforeBranch(state, all, record)
+      : all.find(
+          ({ rows, isComplete }) =>
+            isComplete && rows.some(({ name, node }) => name === record.name && node !== harmed),
+        );
   const [backup, { dateOffsetMs }] = [newestBackup(state, record), state];
   return {
     nodeName: placeOf(state, record.node).nodeName,

@@ -36,6 +36,7 @@ test.each([
   ["nothing", EMPTY, "data-replaced", undefined],
   ["a copy", { folder: "new", mount: "/" }, "data-replaced", undefined],
   ["a copy", { folder: "new" }, "data-replaced", "volume recover j_files"],
+  ["a snapshot", { folder: "new" }, "data-replaced", "snapshot restore j"],
   ["a backup", { folder: "new" }, "data-replaced", "volume restore j_files"],
 ] as const)(
   "data with %s that is seen as %j is %s until it is accepted",
