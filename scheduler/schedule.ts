@@ -43,7 +43,7 @@ import { diffOf, diffsOf, goesFirst, NO_SLOTS } from "./service-diffs.ts";
 import { same } from "../state/equal.ts";
 import { expiresAt } from "./batch/expiry.ts";
 import { holdOn } from "../state/data/disruption.ts";
-import { snapshotOperations } from "../state/data/records.ts";
+import { LINEAGE_LEVEL } from "../state/data/records.ts";
 import { awaitedSnapshots, isJobHeld } from "../state/job-snapshots/snapshots.ts";
 
 export interface Schedule {
@@ -282,8 +282,8 @@ class Pass {
 
   /** Releases waiting tasks whose dependencies are now ready. */
   release(job: Job, service: ServiceSpec): void {
-    const mayWait =
-      service.dependsOn.length > 0 || snapshotOperations(this.#state, job.name).length > 0;
+    // A task that has waited for a snapshot may get its node long after that is forgotten.
+    const mayWait = service.dependsOn.length > 0 || this.#state.featureLevel >= LINEAGE_LEVEL;
     if (!mayWait || service.oneOff !== undefined || job.stopped.includes(service.name)) return;
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const tasks = [...slots.values()].flat();

@@ -482,3 +482,18 @@ test.each([{}, setting({ copies: 1, everyMs: 3_600_000 })])(
     expect(cluster.run().saved).toEqual([]);
   },
 );
+
+test("a task is released although its snapshot was forgotten while it had no node", () => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.put("k", serviceSpec("x", { volumes: [named("x")], ...pinnedTo("b") }));
+  cluster.run().liveness("a", "down");
+  cluster
+    .run()
+    .deploy(v("v2"))
+    .skip(400_000)
+    .run()
+    .skip(8 * 86_400_000);
+  expect(cluster.apply({ kind: "snapshot-create", job: "k" }).kind).toBe("done");
+  cluster.run().liveness("a", "ready");
+  expect(cluster.run(60).images).toBe("v2");
+});
