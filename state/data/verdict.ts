@@ -162,7 +162,8 @@ function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis
   if (!isWorking && phase === "capture") return GO;
   const wait = isWorking ? WORKING : waitForTurn(state, operation, now);
   if (wait?.kind !== "wait") return wait ?? waitForStops(state, operation, now) ?? GO;
-  if (!isScheduled || (request.kind === "snapshot" && request.isRequired)) return wait;
+  if (request.kind !== "snapshot" || request.awaiting.length === 0 || request.isRequired)
+    return wait;
   const isUrgent = phase === "capture" || results.length > 0 || "isUrgent" in request;
   const limitMs = isUrgent ? SNAPSHOT_MS.capture : SNAPSHOT_MS.preparation;
   const hint = "With `snapshot: required`, the deployment waits for it.";

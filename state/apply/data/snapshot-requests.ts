@@ -105,7 +105,14 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
     if (request.isRequired)
       tables.history.mark(job.name, request.snapshot.version + 1, job.version - 1, true);
     const all = [...new Set([...request.awaiting, ...awaiting])];
-    tables.dataOperations.put({ ...operation, request: { ...request, ...terms, awaiting: all } });
+    // One that a user has asked for has had no time limit so far.
+    const isFirst = request.awaiting.length === 0 && operation.phase !== "capture";
+    const dataAtMs = isFirst ? change.timeMs : operation.dataAtMs;
+    tables.dataOperations.put({
+      ...operation,
+      request: { ...request, ...terms, awaiting: all },
+      dataAtMs,
+    });
   }
   const isDue = awaiting.every((name) => job.stopped.includes(name));
   const before = old ?? { ...job, version: last?.version ?? 0 };

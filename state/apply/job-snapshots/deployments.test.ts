@@ -497,3 +497,11 @@ test("a task is released although its snapshot was forgotten while it had no nod
   cluster.run().liveness("a", "ready");
   expect(cluster.run(60).images).toBe("v2");
 });
+
+test("an update gives the manual snapshot that it shares the usual time", () => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.answers.set("prepare", null);
+  cluster.apply({ kind: "snapshot-create", job: "j" });
+  expect(cluster.run(1).skip(3_600_000).deploy(v("v2")).images).toBe("v1");
+  expect(cluster.skip(SNAPSHOT_MS.preparation).run().images).toBe("v2");
+});

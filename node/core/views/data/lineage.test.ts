@@ -129,3 +129,12 @@ test("a job says which data its snapshot leaves out, and warns of a mount point"
   expect(deploymentSnapshot(state, job).snapshot).toMatchObject({ omitted: ["j:/mnt/up"] });
   expect(dataWarnings(state, job.spec).dataWarnings?.[0]?.code).toBe("mount-point");
 });
+
+test("an update says that the manual snapshot that it shared has failed", () => {
+  const cluster = new DiskCluster(db({ image: "v1" }));
+  cluster.answers.set("prepare", FULL);
+  cluster.apply({ kind: "snapshot-create", job: "j" });
+  const { state } = cluster.deploy(db({ image: "v2" }));
+  const job = present(state.jobs.get("j"), "the job exists");
+  expect(deploymentSnapshot(state, job).snapshot?.failure).toEqual(FULL);
+});

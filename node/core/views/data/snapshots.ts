@@ -124,8 +124,9 @@ function choose(state: ClusterState, job: Job, { snapshot, to }: Asked): Snapsho
 export function deploymentSnapshot(state: ClusterState, { name }: Job): Pick<JobView, "snapshot"> {
   const firstVersion = state.deploymentOf(name)?.firstVersion ?? Infinity;
   const last = snapshotOperations(state, name).findLast(
-    ({ request, isScheduled }) =>
-      request.kind !== "snapshot" || (isScheduled && request.snapshot.version + 1 >= firstVersion),
+    ({ request }) =>
+      request.kind !== "snapshot" ||
+      (request.awaiting.length > 0 && request.snapshot.version + 1 >= firstVersion),
   );
   // A restore is a deployment without a snapshot.
   if (last?.request.kind !== "snapshot" || isOpen(last)) return {};
