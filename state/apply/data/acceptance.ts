@@ -25,6 +25,9 @@ export function applyDataAccept(
   const busy = busyFault(tables, named);
   if (busy !== null) return refused(busy);
   const open = datasetOf(tables.data, named).records.filter((each) => isOpenCase(tables, each));
+  const all = open[0] ? datasetOf(tables.data, named).records : [];
+  // Setting copies aside would delete some of those that still wait for acceptance.
+  for (const record of all) acceptKept(tables, record);
   for (const record of open) {
     const { break: found, loss: _loss, isReplaced: _isReplaced, ...rest } = lineageOf(record);
     if (found !== undefined) {
@@ -34,8 +37,7 @@ export function applyDataAccept(
     const lineage = found === undefined ? rest : { ...rest, parts: {}, branchMs: change.timeMs };
     putLineage(tables, record, lineage, change, `the present data of ${record.name} was accepted`);
   }
-  for (const record of open[0] ? datasetOf(tables.data, named).records : [])
-    acceptKept(tables, record);
+  for (const record of all) acceptKept(tables, record);
   return open.length === 0 ? UNCHANGED : CHANGED;
 }
 

@@ -267,3 +267,15 @@ test("a client that has failed for long does not cost the last copy of a running
     cluster.deploy(release(image), serviceSpec("web", { image: "bad", dependsOn })).run();
   expect(cluster.kept).toEqual(["aside: v1", "aside: v1 v2 v3", "copy: v1 v2 v3 spoils"]);
 });
+
+test("accepting a break deletes no copy of the branches before it", () => {
+  const cluster = new DiskCluster(release("v1"));
+  for (const folder of ["second", "third"]) {
+    cluster.see({ folder });
+    cluster.run();
+  }
+  cluster.see({ folder: "fourth", isEmpty: true });
+  expect(cluster.run().kept).toEqual(["aside: v1", "aside: v1", "copy: v1"]);
+  accept(cluster);
+  expect(cluster.kept).toEqual(["aside: v1", "aside: v1", "aside: v1"]);
+});
