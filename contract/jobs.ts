@@ -25,6 +25,7 @@ const dataWarningSchema = z.object({
     "no-backup-target",
     "starts-empty",
     "mount-point",
+    "no-snapshot",
   ]),
   service: z.string().nullable(),
   message: z.string(),

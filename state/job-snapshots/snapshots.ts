@@ -71,7 +71,7 @@ export function recordsOfJob({ volumes }: DataState, { spec }: Job): readonly Vo
 }
 
 /** A volume that each replica has for itself is left out, even if the replicas share others. */
-function isOfReplicas({ job, service, mount }: Use): boolean {
+export function isOfReplicas({ job, service, mount }: Use): boolean {
   if (isReplicated(service)) return true;
   const [data] = mount ? dataMounts(job.name, { ...service, volumes: [mount] }) : [];
   return service.replicas > 1 && data?.isCommon !== true && data?.readOnly !== true;

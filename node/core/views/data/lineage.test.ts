@@ -138,3 +138,14 @@ test("an update says that the manual snapshot that it shared has failed", () => 
   const job = present(state.jobs.get("j"), "the job exists");
   expect(deploymentSnapshot(state, job).snapshot?.failure).toEqual(FULL);
 });
+
+test.each([
+  [1, "required", false],
+  [2, true, false],
+  [2, "required", true],
+] as const)("%i replicas with `snapshot: %s` get a warning: %s", (replicas, snapshot, warns) => {
+  const { state } = new DiskCluster(db({ replicas, protection: [{ target: null, snapshot }] }));
+  const { spec } = present(state.jobs.get("j"), "the job exists");
+  const { dataWarnings: all = [] } = dataWarnings(state, spec);
+  expect(all.some(({ code }) => code === "no-snapshot")).toBe(warns);
+});

@@ -3,15 +3,24 @@ import { oncePer } from "../../../../lib/once-per.ts";
 import { counted, someInWords } from "../../../../lib/words.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { dataGroups } from "../../../../state/data/groups.ts";
-import { settingOf, snapshotSetting, wantsCopies } from "../../../../state/data/protection.ts";
+import {
+  settingOf,
+  settingTarget,
+  snapshotSetting,
+  wantsCopies,
+} from "../../../../state/data/protection.ts";
 import { splitUnasked } from "../../../../state/data/replicas.ts";
 import { isEmptying } from "../../../../state/nodes/node-record.ts";
 import { hasSameTasks } from "../../../../state/services/service-change.ts";
 import type { JobSpec, ServiceSpec } from "../../../../state/spec.ts";
-import { anonymousTargets, engineKey } from "../../../../state/tasks/volume.ts";
+import { anonymousTargets, dataMounts, engineKey } from "../../../../state/tasks/volume.ts";
 import { serviceOfStep } from "../../../../state/services/pre-start.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
-import { isIrreplaceable, recordsOfJob } from "../../../../state/job-snapshots/snapshots.ts";
+import {
+  isIrreplaceable,
+  isOfReplicas,
+  recordsOfJob,
+} from "../../../../state/job-snapshots/snapshots.ts";
 import { shortNameFor } from "./names.ts";
 import { emptyPathWarnings } from "./empty-paths.ts";
 
@@ -30,6 +39,7 @@ export function dataWarnings(
   const all = [
     ...(version === undefined ? [] : emptyPathWarnings(state, version)),
     ...(version === undefined ? [] : mountPointWarnings(state, version)),
+    ...(version === undefined ? [] : requirementWarnings(state, version)),
     ...job.services.flatMap((service) => splitWarnings(job, service, state.featureLevel)),
     ...job.services.flatMap((service) => anonymousWarning(state, job, service) ?? []),
     ...settingWarnings(state, job),
@@ -47,6 +57,29 @@ function mountPointWarnings(state: ClusterState, job: Job): readonly DataWarning
     message: `${name} is a mount point or on a network share. It gets no snapshots, no restore or move can replace it, and orch may not notice if it goes back in time`,
     hint: "Keep the data in a folder inside a local disk, and mount that folder.",
   }));
+}
+
+/** It reads the job and not the records, so that a plan and a first deployment warn too. */
+function* requirementWarnings(state: ClusterState, job: Job): Iterable<DataWarning> {
+  const { services } = job.spec;
+  if (!services.some(({ protection }) => protection?.some((each) => each.snapshot === "required")))
+    return;
+  const uses = services.flatMap((service) =>
+    service.volumes.map((mount) => {
+      const [data] = dataMounts(job.name, { ...service, volumes: [mount] });
+      return { job, service, mount, target: settingTarget(mount), name: data?.name };
+    }),
+  );
+  for (const use of uses.filter((each) => each.mount.kind !== "tmpfs" && isOfReplicas(each))) {
+    const sharing = uses.filter((each) => each === use || (use.name && each.name === use.name));
+    if (sharing.some((each) => settingOf(each, state.featureLevel)?.snapshot === "required"))
+      yield {
+        code: "no-snapshot",
+        service: use.service.name,
+        message: `snapshot: required has no effect on ${use.target} of ${use.service.name}, because snapshots leave out the data of replicas. Updates go on without a snapshot of it`,
+        hint: "Run one replica, or give the volume `x-orch: {replicas: share}`. Otherwise write `snapshot: false` there.",
+      };
+  }
 }
 
 export function splitWarnings(
