@@ -1,3 +1,4 @@
+import { present } from "../../../lib/assert.ts";
 import { fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { snapshotSetting, usesOf } from "../../data/protection.ts";
@@ -6,6 +7,7 @@ import {
   type DataOperation,
   type DataRequest,
   isOpen,
+  keyOf,
   operationsOn,
   snapshotOperations,
   takesTurn,
@@ -13,6 +15,7 @@ import {
 import { coveredRecords, MAX_SNAPSHOTS, snapshotsOf } from "../../job-snapshots/snapshots.ts";
 import { inProgress, obstacleOf } from "../../data/verdict.ts";
 import { type Job, serviceVersion } from "../../jobs/job.ts";
+import { differing } from "../../jobs/job-history.ts";
 import { missingJob } from "../../jobs/missing-job.ts";
 import { isStep } from "../../jobs/steps.ts";
 import { type Outcome, refused } from "../../outcome.ts";
@@ -97,27 +100,64 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
   // Nothing may keep a user from leaving a bad release.
   const isRequired =
     !isRollback && records.some((record) => snapshotSetting(state, record) === "required");
-  const terms = { isRequired, ...(isRollback && ({ isUrgent: true } as const)) };
-  // No task has passed an open snapshot, so it serves this version too.
-  const open = openSnapshots(tables, job.name);
-  for (const [operation, request] of open) {
-    // A rollback requires no snapshot, so it must not choose a version that never got its own.
-    if (request.isRequired)
-      tables.history.mark(job.name, request.snapshot.version + 1, job.version - 1, true);
-    const all = [...new Set([...request.awaiting, ...awaiting])];
-    // One that a user has asked for has had no time limit so far.
-    const isFirst = request.awaiting.length === 0 && operation.phase !== "capture";
-    const dataAtMs = isFirst ? change.timeMs : operation.dataAtMs;
-    tables.dataOperations.put({
-      ...operation,
-      request: { ...request, ...terms, awaiting: all },
-      dataAtMs,
-    });
-  }
+  const terms = { isRequired, awaiting, ...(isRollback && ({ isUrgent: true } as const)) };
+  if (openSnapshots(tables, job.name).length > 0)
+    return share(tables, release, records, terms, change);
   const isDue = awaiting.every((name) => job.stopped.includes(name));
   const before = old ?? { ...job, version: last?.version ?? 0 };
-  const asked = { ...terms, awaiting, isDue, ...(old ? {} : { hasWorked: last?.hasWorked }) };
-  if (open.length === 0) queueAll(tables, before, records, asked, change);
+  const asked = { ...terms, isDue, ...(old ? {} : { hasWorked: last?.hasWorked }) };
+  queueAll(tables, before, records, asked, change);
+}
+
+/** No task has passed an open snapshot, so it serves a further version too. */
+function share(
+  tables: Tables,
+  release: Release,
+  records: readonly VolumeRecord[],
+  asked: Omit<Terms, "isDue" | "hasWorked">,
+  change: Change,
+): void {
+  const { old, job, isRollback } = release;
+  const open = openSnapshots(tables, job.name);
+  const [, request] = present(open[0], "a snapshot is open");
+  const { version } = request.snapshot;
+  // A rollback requires no snapshot, so it must not choose a version that never got its own.
+  if (request.isRequired) tables.history.mark(job.name, version + 1, job.version - 1, true);
+  const awaiting = [...new Set([...request.awaiting, ...asked.awaiting])];
+  const staysRequired = isRollback && request.isRequired && leavesWaiting(tables, release, request);
+  const terms = staysRequired ? { isRequired: true, awaiting } : { ...asked, awaiting };
+  const covered = new Set(open.flatMap(([{ volumes }]) => volumes.map(keyOf)));
+  if (isRollback || records.every((record) => covered.has(keyOf(record)))) {
+    for (const [operation, own] of open) {
+      // One that a user has asked for has had no time limit so far.
+      const isFirst = own.awaiting.length === 0 && operation.phase !== "capture";
+      const dataAtMs = isFirst ? change.timeMs : operation.dataAtMs;
+      tables.dataOperations.put({ ...operation, request: { ...own, ...terms }, dataAtMs });
+    }
+    return;
+  }
+  // The data of a node is from one moment, so a snapshot of more data begins anew.
+  for (const { id } of open.map(([operation]) => operation)) {
+    const operation = tables.dataOperations.rows.get(id);
+    if (operation && isOpen(operation)) endOperation(tables, operation, "cancelled", change);
+  }
+  const hasWorked = open.every(([{ provenance }]) => provenance?.hasWorked);
+  const isDue = awaiting.every((name) => job.stopped.includes(name));
+  queueAll(tables, { ...(old ?? job), version }, records, { ...terms, isDue, hasWorked }, change);
+}
+
+/** Whether a rollback leaves a service at the new version that waits for the snapshot. */
+function leavesWaiting(
+  tables: Tables,
+  { old, job }: Release,
+  { snapshot, awaiting }: Request,
+): boolean {
+  const { services } = job.spec;
+  const saved = tables.history.of(job.name).find(({ version }) => version === snapshot.version);
+  const returned = differing(services, old?.spec.services ?? []);
+  return differing(services, saved?.services ?? []).some(
+    (name) => awaiting.includes(name) && !returned.includes(name),
+  );
 }
 
 export function setSnapshotOwed(tables: Tables, job: Job, isSnapshotOwed: boolean): void {

@@ -505,3 +505,34 @@ test("an update gives the manual snapshot that it shares the usual time", () => 
   expect(cluster.run(1).skip(3_600_000).deploy(v("v2")).images).toBe("v1");
   expect(cluster.skip(SNAPSHOT_MS.preparation).run().images).toBe("v2");
 });
+
+test.each([
+  [["web"], true],
+  [["web", "db"], false],
+])("a snapshot stays required until all its services are rolled back: %j", (names, isOpen) => {
+  const job = (image: string) => [v(image, REQUIRED), web(image, { volumes: [named("up")] })];
+  const cluster = new DiskCluster(...job("v1"));
+  cluster.answers.set("prepare", null);
+  cluster.deploy(...job("v2"));
+  for (const service of names) {
+    const ifIndex = cluster.state.serviceRecord("j", service)?.modifiedIndex ?? 0;
+    expect(cluster.apply({ kind: "service-rollback", job: "j", service, ifIndex }).kind).toBe(
+      "done",
+    );
+  }
+  expect([cluster.run(90).data(), cluster.images, cluster.open.length > 0]).toEqual([
+    "v1",
+    "v1 v1",
+    isOpen,
+  ]);
+});
+
+test("a second update that requires more data gets all of it into the snapshot", () => {
+  const up = (image: string, snapshot: false | "required") =>
+    web(image, { volumes: [named("up")], ...setting({ snapshot }) });
+  const cluster = new DiskCluster(v("v1"), up("v1", false));
+  cluster.answers.set("prepare", null);
+  cluster.deploy(v("v2"), up("v1", false)).deploy(v("v3"), up("v3", "required")).answers.clear();
+  expect([cluster.run().images, cluster.saved]).toEqual(["v3 v3", ["v1 + v1"]]);
+  expect(cluster.snapshots).toMatchObject([{ version: 1, hasWorked: true, isComplete: true }]);
+});
