@@ -1,3 +1,4 @@
+import { RollingHash } from "../../lib/rolling-hash.ts";
 import { hasSameField, same } from "../equal.ts";
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
 import { isOfRole } from "./constraint.ts";
@@ -48,6 +49,20 @@ export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
     (key === "volumes" && same(a.volumes.map(withoutOwn), b.volumes.map(withoutOwn))) ||
     (key === "constraints" && same(withoutRoles(a), withoutRoles(b)));
   return keys.length === taskFields(b).length && keys.every(isSame);
+}
+
+/** Changes with all that the service's tasks get, for when the earlier service is not kept. */
+export function digestOfTasks(service: ServiceSpec): string {
+  const hash = new RollingHash();
+  const fields = Object.entries(service).filter(([key]) => !RESTARTS_NOTHING.has(key));
+  hash.add(JSON.stringify(Object.fromEntries(fields), inKeyOrder));
+  return hash.digest();
+}
+
+/** Nodes may hold the same object with its keys in another order. */
+function inKeyOrder(_key: string, value: unknown): unknown {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** Older releases dropped `node.role`. Only the tasks on a node with the wrong role move. */

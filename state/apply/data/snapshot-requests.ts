@@ -20,7 +20,8 @@ import { missingJob } from "../../jobs/missing-job.ts";
 import { isStep } from "../../jobs/steps.ts";
 import { type Outcome, refused } from "../../outcome.ts";
 import { imageKeyOf } from "../../services/image.ts";
-import type { ServiceSpec } from "../../spec.ts";
+import { digestOfTasks } from "../../services/service-change.ts";
+import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import type { VolumeRecord } from "../../tasks/volume.ts";
 import { newOperation, queue, refusalOf, volumesOf } from "./requests.ts";
@@ -81,7 +82,7 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
   const records = coveredRecords(state, job);
   const last = records.find(({ lastJob }) => lastJob)?.lastJob;
   const old = last?.isSnapshotOwed ? undefined : release.old;
-  if (last?.isSnapshotOwed) setSnapshotOwed(tables, job, false);
+  if (last?.isSnapshotOwed) clearSnapshotOwed(tables, records);
   if (records.length === 0 || (old ?? last) === undefined) return;
   const writers = records
     .flatMap((record) => usesOf(state, record))
@@ -89,8 +90,10 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
   const isRisky = (each: ServiceSpec): boolean => {
     const isMigration = isStep(job.spec, each.name);
     if (!isMigration && !writers.some(({ service }) => service === each)) return false;
-    if (old === undefined)
-      return each.image !== null && !last?.images.includes(identityOf(each) ?? "");
+    if (old === undefined) {
+      const identity = identityOf(job.spec, each);
+      return identity !== null && !last?.images.includes(identity);
+    }
     return (
       serviceVersion(job, each.name) > old.version && (isMigration || hasOtherImage(old, each))
     );
@@ -160,17 +163,29 @@ function leavesWaiting(
   );
 }
 
-export function setSnapshotOwed(tables: Tables, job: Job, isSnapshotOwed: boolean): void {
-  for (const record of coveredRecords(tables.data, job)) {
+function clearSnapshotOwed(tables: Tables, records: readonly VolumeRecord[]): void {
+  for (const record of records) {
     if (record.lastJob === undefined) continue;
-    const { isSnapshotOwed: _before, ...rest } = record.lastJob;
-    tables.volumes.put({ ...record, lastJob: isSnapshotOwed ? { ...rest, isSnapshotOwed } : rest });
+    const { isSnapshotOwed: _before, ...lastJob } = record.lastJob;
+    tables.volumes.put({ ...record, lastJob });
   }
 }
 
-/** Equal for two services with the same image. */
-export function identityOf(service: ServiceSpec): string | null {
+/** Equal for two services if one needs no snapshot after the other. Any change of a step counts. */
+function identityOf(spec: JobSpec, service: ServiceSpec): string | null {
+  if (isStep(spec, service.name)) return digestOfTasks(service);
   return imageKeyOf(service) ?? service.image;
+}
+
+/** Returns the identities of the job's services, except those that still wait for a snapshot. */
+export function identitiesOf(
+  spec: JobSpec,
+  waits: (service: ServiceSpec) => boolean,
+): readonly string[] {
+  const of = (services: readonly ServiceSpec[]) =>
+    new Set(services.flatMap((each) => identityOf(spec, each) ?? []));
+  const waiting = of(spec.services.filter(waits));
+  return [...of(spec.services)].filter((each) => !waiting.has(each));
 }
 
 function hasOtherImage(old: Job, service: ServiceSpec): boolean {

@@ -536,3 +536,35 @@ test("a second update that requires more data gets all of it into the snapshot",
   expect([cluster.run().images, cluster.saved]).toEqual(["v3 v3", ["v1 + v1"]]);
   expect(cluster.snapshots).toMatchObject([{ version: 1, hasWorked: true, isComplete: true }]);
 });
+
+test.each([
+  ["1", []],
+  ["2", ["db"]],
+])(
+  "after a removal, a step with the same image and the variable %s gets the snapshots %j",
+  (next, saved) => {
+    const job = (V: string) => [
+      v("db"),
+      serviceSpec("step", { image: "flyway", environment: { V }, ...NEVER, ...on("db") }),
+      web("web", AFTER_STEP),
+    ];
+    const cluster = after(new DiskCluster(...job("1")), "job-remove");
+    expect(cluster.deploy(...job(next)).saved).toEqual(saved);
+  },
+);
+
+test("a job that could not go back does not start without the snapshot that it requires", () => {
+  const cluster = new DiskCluster(v("v1", REQUIRED), web("web", { type: "system" }));
+  cluster.apply({ kind: "job-stop", job: "j", service: "web" });
+  cluster.answers.set("prepare", FULL);
+  // A running service cannot return to another mode.
+  cluster.run().deploy(v("v2", REQUIRED), web("web"));
+  expect(cluster.state.jobs.get("j")?.stopped).toEqual(["db", "web"]);
+  const start = () => {
+    cluster.apply({ kind: "job-start", job: "j", service: null });
+    return cluster.run().data();
+  };
+  expect(start()).toBe("v1");
+  cluster.answers.clear();
+  expect([start(), cluster.saved]).toEqual(["v1 v2", ["v1"]]);
+});

@@ -19,7 +19,7 @@ import { verdictOn } from "../../data/verdict.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { drop } from "../data/kept-data.ts";
-import { beginSnapshot, identityOf, makeDue, setSnapshotOwed } from "../data/snapshot-requests.ts";
+import { beginSnapshot, identitiesOf, makeDue } from "../data/snapshot-requests.ts";
 import { advanceAll, applyDataStep, endOperation } from "../data/steps.ts";
 import { deployedJob, endDeployment } from "../jobs/deployments.ts";
 import { returnTo } from "../jobs/verbs.ts";
@@ -77,14 +77,13 @@ function noteRemoval(tables: Tables, name: string, change: Change, remove: () =>
   const job = tables.jobs.rows.get(name);
   if (job === undefined || job.removing) return remove();
   const records = coveredRecords(tables.data, job);
-  const images = new Set(job.spec.services.flatMap((each) => identityOf(each) ?? []));
-  // An image that still waits for its snapshot has not met the data.
-  for (const each of job.spec.services)
-    if (awaitedSnapshots(tables.data, name, each.name).length > 0)
-      images.delete(identityOf(each) ?? "");
+  const images = identitiesOf(
+    job.spec,
+    (each) => awaitedSnapshots(tables.data, name, each.name).length > 0,
+  );
   const lastJob = {
     version: job.version,
-    images: [...images],
+    images,
     hasWorked: areWorking(tables.data, records, change.timeMs),
   };
   const outcome = remove();
@@ -103,9 +102,10 @@ function openRequired(operation: DataOperation): readonly string[] {
 
 /** A required snapshot may fail, be cancelled, or give way to a restore. */
 function followRequired(tables: Tables, id: string, change: Change): void {
-  const { request, phase, failure } = tables.dataOperations.rows.get(id) ?? {};
+  const { request, phase, failure, provenance } = tables.dataOperations.rows.get(id) ?? {};
   if (request?.kind !== "snapshot" || (phase !== "failed" && phase !== "cancelled")) return;
-  callOff(tables, request, failure ?? fault("conflict", "It was cancelled", ""), change);
+  const why = failure ?? fault("conflict", "It was cancelled", "");
+  callOff(tables, request, why, provenance?.hasWorked === true, change);
 }
 
 /** Applies the step of an operation, with what it means for the job of a snapshot. */
@@ -166,6 +166,7 @@ function callOff(
   tables: Tables,
   { snapshot, awaiting }: Request,
   why: Fault,
+  hasWorked: boolean,
   change: Change,
 ): void {
   const job = tables.jobs.rows.get(snapshot.job);
@@ -191,5 +192,16 @@ function callOff(
   const reason = `returns to version ${snapshot.version}, because the snapshot has failed`;
   if (returnTo(tables, job, snapshot.version, reason, change).kind !== "refused") return;
   applyJobStop(tables, { kind: "job-stop", job: job.name, service: null }, change);
-  setSnapshotOwed(tables, job, true);
+  // The job keeps the new version, so its data must remember that this needs a snapshot.
+  const { version } = snapshot;
+  const services = tables.history.of(job.name).find((each) => each.version === version)?.services;
+  const earlier = services && identitiesOf({ ...job.spec, services }, () => false);
+  const allowed = identitiesOf(job.spec, ({ name }) => awaiting.includes(name));
+  for (const record of coveredRecords(tables.data, job)) {
+    const images = [...new Set([...(earlier ?? record.lastJob?.images ?? []), ...allowed])];
+    tables.volumes.put({
+      ...record,
+      lastJob: { version, images, hasWorked, isSnapshotOwed: true },
+    });
+  }
 }

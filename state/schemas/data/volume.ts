@@ -66,15 +66,16 @@ export const volumeRecordSchema = z.object({
   /** The moment of its latest backup in each target. */
   backups: since(3, z.array(z.object({ target: z.string(), atMs: countSchema })).optional()),
   lineage: since(4, dataLineageSchema.optional()),
-  /** The last job with this data that was removed, as it was then. */
+  /** The last job with this data that was removed, or that owes a snapshot, as it was then. */
   lastJob: since(
     4,
     z
       .object({
         version: countSchema,
+        /** For a step, a digest of its whole definition. */
         images: z.array(z.string()),
         hasWorked: z.boolean(),
-        /** Set if the next job was stopped for want of a snapshot, so that its start needs one. */
+        /** Set if the job was stopped for want of a snapshot, so that its start needs one. */
         isSnapshotOwed: z.literal(true).optional(),
       })
       .optional(),
