@@ -23,6 +23,7 @@ import { imageKeyOf } from "../../services/image.ts";
 import { digestOfTasks } from "../../services/service-change.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
+import { isLive, type Task } from "../../tasks/task.ts";
 import type { VolumeRecord } from "../../tasks/volume.ts";
 import { newOperation, queue, refusalOf, volumesOf } from "./requests.ts";
 import { endOperation } from "./steps.ts";
@@ -94,6 +95,7 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
       const identity = identityOf(job.spec, each);
       return identity !== null && !last?.images.includes(identity);
     }
+    if (!isMigration && !isRollback && heldBackTask(tables, job, each)) return true;
     return (
       serviceVersion(job, each.name) > old.version && (isMigration || hasOtherImage(old, each))
     );
@@ -107,7 +109,14 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
   if (openSnapshots(tables, job.name).length > 0)
     return share(tables, release, records, terms, change);
   const isDue = awaiting.every((name) => job.stopped.includes(name));
-  const before = old ?? { ...job, version: last?.version ?? 0 };
+  const version = old
+    ? versionOfData(
+        tables,
+        old,
+        writers.map(({ service }) => service.name),
+      )
+    : last?.version;
+  const before = { ...(old ?? job), version: version ?? 0 };
   const asked = { ...terms, isDue, ...(old ? {} : { hasWorked: last?.hasWorked }) };
   queueAll(tables, before, records, asked, change);
 }
@@ -192,8 +201,48 @@ function hasOtherImage(old: Job, service: ServiceSpec): boolean {
   const before = old.spec.services.find(({ name }) => name === service.name);
   // A new or renamed service may take over data.
   if (before === undefined) return service.image !== null;
-  const [a, b] = [imageKeyOf(before), imageKeyOf(service)];
-  return a === null || b === null ? before.image !== service.image : a !== b;
+  return !haveSameImage(before, service);
+}
+
+function haveSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
+  const [a, b] = [imageKeyOf(one), imageKeyOf(other)];
+  return a === null || b === null ? one.image === other.image : a === b;
+}
+
+/** Returns the tasks of a service that were allowed to start, the oldest first. */
+function releasedTasks(tables: Tables, job: Job, service: string): readonly Task[] {
+  return tables.tasks
+    .ofSlot(job.name, service, 1)
+    .filter(({ released, isCheck }) => released !== null && !isCheck);
+}
+
+/** Returns the service's last task if that still has another image, as after a failed release. */
+export function heldBackTask(tables: Tables, job: Job, service: ServiceSpec): Task | undefined {
+  const tasks = releasedTasks(tables, job, service.name);
+  const latest = tasks.filter((task) => isLive(task) || task === tasks.at(-1));
+  return latest.some(({ spec }) => haveSameImage(spec, service)) ? undefined : latest.at(-1);
+}
+
+/** Returns the job's version, or an earlier one if no writer or step has got beyond that. */
+function versionOfData(tables: Tables, job: Job, writers: readonly string[]): number {
+  const users = job.spec.services.filter(
+    ({ name }) => writers.includes(name) || isStep(job.spec, name),
+  );
+  const held = users.flatMap((each) => heldBackTask(tables, job, each) ?? []);
+  if (held.length === 0) return job.version;
+  const found = tables.history
+    .of(job.name)
+    .findLast(
+      ({ version, services }) =>
+        version < job.version &&
+        held.every(({ spec }) =>
+          services.some((each) => each.name === spec.name && haveSameImage(each, spec)),
+        ),
+    );
+  const tasks = users.flatMap(({ name }) => releasedTasks(tables, job, name));
+  return found && tasks.every(({ version }) => version <= found.version)
+    ? found.version
+    : job.version;
 }
 
 function openSnapshots(

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
 import { fault } from "../../../lib/errors.ts";
 import { canaried } from "../../../test/fixtures/canary-cluster.ts";
 import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
@@ -9,7 +10,7 @@ import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { ON_NETWORK } from "../../data/lineage.ts";
 import { isLastResort } from "../../data/risk.ts";
 import { SNAPSHOT_MS } from "../../data/verdict.ts";
-import { AUTOMATIC } from "../../job-snapshots/snapshots.ts";
+import { AUTOMATIC, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 
 type Changes = Partial<ServiceSpec>;
@@ -568,3 +569,36 @@ test("a job that could not go back does not start without the snapshot that it r
   cluster.answers.clear();
   expect([start(), cluster.saved]).toEqual(["v1 v2", ["v1"]]);
 });
+
+const gated = (gate: string, image: string) => [
+  serviceSpec("gate", { image: gate, ...PAUSES }),
+  v(image, { ...REQUIRED, ...on("gate") }),
+];
+
+function heldBack(): DiskCluster {
+  return new DiskCluster(...gated("g1", "v1"))
+    .deploy(...gated("bad", "v2"))
+    .endDeployment()
+    .run()
+    .skip(86_400_000);
+}
+
+test("a writer that a failed release has held back gets a new snapshot, to which a rollback returns", () => {
+  const cluster = heldBack();
+  const { now } = cluster;
+  const { state } = cluster.deploy(...gated("g2", "v2"));
+  const job = present(state.jobs.get("j"), "the job exists");
+  const undo = rollbackSnapshot(state, job, state.versionsOf("j"), undefined);
+  expect([cluster.data(), undo?.version]).toEqual(["v1 v2", 1]);
+  expect(undo?.atMs).toBeGreaterThanOrEqual(now);
+});
+
+test.each([false, true])(
+  "a writer that was held back still requires its snapshot; removed: %s",
+  (isRemoved) => {
+    const cluster = heldBack();
+    if (isRemoved) after(cluster, "job-remove");
+    cluster.answers.set("prepare", FULL);
+    expect(cluster.deploy(...gated("g2", "v2")).data()).toBe("v1");
+  },
+);

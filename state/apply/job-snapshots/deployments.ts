@@ -19,7 +19,7 @@ import { verdictOn } from "../../data/verdict.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { drop } from "../data/kept-data.ts";
-import { beginSnapshot, identitiesOf, makeDue } from "../data/snapshot-requests.ts";
+import { beginSnapshot, heldBackTask, identitiesOf, makeDue } from "../data/snapshot-requests.ts";
 import { advanceAll, applyDataStep, endOperation } from "../data/steps.ts";
 import { deployedJob, endDeployment } from "../jobs/deployments.ts";
 import { returnTo } from "../jobs/verbs.ts";
@@ -79,7 +79,9 @@ function noteRemoval(tables: Tables, name: string, change: Change, remove: () =>
   const records = coveredRecords(tables.data, job);
   const images = identitiesOf(
     job.spec,
-    (each) => awaitedSnapshots(tables.data, name, each.name).length > 0,
+    (each) =>
+      awaitedSnapshots(tables.data, name, each.name).length > 0 ||
+      heldBackTask(tables, job, each) !== undefined,
   );
   const lastJob = {
     version: job.version,

@@ -122,11 +122,14 @@ function choose(state: ClusterState, job: Job, { snapshot, to }: Asked): Snapsho
 
 /** Says what has become of the snapshot of the job's last deployment. */
 export function deploymentSnapshot(state: ClusterState, { name }: Job): Pick<JobView, "snapshot"> {
-  const firstVersion = state.deploymentOf(name)?.firstVersion ?? Infinity;
+  const { firstVersion = Infinity, index = Infinity } = state.deploymentOf(name) ?? {};
+  // The snapshot of a service that was held back has an earlier version.
+  const isOwn = (operation: DataOperation, version: number): boolean =>
+    version + 1 >= firstVersion || operation.index >= index;
   const last = snapshotOperations(state, name).findLast(
-    ({ request }) =>
-      request.kind !== "snapshot" ||
-      (request.awaiting.length > 0 && request.snapshot.version + 1 >= firstVersion),
+    (each) =>
+      each.request.kind !== "snapshot" ||
+      (each.request.awaiting.length > 0 && isOwn(each, each.request.snapshot.version)),
   );
   // A restore is a deployment without a snapshot.
   if (last?.request.kind !== "snapshot" || isOpen(last)) return {};
