@@ -17,8 +17,8 @@ const web = serviceSpec("web", { replicas: 3 });
 
 /** Whole nodes with the receiver `ops`. */
 class Heard extends DataScene {
-  constructor(workers = "bc", mayVote = false) {
-    super(workers, mayVote);
+  constructor(workers = "bc", mayVote = false, level?: number) {
+    super(workers, mayVote, level);
     this.add("ops");
   }
 
@@ -305,4 +305,14 @@ test("whatever dies and returns, a receiver's picture ends as the truth, with no
   const step = fc.record({ node: fc.constantFrom("a", "b", "c"), waitMs });
   const steps = fc.array(step, { minLength: 2, maxLength: 3 });
   fc.assert(fc.property(steps, checkStory), { numRuns: 4 });
+});
+
+test("a recovery that has lost writes sends their span and their place", () => {
+  const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
+  const scene = new Heard("bc", false, 4);
+  scene.startOnB(database({ copies: 1, recover }, { partition: "at-most-one" })).lose("b");
+  const problems = scene.take(4 * MINUTE_MS).flatMap((each) => each.problems);
+  expect(problems.filter(({ code }) => code === "writes-lost")).toMatchObject([
+    { cause: expect.stringMatching(/copy of .* UTC.* until .* UTC are only on b/) },
+  ]);
 });
