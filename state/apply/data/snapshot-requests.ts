@@ -17,6 +17,7 @@ import { inProgress, obstacleOf } from "../../data/verdict.ts";
 import { type Job, serviceVersion } from "../../jobs/job.ts";
 import { differing } from "../../jobs/job-history.ts";
 import { missingJob } from "../../jobs/missing-job.ts";
+import { openRollout } from "../../jobs/rollout.ts";
 import { isStep } from "../../jobs/steps.ts";
 import { type Outcome, refused } from "../../outcome.ts";
 import { imageKeyOf } from "../../services/image.ts";
@@ -95,7 +96,7 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
       const identity = identityOf(job.spec, each);
       return identity !== null && !last?.images.includes(identity);
     }
-    if (!isMigration && !isRollback && heldBackTask(tables, job, each)) return true;
+    if (!isMigration && !isRollback && heldBackTask(tables, old, each)) return true;
     return (
       serviceVersion(job, each.name) > old.version && (isMigration || hasOtherImage(old, each))
     );
@@ -216,8 +217,9 @@ function releasedTasks(tables: Tables, job: Job, service: string): readonly Task
     .filter(({ released, isCheck }) => released !== null && !isCheck);
 }
 
-/** Returns the service's last task if that still has another image, as after a failed release. */
+/** Returns the service's last task if an open update has not given it its image yet. */
 export function heldBackTask(tables: Tables, job: Job, service: ServiceSpec): Task | undefined {
+  if (openRollout(job, service.name)?.kind !== "update") return undefined;
   const tasks = releasedTasks(tables, job, service.name);
   const latest = tasks.filter((task) => isLive(task) || task === tasks.at(-1));
   return latest.some(({ spec }) => haveSameImage(spec, service)) ? undefined : latest.at(-1);

@@ -576,11 +576,12 @@ const gated = (gate: string, image: string) => [
 ];
 
 function heldBack(): DiskCluster {
-  return new DiskCluster(...gated("g1", "v1"))
-    .deploy(...gated("bad", "v2"))
-    .endDeployment()
-    .run()
-    .skip(86_400_000);
+  const cluster = new DiskCluster(...gated("g1", "v1")).deploy(...gated("bad", "v2"));
+  const { index } = present(cluster.state.deploymentOf("j"), "the job was deployed");
+  const jobIndex = present(cluster.state.jobs.get("j"), "the job exists").modifiedIndex;
+  const failure = { code: "update-paused", cause: "", task: null } as const;
+  cluster.apply({ kind: "deployment-end", job: "j", index, jobIndex, failure });
+  return cluster.run().skip(86_400_000);
 }
 
 test("a writer that a failed release has held back gets a new snapshot, to which a rollback returns", () => {
