@@ -1,3 +1,5 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { orch } from "../../test/fixtures/api.ts";
@@ -21,7 +23,7 @@ async function serve(level = 4) {
     return done.stdout + done.stderr;
   };
   const image = () => scene.a.node.replica.state.jobs.get("j")?.spec.services[0]?.image;
-  return { scene, run, image };
+  return { scene, server, run, image };
 }
 
 const NEXT = database({ copies: 1 }, { image: "v2" });
@@ -98,4 +100,29 @@ test("the printed undo of a restore covers all services with data", async () => 
   const steps = [...output.matchAll(/step . of 2\): orch (volume recover (\S+) .*)/g)];
   expect(new Set(steps.map((step) => step[2]))).toEqual(new Set(["j_files", "j_more"]));
   for (const [, command] of steps) await run(`${command} --yes`);
+});
+
+test("a plan and a run say that an update gets no snapshot", async () => {
+  const { scene, server, run, image } = await serve();
+  const path = join(server.folder, "compose.yaml");
+  const write = (keys: string) =>
+    writeFileSync(
+      path,
+      `name: j\nservices: {db: {image: v2, volumes: [files:/files]}}\nvolumes: {files: {x-orch: {${keys}}}}`,
+    );
+  // The nodes in memory have no disk to measure.
+  const { inspector } = server.backend;
+  const { forecastSnapshot } = inspector;
+  const forecast: typeof forecastSnapshot = async (plan) => {
+    const { snapshot } = await forecastSnapshot(plan);
+    return snapshot ? { snapshot: { ...snapshot, failure: FULL } } : {};
+  };
+  Object.assign(inspector, { forecastSnapshot: forecast });
+  write("snapshot: required");
+  expect(await run(`plan ${path}`, 2)).toMatch(/Warning: the update would fail.*disk is full/);
+  write("");
+  expect(await run(`plan ${path}`, 2)).toMatch(/would go on without a snapshot.*disk is full/);
+  scene.reports.set("capture", { result: { failure: FULL } });
+  expect(await run(`run ${path}`)).toMatch(/Warning: this update has no snapshot.*disk is full/);
+  expect(image()).toContain("v2");
 });
