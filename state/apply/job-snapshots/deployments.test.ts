@@ -507,14 +507,16 @@ test("an update gives the manual snapshot that it shares the usual time", () => 
   expect(cluster.skip(SNAPSHOT_MS.preparation).run().images).toBe("v2");
 });
 
+const up = (image: string, snapshot: false | "required") =>
+  web(image, { volumes: [named("up")], ...setting({ snapshot }) });
+
 test.each([
   [["web"], true],
   [["web", "db"], false],
 ])("a snapshot stays required until all its services are rolled back: %j", (names, isOpen) => {
-  const job = (image: string) => [v(image, REQUIRED), web(image, { volumes: [named("up")] })];
-  const cluster = new DiskCluster(...job("v1"));
+  const cluster = new DiskCluster(v("v1", REQUIRED), up("v1", "required"));
   cluster.answers.set("prepare", null);
-  cluster.deploy(...job("v2"));
+  cluster.deploy(v("v2", REQUIRED), up("v2", "required"));
   for (const service of names) {
     const ifIndex = cluster.state.serviceRecord("j", service)?.modifiedIndex ?? 0;
     expect(cluster.apply({ kind: "service-rollback", job: "j", service, ifIndex }).kind).toBe(
@@ -529,8 +531,6 @@ test.each([
 });
 
 test("a second update that requires more data gets all of it into the snapshot", () => {
-  const up = (image: string, snapshot: false | "required") =>
-    web(image, { volumes: [named("up")], ...setting({ snapshot }) });
   const cluster = new DiskCluster(v("v1"), up("v1", false));
   cluster.answers.set("prepare", null);
   cluster.deploy(v("v2"), up("v1", false)).deploy(v("v3"), up("v3", "required")).answers.clear();
@@ -538,19 +538,20 @@ test("a second update that requires more data gets all of it into the snapshot",
   expect(cluster.snapshots).toMatchObject([{ version: 1, hasWorked: true, isComplete: true }]);
 });
 
+const flyway = (V: string) => [
+  v("db"),
+  serviceSpec("step", { image: "flyway", environment: { V }, ...NEVER, ...on("db") }),
+  web("web", AFTER_STEP),
+];
+
 test.each([
   ["1", []],
   ["2", ["db"]],
 ])(
   "after a removal, a step with the same image and the variable %s gets the snapshots %j",
   (next, saved) => {
-    const job = (V: string) => [
-      v("db"),
-      serviceSpec("step", { image: "flyway", environment: { V }, ...NEVER, ...on("db") }),
-      web("web", AFTER_STEP),
-    ];
-    const cluster = after(new DiskCluster(...job("1")), "job-remove");
-    expect(cluster.deploy(...job(next)).saved).toEqual(saved);
+    const cluster = after(new DiskCluster(...flyway("1")), "job-remove");
+    expect(cluster.deploy(...flyway(next)).saved).toEqual(saved);
   },
 );
 

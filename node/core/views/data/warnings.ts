@@ -77,7 +77,7 @@ function* requirementWarnings(state: ClusterState, job: Job): Iterable<DataWarni
         code: "no-snapshot",
         service: use.service.name,
         message: `snapshot: required has no effect on ${use.target} of ${use.service.name}, because snapshots leave out the data of replicas. Updates go on without a snapshot of it`,
-        hint: "Run one replica, or give the volume `x-orch: {replicas: share}`. Otherwise write `snapshot: false` there.",
+        hint: "Run one replica, or remove `required` and rely on backups.",
       };
   }
 }
