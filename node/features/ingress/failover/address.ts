@@ -73,6 +73,8 @@ export class FloatingAddress {
   #problem: IngressProblem | null = null;
   #rank: number | null = null;
   #electedAtMs = 0;
+  /** The last round in which the machine did not have the address. */
+  #lackedAtMs = -Infinity;
   #isStopping = false;
 
   constructor(parts: Parts) {
@@ -176,8 +178,10 @@ export class FloatingAddress {
     if (rank !== this.#rank) await setRank(folder, rank);
     const isLeaving = this.#rank === RANKS.serving && rank === RANKS.drained;
     this.#rank = rank;
-    if (isLeaving && hasHeir && hasAddress(address)) {
-      await leaveGently(address, basename(folder).replaceAll("-", "_"), {
+    if (!hasAddress(address)) this.#lackedAtMs = performance.now();
+    else if (isLeaving && hasHeir) {
+      const heldMs = (): number => performance.now() - this.#lackedAtMs;
+      await leaveGently(address, basename(folder).replaceAll("-", "_"), heldMs, {
         closeConnections: () => proxy.reload(),
         leave: () => endKeepalived(folder),
       });

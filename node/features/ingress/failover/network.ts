@@ -68,12 +68,27 @@ export async function findNeighbour(address: string, device: string): Promise<st
 }
 
 /**
+ * Whether no connection to the address is open. `heldMs`: for how long this machine has had it. A
+ * connection that has been silent for longer is from before an earlier move, and will never end.
+ */
+export async function isQuiet(address: string, heldMs: number): Promise<boolean> {
+  const states = ["established", "syn-recv", "fin-wait-1"].flatMap((state) => ["state", state]);
+  const sockets = (await run("ss", ["-HOtni", ...states, "src", `[${address}]`])).split("\n");
+  const silentMs = (line: string): number => Number(/ lastack:(\d+)/.exec(line)?.[1] ?? 0);
+  if (sockets.some((line) => line !== "" && silentMs(line) <= heldMs)) return false;
+  // A connection to a published port has no socket on this machine.
+  const flows = ["-L", "-p", "tcp", "--state", "ESTABLISHED", "--dst-nat", "--orig-dst", address];
+  return (await run("conntrack", flows).catch(() => "")) === "";
+}
+
+/**
  * A connection cannot follow the address to another machine. So this drops the first packets of new
  * ones, which their clients repeat, and lets the open ones finish before `leave` runs.
  */
 export async function leaveGently(
   address: string,
   table: string,
+  heldMs: () => number,
   steps: Readonly<Record<"closeConnections" | "leave", () => Promise<unknown>>>,
 ): Promise<void> {
   const [header, type] = isIPv4(address) ? ["ip", "ipv4_addr"] : ["ip6", "ipv6_addr"];
@@ -82,17 +97,11 @@ export async function leaveGently(
     set held { type ${type}; flags timeout; elements = { ${address} timeout ${HOLD_S}s }; }
     chain hold { type filter hook prerouting priority raw; ${header} daddr @held tcp flags & (syn | ack) == syn drop; }
   }\n`;
-  const states = ["established", "syn-recv", "fin-wait-1"].flatMap((state) => ["state", state]);
-  // A connection to a published port has no socket on this machine.
-  const flows = ["-L", "-p", "tcp", "--state", "ESTABLISHED", "--dst-nat", "--orig-dst", address];
-  const isQuiet = async (): Promise<boolean> =>
-    (await run("ss", ["-Htn", ...states, "src", `[${address}]`])) === "" &&
-    (await run("conntrack", flows).catch(() => "")) === "";
   // The address must move even on a machine that lacks these programs.
   await run("nft", ["-f", "-"], rules)
     .then(() => {
       void steps.closeConnections();
-      return pollUntil(isQuiet, FINISH_MS, LOOK_MS);
+      return pollUntil(() => isQuiet(address, heldMs()), FINISH_MS, LOOK_MS);
     })
     .catch(() => undefined);
   await steps.leave();
