@@ -144,7 +144,7 @@ export class DataAtStake {
     return records.flatMap((record) => {
       if (isReady(state, record.node) || this.#newestElsewhere(record) !== undefined) return [];
       const hasCopy = copiesOf(state, record).some(({ node }) => node === this.#node);
-      if ((!hasCopy && !this.#backupHere(record)) || isPhantom(state, record)) return [];
+      if ((!hasCopy && !this.#backupHere(this.#sound(record))) || isPhantom(state, record)) return [];
       const { name, slot, bytes = null, nodeName } = record;
       return {
         code: "data-lost",
@@ -197,8 +197,20 @@ export class DataAtStake {
       ?.target;
   }
 
+  /** Leaves out the backups in damaged repositories, whose restore may fail. */
+  #sound(record: VolumeRecord): VolumeRecord {
+    const backups = (record.backups ?? []).filter(
+      ({ target }) => this.#state.backupTargets.get(target)?.damage === undefined,
+    );
+    return { ...record, backups };
+  }
+
   #whyUnsaved(record: VolumeRecord): string {
-    const [here, any] = [this.#backupHere(record), newestBackup(this.#state, record)];
+    const sound = this.#sound(record);
+    const [here, any] = [this.#backupHere(sound), newestBackup(this.#state, sound)];
+    const damaged = any ? undefined : newestBackup(this.#state, record);
+    if (damaged !== undefined)
+      return `The backups in ${damaged.target} are damaged, and no node that is up has a copy. \`orch status\` says how to repair them`;
     if (any === undefined) return "It has no backup, and no copy on a node that is up";
     const place = here === undefined ? "a node that is away" : "this machine too";
     return `Its backup in ${here ?? any.target} is on ${place}, and no node that is up has a copy. \`orch backup add\` adds a repository elsewhere`;
@@ -207,7 +219,7 @@ export class DataAtStake {
   #newestElsewhere(record: VolumeRecord): { what: string; atMs: Millis } | undefined {
     const state = this.#state;
     const copy = copiesOf(state, record).find(({ node }) => this.#survives(node));
-    const backups = (record.backups ?? []).filter(({ target }) => {
+    const backups = (this.#sound(record).backups ?? []).filter(({ target }) => {
       const onNode = state.backupTargets.get(target)?.onNode;
       return onNode === undefined || this.#survives(onNode);
     });

@@ -197,6 +197,12 @@ test("a repository on another node counts while that node is up", () => {
   expect(findingOf(scene, "data-lost").cause).toContain("on a node that is away");
 });
 
+test("a damaged repository is no protection", () => {
+  const scene = withRepositoryOn("c");
+  Object.assign(present(scene.state.backupTargets.get("near"), "it was added"), { damage: "Bad" });
+  expect(findingOf(scene, "data-lost").cause).toContain("The backups in near are damaged");
+});
+
 test("after a first loss, the machine with the last backup is named", () => {
   const scene = withRepositoryOn("c");
   scene.lose("b");
