@@ -26,9 +26,9 @@ export async function spareBytes(
   return Math.floor(bavail * bsize - Math.min(reserve.maxBytes, reserve.share * blocks * bsize));
 }
 
-/** False if the disk cannot be measured. */
-export async function isCramped(place: Place, wasCramped: boolean): Promise<boolean> {
-  return (await spareBytes(place, wasCramped ? ROOMY : CRAMPED).catch(() => 0)) < 0;
+/** Negative if the disk is cramped. Zero if it cannot be measured. */
+export function bytesUntilCramped(place: Place, wasCramped: boolean): Promise<number> {
+  return spareBytes(place, wasCramped ? ROOMY : CRAMPED).catch(() => 0);
 }
 
 /** Throws OrchError `too-large` unless the store can take `bytes` more, and keep its reserve. */

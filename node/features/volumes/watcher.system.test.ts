@@ -115,3 +115,16 @@ test("a node says when its disk is almost full, and when it has room again", asy
     .poll(() => reports.at(-1))
     .toMatchObject({ order: "2", result: { isCramped: false } });
 });
+
+test("a node says that its disk fills fast, before it is almost full", async () => {
+  const { watch, reports, start, container, change } = await setUp();
+  const watcher = start();
+  watcher.update([watch]);
+  await watcher.check(container);
+  const write = () => {
+    change("head -c 100K /dev/zero >> disk/filler");
+    return reports[0]?.result;
+  };
+  await expect.poll(write, { interval: 100, timeout: 30_000 }).toBeDefined();
+  expect(reports[0]?.result).toMatchObject({ isFilling: true, isCramped: false });
+});

@@ -4,7 +4,7 @@ import { readJsonFile, replaceFile } from "../../../io/files.ts";
 import { pause, within } from "../../../io/waits.ts";
 import { messageOf, OrchError } from "../../../lib/errors.ts";
 import { type Place, possiblePlaces } from "../../../runtime/data/places.ts";
-import { isCramped } from "../../../runtime/data/room.ts";
+import { bytesUntilCramped } from "../../../runtime/data/room.ts";
 import { sightsOf, writeMark } from "../../../runtime/data/sights.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";
 import type { ContainerSpec } from "../../../runtime/engine.ts";
@@ -26,6 +26,8 @@ type Lane = "local" | "other";
 const LOOK_MS = 1_000;
 /** A look that hangs, as on a dead network file system, holds up a start only this long. */
 const PATIENCE_MS = 5_000;
+/** The time for a report to the manager, its order, and the deletion of a capture. */
+const LEAD_MS = 5_000;
 
 export interface WatcherParts {
   readonly host: DataHost;
@@ -43,12 +45,21 @@ interface Entry {
   isDue: boolean;
 }
 
+/** A measurement of a disk, and how fast it has filled since the one before. */
+interface Trend {
+  readonly atMs: number;
+  readonly roomBytes: number;
+  readonly bytesPerMs: number;
+}
+
 /** Carries out the `watch` orders. See decision 0131. */
 export class Watcher {
   readonly #parts: WatcherParts;
   #entries: ReadonlyMap<string, Entry>;
   /** One look at a time in each, so that a file system that hangs blocks only one thread. */
   readonly #queues: Map<Lane, Promise<unknown>> = new Map();
+  /** By the id of the part, because a watch gets another id with each change. */
+  readonly #trends = new Map<string, Trend>();
   #saving: Promise<unknown> = Promise.resolve();
   #rounds: AbortController | undefined;
 
@@ -71,6 +82,8 @@ export class Watcher {
       this.#saving = this.#saving
         .then(() => replaceFile(this.#parts.file, JSON.stringify(watches)))
         .catch((error: unknown) => this.#parts.log(`Cannot save the watches: ${messageOf(error)}`));
+    const parts = new Set(watches.flatMap((watch) => watch.parts.map(({ id }) => id)));
+    for (const id of this.#trends.keys()) if (!parts.has(id)) this.#trends.delete(id);
     // A look before the first orders had nobody to tell.
     if (this.#rounds === undefined) for (const entry of this.#entries.values()) entry.isDue = true;
     this.#rounds = new AbortController();
@@ -104,35 +117,47 @@ export class Watcher {
 
   async #follow(entries: readonly Entry[], signal: AbortSignal): Promise<void> {
     while (!signal.aborted && entries.some((entry) => entry.isDue || isFollowed(entry.watch))) {
-      const disks = new Map<string, Promise<boolean>>();
+      const disks = new Map<string, Promise<number>>();
       for (const entry of entries) {
         const { watch, places = [] } = entry;
         if (signal.aborted) return;
-        const isCrampedNow = (place: Place): Promise<boolean> => {
+        const roomOf = async (place: Place): Promise<readonly [Place, number]> => {
           const key = `${dirname(place.store)} ${watch.isCramped}`;
-          const answer = disks.get(key) ?? isCramped(place, watch.isCramped);
+          const answer = disks.get(key) ?? bytesUntilCramped(place, watch.isCramped);
           disks.set(key, answer);
-          return answer;
+          return [place, await answer];
         };
-        const isChanged =
-          watch.wasCaptured &&
-          laneOf(entry) === "local" &&
-          (await Promise.all(places.map(isCrampedNow))).includes(true) !== watch.isCramped;
-        if (entry.isDue || isChanged || watch.expected.break !== undefined) await this.#look(entry);
+        const isMeasured = watch.wasCaptured && laneOf(entry) === "local";
+        const rooms = isMeasured ? await Promise.all(places.map(roomOf)) : [];
+        const isChanged = isMeasured && rooms.some(([, bytes]) => bytes < 0) !== watch.isCramped;
+        const isFilling =
+          !watch.isCramped && rooms.map((room) => this.#isFilling(...room)).includes(true);
+        if (entry.isDue || isChanged || isFilling || watch.expected.break !== undefined)
+          await this.#look(entry, isFilling);
       }
       await pause(LOOK_MS, signal, { ref: false });
     }
   }
 
+  /** Notes the room. True if the disk has filled twice in a row so fast that it is cramped soon. */
+  #isFilling({ part }: Place, roomBytes: number): boolean {
+    const [last, atMs] = [this.#trends.get(part.id), performance.now()];
+    // New orders begin a round at once.
+    if (last !== undefined && atMs - last.atMs < LOOK_MS / 2) return false;
+    const bytesPerMs = last ? (last.roomBytes - roomBytes) / (atMs - last.atMs) : 0;
+    this.#trends.set(part.id, { atMs, roomBytes, bytesPerMs });
+    return Math.min(bytesPerMs, last?.bytesPerMs ?? 0) * LEAD_MS > Math.max(0, roomBytes);
+  }
+
   /** Tells the manager any news. Null if the node cannot look now. */
-  #look(entry: Entry): Promise<Sights | null> {
+  #look(entry: Entry, isFilling = false): Promise<Sights | null> {
     const earlier = this.#queues.get(laneOf(entry)) ?? Promise.resolve();
-    const look = earlier.then(() => this.#lookNow(entry)).catch(() => null);
+    const look = earlier.then(() => this.#lookNow(entry, isFilling)).catch(() => null);
     this.#queues.set(laneOf(entry), look);
     return look;
   }
 
-  async #lookNow(entry: Entry): Promise<Sights> {
+  async #lookNow(entry: Entry, isFilling: boolean): Promise<Sights> {
     const { id, parts, expected, mayMark } = entry.watch;
     let sights = await sightsOf(entry.places ?? []);
     if (Object.keys(sights).length < parts.length || expected.break || isNews(expected, sights)) {
@@ -148,10 +173,11 @@ export class Watcher {
       const isFirst = sight.mark === undefined && !expected.parts[place.part.id]?.mark;
       if (mayMark && isFirst && breakOf(expected, sights) === null)
         await writeMark(place, 0).catch(() => undefined);
-      isFull ||= entry.watch.wasCaptured && (await isCramped(place, entry.watch.isCramped));
+      isFull ||= entry.watch.wasCaptured && (await bytesUntilCramped(place, entry.watch.isCramped)) < 0;
     }
-    if (isNews(expected, sights) || isFull !== entry.watch.isCramped)
-      this.#parts.report({ order: id, result: { sights, isCramped: isFull } });
+    const result = { sights, isCramped: isFull, ...(isFilling && { isFilling }) };
+    if (isNews(expected, sights) || isFilling || isFull !== entry.watch.isCramped)
+      this.#parts.report({ order: id, result });
     return sights;
   }
 }

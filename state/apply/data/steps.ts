@@ -36,7 +36,7 @@ import { setTied } from "./anonymous-volumes.ts";
 import { noteFindings, noteRound } from "./backup-findings.ts";
 import { ignoreVolume } from "./found-volumes.ts";
 import { stopTask } from "../stop-task.ts";
-import { dropWork, keptRow } from "./kept-data.ts";
+import { dropCapture, dropWork, keptRow } from "./kept-data.ts";
 import { followFolders, forgetLoss, setMissing } from "./lost-data.ts";
 import { followSights, forgetInnerFolders, installedLineage } from "./lineage.ts";
 import { watchedBy } from "../../data/watches.ts";
@@ -60,6 +60,9 @@ export function applyDataResult(
     const isOther = followSights(tables, watched, result, change);
     if (isOther && tables.volumes.rows.get(keyOf(watched))?.lineage?.break === undefined)
       endReaders(tables, watched, change);
+    // A forecast may be wrong, so it costs only a capture and never a snapshot.
+    if (result.isFilling && !operationsOn(tables.data, [watched]).some(isOpen))
+      dropCapture(tables, watched, change);
     return CHANGED;
   }
   const dropped = tables.keptData.rows

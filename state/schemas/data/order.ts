@@ -162,6 +162,8 @@ export const dataResultSchema = z.object({
   folders: z.record(z.string(), z.string()).optional(),
   sights: since(4, sightsSchema.optional()),
   isCramped: since(4, z.boolean().optional()),
+  /** Set if the disk fills so fast that it is cramped within seconds. */
+  isFilling: since(4, z.literal(true).optional()),
   /** Set if an install has put the generation itself in place. */
   hasConsumed: since(4, z.literal(true).optional()),
   /** Absent if the order was carried out, and all that it wrote is on the disk. */

@@ -149,3 +149,21 @@ test.each([
   const { dataWarnings: all = [] } = dataWarnings(state, spec);
   expect(all.some(({ code }) => code === "no-snapshot")).toBe(warns);
 });
+
+test("a disk that fills fast loses its idle capture, and keeps its snapshots", () => {
+  const cluster = new DiskCluster(db({ protection: [{ target: null, copies: 1 }] }));
+  cluster.snapshot();
+  const copy = { kind: "copy", volume: "j_db", slot: 1 } as const;
+  const afterReport = () => {
+    cluster.see({ mark: 1_000 }, { isFilling: true });
+    return cluster.state.volumes.get("j_db.1")?.hasCapture;
+  };
+  cluster.apply({ kind: "data-request", request: copy, isScheduled: false });
+  cluster.run();
+  cluster.apply({ kind: "data-request", request: copy, isScheduled: false });
+  expect(afterReport()).toBe(true);
+  cluster.run();
+  expect(afterReport()).toBeUndefined();
+  const dropped = [...cluster.state.keptData.values()].filter((row) => row.dropped);
+  expect(dropped).toMatchObject([{ kind: "work" }]);
+});
