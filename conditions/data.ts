@@ -1,6 +1,6 @@
 import type { Advice } from "../contract/conditions.ts";
 import type { MomentView, OperationView } from "../contract/volume-data.ts";
-import { OPERATION_NOUNS, spanInWords } from "../lib/data-words.ts";
+import { GONE_BACK_RISK, OPERATION_NOUNS, spanInWords } from "../lib/data-words.ts";
 import type { Fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { counted, sentences, someInWords } from "../lib/words.ts";
@@ -46,7 +46,7 @@ export interface VolumeFacts {
   readonly backups: readonly BackupFacts[];
   readonly takeover: OperationView | undefined;
   /** Data of a former owner that is up again, which no move has left. */
-  readonly returned: MomentView | undefined;
+  readonly returned: (MomentView & { readonly hasGoneBack: true | undefined }) | undefined;
   /** Set if its node is up but lacks it, and a copy or a backup exists. */
   readonly missing: (Omit<Rescue, "isPassing"> & { readonly nodeName: string }) | undefined;
   /** The last copy from before somebody made its folder anew. */
@@ -131,12 +131,15 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
   yield* ofLoss(volume);
   yield* ofSchedules(volume, clock);
   if (volume.missing !== undefined || volume.lineage?.loss || returned === undefined) return;
-  const { nodeName, generation } = returned;
+  const { nodeName, generation, hasGoneBack } = returned;
+  const risk = hasGoneBack
+    ? `It ${GONE_BACK_RISK}`
+    : "The services went on without it, so it may have writes that they lack";
   yield {
     code: "data-returned",
     severity: "info",
-    summary: `${nodeName} has data of ${title} that may be newer`,
-    cause: `The services went on without it, so it may have writes that they lack. To use it in place of the present data, run \`orch volume recover ${words.join(" ")} --from ${nodeName} --generation ${generation}\``,
+    summary: `${nodeName} has data of ${title} that ${hasGoneBack ? "had gone back in time" : "may be newer"}`,
+    cause: `${risk}. To use it in place of the present data, run \`orch volume recover ${words.join(" ")} --from ${nodeName} --generation ${generation}\``,
     remedy: advice(
       "If nobody needs it, delete it",
       "volume",

@@ -57,6 +57,7 @@ const keptSchema = shape("KeptData", {
     .describe(
       "It is the only or the newest data in reach, or may have writes that the volume lacks",
     ),
+  hasGoneBack: z.boolean().optional().describe("It was replaced because it had gone back in time"),
 });
 export interface KeptView extends DataOf<typeof keptSchema> {}
 

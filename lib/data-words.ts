@@ -65,3 +65,7 @@ export function spanInWords(spanMs: number): string {
   const [unitMs, unit] = unitOf(spanMs);
   return counted(Math.max(0, Math.floor(spanMs / unitMs)), unit);
 }
+
+/** About data that was replaced because it had gone back in time. */
+export const GONE_BACK_RISK =
+  "has writes that the volume lacks only if a task ran on it before orch noticed, or if you went back even further";

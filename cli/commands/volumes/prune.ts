@@ -1,4 +1,5 @@
 import type { KeptView } from "../../../contract/volume-data.ts";
+import { GONE_BACK_RISK } from "../../../lib/data-words.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { deleteKept, keptLine } from "../../kept-data.ts";
@@ -11,7 +12,9 @@ export interface PruneFlags {
   readonly yes?: boolean;
 }
 
-function riskText({ risk, nodeStatus }: KeptView): string {
+function riskText({ risk, nodeStatus, hasGoneBack }: KeptView): string {
+  if (risk === "other-writes" && hasGoneBack)
+    return `this had gone back in time. It ${GONE_BACK_RISK}`;
   if (risk === "other-writes") return "this may have writes that the volume lacks";
   const reach = nodeStatus === "down" ? "keeps, and its node is down" : "can reach";
   return `this is the ${risk} data of the volume that the cluster ${reach}`;

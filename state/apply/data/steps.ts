@@ -253,6 +253,7 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
       atMs: record.lineage?.break === undefined ? lastSeenMs : 0,
       ...partial,
       ...(operation.request.kind === "move" && { isMoved: true }),
+      ...(record.lineage?.break === "older" && { hasGoneBack: true }),
     });
     const [inTheWay] = isSameNode ? [left] : keptInPlace(tables.data, volume, target.id);
     if (inTheWay !== undefined)

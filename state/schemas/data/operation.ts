@@ -124,6 +124,8 @@ export const keptDataSchema = volumePartsSchema.extend({
   isUnconfirmed: since(4, z.literal(true).optional()),
   /** Set if a move has left it, so the volume has all its writes. */
   isMoved: z.literal(true).optional(),
+  /** Set if it was replaced because it had gone back to an earlier time. */
+  hasGoneBack: since(4, z.literal(true).optional()),
   /** Set if it was the last copy before somebody made the folder of `volume` anew. */
   remade: z.object({ volume: text, index: countSchema }).optional(),
   /** Set if the node was told to delete it, and has answered that the files are not its own. */

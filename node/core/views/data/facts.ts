@@ -95,7 +95,7 @@ export function volumeFacts(
       missing: source ? { ...source, ...placeOf(state, record.node) } : undefined,
       replaced: replaced && momentOf(state, replaced),
       takeover: moving && viewOf(moving),
-      returned: returned && momentOf(state, returned),
+      returned: returned && { ...momentOf(state, returned), hasGoneBack: returned.hasGoneBack },
     };
   });
 }

@@ -167,3 +167,18 @@ test("a disk that fills fast loses its idle capture, and keeps its snapshots", (
   const dropped = [...cluster.state.keptData.values()].filter((row) => row.dropped);
   expect(dropped).toMatchObject([{ kind: "work" }]);
 });
+
+test("data that had gone back in time is not called newer after a recovery", () => {
+  const scene = sceneAt().startOnB(database({ copies: 1 }));
+  scene.world.pass(10_000);
+  scene.see({ mark: 0 });
+  const copy = [...scene.a.node.replica.state.keptData.values()].find(({ kind }) => kind === "copy");
+  const { node, generation } = present(copy, "it was copied");
+  const request = { kind: "recover", ...VOLUME, node, generation, despiteOwner: true } as const;
+  scene.write({ kind: "data-request", request, isScheduled: false });
+  scene.world.pass(20_000);
+  expect(find(scene, "data-returned")).toMatchObject({
+    summary: "b has data of j_files that had gone back in time",
+    cause: expect.stringContaining("only if a task ran on it"),
+  });
+});

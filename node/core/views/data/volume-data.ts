@@ -116,6 +116,7 @@ function keptView(state: ClusterState, row: KeptData, context: DataContext): Kep
     trouble: progress?.trouble ?? null,
     staysOnDisk: !state.nodes.has(row.node) || (row.generation === IN_PLACE && isUsersFolder(row)),
     risk: riskOf(state, row),
+    ...(row.hasGoneBack && { hasGoneBack: true }),
   };
 }
 
