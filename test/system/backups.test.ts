@@ -126,7 +126,7 @@ test("a server that has gone back to an older disk keeps and reports its newer b
   await expect(orch(FRESH, restore)).rejects.toThrow(`--snapshot ${id}`);
   expect(await orch(FRESH, `${restore} --snapshot ${id}`)).toContain("restored secret newer");
 
-  await orch(BACK, "backup accept far");
+  expect(await orch(BACK, "backup accept far")).toContain("`orch backup run far` looks for them");
   await orch(BACK, "backup run");
   expect(await orch(BACK, "backup ls far")).not.toContain(id);
   expect(await orch(BACK, "status")).not.toContain("has not made");

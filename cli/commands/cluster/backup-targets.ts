@@ -201,7 +201,7 @@ export async function backupAccept(
   if (quiet) return print(name);
   note(
     written.changed
-      ? `The other writer's backups in ${name} now age out like this cluster's own. If it makes more, they are reported again.`
+      ? `The reported backups in ${name} now age out like this cluster's own. Any that the other writer has made since this cluster's last backup are not accepted yet: \`orch backup run ${name}\` looks for them.`
       : `No backups of another writer are known in ${name}. \`orch backup run ${name}\` looks for them.`,
   );
 }
