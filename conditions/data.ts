@@ -171,7 +171,7 @@ function isLate(
   { everyMs, sinceMs, isBusy, failure }: Schedule,
   clock: Clock,
 ): boolean {
-  if (failure !== null) return atMs === null || clock.isPast(atMs + everyMs);
+  if (failure !== null) return true;
   const dueMs = atMs === null ? sinceMs : atMs + everyMs;
   return clock.isPast(dueMs + SLACK_MS + (isBusy ? everyMs : 0));
 }
@@ -230,6 +230,7 @@ function* lateCopy(
 export function* lateBackup(title: string, backup: BackupFacts, clock: Clock): Iterable<Draft> {
   const { target, atMs, restoreFrom } = backup;
   if (!isLate(atMs, backup, clock)) return;
+  const purpose = backup.failure === null ? "Back up now" : "Remove the cause, and back up again";
   yield {
     code: "backup-late",
     severity: "warning",
@@ -240,7 +241,7 @@ export function* lateBackup(title: string, backup: BackupFacts, clock: Clock): I
         : `The restore of the cluster is not complete. Repeat \`orch cluster restore --from ${restoreFrom}\` with its password`,
       atMs === null ? "There is none yet" : `The newest one is ${clock.ageOf(atMs)} old`,
     ),
-    remedy: restoreFrom === null ? advice("Back up now", "backup", "run", target) : null,
+    remedy: restoreFrom === null ? advice(purpose, "backup", "run", target) : null,
     diagnosis: advice("See the backups", "backup", "ls"),
   };
 }

@@ -197,3 +197,22 @@ test("a slot that was scaled away, and has the files of another, has no conditio
   expect(said).toContain("j_files");
   expect(said).not.toContain("replica 2");
 });
+
+test("a failed backup is a problem although the last one is recent, until one succeeds", () => {
+  const scene = new DataScene().startOnB(database());
+  scene.write({ kind: "backup-target-put", target: { ...TARGET, everyMs: 86_400_000 } });
+  scene.world.pass(10_000);
+  const backUp = () => {
+    scene.write({ kind: "backup-round", target: "far", isScheduled: false });
+    scene.world.pass(10_000);
+  };
+  scene.reports.set("capture", { result: { failure: { ...FULL, hint: "Raise `max_pause`." } } });
+  backUp();
+  expect(find(scene, "backup-late")).toMatchObject({
+    cause: expect.stringMatching(/Raise `max_pause`.*The newest one is/),
+    remedy: { purpose: expect.stringContaining("cause"), arguments: ["backup", "run", "far"] },
+  });
+  scene.reports.clear();
+  backUp();
+  expect(scene.problems).toEqual([]);
+});
