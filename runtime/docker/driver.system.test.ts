@@ -241,9 +241,9 @@ test("the VOLUME of an image outlives a task, but a new job of the same name get
   }
   expect(seen).toEqual(["/kept/0", "/kept/0 /kept/1", "/kept/2"]);
   const copied = { ...keys, usedAnonymous: ["/kept"] };
-  await expect(bench.runs(spec(FOREVER, { ...copied, volumesSinceMs: nowMs + 2 }))).rejects.toThrow(
-    "no longer on this node",
-  );
+  const refused = bench.runs(spec(FOREVER, { ...copied, volumesSinceMs: nowMs + 2 }));
+  await expect(refused).rejects.toThrow("no longer on this node");
+  await expect(refused).rejects.toHaveProperty("fault.hint", expect.stringMatching(/^If it has a/));
 
   // Only the path that another container provides is left out.
   const other = await client.createContainer({

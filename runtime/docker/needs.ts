@@ -96,7 +96,7 @@ async function requireAnonymous(client: Docker, spec: ContainerSpec): Promise<vo
   for (const target of usedAnonymous)
     if (await hasVolume(client, anonymousVolumeName(spec, target))) return;
   const message = `The anonymous volume of ${slot} is no longer on this node`;
-  const hint = `Run \`orch volume recover ${job}.${service}\` to start from a copy, or \`orch volume forget\` to start empty.`;
+  const hint = `If it has a copy or a backup, \`orch status\` says how to start from that. To start empty, run \`orch volume forget ${job}.${service}\`.`;
   throw new OrchError(fault("engine-refused", message, hint, { task, isAnonymousMissing: true }));
 }
 
