@@ -1,4 +1,6 @@
+import { nodeOfVolume } from "../indexes.ts";
 import { dataMounts, engineVolumeName, hostPath } from "../tasks/volume.ts";
+import { hasFilesOf } from "./path-users.ts";
 import { isHostFolder, usesOf, wantsBackup } from "./protection.ts";
 import type { DataState } from "./records.ts";
 
@@ -12,6 +14,8 @@ export function uncoveredBy(state: DataState, target: string): readonly Uncovere
   const reasons = new Map<string, string>();
   for (const record of state.volumes.values()) {
     if (!record.isUsed || wantsBackup(state, record, target)) continue;
+    const others = record.name.includes(":/") ? state.volumes.where(nodeOfVolume, record.node) : [];
+    if (others.some((each) => hasFilesOf(each, record) && wantsBackup(state, each, target))) continue;
     if (usesOf(state, record).length === 0) reasons.set(record.name, "no job mounts it");
     else if (isHostFolder(state, record))
       reasons.set(record.name, "it is a folder of the machine without `x-orch: {backup: true}`");

@@ -2,8 +2,11 @@ import { expect, test } from "vitest";
 import { present } from "../../../../lib/assert.ts";
 import { fault } from "../../../../lib/errors.ts";
 import type { BackupTarget, DataResult } from "../../../../state/data/records.ts";
-import { idOf } from "../../../../test/fixtures/cluster.ts";
+import { idOf, jobPut } from "../../../../test/fixtures/cluster.ts";
+import { MOUNT } from "../../../../test/fixtures/data-cluster.ts";
 import { database, DataScene, FULL } from "../../../../test/fixtures/data-scenes.ts";
+import { pinnedTo } from "../../../../test/fixtures/node-names.ts";
+import { listBackupTargets } from "./backup-targets.ts";
 
 const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
 const TARGET = { name: "far", repository: "/far", everyMs: null, keep: KEEP };
@@ -111,4 +114,17 @@ test("before feature level 4, the row gets no new field", () => {
   const before = Object.keys(rowOf(scene));
   backUp(scene, { findings: { isLocal: true, rounds: ["x"] }, failure: DAMAGE });
   expect(Object.keys(rowOf(scene))).toEqual(before);
+});
+
+test("a folder is in the backup if another job on its node has it saved", () => {
+  const scene = sceneAt(4);
+  const volumes = [{ kind: "bind", source: "/srv/media", target: "/m", ...MOUNT }] as const;
+  const uncoveredWith = (job: string, backup: boolean) => {
+    const protection = [{ target: "/m", backup }];
+    scene.write(jobPut(job, database(undefined, { volumes, protection, ...pinnedTo("b") })));
+    scene.world.pass(10_000);
+    return listBackupTargets(scene.a.node.replica.state)[0]?.uncovered.map(({ name }) => name);
+  };
+  expect(uncoveredWith("reader", false)).toEqual(["reader:/srv/media"]);
+  expect(uncoveredWith("saver", true)).toEqual([]);
 });
