@@ -135,6 +135,10 @@ const volumePlanSchema = dataPlanSchema.extend({
     .array(shown.extend({ command: z.array(text).nullable() }))
     .optional()
     .describe("The services' other data, with the arguments of `orch` that would restore it too"),
+  irreplaceable: z
+    .array(shown)
+    .optional()
+    .describe("Mount points and network shares, which no restore on their node can replace"),
 });
 export interface VolumePlanView extends DataOf<typeof volumePlanSchema> {}
 

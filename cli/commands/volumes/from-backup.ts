@@ -4,7 +4,7 @@ import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { shellLine } from "../../../lib/shell.ts";
 import { listInWords } from "../../../lib/words.ts";
-import { type ChoiceFlags, choiceOf, resultOf, timeAndAge } from "../../backup/repository.ts";
+import { type ChoiceFlags, choiceOf, readTargets, resultOf, timeAndAge } from "../../backup/repository.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { note } from "../../output/output.ts";
@@ -34,6 +34,7 @@ export async function volumeRestore(
     client.askLines("/v1/volumes/{name}/restore-plan", { name, body: choice }),
   );
   requireOneChoice(text, plan);
+  if ((flags.node ?? nodeName) === nodeName) await requireReplaceable(context, plan, nodeName);
   const { target, snapshot, volumes, lacking, untouched, services } = plan;
   const asks = flags.yes !== true;
   if (asks && json) requireTerminal({ plan });
@@ -85,6 +86,20 @@ function* warningsOf(plan: VolumePlanView, flags: ChoiceFlags, dateMs: number): 
       : "This backup does not have it.";
     yield `the services also have data in ${volumesInWords([each])}, which is not restored. ${how}`;
   }
+}
+
+async function requireReplaceable(
+  { client }: CommandContext,
+  { irreplaceable, target, snapshot }: VolumePlanView,
+  nodeName: string,
+): Promise<void> {
+  if (irreplaceable === undefined) return;
+  const { repository = "REPOSITORY" } =
+    (await readTargets(client)).find(({ name }) => name === target) ?? {};
+  const restic = shellLine(["restic", "-r", repository, "restore", snapshot.id.slice(0, 8)]);
+  const message = `No restore can replace ${volumesInWords(irreplaceable)} on ${nodeName}, because it is a mount point or on a network share`;
+  const hint = `Get the files with \`${restic} --target FOLDER\`. Then stop the job, and copy them into place. Or choose another node with --node.`;
+  throw new OrchError(fault("invalid", message, hint));
 }
 
 function explainMissing(error: unknown): never {

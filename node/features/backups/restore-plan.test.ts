@@ -190,3 +190,16 @@ test("the services' data that is not restored is named, with a command if the ba
     { volume: "shop_tmp", command: null },
   ]);
 });
+
+test("a plan names a mount point, unless its node is gone", () => {
+  const cluster = shopOn("a");
+  const { state } = cluster;
+  const target = present(state.backupTargets.get("far"), "it was added");
+  const record = recordNamed(state, "shop_db", 1);
+  const plan = () => planVolume(state, record, { target, all: [SNAPSHOT], nowMs: 0 }, { slot: 1 });
+  expect(plan().irreplaceable).toBeUndefined();
+  Object.assign(record, { lineage: { index: 0, parts: { "shop_db.1": { isMountPoint: true } } } });
+  expect(plan().irreplaceable).toMatchObject([{ volume: "shop_db" }]);
+  cluster.liveness("a", "down");
+  expect(plan().irreplaceable).toBeUndefined();
+});

@@ -11,6 +11,7 @@ import { isHostFolder, usesOf } from "../../../state/data/protection.ts";
 import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
 import { isReady } from "../../../state/data/verdict.ts";
 import { nodeOfVolume } from "../../../state/indexes.ts";
+import { isIrreplaceable } from "../../../state/job-snapshots/snapshots.ts";
 import { lacksVolume, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { volumeWords } from "../../core/views/data/names.ts";
 import {
@@ -149,8 +150,13 @@ export function planVolume(
     (each) => isHostFolder(state, each) && !hasVolume(snapshot, each),
   );
   const others = needed.filter((each) => !untouched.includes(each));
+  // After a break, the cluster knows only what the folder was before.
+  const fixed = others.filter(
+    (each) => isIrreplaceable(each) && isReady(state, each.node) && !each.lineage?.break,
+  );
   return {
     ...planOf(state, others, snapshot),
+    ...(fixed.length > 0 && { irreplaceable: volumeViews(state, fixed) }),
     untouched: volumeViews(state, untouched),
     snapshot: snapshotView(state, snapshot),
     earlier: earlier.map((each) => snapshotView(state, each)),
