@@ -191,7 +191,7 @@ export function repositoryOf({ request, phase }: DataOperation): readonly string
   return isNeeded && "target" in request ? [request.target] : [];
 }
 
-export const PARTICIPLES = {
+const PARTICIPLES = {
   move: "moved",
   recover: "recovered",
   restore: "restored",
@@ -201,3 +201,9 @@ export const PARTICIPLES = {
   delete: "deleted",
   snapshot: "saved in a snapshot",
 } as const;
+
+/** Completes "the volume is being". */
+export function participleOf(request: DataRequest): string {
+  const isFromSnapshot = request.kind === "recover" && request.snapshot !== undefined;
+  return isFromSnapshot ? "restored from a snapshot" : PARTICIPLES[request.kind];
+}

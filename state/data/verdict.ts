@@ -13,7 +13,7 @@ import { awaited, recordsOf } from "./orders.ts";
 import { isHostFolder, pathOf, usesOf } from "./protection.ts";
 import {
   openOperations,
-  PARTICIPLES,
+  participleOf,
   type DataOperation,
   type DataRequest,
   type DataState,
@@ -443,7 +443,7 @@ export function mayBegin(state: DataState, volume: VolumeId, node: NodeId): bool
 
 export function inProgress({ id, request, volumes: [first] }: DataOperation): Fault {
   const hint = `Wait for its end, or run \`orch volume cancel ${first?.name}\`.`;
-  return fault("conflict", `${first?.name} is being ${PARTICIPLES[request.kind]}`, hint, {
+  return fault("conflict", `${first?.name} is being ${participleOf(request)}`, hint, {
     operation: id,
     kind: request.kind,
   });

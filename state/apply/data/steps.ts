@@ -5,7 +5,7 @@ import { copiesOf, keptInPlace, nodeOfDropped } from "../../data/kept.ts";
 import { awaited, dropOrder, orderId, recordsOf } from "../../data/orders.ts";
 import { protectionOf } from "../../data/protection.ts";
 import {
-  PARTICIPLES,
+  participleOf,
   type DataOperation,
   type DataResult,
   IN_PLACE,
@@ -142,7 +142,7 @@ function advance(tables: Tables, operation: DataOperation, change: Change): void
       stopTask(
         tables,
         { ...task, mustRestart: true },
-        `its data is being ${PARTICIPLES[operation.request.kind]}`,
+        `its data is being ${participleOf(operation.request)}`,
         change,
       );
   if (phase === "upload") noteRound(tables, operation);
@@ -365,7 +365,7 @@ export function endOperation(
   if (first === undefined || (isRoutine && failure === null)) return;
   const receivers = new Set(request.kind === "backup" ? [] : targets);
   const nodes = tables.nodes.rows.inOrder(receivers).map(({ name }) => name);
-  const outcome = `${end === null ? "" : "not "}${PARTICIPLES[request.kind]}${nodes.length > 0 ? ` to ${nodes.join(" and ")}` : ""}`;
+  const outcome = `${end === null ? "" : "not "}${participleOf(request)}${nodes.length > 0 ? ` to ${nodes.join(" and ")}` : ""}`;
   const message = `the volume ${first.name} of slot ${first.slot} was ${outcome}${failure ? `: ${failure.message}` : ""}`;
   const job = snapshotOf(operation)?.job ?? first.job;
   change.events.push({ ...blank(change, "job"), job, node: operation.source, message });

@@ -310,3 +310,12 @@ test.each([
   const orders = ordersOf(cluster.run(5, "stage").state, idOf("a"));
   expect(orders.map((order) => "mayConsume" in order)).toEqual([mayConsume]);
 });
+
+test("a refusal during a restore names the snapshot", () => {
+  const cluster = new DiskCluster(db());
+  cluster.restore(cluster.snapshot());
+  const request = { kind: "move", volume: "j_db", slot: 1, node: null, paths: [] } as const;
+  expect(cluster.apply({ kind: "data-request", request, isScheduled: false })).toMatchObject({
+    fault: { message: "j_db is being restored from a snapshot" },
+  });
+});
