@@ -15,7 +15,8 @@ export function uncoveredBy(state: DataState, target: string): readonly Uncovere
   for (const record of state.volumes.values()) {
     if (!record.isUsed || wantsBackup(state, record, target)) continue;
     const others = record.name.includes(":/") ? state.volumes.where(nodeOfVolume, record.node) : [];
-    if (others.some((each) => hasFilesOf(each, record) && wantsBackup(state, each, target))) continue;
+    if (others.some((each) => hasFilesOf(each, record) && wantsBackup(state, each, target)))
+      continue;
     if (usesOf(state, record).length === 0) reasons.set(record.name, "no job mounts it");
     else if (isHostFolder(state, record))
       reasons.set(record.name, "it is a folder of the machine without `x-orch: {backup: true}`");

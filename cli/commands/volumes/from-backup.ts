@@ -4,7 +4,13 @@ import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { shellLine } from "../../../lib/shell.ts";
 import { listInWords } from "../../../lib/words.ts";
-import { type ChoiceFlags, choiceOf, readTargets, resultOf, timeAndAge } from "../../backup/repository.ts";
+import {
+  type ChoiceFlags,
+  choiceOf,
+  readTargets,
+  resultOf,
+  timeAndAge,
+} from "../../backup/repository.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { note } from "../../output/output.ts";

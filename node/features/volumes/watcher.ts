@@ -173,7 +173,8 @@ export class Watcher {
       const isFirst = sight.mark === undefined && !expected.parts[place.part.id]?.mark;
       if (mayMark && isFirst && breakOf(expected, sights) === null)
         await writeMark(place, 0).catch(() => undefined);
-      isFull ||= entry.watch.wasCaptured && (await bytesUntilCramped(place, entry.watch.isCramped)) < 0;
+      isFull ||=
+        entry.watch.wasCaptured && (await bytesUntilCramped(place, entry.watch.isCramped)) < 0;
     }
     const result = { sights, isCramped: isFull, ...(isFilling && { isFilling }) };
     if (isNews(expected, sights) || isFilling || isFull !== entry.watch.isCramped)

@@ -172,7 +172,9 @@ test("data that had gone back in time is not called newer after a recovery", () 
   const scene = sceneAt().startOnB(database({ copies: 1 }));
   scene.world.pass(10_000);
   scene.see({ mark: 0 });
-  const copy = [...scene.a.node.replica.state.keptData.values()].find(({ kind }) => kind === "copy");
+  const copy = [...scene.a.node.replica.state.keptData.values()].find(
+    ({ kind }) => kind === "copy",
+  );
   const { node, generation } = present(copy, "it was copied");
   const request = { kind: "recover", ...VOLUME, node, generation, despiteOwner: true } as const;
   scene.write({ kind: "data-request", request, isScheduled: false });

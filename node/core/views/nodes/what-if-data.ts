@@ -144,7 +144,8 @@ export class DataAtStake {
     return records.flatMap((record) => {
       if (isReady(state, record.node) || this.#newestElsewhere(record) !== undefined) return [];
       const hasCopy = copiesOf(state, record).some(({ node }) => node === this.#node);
-      if ((!hasCopy && !this.#backupHere(this.#sound(record))) || isPhantom(state, record)) return [];
+      if ((!hasCopy && !this.#backupHere(this.#sound(record))) || isPhantom(state, record))
+        return [];
       const { name, slot, bytes = null, nodeName } = record;
       return {
         code: "data-lost",
