@@ -27,6 +27,7 @@ import { followVolumes } from "./volumes.ts";
 import { DockerStorage } from "./images/cleanup.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 import type { Owner } from "../owner.ts";
+import { requireNeeds } from "./needs.ts";
 
 const IMAGE = "orch-test/busybox:1";
 const OWNER = ownerOf("node-a", { clusterId: "cluster-12345678" });
@@ -241,9 +242,12 @@ test("the VOLUME of an image outlives a task, but a new job of the same name get
   }
   expect(seen).toEqual(["/kept/0", "/kept/0 /kept/1", "/kept/2"]);
   const copied = { ...keys, usedAnonymous: ["/kept"] };
-  const refused = bench.runs(spec(FOREVER, { ...copied, volumesSinceMs: nowMs + 2 }));
-  await expect(refused).rejects.toThrow("no longer on this node");
-  await expect(refused).rejects.toHaveProperty("fault.hint", expect.stringMatching(/^If it has a/));
+  const pruned = spec(FOREVER, { ...copied, volumesSinceMs: nowMs + 2 });
+  await expect(bench.runs(pruned)).rejects.toThrow("no longer on this node");
+  await expect(requireNeeds(client, pruned)).rejects.toHaveProperty(
+    "fault.hint",
+    expect.stringMatching(/^If it has a/),
+  );
 
   // Only the path that another container provides is left out.
   const other = await client.createContainer({
