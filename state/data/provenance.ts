@@ -7,7 +7,7 @@ import { isUp, type Task } from "../tasks/task.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { type Dataset, datasetsOf } from "./dataset.ts";
 import type { DataOperation, DataState } from "./records.ts";
-import type { Job } from "../jobs/job.ts";
+import { type Job, serviceVersion } from "../jobs/job.ts";
 
 type Health = Pick<NonNullable<DataOperation["provenance"]>, "hasWorked" | "hasRun">;
 
@@ -30,13 +30,16 @@ export function provenanceOf(
   };
 }
 
-/** Whether the services of the data are known to work. Stopped services prove nothing. */
+/** Whether the services of the data are known to work, and no rollout is about to change that. */
 export function areWorking(
   state: DataState,
   records: readonly VolumeRecord[],
   now: Millis,
 ): boolean {
-  return healthOf(state, records, now).hasWorked;
+  const isUpdated = Array.from(datasetsOf(state, records)).some(([, { services }]) =>
+    services.some(({ job, service }) => openRollout(job, service.name)?.state === "running"),
+  );
+  return !isUpdated && healthOf(state, records, now).hasWorked;
 }
 
 /** Data never replaces the last of a higher grade. Nothing speaks against an earlier release's. */
@@ -108,9 +111,23 @@ function verdictsOn(
     if (isBatch(service)) return last?.state === "failed" ? false : [];
     if (own.length === 0 && (service.replicas === 0 || job.stopped.includes(service.name)))
       return [];
-    const isUpdated = openRollout(job, service.name)?.state === "running";
-    return own.length > 0 && !isUpdated && own.every((task) => isSteady(task, now));
+    const rollout = openRollout(job, service.name);
+    if (rollout?.state !== "running") return areSteady(own, now);
+    // Until a task or step of the release starts, only the old tasks have written.
+    const first = serviceVersion(job, service.name);
+    const fresh = state.tasksOfJob(job.name).filter(({ version }) => version >= first);
+    if (rollout.kind === "rollback" || fresh.some(mayHaveStarted)) return false;
+    return areSteady(own.filter(mayHaveStarted), now);
   });
+}
+
+function mayHaveStarted({ isCheck, released, attempts, state }: Task): boolean {
+  if (isCheck || released === null) return false;
+  return attempts > 0 || !["pending", "assigned", "preparing"].includes(state);
+}
+
+function areSteady(tasks: readonly Task[], now: Millis): boolean {
+  return tasks.length > 0 && tasks.every((task) => isSteady(task, now));
 }
 
 function isSteady(task: Task, now: Millis): boolean {

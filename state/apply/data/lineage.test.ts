@@ -1,11 +1,13 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { fault } from "../../../lib/errors.ts";
-import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { copied, DataCluster, DB, db, MOUNT } from "../../../test/fixtures/data-cluster.ts";
 import { DiskCluster, SIGHT, watchOn } from "../../../test/fixtures/disk-cluster.ts";
+import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { ON_NETWORK } from "../../data/lineage.ts";
 import { ordersOf } from "../../data/orders.ts";
+import { healthOf } from "../../data/provenance.ts";
 import type { DataRequest, KeptData } from "../../data/records.ts";
 import type { ServiceSpec } from "../../spec.ts";
 
@@ -278,4 +280,26 @@ test("accepting a break deletes no copy of the branches before it", () => {
   expect(cluster.run().kept).toEqual(["aside: v1", "aside: v1", "copy: v1"]);
   accept(cluster);
   expect(cluster.kept).toEqual(["aside: v1", "aside: v1", "aside: v1"]);
+});
+
+test("data is good during an update until a step of the release starts", () => {
+  const dependsOn = [
+    { service: "step", condition: "completed", isRequired: true, restarts: false },
+  ] as const;
+  const job = (image: string) => [
+    { ...release(image, { snapshot: false }), dependsOn },
+    serviceSpec("step", { image, ...NEVER }),
+  ];
+  const cluster = new DiskCluster(...job("v1")).skip(60_000);
+  const hasWorked = () =>
+    healthOf(cluster.state, [...cluster.state.volumes.values()], cluster.now).hasWorked;
+  const fresh = () => cluster.live("j").filter(({ version }) => version === 2);
+  cluster.apply({ ...jobPut("j", ...job("v2")), caller: idOf("a") });
+  cluster.pass();
+  expect([fresh().length > 0, hasWorked()]).toEqual([true, true]);
+  for (const task of fresh()) if (task.isCheck) cluster.report(task, "complete");
+  cluster.pass();
+  const step = fresh().find(({ service }) => service === "step");
+  cluster.report(present(step, "it starts first"), "running");
+  expect([cluster.images, hasWorked()]).toEqual(["v1 v2", false]);
 });
