@@ -1,6 +1,7 @@
 import type { Advice, Condition } from "../contract/conditions.ts";
 import { spanInWords, unitOf } from "../lib/data-words.ts";
 import type { Millis } from "../lib/millis.ts";
+import { isoTime } from "../lib/time.ts";
 import { sentences } from "../lib/words.ts";
 
 export type Severity = Condition["severity"];
@@ -72,4 +73,8 @@ export class Clock {
 
 export function logsOf(target: string): Advice {
   return advice("Read its output", "logs", "--tail", "50", target);
+}
+
+export function utcText(dateMs: Millis): string {
+  return `${isoTime(dateMs).slice(0, 19).replace("T", " ")} UTC`;
 }

@@ -5,7 +5,7 @@ import type { Fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { counted, sentences, someInWords } from "../lib/words.ts";
 import { advice, type Clock, type Draft } from "./condition.ts";
-import { type LineageFacts, ofLineage } from "./lineage.ts";
+import { type LineageFacts, lostWrites, ofLineage } from "./lineage.ts";
 
 /* The conditions of copies, backups and operations on data. All times are dates. */
 
@@ -70,16 +70,16 @@ const SEE_VOLUMES: Advice = advice("See the volumes", "volume", "ls");
 
 /** A job has each code once, so the other volumes get only their summaries. */
 export function volumeDrafts(volumes: readonly VolumeFacts[], clock: Clock): readonly Draft[] {
-  const found = volumes.flatMap((each) => Array.from(ofVolume(each, clock)));
+  const found = [
+    ...lostWrites(volumes.filter(({ takeover }) => takeover === undefined)),
+    ...volumes.flatMap((each) => Array.from(ofVolume(each, clock))),
+  ];
   return [...Map.groupBy(found, ({ code }) => code).values()].flatMap(([first, ...rest]) => {
     if (first === undefined) return [];
     const others = new Set(
       rest.flatMap(({ summary }) => (summary === first.summary ? [] : `"${summary}"`)),
     );
-    const more =
-      others.size === 0
-        ? null
-        : `Separately, and explained once this is over: ${someInWords([...others])}`;
+    const more = others.size === 0 ? null : `Also in this job: ${someInWords([...others])}`;
     return Object.assign(first, { cause: sentences(first.cause, more) });
   });
 }

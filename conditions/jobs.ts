@@ -1,10 +1,19 @@
 import type { Advice, Condition } from "../contract/conditions.ts";
 import type { DomainView } from "../contract/ingress.ts";
 import type { JobView, ServiceView } from "../contract/jobs.ts";
-import { isoTime, parseIsoTime } from "../lib/time.ts";
+import { parseIsoTime } from "../lib/time.ts";
 import { counted, listInWords, sentences } from "../lib/words.ts";
 import { isBatch } from "../state/services/slots.ts";
-import { about, advice, type Clock, DOCTOR, type Draft, logsOf, worstFirst } from "./condition.ts";
+import {
+  about,
+  advice,
+  type Clock,
+  DOCTOR,
+  type Draft,
+  logsOf,
+  utcText,
+  worstFirst,
+} from "./condition.ts";
 import { volumeDrafts, type VolumeFacts } from "./data.ts";
 import { firstStartDrafts } from "./first-starts.ts";
 import { routeConditions } from "./ingress.ts";
@@ -164,10 +173,6 @@ function withData(
     cause: sentences(cause, lack),
     remedy: advice(purpose, "rollback", job.name, "--with-data"),
   };
-}
-
-function utcText(dateMs: Millis): string {
-  return `${isoTime(dateMs).slice(0, 19).replace("T", " ")} UTC`;
 }
 
 /** A folder may hold several jobs, so a plain `orch run` could deploy another one. */

@@ -2,10 +2,10 @@ import type { Advice } from "../contract/conditions.ts";
 import type { MomentView } from "../contract/volume-data.ts";
 import { spanInWords } from "../lib/data-words.ts";
 import type { Millis } from "../lib/millis.ts";
-import { isoTime, parseIsoTime } from "../lib/time.ts";
-import { sentences } from "../lib/words.ts";
+import { parseIsoTime } from "../lib/time.ts";
+import { listInWords, sentences, someInWords } from "../lib/words.ts";
 import { type Break, BREAK_WORDS } from "../state/data/lineage.ts";
-import { advice, type Clock, type Draft } from "./condition.ts";
+import { advice, type Clock, type Draft, utcText } from "./condition.ts";
 
 /* The conditions of data that does not descend from the earlier data. All times are dates. */
 
@@ -14,7 +14,10 @@ export interface LineageFacts {
   readonly break: Break | undefined;
   /** Whether somebody has made it anew, and only backups or snapshots have the earlier data. */
   readonly isReplaced: true | undefined;
-  readonly loss: Readonly<{ fromMs: Millis; untilMs: Millis; nodeName: string }> | undefined;
+  /** `dataset` is the same for the volumes that one recovery returns together. */
+  readonly loss:
+    | Readonly<{ fromMs: Millis; untilMs: Millis; nodeName: string; dataset: string }>
+    | undefined;
   /** The data from which `orch volume recover` would start. */
   readonly copy: MomentView | undefined;
   readonly backup: Readonly<{ target: string; atMs: Millis }> | undefined;
@@ -26,10 +29,11 @@ interface Subject {
   readonly words: readonly string[];
   /** Data of a former owner that is up again. */
   readonly returned: MomentView | undefined;
+  readonly lineage?: LineageFacts | undefined;
 }
 
 export function* ofLineage(subject: Subject, facts: LineageFacts, clock: Clock): Iterable<Draft> {
-  const [{ title, words }, { nodeName, loss, backup, snapshot }] = [subject, facts];
+  const [{ title, words }, { nodeName, backup, snapshot }] = [subject, facts];
   const accept = `\`orch volume accept ${words.join(" ")}\``;
   if (facts.break !== undefined) {
     const { text, remedy } = wayBack(subject, facts, clock);
@@ -60,7 +64,6 @@ export function* ofLineage(subject: Subject, facts: LineageFacts, clock: Clock):
         ? advice("Go back to that backup", "volume", "restore", ...words)
         : wayBack(subject, { ...facts, copy: undefined }, clock).remedy,
     };
-  if (loss !== undefined) yield lostWrites(subject, loss);
 }
 
 /** Names all sources, and advises the newest. */
@@ -104,24 +107,41 @@ function wayBack(
   };
 }
 
-function lostWrites(
-  { title, words, returned }: Subject,
-  loss: NonNullable<LineageFacts["loss"]>,
-): Draft {
-  const [from, until] = [loss.fromMs, loss.untilMs].map((ms) =>
-    isoTime(ms).slice(0, 19).replace("T", " "),
+/** One warning for all of a job's volumes, which one acceptance ends. */
+export function* lostWrites(volumes: readonly Subject[]): Iterable<Draft> {
+  const lost = volumes.flatMap(({ title, words, returned, lineage }) =>
+    lineage?.loss ? { title, words, returned, ...lineage.loss } : [],
   );
-  const back = returned && `--from ${returned.nodeName} --generation ${returned.generation}`;
-  return {
+  const [first] = lost;
+  if (first === undefined) return;
+  const titles = (some: typeof lost): string => listInWords(some.map(({ title }) => title));
+  const spans = Map.groupBy(
+    lost,
+    ({ fromMs, untilMs, nodeName }) =>
+      `the copy of ${utcText(fromMs)}. All writes from then until ${utcText(untilMs)} are only on ${nodeName}`,
+  );
+  // A recovery returns one dataset, so each needs its own command.
+  const commands = new Map<string, string>();
+  for (const { dataset, words, returned } of lost)
+    if (returned !== undefined && !commands.has(dataset))
+      commands.set(
+        dataset,
+        `\`orch volume recover ${words.join(" ")} --from ${returned.nodeName} --generation ${returned.generation}\``,
+      );
+  const away = lost.filter(({ dataset }) => !commands.has(dataset));
+  const longestMs = Math.max(...lost.map(({ fromMs, untilMs }) => untilMs - fromMs));
+  const verbs = lost.length > 1 ? "were recovered, and lack" : "was recovered, and lacks";
+  yield {
     code: "writes-lost",
     severity: "warning",
-    summary: `${title} was recovered, and lacks the writes of ${spanInWords(loss.untilMs - loss.fromMs)}`,
+    summary: `${someInWords(lost.map(({ title }) => title))} ${verbs} the writes of ${spanInWords(longestMs)}`,
     cause: sentences(
-      `It has the copy of ${from} UTC. All writes from then until ${until} UTC are only on ${loss.nodeName}`,
-      returned
-        ? `Copy files out of that data, or go back to it with \`orch volume recover ${words.join(" ")} ${back}\``
-        : "orch keeps them if that node returns",
+      ...Array.from(spans, ([span, some]) => `The data of ${titles(some)} is ${span}`),
+      commands.size === 0
+        ? null
+        : `Copy files out of that data, or go back to it with ${[...commands.values()].join(" and then ")}`,
+      away.length === 0 ? null : `orch keeps the writes to ${titles(away)} if that node returns`,
     ),
-    remedy: advice("Go on without them", "volume", "accept", ...words),
+    remedy: advice("Go on without them", "volume", "accept", ...first.words),
   };
 }

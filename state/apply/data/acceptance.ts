@@ -3,6 +3,7 @@ import type { CommandOf } from "../../command.ts";
 import { datasetOf } from "../../data/dataset.ts";
 import { keptOf } from "../../data/kept.ts";
 import { keyOf } from "../../data/records.ts";
+import { recordsOfJob } from "../../job-snapshots/snapshots.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import type { VolumeRecord } from "../../tasks/volume.ts";
@@ -38,7 +39,18 @@ export function applyDataAccept(
     putLineage(tables, record, lineage, change, `the present data of ${record.name} was accepted`);
   }
   for (const record of all) acceptKept(tables, record);
+  if (named.lineage?.loss !== undefined) acceptLosses(tables, named, change);
   return open.length === 0 ? UNCHANGED : CHANGED;
+}
+
+/** A job has one warning for all its lost writes. Other doubts about its other data stay. */
+function acceptLosses(tables: Tables, named: VolumeRecord, change: Change): void {
+  for (const job of new Set(datasetOf(tables.data, named).services.map((use) => use.job)))
+    for (const record of recordsOfJob(tables.data, job)) {
+      const { loss, ...rest } = lineageOf(record);
+      if (loss === undefined || busyFault(tables, record) !== null) continue;
+      putLineage(tables, record, rest, change, `the lost writes of ${record.name} were accepted`);
+    }
 }
 
 function isOpenCase(tables: Tables, record: VolumeRecord): boolean {

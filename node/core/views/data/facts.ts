@@ -24,6 +24,7 @@ import {
   type DataOperation,
   isOpen,
   isTakeover,
+  keyOf,
   openOperations,
   operationsOn,
   operationsWith,
@@ -103,7 +104,8 @@ export function volumeFacts(
 function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["lineage"] {
   const { break: found, isReplaced, loss } = record.lineage ?? {};
   if ((found ?? isReplaced ?? loss) === undefined) return undefined;
-  const copy = pointsFor(state, record, datasetOf(state, record)).find(({ isUsable }) => isUsable);
+  const dataset = datasetOf(state, record);
+  const copy = pointsFor(state, record, dataset).find(({ isUsable }) => isUsable);
   // A snapshot shares the fate of its disk.
   const harmed = found === "older" || found === "unmounted" ? record.node : null;
   const all = snapshotsOf(state, record.job);
@@ -121,6 +123,7 @@ function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["l
     isReplaced,
     loss: loss && {
       ...loss,
+      dataset: keyOf(dataset.records[0] ?? record),
       fromMs: loss.fromMs + dateOffsetMs,
       untilMs: loss.untilMs + dateOffsetMs,
     },

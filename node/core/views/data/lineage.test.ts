@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { present } from "../../../../lib/assert.ts";
-import { db, MOUNT } from "../../../../test/fixtures/data-cluster.ts";
+import { db, MOUNT, named } from "../../../../test/fixtures/data-cluster.ts";
 import { idOf, jobPut } from "../../../../test/fixtures/cluster.ts";
 import { database, DataScene, FULL } from "../../../../test/fixtures/data-scenes.ts";
 import { DiskCluster, watchOn } from "../../../../test/fixtures/disk-cluster.ts";
@@ -64,6 +64,35 @@ test("an automatic recovery warns of lost writes, and says where they are", () =
   expect(find(scene, "writes-lost")?.cause).toContain("orch volume recover j_files --from b");
   scene.write({ kind: "data-accept", ...VOLUME });
   expect(scene.problems).not.toContain("writes-lost");
+});
+
+function recoveredTogether(): DataScene {
+  const setting = { copies: 1, recover: { afterMs: 70_000, maxAgeMs: 3_600_000 } };
+  const web = database(setting, {
+    name: "web",
+    partition: "at-most-one",
+    volumes: [named("more"), named("up")],
+  });
+  const scene = sceneAt().startOnB(database(setting, { partition: "at-most-one" }), web);
+  scene.world.pass(10_000);
+  scene.lose("b");
+  scene.world.pass(80_000);
+  return scene;
+}
+
+test("one warning names all volumes that lack writes, and its remedy ends it", () => {
+  const scene = recoveredTogether();
+  expect(find(scene, "writes-lost")?.summary).toMatch(/^j_files, j_more,? and j_up were recovered/);
+  expect(remedyOf(scene, "writes-lost")).toBe("volume accept j_files");
+  scene.write({ kind: "data-accept", ...VOLUME });
+  expect(scene.problems).not.toContain("writes-lost");
+});
+
+test("the way back to lost writes has a command for each dataset", () => {
+  const scene = recoveredTogether();
+  scene.revive("b");
+  const names = find(scene, "writes-lost")?.cause.match(/(?<=volume recover )\S+(?= --from b)/g);
+  expect(names).toEqual(["j_files", "j_more"]);
 });
 
 test.each([true, false])(
