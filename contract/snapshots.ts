@@ -87,7 +87,7 @@ export const SNAPSHOT_ROUTES = {
     summary:
       "Begins to return a job's data and version. `version` is the `index` of the operations",
     params,
-    headers: ["if-match"],
+    headers: ["if-match", "orch-sender"],
     body: z
       .strictObject({ shared: z.array(text).max(1_000).default([]).describe(SHARED) })
       .nullish(),

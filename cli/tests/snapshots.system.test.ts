@@ -60,6 +60,17 @@ test("a failed rollback prints the command that returns version and data", async
   expect([image(), scene.places, scene.problems]).toEqual(["nginx:1", "b", []]);
 });
 
+test("a rollback with data records who has asked for it", async () => {
+  const { scene, run } = await serve();
+  scene.deploy(NEXT);
+  await run("rollback j --with-data --yes");
+  expect(scene.a.node.replica.state.versionsOf("j").at(-1)).toMatchObject({
+    version: 3,
+    stamp: { sender: expect.any(String) },
+    by: "admin on a",
+  });
+});
+
 test("a plain rollback says how to get the data back too", async () => {
   const { scene, run } = await serve();
   scene.deploy(NEXT);

@@ -16,11 +16,12 @@ export const SNAPSHOT_HANDLERS = handlersOf(SNAPSHOT_ROUTES, {
     to,
     shared: shared?.split("\n") ?? [],
   })),
-  restoreJobSnapshot: writes(({ params: { name, id }, body, ifVersion }) => ({
+  restoreJobSnapshot: writes(({ params: { name, id }, body, ifVersion, stamped }) => ({
     kind: "snapshot-restore",
     job: name,
     id,
     shared: body?.shared ?? [],
     ifVersion,
+    ...stamped,
   })),
 });

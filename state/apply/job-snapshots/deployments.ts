@@ -121,7 +121,7 @@ export function applySnapshotStep(
   const { request, phase } = operation;
   if (request.kind === "recover" && request.snapshot && phase === "stop" && !step.failure) {
     const isDue = verdictOn(tables.data, operation, change.timeMs).kind === "go";
-    const failure = isDue ? switchVersion(tables, request.snapshot, change) : null;
+    const failure = isDue ? switchVersion(tables, request.snapshot, operation, change) : null;
     if (failure !== null) endOperation(tables, operation, failure, change);
     // The new version may have other datasets, so the verdict must not be asked again.
     else if (isDue) advanceAll(tables, operation, change);

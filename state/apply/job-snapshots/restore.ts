@@ -23,7 +23,7 @@ import { returnFault, returnTo } from "../jobs/verbs.ts";
 
 export function applySnapshotRestore(
   tables: Tables,
-  { job: name, id, shared, ifVersion }: CommandOf<"snapshot-restore">,
+  { job: name, id, shared, ifVersion, stamp }: CommandOf<"snapshot-restore">,
   change: Change,
 ): Outcome {
   const [state, job] = [tables.data, tables.jobs.rows.get(name)];
@@ -45,7 +45,9 @@ export function applySnapshotRestore(
     const refusal = refusalOf(state, operation) ?? obstacleOf(state, { ...operation, targets });
     if (refusal !== null) return refused(refusal);
   }
-  for (const operation of drafts(tables, snapshot, scope, change)) queue(tables, operation, change);
+  const author = { ...(stamp && { stamp }), ...(change.by !== undefined && { by: change.by }) };
+  for (const operation of drafts(tables, snapshot, scope, change))
+    queue(tables, { ...operation, author }, change);
   return { kind: "done", changed: true, version: change.index };
 }
 
@@ -106,12 +108,24 @@ function* drafts(
 }
 
 /** Gives the job the version of the snapshot whose data is about to be put in place. */
-export function switchVersion(tables: Tables, snapshot: SnapshotId, change: Change): Fault | null {
+export function switchVersion(
+  tables: Tables,
+  snapshot: SnapshotId,
+  { author }: DataOperation,
+  change: Change,
+): Fault | null {
   const job = tables.jobs.rows.get(snapshot.job);
   if (job === undefined || job.removing) return fault("conflict", "The job was removed", "");
   const version = isOfJob(tables, snapshot) ? snapshot.version : job.version;
   const cause = `returns to version ${version} with the data of snapshot ${snapshot.id}`;
-  const outcome = returnTo(tables, job, version, cause, change);
+  const outcome = returnTo(
+    tables,
+    job,
+    version,
+    cause,
+    { ...change, by: author?.by },
+    author?.stamp,
+  );
   if (outcome.kind === "refused") return outcome.fault;
   const next = tables.jobs.rows.get(job.name) ?? job;
   if (next.stopped.length < next.spec.services.length)

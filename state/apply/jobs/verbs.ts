@@ -57,13 +57,14 @@ export function returnTo(
   version: number,
   cause: string,
   change: Change,
+  stamp?: Verb["stamp"],
 ): Outcome {
   const draft = rolledBack(tables, job, version);
   if ("code" in draft) return refused(draft);
   const renewed = (job.rollouts ?? []).flatMap((each) =>
     each.state === "done" ? [] : each.service,
   );
-  return putDraft(tables, job, { ...draft, renewed, cause }, undefined, change);
+  return putDraft(tables, job, { ...draft, renewed, cause }, stamp, change);
 }
 
 function putDraft(

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { dataResultSchema, generationSchema, volumePartsSchema } from "./order.ts";
 import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
+import { stampSchema } from "../jobs/stamp.ts";
 import { since } from "../levels.ts";
 import { backupTargetSchema } from "../services/protection.ts";
 import { provenanceSchema } from "./lineage.ts";
@@ -82,6 +83,8 @@ export const dataOperationSchema = z.object({
   /** The log index of the request. */
   index: countSchema,
   request: dataRequestSchema,
+  /** Who has asked for the restore of a snapshot. The job's history gets it with the version. */
+  author: since(4, z.object({ stamp: stampSchema, by: text.optional() }).optional()),
   isScheduled: z.boolean(),
   /** `isCovered`: the operation has data for it. If not, it starts empty on a new owner. */
   volumes: z.array(volumePartsSchema.extend({ isCovered: z.boolean() })),
@@ -191,6 +194,7 @@ export const dataUserCommands = [
       id: countSchema,
       shared: z.array(text),
       ifVersion: countSchema.nullable(),
+      stamp: stampSchema,
     }),
   ),
 ] as const;
