@@ -25,6 +25,7 @@ export interface JobSnapshotView extends DataOf<typeof snapshotSchema> {}
 const restoreSchema = shape("SnapshotRestorePlan", {
   snapshot: snapshotSchema,
   fromVersion: count.describe("The job's present version"),
+  laterVersion: count.describe("The present version, or the release that it rolls back by itself"),
   toVersion: count.nullable().describe("Null if the history no longer has the snapshot's version"),
   changed: z.array(text).describe("The services that differ between these versions"),
   volumes: snapshotSchema.shape.volumes.describe("The data that returns"),

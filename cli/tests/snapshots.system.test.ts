@@ -71,6 +71,15 @@ test("a rollback with data records who has asked for it", async () => {
   });
 });
 
+test("the way forward after an undo is the release, and not its automatic rollback", async () => {
+  const { scene, run } = await serve();
+  scene.commands.set("db", "exit 1");
+  scene.deploy(NEXT);
+  scene.commands.clear();
+  expect(scene.a.node.replica.state.jobs.get("j")?.version).toBe(3);
+  expect(await run("rollback j --with-data --yes")).toContain("again: orch rollback j --to 2");
+});
+
 test("a plain rollback says how to get the data back too", async () => {
   const { scene, run } = await serve();
   scene.deploy(NEXT);

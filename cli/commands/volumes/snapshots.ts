@@ -146,8 +146,11 @@ export async function restoreJob(
     note(
       `Warning: snapshot ${plan.snapshot.id} is used up, and cannot be restored again. To undo this restore, first make room for a copy of the data.`,
     );
-  if (plan.changed.length > 0)
-    tell(context, `To get the later version again: orch rollback ${name} --to ${plan.fromVersion}`);
+  if (plan.changed.length > 0 || plan.laterVersion !== plan.fromVersion)
+    tell(
+      context,
+      `To get the later version again: orch rollback ${name} --to ${plan.laterVersion}`,
+    );
   for (const line of undoing) tell(context, line);
   let job = await client.get("/v1/jobs/{name}", { name });
   if (job.status !== "stopped") {

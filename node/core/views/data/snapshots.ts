@@ -29,7 +29,12 @@ import {
   snapshotsOf,
 } from "../../../../state/job-snapshots/snapshots.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
-import { differing, findVersion, rollbackTarget } from "../../../../state/jobs/job-history.ts";
+import {
+  automaticRollback,
+  differing,
+  findVersion,
+  rollbackTarget,
+} from "../../../../state/jobs/job-history.ts";
 import type { Query } from "../../request.ts";
 import { noSuchJob, ok, type QueryResult } from "../answer.ts";
 import { dateOf } from "../date.ts";
@@ -85,6 +90,7 @@ export function restorePlan(state: ClusterState, asked: Asked): QueryResult {
   return ok({
     snapshot: snapshotView(state, snapshot),
     fromVersion: job.version,
+    laterVersion: automaticRollback(state.versionsOf(job.name))?.failed ?? job.version,
     toVersion: target?.version ?? null,
     changed: [...new Set([...differing(present, earlier), ...differing(earlier, present)])],
     changesProtection: protectionText(present) !== protectionText(earlier),
