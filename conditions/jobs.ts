@@ -369,7 +369,7 @@ function* ofRollback(facts: JobFacts, clock: Clock): Iterable<Draft> {
     // A failed step has its own condition and remedy.
     remedy: isStuck
       ? (withData(facts, "").remedy ?? null)
-      : job.deployment && !failedSteps?.size
+      : job.deployment && !failedSteps?.size && !states.has("running")
         ? advice("Deploy a fix, or accept what runs now", ...accept)
         : null,
     ...culprit(job, first),

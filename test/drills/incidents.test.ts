@@ -249,7 +249,11 @@ test("the web of a release crashes", async () => {
   await record(ran, said, SERVED);
   expect.soft(await follow(said, "update-rolled-back", "diagnosis")).toContain("payments");
   await everythingRuns(1);
-  await follow(said, "update-rolled-back", "remedy");
+  // The remedy appears when the rollback has ended.
+  await expect
+    .poll(() => type("orch status || true"), { timeout: 60_000 })
+    .toContain("accept what runs now");
+  await follow(await displays.agreeOn("update-rolled-back shop"), "update-rolled-back", "remedy");
   await allIsWell();
 });
 

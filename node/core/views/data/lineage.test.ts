@@ -95,6 +95,21 @@ test("the way back to lost writes has a command for each dataset", () => {
   expect(names).toEqual(["j_files", "j_more"]);
 });
 
+test("a rollback that is under way does not offer to accept what runs", () => {
+  const scene = sceneAt().startOnB(database());
+  scene.write({
+    ...jobPut("j", database(undefined, { command: ["exit", "1"] })),
+    caller: idOf("b"),
+  });
+  scene.world.until("it goes back", () => find(scene, "update-rolled-back") !== undefined);
+  expect(find(scene, "update-rolled-back")).toMatchObject({
+    summary: expect.stringContaining("is being"),
+    remedy: null,
+  });
+  scene.world.pass(60_000);
+  expect(remedyOf(scene, "update-rolled-back")).toBe("rollback j --to 3");
+});
+
 test.each([true, false])(
   "a failed rollback advises --with-data if it has a snapshot: %s",
   (has) => {
