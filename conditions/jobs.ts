@@ -19,6 +19,7 @@ import { firstStartDrafts } from "./first-starts.ts";
 import { routeConditions } from "./ingress.ts";
 import { type Stray, strayDraft } from "./roles.ts";
 import { serverErrorDrafts } from "./server-errors.ts";
+import { sickTaskDrafts } from "./sick-tasks.ts";
 import {
   isTrouble,
   STEADY_MS,
@@ -105,6 +106,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
         each.service === service.name ? strayDraft(job.name, each) : [],
       ),
       ...ofRollout(facts, service),
+      ...sickTaskDrafts(name, routes.get(service.name) ?? []),
       ...serverErrorDrafts(name, routes.get(service.name) ?? []),
     ]);
   });

@@ -52,6 +52,7 @@ export const CONDITION_CODES = [
   "update-paused",
   "update-rolled-back",
   "server-errors",
+  "task-sick",
   "ingress-unknown",
   ...INGRESS_CODES,
 ] as const;

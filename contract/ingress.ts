@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data-of.ts";
+import { sickTaskSchema } from "../state/schemas/ingress/answers.ts";
 import {
   failoverSchema,
   ingressSettingsSchema,
@@ -129,6 +130,10 @@ export const domainSchema = shape("Domain", {
     .object({ errors: count, requests: count, quietMs: count.describe("Since the last error") })
     .optional()
     .describe("Present while many of its recent requests get a 5xx"),
+  sickTasks: z.array(sickTaskSchema).optional().describe("The tasks of its service that fail"),
+  probeStatus: count
+    .optional()
+    .describe("Present while orch's probes get a 5xx from all its tasks"),
 });
 export interface DomainView extends DataOf<typeof domainSchema> {}
 

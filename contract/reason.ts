@@ -147,10 +147,12 @@ export const reasonSchema = named(
     z
       .object({
         code: z.literal("moves"),
-        cause: z.enum(["drain", "leave", "mismatch", "rebalance", "shutdown"]),
+        cause: z.enum(["drain", "leave", "mismatch", "rebalance", "shutdown", "sick"]),
         nodeName: z.string(),
       })
-      .describe("Moves away from this node; mismatch means that its constraints no longer hold"),
+      .describe(
+        "Moves away from this node. mismatch: its constraints no longer hold. sick: it fails its visitors, and may get the same node",
+      ),
     z
       .object({ code: z.literal("node-emptied"), nodeName: z.string() })
       .describe("Told to stop: it could not move, and this node leaves or is drained by force"),

@@ -49,7 +49,7 @@ export class PassCache {
     const cache = new PassCache();
     cache.#readNodes(state);
     cache.#remember(state);
-    for (const job of except) cache.#reopen(job);
+    for (const job of except) cache.reopen(job);
     return cache;
   }
 
@@ -65,7 +65,7 @@ export class PassCache {
     this.#follow(state);
     let wakeAtMs = Infinity;
     for (const { job, dueMs } of this.#timed.values()) {
-      if (dueMs <= now) this.#reopen(job);
+      if (dueMs <= now) this.reopen(job);
       else wakeAtMs = Math.min(wakeAtMs, dueMs);
     }
     this.#current = null;
@@ -103,7 +103,7 @@ export class PassCache {
   #follow(state: ClusterState): void {
     const isSame = state === this.#state && othersOf(state) === this.#others;
     const changed = isSame ? state.jobChanges.since(this.#seenJobChanges) : null;
-    for (const job of changed ?? state.jobs.keys()) this.#reopen(job);
+    for (const job of changed ?? state.jobs.keys()) this.reopen(job);
     if (state !== this.#state || state.nodeChanges !== this.#nodeChanges) {
       if (changed !== null) this.#followNodes(state);
       this.#readNodes(state);
@@ -117,13 +117,13 @@ export class PassCache {
       (node) => !isAlike(this.#nodes.get(node), state.nodes.get(node)),
     );
     if (changed.length === 0) return;
-    for (const node of changed) for (const { job } of state.tasksOfNode(node)) this.#reopen(job);
-    for (const { name } of state.jobs.where(globalOfJob, "global")) this.#reopen(name);
+    for (const node of changed) for (const { job } of state.tasksOfNode(node)) this.reopen(job);
+    for (const { name } of state.jobs.where(globalOfJob, "global")) this.reopen(name);
     const hasBooted = (node: NodeId): boolean =>
       this.#nodes.get(node)?.spreadFromMs !== state.nodes.get(node)?.spreadFromMs;
-    if (changed.some(hasBooted)) for (const job of state.jobs.keys()) this.#reopen(job);
+    if (changed.some(hasBooted)) for (const job of state.jobs.keys()) this.reopen(job);
     // Their times may depend on the mass-failure hold.
-    for (const job of this.#timed.keys()) this.#reopen(job);
+    for (const job of this.#timed.keys()) this.reopen(job);
   }
 
   #remember(state: ClusterState): void {
@@ -142,7 +142,8 @@ export class PassCache {
     this.#pool = null;
   }
 
-  #reopen(job: string): void {
+  /** Makes the next pass look at this job. */
+  reopen(job: string): void {
     this.#timed.delete(job);
     if (!this.#open.has(job)) this.#open.set(job, { job, dueMs: Infinity });
   }

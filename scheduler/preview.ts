@@ -1,6 +1,7 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { Command, CommandOf } from "../state/command.ts";
+import { judgedUpdate } from "./rollout/answers.ts";
 import type { Job } from "../state/jobs/job.ts";
 import type { Outcome, StateEvent } from "../state/outcome.ts";
 import type { TaskMessage } from "../state/tasks/reason.ts";
@@ -59,6 +60,11 @@ export function preview(
   // No node answers here. The view of the plan finds the snapshot among the ended operations.
   for (const { id, request } of snapshotOperations(state, job.name))
     if (request.kind === "snapshot") apply({ kind: "data-cancel", operation: id });
+  // No task answers either.
+  const which = { kind: "rollout", job: job.name, version: job.version, slots: 0 } as const;
+  for (const service of job.spec.services)
+    if (judgedUpdate(state, job, service) !== null)
+      apply({ kind: "plan", actions: [{ ...which, service: service.name, step: { old: [] } }] });
   const replicas = job.spec.services.reduce((sum, service) => sum + service.replicas, 0);
   const passes = Math.min(
     MAX_PASSES,
@@ -75,7 +81,8 @@ export function preview(
       cache,
     );
     for (const action of actions) {
-      if (action.kind === "rollout" && action.job === job.name && typeof action.step === "object")
+      if (action.kind !== "rollout" || action.job !== job.name) continue;
+      if (typeof action.step === "object" && "cause" in action.step)
         failures.set(action.service, action.step.detail);
     }
     if (failures.size > 0) break;

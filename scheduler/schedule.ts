@@ -33,6 +33,8 @@ import {
 } from "./replacement-delay.ts";
 import { firstWait, type IsSeenRunning, isWaiting, mayRollOut, releasedAt } from "./start-order.ts";
 import { openRollout, updatesAhead, versionAfter } from "../state/jobs/rollout.ts";
+import type { Answers } from "../state/ingress/answers.ts";
+import { judgedUpdate } from "./rollout/answers.ts";
 import type { Tallies } from "../state/jobs/canary.ts";
 import { databasesOf, isLeaving } from "./rollout/canary.ts";
 import { stepFailure } from "./rollout/failed-steps.ts";
@@ -74,6 +76,8 @@ export interface PassOptions {
   readonly isSeenRunning: IsSeenRunning;
   /** What the proxies have counted for canaries. Absent until this manager has asked them. */
   readonly tallies?: Tallies | undefined;
+  /** What probes and proxies have found. Absent until this manager has asked. */
+  readonly answers?: Answers | undefined;
   /**
    * The `lastJob` of the last pass, or null. This pass begins with the job after it. So a job that
    * always needs the whole budget does not keep the others waiting.
@@ -100,6 +104,10 @@ export function schedule(
   if (claims.actions.length > 0) {
     const actions = claims.actions.slice(0, budget);
     return { actions, hasMore: true, wakeAtMs: null, lastJob: passOptions.lastJob };
+  }
+  for (const id of passOptions.answers?.sick.keys() ?? []) {
+    const task = state.tasks.get(id);
+    if (task !== undefined) cache.reopen(task.job);
   }
   const { jobs, wakeAtMs: settledUntilMs } = cache.unsettled(state, passOptions.lastJob, now);
   const wakeAtMs = Math.min(settledUntilMs, claims.wakeAtMs ?? Infinity);
@@ -149,6 +157,7 @@ class Pass {
   readonly #lostSince: LostSince;
   readonly #isSeenRunning: IsSeenRunning;
   readonly #tallies: Tallies | null;
+  readonly #answers: Answers | null;
   readonly #busyNodes: BusyNodes;
   readonly #now: Millis;
   readonly #actions: PlanAction[] = [];
@@ -173,6 +182,7 @@ class Pass {
     this.#budget = budget;
     this.#moves = new Moves({
       ...passOptions,
+      answers: passOptions.answers ?? null,
       state,
       now,
       pool: () => this.#usePool(),
@@ -184,6 +194,7 @@ class Pass {
     this.#lostSince = passOptions.lostSince;
     this.#isSeenRunning = passOptions.isSeenRunning;
     this.#tallies = passOptions.tallies ?? null;
+    this.#answers = passOptions.answers ?? null;
     this.#busyNodes = passOptions.busyNodes;
     this.#now = now;
   }
@@ -449,6 +460,8 @@ class Pass {
       isOnLeavingNode: ({ node }) => isLeaving(node === null ? undefined : state.nodes.get(node)),
       databases: () => databasesOf(state, job, service),
       tallies: this.#tallies,
+      answers: this.#answers,
+      judgedUpdate: judgedUpdate(state, job, service),
       addLast: (action) => (this.#last ??= action),
       add: (action) => this.#add(action),
       wakeAt: (atMs) => this.#wakeAt(atMs),

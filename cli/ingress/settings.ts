@@ -27,6 +27,7 @@ export interface EnableFlags {
   readonly loadBalancer?: readonly string[];
   readonly trustedProxy?: readonly string[];
   readonly accessLog?: boolean;
+  readonly reuseConnections?: boolean;
   readonly address?: string;
   readonly hook?: string;
 }
@@ -72,6 +73,7 @@ export function enabledSettings(
   const labels = flags.allNodes === true ? [] : flags.label;
   const trustedProxies = flags.trustedProxy ? subnetsOf(flags.trustedProxy) : old?.trustedProxies;
   const workers = flags.worker?.map(nodeId) ?? old?.workers ?? [];
+  const reusesConnections = flags.reuseConnections ?? old?.reusesConnections;
   const settings: IngressSettings = {
     isEnabled: true,
     constraints: labels ? constraintsOf(labels) : (old?.constraints ?? []),
@@ -81,6 +83,7 @@ export function enabledSettings(
     authority: authorityOf(old?.authority, flags, root),
     ...((flags.accessLog ?? old?.hasAccessLog) === false && { hasAccessLog: false }),
     ...(trustedProxies !== undefined && trustedProxies.length > 0 && { trustedProxies }),
+    ...(reusesConnections !== undefined && { reusesConnections }),
     ...(workers.length > 0 && { workers }),
   };
   const path = ingressSettingsSchema.safeParse(settings).error?.issues[0]?.path ?? [];

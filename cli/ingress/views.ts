@@ -45,8 +45,12 @@ export function printBelow(lines: readonly string[]): void {
 /** Says why routes are not served or their certificates are not renewed, and what to do. */
 export function routeProblems(routes: readonly DomainView[], nowMs: number): readonly string[] {
   return grouped(
-    routes.flatMap(({ url, state, problem, nextAttemptAt }) => {
-      const reason = problem ?? (state === "waiting" ? WAITING : null);
+    routes.flatMap(({ url, job, service, state, problem, nextAttemptAt, probeStatus }) => {
+      const erring = probeStatus && {
+        message: `It answers with the status ${probeStatus}`,
+        hint: `See \`orch logs ${job}.${service}\`.`,
+      };
+      const reason = problem ?? (state === "waiting" ? WAITING : erring || null);
       if (reason === null) return [];
       const next =
         nextAttemptAt && ` The next attempt is ${timeText(nextAttemptAt, nowMs, "due")}.`;

@@ -9,7 +9,7 @@ export function addIngress(program: Command): void {
     .summary("manage the proxies that serve domains over HTTPS")
     .description("Manages the proxies that serve the domains of `x-orch.domain` over HTTPS.")
     .commandsGroup("HTTPS:");
-  withSettings(withNodes(ingress.command("enable")))
+  withSettings(withAuthority(withNodes(ingress.command("enable"))))
     .summary("start the proxies, or change their settings")
     .description(
       "Starts a proxy on each node, and waits until they serve. It offers to install HAProxy on nodes that lack it. Settings that you do not give stay as they are.",
@@ -50,7 +50,7 @@ function withNodes(command: Command): Command {
     );
 }
 
-function withSettings(command: Command): Command {
+function withAuthority(command: Command): Command {
   const acme = [
     "agreeTos",
     "email",
@@ -96,7 +96,11 @@ function withSettings(command: Command): Command {
         ...acme,
         "internalCa",
       ]),
-    )
+    );
+}
+
+function withSettings(command: Command): Command {
+  return command
     .option("--http-port <port>", "the port for HTTP (default: 80)")
     .option("--https-port <port>", "the port for HTTPS (default: 443)")
     .option(
@@ -111,6 +115,14 @@ function withSettings(command: Command): Command {
     )
     .option("--access-log", "keep a log of requests for `orch domain logs` (default)")
     .option("--no-access-log", "keep no such log; the metrics still count the requests")
+    .option(
+      "--reuse-connections",
+      "let GET and HEAD share connections to tasks (default for a new ingress)",
+    )
+    .option(
+      "--no-reuse-connections",
+      "give each request a new connection, so that no GET is repeated",
+    )
     .option("--address <ip>", "keep this floating address on a healthy proxy; `none` gives it up")
     .option(
       "--hook <job.service>",

@@ -16,5 +16,9 @@ export function routeEntry(route: Route, allFiles: readonly StoredFile[]): Secti
     sticky: route.isSticky,
     protocol: route.protocol,
     plain_http: route.hasPlainHttp,
+    reuse_connections: route.reusesConnections,
+    check: route.isChecked,
+    requests_per_minute: route.requestsPerMinute,
+    outage_page: route.outagePage,
   });
 }

@@ -25,6 +25,11 @@ test.each<[string, object]>([
     String.raw`headers: {B: 0, A: true, C: "", D: "x\n"}`,
     { headers: { a: "true", b: "0", c: "", d: "x" } },
   ],
+  [
+    "check: false, reuse_connections: false, requests_per_minute: 60, outage_page: <p>Sorry",
+    { isChecked: false, reusesConnections: false, requestsPerMinute: 60, outagePage: "<p>Sorry" },
+  ],
+  ["check: true, reuse_connections: true", {}],
   ["strip_prefix: yes, sticky: false, protocol: http, headers: {}", { stripsPrefix: true }],
 ])("reads %s", (keys, options) => {
   const outcome = parseText(file(keys));
@@ -34,6 +39,11 @@ test.each<[string, object]>([
 });
 
 test.each([
+  ["requests_per_minute: 0", "1"],
+  ["requests_per_minute: 10/s", "number"],
+  ["outage_page: ./down.html", "the page itself"],
+  ["outage_page: ''", "must be a text"],
+  [`outage_page: ${"ü".repeat(4_001)}`, "at most 8000 bytes"],
   ["redirect: a.example", "redirect to itself"],
   ["redirect: b.example/b", "must not have a path"],
   ["redirect: '*.example.com'", "or a wildcard"],

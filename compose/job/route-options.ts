@@ -5,7 +5,9 @@ import {
   headerNameSchema,
   headersSchema,
   headerValueSchema,
+  MAX_REQUESTS_PER_MINUTE,
   MAX_SUBNETS,
+  outagePageSchema,
   subnetOrAddressSchema,
 } from "../../state/schemas/ingress/ingress.ts";
 import { decodeText } from "../document/encoding.ts";
@@ -27,6 +29,7 @@ import {
   readBoolean,
   readChoice,
   readerOf,
+  readInteger,
   readParsed,
   readString,
   refuse,
@@ -35,7 +38,7 @@ import {
   writtenText,
 } from "./reading.ts";
 import { parseAddress } from "./route-address.ts";
-import { ROUTE_OPTIONS } from "./sections.ts";
+import { NEWER_ROUTE_OPTIONS, ROUTE_OPTIONS } from "./sections.ts";
 
 export interface RouteScope {
   readonly secrets: TopFiles["secret"];
@@ -82,7 +85,35 @@ export function readRouteOptions(
   const [first] = ROUTE_OPTIONS.flatMap((key) => fields.get(key) ?? []);
   if (first && Object.keys(options).length > 0) requireLevel(reading, first, scope.featureLevel);
   refuseUseless(reading, fields, path, options);
+  return { ...options, ...readNewerOptions(reading, fields, scope) };
+}
+
+function readNewerOptions(reading: Reading, fields: Fields, scope: RouteScope): Options {
+  const read = readerOf(reading, fields);
+  const requestsPerMinute = read("requests_per_minute", (_, field) =>
+    readInteger(reading, field, { min: 1, max: MAX_REQUESTS_PER_MINUTE }),
+  );
+  const outagePage = read("outage_page", readOutagePage);
+  const options: Options = {
+    ...(read("reuse_connections", readBoolean) === false && { reusesConnections: false }),
+    ...(read("check", readBoolean) === false && { isChecked: false }),
+    ...(requestsPerMinute !== null && { requestsPerMinute }),
+    ...(outagePage !== null && { outagePage }),
+  };
+  const [first] = NEWER_ROUTE_OPTIONS.flatMap((key) => fields.get(key) ?? []);
+  if (first && Object.keys(options).length > 0) requireLevel(reading, first, scope.featureLevel, 4);
   return options;
+}
+
+function readOutagePage(reading: Reading, field: Field): string | null {
+  const page = readString(reading, field);
+  if (page === null) return null;
+  const isPath = /^\S+\.html?$/i.test(page);
+  const problem = isPath
+    ? "must be the page itself, not its path"
+    : problemOf(outagePageSchema, page);
+  const hint = "Write a short page of HTML below `outage_page: |`. It may link to files elsewhere.";
+  return problem === null ? page : refuse(reading, field, problem, hint);
 }
 
 function refuseUseless(reading: Reading, fields: Fields, path: string, options: Options): void {

@@ -1,3 +1,4 @@
+import type { Answers } from "../../state/ingress/answers.ts";
 import type { Tallies } from "../../state/jobs/canary.ts";
 import type { DataOrder, DataReport } from "../../state/data/records.ts";
 import type { DomainView, FailoverView, ProxyView } from "../../contract/ingress.ts";
@@ -45,6 +46,7 @@ export interface IngressReport {
   readonly routes: readonly DomainView[];
   readonly failover?: FailoverView;
   readonly tallies?: Tallies;
+  readonly probes?: Answers["probes"];
 }
 
 /** Everything that can happen to a node. */

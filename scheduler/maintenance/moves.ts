@@ -22,6 +22,9 @@ import {
   spreadingMove,
   spreadTimes,
 } from "./rebalance.ts";
+import { isSickMove } from "../../state/tasks/maintenance.ts";
+import { needsReplacement } from "./sick.ts";
+import { type Answers, ANSWERS_LEVEL } from "../../state/ingress/answers.ts";
 import { waitsForBoot } from "./shutdown.ts";
 
 type Cause = Extract<Reason, { readonly code: "moves" }>["cause"];
@@ -31,6 +34,8 @@ interface MovePass {
   readonly state: ClusterState;
   readonly now: Millis;
   readonly busyNodes: BusyNodes;
+  /** Null until this manager has asked the proxies. */
+  readonly answers: Answers | null;
   /** The nodes with what this pass has planned. */
   readonly pool: () => NodePool;
   readonly wakeAt: (atMs: Millis) => void;
@@ -68,18 +73,28 @@ export class Moves {
 
   #check(job: Job, task: Task, actions: PlanAction[]): void {
     const node = task.node === null ? undefined : this.#pass.state.nodes.get(task.node);
+    if (node === undefined || !isPlaced(task)) return;
     // A global service has a slot only on the nodes where it should run.
-    if (node === undefined || !isPlaced(task) || task.spec.type === "system") return;
+    const mayMove = task.spec.type !== "system";
     if (task.isCheck === true && node.emptyByMs === undefined) return;
     const nodeName = node.name;
-    const mustStop = this.#mustStop(job, task, node);
+    const mustStop = mayMove && this.#mustStop(job, task, node);
     // A task that is stopped gets the mark too, so that it is replaced despite its restart policy.
-    const cause = mustStop ? emptyingCause(node) : this.#causeOf(job, task, node);
+    const ofNode = mayMove && !mustStop ? this.#causeOf(job, task, node) : null;
+    const cause = mustStop ? emptyingCause(node) : (ofNode ?? this.#sickness(job, task));
     const reason = cause === null ? null : ({ code: "moves", cause, nodeName } as const);
     const isChange = reason === null ? task.moving?.code === "moves" : !same(task.moving, reason);
     if (isChange) actions.push({ kind: "move", task: task.id, reason });
     if (mustStop)
       actions.push({ kind: "stop", task: task.id, reason: { code: "node-emptied", nodeName } });
+  }
+
+  #sickness(job: Job, task: Task): Cause | null {
+    const { state, answers, now } = this.#pass;
+    if (answers === null) return isSickMove(task) ? "sick" : null;
+    const sick = answers.sick.get(task.id);
+    if (sick === undefined || state.featureLevel < ANSWERS_LEVEL) return null;
+    return needsReplacement(state, job, task, sick, now) ? "sick" : null;
   }
 
   #causeOf(job: Job, task: Task, node: NodeRecord): Cause | null {

@@ -124,7 +124,7 @@ function blame(
   return facts.isDue(suspectedAtMs + spreadMs) ? failure : null;
 }
 
-function lacksDatabase({ databases }: CanaryFacts): boolean {
+export function lacksDatabase({ databases }: Pick<CanaryFacts, "databases">): boolean {
   return databases.some((tasks) => tasks.length > 0 && !tasks.some(isUp));
 }
 

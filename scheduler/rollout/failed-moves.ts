@@ -35,7 +35,15 @@ export function moveFailed(
   return {
     kind: "move-failed",
     task,
-    failure: { task, nodeName, cause, detail, atMs, nodes, retry },
+    failure: {
+      task,
+      nodeName,
+      cause: cause === "answers" ? "deadline" : cause,
+      detail,
+      atMs,
+      nodes,
+      retry,
+    },
   };
 }
 

@@ -5,7 +5,7 @@ import type { PlanAction } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { type Canary, canaryId, NO_REQUESTS, type Tallies } from "../../state/jobs/canary.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { isAway, outlivesNode } from "../../state/tasks/maintenance.ts";
+import { isAway, isSickMove, outlivesNode } from "../../state/tasks/maintenance.ts";
 import {
   counts,
   hasOldVersion,
@@ -25,7 +25,16 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isSuccessor, isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/jobs/update-order.ts";
-import { type CanaryFacts, canaryStep } from "./canary.ts";
+import {
+  type AnswerFacts,
+  awaitsBaseline,
+  baselineOf,
+  type Standing,
+  standingOf,
+  visitorsVerdict,
+} from "./answers.ts";
+import { same } from "../../state/equal.ts";
+import { type CanaryFacts, canaryStep, lacksDatabase } from "./canary.ts";
 import { moveDueMs, moveFailed, sidecarFailure } from "./failed-moves.ts";
 import { hasWaitedOut, portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
@@ -66,6 +75,8 @@ export interface StepContext {
   readonly databases: () => CanaryFacts["databases"];
   /** Null until this manager has asked the proxies. */
   readonly tallies: Tallies | null;
+  readonly answers: AnswerFacts["answers"];
+  readonly judgedUpdate: Rollout | null;
   /** Adds a step to the plan. Returns false if the plan is full. */
   readonly add: (action: PlanAction) => boolean;
   /** Adds a step after all other steps of the job. */
@@ -97,6 +108,7 @@ class Replacements {
   readonly #rules: RolloutRules;
   readonly #terms: Terms;
   readonly #slots: readonly Slot[];
+  readonly #answers: AnswerFacts;
   /** When a task of this rollout last passed its trial. Null if none has. */
   #promotedAtMs: Millis | null = null;
   /** A task of this rollout that shows which ports its version has. */
@@ -108,6 +120,12 @@ class Replacements {
     this.#canary = openCanary(this.#rollout);
     this.#rules = rulesOf(context.service, this.#rollout);
     const { job, service, wait, slots, room } = context;
+    this.#answers = {
+      ...context,
+      update: context.judgedUpdate,
+      lacksDatabase: () => lacksDatabase({ databases: context.databases() }),
+      isDue: (atMs) => this.#isDue(atMs),
+    };
     const hasCompleted = (task: Task): boolean =>
       task.state === "complete" &&
       task.desired === "running" &&
@@ -142,6 +160,7 @@ class Replacements {
     if (this.#canary !== null && this.#stepsCanary(this.#canary)) return;
     const failure = this.#canary === null ? this.#firstFailure() : null;
     if (failure !== null) return this.#record(failure);
+    if (this.#stepsAnswers()) return;
     const isStuck = this.#context.isBehindPause && this.#rollout?.kind === "update";
     if (isStuck && (this.#canary !== null || this.#slots.some((slot) => this.#needsUpdate(slot))))
       return this.#record("pause");
@@ -182,6 +201,49 @@ class Replacements {
     return true;
   }
 
+  /** Records what the answers of the tasks show. Returns whether the update must stand still. */
+  #stepsAnswers(): boolean {
+    const facts = this.#answers;
+    const { update } = facts;
+    if (update === null) return false;
+    const fresh = this.#slots.flatMap((slot) => {
+      const task = this.#newTaskOf(slot);
+      return task !== undefined && isUp(task)
+        ? { task, standing: this.#standingOf(task, slot) }
+        : [];
+    });
+    const verdict = visitorsVerdict(
+      facts,
+      fresh.map(({ task }) => task),
+    );
+    if (verdict !== null && verdict !== "holds") this.#record(verdict);
+    if (verdict !== null) return true;
+    const old = update.answers?.old ?? baselineOf(facts, update);
+    const [awaited] = fresh.flatMap(
+      ({ standing }) => (standing.kind === "waits" && standing.awaited) || [],
+    );
+    const answers = old && { old, ...(awaited && { awaited }) };
+    if (answers !== null && !same(answers, update.answers)) this.#record(answers);
+    return fresh.some(
+      ({ task, standing }) => task.trial === undefined && standing.kind === "waits",
+    );
+  }
+
+  /** Until a task is up and has its ports, the other rules of its trial apply. */
+  #standingOf(task: Task, { tasks, current }: Slot): Standing {
+    const isNew =
+      task.trial === undefined ? this.#isNew(task) : !isOutdated(this.#context.job, task);
+    const isReady = isNew && isUp(task) && portWait(task, tasks)?.untilMs !== Infinity;
+    return isReady ? standingOf(this.#answers, task, current) : { kind: "passes" };
+  }
+
+  /** The task that this rollout has started in a slot that has not failed. */
+  #newTaskOf(slot: Slot): Task | undefined {
+    if (!mayAdvance(this.#rollout, slot.current.slot) || hasNoPlace(slot)) return undefined;
+    const task = this.#needsUpdate(slot) ? slot.successor : slot.current;
+    return task && this.#isNew(task) ? task : undefined;
+  }
+
   /** Whether a node of the service has just fallen silent, so it cannot learn new addresses. */
   #waitsForNode(): boolean {
     const rollout = this.#rollout;
@@ -212,7 +274,7 @@ class Replacements {
     return false;
   }
 
-  #record(step: RolloutFailure | "done" | "pause"): void {
+  #record(step: Extract<PlanAction, { kind: "rollout" }>["step"]): void {
     const { job, service, slots, addLast } = this.#context;
     const which = { job: job.name, service: service.name, version: job.version };
     addLast({ kind: "rollout", ...which, slots: slots.length, step });
@@ -220,17 +282,19 @@ class Replacements {
 
   #firstFailure(): RolloutFailure | null {
     for (const slot of this.#slots) {
-      if (!mayAdvance(this.#rollout, slot.current.slot) || hasNoPlace(slot)) continue;
-      const task = this.#needsUpdate(slot) ? slot.successor : slot.current;
-      const failure = task && this.#isNew(task) ? this.#failureOf(task, slot) : null;
+      const task = this.#newTaskOf(slot);
+      const failure = task ? this.#failureOf(task, slot) : null;
       if (failure !== null) return failure;
     }
     return null;
   }
 
-  #failureOf(task: Task, { tasks }: Slot): RolloutFailure | null {
+  #failureOf(task: Task, slot: Slot): RolloutFailure | null {
+    const standing = this.#standingOf(task, slot);
+    if (standing.kind === "fails")
+      return { slot: task.slot, cause: "answers", detail: standing.detail };
     const failure = failureOf(task, this.#terms, this.#context.now);
-    const wait = failure === null && isUp(task) ? portWait(task, tasks) : null;
+    const wait = failure === null && isUp(task) ? portWait(task, slot.tasks) : null;
     if (wait?.untilMs !== Infinity || !this.#isDue(deadlineOf(task, this.#terms))) return failure;
     const hint = task.trial === "beside" ? "; if it waits for that task, use stop-first" : "";
     const detail = `it does not listen on port ${wait.port}, so it cannot serve what the old task did${hint}`;
@@ -294,7 +358,7 @@ class Replacements {
       add({ kind: "promote", task: task.id, version: job.version, attempts: task.attempts });
   }
 
-  #hasPassed(task: Task, { tasks }: Slot): boolean {
+  #hasPassed(task: Task, slot: Slot): boolean {
     if (task.state === "complete" && (this.#terms.mustLast || task.isCheck === true)) return false;
     const { monitorMs } = this.#rules;
     const isRescue = this.#rollout?.kind === "rollback" && this.#rollout.failure !== null;
@@ -304,8 +368,8 @@ class Replacements {
       : passesAt(task, Math.min(monitorMs, MONITOR_MS), true);
     if (atMs === null && isLive(task)) this.#isDue(deadlineOf(task, this.#terms));
     if (atMs === null || !this.#isDue(atMs)) return false;
-    const portsAtMs = isUp(task) ? (portWait(task, tasks, this.#proven)?.untilMs ?? 0) : 0;
-    if (!this.#isDue(portsAtMs)) return false;
+    const portsAtMs = isUp(task) ? (portWait(task, slot.tasks, this.#proven)?.untilMs ?? 0) : 0;
+    if (!this.#isDue(portsAtMs) || this.#standingOf(task, slot).kind !== "passes") return false;
     // The task may have ended while the cluster had no manager to hear it.
     return !isLive(task) || this.#isSeen(task);
   }
@@ -500,15 +564,17 @@ class Replacements {
     if (this.#context.isHeld(current)) return "held";
     const { spec } = versionBeside(job, service, current);
     const isRetry = successor?.state === "rejected" && !isOutdated(job, successor);
+    const isHealing = !isUpdate && isSickMove(current);
     if (!isUpdate) {
       if (!this.#isDue(moveDueMs(current, successor))) return "cannot";
-      if (!room.mayMove(current, spec)) return "cannot";
+      if (!isHealing && !room.mayMove(current, spec)) return "cannot";
     } else if (!isRetry && !this.#isDue(burstEndsAt(tasks, current))) return "soon";
     const { order } = this.#rules;
     const isStartFirst = startsFirst(job, current, spec, order);
     if (aheadOf !== null && (!isStartFirst || room.isCrowded(current, spec, aheadOf)))
       return "cannot";
     if (isCanary && !isStartFirst) return { slot: current.slot, cause: "not-beside", detail: "" };
+    if (!isStartFirst && (isHealing || awaitsBaseline(this.#answers))) return "cannot";
     if (!isStartFirst && !mayStop) return "held";
     const place = room.place(current, spec);
     const rejections = isRetry ? successor.rejections + 1 : 0;
@@ -518,7 +584,7 @@ class Replacements {
       return add(room.check(current, node, rejections)) ? "started" : "full";
     };
     if (!("code" in place)) {
-      if (!isUpdate && place.node === current.node) return "cannot";
+      if (!isUpdate && !isHealing && place.node === current.node) return "cannot";
       if (!isStartFirst) return stopFor(room.nodeAfter(current, spec, place));
       return add(room.successor(current, place, rejections)) ? "started" : "full";
     }

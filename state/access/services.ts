@@ -39,6 +39,10 @@ const ROUTE_RULES: Rules<Route, Neighbours> = {
   isSticky: FREE,
   protocol: FREE,
   hasPlainHttp: FREE,
+  reusesConnections: FREE,
+  isChecked: FREE,
+  requestsPerMinute: FREE,
+  outagePage: FREE,
 };
 
 /** A port without a number gets one that nobody has. */

@@ -12,6 +12,7 @@ import {
   originSchema,
   restoredVersionSchema,
 } from "./jobs/job.ts";
+import { releaseAnswersSchema } from "./ingress/answers.ts";
 import { since } from "./levels.ts";
 import { moveFailureSchema } from "./tasks/move.ts";
 import {
@@ -131,14 +132,19 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     version: countSchema,
     promised: countSchema,
   }),
-  /** Begins or ends the rollout of a service with this many `slots`, or records a failure in it. */
+  /** Begins or ends the rollout of a service with this many `slots`, or records a finding in it. */
   z.object({
     kind: z.literal("rollout"),
     job: text,
     service: text,
     version: countSchema,
     slots: countSchema,
-    step: z.union([z.enum(["done", "pause"]), since(4, z.literal("begin")), rolloutFailureSchema]),
+    step: z.union([
+      z.enum(["done", "pause"]),
+      since(4, z.literal("begin")),
+      rolloutFailureSchema,
+      since(4, releaseAnswersSchema),
+    ]),
   }),
   since(
     3,

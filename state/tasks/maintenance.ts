@@ -143,3 +143,8 @@ export function edited(
 ): NodeRecord {
   return { ...node, edit: { index, atMs: timeMs, title }, modifiedIndex: index };
 }
+
+/** Whether the task is replaced because it fails its visitors, maybe on the same node. */
+export function isSickMove(task: Task | undefined): boolean {
+  return task?.moving?.code === "moves" && task.moving.cause === "sick";
+}

@@ -51,6 +51,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/ingress/ingress.ts": ["INGRESS"],
   "node/features/ingress/plan-source.ts": ["PLAN"],
   "node/features/ingress/probes/prober.ts": ["ROUTE_PROBE"],
+  "node/features/ingress/probes/release-probes.ts": ["ROUTE_STATUS"],
   "node/features/ingress/traffic/requests.ts": ["COUNTS"],
   "node/features/volumes/transfer/request.ts": ["DATA"],
   "node/features/volumes/path-looks.ts": ["PATHS"],

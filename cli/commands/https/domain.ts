@@ -52,5 +52,11 @@ function optionWords(route: DomainView): readonly string[] {
     route.isSticky && "sticky",
     route.protocol,
     route.hasPlainHttp && "plain_http",
+    route.reusesConnections === false ? "reuse_connections false" : undefined,
+    route.isChecked === false ? "check false" : undefined,
+    route.requestsPerMinute === undefined
+      ? undefined
+      : `${route.requestsPerMinute} requests_per_minute`,
+    route.outagePage && "outage_page",
   ].filter((word) => word !== undefined);
 }

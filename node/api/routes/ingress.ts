@@ -10,7 +10,12 @@ import { type Cluster, handlersOf, json } from "../call.ts";
 import { withoutHeaders } from "../../core/views/access/for-token.ts";
 import { isLimited, seesJob } from "../own-jobs.ts";
 import { checkedFailover } from "../submit/failover-checks.ts";
-import { checkAuthority, checkDns, withNewerSettings } from "../submit/ingress-checks.ts";
+import {
+  checkAuthority,
+  checkDns,
+  withNewerSettings,
+  withReuse,
+} from "../submit/ingress-checks.ts";
 
 async function store(
   cluster: Cluster,
@@ -42,7 +47,7 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
       await backend.ingress.requireLevel(cluster.left(), 3, "A worker as a proxy");
     await checkDns(body, cluster, backend.ingress);
     await checkAuthority(body, cluster);
-    return store(cluster, INGRESS_SETTINGS, body, key);
+    return store(cluster, INGRESS_SETTINGS, await withReuse(body, cluster, backend.ingress), key);
   },
   putFailover: async ({ cluster, body, key }, { backend }) =>
     store(cluster, INGRESS_FAILOVER, await checkedFailover(body, cluster, backend.ingress), key),

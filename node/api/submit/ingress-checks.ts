@@ -70,6 +70,26 @@ export async function withNewerSettings(
   return { ...kept, ...given, authority };
 }
 
+/** A new ingress reuses connections. One that exists keeps its rule until a user names another. */
+export async function withReuse(
+  given: IngressSettings,
+  cluster: Reader & Pick<Cluster, "left">,
+  ingress: Pick<Backend["ingress"], "requireLevel">,
+): Promise<IngressSettings> {
+  const requireLevel = (): Promise<void> =>
+    ingress.requireLevel(cluster.left(), 4, "The choice to reuse connections");
+  if (given.reusesConnections !== undefined) return requireLevel().then(() => given);
+  const old = await presentSettings(cluster);
+  const reusesConnections = old
+    ? old.reusesConnections
+    : await requireLevel().then(() => true, unlessTooOld);
+  return { ...given, ...(reusesConnections !== undefined && { reusesConnections }) };
+}
+
+function unlessTooOld(error: unknown): undefined {
+  if (faultOf(error).code !== "too-old") throw error;
+}
+
 /** Throws OrchError `invalid` if this content of a secret would close a route. */
 export async function checkLogins(name: string, bytes: Uint8Array, cluster: Reader): Promise<void> {
   const logins = parseLogins(decodeText(bytes)?.text);

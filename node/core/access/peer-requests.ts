@@ -90,6 +90,7 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
     "Fetches the plan of the caller's proxy, with its keys. A worker gets one only after `orch ingress enable --worker`.",
   ],
   "route-probe": ["full-members", "Makes a node try a route."],
+  "route-status": ["full-members", "Asks what a task answers at a route."],
   "route-counts": ["full-members", "Reads what a node's proxy has counted."],
   "access-log": ["full-members", "Reads a node's access log."],
   "address-check": ["full-members", "Asks whether a floating address is free."],

@@ -122,7 +122,7 @@ export class Manager {
 
   surveyed(report: IngressReport): void {
     this.conditions.surveyed(report);
-    this.#scheduling.counted(report.tallies ?? new Map());
+    this.#scheduling.surveyed(report);
   }
 
   takeStep(command: CommandOf<"sealing-step">, now: Millis): void {

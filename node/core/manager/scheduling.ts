@@ -1,10 +1,13 @@
+import { worstReports } from "../../../conditions/sick-tasks.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { busyNodes, type MeasuredUse } from "../../../scheduler/busy-nodes.ts";
 import { PassCache } from "../../../scheduler/pass-cache.ts";
 import { schedule } from "../../../scheduler/schedule.ts";
 import type { IsSeenRunning } from "../../../scheduler/start-order.ts";
-import type { NodeId } from "../../../state/ids.ts";
+import { type NodeId, taskId } from "../../../state/ids.ts";
+import type { Answers } from "../../../state/ingress/answers.ts";
 import type { Tallies } from "../../../state/jobs/canary.ts";
+import type { IngressReport } from "../effect.ts";
 import type { AppliedEntry } from "../replica.ts";
 import { PASS_MS, PASS_MS_PER_SERVICE, PLAN_ACTIONS } from "../timing.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
@@ -34,6 +37,7 @@ export class Scheduling implements ManagerPart {
   #wakeAtMs: Millis | null = null;
   #lastJob: string | null = null;
   #tallies: Tallies | undefined;
+  #answers: Answers | undefined;
 
   constructor(
     context: Pick<ManagerContext, "replica" | "settings" | "clock" | "lostSince">,
@@ -53,10 +57,13 @@ export class Scheduling implements ManagerPart {
     else this.#seriesMs = Math.min(this.#seriesMs, services.length * PASS_MS_PER_SERVICE);
   }
 
-  /** Takes what the proxies have counted for canaries. */
-  counted(tallies: Tallies): void {
-    if (tallies.size > 0 || this.#tallies === undefined) this.#stateChanged = true;
-    this.#tallies = tallies;
+  /** Takes what the proxies have counted, and what the probes have found. */
+  surveyed({ tallies = new Map(), probes = new Map(), routes }: IngressReport): void {
+    const reports = worstReports(routes.flatMap(({ sickTasks = [] }) => sickTasks));
+    const sick = new Map(reports.map((each) => [taskId(each.task), each]));
+    const hadSick = this.#answers?.sick.size !== 0;
+    if (hadSick || tallies.size + probes.size + sick.size > 0) this.#stateChanged = true;
+    [this.#tallies, this.#answers] = [tallies, { probes, sick }];
   }
 
   /** Runs a pass if one is due, at most every PASS_MS. */
@@ -79,6 +86,7 @@ export class Scheduling implements ManagerPart {
       busyNodes: busy,
       isSeenRunning: this.#known.isSeenRunning,
       tallies: this.#tallies,
+      answers: this.#answers,
       lastJob: this.#lastJob,
     };
     const pass = schedule(replica.state, timeMs, PLAN_ACTIONS, passOptions, this.#cache);

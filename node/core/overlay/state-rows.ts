@@ -12,6 +12,8 @@ import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { swarmIdentity, swarmTaskName } from "../../../state/tasks/swarm-identity.ts";
+import { judgedUpdate } from "../../../scheduler/rollout/answers.ts";
+import { releaseId } from "../../../state/ingress/answers.ts";
 import { servedRoutes } from "../../../state/ingress/guards.ts";
 import { canaryId } from "../../../state/jobs/canary.ts";
 import { isOutdated, openCanary, openRollout } from "../../../state/jobs/rollout.ts";
@@ -142,7 +144,18 @@ export function endpointRow(
     ...ownRoutes(task, owner, heir ?? service),
     ...(spec.active && { role: roleOf(task, cluster) }),
     ...(owner && state === "unknown" && shareOf(task, owner, service)),
+    ...(owner && service && releaseOf(task, owner, service, cluster)),
   };
+}
+
+function releaseOf(
+  task: Task,
+  job: Job,
+  service: ServiceSpec,
+  cluster: ClusterState,
+): Pick<EndpointRow, "release"> {
+  const update = isOutdated(job, task) ? null : judgedUpdate(cluster, job, service);
+  return update === null ? {} : { release: releaseId(job.name, update) };
 }
 
 function shareOf(task: Task, job: Job, service?: ServiceSpec): Pick<EndpointRow, "canary"> {

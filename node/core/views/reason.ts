@@ -68,7 +68,7 @@ function sentence(reason: Advised, source: ClusterDate): string {
         ? `placed on ${reason.nodeName}`
         : `placed on ${reason.nodeName} in place of ${reason.previous}`;
     case "moves":
-      return `moves away from ${reason.nodeName}, ${MOVE_CAUSES[reason.cause]}`;
+      return moveText(reason);
     case "node-emptied":
       return `told to stop: it could not move, and ${reason.nodeName} must become empty`;
     case "replace-after":
@@ -113,6 +113,11 @@ const MOVE_CAUSES = {
   rebalance: "because another node is emptier",
   shutdown: "whose machine shuts down",
 } as const;
+
+function moveText({ cause, nodeName }: Extract<Reason, { code: "moves" }>): string {
+  if (cause === "sick") return "is replaced, because it fails its visitors";
+  return `moves away from ${nodeName}, ${MOVE_CAUSES[cause]}`;
+}
 
 const CONDITIONS = {
   started: "to start",

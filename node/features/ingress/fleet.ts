@@ -6,6 +6,7 @@ import type { ProxyView } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
+import type { SickTask } from "../../../state/ingress/answers.ts";
 import type { Tally } from "../../../state/jobs/canary.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { since } from "../../../state/schemas/levels.ts";
@@ -122,6 +123,7 @@ export class Fleet {
     const isUnused = this.#parts.records.settings() === null;
     const proxies: ProxyView[] = [];
     const errors: RecentErrors[] = [];
+    const sick: SickTask[] = [];
     const tallies: (readonly [string, Tally])[] = [];
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
     for (const node of state.nodes.values()) {
@@ -136,6 +138,7 @@ export class Fleet {
       errors.push(...(report?.errors ?? []));
       if (wish !== null && report?.applied) this.#applied.set(node.id, new Map(report.applied));
       else if (wish === null || report) this.#applied.delete(node.id);
+      sick.push(...(report?.sick ?? []));
       tallies.push(...(report?.tallies ?? []));
       if (!confirmed || !report || report.version === null) continue;
       offers.add(confirmed.offer);
@@ -150,6 +153,7 @@ export class Fleet {
       errors,
       applied: this.#applied,
       tallies,
+      sick,
     };
   }
 

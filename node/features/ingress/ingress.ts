@@ -40,7 +40,8 @@ import { proxyFolder } from "./haproxy/process.ts";
 import { Offers } from "./plan.ts";
 import { PlanFetcher } from "./plan-fetcher.ts";
 import { catchUp, PlanSource } from "./plan-source.ts";
-import { probeAsker } from "./probes/ask.ts";
+import { probeAsker, statusAsker } from "./probes/ask.ts";
+import { ReleaseProbes } from "./probes/release-probes.ts";
 import { RouteProbes } from "./probes/route-probes.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
 import { sumTallies } from "../../../state/jobs/canary.ts";
@@ -113,6 +114,7 @@ export class Ingress {
   readonly #fetcher: PlanFetcher;
   readonly #issuer: Issuer;
   readonly #probes: RouteProbes;
+  readonly #releases: ReleaseProbes;
   readonly #askProxy: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   readonly #askManager: Asker<Asked, { body: unknown }>;
   readonly #looks: Repeated = new Repeated(() => this.#look());
@@ -128,6 +130,11 @@ export class Ingress {
     this.#parts = parts;
     this.#records = records;
     this.#probes = new RouteProbes(probeAsker(parts));
+    this.#releases = new ReleaseProbes({
+      ask: statusAsker(parts),
+      nowMs: () => performance.now(),
+      onNews: () => this.#surveyor.wake(),
+    });
     this.#offers = new Offers(() => local.node.replica.state, records);
     const source = new PlanSource(peers, local, records, this.#offers);
     const accessLog = new AccessLog(join(settings.dataDir, "access-log"));
@@ -309,6 +316,8 @@ export class Ingress {
 
   async #survey(): Promise<Survey> {
     const [{ replica }, records] = [this.#parts.loop.node, this.#records];
+    // The results of these probes may then be in this survey.
+    this.#releases.refresh(replica.state);
     if (records.settings()?.isEnabled === true) await this.#probes.refresh(replica.state);
     const fleet = await this.#fleet.survey();
     const nowMs = Date.now();
@@ -325,11 +334,13 @@ export class Ingress {
     const { proxies, errors = [], tallies = [] } = fleet;
     const { watch, routes } = judgeErrors(this.#errors, views, errors, performance.now());
     this.#errors = watch;
+    const summed = sumTallies(tallies);
     return {
       index: replica.raft.appliedIndex,
       proxies,
       routes,
-      tallies: sumTallies(tallies),
+      tallies: summed,
+      probes: this.#releases.refresh(replica.state, summed),
       ...this.#failover.view(proxies),
     };
   }

@@ -87,10 +87,10 @@ test.each([
   ["500", 500, true],
   ["dies", 502, true],
   ["404", 404, false],
-  ["501", 501, false],
+  ["501", 501, true],
 ])("the canary's answer %s is counted", async (act, status, isError) => {
   await divide(act, 50);
-  const requests = (await visit(`/${act}`, 60)).split(` ${status}`).length - 1;
+  const requests = (await visit(`/${act}`, 60, "-d", "a=1")).split(` ${status}`).length - 1;
   expect(requests).toBeGreaterThan(0);
   await expect.poll(tally).toEqual({
     canary: { requests, errors: isError ? requests : 0 },
@@ -106,8 +106,8 @@ test("a request for which the visitor waits in vain is an error", async () => {
   expect(canary?.errors).toBe(canary?.requests);
 });
 
-test("an old task's answer in place of a canary that refuses does not speak for it", async () => {
+test("an old task's answer in place of a canary that refuses counts against it", async () => {
   await divide("closed", 100, CLOSED);
   expect(await visit("/", 5)).toBe("old 200".repeat(5));
-  expect((await tally())?.canary.requests).toBe(0);
+  await expect.poll(async () => (await tally())?.canary).toEqual({ requests: 5, errors: 5 });
 });

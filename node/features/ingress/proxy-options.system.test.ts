@@ -444,7 +444,7 @@ test("a task gets the path without the prefix, also at the second attempt", asyn
     "//x/y": "/x/y",
     "/\\b//c": "/b//c",
   };
-  for (const tasks of [[TASK], [NOBODY]]) {
+  for (const tasks of [[TASK], [NOBODY, TASK]]) {
     await serve(routes, tasks);
     for (const version of ["--http1.1", "--http2"])
       for (const [sent, seen] of Object.entries(paths))

@@ -90,9 +90,12 @@ const servers = [SERVICE, TASK].map((host) => ({
   server: createServer({ maxHeaderSize: 65_536 }, answer),
 }));
 
-function setTask(address: string): Promise<void> {
+function setTask(...addresses: string[]): Promise<void> {
   const routes = [{ domain: "shop.test", path: "/", port: PORT }];
-  const rows = [service("shop.web", SERVICE, { routes }), task("shop.web", address)];
+  const rows = [
+    service("shop.web", SERVICE, { routes }),
+    ...addresses.map((each) => task("shop.web", each)),
+  ];
   directory.apply(allRows(rows), true);
   return proxy.followRows();
 }
@@ -145,7 +148,11 @@ afterAll(async () => {
   rmSync(dataDir, { recursive: true });
 });
 
-const BODIES = { none: [], small: ["-d", "a=1"], large: ["--data-binary", `@${LARGE}`] };
+const BODIES = {
+  none: ["-X", "DELETE"],
+  small: ["-d", "a=1"],
+  large: ["--data-binary", `@${LARGE}`],
+};
 /** Each has a label, the arguments of curl, and the requests that use its connection first. */
 const CLIENTS = VERSIONS.flatMap((version) =>
   Object.entries(BODIES).flatMap(([size, body]) =>
@@ -179,8 +186,13 @@ test.for(Object.keys(DEATHS).flatMap((name) => [`/${name}`, `/${name}?early`]))(
   async (path) => expect(await misled(path, /^(200 200 )?502$/)).toEqual([]),
 );
 
-test("so does a request that goes to the service's address, because a task refuses", async () => {
-  await setTask(NOBODY);
+test("so does a GET, if the ingress reuses no connection", async () => {
+  await supply(proxy, { reusesConnections: undefined });
+  expect(await misled("/closes", /^(200 200 )?502$/, "-X", "GET")).toEqual([]);
+});
+
+test("so does a request that goes to another task, because the first refuses", async () => {
+  await setTask(NOBODY, TASK);
   expect(await misled("/closes", /^(200 200 )?502$/)).toEqual([]);
 });
 
@@ -356,7 +368,19 @@ test("a request arrives once, and gets a 504, if its task stays silent", async (
   writeFileSync(join(folder, "short.cfg"), config.replace("server 1h", "server 1s"));
   writeFileSync(join(folder, certificateFile("shop.test")), pemOf(pair));
   await proxy.close(false);
-  const words = ["-D", "-f", "short.cfg", "-p", "pid", "-x", "admin.sock", "-C", folder];
+  const words = [
+    "-D",
+    "-f",
+    "short.cfg",
+    "-f",
+    "pools.cfg",
+    "-p",
+    "pid",
+    "-x",
+    "admin.sock",
+    "-C",
+    folder,
+  ];
   execFileSync("haproxy", words, { env: { PATH: PROGRAM_PATH } });
   await retireOthers(folder);
   const posts = VERSIONS.map((version) => statuses(["/", "/waits"], version, "-d", "a=1"));

@@ -117,11 +117,11 @@ afterAll(async () => {
   rmSync(dataDir, { recursive: true });
 });
 
-const WAYS = { "a task": A, "a second attempt": NOBODY };
+const WAYS = { "a task": [A], "a second attempt": [NOBODY, A] };
 
-test.for(Object.entries(WAYS))("%s gets a request in the route's protocol", async ([, address]) => {
+test.for(Object.entries(WAYS))("%s gets a request in the route's protocol", async ([, tasks]) => {
   for (const protocol of PROTOCOLS) {
-    await setRows(web([routeOf(protocol)], address));
+    await setRows(web([routeOf(protocol)], ...tasks));
     const answer = protocol.endsWith("s") ? `${protocol} for shop.test` : protocol;
     for (const version of ["--http1.1", "--http2"])
       expect(await curlVia(HOST, version, "-d", "a=1", `${SHOP}/how`)).toBe(`${answer} 200`);
@@ -165,7 +165,6 @@ test("in an update to grpc, a request leaves an old task whose handshake hangs",
 describe.for(PROTOCOLS)("a second attempt in an update to %s", (wanted) => {
   const others = PROTOCOLS.filter((each) => each !== wanted);
 
-  // The service's address leads to a task of the old protocol.
   test.for(others)("reaches an old task with %s, if another task refuses", async (own) => {
     const route = routeOf(wanted, { port: PORTS[own] });
     for (const refusing of [task("shop.web", NOBODY), oldTask(NOBODY, own)]) {
@@ -174,7 +173,6 @@ describe.for(PROTOCOLS)("a second attempt in an update to %s", (wanted) => {
     }
   });
 
-  // The kernel may still have a task that the proxy has already taken out.
   test.for(others)("reaches a new task, if one with %s refuses or drains", async (own) => {
     const routePorts = [{ wanted: PORTS[wanted], own: PORTS[own] }];
     const row = service("shop.web", NOBODY, { routes: [routeOf(wanted)] });
@@ -210,7 +208,7 @@ describe.for([
   ["grpcs", "a task"],
   ["grpc", "a second attempt"],
 ] as const)("%s to %s", ([protocol, way]) => {
-  beforeEach(() => setRows(web([routeOf(protocol)], WAYS[way])));
+  beforeEach(() => setRows(web([routeOf(protocol)], ...WAYS[way])));
 
   test("all kinds of calls get their messages and trailers", async () => {
     expect(await call("One", "a")).toBe("a | notes: 1 | OK");
@@ -360,8 +358,10 @@ describe("sticky", () => {
   });
 
   test("no cookie names a task that has refused, or one of a route that is not sticky", async () => {
-    await setRows(web([STICKY], NOBODY));
-    expect(await visit("")).toEqual({ tasks: [SERVICE], cookies: [] });
+    await setRows(web([STICKY], A));
+    const [own] = await arrive();
+    await setRows(web([STICKY], NOBODY, A));
+    expect(await visit("")).toEqual({ tasks: [A], cookies: [expect.stringContaining(own)] });
     await setRows(web([STICKY, routeOf("http", { path: "/free", hasPlainHttp: true })], A, B));
     const [cookie] = await arrive();
     expect(await visit(cookie, "/free")).toEqual({ tasks: [A, B].toSorted(), cookies: [] });

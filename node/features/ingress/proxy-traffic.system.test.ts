@@ -116,12 +116,24 @@ async function untilLogged(count: number): Promise<Omit<LoggedRequest, "node">[]
 }
 
 /** Replaces HAProxy with one whose configuration differs in one text. */
-async function restartWith(before: string, after: string): Promise<void> {
+async function restartWith(before: string | RegExp, after: string): Promise<void> {
   await stopNode();
   const config = readFileText(join(folder, "haproxy.cfg")) ?? "";
   writeFileSync(join(folder, "other.cfg"), config.replaceAll(before, after));
   writeFileSync(join(folder, certificateFile("shop.test")), pemOf(pair));
-  const words = ["-D", "-f", "other.cfg", "-p", "pid", "-x", "admin.sock", "-C", folder];
+  const words = [
+    "-D",
+    "-f",
+    "other.cfg",
+    "-f",
+    "pools.cfg",
+    "-p",
+    "pid",
+    "-x",
+    "admin.sock",
+    "-C",
+    folder,
+  ];
   execFileSync("haproxy", words, { env: { PATH: PROGRAM_PATH } });
   await startNode();
 }
@@ -342,4 +354,18 @@ test("requests that are open during a reload are reported as left out", async ()
   await visit("/404");
   await expect.poll(async () => (await logged()).requests.at(-1)?.status, PATIENT).toBe(404);
   expect(await accountedFor()).toBe(3);
+});
+
+test("a route that takes the reserve is refused, and the others are served", async () => {
+  // The same rules, with limits that three requests reach.
+  await restartWith(/(?<=sc0_trackers gt )\d+/g, "3");
+  const open: ServerResponse[] = [];
+  const hold = (_request: unknown, response: ServerResponse): unknown => open.push(response);
+  server.on("request", hold);
+  const waiting = [1, 2, 3].map(() => visit("/waits"));
+  await expect.poll(() => open).toHaveLength(3);
+  server.off("request", hold);
+  expect(await visit("/", "/a=b/")).toBe(" 503 200");
+  for (const response of open) response.end();
+  expect([...(await Promise.all(waiting)), await visit("/")].join("")).toBe(" 200".repeat(4));
 });

@@ -67,10 +67,11 @@ function route(domain: string, more: Partial<Route> = {}): Route {
   return { domain, path: "/", port: PORT, ...more };
 }
 
-function setRoutes(routes: readonly Route[], anyTask: string = ANY_1): Promise<void> {
+function setRoutes(routes: readonly Route[], ...anyTasks: string[]): Promise<void> {
   const any = service("apps.any", ANY, { routes: [route("*.apps.test")] });
   const web = service("shop.web", WEB, { routes });
-  directory.apply(allRows([web, task("shop.web", WEB_1), any, task("apps.any", anyTask)]), true);
+  const tasks = (anyTasks.length > 0 ? anyTasks : [ANY_1]).map((each) => task("apps.any", each));
+  directory.apply(allRows([web, task("shop.web", WEB_1), any, ...tasks]), true);
   return proxy.followRows();
 }
 
@@ -358,7 +359,7 @@ test("a wildcard gets one label, and no domain that a service has", async () => 
 
 test("a wildcard's requests are tried again, counted and logged", async () => {
   const before = (await countsOf("*.apps.test"))?.requests ?? 0;
-  await setRoutes([route("shop.test")], NOBODY);
+  await setRoutes([route("shop.test")], NOBODY, ANY);
   for (const name of ["a", "b"])
     expect(await from(VISITOR, `https://${name}.apps.test:${HTTPS}/again`)).toMatch(/^ANY /);
   await from(VISITOR, `${SHOP}/again`);

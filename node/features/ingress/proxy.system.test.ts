@@ -178,7 +178,7 @@ test("a folder that others may write to is not used", async () => {
   ]);
 });
 
-test("requests follow the rows, and turn to the service's address if a task refuses", async () => {
+test("requests follow the rows, and turn to another task if one refuses", async () => {
   const others = [SHOP_API, task("shop.api", API_1)];
   await setRows([SHOP, task("shop.web", WEB_1), task("shop.web", WEB_2), ...others]);
   const many = async () => new Set((await shop("/[1-40]")).match(/WEB_\d/g));
@@ -186,8 +186,8 @@ test("requests follow the rows, and turn to the service's address if a task refu
   await setRows([SHOP, task("shop.web", WEB_1, { state: "draining" }), task("shop.web", WEB_2)]);
   expect(await many()).toEqual(new Set(["WEB_2"]));
   expect(await shop("/api")).toBe("WEB_2 200");
-  await setRows([SHOP, task("shop.web", NOBODY)]);
-  expect(await shop("/", "-d", " with a body")).toBe("WEB with a body 200");
+  await setRows([SHOP, task("shop.web", NOBODY), task("shop.web", WEB)]);
+  expect(await shop("/[1-4]", "-d", " with a body")).toBe("WEB with a body 200".repeat(4));
   await setRows([SHOP, SHOP_API, task("shop.api", NOBODY)]);
   expect(await shop()).toBe("The service has no healthy task.\n 503");
   expect(await shop("/api")).toBe("The service does not answer on its port.\n 503");

@@ -6,6 +6,7 @@ import { faultOf, messageOf } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { makeOwnFolder } from "../../../runtime/file-store.ts";
 import type { Route } from "../../../state/ingress/routes.ts";
+import { sickTaskSchema } from "../../../state/schemas/ingress/answers.ts";
 import { talliesSchema } from "../../../state/schemas/services/canary.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { since } from "../../../state/schemas/levels.ts";
@@ -38,8 +39,10 @@ import {
   shortageOf,
   startHaproxy,
 } from "./haproxy/process.ts";
+import { backendsOf, BACKENDS_PER_BLOCK, takenBackends } from "./haproxy/servers.ts";
 import type { Plan } from "./plan.ts";
 import type { Supply } from "./plan-source.ts";
+import { type Layout, Pools, weightsOf } from "./pools.ts";
 import type { AccessLog } from "./traffic/access-log.ts";
 import { LogReceiver } from "./traffic/log-receiver.ts";
 import { RouteCounter } from "./traffic/route-counter.ts";
@@ -85,6 +88,7 @@ export const proxyReportSchema = z.object({
   /** Absent if no HAProxy runs. */
   applied: since(3, appliedSchema.optional()),
   tallies: since(3, talliesSchema.optional()),
+  sick: since(4, z.array(sickTaskSchema).optional()),
 });
 export interface ProxyReport extends DataOf<typeof proxyReportSchema> {}
 
@@ -110,6 +114,7 @@ export class Proxy {
   readonly #admin: Admin;
   readonly #counter: RouteCounter;
   readonly #receiver: LogReceiver;
+  readonly #pools: Pools;
   readonly #rounds: Repeated = new Repeated(() => this.#round());
   readonly #refused: Map<string, string> = new Map();
   /** Null until a log holder has answered. A HAProxy that runs then keeps its certificates. */
@@ -118,9 +123,11 @@ export class Proxy {
   #problem: IngressProblem | null = null;
   #shortage: IngressProblem | undefined;
   /** Null until the overlay has spoken. Before that, a HAProxy that runs may have newer rows. */
-  #rows: { routing?: Routing; routes?: ReturnType<typeof routesOf> } | null = null;
+  #rows: { routing?: Routing; layout?: Layout; routes?: ReturnType<typeof routesOf> } | null = null;
   /** It only grows while HAProxy runs, so that the removal of a header needs no reload. */
   readonly #headerNames: Set<string> = new Set();
+  /** Like the names of headers, it only grows. */
+  #backends: number = BACKENDS_PER_BLOCK;
   /** The mark that HAProxy should have, as of the last check. */
   #mark = "";
   #applied: Applied | undefined;
@@ -136,6 +143,10 @@ export class Proxy {
   constructor(parts: ProxyParts) {
     this.#parts = parts;
     this.#admin = new Admin(parts.folder);
+    this.#pools = new Pools(this.#admin, () => {
+      this.#rows &&= {};
+      this.#rounds.runWithin(0);
+    });
     this.#counter = new RouteCounter(parts.folder);
     this.#receiver = new LogReceiver(parts.folder, (lines) => parts.accessLog.take(lines));
   }
@@ -162,16 +173,13 @@ export class Proxy {
     return this.counts;
   }
 
-  /** The counts of the present canaries. Empty if there is none, or if HAProxy is slow. */
+  /** The counts of the present canaries and releases. They may be old if HAProxy is slow. */
   async tallies(): Promise<Pick<ProxyReport, "tallies">> {
-    const rows = this.#process === null ? [] : this.#parts.overlay.directory.endpoints.values();
-    const ids = new Set([...rows].flatMap(({ canary }) => canary?.id ?? []));
-    if (ids.size === 0) return {};
-    const tallies = await within(
-      this.#admin.tallies([...ids]).catch(() => null),
-      STATUS_MS / 2,
-    );
-    return tallies === null ? {} : { tallies };
+    if (this.#pools.hasTrials) {
+      this.#pools.hurry();
+      await within(this.#rounds.now(), STATUS_MS / 2);
+    }
+    return this.#pools.hasTrials ? { tallies: [...this.#pools.tallies] } : {};
   }
 
   /** Replaces HAProxy. The old one closes each connection after its next response. */
@@ -225,6 +233,7 @@ export class Proxy {
 
   /** Resolves when HAProxy has the rows that the directory has now. */
   async followRows(): Promise<void> {
+    if (this.#rows === null) this.#checkAtMs = 0;
     this.#rows = {};
     if (this.#supply === null || this.#supply.plan !== null) await this.#rounds.now();
   }
@@ -244,8 +253,10 @@ export class Proxy {
     const version = this.#process?.version ?? null;
     const shortage = this.#shortage && { shortage: this.#shortage };
     const errors = this.#counter.recentErrors(performance.now());
+    const { sick } = this.#pools;
     const rest = {
       ...shortage,
+      ...(sick.length > 0 && { sick }),
       ...(errors.length > 0 && { errors }),
       ...(this.#applied && { applied: this.#applied }),
     };
@@ -265,8 +276,10 @@ export class Proxy {
       this.#forget();
     }
     if (this.#hasMore) return 0;
-    if (plan) return Math.max(this.#checkAtMs - performance.now(), RESTART_MS);
-    return this.#process === null ? IDLE_MS : CHECK_MS;
+    if (!plan && this.#process === null) return IDLE_MS;
+    const checkInMs = plan ? this.#checkAtMs - performance.now() : CHECK_MS;
+    const lookInMs = this.#process === null ? Infinity : this.#pools.lookAtMs - performance.now();
+    return Math.max(Math.min(checkInMs, lookInMs), RESTART_MS);
   }
 
   async #end(): Promise<void> {
@@ -279,7 +292,7 @@ export class Proxy {
 
   async #tend(plan: Plan | undefined): Promise<void> {
     if (this.#process === null && existsSync(this.#parts.folder)) await this.#adopt();
-    this.#noteHeaderNames();
+    this.#noteNeeds(plan);
     if (plan !== undefined && performance.now() >= this.#checkAtMs) await this.#check(plan);
     this.#applied = this.#process === null ? undefined : (this.#applied ?? []);
     if (this.#process === null) return;
@@ -291,15 +304,10 @@ export class Proxy {
       return this.#tend(this.plan ?? plan);
     }
     const adopted = this.#process;
-    const rows = this.#rows === null ? {} : (this.#rows.routing ??= this.#routing(plan));
+    if (performance.now() >= this.#pools.lookAtMs) await this.#pools.look();
     const routes = this.#routes();
     const logins = plan === undefined ? adopted.maps.logins : new Map(loginEntries(plan.guards));
-    await this.#change(adopted, {
-      ...adopted.maps,
-      ...rows,
-      logins,
-      node: renewed(adopted.maps.node),
-    });
+    await this.#route(adopted, plan, { logins, node: renewed(adopted.maps.node) });
     if (plan === undefined) return;
     const domains = await this.#putCertificates(plan, adopted.maps.domains);
     const gone = [...adopted.maps.domains].filter(
@@ -310,7 +318,7 @@ export class Proxy {
     await this.#change(adopted, {
       ...adopted.maps,
       domains,
-      node: nodeEntries(plan, this.#headerNames),
+      node: nodeEntries(plan, this.#headerNames, Number(adopted.maps.node.get("backends") ?? 0)),
     });
     const served = routes.filter(
       ({ route }) => domains.has(route.domain) && !this.#lacksHeader(route),
@@ -324,12 +332,34 @@ export class Proxy {
       : (this.#rows.routes ??= routesOf(this.#parts.overlay.directory));
   }
 
-  /** A new name makes a check due, which reloads HAProxy. */
-  #noteHeaderNames(): void {
-    const { size } = this.#headerNames;
+  async #route(adopted: Adopted, plan: Plan | undefined, more: Partial<Maps>): Promise<void> {
+    const rows = this.#rows;
+    if (rows === null) return this.#change(adopted, { ...adopted.maps, ...more });
+    const { maps, pools } = (rows.routing ??= this.#routing(plan));
+    if (adopted.missingMaps.includes("pools"))
+      return this.#change(adopted, { ...adopted.maps, ...maps, ...more });
+    const count = Number(adopted.maps.node.get("backends"));
+    if (rows.layout?.backends !== adopted.maps.pools)
+      rows.layout = {
+        pools,
+        backends: backendsOf(pools.keys(), adopted.maps.pools, this.#pools.weights, count),
+      };
+    const next = { ...adopted.maps, ...maps, pools: rows.layout.backends, ...more };
+    await this.#pools.change(rows.layout, adopted.version, () => this.#change(adopted, next));
+  }
+
+  /** A new name of a header, or a lack of backends, makes a check due, which reloads HAProxy. */
+  #noteNeeds(plan: Plan | undefined): void {
+    const [{ size }, backends] = [this.#headerNames, this.#backends];
+    const routing = this.#rows && (this.#rows.routing ??= this.#routing(plan));
+    const known = this.#process?.maps.pools ?? new Map<string, string>();
+    const added = [...(routing?.pools.keys() ?? [])].filter((pool) => !known.has(pool));
+    const needed =
+      added.length > 0 ? takenBackends(known, this.#pools.weights).size + added.length : 0;
+    while (needed > this.#backends) this.#backends += BACKENDS_PER_BLOCK;
     for (const { route } of this.#routes())
       for (const name of unusualHeaders(route)) this.#headerNames.add(name);
-    if (this.#headerNames.size > size) this.#checkAtMs = 0;
+    if (this.#headerNames.size > size || this.#backends > backends) this.#checkAtMs = 0;
   }
 
   #lacksHeader(route: Route): boolean {
@@ -347,6 +377,7 @@ export class Proxy {
     this.#checkAtMs = performance.now() + CHECK_MS;
     const setup = {
       ...setupOf(plan.settings, this.#parts.publish),
+      backends: this.#backends,
       headerNames: [...this.#headerNames].toSorted(),
       userlists:
         plan.guards?.secrets
@@ -358,6 +389,10 @@ export class Proxy {
     const running = this.#process === null ? null : this.#count(await this.#admin.counted());
     if (!this.#isReloadDue && running?.mark === this.#mark && !(await isOutdated(running.pid)))
       return this.#note(null);
+    // Only the rows can tell the new process what the maps of an older one mean.
+    const isOlder =
+      this.#process?.missingMaps.includes("pools") && this.#process.maps.routes.size > 0;
+    if (isOlder && this.#parts.overlay.directory.range === null) return;
     this.#isReloadDue = false;
     this.#startedMs = performance.now();
     const problem = await this.#start(plan, setup, running !== null);
@@ -377,11 +412,16 @@ export class Proxy {
         domains.set(domain, digest === null || pair === undefined ? NO_CERTIFICATE : digest);
         if (pair !== undefined) pairs.set(domain, pair);
       }
-      const rows = (this.#rows === null && this.#process?.maps) || this.#routing(plan);
+      const { maps: rows, weights } = this.#firstRouting(plan);
       const logins = new Map(loginEntries(plan.guards));
-      const maps = { ...rows, logins, domains, node: nodeEntries(plan, this.#headerNames) };
+      const maps = {
+        ...rows,
+        logins,
+        domains,
+        node: nodeEntries(plan, this.#headerNames, this.#backends),
+      };
       try {
-        await this.#launch(setup, { maps, pairs }, isReload);
+        await this.#launch(setup, { maps, pairs, weights }, isReload);
         return null;
       } catch (error) {
         const { message, hint, details } = faultOf(error);
@@ -390,6 +430,18 @@ export class Proxy {
         this.#refused.set(digest, message);
       }
     }
+  }
+
+  /** Before the overlay has spoken, a new process goes on with what the old one has. */
+  #firstRouting(plan: Plan): {
+    maps: Routing["maps"] & Pick<Maps, "pools">;
+    weights: Content["weights"];
+  } {
+    const old = this.#process?.missingMaps.includes("pools") === false ? this.#process.maps : null;
+    if (this.#rows === null && old !== null) return { maps: old, weights: this.#pools.weights };
+    const { maps, pools } = this.#routing(plan);
+    const backends = backendsOf(pools.keys(), old?.pools ?? new Map(), new Map(), this.#backends);
+    return { maps: { ...maps, pools: backends }, weights: weightsOf({ pools, backends }) };
   }
 
   /** The old process serves while the new one starts, and empties its table when it stops. */
@@ -439,7 +491,6 @@ export class Proxy {
     return { pid, version, mark };
   }
 
-  /** Without a plan, only HAProxy knows the guards of stopped services. */
   /** The ids of those that the rows name. Their routes would be closed. */
   #lackingSecrets(plan: Plan | null | undefined): readonly string[] {
     if (!plan) return [];
@@ -448,12 +499,14 @@ export class Proxy {
       .filter((id) => plan.guards?.secrets.some((each) => each.id === id) !== true);
   }
 
+  /** Without a plan, only HAProxy knows the guards of stopped services. */
   #routing(plan: Plan | undefined): Routing {
     const known =
       plan === undefined
         ? this.#process?.maps.guards
         : new Map(plan.guards?.routes.map(guardEntry));
-    return routingOf(this.#parts.overlay.directory, this.#parts.overlay.silent, known);
+    const { directory, silent } = this.#parts.overlay;
+    return routingOf(directory, silent, known, this.#pools.sickOf);
   }
 
   /** Takes over the HAProxy that runs, if there is one. One that does not answer is killed. */
@@ -467,6 +520,8 @@ export class Proxy {
       const [maps, missingMaps] = [await this.#admin.maps(), await this.#admin.missingMaps()];
       for (const key of maps.node.keys())
         if (key.startsWith(HEADER_KEY)) this.#headerNames.add(key.slice(HEADER_KEY.length));
+      this.#backends = Math.max(this.#backends, Number(maps.node.get("backends") ?? 0));
+      await this.#pools.adopt();
       await this.#receiver.listen().catch((error: unknown) => {
         log(`The access log gets no requests: ${messageOf(error)}`);
       });
@@ -497,10 +552,12 @@ export class Proxy {
 function nodeEntries(
   { isHealthy, thumbprint }: Plan,
   headerNames: ReadonlySet<string>,
+  backends: number,
 ): Maps["node"] {
   const health = isHealthy ? "up" : "down";
   const headers = Object.fromEntries([...headerNames].map((name) => [HEADER_KEY + name, "1"]));
-  return renewed(new Map(Object.entries({ health, thumbprint: thumbprint ?? "none", ...headers })));
+  const all = { health, thumbprint: thumbprint ?? "none", backends: String(backends), ...headers };
+  return renewed(new Map(Object.entries(all)));
 }
 
 function unusualHeaders({ headers = {} }: Route): readonly string[] {

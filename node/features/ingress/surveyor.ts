@@ -1,4 +1,5 @@
 import { onPulse } from "../../../runtime/pulse.ts";
+import type { Answers } from "../../../state/ingress/answers.ts";
 import type { Tallies } from "../../../state/jobs/canary.ts";
 import type { DomainView, FailoverView, ProxyView } from "../../../contract/ingress.ts";
 import { Repeated } from "../../../io/repeated.ts";
@@ -16,6 +17,7 @@ export interface Survey {
   readonly routes: readonly DomainView[];
   readonly failover?: FailoverView;
   readonly tallies?: Tallies;
+  readonly probes?: Answers["probes"];
 }
 
 interface Parts {
@@ -84,6 +86,8 @@ export function paceAfter(survey: Survey): { intervalMs: number; scale: number }
   const states = new Set([...proxies, ...routes].map(({ state }) => state));
   const scale = Math.max(1, proxies.length / SMALL.proxies, routes.length / SMALL.routes);
   const isMoving = survey.failover?.state === "waiting";
-  const kind = isMoving || states.has("waiting") || states.has("starting") ? "waiting" : "idle";
+  const isProbing = (survey.probes?.size ?? 0) > 0;
+  const kind =
+    isMoving || isProbing || states.has("waiting") || states.has("starting") ? "waiting" : "idle";
   return { intervalMs: states.size === 0 ? Infinity : INTERVAL_MS[kind], scale };
 }

@@ -7,6 +7,8 @@ import type {
   ProxyView,
 } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { worstReports } from "../../../conditions/sick-tasks.ts";
+import { isChecked, type SickTask } from "../../../state/ingress/answers.ts";
 import { servedRoutes } from "../../../state/ingress/guards.ts";
 import { redirectLoops } from "../../../state/ingress/redirects.ts";
 import {
@@ -51,6 +53,7 @@ export interface FleetFacts extends OptionFacts {
   readonly refused: ReadonlyMap<string, string>;
   readonly errors?: readonly RecentErrors[];
   readonly tallies?: readonly (readonly [string, Tally])[];
+  readonly sick?: readonly SickTask[];
 }
 
 interface ProxyFacts {
@@ -121,6 +124,7 @@ export interface DomainFacts {
 export function domainViews(facts: DomainFacts): readonly DomainView[] {
   const views: DomainView[] = [];
   const loops = loopVerdicts(facts.state);
+  const sick = new Map(worstReports(facts.fleet.sick ?? []).map((each) => [each.task, each]));
   for (const job of facts.state.jobs.values()) {
     for (const service of job.spec.services) {
       for (const route of servedRoutes(job, service, facts.state.versionsOf(job.name))) {
@@ -145,6 +149,10 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
                 facts.state.tasksOfJob(job.name),
                 facts.nowMs,
               );
+        const sickTasks = isChecked(route)
+          ? probes.flatMap(({ task }) => sick.get(task) ?? [])
+          : [];
+        const status = isChecked(route) ? facts.resultOf(probes).status : undefined;
         views.push({
           ...route,
           url: routeUrl(route, facts.settings),
@@ -152,6 +160,8 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
           service: service.name,
           healthyTasks: probes.length,
           ...(route.redirect && needsAddress(service) ? outer : combined(outer, inner)),
+          ...(sickTasks.length > 0 && { sickTasks }),
+          ...(status !== undefined && { probeStatus: status }),
           certificate,
           nextAttemptAt: nextAttemptAtMs === null ? null : new Date(nextAttemptAtMs).toISOString(),
         });

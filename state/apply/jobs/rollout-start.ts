@@ -5,6 +5,7 @@ import { counts, isOutdated, openCanary, openRollout, type Rollout } from "../..
 import { isRunAgain, provesVersion, runsToEnd } from "../../jobs/old-tasks.ts";
 import { serviceSchema } from "../../schemas/services/service.ts";
 import { hasSameTasks } from "../../services/service-change.ts";
+import { ANSWERS_LEVEL } from "../../ingress/answers.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { isLive, type Task } from "../../tasks/task.ts";
@@ -19,6 +20,8 @@ export interface Intent {
   readonly kind: "update" | "rollback" | "restart";
   /** The failure that causes an automatic rollback. */
   readonly failure?: Rollout["failure"];
+  /** Set for the Docker API, whose clients expect that only health checks judge an update. */
+  readonly isOfSwarm?: boolean;
 }
 
 /**
@@ -74,11 +77,26 @@ export function startRollouts(
       failedSlots: [],
       failure: intent.failure ?? null,
       ...(kind === "update" &&
+        answersOf(tables, service, intent, open?.from === from ? open : null)),
+      ...(kind === "update" &&
         current.some(counts) &&
         canaryOf(service, from, isSame ? open : null)),
     };
   });
   return rollouts.length === 0 && job.rollouts === undefined ? next : { ...next, rollouts };
+}
+
+/** `earlier`: the update that is taken over. The tasks that have given its answers may be gone. */
+function answersOf(
+  { cluster }: Tables,
+  { routes }: ServiceSpec,
+  { isOfSwarm }: Intent,
+  earlier: Rollout | null,
+): Pick<Rollout, "answers"> {
+  if (routes === undefined || cluster.featureLevel < ANSWERS_LEVEL) return {};
+  if (isOfSwarm === true) return { answers: { old: [] } };
+  const { old = [] } = earlier?.answers ?? {};
+  return old.length === 0 ? {} : { answers: { old } };
 }
 
 /** A restart needs no canary. `alike`: the open rollout, if it has brought the same tasks. */

@@ -99,10 +99,10 @@ export function advanceRollout(
   if (step === "begin") return beginLateRollout(tables, job, service, change);
   const rollout = openRollout(job, action.service);
   if (rollout?.state !== "running") return false;
-  const put = (changes: Partial<Rollout>, what: string): boolean => {
+  const put = (changes: Partial<Rollout>, what: string | null): boolean => {
     const others = job.rollouts?.filter((each) => each !== rollout) ?? [];
     const rollouts = [...others, { ...rollout, ...changes }];
-    const message = `the ${rollout.kind} of ${service.name} ${what}`;
+    const message = what && `the ${rollout.kind} of ${service.name} ${what}`;
     tables.putJob({ ...job, rollouts, modifiedIndex: change.index }, change, service.name, message);
     return true;
   };
@@ -116,6 +116,7 @@ export function advanceRollout(
       `is paused with that of ${ahead.service}`,
     );
   if (step === "pause") return put({ state: "paused" }, "is paused: only failed slots are left");
+  if ("old" in step) return put({ answers: step }, null);
   if (rollout.failedSlots.includes(step.slot)) return false;
   const version = serviceVersion(job, service.name);
   const tasks =

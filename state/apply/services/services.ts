@@ -160,7 +160,13 @@ function putService(tables: Tables, draft: Draft, change: Change): Outcome {
   const whole = wholeSpec(old, part, spec, name);
   const next = nextVersion(withoutSecondStarts(tables, old), whole, name, isRenewed, change);
   const { version } = next;
-  const started = startRollouts(tables, part, { ...next, spec, stopped }, { kind }, change);
+  const started = startRollouts(
+    tables,
+    part,
+    { ...next, spec, stopped },
+    { kind, isOfSwarm: true },
+    change,
+  );
   const job = { ...started, spec: whole, ...wholeRollouts(old, part, started, name) };
   const cause = kind === "rollback" ? `rolls ${name} back` : causeOf(before, after);
   const hasSameCode = before !== undefined && hasSameTasks(before, after);

@@ -13,6 +13,9 @@ export const MAX_PATH_CHARACTERS = 200;
 export const MAX_SUBNETS = 100;
 export const MAX_HEADERS = 30;
 export const MAX_HEADER_BYTES = 8_000;
+/** It must fit into one command of HAProxy's socket. */
+export const MAX_PAGE_BYTES = 8_000;
+export const MAX_REQUESTS_PER_MINUTE = 1_000_000;
 
 /** These say where a response ends, how it is encoded, or what becomes of its connection. */
 const FRAMING =
@@ -59,6 +62,14 @@ export const passwordSchema = z.strictObject({
   version: countSchema,
 });
 
+export const outagePageSchema = z
+  .string()
+  .regex(/^[^\0\p{Cs}]+$/u, "must be a text that is not empty")
+  .refine(
+    (page) => new TextEncoder().encode(page).length <= MAX_PAGE_BYTES,
+    `must have at most ${MAX_PAGE_BYTES} bytes`,
+  );
+
 export const routeProtocolSchema = z.enum(["https", "grpc", "grpcs"]);
 
 const flag = (meaning: string): z.ZodOptional<z.ZodLiteral<true>> =>
@@ -81,6 +92,13 @@ export const routeSchema = z.strictObject({
   isSticky: flag("A visitor stays with one task"),
   protocol: since(3, routeProtocolSchema.optional().describe("Absent means HTTP")),
   hasPlainHttp: flag("The route is also served without TLS"),
+  reusesConnections: since(4, z.literal(false).optional().describe("GET and HEAD run once too")),
+  isChecked: since(4, z.literal(false).optional().describe("Its answers judge no task or release")),
+  requestsPerMinute: since(
+    4,
+    z.int().min(1).max(MAX_REQUESTS_PER_MINUTE).optional().describe("The limit of each visitor"),
+  ),
+  outagePage: since(4, outagePageSchema.optional().describe("HTML for the proxy's 502 and 503")),
 });
 
 /** How lego writes the records of ACME's DNS challenge. See decision 0112. */
@@ -144,6 +162,10 @@ export const ingressSettingsSchema = z.strictObject({
     .describe("Connections from these subnets must begin with the PROXY protocol"),
   authority: authoritySchema,
   hasAccessLog: since(3, z.boolean().optional().describe("Absent means true")),
+  reusesConnections: since(
+    4,
+    z.boolean().optional().describe("Whether GET and HEAD share connections. Absent means false"),
+  ),
   trustedProxies: since(
     3,
     z

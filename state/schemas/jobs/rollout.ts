@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { canarySchema } from "../services/canary.ts";
 import { countSchema, taskIdSchema } from "../ids.ts";
+import { releaseAnswersSchema } from "../ingress/answers.ts";
 import { since } from "../levels.ts";
 import { messageSchema } from "../tasks/reason.ts";
 import { serviceNameSchema, serviceSchema } from "../services/service.ts";
@@ -10,7 +11,8 @@ export const rolloutFailureSchema = z.object({
   slot: countSchema,
   cause: z
     .enum(["ended", "rejected", "deadline", "no-room"])
-    .or(since(3, z.enum(["canary", "not-beside"]))),
+    .or(since(3, z.enum(["canary", "not-beside"])))
+    .or(since(4, z.literal("answers"))),
   detail: messageSchema,
 });
 
@@ -54,4 +56,5 @@ export const rolloutSchema = z.object({
     })
     .nullable(),
   canary: since(3, canarySchema.optional()),
+  answers: since(4, releaseAnswersSchema.optional()),
 });

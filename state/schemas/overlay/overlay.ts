@@ -130,6 +130,14 @@ export const endpointRowSchema = z.object({
     3,
     z.object({ id: z.string().regex(/^[\w.-]+$/), percent: z.int().min(1).max(100) }).optional(),
   ),
+  /** Set while it has the new version of an update whose answers are judged. */
+  release: since(
+    4,
+    z
+      .string()
+      .regex(/^[\w.-]+$/)
+      .optional(),
+  ),
   /** The routes, by `routeKey`, for which an outdated task has another protocol. Null is HTTP. */
   routeProtocols: since(
     3,

@@ -152,7 +152,10 @@ export const reasonSchema = z.discriminatedUnion("code", [
   /** The task is replaced on another node. `mismatch`: its node no longer meets its constraints. */
   z.object({
     code: z.literal("moves"),
-    cause: z.enum(["drain", "leave", "mismatch", "rebalance"]).or(since(3, z.literal("shutdown"))),
+    cause: z
+      .enum(["drain", "leave", "mismatch", "rebalance"])
+      .or(since(3, z.literal("shutdown")))
+      .or(since(4, z.literal("sick"))),
     nodeName: z.string(),
   }),
   /** The task was told to stop without a replacement, because its node must become empty. */

@@ -5,6 +5,7 @@ import { firstWait, mayRollOut } from "../../../../scheduler/start-order.ts";
 import { wantedSlots } from "../../../../scheduler/slots.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
+import { answerText } from "../../../../state/ingress/answers.ts";
 import {
   counts,
   hasOldVersion,
@@ -31,6 +32,7 @@ const CAUSES = {
   "no-room": "has no node",
   "not-beside":
     "cannot start beside the old one, as a canary must. If two tasks can share the image's VOLUME, set update_config.order to start-first",
+  answers: "does not answer as the old version did",
   canary: "has more errors than the old version",
 } as const;
 
@@ -69,6 +71,7 @@ export function rolloutField(
       const wait =
         (awaitsSnapshot ? "waits for a snapshot of the job's data" : null) ??
         (isShown ? field.canary?.message : null) ??
+        answerWait(rollout) ??
         roomText(state, job, service, slots) ??
         stepText(job, service, slots) ??
         (updated === slots.length
@@ -90,6 +93,14 @@ export function rolloutField(
       ...field,
     },
   };
+}
+
+function answerWait({ answers }: Rollout): string | null {
+  if (answers?.awaited === undefined) return null;
+  const { slot, route, status, isOutage } = answers.awaited;
+  if (isOutage)
+    return `waits for the end of an outage, in which ${route} gives ${answerText(status)}`;
+  return `the new task of slot ${slot} still gives ${answerText(status)} for ${route}`;
 }
 
 type Slots = readonly (readonly Task[])[];

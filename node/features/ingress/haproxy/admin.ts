@@ -3,13 +3,12 @@ import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { dial } from "../../../../runtime/daemon/renewal.ts";
 import type { KeyPair } from "../certificates/kinds.ts";
-import type { Tally } from "../../../../state/jobs/canary.ts";
-import { CANARY_TABLE, shownTallies } from "./canary.ts";
 import { SOCKET_NAME } from "./config.ts";
 import { CERTIFICATE_LIST } from "./setup.ts";
 import { shownOpen, shownTable, TABLE, type Table } from "./counters.ts";
 import { LINES_TABLE, shownSkipped } from "./logging.ts";
 import { type Entries, MAP_NAMES, type MapName, type Maps, shownEntries } from "./maps.ts";
+import { type ServerStats, shownStats } from "./servers.ts";
 
 /** A HAProxy that says nothing for this long counts as hung. */
 const ANSWER_MS = 10_000;
@@ -78,9 +77,13 @@ export class Admin {
     return MAP_NAMES.filter((name) => !listed.includes(`(${name}.map)`));
   }
 
-  /** What the process has counted for these canaries. */
-  async tallies(ids: readonly string[]): Promise<[string, Tally][]> {
-    return shownTallies(await this.#ask(`show table ${CANARY_TABLE}`), ids);
+  async stats(): Promise<ReadonlyMap<string, ServerStats>> {
+    return shownStats(await this.#ask("show stat -1 4 -1"));
+  }
+
+  /** Returns false if the server still has a connection. */
+  async removeServer(server: string): Promise<boolean> {
+    return (await this.#ask(`del server ${server}`)).startsWith("Server deleted");
   }
 
   async maps(): Promise<Maps> {
@@ -93,19 +96,20 @@ export class Admin {
       subnets: await read("subnets"),
       logins: await read("logins"),
       guards: await read("guards"),
+      pools: await read("pools"),
       routes: await read("routes"),
       domains: await read("domains"),
       node: await read("node"),
     };
   }
 
-  /** Runs commands that answer nothing if they succeed. */
+  /** Runs commands that change maps and servers. */
   async perform(commands: readonly string[]): Promise<void> {
     let line = "";
     for (const [at, command] of commands.entries()) {
       line += line === "" ? command : `;${command}`;
       if (line.length < LINE_CHARACTERS && at < commands.length - 1) continue;
-      const answer = await this.#ask(line);
+      const answer = (await this.#ask(line)).replaceAll("New server registered.", "").trim();
       line = "";
       if (answer !== "") throw new Error(`HAProxy refuses a change: ${answer}`);
     }

@@ -1,16 +1,11 @@
-import { CANARY_COUNT, CANARY_PICK } from "./canary.ts";
+import { CANARY_PICK } from "./canary.ts";
 import { countingRules } from "./counters.ts";
+import { rateLimitRules, reserveRules } from "./limits.ts";
 import { logRules, rateRules } from "./logging.ts";
-import {
-  earlyErrorRules,
-  innerGrpcServer,
-  IS_GRPC,
-  NAME_FIRST_TASK,
-  otherTaskRules,
-  protocolServers,
-} from "./protocols.ts";
-import { HAS_OPTIONS, splitEntry } from "./route-options.ts";
-import { routeRules, secondAttemptRules, UNSTRIP_RULE } from "./route-rules.ts";
+import { earlyErrorRules, grpcRules, innerGrpcServer, IS_GRPC } from "./protocols.ts";
+import { ANSWER_RULES, MAY_REUSE } from "./reuse.ts";
+import { entryField, HAS_OPTIONS } from "./route-options.ts";
+import { outagePage, outageRules, routeRules } from "./route-rules.ts";
 import {
   ADDRESS_RULES,
   ifLogged,
@@ -19,136 +14,111 @@ import {
   POOL,
   PORT_80_SHARE,
   type ProxySetup,
-  text,
   WAIT_FOR_SMALL_BODY,
 } from "./setup.ts";
 import { stickyRules } from "./sticky.ts";
 
 /* How HAProxy passes a request on to a task. */
 
-const TO_TASKS = `use_backend tasks unless ${HAS_OPTIONS}
-      use_backend grpc if ${IS_GRPC}
-      default_backend options`;
+const TO_TASKS = `use_backend %[var(txn.pool),map(pools.map)] unless ${HAS_OPTIONS}
+      use_backend %[${entryField("pool")},map(pools.map)]
+      default_backend no-pool`;
 
-/** These rules end a frontend for visitors. */
-export const TO_BACKEND: string = `.if version_atleast(3.0)
-      # The maps of a process that was replaced no longer change.
-      use_backend grpc-hop if { stopping } ${IS_GRPC}
-      use_backend only-hop if { stopping } ${HAS_OPTIONS}
-      use_backend plain-hop if { stopping }
-      ${TO_TASKS}
-      .else
-      use_backend plain-hop unless ${HAS_OPTIONS}
-      use_backend grpc-hop if ${IS_GRPC}
-      default_backend only-hop
-      .endif`;
+/** These rules end a frontend for visitors. A process that was replaced learns of no new task. */
+export const TO_BACKEND: string = `acl hops stopping
+      .if version_before(3.0)
+        acl hops var(txn.line,none) -m str none
+      .endif
+      use_backend grpc-hop if hops ${IS_GRPC}
+      use_backend only-hop if hops ${HAS_OPTIONS}
+      use_backend plain-hop if hops
+      ${TO_TASKS}`;
 
 /**
  * If a task closes without an answer, HAProxy before 3.0 sends a 502 only for the first request of
- * an HTTP/1.1 connection. It tells all other clients to repeat the request. So it passes each
- * request to itself over a new connection. After a reload, the next process has that socket.
+ * an HTTP/1.1 connection. It tells all other clients to repeat the request. So it passes a request
+ * that must run once to itself over a new connection. After a reload, the next process has that
+ * socket. HAProxy's folder keeps other users away from it.
  */
 export function hop(setup: ProxySetup): string {
+  const address = innerAddress(setup, "hop");
   return `
-    backend plain-hop
-      # The other side logs the request, because it knows the task.
-      http-request set-log-level silent
-      balance first
-      retries 1
-      option redispatch 1
-      ${destination("txn.pool")}
-      server hop ${innerAddress(setup, "hop")}
-      # This process may have stopped, and a next one may be missing or lack that socket.
-      server service 0.0.0.0:0
-
-    # The service's address would lead around the rules of a route with options.
-    backend only-hop
-      http-request set-log-level silent
-      server hop ${innerAddress(setup, "hop")}
-
-    backend grpc-hop
-      http-request set-log-level silent
-      ${earlyErrorRules()}
-      ${innerGrpcServer("hop", innerAddress(setup, "hop"))}
-
-    ${innerFrontend("hop")}
+    frontend hop
+      bind unix@${INNER_FOLDER}/hop.sock mode 666
       maxconn ${Math.ceil(setup.maxConnections * (1 + PORT_80_SHARE))}
+      ${ADDRESS_RULES}
+      http-request set-var(txn.pool) ${POOL}
       http-request set-var(txn.client) req.hdr_ip(x-real-ip)
       http-request set-var(txn.scheme) req.fhdr(x-forwarded-proto)
       ${ifLogged(setup, logRules("https", "var(txn.client)"))}
       ${WAIT_FOR_SMALL_BODY}
       ${TO_TASKS}
+
+    defaults hops from common
+      option http-server-close
+      http-reuse never
+      # The other side logs the request, because it knows the task.
+      http-request set-log-level silent
+      http-after-response set-header connection close if { status 503 }
+
+    backend plain-hop
+      balance first
+      retries 1
+      option redispatch 1
+      http-request set-dst var(txn.pool),field(1,:)
+      http-request set-dst-port var(txn.pool),field(2,:)
+      server hop ${address}
+      # This process may have stopped, and a next one may be missing or lack that socket.
+      server service 0.0.0.0:0
+
+    # The service's address would lead around the rules of a route with options.
+    backend only-hop
+      server hop ${address}
+
+    backend grpc-hop
+      ${earlyErrorRules()}
+      ${innerGrpcServer("hop", address)}
   `;
 }
 
 /**
- * A request goes to a random task. If that one refuses the connection, the request has not been
- * sent yet, and the server `again` tries the service's address, at which the kernel picks a task.
- * While the tasks differ in their protocols, HAProxy picks that one too.
+ * The rules that the backends of all pools share. A request goes to the task with the fewest open
+ * ones. If that one refuses the connection, the request has not been sent yet, and goes to another.
  */
-export function backends(setup: ProxySetup): string {
+export function poolRules(setup: ProxySetup): string {
+  const noTask = `http-request return status 503 ${outagePage("The service has no healthy task.")} if { be_name,nbsrv eq 0 }`;
   return `
-    ${taskBackend(setup, "tasks")}
-
-    ${taskBackend(setup, "options")}
-
-    ${taskBackend(setup, "grpc")}
-
-    ${innerFrontend("again")}
-      default_backend kernel
-
-    backend kernel
+    defaults pools from common
+      balance leastconn
       retries 3
-      http-request deny deny_status 503 unless { var(txn.pool) -m found }
-      ${splitEntry()}
-      ${secondAttemptRules()}
-      http-request set-var(txn.target) var(txn.pool)
-      ${otherTaskRules()}
-      ${destination("txn.target")}
-      ${protocolServers()}
-  `;
-}
-
-function taskBackend(setup: ProxySetup, name: "tasks" | "options" | "grpc"): string {
-  const [hasOptions, again] = [name !== "tasks", innerAddress(setup, "again")];
-  return `backend ${name}
-      balance first
-      retries 1
       option redispatch 1
-      ${hasOptions ? splitEntry() : ""}
+      # The first request of a connection gets a new one to its task. The hop relies on that.
+      http-reuse safe
+      http-error status 503 ${outagePage("The service does not answer on its port.")}
+      http-error status 502 ${outagePage("The service gave no valid answer. It may have executed the request.")}
       ${countingRules()}
+      ${ANSWER_RULES}
       # The id of a client or of a load balancer stays, if it is a plain word.
       http-request set-var(txn.id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9][A-Za-z0-9_.:=+/@|-]{0,199}$ }
       http-request set-var(txn.id) uuid unless { var(txn.id) -m found }
       http-request set-header x-request-id %[var(txn.id)]
       http-after-response set-header x-request-id %[var(txn.id)] if { status ge 500 }
       ${ifLogged(setup, rateRules("http-response", "{ status lt 500 }"))}
-      ${hasOptions ? routeRules(setup) : ""}
-      http-request set-var(txn.count) var(txn.pool),map(targets.map,0)
-      http-request return status 503 ${text("The service has no healthy task.")} if { var(txn.count) -m str 0 }
-      http-request set-var(txn.pick) rand,mod(txn.count)
-      http-request set-var(txn.target) var(txn.pool),concat(/,txn.pick),map(targets.map)
-      # The list may have become shorter since its length was read.
-      http-request set-var(txn.target) var(txn.pool),concat(/0),map(targets.map) unless { var(txn.target) -m found }
-      ${hasOptions ? [CANARY_PICK, stickyRules(), CANARY_COUNT, NAME_FIRST_TASK].join("\n      ") : ""}
-      ${ifLogged(setup, "http-request set-var(txn.task) var(txn.target),map(names.map)")}
-      ${destination("txn.target")}
-      ${hasOptions ? protocolServers() : "server task 0.0.0.0:0"}
-      ${name === "grpc" ? innerGrpcServer("again", again) : `server again ${again}`}
-      # With only one server that has a weight, HAProxy would wait a second before that attempt.
-      ${hasOptions ? `server unused ${again}` : ""}`;
-}
+      ${reserveRules(setup)}
+      http-request add-header connection close unless ${MAY_REUSE} || { req.fhdr(upgrade) -m found }
+      http-request set-var(txn.line) uuid unless ${MAY_REUSE}
+      ${noTask} !${HAS_OPTIONS}
+      http-request allow unless ${HAS_OPTIONS}
+      http-after-response allow unless ${HAS_OPTIONS}
+      http-request set-var(txn.key) ${entryField("pool")}
+      ${rateLimitRules(setup)}
+      ${routeRules(setup)}
+      ${outageRules()}
+      ${noTask}
+      ${CANARY_PICK}
+      ${stickyRules()}
+      ${grpcRules()}
 
-/** HAProxy's folder keeps other users away. HAProxy itself gets past it by its chroot. */
-function innerFrontend(name: string): string {
-  return `frontend ${name}
-      bind unix@${INNER_FOLDER}/${name}.sock mode 666
-      ${ADDRESS_RULES}
-      ${name === "again" ? UNSTRIP_RULE : ""}
-      http-request set-var(txn.pool) ${POOL}`;
-}
-
-function destination(variable: string): string {
-  return `http-request set-dst var(${variable}),field(1,:)
-      http-request set-dst-port var(${variable}),field(2,:)`;
+    backend no-pool
+  `;
 }

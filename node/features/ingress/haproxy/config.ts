@@ -1,19 +1,21 @@
 import { MAX_HEADER_BYTES } from "../../../../state/schemas/ingress/ingress.ts";
-import { backends, hop } from "./backends.ts";
-import { CANARY_SECTION } from "./canary.ts";
+import { hop, poolRules } from "./backends.ts";
 import { TABLE_SECTION } from "./counters.ts";
 import { frontends } from "./frontends.ts";
+import { VISITORS_SECTION } from "./limits.ts";
 import { LOG_SOCKET, logSections } from "./logging.ts";
+import { REPEATS_SECTION } from "./reuse.ts";
 import { userlistSections } from "./route-rules.ts";
+import { POOLS_FILE } from "./servers.ts";
 import { ifLogged, INNER_FOLDER, innerAddress, type ProxySetup, text } from "./setup.ts";
 
 /*
- * The configuration of HAProxy. It has no domain, path or task: these are in maps (maps.ts), which
- * change through the socket. See decisions 0089, 0098 and 0114.
+ * The configuration of HAProxy. It has no domain, path or task: these are in maps (maps.ts) and
+ * servers (servers.ts), which change through the socket. See decisions 0089, 0098 and 0114.
  */
 
 export const SOCKET_NAME = "admin.sock";
-/** A client's connection can need an inner one too. Port 80 and second attempts share the rest. */
+/** A client's connection can need an inner one too. Port 80 has the rest. */
 export const SLOTS_PER_CONNECTION = 2.5;
 /** The part of each buffer that stays free for the headers of a route, and for HAProxy's own. */
 const REWRITE_BYTES = MAX_HEADER_BYTES + 1_216;
@@ -23,19 +25,21 @@ export function configText(setup: ProxySetup, mark: string): string {
   const parts = [
     globals(setup, mark),
     frontends(setup),
-    hop(setup),
-    backends(setup),
     userlistSections(setup),
     TABLE_SECTION,
-    CANARY_SECTION,
+    REPEATS_SECTION,
+    VISITORS_SECTION,
     ifLogged(setup, logSections(innerAddress(setup, LOG_SOCKET))),
+    // Each of these two changes the defaults of the sections after it.
+    hop(setup),
+    poolRules(setup),
   ];
   return parts.join("").replaceAll(/^ {4}/gm, "").trimEnd().concat("\n");
 }
 
-function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
+function globals({ userId, maxConnections, backends }: ProxySetup, mark: string): string {
   return `
-    # orch writes this file anew whenever it starts HAProxy.
+    # orch writes this file anew whenever it starts HAProxy. ${POOLS_FILE} has ${backends} more backends.
     global
       description ${mark}
       ${userId === null ? "" : `uid ${userId}\n      gid ${userId}\n      chroot ${INNER_FOLDER}`}
@@ -52,14 +56,10 @@ function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
       ssl-default-bind-options ssl-min-ver TLSv1.2
       ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
 
-    defaults
+    defaults common
       mode http
       option idle-close-on-response
       option abortonclose
-      # A task may close a used connection just when a request is sent. Nobody could then tell
-      # whether it was executed, so each request gets a new connection.
-      option http-server-close
-      http-reuse never
       # Otherwise a connection with HTTP/2 would stay open for as long as that of its client.
       max-session-srv-conns 0
       # A peer whose machine has died must not hold a connection until the long timeouts below.
@@ -77,5 +77,8 @@ function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
       timeout client-fin 30s
       http-error status 503 ${text("The service does not answer on its port.")}
       http-error status 502 ${text("The service gave no valid answer. It may have executed the request.")}
+
+    # HAProxy warns if sections inherit the same defaults by name and by position.
+    defaults others from common
   `;
 }

@@ -22,7 +22,7 @@ export const TABLE_SECTION: string = `
   `;
 
 /**
- * The rules for the backend that picks a task. Only `http-after-response` sees HAProxy's own
+ * The rules for the backend of a pool. Only `http-after-response` sees HAProxy's own
  * errors. Before 2.8 it has no action that counts, so these rules use a fetch that does.
  */
 export function countingRules(): string {

@@ -2,6 +2,7 @@ import { SCHEME_HEADER } from "../../../../state/ingress/routes.ts";
 import { TO_BACKEND } from "./backends.ts";
 import { logRules, rateRules } from "./logging.ts";
 import { NO_CERTIFICATE, STAND_IN } from "./maps.ts";
+import { reuseRules } from "./reuse.ts";
 import { hasOption } from "./route-options.ts";
 import {
   ADDRESS_RULES,
@@ -91,6 +92,7 @@ function passOn(setup: ProxySetup): string {
       http-request add-header x-forwarded-proto %[var(txn.scheme)]
       http-request add-header x-forwarded-port %[var(txn.port)]
       http-request add-header x-forwarded-host %[req.fhdr(host)]
+      ${reuseRules(setup)}
       ${TO_BACKEND}`;
 }
 

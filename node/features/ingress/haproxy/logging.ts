@@ -1,4 +1,5 @@
 import type { LoggedRequest } from "../../../../contract/requests.ts";
+import { SERVER_TASK } from "./servers.ts";
 
 /*
  * HAProxy formats each line of the access log itself, and puts it into a ring in its memory. It
@@ -51,10 +52,9 @@ export function logRules(scheme: "http" | "https", client: string): string {
     `%[var(txn.scheme,${scheme})]`,
     "%[var(txn.host),bytes(0,255),json]",
     "%[var(txn.path),bytes(0,1000),json]",
-    "%[var(txn.task)]",
+    `%[${SERVER_TASK}]`,
     "%[var(txn.id)]",
     "%ts",
-    "%s",
   ];
   // The converter `json` escapes tabs and line ends, so a visitor can add no field and no line.
   return `log ring@access len ${LINE_BYTES} format raw local0
@@ -99,6 +99,7 @@ export function requestOf(timeMs: number, text: string): Omit<LoggedRequest, "no
   const status = Number(signed?.slice(1));
   const [slot = null, task = null] = shown(target)?.split("/") ?? [];
   const hasLeft = CLIENT_LEFT.test(end) || status < 0;
+  // Only the lines of earlier releases have a server.
   const failure = server === "again" ? "task-refused" : (FAILURES[end] ?? null);
   return {
     time: new Date(timeMs).toISOString(),

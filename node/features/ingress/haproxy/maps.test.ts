@@ -3,47 +3,56 @@ import { expect, test } from "vitest";
 import { Directory } from "../../../../state/overlay/directory.ts";
 import { routeSchema } from "../../../../state/schemas/ingress/ingress.ts";
 import { allRows, service, task } from "../../../../test/fixtures/named-rows.ts";
+import { weightsOf } from "../pools.ts";
 import { mapCommands, type Maps, mapText, routingOf, shownEntries } from "./maps.ts";
+import { backendsOf, serverCommands, type Weights } from "./servers.ts";
 
-function mapsOf(rows: Parameters<typeof allRows>[0]): Maps {
+function stateOf(rows: Parameters<typeof allRows>[0], before?: Maps, weights: Weights = new Map()) {
   const directory = new Directory();
   directory.apply(allRows(rows), true);
-  return {
-    ...routingOf(directory, new Set()),
-    logins: new Map(),
-    domains: new Map(),
-    node: new Map(),
-  };
+  const { maps, pools } = routingOf(directory, new Set());
+  const backends = backendsOf(pools.keys(), before?.pools ?? new Map(), weights, 2);
+  const rest = { pools: backends, logins: new Map(), domains: new Map(), node: new Map() };
+  return { maps: { ...maps, ...rest }, weights: weightsOf({ pools, backends }) };
 }
+
+const mapsOf = (rows: Parameters<typeof allRows>[0]): Maps => stateOf(rows).maps;
 
 /** Which of two services has the route, and the hosts of its tasks. */
 const layout = fc
   .tuple(fc.constantFrom(1, 2), fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1 }))
-  .map(([owner, hosts]) =>
-    mapsOf([
-      service(`j.s${owner}`, `10.0.0.${owner}`, {
-        routes: [{ domain: "shop.test", path: "/", port: 80 }],
-      }),
-      ...hosts.map((host) => task(`j.s${owner}`, `10.1.${owner}.${host}`)),
-    ]),
-  );
+  .map(([owner, hosts]) => [
+    service(`j.s${owner}`, `10.0.0.${owner}`, {
+      routes: [{ domain: "shop.test", path: "/", port: 80 }],
+    }),
+    ...hosts.map((host) => task(`j.s${owner}`, `10.1.${owner}.${host}`)),
+  ]);
 
 test("after each single command of a change, every request finds a task", () => {
   fc.assert(
-    fc.property(layout, layout, (from, to) => {
-      const [targets, routes] = [new Map(from.targets), new Map(from.routes)];
-      for (const command of mapCommands(from, to)) {
-        const [verb, , name, key = "", value = ""] = command.split(" ");
-        if (name === "names.map") continue;
-        const map = name === "routes.map" ? routes : targets;
-        expect(map.has(key)).toBe(verb !== "add");
-        if (verb === "del") map.delete(key);
-        else map.set(key, value);
-        const pool = routes.get("shop.test/") ?? "";
-        const picks = Array.from({ length: Number(targets.get(pool)) }, (_, i) => `${pool}/${i}`);
-        expect(picks.length > 0 && picks.every((pick) => targets.has(pick))).toBe(true);
+    fc.property(layout, layout, (before, after) => {
+      const from = stateOf(before);
+      const to = stateOf(after, from.maps);
+      const [pools, routes] = [new Map(from.maps.pools), new Map(from.maps.routes)];
+      const ready = new Set(from.weights.keys());
+      const { enable, disable } = serverCommands(from.weights, to.weights, "2.6");
+      for (const command of [...enable, ...mapCommands(from.maps, to.maps), ...disable]) {
+        const [verb, kind, name = "", key = "", value = ""] = command.split(" ");
+        if (name === "names.map" || name === "targets.map") continue;
+        const map = name === "routes.map" ? routes : pools;
+        expect(map.has(key)).toBe(kind === "map" && verb !== "add");
+        if (value === "ready") ready.add(name);
+        else if (value === "maint") ready.delete(name);
+        else if (verb === "del") map.delete(key);
+        else if (kind === "map") map.set(key, value);
+        const backend = pools.get(routes.get("shop.test/") ?? "");
+        expect([...ready].some((server) => server.startsWith(`${backend}/`))).toBe(true);
       }
-      expect([targets, routes]).toEqual([to.targets, to.routes]);
+      expect([pools, routes, ready]).toEqual([
+        to.maps.pools,
+        to.maps.routes,
+        new Set(to.weights.keys()),
+      ]);
     }),
   );
 });
@@ -80,10 +89,18 @@ test("after each single command of a change, a new guarded path is closed", () =
 });
 
 test("an outdated task gets its requests on its own port", () => {
-  const { targets } = mapsOf([
+  const { weights } = stateOf([
     service("j.s", "10.0.0.1", { routes: [{ domain: "a.test", path: "/", port: 90 }] }),
     task("j.s", "10.1.0.1", { routePorts: [{ wanted: 90, own: 80 }] }),
     task("j.s", "10.1.0.2", { routePorts: [] }),
   ]);
-  expect([...targets.values()]).toEqual(["10.1.0.1:80", "10.1.0.2:90", "2"]);
+  expect([...weights.keys()].join()).toMatch(/^p0\/10.1.0.1:80:[^,]+,p0\/10.1.0.2:90:[^,]+$/);
+});
+
+test("a backend gets no other pool while a request may still wait in it", () => {
+  const routes = [{ domain: "a.test", path: "/", port: 80 }];
+  const first = stateOf([service("j.s", "10.0.0.1", { routes }), task("j.s", "10.1.0.1")]);
+  const next = [service("k.s", "10.0.0.2", { routes })];
+  expect([...stateOf(next, mapsOf([]), first.weights).maps.pools.values()]).toEqual(["p1"]);
+  expect([...stateOf(next, mapsOf([])).maps.pools.values()]).toEqual(["p0"]);
 });

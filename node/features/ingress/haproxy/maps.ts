@@ -1,32 +1,32 @@
 import { assert } from "../../../../lib/assert.ts";
 import type { NodeId } from "../../../../state/ids.ts";
-import { targetOf } from "../../../../state/ingress/route-at.ts";
+import { routeAt } from "../../../../state/ingress/route-at.ts";
 import { isGuarded, type Route, routeName } from "../../../../state/ingress/routes.ts";
 import type { Directory } from "../../../../state/overlay/directory.ts";
 import type { EndpointRow, ServiceRow } from "../../../../state/overlay/rows.ts";
-import { inState, targetsOf } from "../../../../state/overlay/targets.ts";
+import { targetsOf } from "../../../../state/overlay/targets.ts";
 import { guardEntry, headerEntries, subnetEntries } from "./option-maps.ts";
 import { canariesOf, canaryEntries } from "./canary.ts";
-import { protocolEntries } from "./protocols.ts";
 import { entryOf } from "./route-options.ts";
+import { serverName } from "./servers.ts";
 import { stickyEntries } from "./sticky.ts";
 
 /**
  * The maps of HAProxy. An entry refers only to those before it, so that adding in this order and
  * deleting in the reverse one never leaves a request without a task.
  *
- * - `names`: a key of `routes` has the route's name, and a task's address and port has the task's.
- * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
- *   canary.ts, protocols.ts and sticky.ts have more entries.
+ * - `names`: a key of `routes` has the route's name.
+ * - `targets`: the servers for some requests, as canary.ts and sticky.ts describe.
  * - `headers`: `<route>|<name>` has the value of a response header, in base64url.
  * - `subnets`: `<route>|<digits>|<start>` lets in the addresses that begin so in hexadecimal.
  * - `logins`: the id of a secret has its stamp, and the digest of each login is a key.
  * - `guards`: `<domain>/<plain path in hexadecimal>` of a guarded route has that path's length.
- * - `routes`: a domain and path has its pool, which is the service's address and port, and its
- *   options (route-options.ts).
+ * - `pools`: a pool, which is a service's address, port and protocol, has its backend.
+ * - `routes`: a domain and path has its pool and its options (route-options.ts).
  * - `domains`: a domain has the digest of its certificate, or `none`, or `stand-in`.
  * - `node`: `health` is `up` or `down`, and counts before the Unix time `until`. `thumbprint` is
  *   that of the ACME account. `header:<name>` is a key for each of `ProxySetup.headerNames`.
+ *   `backends` is that field of the setup.
  */
 export const MAP_NAMES = [
   "names",
@@ -35,6 +35,7 @@ export const MAP_NAMES = [
   "subnets",
   "logins",
   "guards",
+  "pools",
   "routes",
   "domains",
   "node",
@@ -42,7 +43,20 @@ export const MAP_NAMES = [
 export type MapName = (typeof MAP_NAMES)[number];
 export type Entries = ReadonlyMap<string, string>;
 export type Maps = Readonly<Record<MapName, Entries>>;
-export type Routing = Omit<Maps, "logins" | "domains" | "node">;
+
+/** The tasks that get the requests of one or more routes. */
+export interface Pool {
+  readonly routes: readonly Route[];
+  /** By the names of their servers. */
+  readonly tasks: ReadonlyMap<string, EndpointRow>;
+  /** Those that are sick have none. */
+  readonly weights: ReadonlyMap<string, number>;
+}
+
+export interface Routing {
+  readonly maps: Omit<Maps, "logins" | "pools" | "domains" | "node">;
+  readonly pools: ReadonlyMap<string, Pool>;
+}
 
 export const NO_CERTIFICATE = "none";
 export const STAND_IN = "stand-in";
@@ -59,11 +73,15 @@ export function routesOf({
   return [...new Map(all.toReversed().map((each) => [routeName(each.route), each])).values()];
 }
 
-/** `silent`: the nodes whose tunnel does not answer. `known`: the guards that may have no row. */
+/**
+ * `silent`: the nodes whose tunnel does not answer. `known`: the guards that may have no row.
+ * `sickOf`: which of these servers of a pool are to get no visitors.
+ */
 export function routingOf(
   directory: Pick<Directory, "services" | "endpointsOf">,
   silent: ReadonlySet<NodeId>,
   known: Entries = new Map(),
+  sickOf: (pool: string, servers: readonly string[]) => readonly string[] = () => [],
 ): Routing {
   const all = routesOf(directory).map(({ route }) => route);
   const [headers, subnets] = [
@@ -73,36 +91,50 @@ export function routingOf(
   const guards = new Map([...known, ...all.filter(isGuarded).map(guardEntry)]);
   const guarded = new Set(guards.keys().map((key) => key.slice(0, key.indexOf("/"))));
   const [targets, routes] = [new Map<string, string>(), new Map<string, string>()];
-  const names = new Map<string, string>();
+  const [names, pools] = [new Map<string, string>(), new Map<string, Pool>()];
   const routed = [...directory.services.values()].filter((row) => row.routes !== undefined);
   for (const service of routed.toSorted(byKey)) {
     const tasks = targetsOf(directory.endpointsOf(service.key), silent);
     const canaries = canariesOf(directory.endpointsOf(service.key), tasks, silent);
-    // The kernel may still lead the service's address to these.
-    const draining = inState("draining", directory.endpointsOf(service.key), silent);
+    const rows = [...tasks, ...canaries];
     for (const route of service.routes ?? []) {
-      const { domain, path, port } = route;
-      const [key, pool] = [`${domain}${path === "/" ? "" : path}/`, `${service.address}:${port}`];
-      const others = protocolEntries(route, [...tasks, ...canaries, ...draining]);
+      const { domain, path, port, protocol } = route;
+      const key = `${domain}${path === "/" ? "" : path}/`;
+      const pool = `${service.address}:${port}${protocol === undefined ? "" : `:${protocol}`}`;
       const more = {
         strict: guarded.has(domain),
         canary: canaries.length > 0,
-        mixed: others.length > 0,
+        mixed: rows.some((row) => routeAt(row, route).protocol !== protocol),
       };
       if (!routes.has(key)) routes.set(key, entryOf(service.job, route, pool, more));
       names.set(key, routeName({ domain, path }));
-      const sticky = stickyEntries(route, service.routes ?? [], pool, [...tasks, ...canaries]);
-      for (const entry of [...others, ...sticky]) targets.set(...entry);
-      if (targets.has(pool)) continue;
-      const at = (row: EndpointRow): string => targetOf(row, route);
-      for (const row of [...tasks, ...canaries])
-        names.set(at(row), `${service.key}.${row.slot}/${row.task}`);
-      for (const [i, row] of tasks.entries()) targets.set(`${pool}/${i}`, at(row));
-      targets.set(pool, String(tasks.length));
-      for (const entry of canaryEntries(pool, canaries, at)) targets.set(...entry);
+      const shared = pools.get(pool);
+      const first = shared?.routes[0] ?? route;
+      const nameOf = (row: EndpointRow): string => serverName(row, first);
+      const { weights, tasks: named } =
+        shared ?? poolOf(tasks, canaries, nameOf, sickOf.bind(null, pool));
+      pools.set(pool, { routes: [...(shared?.routes ?? []), route], tasks: named, weights });
+      const usable = [...named].filter(([name]) => weights.has(name));
+      const sticky = stickyEntries(route, service.routes ?? [], pool, usable);
+      for (const entry of [...sticky, ...canaryEntries(pool, canaries, nameOf)])
+        targets.set(...entry);
     }
   }
-  return { names, targets, headers, subnets, guards, routes };
+  for (const entry of [...pools].flatMap((each) => numberedEntries(...each))) targets.set(...entry);
+  return { maps: { names, targets, headers, subnets, guards, routes }, pools };
+}
+
+function poolOf(
+  tasks: readonly EndpointRow[],
+  canaries: readonly EndpointRow[],
+  nameOf: (row: EndpointRow) => string,
+  sickOf: (servers: readonly string[]) => readonly string[],
+): Omit<Pool, "routes"> {
+  const named = new Map([...tasks, ...canaries].map((row) => [nameOf(row), row]));
+  const servers = [...named.keys()];
+  const weights = new Map(servers.map((name, at) => [name, Number(at < tasks.length)]));
+  for (const name of sickOf(servers.slice(0, tasks.length))) weights.delete(name);
+  return { tasks: named, weights };
 }
 
 function byKey(a: ServiceRow, b: ServiceRow): number {
@@ -147,4 +179,11 @@ function words(...texts: readonly string[]): string {
     "the schemas let only plain words into a map",
   );
   return texts.join(" ");
+}
+
+/** An earlier release needs these entries of `targets`, during an upgrade and on the way back. */
+function numberedEntries(pool: string, { weights }: Pool): readonly (readonly [string, string])[] {
+  const servers = [...weights].flatMap(([name, weight]) => (weight > 0 ? name : []));
+  const entries = servers.map((name, at) => [`${pool}/${at}`, name] as const);
+  return [...entries, [pool, String(servers.length)]];
 }

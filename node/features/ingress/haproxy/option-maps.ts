@@ -10,8 +10,14 @@ type Entry = readonly [key: string, value: string];
 /** In the map `headers`, the value of a header that is removed. No base64 is that short. */
 export const NO_VALUE = "-";
 
+/** In the map `headers`, it stands in the place of a name. */
+export const OUTAGE_PAGE = "+page";
+
 export function headerEntries(route: Route): readonly Entry[] {
-  return Object.entries(route.headers ?? {}).map(([name, value]) => [
+  // HAProxy would write a line end as %0A.
+  const html = route.outagePage?.replaceAll(/\p{Cc}/gu, " ");
+  const page = html === undefined ? {} : { [OUTAGE_PAGE]: html };
+  return Object.entries({ ...route.headers, ...page }).map(([name, value]) => [
     `${routeName(route)}|${name}`,
     value === "" ? NO_VALUE : Buffer.from(value).toString("base64url"),
   ]);

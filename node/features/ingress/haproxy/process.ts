@@ -19,6 +19,7 @@ import type { KeyPair } from "../certificates/kinds.ts";
 import { Admin, certificateFile, pemOf } from "./admin.ts";
 import { configText, SLOTS_PER_CONNECTION, SOCKET_NAME } from "./config.ts";
 import { CERTIFICATE_LIST, INNER_FOLDER, type ProxySetup } from "./setup.ts";
+import { BACKENDS_PER_BLOCK, POOLS_FILE, poolsText, type Weights } from "./servers.ts";
 import { MAP_NAMES, type Maps, mapText } from "./maps.ts";
 
 /* Starts, finds and ends the HAProxy of a node. Its folder is its last argument. */
@@ -33,6 +34,7 @@ const NOBODY = 65_534;
 
 export interface Content {
   readonly maps: Maps;
+  readonly weights: Weights;
   readonly pairs: ReadonlyMap<string, KeyPair>;
 }
 
@@ -52,6 +54,8 @@ export function setupOf(settings: IngressSettings, publish: string): ProxySetup 
     loadBalancers,
     trustedProxies: settings.trustedProxies ?? [],
     hasAccessLog: settings.hasAccessLog !== false,
+    reusesConnections: settings.reusesConnections === true,
+    backends: BACKENDS_PER_BLOCK,
     addresses: ["0.0.0.0", "::"].includes(publish) ? all : [publish],
     userId: process.getuid?.() === 0 ? NOBODY : null,
     maxConnections: Math.min(PROXY_LIMITS.connections, Math.floor(files / FILES_PER_CONNECTION)),
@@ -130,6 +134,7 @@ export async function startHaproxy(
     await mkdir(join(folder, INNER_FOLDER), { recursive: true });
     await chmod(join(folder, INNER_FOLDER), 0o711);
     await put("haproxy.cfg", configText(setup, markOf(setup)));
+    await put(POOLS_FILE, poolsText(content.weights, setup.backends));
     for (const name of MAP_NAMES) await put(`${name}.map`, mapText(content.maps[name]));
     await put(
       CERTIFICATE_LIST,
@@ -137,16 +142,8 @@ export async function startHaproxy(
     );
     for (const [domain, pair] of content.pairs) await put(certificateFile(domain), pemOf(pair));
     const takeOver = isReload ? ["-x", SOCKET_NAME] : [];
-    const complaint = await launch([
-      "-D",
-      "-f",
-      "haproxy.cfg",
-      "-p",
-      "pid",
-      ...takeOver,
-      "-C",
-      folder,
-    ]);
+    const files = ["-f", "haproxy.cfg", "-f", POOLS_FILE, "-p", "pid"];
+    const complaint = await launch(["-D", ...files, ...takeOver, "-C", folder]);
     if (complaint !== null) throw await startError(complaint, domains, services);
   } catch (error) {
     throw error instanceof OrchError ? error : folderError(folder, error);

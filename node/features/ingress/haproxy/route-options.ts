@@ -9,7 +9,10 @@ import { plainPath } from "./spellings.ts";
  * has no task, and so it closes a route whose options it does not know.
  */
 
-/** `strict`: the route's domain has a guarded route. `mixed`: a task has another protocol. */
+/**
+ * `strict`: the route's domain has a guarded route. `mixed`: a task has another protocol. `once`:
+ * each request gets a new connection.
+ */
 type Option =
   | `protocol=${NonNullable<Route["protocol"]>}`
   | "plain_http"
@@ -21,31 +24,25 @@ type Option =
   | "strip"
   | "canary"
   | "mixed"
+  | "once"
+  | "limit"
+  | "page"
   | "strict";
 
 /** `depth` is the length of the route's `plainPath`. */
-const FIELDS = ["options", "pool", "name", "path", "depth", "secret", "redirect"] as const;
+const FIELDS = ["options", "pool", "name", "path", "depth", "secret", "redirect", "limit"] as const;
 type FieldName = (typeof FIELDS)[number];
-
-/** In a frontend, `txn.pool` has the whole entry. After `splitEntry`, `txn.entry` has it. */
-type Variable = "txn.pool" | "txn.entry";
 
 /** The only test for which a route without options pays. */
 export const HAS_OPTIONS = "{ var(txn.pool) -m beg , }";
 
-export function hasOption(option: Option, variable: Variable = "txn.pool"): string {
-  return `{ var(${variable}) -m sub ,${option}, }`;
+export function hasOption(option: Option): string {
+  return `{ var(txn.pool) -m sub ,${option}, }`;
 }
 
-/** The fetch for a field, after `splitEntry`. */
+/** The fetch for a field. `txn.pool` has the whole entry. */
 export function entryField(name: FieldName): string {
-  return `var(txn.entry),field(${FIELDS.indexOf(name) + 1},|)`;
-}
-
-/** Leaves only the pool in `txn.pool`. */
-export function splitEntry(): string {
-  return `http-request set-var(txn.entry) var(txn.pool)
-      http-request set-var(txn.pool) ${entryField("pool")} if ${HAS_OPTIONS}`;
+  return `var(txn.pool),field(${FIELDS.indexOf(name) + 1},|)`;
 }
 
 /** `more` are the options that do not follow from the route alone. */
@@ -64,6 +61,9 @@ export function entryOf(
     route.password && "password",
     route.allow && "allow",
     route.stripsPrefix && "strip",
+    route.requestsPerMinute === undefined ? undefined : "limit",
+    route.outagePage === undefined ? undefined : "page",
+    runsOnce(route) ? "once" : undefined,
   ];
   const words = [
     ...options.filter((option) => option !== undefined),
@@ -78,6 +78,12 @@ export function entryOf(
     depth: plainPath(route.path).length,
     secret: route.password && secretId(job, route.password),
     redirect: route.redirect,
+    limit: route.requestsPerMinute,
   };
   return FIELDS.map((name) => fields[name] ?? "-").join("|");
+}
+
+/** HAProxy 2.6 can count a request in only three tables, so a limit leaves none for reuse.ts. */
+function runsOnce({ reusesConnections, requestsPerMinute, protocol = "https" }: Route): boolean {
+  return reusesConnections === false || requestsPerMinute !== undefined || protocol !== "https";
 }

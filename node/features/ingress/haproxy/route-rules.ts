@@ -2,8 +2,8 @@ import { bcryptCost } from "../../../../state/ingress/logins.ts";
 import type { Guards } from "../guards/offer.ts";
 import { rateRules } from "./logging.ts";
 import { NO_CERTIFICATE } from "./maps.ts";
-import { MAPPED, NO_VALUE } from "./option-maps.ts";
-import { entryField, hasOption } from "./route-options.ts";
+import { MAPPED, NO_VALUE, OUTAGE_PAGE } from "./option-maps.ts";
+import { entryField, hasOption as has } from "./route-options.ts";
 import { ifLogged, type ProxySetup, text } from "./setup.ts";
 import { plainPathRules } from "./spellings.ts";
 
@@ -19,7 +19,6 @@ export const USUAL_HEADERS: readonly string[] = [
   "x-permitted-cross-domain-policies x-powered-by x-robots-tag x-xss-protection",
 ].flatMap((line) => line.split(" "));
 
-const has = (option: Parameters<typeof hasOption>[0]): string => hasOption(option, "txn.entry");
 const NAME = entryField("name");
 const REFUSALS: Readonly<Record<number, string>> = {
   400: text("This path has more than one meaning."),
@@ -29,7 +28,7 @@ const REFUSALS: Readonly<Record<number, string>> = {
   503: text("This address is closed, because the proxy lacks its passwords."),
 };
 
-/** Each backend that reaches the tasks of a route with options needs these, after `splitEntry`. */
+/** Each backend that reaches the tasks of a route with options needs these. */
 export function routeRules(setup: ProxySetup): string {
   const refusals = Object.entries(REFUSALS).map(
     ([status, rest]) =>
@@ -165,12 +164,15 @@ function headerRules(name: string): readonly string[] {
   ];
 }
 
-/** For a second attempt, before it looks for its route: the path may have lost its prefix. */
-export const UNSTRIP_RULE = "http-request set-var(txn.path) req.fhdr(x-forwarded-prefix)";
+/** The content of an answer that is the route's page for outages, or else this sentence. */
+export function outagePage(sentence: string): string {
+  const usual = Buffer.from(sentence).toString("base64url");
+  return `content-type text/plain lf-string "%[var(txn.route,none),concat(|${OUTAGE_PAGE}),map(headers.map,${usual}),ub64dec]\\n"`;
+}
 
-/** For a second attempt, after `splitEntry`: it must not find a guard that it has not passed. */
-export function secondAttemptRules(): string {
-  return `http-request set-var(txn.passed) req.fhdr(x-forwarded-route)
-      acl passed ${NAME},strcmp(txn.passed) -m int 0
-      http-request deny deny_status 503 if ${has("allow")} !passed || ${has("password")} !passed`;
+/** These follow the refusals, and give that page its type. */
+export function outageRules(): string {
+  return `http-request set-var(txn.page) bool(1) if ${has("page")}
+      http-response unset-var(txn.page)
+      http-after-response set-header content-type "text/html; charset=utf-8" if { var(txn.page) -m found } { status 502 503 }`;
 }

@@ -18,6 +18,9 @@ export interface ProxySetup extends Pick<
   readonly userId: number | null;
   readonly maxConnections: number;
   readonly hasAccessLog: boolean;
+  readonly reusesConnections?: boolean;
+  /** How many backends there are for pools. */
+  readonly backends: number;
   /** The response headers that routes set, besides the usual ones. */
   readonly headerNames?: readonly string[];
   /** The secrets that have logins with bcrypt. */

@@ -1,30 +1,22 @@
-import { createHash } from "node:crypto";
 import { type Route, routeName } from "../../../../state/ingress/routes.ts";
 import type { EndpointRow } from "../../../../state/overlay/rows.ts";
-import { targetOf } from "../../../../state/ingress/route-at.ts";
 import { hasOption } from "./route-options.ts";
+import { cookieOf, SERVER_COOKIE } from "./servers.ts";
 
 /* A cookie keeps a visitor with one task. No proxy remembers anything. See decision 0115. */
 
 const COOKIE = "orch-task";
 
-/** The entries of `targets` that lead from a cookie to a task of the pool, and back. */
+/** The entries of `targets` that lead from a cookie to a server of the pool. */
 export function stickyEntries(
   route: Route,
   siblings: readonly Route[],
   pool: string,
-  tasks: readonly EndpointRow[],
+  servers: readonly (readonly [name: string, task: EndpointRow])[],
 ): readonly (readonly [string, string])[] {
   if (route.isSticky !== true) return [];
-  const tokens = tasks.flatMap((row) => {
-    const token = createHash("sha256").update(row.task).digest("hex").slice(0, 16);
-    const target = targetOf(row, route);
-    return [
-      [`${token}@${pool}`, target],
-      [`${target}/cookie`, token],
-    ] as const;
-  });
-  return [[`${routeName(route)}|cookie-path`, cookiePath(route, siblings)], ...tokens];
+  const named = servers.map(([name, row]) => [`${cookieOf(row)}@${pool}`, name] as const);
+  return [[`${routeName(route)}|cookie-path`, cookiePath(route, siblings)], ...named];
 }
 
 /** A visitor who begins at /admin must keep that task at /, if the service has both. */
@@ -36,17 +28,15 @@ function cookiePath({ domain, path, port }: Route, siblings: readonly Route[]): 
   return above.toSorted()[0] ?? path;
 }
 
-/** Replaces `txn.target` by the task that a cookie names, or names that target in a new cookie. */
+/** Sets `txn.server` to the one that a cookie names. If another one answers, it gets the cookie. */
 export function stickyRules(): string {
-  const isSticky = hasOption("sticky", "txn.entry");
+  const isSticky = hasOption("sticky");
   // A browser also sends the cookies of the routes above this one. The test tries each of them.
-  const isKnown = `{ req.cook(${COOKIE}),concat(@,txn.pool),map(targets.map,none),set-var(txn.named) -m sub : }`;
+  const isKnown = `{ req.cook(${COOKIE}),concat(@,txn.key),map(targets.map,none),set-var(txn.named) -m sub : }`;
   const cookie = `${COOKIE}=%[var(txn.cookie)]; Path=%[var(txn.route),concat(|cookie-path),map(targets.map,/)]; HttpOnly; SameSite=Lax%[var(txn.secure)]`;
-  return `http-request set-var(txn.cookie) var(txn.target),concat(/cookie),map(targets.map) if ${isSticky} !${isKnown}
-      http-request set-var(txn.target) var(txn.named) if { var(txn.named) -m sub : }
-      http-request set-var-fmt(txn.secure) "; Secure" if { var(txn.cookie) -m found } { req.fhdr(x-forwarded-proto) -m str https }
-      # After a second attempt, another task has answered.
-      http-response set-var(txn.sticks) bool(1) if { var(txn.cookie) -m found } !{ srv_name -m str again }
+  return `http-request set-var(txn.server) var(txn.named) if ${isSticky} ${isKnown}
+      http-request set-var-fmt(txn.secure) "; Secure" if ${isSticky} { var(txn.scheme) -m str https }
+      http-response set-var(txn.cookie) ${SERVER_COOKIE} if ${isSticky} !{ srv_name,strcmp(txn.named) eq 0 }
       # The route's headers come first, because they may replace all cookies.
-      http-after-response add-header set-cookie "${cookie}" if { var(txn.sticks) -m found }`;
+      http-after-response add-header set-cookie "${cookie}" if { var(txn.cookie) -m found }`;
 }

@@ -31,6 +31,8 @@ export const ROUTE_PROBE = {
     ports: z.array(z.int()),
     /** Whether its grace period is over. */
     isFailing: z.boolean(),
+    /** Present if the answer was a server's error. */
+    status: since(4, z.int().min(500).max(999).optional()),
   }),
 } as const;
 export interface Probe extends DataOf<typeof ROUTE_PROBE.schema> {}
@@ -38,13 +40,17 @@ export interface ProbeResult extends DataOf<typeof ROUTE_PROBE.answer> {}
 
 export const UNANSWERED: ProbeResult = { outcome: "silent", ports: [], isFailing: false };
 
+export function isGood({ outcome, status }: ProbeResult): boolean {
+  return outcome === "answered" && status === undefined;
+}
+
 export function probeKey({ task, attempt, route }: Probe): string {
   return `${task} ${attempt} ${route.port} ${protocolOf(route)}`;
 }
 
 interface Parts {
   /** These two must not throw. */
-  readonly request: (probe: Probe, limitMs: number) => Promise<ProbeOutcome>;
+  readonly request: (probe: Probe, limitMs: number) => Promise<ProbeOutcome | number>;
   readonly portsOf: (probe: Probe) => Promise<readonly number[]>;
   readonly exists: (probe: Probe) => boolean;
   readonly nowMs: () => number;
@@ -58,7 +64,7 @@ interface Entry {
   running: Promise<void> | null;
 }
 
-/** Probes each attempt of a task until it answers. A new manager finds the results here. */
+/** Probes each attempt of a task until it answers well. A new manager finds the results here. */
 export class Prober {
   readonly #parts: Parts;
   readonly #entries: Map<string, Entry> = new Map();
@@ -70,7 +76,7 @@ export class Prober {
   /** Sends a request if one is due. If that is slow, returns the result before it. */
   async check(probe: Probe): Promise<ProbeResult> {
     const entry = this.#entries.get(probeKey(probe)) ?? this.#add(probe);
-    if (entry.result.outcome !== "answered" && this.#parts.nowMs() >= entry.retryAtMs)
+    if (!isGood(entry.result) && this.#parts.nowMs() >= entry.retryAtMs)
       await within((entry.running ??= this.#probe(entry)), ANSWER_MS);
     return entry.result;
   }
@@ -89,7 +95,9 @@ export class Prober {
   }
 
   async #probe(entry: Entry): Promise<void> {
-    const outcome = await this.#parts.request(entry.probe, REQUEST_MS);
+    const reply = await this.#parts.request(entry.probe, REQUEST_MS);
+    const [outcome, error] =
+      typeof reply === "number" ? (["answered", { status: reply }] as const) : [reply];
     const open = outcome === "refused" ? await this.#parts.portsOf(entry.probe) : [];
     const ports = open.filter((port) => port !== entry.probe.route.port);
     const nowMs = this.#parts.nowMs();
@@ -98,7 +106,12 @@ export class Prober {
     // A refused connection leaves no line in the program's log, so it needs no backoff.
     const backoffMs = outcome === "refused" ? 0 : Math.min(RETRY_MS.last, overdueMs);
     entry.retryAtMs = nowMs + Math.max(RETRY_MS.first, backoffMs);
-    entry.result = { outcome, ports, isFailing: outcome !== "answered" && overdueMs >= 0 };
+    entry.result = {
+      outcome,
+      ports,
+      isFailing: outcome !== "answered" && overdueMs >= 0,
+      ...error,
+    };
     entry.running = null;
   }
 }

@@ -37,8 +37,9 @@ async function routeTo(server: Server): Promise<Route> {
   return { port, domain: "a.test", path: "/" };
 }
 
-test.for<[ProbeOutcome, string, Server]>([
-  ["answered", "an error", saying("HTTP/1.0 500 Oops\r\n\r\n")],
+test.for<[ProbeOutcome | number, string, Server]>([
+  [500, "an error", saying("HTTP/1.0 500 Oops\r\n\r\n")],
+  [503, "hints first", saying("HTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 503 No\r\n\r\n")],
   ["answered", "a 400", saying(BAD)],
   ["grpc", "HTTP/2", http2Server()],
   ["not-http", "Redis", saying("-ERR\r\n")],

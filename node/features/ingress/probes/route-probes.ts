@@ -1,12 +1,12 @@
 import { mapParallel } from "../../../../io/parallel.ts";
 import { within } from "../../../../io/waits.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
-import { routeAt } from "../../../../state/ingress/route-at.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import { targetsOf } from "../../../../state/overlay/targets.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { endpointRow } from "../../../core/overlay/state-rows.ts";
-import { type Probe, probeKey, type ProbeResult, UNANSWERED } from "./prober.ts";
+import { isGood, type Probe, probeKey, type ProbeResult, UNANSWERED } from "./prober.ts";
+import { probedRoute } from "./request.ts";
 
 const REFRESH_MS = 1_000;
 const TASKS_PER_ROUTE = 3;
@@ -23,18 +23,10 @@ export function probesOf(
   const tasks = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])].flat();
   const rows = tasks.flatMap((task) => endpointRow(task, state) ?? []);
   const down = rows.filter(({ node }) => state.nodes.get(node)?.liveness === "down");
-  const domain = route.domain.replace("*", "orch-probe");
-  const path = route.stripsPrefix ? "/" : route.path;
   return targetsOf(rows, new Set(down.map(({ node }) => node))).map((row) => {
     const { task, node } = row;
     const attempt = state.tasks.get(task)?.attempts ?? 0;
-    return {
-      kind: "route-probe",
-      task,
-      node,
-      attempt,
-      route: { ...routeAt(row, route), domain, path },
-    };
+    return { kind: "route-probe", task, node, attempt, route: probedRoute(row, route) };
   });
 }
 
@@ -54,7 +46,11 @@ export class RouteProbes {
     const results = probes.map((probe) => this.#results.get(probeKey(probe)) ?? UNANSWERED);
     const hopeful = results.slice(0, TASKS_PER_ROUTE).find(({ isFailing }) => !isFailing);
     return (
-      results.find(({ outcome }) => outcome === "answered") ?? hopeful ?? results[0] ?? UNANSWERED
+      results.find(isGood) ??
+      results.find(({ outcome }) => outcome === "answered") ??
+      hopeful ??
+      results[0] ??
+      UNANSWERED
     );
   }
 
@@ -68,7 +64,12 @@ export class RouteProbes {
     const keys = new Set(routes.flat().map(probeKey));
     for (const key of this.#results.keys()) if (!keys.has(key)) this.#results.delete(key);
     const queue = routes
-      .filter((probes) => this.resultOf(probes).outcome !== "answered")
+      .filter((probes) => {
+        const result = this.resultOf(probes);
+        return probes[0]?.route.isChecked === false
+          ? result.outcome !== "answered"
+          : !isGood(result);
+      })
       .flatMap((probes) => probes.slice(0, TASKS_PER_ROUTE))
       .filter((probe) => !this.#asked.has(probeKey(probe)) && this.#asked.add(probeKey(probe)));
     const done = mapParallel(queue, AT_ONCE, async (probe) => {

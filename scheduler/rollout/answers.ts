@@ -1,0 +1,246 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import {
+  type Answers,
+  ANSWERS_LEVEL,
+  answerText,
+  isFailure,
+  NO_ANSWER,
+  type Probed,
+  probedRoutes,
+  probeId,
+  releaseId,
+  tallyId,
+} from "../../state/ingress/answers.ts";
+import { settingsIn } from "../../state/ingress/proxies.ts";
+import { INGRESS_SETTINGS } from "../../state/names.ts";
+import { type Route, routeName } from "../../state/ingress/routes.ts";
+import { NO_REQUESTS, type Tallies, type Tally, tallyText } from "../../state/jobs/canary.ts";
+import { hasData, patienceMs } from "../../state/jobs/first-start.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import {
+  counts,
+  isOutdated,
+  openRollout,
+  type Rollout,
+  type RolloutFailure,
+} from "../../state/jobs/rollout.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { isSickMove } from "../../state/tasks/maintenance.ts";
+import { isLive, type Task } from "../../state/tasks/task.ts";
+import { databasesOf, lacksDatabase } from "./canary.ts";
+import { verdictOn } from "./canary-verdict.ts";
+import { startOf } from "./trial.ts";
+
+/* Compares what the new tasks of a release answer with the old version. See decision 0134. */
+
+/** How long a new task may give a 500, and another failure. */
+const FAILING_MS = { broken: 20_000, starting: 60_000 } as const;
+/** How long the old version has for its probe before one of its tasks may stop. */
+const BASELINE_MS = 5_000;
+/** When a new task that is sick fails, and how long a doubt about it may hold the update. */
+const SICK_MS = { fails: 20_000, holds: 60_000 } as const;
+/** Nobody has asked for a canary, so only a clear difference counts. */
+const CLEAR = { errors: 10, earlierErrors: 5, excess: 0.1, most: 0.5 } as const;
+const PROBED_TASKS = 2;
+
+type Recorded = NonNullable<Rollout["answers"]>;
+
+export interface AnswerFacts {
+  readonly job: Job;
+  readonly service: ServiceSpec;
+  /** Null unless the service has a judged update. */
+  readonly update: Rollout | null;
+  readonly slots: readonly (readonly Task[])[];
+  /** Null until this manager has asked. */
+  readonly answers: Answers | null;
+  readonly tallies: Tallies | null;
+  readonly lacksDatabase: () => boolean;
+  readonly isDue: (atMs: Millis) => boolean;
+}
+
+export type Standing =
+  | { readonly kind: "passes" }
+  | { readonly kind: "waits"; readonly awaited?: Recorded["awaited"] }
+  | { readonly kind: "fails"; readonly detail: string };
+
+const PASSES: Standing = { kind: "passes" };
+const UNPROBED: Probed = { status: NO_ANSWER, forMs: 0, brokenMs: 0, isPending: true };
+
+/** The running update of a service, if its answers are compared with those of the old version. */
+export function judgedUpdate(state: ClusterState, job: Job, service: ServiceSpec): Rollout | null {
+  if (service.routes === undefined || state.featureLevel < ANSWERS_LEVEL) return null;
+  const rollout = openRollout(job, service.name);
+  if (rollout?.state !== "running" || rollout.kind !== "update" || rollout.from === null)
+    return null;
+  if (rollout.answers?.old.length === 0) return null;
+  const isEnabled = settingsIn(state.configs.get(INGRESS_SETTINGS)?.data ?? "")?.isEnabled;
+  return isEnabled === true && probedRoutes(service).length > 0 ? rollout : null;
+}
+
+/** What makes the manager probe a task that has answered already. */
+export interface Doubts {
+  readonly failsProbe: (task: Task, route: Route) => boolean;
+  /** Whether the new tasks of this release have just failed a visitor. */
+  readonly failsVisitors: (release: string) => boolean;
+}
+
+interface AwaitedProbe {
+  readonly task: Task;
+  readonly route: Route;
+  readonly isRepeated: boolean;
+  /** Whether an outage explains a failure now. */
+  readonly isExcused?: boolean;
+}
+
+export function* awaitedProbes(state: ClusterState, doubts: Doubts): Iterable<AwaitedProbe> {
+  for (const job of state.jobs.values())
+    for (const service of job.spec.services) {
+      if (service.routes === undefined) continue;
+      const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
+      const update = judgedUpdate(state, job, service);
+      const fresh = slots
+        .filter((tasks) => update !== null || isSickMove(tasks.at(-1)))
+        .flat()
+        .filter((task) => isLive(task) && task.state === "running" && !isOutdated(job, task))
+        .filter((task) => update !== null || task.trial !== undefined);
+      const old = update === null ? [] : oldTasksOf(job, slots);
+      const isDoubted = update !== null && doubts.failsVisitors(releaseId(job.name, update));
+      const isDown =
+        fresh.length > 0 && lacksDatabase({ databases: databasesOf(state, job, service) });
+      for (const route of probedRoutes(service)) {
+        const fails = (task: Task): boolean => doubts.failsProbe(task, route);
+        const isExcused = isDown || (old.length > 0 && old.every(fails));
+        for (const [at, task] of fresh.entries())
+          yield { task, route, isRepeated: isDoubted && at < PROBED_TASKS, isExcused };
+        for (const task of old) yield { task, route, isRepeated: fresh.some(fails) };
+      }
+    }
+}
+
+function oldTasksOf(job: Job, slots: AnswerFacts["slots"]): readonly Task[] {
+  const current = slots.flatMap((tasks) => tasks.slice(-1)).toSorted((a, b) => a.slot - b.slot);
+  return current.filter((task) => counts(task) && isOutdated(job, task)).slice(-PROBED_TASKS);
+}
+
+function probeOf({ answers }: AnswerFacts, task: Task, route: string): Probed | undefined {
+  return answers?.probes.get(probeId(task, route));
+}
+
+/** The status with which one of the old tasks answers the route now. */
+function oldStatus(facts: AnswerFacts, route: string): number | undefined {
+  return oldTasksOf(facts.job, facts.slots)
+    .flatMap((task) => probeOf(facts, task, route)?.status ?? [])
+    .find((status) => !isFailure(status));
+}
+
+/**
+ * What the old version answers. Null while its probes are under way. If nobody can ask it, it is
+ * taken to answer, because the loss of a node must not let a bad release pass.
+ */
+export function baselineOf(facts: AnswerFacts, { startedAtMs }: Rollout): Recorded["old"] | null {
+  const old = oldTasksOf(facts.job, facts.slots);
+  const isLate = facts.isDue(startedAtMs + patienceMs(facts.service));
+  const found: (readonly [string, number])[] = [];
+  for (const route of probedRoutes(facts.service).map(routeName)) {
+    const probes = old.map((task) => probeOf(facts, task, route) ?? UNPROBED);
+    const status = oldStatus(facts, route);
+    if (status === undefined && !isLate && probes.some(({ isPending }) => isPending)) return null;
+    const hasFailed = probes.some((each) => !each.isPending && each.status !== null);
+    if (status !== undefined || !hasFailed) found.push([route, status ?? NO_ANSWER]);
+  }
+  return found;
+}
+
+/** Whether an old task must not stop yet, because nobody would know what it has answered. */
+export function awaitsBaseline({ update, isDue }: AnswerFacts): boolean {
+  return update !== null && !update.answers && !isDue(update.startedAtMs + BASELINE_MS);
+}
+
+/** Judges a new task that is up. `current`: the current task of its slot. */
+export function standingOf(facts: AnswerFacts, task: Task, current: Task): Standing {
+  const { update, service, answers } = facts;
+  // The replacement of a task that fails its probes must pass them.
+  const isHealing = isSickMove(current) && (answers?.sick.get(current.id)?.status ?? null) !== null;
+  if (update === null && (!isHealing || task === current)) return PASSES;
+  const known = update?.answers && new Map(update.answers.old);
+  const hasOld = oldTasksOf(facts.job, facts.slots).length > 0;
+  // Without an old task, nothing tells a later outage from a fault of a task that has passed.
+  if (task.trial === undefined && !hasOld) return PASSES;
+  const isOverdue = facts.isDue(startOf(task) + patienceMs(service));
+  for (const route of probedRoutes(service).map(routeName)) {
+    const { status, expects, forMs, brokenMs, isPending } = probeOf(facts, task, route) ?? UNPROBED;
+    if (status === null || !isFailure(status) || known?.has(route) === false) continue;
+    if (expects !== undefined) {
+      const hint = `Set \`protocol: ${expects}\` in \`x-orch.domain\``;
+      return { kind: "fails", detail: `it speaks another protocol than ${route} has. ${hint}` };
+    }
+    const isOutage = facts.lacksDatabase() || (hasOld && oldStatus(facts, route) === undefined);
+    const isExcused = update !== null && (known === undefined || isOutage);
+    if (isOverdue && (isExcused || answers === null)) continue;
+    const isBroken =
+      (isOverdue || status === 500) && (isOverdue ? forMs : brokenMs) >= FAILING_MS.broken;
+    if (isExcused || !(isBroken || forMs >= limitMs(task, service)))
+      return {
+        kind: "waits",
+        awaited: isPending ? undefined : { slot: task.slot, route, status, isOutage },
+      };
+    const old = known?.get(route) ? `, and the old version gave ${known.get(route)}` : "";
+    const given = `${answerText(status)} for ${Math.round(forMs / 1_000)} s`;
+    return { kind: "fails", detail: `${route} has given ${given}${old}` };
+  }
+  return PASSES;
+}
+
+/** A task with data may be converting it, and then has until its progress deadline. */
+function limitMs(task: Task, service: ServiceSpec): number {
+  return hasData(task) || service.progressDeadlineMs !== undefined ? Infinity : FAILING_MS.starting;
+}
+
+/** Judges the new tasks by their visitors. `holds`: a proxy is finding out whether one is sick. */
+export function visitorsVerdict(
+  facts: AnswerFacts,
+  fresh: readonly Task[],
+): RolloutFailure | "holds" | null {
+  const { job, service, update, answers, tallies, slots } = facts;
+  const [first] = fresh;
+  if (update === null || first === undefined || facts.lacksDatabase()) return null;
+  const isWorse = (kind: "5xx" | "4xx"): Tally | undefined => {
+    const of = (when: "beside" | "before"): Tally =>
+      tallies?.get(tallyId(releaseId(job.name, update), kind, when)) ?? NO_REQUESTS;
+    const [beside, before] = [of("beside"), of("before")];
+    if (slots.length === 1) return isClear(before, CLEAR.most) ? before : undefined;
+    // The broken requests of one visitor may all reach the new tasks, but they were there before.
+    const isNew = before.old.errors < CLEAR.earlierErrors || isClear(before, CLEAR.most);
+    return isNew && isClear(beside, kind === "4xx" ? CLEAR.most : CLEAR.excess)
+      ? beside
+      : undefined;
+  };
+  const errors = isWorse("5xx");
+  if (errors) return failure(first.slot, `the new version ${tallyText(errors)}`);
+  const isEmpty = probedRoutes(service).some(
+    (route) => probeOf(facts, first, routeName(route))?.status === 404,
+  );
+  const missing = isEmpty ? isWorse("4xx") : undefined;
+  if (missing) return failure(first.slot, `with 404, the new version ${tallyText(missing)}`);
+  let verdict: "holds" | null = null;
+  for (const { id, slot, promotedAtMs = 0 } of fresh) {
+    const sick = answers?.sick.get(id);
+    if (sick === undefined || sick.siblings === "fail" || sick.siblings === "none") continue;
+    const what = sick.status === null ? "errors for most requests" : answerText(sick.status);
+    if (sick.siblings === "work" && sick.forMs >= SICK_MS.fails)
+      return failure(slot, `it gives ${what}, while other replicas work`);
+    if (!facts.isDue(promotedAtMs + SICK_MS.holds)) verdict = "holds";
+  }
+  return verdict;
+}
+
+function failure(slot: number, detail: string): RolloutFailure {
+  return { slot, cause: "answers", detail };
+}
+
+function isClear(tally: Tally, excess: number): boolean {
+  const { canary, old } = tally;
+  if (canary.errors < CLEAR.errors || verdictOn(tally, 0) !== "worse") return false;
+  return canary.errors / canary.requests - old.errors / old.requests >= excess;
+}
