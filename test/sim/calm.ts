@@ -39,6 +39,7 @@ export const CALM = {
   hasOverlay: false,
   hasProxy: false,
   hasCanary: false,
+  judgesRelease: false,
   hasWorkers: false,
   losesFolder: false,
   removesJobs: false,

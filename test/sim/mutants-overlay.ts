@@ -11,6 +11,14 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
+    rule: "decision 0134",
+    name: "a new task passes its trial whatever it answers",
+    needs: (run) => run.hasOverlay && run.judgesRelease && isNewest(run),
+    file: "scheduler/rollout/answers.ts",
+    find: "if (task.trial === undefined && !hasOld) return PASSES;",
+    replace: "if (hasOld || !hasOld) return PASSES;",
+  },
+  {
     rule: "decision 0042",
     name: "a task of the overlay stops without a drain",
     needs: (run) => run.hasOverlay,

@@ -126,6 +126,8 @@ export interface SimOptions {
   readonly hasProxy: boolean;
   /** Whether a service with a canary is updated at the end. */
   readonly hasCanary: boolean;
+  /** Whether, at the end, a release is judged by its answers. This needs the overlay. */
+  readonly judgesRelease: boolean;
   /** Whether nodes are demoted and promoted, and whether workers attack at the end. */
   readonly hasWorkers: boolean;
   /** Whether users also remove jobs. */
@@ -289,6 +291,7 @@ export function drawOptions(seed: number): SimOptions {
     hasDevices: new Prng(seed ^ 0xde71).chance(200),
     hasOverlay: new Prng(seed ^ 0x0e71).chance(400),
     hasCanary: new Prng(seed ^ 0xca9b).chance(300),
+    judgesRelease: new Prng(seed ^ 0xa45e).chance(300),
     hasWorkers: new Prng(seed ^ 0x3013).chance(150),
     hasProxy: new Prng(seed ^ 0x7aef).chance(400),
     hasReleases: new Prng(seed ^ 0x57e9).chance(400),

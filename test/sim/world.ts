@@ -11,6 +11,7 @@ import { factsOf } from "./facts.ts";
 import { ClockFaults } from "./clocks.ts";
 import { Checkers } from "./checkers.ts";
 import { drainOnPickyEngines } from "./drain-drill.ts";
+import { judgeRelease } from "./answers-drill.ts";
 import { updateWithCanary } from "./canary-drill.ts";
 import { updateLateStarters } from "./late-drill.ts";
 import { updateBehindProxy } from "./proxy-drill.ts";
@@ -160,6 +161,12 @@ export class SimWorld implements HostWorld {
     if (this.options.announcesRestart && !hasDisks) {
       this.until(this.queue.nowMs + STORM_MS);
       if (restartLeased(this)) this.#checkers.replay();
+    }
+    // It enables the ingress, whose surveys no later drill would deliver.
+    if (this.options.hasOverlay && this.options.judgesRelease && !hasDisks) {
+      this.until(this.queue.nowMs + STORM_MS);
+      judgeRelease(this);
+      this.#checkers.replay();
     }
     return {
       events: this.#events,
