@@ -286,7 +286,7 @@ test("`--label` stops the other proxies, and frees their ports", async () => {
 
 test("a route serves only after an answer, and a task gets one probe", async () => {
   const scripts = {
-    good: "http.createServer((_, to) => { console.log('asked'); to.writeHead(500).end(); }).listen(80)",
+    good: "http.createServer((_, to) => { console.log('asked'); to.writeHead(404).end(); }).listen(80)",
     grpc: "http2.createServer().listen(80)",
     wrong: "http.createServer().listen(3000)",
   };

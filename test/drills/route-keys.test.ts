@@ -174,6 +174,8 @@ function setProtocol(protocol: string): void {
 }
 
 test("a wrong protocol names the right one, which then needs no new task", async () => {
+  await expect(run("https")).rejects.toThrow(/rolled back[^]*Set `protocol: https`/);
+  for (const name of Object.keys(routes)) routes[name] = { check: false };
   await expect(run("https")).rejects.toThrow("Set `protocol: https`");
   setProtocol("https");
   await run("https");
