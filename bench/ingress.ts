@@ -7,15 +7,17 @@ import { haproxy3Folder } from "../test/needs/newer.ts";
 import { count, refuse } from "./arguments.ts";
 import { measureChanges } from "./ingress/changes.ts";
 import { measureRequests } from "./ingress/requests.ts";
+import { measureSickness } from "./ingress/sick.ts";
 import { imageAdditions } from "./network/image.ts";
 import { say } from "./runtime/machine.ts";
 
 /**
  * Measures the ingress on three machines: requests to a plain route and to one with all keys,
- * beside an earlier orch, a plain HAProxy and Traefik, and the cost of one change with 10 and with
- * 1,000 domains. Fails if a goal is missed. Needs root and micromamba, and installs packages.
+ * beside an earlier orch, a plain HAProxy and Traefik, the cost of one change with 10 and with
+ * 1,000 domains, and the visits that a sick task or release fails. Fails if a goal is missed. Needs
+ * root and micromamba, and installs packages.
  *
- *     npm run bench:ingress -- [requests] [changes] [--rounds 5] [--seconds 4] [--haproxy-3]
+ *     npm run bench:ingress -- [requests] [changes] [sick] [--rounds 5] [--seconds 4] [--haproxy-3]
  *
  * It uses the first `haproxy` in PATH, or that of Debian 13 with --haproxy-3.
  */
@@ -33,9 +35,10 @@ const [rounds, seconds] = [count(values.rounds, "--rounds"), count(values.second
 const PARTS = {
   requests: (machines: Machines) => measureRequests(machines, rounds, seconds),
   changes: measureChanges,
+  sick: measureSickness,
 };
 if (rounds === 0 || seconds === 0) refuse("--rounds and --seconds must be at least 1");
-if (!positionals.every((name) => name in PARTS)) refuse("The parts are requests and changes");
+if (!positionals.every((name) => name in PARTS)) refuse("The parts are requests, changes and sick");
 if (process.getuid?.() !== 0) refuse("This benchmark needs root, because it starts engines");
 bound(LIMIT_MS);
 need("haproxy", "wrk", "openssl");

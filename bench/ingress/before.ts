@@ -3,8 +3,8 @@ import type { Machine } from "../../test/fixtures/machine.ts";
 import { releaseFolder } from "../../test/fixtures/releases.ts";
 import { need } from "../../test/needs/need.ts";
 
-/** The last commit whose routes had no keys. */
-export const BEFORE = "6793d185";
+/** The last release. */
+export const BEFORE = "7ce84b8";
 export const BEFORE_PORT = 7443;
 
 /**
@@ -21,7 +21,13 @@ export async function startBefore(
     join(await releaseFolder(BEFORE), "node/features/ingress/haproxy/config.ts")
   );
   const ports = { httpPort: 7080, httpsPort: BEFORE_PORT, addresses: ["0.0.0.0"] };
-  const rest = { loadBalancers: [], userId: 65_534, maxConnections: 2_000, hasAccessLog: true };
+  const rest = {
+    loadBalancers: [],
+    trustedProxies: [],
+    userId: 65_534,
+    maxConnections: 2_000,
+    hasAccessLog: true,
+  };
   const pool = `${tasks[0]}:80`;
   const files = {
     "before.cfg": [old.configText({ ...ports, ...rest }, BEFORE)],
@@ -33,7 +39,9 @@ export async function startBefore(
     ],
     "routes.map": [`${domain}/ ${pool}`],
     "domains.map": [`${domain} own`],
-    "node.map": [],
+    ...Object.fromEntries(
+      ["node", "headers", "subnets", "logins", "guards"].map((it) => [`${it}.map`, []]),
+    ),
   };
   await machine.sh("mkdir -p before/inner");
   for (const [name, lines] of Object.entries(files))

@@ -15,12 +15,14 @@ const CONNECTIONS = 64;
 const SHARE_OF_HAPROXY = 0.9;
 const SHARE_WITH_LOG = 0.9;
 const SHARE_OF_BEFORE = 0.9;
+const TIMES_TRAEFIK = 1.3;
 
 interface Proxy {
   readonly name: string;
   readonly port: number;
   /** Whether it gets the requests for the route with all keys. */
   readonly hasKeys?: true;
+  readonly isPost?: true;
   /** See `usageOf`. */
   readonly pid: string;
   readonly rounds: Round[];
@@ -75,7 +77,7 @@ async function load(machines: Machines, proxy: Proxy, seconds: number): Promise<
   const { pid } = proxy;
   const before = await usageOf(machines.at(1), pid);
   const nodeBefore = await usageOf(machines.at(1), daemonPid("node"));
-  const flags = `-t1 -c${CONNECTIONS} -d${seconds}`;
+  const flags = `-t1 -c${CONNECTIONS} -d${seconds}${proxy.isPost ? " -s post.lua" : ""}`;
   const report = await machines.client.sh(`wrk ${flags} ${requestOf(proxy)}`);
   const { cpuMs, mib } = await usageOf(machines.at(1), pid);
   const node = await usageOf(machines.at(1), daemonPid("node"));
@@ -142,7 +144,15 @@ export async function measureRequests(
     rounds: [],
   };
   const [hand, traefik] = [await startHaproxy(one, tasks), await startTraefik(one, tasks)];
-  const proxies = [before, orch, keyed, unlogged, hand, traefik];
+  await client.sh("cat >post.lua", 'wrk.method = "POST"; wrk.body = "a=1"');
+  const posts = [before, orch, traefik].map(({ name, port, pid }): Proxy => ({
+    name: `POST: ${name}`,
+    port,
+    pid,
+    isPost: true,
+    rounds: [],
+  }));
+  const proxies = [before, orch, keyed, unlogged, hand, traefik, ...posts];
   for (const proxy of proxies) {
     const patient = "--retry 30 --retry-delay 1 --retry-all-errors";
     await client.sh(`curl -ksSf -m 3 ${patient} ${requestOf(proxy)}`);
@@ -178,6 +188,6 @@ export async function measureRequests(
     ...goal(`${SHARE_WITH_LOG} x the requests without the access log`, unlogged, SHARE_WITH_LOG),
     ...goal(`${SHARE_OF_HAPROXY} x the requests of HAProxy by hand`, hand, SHARE_OF_HAPROXY),
     ...goal(`${SHARE_OF_BEFORE} x the requests of ${BEFORE}`, before, SHARE_OF_BEFORE),
-    ...goal("ahead of Traefik", traefik, 1),
+    ...goal(`${TIMES_TRAEFIK} x the requests of Traefik`, traefik, TIMES_TRAEFIK),
   };
 }

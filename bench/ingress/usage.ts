@@ -10,7 +10,7 @@ export interface Usage {
 }
 
 /** A shell word for the id of orch's newest HAProxy. */
-export const ORCH_HAPROXY = "$(pgrep -nf 'haproxy[.]cfg -p pid')";
+export const ORCH_HAPROXY = "$(pgrep -nf 'pools[.]cfg -p pid')";
 
 /** A shell word for the id of a process that `Machine.daemon` has started. */
 export function daemonPid(name: string): string {

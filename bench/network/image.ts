@@ -18,6 +18,8 @@ mkdir -p var/lib/nginx var/log/nginx
 grep '^root:\\|^nobody:' /etc/passwd >etc/passwd
 grep '^root:\\|^nogroup:' /etc/group >etc/group
 ${nginxFile("plain", "access_log off; return 200 hello;")}
+${nginxFile("moody", "access_log off; if (-f /tmp/broken) { return 500; } return 200 hello;")}
+${nginxFile("broken", "access_log off; return 500;")}
 ${nginxFile("proxy", "access_log /dev/stdout; location / { proxy_pass http://api; }")}`;
 
 const DATABASE = `
