@@ -36,7 +36,8 @@ import { openRollout, updatesAhead, versionAfter } from "../state/jobs/rollout.t
 import type { Answers } from "../state/ingress/answers.ts";
 import { judgedUpdate } from "./rollout/answers.ts";
 import type { Tallies } from "../state/jobs/canary.ts";
-import { databasesOf, isLeaving } from "./rollout/canary.ts";
+import { databasesOf } from "./databases.ts";
+import { isLeaving } from "./rollout/canary.ts";
 import { stepFailure } from "./rollout/failed-steps.ts";
 import { Room } from "./rollout/room.ts";
 import { serviceAhead } from "./rollout/sequence.ts";

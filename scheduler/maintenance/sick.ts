@@ -2,7 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import { type SickTask, NO_ANSWER } from "../../state/ingress/answers.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { databasesOf, lacksDatabase } from "../rollout/canary.ts";
+import { databasesOf, lacksDatabase } from "../databases.ts";
 import { hasData } from "../../state/jobs/first-start.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { counts, isOutdated, openRollout, rulesOf } from "../../state/jobs/rollout.ts";
@@ -36,7 +36,7 @@ export function needsReplacement(
   if (!counts(task) || isOutdated(job, task) || openRollout(job, task.service) !== null)
     return false;
   const service = job.spec.services.find(({ name }) => name === task.service);
-  if (!service || lacksDatabase({ databases: databasesOf(state, job, service) })) return false;
+  if (!service || lacksDatabase(databasesOf(state, job, service))) return false;
   const earlier = state
     .tasksOfSlot(task.job, task.service, task.slot)
     .filter((each) => each !== task && isSickMove(each)).length;

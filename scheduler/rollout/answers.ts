@@ -28,7 +28,7 @@ import {
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isSickMove } from "../../state/tasks/maintenance.ts";
 import { isLive, type Task } from "../../state/tasks/task.ts";
-import { databasesOf, lacksDatabase } from "./canary.ts";
+import { databasesOf, lacksDatabase } from "../databases.ts";
 import { verdictOn } from "./canary-verdict.ts";
 import { startOf } from "./trial.ts";
 
@@ -106,8 +106,7 @@ export function* awaitedProbes(state: ClusterState, doubts: Doubts): Iterable<Aw
         .filter((task) => update !== null || task.trial !== undefined);
       const old = update === null ? [] : oldTasksOf(job, slots);
       const isDoubted = update !== null && doubts.failsVisitors(releaseId(job.name, update));
-      const isDown =
-        fresh.length > 0 && lacksDatabase({ databases: databasesOf(state, job, service) });
+      const isDown = fresh.length > 0 && lacksDatabase(databasesOf(state, job, service));
       for (const route of probedRoutes(service)) {
         const fails = (task: Task): boolean => doubts.failsProbe(task, route);
         const isExcused = isDown || (old.length > 0 && old.every(fails));

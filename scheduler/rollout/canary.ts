@@ -1,12 +1,8 @@
 import type { Millis } from "../../lib/millis.ts";
 import { type Canary, NO_REQUESTS, type Tally, tallyText } from "../../state/jobs/canary.ts";
 import { counts, type RolloutFailure } from "../../state/jobs/rollout.ts";
-import type { ClusterState } from "../../state/cluster.ts";
-import type { Job } from "../../state/jobs/job.ts";
-import { isStep } from "../../state/jobs/steps.ts";
-import { writesData } from "../../state/jobs/update-order.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
-import { wantedSlots } from "../slots.ts";
+import { type Databases, lacksDatabase } from "../databases.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
 import { same } from "../../state/equal.ts";
@@ -43,8 +39,7 @@ export interface CanaryFacts {
   readonly config: NonNullable<ServiceSpec["canary"]>;
   /** Those with the old version. */
   readonly slots: readonly CanarySlot[];
-  /** See `databasesOf`. */
-  readonly databases: readonly (readonly Task[])[];
+  readonly databases: Databases;
   readonly mayUpdate: boolean;
   /** Null while the proxies' counts are not known. */
   readonly tally: Tally | null;
@@ -79,7 +74,7 @@ function begin(canary: Canary, facts: CanaryFacts): Canary | null {
   const isSteady = (task: Task): boolean => !canary.excuses || isDue(startOf(task) + STEADY_MS);
   const chosen = slots
     .filter((slot) => counts(slot.current) && !slot.isLeaving && isSteady(slot.current))
-    .slice(0, lacksDatabase(facts) ? 0 : wanted)
+    .slice(0, lacksDatabase(facts.databases) ? 0 : wanted)
     .map(({ current }) => current.slot);
   return chosen.length > 0 || canary.attemptAtMs === undefined
     ? attempt(canary, chosen, now)
@@ -117,15 +112,13 @@ function blame(
     task.state === "running" &&
     (!isUp(task) || task.pause === "restart" || startOf(task) > attemptAtMs);
   const hasOutage =
-    lacksDatabase(facts) || !old.some(isUp) || [...old, ...facts.databases.flat()].some(isHurt);
+    lacksDatabase(facts.databases) ||
+    !old.some(isUp) ||
+    [...old, ...facts.databases.flat()].some(isHurt);
   if (hasOutage && excuses < MAX_EXCUSES) return attempt({ excuses: excuses + 1 }, [], facts.now);
   const intervalMs = facts.service.health?.intervalMs ?? HEALTH_INTERVAL_MS;
   const spreadMs = SPREAD_MS + (old.some(({ healthy }) => healthy !== null) ? intervalMs : 0);
   return facts.isDue(suspectedAtMs + spreadMs) ? failure : null;
-}
-
-export function lacksDatabase({ databases }: Pick<CanaryFacts, "databases">): boolean {
-  return databases.some((tasks) => tasks.length > 0 && !tasks.some(isUp));
 }
 
 function judge(
@@ -154,22 +147,6 @@ function withTally(canary: Canary, { tally, now }: CanaryFacts): Canary {
   return tally === null || canary.servesAtMs === undefined
     ? canary
     : { ...canary, tally: { ...tally, atMs: now } };
-}
-
-/** For each other service of the job that writes data, its current tasks. */
-export function databasesOf(
-  state: ClusterState,
-  job: Job,
-  own: ServiceSpec,
-): CanaryFacts["databases"] {
-  return job.spec.services
-    .filter((each) => each !== own && each.type === "service" && writesData(each))
-    .filter(({ name }) => !job.stopped.includes(name) && !isStep(job.spec, name))
-    .map((each) =>
-      [...wantedSlots(state, job, each)]
-        .flatMap((slot) => state.tasksOfSlot(job.name, each.name, slot).slice(-1))
-        .filter((task) => task.state !== "complete"),
-    );
 }
 
 /** Nothing else moves a task that is on trial. */

@@ -34,7 +34,8 @@ import {
   visitorsVerdict,
 } from "./answers.ts";
 import { same } from "../../state/equal.ts";
-import { type CanaryFacts, canaryStep, lacksDatabase } from "./canary.ts";
+import { type CanaryFacts, canaryStep } from "./canary.ts";
+import { lacksDatabase } from "../databases.ts";
 import { moveDueMs, moveFailed, sidecarFailure } from "./failed-moves.ts";
 import { hasWaitedOut, portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
@@ -123,7 +124,7 @@ class Replacements {
     this.#answers = {
       ...context,
       update: context.judgedUpdate,
-      lacksDatabase: () => lacksDatabase({ databases: context.databases() }),
+      lacksDatabase: () => lacksDatabase(context.databases()),
       isDue: (atMs) => this.#isDue(atMs),
     };
     const hasCompleted = (task: Task): boolean =>
