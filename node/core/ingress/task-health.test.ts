@@ -78,7 +78,7 @@ const RESTART = { condition: "none", delayMs: 0, maxAttempts: null, windowMs: 0 
 test.for<Partial<ServiceSpec>>([
   { volumes: [{ kind: "anonymous", target: "/data", readOnly: false }] },
   {
-    volumes: [{ kind: "bind", source: "/srv", target: "/data", readOnly: false }],
+    volumes: [{ kind: "bind", source: "/srv", shared: false, target: "/data", readOnly: false }],
     update: { order: "start-first" },
   },
   { partition: "at-most-one" },

@@ -167,6 +167,10 @@ test.for([
     const out = { task: task("shop.web", A).task, status, siblings: "work", isOut: true };
     await expect.poll(sick, { timeout: 60_000 }).toMatchObject([out]);
     expect(await visit("/?[1-9]", ...cookie)).not.toContain(A);
+    // Without HAProxy, nobody would find the task well again.
+    expect((await proxy.supply({ plan: null, pairs: new Map() })).sick).toBeUndefined();
+    await expect.poll(() => visit("/")).toContain("curl: (7)");
+    await supply();
     troubles.clear();
     await expect.poll(() => visit("/?[1-9]"), { timeout: 60_000 }).toContain(A);
     expect((await proxy.report()).sick).toBeUndefined();

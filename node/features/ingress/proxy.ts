@@ -179,7 +179,9 @@ export class Proxy {
       this.#pools.hurry();
       await within(this.#rounds.now(), STATUS_MS / 2);
     }
-    return this.#pools.hasTrials ? { tallies: [...this.#pools.tallies] } : {};
+    return this.#process !== null && this.#pools.hasTrials
+      ? { tallies: [...this.#pools.tallies] }
+      : {};
   }
 
   /** Replaces HAProxy. The old one closes each connection after its next response. */
@@ -253,7 +255,7 @@ export class Proxy {
     const version = this.#process?.version ?? null;
     const shortage = this.#shortage && { shortage: this.#shortage };
     const errors = this.#counter.recentErrors(performance.now());
-    const { sick } = this.#pools;
+    const sick = this.#process === null ? [] : this.#pools.sick;
     const rest = {
       ...shortage,
       ...(sick.length > 0 && { sick }),

@@ -67,6 +67,10 @@ export async function findNeighbour(address: string, device: string): Promise<st
   return look();
 }
 
+function silentMs(socket: string): number {
+  return Number(/ lastack:(\d+)/.exec(socket)?.[1] ?? 0);
+}
+
 /**
  * Whether no connection to the address is open. `heldMs`: for how long this machine has had it. A
  * connection that has been silent for longer is from before an earlier move, and will never end.
@@ -74,7 +78,6 @@ export async function findNeighbour(address: string, device: string): Promise<st
 export async function isQuiet(address: string, heldMs: number): Promise<boolean> {
   const states = ["established", "syn-recv", "fin-wait-1"].flatMap((state) => ["state", state]);
   const sockets = (await run("ss", ["-HOtni", ...states, "src", `[${address}]`])).split("\n");
-  const silentMs = (line: string): number => Number(/ lastack:(\d+)/.exec(line)?.[1] ?? 0);
   if (sockets.some((line) => line !== "" && silentMs(line) <= heldMs)) return false;
   // A connection to a published port has no socket on this machine.
   const flows = ["-L", "-p", "tcp", "--state", "ESTABLISHED", "--dst-nat", "--orig-dst", address];
