@@ -119,7 +119,7 @@ export function serverCommands(
     const ready = `set server ${server} state ready`;
     const weigh = `set server ${server} weight ${weight}`;
     if (from.has(server)) return [weigh, ready];
-    // A server that HAProxy gets with the weight 0 would get requests like all others, for ever.
+    // HAProxy ignores the weight 0 in `add server`, so the weight is set once the server is ready.
     return [`add server ${server} ${definition(server, 1, hasLines)}`, ready, weigh];
   });
   const disable = [...from].flatMap(([server, weight]) =>
