@@ -11,16 +11,17 @@ import { say } from "./runtime/machine.ts";
 /**
  * Moves and copies volumes between three servers. Needs root, and about 30 GB of disk.
  *
- *     npm run bench:data -- [--only copy,pause,move,snapshot,files]
+ *     npm run bench:data -- [--only copy,pause,move,snapshot,clone,files]
  *
  * - copy: a first copy of `--copy-mb`, beside rsync over ssh.
  * - pause: the pauses of a Postgres of `--small-mb` under pgbench, on ext4 and XFS.
  * - move: its downtime at `--small-mb` and at `--large-mb`, beside `orch restart`.
  * - snapshot: the downtime and disk that a snapshot adds to its update, at both sizes.
+ * - clone: the time until its clone takes clients, beside `cp -a` and `docker run`.
  * - files: a move of so many small `--files`.
  */
 const LIMIT_MS = 1_800_000;
-const PARTS = ["copy", "pause", "move", "snapshot", "files"];
+const PARTS = ["copy", "pause", "move", "snapshot", "clone", "files"];
 /** mkfs.ext4 makes this many inodes. */
 const FILES_PER_MIB = 64;
 
@@ -53,11 +54,12 @@ try {
     await postgres.fill(smallMb);
     await postgres.measurePauses();
   }
-  const [moves, snapshots] = [only.includes("move"), only.includes("snapshot")];
-  for (const sizeMb of moves || snapshots ? [smallMb, largeMb] : []) {
+  const [moves, snapshots, clones] = ["move", "snapshot", "clone"].map((it) => only.includes(it));
+  for (const sizeMb of moves || snapshots || clones ? [smallMb, largeMb] : []) {
     await postgres.fill(sizeMb);
     if (moves) await postgres.measureMove();
     if (snapshots) await postgres.measureSnapshots();
+    if (clones) await postgres.measureClones();
   }
   if (only.includes("files")) await measureSmallFiles(lab, files);
 } catch (error) {

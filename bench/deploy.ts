@@ -26,7 +26,7 @@ import { say } from "./runtime/machine.ts";
  * commit as a contender. `--programs` shows which programs have used the processor.
  */
 const LIMIT_MS = 3_600_000;
-const TIMES_SWARM = { first: 1.2, change: 1 } as const;
+const TIMES_SWARM = { first: 1, change: 1 } as const;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -49,12 +49,15 @@ if (process.getuid?.() !== 0) refuse("This benchmark needs root, because it star
 bound(LIMIT_MS);
 
 /** The seconds until all tasks serve the new page. Of the changes, the median counts. */
-type Result = Readonly<Record<keyof typeof TIMES_SWARM, number>>;
+interface Result extends Readonly<Record<keyof typeof TIMES_SWARM, number>> {
+  /** For each server, orch's processor time in the first deployment, divided by Docker's. */
+  readonly timesDocker: readonly number[];
+}
 
 async function measure(contender: Contender, baseMb: number): Promise<Result> {
   const engine = values.store === "classic" ? "newest" : "newest-containerd";
   const machines = new Machines(3, [engine, engine, engine], engine);
-  const pagesS: number[] = [];
+  const all: Round[] = [];
   try {
     const prelude = await openSite(machines, contender.orch, baseMb);
     await contender.start(machines);
@@ -63,12 +66,19 @@ async function measure(contender: Contender, baseMb: number): Promise<Result> {
     for (let version = 0; version <= rounds; version++) {
       const round = await deployOnce(machines, contender, prelude, version);
       show(version === 0 ? "first deploy" : "one line", round);
-      pagesS.push(round.allPagesS);
+      all.push(round);
     }
   } finally {
     await machines.stop();
   }
-  return { first: present(pagesS[0], "it has deployed"), change: quantile(pagesS.slice(1), 0.5) };
+  const { allPagesS, cpuS } = present(all[0], "it has deployed");
+  // Node.js calls its processes MainThread.
+  const timesDocker = machines.all.map(
+    ({ name }) =>
+      (cpuS.get(`MainThread on ${name}`) ?? NaN) / (cpuS.get(`dockerd on ${name}`) ?? NaN),
+  );
+  const changesS = all.slice(1).map((round) => round.allPagesS);
+  return { first: allPagesS, change: quantile(changesS, 0.5), timesDocker };
 }
 
 function show(label: string, { createdS, firstPageS, allPagesS, cpuS }: Round): void {
@@ -105,4 +115,10 @@ for (const baseMb of sizesMb) {
     );
     if (!isMet) process.exitCode = 1;
   }
+  const isLean = own.timesDocker.every((ratio) => ratio <= 1);
+  const ratios = own.timesDocker.map((ratio) => `${ratio.toFixed(2)} x`).join(", ");
+  say(
+    `${isLean ? "met" : "MISSED"}: each node needs at most its Docker's processor time (${ratios})`,
+  );
+  if (!isLean) process.exitCode = 1;
 }

@@ -6,7 +6,7 @@ import { say } from "./runtime/machine.ts";
 
 /**
  * Measures the figures of docs/performance.md on this build, one benchmark after the other. Needs
- * root and a quiet machine, and takes about an hour. Fails if a benchmark fails or misses a goal.
+ * root and a quiet machine, and takes about two hours. Fails if a benchmark fails or misses a goal.
  *
  *     npm run bench -- [PART…]
  *
@@ -16,12 +16,17 @@ const PARTS: Readonly<Record<string, string>> = {
   deploy: "bench:deploy",
   command: "bench:command -- --rounds 20",
   stack: "compare:swarm -- --only large --sizes 20,200",
+  compose: "bench:take-over",
+  clone: "bench:data -- --only clone --large-mb 2000",
   plug: "bench:plug -- --faults power",
+  "sick-servers": "bench:plug -- --faults sick",
   loss: "bench:loss -- --swarm --rounds 3 --swarm-rounds 3 --only loss.*node$",
   failover: "bench:failover -- --kills 20 --cuts 8 --transfers 10 --etcd-kills 5",
   consensus: "bench:consensus -- --systems orch,etcd --clients 16,128 --seconds 2",
   ingress: "bench:ingress -- requests --rounds 3 --seconds 3 --haproxy-3",
+  "sick-tasks": "bench:ingress -- sick",
   idle: "bench:idle",
+  nodes: "bench:scale -- --processes 60",
   logs: "bench:logs -- --megabytes 100 --rounds 3",
 };
 

@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 import { bound } from "../test/fixtures/process-cluster.ts";
 import { count, refuse } from "./arguments.ts";
-import { measureProcesses } from "./scale/processes.ts";
+import { measureProcesses, SERVICES } from "./scale/processes.ts";
 import { type ScaleResult, report, row, say } from "./scale/report.ts";
 import { deploy, form, type SceneLoss, lose, quiet, restart, Victims } from "./scale/scenes.ts";
 import { reportStarts } from "./scale/starts.ts";
@@ -12,7 +12,7 @@ import { ScaleWorld } from "./scale/world.ts";
  *
  *     node bench/scale.ts [--nodes 10,30,100,300,1000] [--overlay]
  *     node bench/scale.ts --starts --nodes 500,5000
- *     node bench/scale.ts --processes 20,100 [--orch PATH] [--logs FOLDER]
+ *     node bench/scale.ts --processes 20,100 [--tasks 2000] [--batch 2] [--orch PATH] [--logs DIR]
  *
  * Runs whole nodes in virtual time, with the real bytes of their messages: at rest, while almost
  * all join at once, and after failures. The CPU time is that of the core and of encoding messages,
@@ -22,13 +22,16 @@ import { ScaleWorld } from "./scale/world.ts";
  *
  * `--starts` only lets all nodes join and restart, and shows who sends how many bytes.
  *
- * `--processes` starts real nodes from the bundle on loopback instead, with a hundred tasks of the
- * memory driver each. That needs Linux and /usr/bin/setpriv. `--orch` runs an installed orch,
- * and `--logs` keeps the logs of the nodes.
+ * `--processes` starts real nodes from the bundle on loopback instead, with tasks of the memory
+ * driver. It fails if a healthy node is declared down or degraded, or if a step does not end with
+ * all tasks running. That needs Linux and /usr/bin/setpriv. `--batch` is the number of nodes that
+ * start at once, `--orch` runs an installed orch, and `--logs` keeps the logs of the nodes.
  */
 const OPTIONS = {
   nodes: { type: "string", default: "10,30,100,300,1000" },
   processes: { type: "string" },
+  tasks: { type: "string", default: "2000" },
+  batch: { type: "string", default: "2" },
   overlay: { type: "boolean", default: false },
   starts: { type: "boolean", default: false },
   orch: { type: "string" },
@@ -52,8 +55,7 @@ const ALARM_MS = { few: 0, fifth: 6_000 };
 
 const { values } = parseArgs({ options: OPTIONS });
 bound(LIMIT_MS);
-if (values.processes !== undefined)
-  await measureProcesses(sizesOf(values.processes, "--processes"), values);
+if (values.processes !== undefined) await runProcesses(sizesOf(values.processes, "--processes"));
 else if (values.starts) await reportStarts(sizesOf(values.nodes, "--nodes"), values.overlay);
 else await run(sizesOf(values.nodes, "--nodes"));
 process.exit(0);
@@ -62,6 +64,16 @@ function sizesOf(list: string, flag: string): number[] {
   const sizes = list.split(",").map((word) => count(word, flag));
   if (sizes.some((size) => size < FEWEST)) refuse(`${flag}: a cluster needs ${FEWEST} nodes here`);
   return sizes;
+}
+
+async function runProcesses(sizes: readonly number[]): Promise<void> {
+  const [tasks, batch] = [count(values.tasks, "--tasks"), count(values.batch, "--batch")];
+  if (tasks === 0 || tasks % SERVICES !== 0) refuse(`--tasks: give a multiple of ${SERVICES}`);
+  if (batch === 0) refuse("--batch: at least one node must start at a time");
+  const alarms = await measureProcesses(sizes, { ...values, tasks, batch });
+  if (alarms === 0) return;
+  say(`\nFailed: healthy nodes were declared down or degraded ${alarms} times`);
+  process.exit(1);
 }
 
 async function run(sizes: readonly number[]): Promise<void> {

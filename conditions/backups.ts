@@ -1,7 +1,10 @@
 import { REPAIR_HINT } from "../lib/repair-hint.ts";
 import { counted, sentences, someInWords } from "../lib/words.ts";
 import type { BackupTarget } from "../state/data/records.ts";
-import { advice, type Draft } from "./condition.ts";
+import { about, advice, type Draft } from "./condition.ts";
+import type { Condition } from "../contract/conditions.ts";
+import { isoTime } from "../lib/time.ts";
+import type { Clone } from "../state/data/clones.ts";
 
 /* The conditions of repositories. The cluster has each code once, so each names all its targets. */
 
@@ -39,4 +42,30 @@ export function* repositoryDrafts(targets: readonly BackupTarget[]): Iterable<Dr
     remedy: advice("If nobody needs them, let them age out", "backup", "accept", name),
     diagnosis: advice("See the snapshots", "backup", "ls", name),
   };
+}
+
+/** A job has the code once, so it names its first target that has failed. */
+export function unprovenConditions(
+  clones: readonly Clone[],
+  dateOffsetMs: number,
+): readonly Condition[] {
+  const failed = clones.filter(({ doubt }) => doubt !== undefined);
+  return [...Map.groupBy(failed, ({ of }) => of)].flatMap(([job, [first]]) => {
+    if (first?.doubt === undefined || first.source.kind !== "backup") return [];
+    const [{ atMs, failure }, { target }] = [first.doubt, first.source];
+    return about("job", job, [
+      {
+        code: "backup-unproven",
+        severity: "warning",
+        summary: `The backup of ${job} in ${target} has failed its verification`,
+        cause: sentences(
+          failure.message,
+          failure.hint,
+          `When the cause is gone, run \`orch backup run ${target}\` and \`orch backup verify ${target} --job ${job}\``,
+        ),
+        since: isoTime(atMs + dateOffsetMs),
+        diagnosis: advice("See when it was last proven", "backup", "ls"),
+      },
+    ]);
+  });
 }

@@ -1,5 +1,11 @@
 import type { Condition } from "../contract/conditions.ts";
-import type { DomainView, FailoverView, IngressProblem, ProxyView } from "../contract/ingress.ts";
+import type {
+  DomainView,
+  FailoverView,
+  IngressProblem,
+  PageView,
+  ProxyView,
+} from "../contract/ingress.ts";
 import { sentences, someInWords } from "../lib/words.ts";
 import { about, advice, type Draft } from "./condition.ts";
 
@@ -52,6 +58,19 @@ const MEANINGS = [
   ["serving", "warning", "at risk"],
   ["waiting", "progress", "not served yet"],
 ] as const;
+
+/** No service depends on the page, so its trouble is never critical. */
+export function pageConditions(page: PageView | undefined): readonly Condition[] {
+  const meaning = MEANINGS.find(([state]) => state === page?.state);
+  if (!page?.problem || meaning === undefined) return [];
+  const severity = page.state === "waiting" ? "progress" : "warning";
+  const texts = {
+    summary: `The page at ${page.domain} is ${meaning[2]}`,
+    cause: problemText(page),
+  };
+  const diagnosis = advice("See all proxies", "ingress", "status");
+  return about("cluster", "", [{ ...codeAndRemedy(page), severity, ...texts, diagnosis }]);
+}
 
 /** One cause often hits all routes of a job, so they share a condition. */
 export function* routeConditions(job: string, routes: readonly DomainView[]): Iterable<Draft> {

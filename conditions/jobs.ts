@@ -14,6 +14,7 @@ import {
   utcText,
   worstFirst,
 } from "./condition.ts";
+import { composeDraft, type ComposeFacts } from "./take-over.ts";
 import { volumeDrafts, type VolumeFacts } from "./data.ts";
 import { firstStartDrafts } from "./first-starts.ts";
 import { routeConditions } from "./ingress.ts";
@@ -60,6 +61,7 @@ export interface JobFacts {
   readonly snapshotFailure?: string | undefined;
   /** The steps that have failed or wait for such a one, with their versions; 0 if optional. */
   readonly failedSteps?: ReadonlyMap<string, number>;
+  readonly compose?: ComposeFacts;
 }
 
 export interface Judged extends TaskFacts {
@@ -111,6 +113,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
     ]);
   });
   const ofJob = [
+    ...(facts.compose ? [composeDraft(job.name, facts.compose)] : []),
     ...ofRollback(facts, clock),
     ...ofRoutes(facts),
     ...volumeDrafts(facts.volumes ?? [], clock),

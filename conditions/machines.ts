@@ -131,10 +131,14 @@ function* ofNode(node: NodeFacts, hasQuorum: boolean): Iterable<Draft> {
   }
   if (status !== "draining" && status !== "cordoned") return;
   const isMoving = status === "draining" && (node.tasks ?? 0) > 0;
+  const cause = sentences(
+    `It takes no new tasks, and has ${counted(node.tasks ?? 0, "task")}`,
+    node.degradedSince === undefined ? "" : "It is still degraded",
+  );
   yield {
     code: "node-closed",
     severity: isMoving ? "progress" : "info",
-    ...texts(`is ${status}`, `It takes no new tasks, and has ${counted(node.tasks ?? 0, "task")}`),
+    ...texts(`is ${status}`, cause),
     remedy: advice("Let it take tasks again", "node", "undrain", name),
     diagnosis: isMoving ? advice("See which tasks stay, and why", "node", "drain", name) : null,
   };

@@ -7,6 +7,7 @@ import {
 import { volumeRecordSchema } from "../state/schemas/data/volume.ts";
 import { since } from "../state/schemas/levels.ts";
 import { count, named, shape, time } from "./common.ts";
+import { jobParams } from "./input.ts";
 import { listOf, read, route, write } from "./route.ts";
 
 /* Backups in restic repositories. Only the nodes run restic. */
@@ -31,12 +32,13 @@ export const credentialsSchema = z.strictObject({
 });
 export interface Credentials extends DataOf<typeof credentialsSchema> {}
 
-const { repository, everyMs, keep } = backupTargetSchema.shape;
+const { repository, everyMs, verifyEveryMs, keep } = backupTargetSchema.shape;
 const access = { repository, credentials: credentialsSchema };
 
 export const targetInputSchema = z.strictObject({
   ...access,
   everyMs: everyMs.optional().describe("Null: only on request. Absent: as before, or daily"),
+  verifyEveryMs,
   keep: z.strictObject(keep.shape).partial().optional(),
 });
 export interface TargetInput extends DataOf<typeof targetInputSchema> {}
@@ -72,6 +74,16 @@ const volume = z.object({ volume: text, slot });
 const shown = volume.extend({ shortName: text });
 const uncovered = z.array(z.object({ name: text, reason: text }));
 
+export const proofSchema = z.object({
+  job: text,
+  provenAt: time.nullable().describe("When a verification last passed"),
+  tookMs: count.nullable().describe("How long that took, from the request to the check's end"),
+  dataAt: time.nullable().describe("The time of the backup that it has restored"),
+  omitted: z.array(text).describe("The services and the data that it went without"),
+  failure: text.nullable().describe("Why a later verification has failed"),
+});
+export interface ProofView extends DataOf<typeof proofSchema> {}
+
 const targetSchema = shape("BackupTarget", {
   name: text,
   repository: text,
@@ -83,6 +95,8 @@ const targetSchema = shape("BackupTarget", {
   uncovered: uncovered.describe("Data that this target does not get"),
   onNode: text.optional().describe("The node on whose own disk the repository is"),
   damage: text.optional().describe("Why its backups cannot be trusted"),
+  verifyEveryMs: count.nullable().optional().describe("How often each job is verified"),
+  proofs: z.array(proofSchema).optional().describe("One for each job with data, from level 4 on"),
   hasForeign: z.boolean().optional().describe("Another writer has used the cluster's id"),
 });
 export interface BackupTargetView extends DataOf<typeof targetSchema> {}
@@ -169,7 +183,7 @@ export function stepSchema<Result>(result: z.ZodType<Result>): z.ZodType<BackupS
   });
 }
 
-function steps<Result>(
+export function steps<Result>(
   id: string,
   result: z.ZodType<Result>,
 ): { kind: "lines"; schema: z.ZodType<BackupStep<Result>> } {
@@ -178,7 +192,7 @@ function steps<Result>(
 
 const targetParams = z.strictObject({ name: backupTargetNameSchema });
 const volumeParams = z.strictObject({ name: text.min(1).max(5_000) });
-const SLOW = {
+export const SLOW = {
   method: "POST",
   headers: ["orch-timeout"],
   faults: ["too-old", "no-manager", "unreachable"],
@@ -212,6 +226,16 @@ export const BACKUP_ROUTES = {
     summary: "Begins a backup of everything; the version is the index of its operations",
     params: targetParams,
     body: z.strictObject({}).nullish(),
+    faults: ["too-old", "not-found", "conflict"],
+  }),
+  backUpJob: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/backup",
+    summary: "Begins a backup of one job's data; the version is the index of its operations",
+    params: jobParams,
+    body: z
+      .strictObject({ target: backupTargetNameSchema.optional().describe("The default is all") })
+      .nullish(),
     faults: ["too-old", "not-found", "conflict"],
   }),
   acceptBackups: write({

@@ -3,6 +3,7 @@ import type { DataOf, Immutable } from "../state/schemas/data-of.ts";
 import type { API_CA_ROUTES } from "./api-ca.ts";
 import type { ARTIFACT_ROUTES } from "./artifacts.ts";
 import type { BACKUP_ROUTES } from "./backups.ts";
+import type { CLONE_ROUTES } from "./clones.ts";
 import type { CLUSTER_ROUTES } from "./cluster.ts";
 import type { CONFIG_ROUTES } from "./configs.ts";
 import type { DOCTOR_ROUTES } from "./doctor.ts";
@@ -35,6 +36,7 @@ import type { WHAT_IF_ROUTES } from "./what-if.ts";
 type Tables = typeof API_CA_ROUTES &
   typeof ARTIFACT_ROUTES &
   typeof BACKUP_ROUTES &
+  typeof CLONE_ROUTES &
   typeof CLUSTER_ROUTES &
   typeof CONFIG_ROUTES &
   typeof DOCTOR_ROUTES &

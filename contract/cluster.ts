@@ -5,6 +5,7 @@ import { upgradeSchema } from "../state/schemas/nodes/upgrade.ts";
 import { count, named, shape, time, writeSchema } from "./common.ts";
 import { backupKeySchema, EMPTY_BODY, NAME_SCHEMA, QUERY, WRITE_QUERY } from "./input.ts";
 import { listOf, one, read, route, write } from "./route.ts";
+import { degradedPolicySchema } from "../state/schemas/nodes/degradation.ts";
 
 export const eventSchema = shape("Event", {
   index: count.describe("The log entry that caused the event"),
@@ -86,6 +87,7 @@ export const clusterSchema = shape("Cluster", {
   massFailureHold: massFailureHoldSchema
     .nullable()
     .describe("Present if too many nodes went down together; null otherwise"),
+  degradedPolicy: degradedPolicySchema.exactOptional().describe("Absent means `treat`"),
   log: logSchema,
   version: z.string(),
   upgrade: upgradeSchema
@@ -102,7 +104,7 @@ export const transferSchema = shape("Transfer", {
   changed: z.boolean().describe("False if the requested node was the manager already"),
 });
 
-/** One line of a backup. docs/guides/recovery.md describes the format. */
+/** One line of a backup. docs/reference/api.md describes the format. */
 export const backupLineSchema: z.ZodType = named(
   "BackupLine",
   z
@@ -169,6 +171,13 @@ export const CLUSTER_ROUTES = {
     summary: "Ends a mass-failure hold, so that the waiting tasks are replaced now",
     body: EMPTY_BODY,
     faults: ["conflict"],
+  }),
+  setDegradedPolicy: write({
+    method: "POST",
+    path: "/v1/cluster/degraded",
+    summary: "Chooses whether degraded nodes are treated, or only reported",
+    body: z.strictObject({ policy: degradedPolicySchema }),
+    faults: ["too-old"],
   }),
   backupCluster: route({
     method: "POST",

@@ -3,16 +3,19 @@ import type { DataOf } from "../state/schemas/data-of.ts";
 import { count, shape, time } from "./common.ts";
 import { INGRESS_CODES } from "./ingress.ts";
 
-/** docs/guides/status.md explains each code. */
+/** docs/reference/conditions.md explains each code. */
 export const CONDITION_CODES = [
   "no-quorum",
   "quorum-at-risk",
   "mass-failure-hold",
   "upgrade-unfinished",
   "overlay-broken",
+  "cluster-overloaded",
+  "link-degraded",
   "receiver-failing",
   "node-down",
   "node-silent",
+  "node-degraded",
   "node-closed",
   "engine-lost",
   "disk-pressure",
@@ -34,6 +37,9 @@ export const CONDITION_CODES = [
   "backup-late",
   "backup-damaged",
   "backup-foreign",
+  "backup-unproven",
+  "taking-over",
+  "compose-running",
   "no-node",
   "task-unknown",
   "unhealthy",
@@ -41,6 +47,7 @@ export const CONDITION_CODES = [
   "start-repeated",
   "none-active",
   "replica-faltering",
+  "replicas-together",
   "on-worker",
   "dependency-failed",
   "service-ended",

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { takeOverViewSchema } from "./take-over.ts";
 import { replicaCountsSchema } from "../state/schemas/command.ts";
 import type { DataOf } from "../state/schemas/data-of.ts";
 import { commitSchema } from "../state/schemas/jobs/stamp.ts";
@@ -67,6 +68,7 @@ export const previewSchema = z.object({
     .describe("The first 1,000 steps"),
   counts: z.record(action, z.int()).describe("Includes the steps that were left out"),
   dataWarnings: dataWarningsSchema,
+  takeOver: takeOverViewSchema.exactOptional(),
 });
 
 export const planSchema = shape("Plan", {

@@ -4,6 +4,7 @@ import { sickTaskSchema } from "../state/schemas/ingress/answers.ts";
 import {
   failoverSchema,
   ingressSettingsSchema,
+  publishedPageSchema,
   routeSchema,
 } from "../state/schemas/ingress/ingress.ts";
 import { count, shape, time, writeSchema } from "./common.ts";
@@ -43,6 +44,7 @@ export const INGRESS_CODES = [
   "address-at-risk",
   "hook-running",
   "hook-failed",
+  "page-failing",
 ] as const;
 export type IngressCode = (typeof INGRESS_CODES)[number];
 
@@ -91,13 +93,6 @@ export const failoverViewSchema = shape("Failover", {
 });
 export interface FailoverView extends DataOf<typeof failoverViewSchema> {}
 
-export const ingressSchema = shape("Ingress", {
-  settings: ingressSettingsSchema.nullable().describe("Null if it was never enabled"),
-  proxies: z.array(proxySchema).describe("One for each node"),
-  failover: failoverViewSchema.optional().describe("Absent without an address and a hook"),
-});
-export interface IngressView extends DataOf<typeof ingressSchema> {}
-
 export const certificateSchema = shape("Certificate", {
   name: z.string().describe("The domain, or the first name of a certificate that a user has added"),
   source: z.enum(["own", "acme", "internal"]),
@@ -108,6 +103,28 @@ export const certificateSchema = shape("Certificate", {
   renewsAt: time.nullable().describe("Null if orch does not renew it"),
 });
 export interface CertificateView extends DataOf<typeof certificateSchema> {}
+
+export const pageViewSchema = shape("PublishedPage", {
+  domain: z.string(),
+  url: z.string(),
+  state: z
+    .enum(["serving", "waiting", "failing", "stopped", "off"])
+    .describe(
+      "`stopped`: it is unpublished, but a proxy still has it. `off`: ingress is not enabled",
+    ),
+  certificate: certificateSchema.nullable(),
+  problem,
+  nextAttemptAt: time.nullable().describe("When the manager orders again after a failure"),
+});
+export interface PageView extends DataOf<typeof pageViewSchema> {}
+
+export const ingressSchema = shape("Ingress", {
+  settings: ingressSettingsSchema.nullable().describe("Null if it was never enabled"),
+  proxies: z.array(proxySchema).describe("One for each node"),
+  failover: failoverViewSchema.optional().describe("Absent without an address and a hook"),
+  page: pageViewSchema.optional().describe("Absent unless the page is published"),
+});
+export interface IngressView extends DataOf<typeof ingressSchema> {}
 
 export const domainSchema = shape("Domain", {
   domain: z.string(),
@@ -177,6 +194,13 @@ export const INGRESS_ROUTES = {
     summary: "Sets the floating address and the hook; an address that is in use is refused",
     body: failoverSchema,
     faults: ["too-old", "not-found", "conflict"],
+  }),
+  putPage: write({
+    method: "PUT",
+    path: "/v1/ingress/page",
+    summary: "Publishes the page on a domain of the ingress; null takes it away",
+    body: z.strictObject({ domain: publishedPageSchema.shape.domain.nullable() }),
+    faults: ["too-old", "conflict", "unreachable"],
   }),
   getAuthorityRoot: route({
     ...ASKED,

@@ -1,4 +1,6 @@
 import { z } from "zod";
+import { confinementSchema } from "../state/schemas/services/mount.ts";
+import { TAKE_OVER_ROUTES } from "./take-over.ts";
 import { conditionSchema, deploymentSchema } from "./conditions.ts";
 import { runSchema, scheduleSchema } from "../state/schemas/services/batch.ts";
 import { contentSchema } from "../state/schemas/command.ts";
@@ -13,6 +15,7 @@ import { imageAdviceSchema, imageQuestionSchema } from "./image-advice.ts";
 import { backupKeySchema, jobParams, NAME_SCHEMA, QUERY, WRITE_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 import { specInputSchema, submissionParams, submissionSchema } from "./submission.ts";
+import { clonePlanSchema, isolationSchema, permissionSchema } from "../state/schemas/data/clone.ts";
 
 const plainTime = z.iso.datetime();
 
@@ -142,6 +145,11 @@ export const jobSchema = shape("Job", {
     .object({ job: z.string(), service: z.string() })
     .exactOptional()
     .describe("Set if the job is a one-off command; names the service that it runs like"),
+  isolation: clonePlanSchema
+    .pick({ of: true, purpose: true })
+    .extend({ denied: z.array(permissionSchema) })
+    .exactOptional()
+    .describe("Set if the job is a clone, or the trial of a restore"),
   deployment: deploymentSchema.exactOptional().describe("The last one since feature level 3"),
   conditions: z.array(conditionSchema).exactOptional().describe("Older managers send none"),
   dataWarnings: dataWarningsSchema,
@@ -193,6 +201,7 @@ export const JOB_ROUTES = {
     params: jobParams,
     answer: one(jobSchema),
   }),
+  ...TAKE_OVER_ROUTES,
   getJobSpec: read({
     path: "/v1/jobs/{name}/spec",
     summary: "Returns one job with everything that was asked for, but no content of a secret",
@@ -271,6 +280,8 @@ export const JOB_ROUTES = {
         .array(contentSchema)
         .nullish()
         .describe("The configs and secrets that came with the job, as they are in the backup"),
+      isolation: isolationSchema.optional().describe("Set if the job comes back isolated"),
+      confinement: confinementSchema.optional().describe("Set if it follows no link in its home"),
       key: backupKeySchema.nullish().describe("The key that opens the secrets in contents"),
     }),
     faults: ["conflict", "too-large", "not-found", "key-missing", "unreachable"],

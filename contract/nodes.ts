@@ -110,6 +110,8 @@ export const nodeSchema = shape("Node", {
     .describe("When the Docker engine stopped answering; null if it answers or there is none"),
   overlay: nodeOverlaySchema.nullable().describe(UNKNOWN),
   joinedAt: time.nullable().describe(UNKNOWN),
+  degradedSince: time.exactOptional().describe("Since when it works badly; absent if it does not"),
+  degradedBecause: z.array(z.string()).exactOptional().describe("The evidence, if it is degraded"),
   downSince: time.exactOptional().describe("When it was declared down; absent if it is not down"),
 });
 export interface NodeView extends DataOf<typeof nodeSchema> {}

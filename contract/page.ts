@@ -9,6 +9,7 @@ import type { DomainView, ProxyView } from "./ingress.ts";
 import type { JobView } from "./jobs.ts";
 import type { NodeView } from "./nodes.ts";
 import type { LogLineView, TaskView, WhyView } from "./tasks.ts";
+import type { TokenHolder } from "./tokens.ts";
 import type { SeriesView } from "./usage.ts";
 import type { KeptView, OperationView, VolumeDetails } from "./volume-data.ts";
 import type { VolumeView } from "./volumes.ts";
@@ -91,6 +92,30 @@ export interface Status {
   readonly dateMs: number;
   readonly isReadOnly: boolean;
   readonly problems: number;
+  /** What the token of a login may not do: read specs and diffs, drain nodes, list images. */
+  readonly denied: readonly Right[];
+}
+
+export type Right = "specs" | "drains" | "images";
+
+/** The answer of a published page about the visitor. Its POST requests must repeat `csrfToken`. */
+export interface LoginView {
+  readonly csrfToken: string;
+  readonly holder: Pick<TokenHolder, "id" | "name" | "role"> | null;
+  /** Why the visitor's login has ended. */
+  readonly fault: Fault | null;
+}
+
+/** How often the server of the published page tells its node that it does not hang. */
+export const PAGE_HEARTBEAT_MS = 2_000;
+
+/** What a node gives the server of the published page on stdin. That may be of a later build. */
+export interface PageServerSettings {
+  readonly domain: string;
+  /** 32 bytes in base64url. */
+  readonly key: string;
+  readonly socket: string;
+  readonly apiSocket: string;
 }
 
 /** `busy` will pass by itself, and `idle` has ended as it should. */

@@ -147,7 +147,7 @@ export const reasonSchema = named(
     z
       .object({
         code: z.literal("moves"),
-        cause: z.enum(["drain", "leave", "mismatch", "rebalance", "shutdown", "sick"]),
+        cause: z.enum(["drain", "leave", "mismatch", "rebalance", "shutdown", "sick", "degraded"]),
         nodeName: z.string(),
       })
       .describe(

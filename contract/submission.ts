@@ -94,6 +94,14 @@ export const submissionSchema = z
       .max(MAX_SERVICES)
       .nullish()
       .describe("Deploys only these services, and leaves the job's others as they are"),
+    takeOver: z
+      .strictObject({ node: z.string().max(255).nullish().describe("The node with the project") })
+      .nullish()
+      .describe("Replaces the Compose project of this name by the new job; needs feature level 4"),
+    ignoreCompose: z
+      .boolean()
+      .nullish()
+      .describe("Lets a new job start without the data of a Compose project of its name"),
     spec: specInputSchema.nullish().describe("The job as data, instead of a Compose file"),
   })
   .refine(

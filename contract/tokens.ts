@@ -7,7 +7,7 @@ import {
   tokenRightsSchema,
 } from "../state/schemas/access/token.ts";
 import { shape, time, writeSchema } from "./common.ts";
-import { listOf, one, read, write } from "./route.ts";
+import { listOf, one, read, route, write } from "./route.ts";
 
 const text = z.string();
 const { role, jobs, grants } = tokenRightsSchema.shape;
@@ -28,6 +28,11 @@ export interface ApiTokenView extends DataOf<typeof tokenViewSchema> {}
 const createdSchema = shape("ApiTokenCreated", {
   ...writeSchema.shape,
   fingerprint: text.describe("Of the API's CA. The token's text has it beside the secret"),
+  hasTls: z.boolean().optional().describe("Whether the answering node runs with --api-tls"),
+});
+
+const callerSchema = shape("Caller", {
+  token: tokenHolderSchema.nullable().describe("Null for a node's socket and its admin token"),
 });
 
 const params = z.strictObject({ name: tokenNameSchema });
@@ -38,6 +43,12 @@ export const TOKEN_ROUTES = {
     summary: "Lists the tokens for the API, also expired and revoked ones",
     answer: listOf(tokenViewSchema),
     faults: ["no-manager", "too-old"],
+  }),
+  getCaller: route({
+    path: "/v1/caller",
+    summary: "Returns the name and the rights of the token that the request has",
+    answer: one(callerSchema),
+    faults: ["no-manager"],
   }),
   createToken: write({
     method: "PUT",

@@ -9,6 +9,7 @@ import { conditionSchema } from "./conditions.ts";
 import { flag, NAME_SCHEMA, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 import { volumeParams, volumeSchema } from "./volumes.ts";
+import { proofSchema } from "./backups.ts";
 
 /* Copies of volumes, and the operations that move, copy and recover them. */
 
@@ -57,6 +58,7 @@ const keptSchema = shape("KeptData", {
     .describe(
       "It is the only or the newest data in reach, or may have writes that the volume lacks",
     ),
+  isFiles: z.literal(true).exactOptional().describe("It has only single files that were replaced"),
   hasGoneBack: z.boolean().optional().describe("It was replaced because it had gone back in time"),
 });
 export interface KeptView extends DataOf<typeof keptSchema> {}
@@ -128,7 +130,13 @@ const detailsSchema = shape("VolumeDetails", {
   wantedCopies: count,
   everyMs: count.nullable(),
   copies: z.array(moment).describe("Those on other nodes, the newest first"),
-  backups: z.array(z.object({ target: text, at: time.nullable() })),
+  backups: z.array(
+    z.object({
+      target: text,
+      at: time.nullable(),
+      proof: proofSchema.exactOptional().describe("That of its job, after a verification"),
+    }),
+  ),
   operations: z.array(operationSchema).describe("Those that have not ended, or else the last one"),
 });
 export interface VolumeDetails extends DataOf<typeof detailsSchema> {}

@@ -41,7 +41,7 @@ const consequenceSchema = z.object({
       "preempted",
       "address-lost",
     ])
-    .describe("docs/guides/status.md explains them. Releases add codes"),
+    .describe("docs/reference/conditions.md explains them. Releases add codes"),
   severity: z.enum(["critical", "warning"]),
   summary: z.string(),
   cause: z.string(),

@@ -7,7 +7,8 @@ import { runInNewContext } from "node:vm";
  * collection of the young objects takes a millisecond, and frees the same buffers.
  */
 
-const EVERY_BYTES = 3 << 20;
+/** A buffer that outlives two collections becomes old, so this is more than the pieces in use. */
+const EVERY_BYTES = 12 << 20;
 
 let collect: NodeJS.GCFunction | undefined;
 let waitingBytes = 0;

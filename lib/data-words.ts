@@ -39,12 +39,14 @@ interface Kept {
   readonly at: string | null;
   readonly doubt?: string;
   readonly snapshot?: number;
+  readonly isFiles?: true;
 }
 
 /** As in "the copy on two (4 minutes old)". */
 export function keptInWords(kept: Kept, dateMs: Millis): string {
-  const { kind, nodeName, at, doubt, snapshot } = kept;
-  const what = snapshot === undefined ? KEPT[kind] : `its part of snapshot ${snapshot}`;
+  const { kind, nodeName, at, doubt, snapshot, isFiles } = kept;
+  const own = isFiles ? "the replaced files" : KEPT[kind];
+  const what = snapshot === undefined ? own : `its part of snapshot ${snapshot}`;
   const age = at && `${spanInWords(dateMs - parseIsoTime(at))} old`;
   const remarks = [age, doubt].filter(Boolean).join(", ");
   return `${what} on ${nodeName}${remarks && ` (${remarks})`}`;

@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import { composeLooks } from "./features/volumes/compose-looks.ts";
 import { z } from "zod";
 import { type Engines, runtimeFolder } from "../runtime/engines.ts";
 import type { Backend } from "./api/backend.ts";
@@ -14,6 +15,7 @@ import type { Network } from "./core/ports/network.ts";
 import { closedIngressPorts } from "./host/doctor/firewall.ts";
 import { NodeDoctor } from "./host/doctor/node-doctor.ts";
 import type { NodeLoop, Supplies } from "./event-loop.ts";
+import { volumeFiles } from "./features/files/volume-files.ts";
 import { imageResolver } from "./features/images/resolver.ts";
 import { imageSurvey } from "./features/images/survey.ts";
 import { exportImage, imageSupply } from "./features/images/travel.ts";
@@ -48,6 +50,7 @@ import { Upgrader } from "./host/upgrade/upgrader.ts";
 import { Repositories } from "./features/backups/repositories.ts";
 import { ensureProgram } from "./host/programs/ensure.ts";
 import { heldKeys, type KeyRotation } from "./features/secrets/key-rotation.ts";
+import { Verifier } from "./features/clones/verifier.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
@@ -80,18 +83,13 @@ export function buildFeatures(parts: FeatureParts): Features {
   const meter = new TaskMeter(peers, engines);
   const artifacts = new Artifacts({ ...parts, local: loop });
   const listenersOf = taskPorts(peers, engines);
-  const ingress = new Ingress({
-    ...parts,
-    ensureProgram,
-    closedPorts: (ports, vrrpDevice) => closedIngressPorts(settings, ports, vrrpDevice),
-    listenersOf,
-    onSurvey: (report) => loop.deliver({ kind: "ingress-surveyed", report }),
-  });
+  const ingress = buildIngress(parts, listenersOf);
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
-  const { withSizes, forecastSnapshot } = volumeSizes(peers, {
+  const host = {
     folder: runtimeFolder(settings.dataDir),
     docker: () => engines.dockerAddress ?? null,
-  });
+  };
+  const { withSizes, forecastSnapshot } = volumeSizes(peers, host);
   const usage = buildUsage(parts, () => ingress.routeCounts());
   const images = imageFeatures(parts, artifacts);
   const repositories = new Repositories(peers, {
@@ -102,11 +100,15 @@ export function buildFeatures(parts: FeatureParts): Features {
     ensureProgram,
   });
   const output = outputFeatures(parts);
+  const open = taskChannels(peers, engines);
+  const verifier = new Verifier({ ...parts, logs: output.logs, open, listenersOf, repositories });
+  const { between, ...orders } = dataOrders({ ...parts, ...images, ensureProgram, repositories });
   return {
     ...images,
     ...output,
-    ...notifyFeatures(parts, startingAll(images, output)),
-    ...dataOrders({ ...parts, ...images, ensureProgram, repositories }),
+    ...notifyFeatures(parts, startingAll(images, output, verifier)),
+    ...orders,
+    openFiles: volumeFiles(peers, { ...parts, host, repositories, between }),
     askRepository: (task, signal) => repositories.ask(task, signal),
     get isWorker() {
       return loop.node.isWorker;
@@ -117,13 +119,14 @@ export function buildFeatures(parts: FeatureParts): Features {
     request: requestsThrough(loop),
     seal: (name, content) => vault.seal(name, content),
     events: (since, signal, isSwarmPast) => events.follow(since, signal, isSwarmPast),
-    open: taskChannels(peers, engines),
+    open,
     measure: (tasks) => meter.measure(tasks),
     backup: (secrets, timeoutMs, signal) => backups.take(secrets, timeoutMs, signal),
     inspector: {
       ...overlayInspector(peers, loop, overlay),
       checkMachines: (isQuick, leftMs) => doctor.check(isQuick, leftMs),
       lookAtPaths: pathLooks(peers),
+      lookForCompose: composeLooks(peers, engines),
       listenersOf,
       volumes: nodeVolumes(peers, engines),
       withSizes,
@@ -139,6 +142,17 @@ export function buildFeatures(parts: FeatureParts): Features {
     usageRecorder: usage.recorder,
     ...ownFigures(parts),
   };
+}
+
+function buildIngress(parts: FeatureParts, listenersOf: ReturnType<typeof taskPorts>): Ingress {
+  const { settings, loop } = parts;
+  return new Ingress({
+    ...parts,
+    ensureProgram,
+    closedPorts: (ports, vrrpDevice) => closedIngressPorts(settings, ports, vrrpDevice),
+    listenersOf,
+    onSurvey: (report) => loop.deliver({ kind: "ingress-surveyed", report }),
+  });
 }
 
 function requestsThrough(loop: FeatureParts["loop"]): Features["request"] {

@@ -35,6 +35,10 @@ import { askForStopTime, canReboot, isMachineShuttingDown } from "./host/systemd
 import { exemptFromNeedrestart } from "./host/systemd/needrestart.ts";
 import { AdminToken } from "./features/secrets/admin-token.ts";
 import { KeyRotation } from "./features/secrets/key-rotation.ts";
+import { DiskProbe } from "./machine/disk-probe.ts";
+import { followVitals } from "./features/engine/vitals.ts";
+import type { FullDisks } from "./features/output/full-disks.ts";
+import type { Network } from "./core/ports/network.ts";
 
 /** How long a manager that shuts down waits until another node has taken over. */
 const TRANSFER_MS = 2_000;
@@ -108,6 +112,21 @@ type Apis = Api & {
   readonly ingress: Pick<Ingress, "beforeStop" | "untilHookHasRun">;
 };
 
+/** Measures the machine and its disks. Returns a function that ends this. */
+function followHealth(
+  settings: NodeSettings,
+  parts: Parts,
+  network: Network,
+  fullDisks: FullDisks,
+): () => void {
+  const diskProbe = new DiskProbe();
+  const stops = [
+    followDisks(settings, { ...parts, diskProbe, fullDisks }),
+    followVitals(parts.loop, network, diskProbe),
+  ];
+  return () => stops.forEach((stop) => stop());
+}
+
 async function start(
   settings: NodeSettings,
   mode: StartMode,
@@ -171,7 +190,7 @@ async function start(
   closers.add(stopFollowing);
   if (settings.worker) closers.add(followDocker(parts));
   closers.add(parts.relay.follow(parts));
-  closers.add(followDisks(settings, { ...parts, fullDisks: backend.fullDisks }));
+  closers.add(followHealth(settings, parts, network, backend.fullDisks));
   await replaceFile(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
   await overlayBuilt;
   const traefik = new TraefikProvider(loop, overlay, log);

@@ -269,6 +269,7 @@ function callersOf(id: string): string {
   const rule = ROUTE_RULES[id];
   assert(rule !== undefined, `the route ${id} has a rule`);
   const marks = rule.role === "admin" ? [] : [rule.role, ...REACHES[rule.reach]];
+  if (rule.site !== undefined) marks.push("site");
   if (rule.worker) marks.push("worker");
   return marks.length === 0 ? "" : ` _(${marks.join(", ")})_`;
 }

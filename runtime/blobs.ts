@@ -3,6 +3,7 @@ import { createReadStream } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { pipeline, type Readable, type Transform } from "node:stream";
 import { constants, createGunzip, createZstdCompress, createZstdDecompress } from "node:zlib";
+import { withGarbage } from "../io/garbage.ts";
 
 /*
  * A blob is a file that is named by the hash of its uncompressed bytes. So a layer has one name in
@@ -11,7 +12,7 @@ import { constants, createGunzip, createZstdCompress, createZstdDecompress } fro
 
 type Bytes = AsyncIterable<Uint8Array>;
 
-const chunkSize = 256 << 10;
+export const chunkSize: number = 256 << 10;
 const ZSTD = { chunkSize, params: { [constants.ZSTD_c_compressionLevel]: 1 } };
 
 /** The bytes of a layer as a blob. A layer that the engine has compressed stays as it is. */
@@ -22,6 +23,10 @@ export async function* layerAsBlob(path: string): Bytes {
 /** The bytes of any file as a blob. */
 export function fileAsBlob(path: string): Bytes {
   return through(path, createZstdCompress(ZSTD));
+}
+
+export function bytesAsBlob(bytes: Bytes): Bytes {
+  return pipeline(withGarbage(bytes), createZstdCompress(ZSTD), () => undefined);
 }
 
 /** The uncompressed bytes of a blob. Throws at the end if they do not have the hash. */
@@ -88,7 +93,12 @@ async function* bytesFrom(file: FileHandle, start: number): Bytes {
 
 async function compressionOf(path: string): Promise<"gzip" | "zstd" | null> {
   await using file = await open(path);
-  const { buffer } = await file.read(Buffer.alloc(4), 0, 4, 0);
+  return compressionIn((await file.read(Buffer.alloc(4), 0, 4, 0)).buffer);
+}
+
+/** Reads the magic number at the start of a blob. */
+export function compressionIn(start: Uint8Array): "gzip" | "zstd" | null {
+  const buffer = Buffer.concat([start], 4);
   if (buffer.readUInt16BE() === 0x1f8b) return "gzip";
   const magic = buffer.readUInt32LE();
   // Skippable frames have 16 magic numbers. See RFC 8878, 3.1.2.

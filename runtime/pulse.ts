@@ -4,6 +4,8 @@
  */
 
 const PULSE_MS = 100;
+/** Work runs at the nearest pulse, so up to this much before its time. */
+export const PULSE_EARLY_MS: number = PULSE_MS / 2;
 /** A shorter wait would change too much if it were rounded to a pulse. */
 const SHORTEST_WAIT_MS = 500;
 
@@ -30,7 +32,7 @@ export function every(periodMs: number, work: () => void): () => void {
 
 /**
  * Calls `work` once, at the pulse that is nearest to `delayMs`. Returns a function that cancels
- * this. The call may come 50 ms early, and does not keep the process alive.
+ * this. The call may come PULSE_EARLY_MS early, and does not keep the process alive.
  */
 export function onPulse(delayMs: number, work: () => void): () => void {
   if (delayMs < SHORTEST_WAIT_MS) {
@@ -71,7 +73,7 @@ function follow(periodMs: number, work: () => void): () => void {
 function pulse(): void {
   const nowMs = performance.now();
   for (const follower of followers) {
-    if (nowMs - follower.calledAtMs < follower.periodMs - PULSE_MS / 2) continue;
+    if (nowMs - follower.calledAtMs < follower.periodMs - PULSE_EARLY_MS) continue;
     follower.calledAtMs = nowMs;
     follower.work();
   }

@@ -60,6 +60,8 @@ export function preview(
   // No node answers here. The view of the plan finds the snapshot among the ended operations.
   for (const { id, request } of snapshotOperations(state, job.name))
     if (request.kind === "snapshot") apply({ kind: "data-cancel", operation: id });
+  if (submission.compose?.isTakeOver === true)
+    apply({ kind: "take-over-step", job: job.name, from: "prepare", to: "start", failure: null });
   // No task answers either.
   const which = { kind: "rollout", job: job.name, version: job.version, slots: 0 } as const;
   for (const service of job.spec.services)

@@ -1,4 +1,5 @@
 import { isRescued } from "../state/data/verdict.ts";
+import { openTakeOver } from "../state/data/take-overs.ts";
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { PlanAction } from "../state/command.ts";
@@ -408,7 +409,9 @@ class Pass {
       }
       const earlier = slots.get(request.slot) ?? [];
       const last = lastStarted(earlier) ?? request.previous;
-      const before = last === null || isUnobserved(last) ? null : last.node;
+      // Compose's node has the image, and the ports that are bound to one machine.
+      const first = last === null ? openTakeOver(this.#state, job.name)?.node : undefined;
+      const before = first ?? (last === null || isUnobserved(last) ? null : last.node);
       const place =
         this.#holdReason(job, service, request) ??
         this.#delayReason(service, earlier) ??

@@ -1,4 +1,4 @@
-import type { BackupTarget, DataOperation, KeptData } from "./data/records.ts";
+import type { BackupTarget, DataOperation, KeptData, TakeOver } from "./data/records.ts";
 import { beginDeployment } from "./apply/jobs/deployments.ts";
 import { assert } from "../lib/assert.ts";
 import type { ChangeReader } from "../lib/change-log.ts";
@@ -35,6 +35,7 @@ import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 import type { NetworkRecord } from "./overlay/networks.ts";
 import { refuseSealed } from "./apply/access/keys.ts";
 import { FIRST_KEYS, type Keys } from "./keys.ts";
+import type { Clone } from "./data/clones.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of
@@ -128,6 +129,10 @@ export class ClusterState {
     return this.#tables.cluster.purgedIndex ?? 0;
   }
 
+  get degradedPolicy(): "treat" | "report" {
+    return this.#tables.cluster.degradedPolicy ?? "treat";
+  }
+
   get keys(): Keys {
     return this.#tables.cluster.keys ?? FIRST_KEYS;
   }
@@ -204,6 +209,10 @@ export class ClusterState {
     return this.#tables.keptData.rows;
   }
 
+  get clones(): Rows<string, Clone> {
+    return this.#tables.clones.rows;
+  }
+
   get receivers(): Rows<string, Receiver> {
     return this.#tables.receivers.rows;
   }
@@ -217,9 +226,15 @@ export class ClusterState {
     return this.#tables.backupTargets.rows;
   }
 
-  /** How often an operation or kept data has changed in this process. */
+  /** The last take-over from Docker Compose, by the name of its job. */
+  get takeOvers(): Rows<string, TakeOver> {
+    return this.#tables.takeOvers.rows;
+  }
+
+  /** How often an operation, a clone, a take-over or kept data has changed in this process. */
   get dataChanges(): number {
-    return this.#tables.dataOperations.changes + this.#tables.keptData.changes;
+    const { dataOperations, keptData, clones, takeOvers } = this.#tables;
+    return dataOperations.changes + keptData.changes + clones.changes + takeOvers.changes;
   }
 
   /** The runs of a service with a schedule. Undefined until the scheduler has seen it. */
@@ -381,7 +396,8 @@ export class ClusterState {
     };
     const { token, command } = envelope;
     const run = (): Outcome => dispatch(this.#tables, command, change);
-    const outcome = token === undefined ? run() : withToken(this.#tables, token, command, run);
+    const outcome =
+      token === undefined ? run() : withToken(this.#tables, token, command, change, run);
     if (outcome.kind === "done") beginDeployment(this.#tables, envelope.command, change);
     if (this.#tables.takeMayHaveUnused()) dropUnused(this.#tables, change);
     if (envelope.key !== null) this.#remember(envelope.key, envelope.command, outcome, index);
@@ -426,6 +442,7 @@ function hashOf(command: Command): number {
     caller: undefined,
     replaces: undefined,
     paths: undefined,
+    compose: undefined,
   };
   const hasAdded = Object.keys(added).some((key) => key in command);
   hash.add(JSON.stringify(hasAdded ? { ...command, ...added } : command));

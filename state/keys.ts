@@ -91,7 +91,7 @@ export function mapSealed<C extends Command>(command: C, change: (sealed: string
     return { ...command, login: { ...each.login, data: change(each.login.data) } };
   if (each.kind === "backup-target-put" && each.sealed !== undefined)
     return { ...command, sealed: change(each.sealed) };
-  if ((each.kind !== "job-put" && each.kind !== "job-restore") || !each.contents) return command;
+  if (!("contents" in each) || !each.contents) return command;
   const contents = each.contents.map(({ kind, name, data }) => ({
     kind,
     name,

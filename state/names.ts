@@ -97,6 +97,8 @@ export const INGRESS_PREFIX = "ingress:";
 export const INGRESS_SETTINGS: string = `${INGRESS_PREFIX}settings`;
 /** The config with the floating address and the hook. */
 export const INGRESS_FAILOVER: string = `${INGRESS_PREFIX}failover`;
+/** The config that exists while the page is published. */
+export const INGRESS_PAGE: string = `${INGRESS_PREFIX}page`;
 
 export function isIngressName(name: string): boolean {
   return /^ingress:[a-z]{1,16}(?::[a-z0-9.*-]{1,253})?$/.test(name);

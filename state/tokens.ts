@@ -71,14 +71,15 @@ export function fitsPattern(pattern: string, name: string): boolean {
 
 /**
  * Whether a job, which need not exist, is one of a token's. A one-off command counts as the job
- * whose service it runs like, whatever its own name is.
+ * whose service it runs like, whatever its own name is. So does the clone that verifies a backup.
  */
 export function coversJob(
   rights: Pick<TokenRights, "jobs">,
   name: string,
   jobs: ReadonlyMap<string, Job>,
 ): boolean {
-  const owner = jobs.get(name)?.spec.services[0]?.oneOff?.job ?? name;
+  const job = jobs.get(name);
+  const owner = job?.verifies ?? job?.spec.services[0]?.oneOff?.job ?? name;
   return rights.jobs.length === 0 || rights.jobs.some((pattern) => fitsPattern(pattern, owner));
 }
 

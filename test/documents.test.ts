@@ -12,6 +12,7 @@ import { NODE_MUTANTS } from "./sim/mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./sim/mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./sim/mutants-raft.ts";
 import { REPLICA_MUTANTS } from "./sim/mutants-replicas.ts";
+import { VITALS_MUTANTS } from "./sim/mutants-vitals.ts";
 
 /** Checks the facts in the documents that a program can check. */
 
@@ -57,6 +58,18 @@ function anchorsOf(file: string): string[] {
 test("the version has an entry in the changelog", () => {
   const { version } = JSON.parse(read("package.json"));
   expect(read("CHANGELOG.md")).toContain(`\n## ${version}\n`);
+});
+
+test("the README's first link leads to the path to production, of at most 3,000 words", () => {
+  const [, path = ""] = /\]\((.+?)\)/.exec(read("README.md")) ?? [];
+  expect(path).toBe("docs/start/from-compose.md");
+  expect(read(path).split(/\s+/).length).toBeLessThanOrEqual(3_000);
+});
+
+test("of the manual, only the guide to upgrades and the error's example name feature levels", () => {
+  const manual = documents.filter((file) => /^docs\/(?:start|guides|reference)\//.test(file));
+  const naming = manual.filter((file) => /\blevel(?:\]\(\S+\))?\s+\d/i.test(read(file)));
+  expect(naming.toSorted()).toEqual(["docs/guides/upgrade.md", "docs/reference/errors.md"]);
 });
 
 function brokenLinks(file: string): string[] {
@@ -219,6 +232,7 @@ test("docs/internals/mutants.md lists all planted bugs", () => {
     ...REPLICA_MUTANTS,
     ...LINEAGE_MUTANTS,
     ...OVERLAY_MUTANTS,
+    ...VITALS_MUTANTS,
   ];
   expect(new Set(listed)).toEqual(
     new Set(planted.map(({ rule, name }) => `${headingOf(rule)}: ${name}`)),

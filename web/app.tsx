@@ -5,6 +5,7 @@ import { href } from "./address.ts";
 import { isCurrent, useLive } from "./live.ts";
 import { ActionDialog } from "./parts/action.tsx";
 import { Banner, LinkState } from "./parts/banner.tsx";
+import { Logout } from "./parts/login.tsx";
 import { Prose } from "./parts/text.tsx";
 import { Domains } from "./views/domains.tsx";
 import { Events } from "./views/events.tsx";
@@ -36,6 +37,7 @@ export function App(): VNode {
   const view = useLive((live) => live.view);
   const isOld = useLive((live) => !isCurrent(live));
   const problems = useLive((live) => live.status?.problems ?? 0);
+  const login = useLive((live) => live.login);
   const main = useRef<HTMLElement>(null);
   const [section = ""] = SECTIONS.find(([, , ...kinds]) => kinds.includes(subject.kind)) ?? [];
   const name = ("name" in subject && subject.name) || section;
@@ -64,6 +66,7 @@ export function App(): VNode {
           ))}
         </nav>
         <LinkState />
+        {login && <Logout {...login} />}
       </header>
       <Banner />
       <main ref={main} tabIndex={-1} class={isOld ? "old" : ""}>

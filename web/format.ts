@@ -46,6 +46,7 @@ export function memory(mib: number): string {
 
 export function size(bytes: number | null = null): string | null {
   if (bytes === null) return null;
+  if (bytes < 1_024) return `${NUMBER.format(bytes)} B`;
   return bytes < 2 ** 20 ? `${NUMBER.format(bytes / 1_024)} KiB` : memory(bytes / 2 ** 20);
 }
 

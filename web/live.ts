@@ -2,16 +2,19 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import type {
   Action,
   Answer,
+  LoginView,
   PageMessage,
   PageRequest,
   PlotChoice,
   Plots,
+  Right,
   Status,
   Subject,
   View,
 } from "../contract/page.ts";
 import { subjectAt } from "./address.ts";
 import { type LogBuffer, NO_LOG, withBatch } from "./log-buffer.ts";
+import { IS_PUBLISHED, readLogin } from "./login.ts";
 
 /* The page's only connection, and all that has arrived on it. */
 
@@ -19,6 +22,7 @@ const RETRY_MS = 1_000;
 const TICK_MS = 1_000;
 /** `orch ui` sends a status every second, and reads the cluster at least every few seconds. */
 const OLD_MS = 5_000;
+const DEAD_MS = 15_000;
 
 interface Live {
   readonly subject: Subject;
@@ -29,6 +33,10 @@ interface Live {
   readonly status: Status | null;
   /** How long `orch ui` has been silent. Null while it speaks. */
   readonly silentMs: number | null;
+  /** Null unless the page is published. */
+  readonly login: LoginView | null;
+  /** Why a published page cannot connect again. */
+  readonly refusal: string | null;
 }
 
 let live: Live = {
@@ -39,9 +47,13 @@ let live: Live = {
   plots: {},
   status: null,
   silentMs: null,
+  login: null,
+  refusal: null,
 };
 let socket: WebSocket | null = null;
 let heardMs = Date.now();
+let openedMs = 0;
+let listening = new AbortController();
 let lastId = 0;
 let shownId = 0;
 const listeners = new Set<() => void>();
@@ -68,13 +80,22 @@ export function isCurrent({ status, silentMs }: Live): boolean {
   return silentMs === null && status?.link.kind === "live" && (status.ageMs ?? OLD_MS) < OLD_MS;
 }
 
-export function connect(): void {
+/** Whether the token of the login has this right. */
+export function useRight(right: Right): boolean {
+  return useLive(({ status }) => status?.denied.includes(right) !== true);
+}
+
+export function connect(login: LoginView | null): void {
+  change({ login, subject: subjectAt(location.hash) });
+  heardMs = Date.now();
   addEventListener("hashchange", () => {
     change({ view: null, log: NO_LOG, plots: {} });
     show(subjectAt(location.hash));
   });
   const tick = (): void => {
     const silentMs = Math.abs(Date.now() - heardMs);
+    // A connection to a dead machine stays open for minutes, while another node could answer.
+    if (IS_PUBLISHED && Date.now() - Math.max(heardMs, openedMs) > DEAD_MS) drop();
     if (silentMs > OLD_MS - 2 * TICK_MS || live.silentMs !== null) change({ silentMs });
   };
   setInterval(tick, TICK_MS);
@@ -85,16 +106,32 @@ export function connect(): void {
 
 function open(): void {
   const url = new URL("live", location.href);
-  url.protocol = "ws:";
-  socket = new WebSocket(url);
-  socket.addEventListener("open", () => show(live.subject));
-  socket.addEventListener("message", ({ data }) => receive(JSON.parse(String(data))));
-  socket.addEventListener("close", () => {
-    change({ silentMs: Math.abs(Date.now() - heardMs) });
-    for (const resolve of waiting.values()) resolve(LOST);
-    waiting.clear();
-    setTimeout(open, RETRY_MS);
-  });
+  url.protocol = IS_PUBLISHED ? "wss:" : "ws:";
+  [socket, openedMs, listening] = [new WebSocket(url), Date.now(), new AbortController()];
+  const { signal } = listening;
+  socket.addEventListener("open", () => show(live.subject), { signal });
+  socket.addEventListener("message", ({ data }) => receive(JSON.parse(String(data))), { signal });
+  socket.addEventListener("close", drop, { signal });
+}
+
+function drop(): void {
+  if (listening.signal.aborted) return;
+  listening.abort();
+  socket?.close();
+  change({ silentMs: Math.abs(Date.now() - heardMs) });
+  for (const resolve of waiting.values()) resolve(LOST);
+  waiting.clear();
+  setTimeout(() => void reopen(), RETRY_MS);
+}
+
+/** A browser does not tell why a WebSocket was refused, so a published page asks first. */
+async function reopen(): Promise<void> {
+  if (live.login === null) return open();
+  const now = await readLogin();
+  change({ refusal: typeof now === "string" ? now : null });
+  if (typeof now === "string") setTimeout(() => void reopen(), RETRY_MS);
+  else if (now.holder?.id === live.login.holder?.id) open();
+  else location.reload();
 }
 
 function receive(message: PageMessage): void {
@@ -135,7 +172,7 @@ const LOST: Answer = {
   kind: "refused",
   fault: {
     code: "unknown",
-    message: "The connection to `orch ui` has ended",
+    message: `The connection to ${IS_PUBLISHED ? "the cluster" : "`orch ui`"} has ended`,
     hint: "A change that you have confirmed may have been made.",
     details: {},
   },

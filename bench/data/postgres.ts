@@ -110,6 +110,38 @@ export class Postgres {
     }
   }
 
+  /** The copy by hand is not flushed, and is made while nothing writes. */
+  async measureClones(): Promise<void> {
+    for (const [number, fileSystem] of FILE_SYSTEMS) {
+      await this.#moveTo(this.#lab.server(number));
+      await prune(this.#lab);
+      const image = await this.#home.sh(`docker inspect -f '{{.Image}}' ${containerOf(JOB)}`);
+      const byHand = `cp -a ${folderOf(JOB)} /var/by-hand; rm /var/by-hand/postmaster.pid
+        docker run -d --name by-hand --network none -v /var/by-hand:${PGDATA} ${image}`;
+      const [handS, cloneS]: [number[], number[]] = [[], []];
+      for (let round = 0; round < SNAPSHOTS; round++) {
+        handS.push(await this.#untilAcceptsS(byHand, "by-hand"));
+        await this.#home.sh("docker rm -f by-hand; rm -r /var/by-hand");
+        cloneS.push(await this.#untilAcceptsS(`orch job clone ${JOB} twin`, containerOf("twin")));
+        await orch(this.#lab, "down -v -y twin");
+      }
+      const [hand, clone] = [quantile(handS, 0.5), quantile(cloneS, 0.5)];
+      say(
+        `Clones of ${this.#sizeMb} MB on ${fileSystem}: ${clone.toFixed(1)} s, and ${hand.toFixed(1)} s by hand: ${(clone / hand).toFixed(2)} times (goal: 1.5)`,
+      );
+    }
+  }
+
+  async #untilAcceptsS(script: string, container: string): Promise<number> {
+    await this.#home.sh("sync -f /var");
+    const begunMs = Date.now();
+    await this.#home.sh(script, "", STEP_S);
+    const line = await this.#home.sh(
+      `until docker logs -t ${container} 2>&1 | grep 'ready to accept'; do sleep 0.5; done`,
+    );
+    return (Date.parse(line.split(" ")[0] ?? "") - begunMs) / 1000;
+  }
+
   async #release(snapshot: false | "required"): Promise<void> {
     const image = `postgres:release-${++this.#releases}`;
     const dockerfile = `FROM ${SERVICE.image}\nLABEL release=${this.#releases}`;

@@ -14,7 +14,8 @@ const SCRIPT = String.raw`
       ticks=$(sed 's/.*) //' $pid/stat | awk '{ print $12 + $13 + $14 + $15 }') &&
       kib=$(awk '/^Pss:/ { print $2 }' $pid/smaps_rollup) &&
       bytes=$(awk '/^write_bytes:/ { print $2 }' $pid/io) &&
-      echo $ticks $kib $bytes $name
+      wakes=$(awk '/^voluntary_ctxt/ { print $2 }' $pid/status) &&
+      echo $ticks $kib $bytes $wakes $name
     } 2>/dev/null || true
   done`;
 
@@ -23,6 +24,8 @@ interface Use {
   readonly ticks: number;
   readonly pssKib: number;
   readonly writtenBytes: number;
+  /** How often its main thread has gone to sleep. */
+  readonly wakes: number;
 }
 
 export interface Reading {
@@ -47,9 +50,10 @@ export async function readMeter(machine: Machine): Promise<Reading> {
   const atMs = performance.now();
   const [sent, ...lines] = (await machine.sh(SCRIPT)).split("\n");
   const uses = lines.flatMap((line) => {
-    const [, ticks, kib, bytes, name] = /^(\d+) (\d+) (\d+) (.+)$/.exec(line) ?? [];
+    const [, ticks, kib, bytes, wakes, name] = /^(\d+) (\d+) (\d+) (\d+) (.+)$/.exec(line) ?? [];
     if (name === undefined) return [];
-    return { name, ticks: Number(ticks), pssKib: Number(kib), writtenBytes: Number(bytes) };
+    const counts = { ticks: Number(ticks), wakes: Number(wakes) };
+    return { name, ...counts, pssKib: Number(kib), writtenBytes: Number(bytes) };
   });
   return { atMs, sentBytes: Number(sent), uses };
 }
@@ -73,6 +77,13 @@ export function costBetween(before: readonly Reading[], after: readonly Reading[
     writtenKbPerS: writtenBytes / 1_000 / seconds,
     programs: programs.filter(({ pssMib }) => pssMib >= 1).toSorted((a, b) => b.pssMib - a.pssMib),
   };
+}
+
+/** How often the main thread of one machine's node has woken each second. */
+export function wakesBetween(before: Reading, after: Reading): number {
+  const wakes = ({ uses }: Reading): number =>
+    sum(uses, (use) => (use.name === "node.mjs" ? use.wakes : 0));
+  return (1_000 * (wakes(after) - wakes(before))) / (after.atMs - before.atMs);
 }
 
 function sum<Item>(items: readonly Item[], figure: (item: Item) => number): number {

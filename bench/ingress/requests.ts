@@ -112,7 +112,7 @@ async function startTasks(machines: Machines): Promise<readonly string[]> {
     sticky: true,
     plain_http: true,
   };
-  const deploy = { ...on(one), replicas: 2 };
+  const deploy = { ...on(one), replicas: 3 };
   // A domain whose routes all have plain HTTP would get no certificate.
   const domain = [DOMAIN, KEYS_DOMAIN, keys];
   const web = server(one, { command: NGINX, deploy, "x-orch": { domain } });
@@ -120,10 +120,10 @@ async function startTasks(machines: Machines): Promise<readonly string[]> {
   await one.run("speed", { services: { web }, secrets: { logins: { file: "logins" } } });
   const hosts = `${one.host} ${DOMAIN} ${KEYS_DOMAIN}`;
   await client.sh(`echo ${hosts} >/run/hosts; mount --bind /run/hosts /etc/hosts`);
-  return (await machines.containers("speed.web", 2)).map(({ address }) => address);
+  return (await machines.containers("speed.web", 3)).map(({ address }) => address);
 }
 
-/** The proxies and both tasks share the first machine, so that the tunnel hides no difference. */
+/** The proxies and all tasks share the first machine, so that the tunnel hides no difference. */
 export async function measureRequests(
   machines: Machines,
   rounds: number,

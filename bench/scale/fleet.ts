@@ -3,6 +3,8 @@ import type { JobView } from "../../contract/jobs.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
+import { mapParallel } from "../../io/parallel.ts";
+import { present } from "../../lib/assert.ts";
 import { messageOf } from "../../lib/errors.ts";
 import { ownAddresses } from "../../test/fixtures/loopback.ts";
 import { NodeProcess, until } from "../../test/fixtures/node-process.ts";
@@ -11,6 +13,9 @@ const ASK_MS = 20_000;
 const SETTLE_MS = 240_000;
 const NOTE_MS = 10_000;
 const LOOK_MS = 1_000;
+const PARALLEL_ASKS = 4;
+const READY_MS = 60_000;
+const READY_LOOK_MS = 250;
 /** The kernel's unit of CPU time in /proc. */
 const TICKS_PER_SECOND = 100;
 
@@ -29,10 +34,8 @@ export interface Settled {
 /** Real nodes with the memory driver on loopback, and the check that they run what they should. */
 export class Fleet {
   readonly nodes: readonly NodeProcess[];
-  /** The node to ask. The manager answers without forwarding, so no answer is too long. */
-  #asked: NodeProcess | undefined;
-  #joinWords: readonly string[] = [];
-  joinsRepeated = 0;
+  /** When each node was healthy, as times of `Date.now()`. */
+  readonly #healthy: { readonly node: NodeProcess; readonly fromMs: number; toMs: number }[] = [];
 
   constructor(count: number, folder: string, launcher: string) {
     this.nodes = Array.from({ length: count }, (_, i) => {
@@ -47,9 +50,37 @@ export class Fleet {
     return this.nodes.filter(({ state }) => state === "up");
   }
 
-  async kill(nodes: readonly NodeProcess[]): Promise<void> {
-    for (const node of nodes) node.signal("SIGKILL");
-    await Promise.all(nodes.map((node) => node.gone(ASK_MS)));
+  /**
+   * Runs `orch node <words>` on these nodes, `batch` at a time. A node that joins counts as healthy
+   * at once. One that starts again counts from the time when it has found the manager.
+   */
+  async start(nodes: readonly NodeProcess[], batch: number, ...words: string[]): Promise<void> {
+    const startOne = async (node: NodeProcess): Promise<void> => {
+      const startMs = Date.now();
+      node.start(...words);
+      const isReady = async (): Promise<true | null> => {
+        expectAlive(node);
+        return (await node.raft(ASK_MS))?.ready === true ? true : null;
+      };
+      await until(() => `${node.name} is not ready`, isReady, READY_MS, READY_LOOK_MS);
+      const fromMs = words[0] === "start" ? Date.now() : startMs;
+      this.#healthy.push({ node, fromMs, toMs: Infinity });
+    };
+    await mapParallel(nodes, batch, startOne);
+  }
+
+  /** SIGKILL resets their connections. SIGSTOP leaves them silent, like a power cut. */
+  async fail(nodes: readonly NodeProcess[], signal: "SIGKILL" | "SIGSTOP"): Promise<void> {
+    for (const span of this.#healthy)
+      if (nodes.includes(span.node)) span.toMs = Math.min(span.toMs, Date.now());
+    for (const node of nodes) node.signal(signal);
+    if (signal === "SIGKILL") await Promise.all(nodes.map((node) => node.gone(ASK_MS)));
+  }
+
+  wasHealthy(id: string | null, atMs: number): boolean {
+    return this.#healthy.some(
+      ({ node, fromMs, toMs }) => node.id === id && fromMs <= atMs && atMs < toMs,
+    );
   }
 
   /** Waits until exactly the running nodes are ready and each task runs once. Throws otherwise. */
@@ -57,7 +88,7 @@ export class Fleet {
     let problem = "";
     let notedMs = performance.now();
     const look = async (): Promise<Settled | null> => {
-      for (const node of this.nodes) if (node.death !== null) this.#onDeath(node);
+      for (const node of this.nodes) expectAlive(node);
       try {
         return await this.#check(wanted);
       } catch (error) {
@@ -72,30 +103,17 @@ export class Fleet {
     return until(() => `The cluster does not settle: ${problem}`, look, SETTLE_MS, LOOK_MS);
   }
 
-  /** Starts all other nodes at once, to join through the first. */
-  join(words: readonly string[]): void {
-    this.#joinWords = words;
-    for (const node of this.nodes.slice(1)) node.start("join", ...words);
-  }
-
-  /** Repeats a join that has given up, as an operator would. Throws for any other end of a node. */
-  #onDeath(node: NodeProcess): void {
-    const log = node.logEnd();
-    if (!log.split("\n").at(-2)?.startsWith("Error: Cannot reach a node"))
-      throw new Error(`${node.name}: ${node.death}\n${log}`);
-    node.death = null;
-    this.joinsRepeated += 1;
-    node.start("join", ...this.#joinWords);
-  }
-
-  /** Asks the cheap questions first, so that waiting takes little of the manager's processor. */
+  /**
+   * Asks the cheap questions first. A standby answers the others from its own copy, because on
+   * shared cores a list of all tasks would hold up the manager's heartbeats.
+   */
   async #check(wanted: Wanted): Promise<Settled> {
     const { up } = this;
-    const asked = this.#asked?.state === "up" ? this.#asked : up[0];
-    if (asked === undefined) throw new Error("no node runs");
-    const members = await asked.get<readonly NodeView[]>("/v1/nodes", ASK_MS);
-    const manager = members.find((member) => member.manager);
-    this.#asked = up.find(({ name }) => name === manager?.name);
+    const first = present(up[0], "a node runs");
+    const members = await first.get<readonly NodeView[]>("/v1/nodes", ASK_MS);
+    const standby = members.find(({ role, status }) => role === "standby" && status !== "down");
+    const asked = up.find(({ name }) => name === standby?.name);
+    if (asked === undefined) throw new Error("no standby runs");
     const ready = new Set(members.flatMap(({ name, status }) => (status === "down" ? [] : name)));
     expect("nodes that are not down", ready.size, up.length);
     expect(
@@ -103,17 +121,18 @@ export class Fleet {
       up.filter(({ name }) => ready.has(name)).length,
       up.length,
     );
-    const jobs = await asked.get<readonly JobView[]>("/v1/jobs", ASK_MS);
+    const jobs = await asked.get<readonly JobView[]>("/v1/jobs?consistency=stale", ASK_MS);
     const services = jobs.flatMap((job) => job.services);
     const running = services.reduce((sum, each) => sum + each.running - each.outdated, 0);
     expect("running tasks", running, wanted.tasks);
     expect("rollouts", services.filter(({ rollout }) => rollout?.state === "running").length, 0);
     const atMs = performance.now();
     const views = new Map<NodeProcess, LocalView>();
-    await Promise.all(
-      up.map(async (node) => views.set(node, await node.get<LocalView>("/readyz", ASK_MS))),
+    await mapParallel(up, PARALLEL_ASKS, async (node) =>
+      views.set(node, await node.get<LocalView>("/readyz", ASK_MS)),
     );
-    checkTasks(await asked.get<readonly TaskView[]>("/v1/tasks", ASK_MS), views, wanted);
+    const tasks = await asked.get<readonly TaskView[]>("/v1/tasks?consistency=stale", ASK_MS);
+    checkTasks(tasks, views, wanted);
     return { atMs, views };
   }
 }
@@ -131,6 +150,10 @@ function checkTasks(all: readonly TaskView[], views: Settled["views"], wanted: W
     total += containers;
   }
   expect("containers", total, wanted.tasks);
+}
+
+function expectAlive(node: NodeProcess): void {
+  if (node.death !== null) throw new Error(`${node.name}: ${node.death}\n${node.logEnd()}`);
 }
 
 function expect(what: string, found: number, wanted: number): void {

@@ -3,7 +3,8 @@ import { tmpdir } from "node:os";
 import type { ArtifactAbout, BlobView } from "../../contract/artifacts.ts";
 import { nodeArchitecture } from "../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
-import { layerAsBlob } from "../../runtime/blobs.ts";
+import { sum } from "../../lib/collections.ts";
+import { bytesAsBlob, layerAsBlob } from "../../runtime/blobs.ts";
 import { type SavedBlob, unpackImage } from "../../runtime/docker/images/archive.ts";
 import type { ImagePin } from "../../state/services/image.ts";
 import { imageIn, type OwnDetails, type OwnImage } from "./inspected.ts";
@@ -11,7 +12,8 @@ import type { Client } from "../client/client.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
 import { dockerOutput } from "./docker.ts";
 import { readNewLayers } from "./new-layers.ts";
-import { findHeld, type Report, sendArtifact, type Source } from "./send.ts";
+import { findHeld, type Report, sendArtifact } from "./send.ts";
+import type { Upload } from "./upload.ts";
 
 /**
  * Sends the layers that the cluster lacks, and returns the pin with which any node finds the image.
@@ -32,16 +34,17 @@ export async function sendImage(
     const { createdMs } = image;
     const about = { kind: "image", name, key, architecture, createdMs, origin } as const;
     await withTemporaryFolder((folder) =>
-      sendArtifact(client, about, report, async () => {
+      sendArtifact(client, about, report, async (upload) => {
         const held = await findHeld(client, [key], image.layers);
         const same = held.manifests.find((each) => each.architecture === architecture);
-        if (same) return { blobs: same.blobs.map(({ hash }) => hash), sources: new Map() };
+        if (same) return same.blobs.map(({ hash }) => hash);
         report({ key: name, text: "reads the image" });
-        const saved = await read({ ...image, name }, folder, held.blobs);
-        const files = saved.flatMap(({ hash, path }): [string, Source][] =>
-          path === null ? [] : [[hash, { path, pack: layerAsBlob }]],
+        const saved = await read({ ...image, name }, folder, held.blobs, upload);
+        const files = saved.flatMap(({ hash, path }): [string, string][] =>
+          path === null ? [] : [[hash, path]],
         );
-        return { blobs: saved.map(({ hash }) => hash), sources: new Map(files) };
+        await upload.sendFiles(new Map(files), layerAsBlob);
+        return saved.map(({ hash }) => hash);
       }),
     );
   }
@@ -66,18 +69,26 @@ export function withFiles(source: string, details: OwnDetails | null): OwnDetail
   throw new OrchError(fault("invalid", `The image ${source} has no files`, "", { image: source }));
 }
 
-/** The id names the image, because another build may take its tag meanwhile. */
+/**
+ * Uploads the layers whose hashes the archive tells in advance, and leaves the others as files.
+ * The id names the image, because another build may take its tag meanwhile.
+ */
 async function read(
   image: OwnDetails & { readonly name: string },
   folder: string,
   known: readonly BlobView[],
+  upload: Upload,
 ): Promise<readonly SavedBlob[]> {
   const flags = image.variant === undefined ? [] : [`--platform=${image.variant}`];
   try {
     const layers = await readNewLayers(image, folder, known);
     if (layers !== null) return layers;
     const archive = dockerOutput(["image", "save", ...flags, image.id]);
-    return await unpackImage(archive, folder, image, new Set(known.map(({ hash }) => hash)));
+    upload.expect(image.bytes - sum(known.map(({ bytes }) => bytes)));
+    const hashes = new Set(known.map(({ hash }) => hash));
+    return await unpackImage(archive, folder, image, hashes, (hash, content, bytes) =>
+      upload.send(hash, bytesAsBlob(content), bytes),
+    );
   } catch (error) {
     if (error instanceof OrchError) throw error;
     const message = `Cannot unpack ${image.name} in ${tmpdir()}: ${messageOf(error)}`;

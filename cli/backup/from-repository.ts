@@ -11,12 +11,15 @@ import { waitForJob } from "../wait/job.ts";
 import { followOperations, requireDone } from "../wait/operations.ts";
 import { type CredentialFlags, readCredentials } from "./credentials.ts";
 import { readBackup } from "./file.ts";
-import { reportItems, requireRestored, restoreItems } from "./items.ts";
+import { reportItems, requireRestored, restoreItems, warnOfAddress } from "./items.ts";
 import { type ChoiceFlags, choiceOf, readTargets, resultOf, timeAndAge } from "./repository.ts";
+import { noteTrial, requireOneKind } from "./trial.ts";
+import { isDenied } from "../../state/data/clones.ts";
 
 export interface RepositoryFlags extends CredentialFlags, ChoiceFlags {
   readonly dryRun?: boolean;
   readonly install?: boolean;
+  readonly isolated?: boolean;
 }
 
 /** New machines must load all images, and a database may have a log to replay. */
@@ -31,6 +34,7 @@ export async function restoreFromRepository(
   const [{ client, json, quiet }, isDry] = [context, flags.dryRun === true];
   const [tell, list] = json || quiet ? [] : [note, print];
   await readTargets(client);
+  await requireOneKind(client, flags.isolated === true);
   let choice = choiceOf(flags, client.dateMs);
   const credentials = await readCredentials(repository, flags, false);
   const lines: string[] = [];
@@ -56,7 +60,7 @@ export async function restoreFromRepository(
     tell?.("Restoring images and folders. If this command is interrupted, run it again.");
     await take("prepare");
   }
-  const outcomes = await restoreItems(client, { ...plan, backup }, isDry);
+  const outcomes = await restoreItems(client, { ...plan, backup, isTrial: flags.isolated }, isDry);
   reportItems(outcomes, json, quiet);
   const { data, operations } = isDry ? plan : await take("data");
   for (const { snapshot, volumes, lacking } of data)
@@ -68,15 +72,28 @@ export async function restoreFromRepository(
   requireRestored(outcomes);
   requireAllData(data, isDry);
   if (isDry) return;
-  await take("finish");
-  tell?.("The cluster has its jobs and their data again, and its backups go on as before.");
+  if (flags.isolated === true) await endTrial(context);
+  else {
+    await take("finish");
+    tell?.("The cluster has its jobs and their data again, and its backups go on as before.");
+  }
   await requireRunning(
     context,
-    outcomes.flatMap(({ kind, name }) => (kind === "job" ? name : [])),
+    outcomes.flatMap(({ kind, name }) =>
+      kind === "job" && !isDenied(backup.state, name, "backups") ? name : [],
+    ),
   ).finally(() => {
     for (const { name, reason } of json ? [] : plan.uncovered)
       note(`Warning: the data of ${name} was not restored, because ${reason}.`);
+    if (!json) warnOfAddress(outcomes);
   });
+}
+
+/** The repository belongs to the real cluster, so the trial forgets it. */
+async function endTrial({ client, json, quiet }: CommandContext): Promise<void> {
+  for (const { name, isRestoring } of await readTargets(client))
+    if (isRestoring) await client.remove("/v1/backup-targets/{name}", { name });
+  if (!json && !quiet) await noteTrial(client);
 }
 
 async function requireProxies(

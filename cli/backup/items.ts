@@ -7,7 +7,7 @@ import { withoutOverlay } from "../../state/apply/overlay/job-overlay.ts";
 import { presentData } from "../../state/apply/configs/pins.ts";
 import { same } from "../../state/equal.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";
-import { INGRESS_FAILOVER, isIngressName } from "../../state/names.ts";
+import { INGRESS_FAILOVER, isIngressName, isReceiverName } from "../../state/names.ts";
 import type { Config } from "../../state/configs/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
 import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
@@ -15,6 +15,8 @@ import type { Backup } from "./file.ts";
 import type { Client } from "../client/client.ts";
 import { note, print, printJson } from "../output/output.ts";
 import type { InputOf } from "../../contract/calls.ts";
+import { isDenied, isRestorable, isVerification } from "../../state/data/clones.ts";
+import { restoredIsolation, trialConfig } from "./trial.ts";
 
 /* Restores the jobs, networks, configs and secrets of a backup. */
 
@@ -46,19 +48,26 @@ export interface Source {
   /** It opens the secrets. Null: no secret is restored. */
   readonly key: string | null;
   readonly records: readonly VolumeRecord[];
+  /** Whether the restore is a trial, which must leave the real world alone. */
+  readonly isTrial?: boolean | undefined;
 }
 
 /** Restores what the cluster lacks. It goes on after an item has failed: see `requireRestored`. */
 export async function restoreItems(
   client: Client,
-  { backup, key, records }: Source,
+  source: Source,
   isDry: boolean,
 ): Promise<readonly Outcome[]> {
-  const outcomes: Outcome[] = [];
-  for (const item of await missingOf(client, itemsOf(backup, key, records), outcomes))
+  const [{ backup }, outcomes]: [Source, Outcome[]] = [source, []];
+  for (const item of await missingOf(client, itemsOf(source), outcomes))
     outcomes.push(
       await (isDry ? would(client, item, backup) : restore(client, item, backup.sha256)),
     );
+  for (const { name, version } of backup.state.jobs.values())
+    if (isDenied(backup.state, name, "backups") && !isVerification(backup.state, name)) {
+      const reason = "it is a clone whose backups are off";
+      outcomes.push({ kind: "job", name, outcome: "skipped", version, reason });
+    }
   // A rehearsal must not take the visitors away from the cluster that still serves them.
   const { version } = backup.state.configs.get(INGRESS_FAILOVER) ?? {};
   if (version !== undefined) {
@@ -66,6 +75,12 @@ export async function restoreItems(
     outcomes.push({ kind: "config", name: INGRESS_FAILOVER, outcome: "skipped", version, reason });
   }
   return outcomes;
+}
+
+/** Call this last, because the line in the list is easily missed. */
+export function warnOfAddress(outcomes: readonly Outcome[]): void {
+  const reason = outcomes.find(({ name }) => name === INGRESS_FAILOVER)?.reason;
+  if (reason) note(`Warning: the floating address or hook was not restored; ${reason}.`);
 }
 
 export function requireRestored(outcomes: readonly Outcome[]): void {
@@ -91,18 +106,19 @@ function versions(all: readonly ConfigView[]): ReadonlyMap<string, number> {
   return new Map(all.filter(isShared).map(({ name, version }) => [name, version]));
 }
 
-/** `key`: opens the secrets. Null: no secret is restored. */
-function itemsOf({ state }: Backup, key: string | null, records: readonly VolumeRecord[]): Item[] {
+function itemsOf({ backup: { state }, key, records, isTrial }: Source): Item[] {
   const configs = [...state.configs.values()]
     .filter(isShared)
     .map(({ name, version, data, labels }): Item => ({
       kind: "config",
       name,
       version,
-      input: { name, body: { data, version, labels } },
+      input: { name, body: { data: isTrial ? trialConfig(name, data) : data, version, labels } },
       runs: false,
     }));
-  const secrets = key === null ? [] : [...state.secrets.values()];
+  const secrets = [...state.secrets.values()].filter(
+    ({ name }) => key !== null && !(isTrial && isReceiverName(name)),
+  );
   const sharedSecrets = secrets.filter(isShared).map(({ name, version, data, labels }): Item => ({
     kind: "secret",
     name,
@@ -123,9 +139,7 @@ function itemsOf({ state }: Backup, key: string | null, records: readonly Volume
     ...[...state.configs.values()].flatMap(contentIn(job, "config")),
     ...secrets.flatMap(contentIn(job, "secret")),
   ];
-  const kept = [...state.jobs.values()].filter(
-    ({ removing, spec }) => !removing && spec.services[0]?.oneOff === undefined,
-  );
+  const kept = [...state.jobs.values()].filter((job) => isRestorable(state, job));
   const jobs = kept.map(withoutCanaries).map(({ name, version, spec, stopped, origin }): Item => ({
     kind: "job",
     name,
@@ -140,6 +154,8 @@ function itemsOf({ state }: Backup, key: string | null, records: readonly Volume
         contents: contentsOf(spec),
         key,
         ...dataOf(records, spec),
+        ...restoredIsolation(state, name, isTrial),
+        confinement: state.jobs.get(name)?.confinement,
       },
     },
     stamp: state.versionsOf(name).at(-1)?.stamp ?? {},

@@ -44,6 +44,8 @@ export async function prepareImages(
   job: JobRequest,
   options: Options,
 ): Promise<Pick<JobSubmission, "images">> {
+  // A take-over keeps the images that Compose has run.
+  if (job.request.body.takeOver) return {};
   const progress = new Progress({ json: false, quiet: options.quiet });
   const pull = options.pull === true;
   const tags = new BuildTags();

@@ -35,17 +35,16 @@ export class Channel {
    * Opens a channel through the node that answered last. Throws OrchError with the reason if the
    * task or its node refuses.
    */
-  static async open(
-    client: Client,
-    task: string,
-    kind: ChannelKind,
-    options: object,
-  ): Promise<Channel> {
+  static open(client: Client, task: string, kind: ChannelKind, options: object): Promise<Channel> {
+    return Channel.openAt(client, `/v1/tasks/${encodeURIComponent(task)}/${kind}`, options);
+  }
+
+  /** Like `open`, for any route that answers with a channel. */
+  static async openAt(client: Client, path: string, options: object): Promise<Channel> {
     const endpoint = client.endpoint;
     const tunnelled = await client.dial(endpoint).catch((error: unknown) => {
       throw error instanceof OrchError ? error : lost(endpoint.host, reasonOf(error));
     });
-    const path = `/v1/tasks/${encodeURIComponent(task)}/${kind}`;
     const socket = await openWebSocket(endpoint, path, tunnelled);
     const stream = createWebSocketStream(socket, { readableObjectMode: true });
     // The reader of the outputs also receives this error.

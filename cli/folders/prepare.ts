@@ -36,6 +36,7 @@ interface Submission {
   readonly origin: Origin | null;
   readonly warnings: readonly Problem[];
   readonly only?: readonly string[];
+  readonly compose?: { readonly takeOver?: unknown };
 }
 
 export interface Placed<S> {
@@ -68,6 +69,8 @@ export async function prepareFolders<S extends Submission>(
   const problems = fates.flatMap(([mount, fate]) =>
     fate.kind === "refused" ? problemAtMount(mount, fate.message, fate.hint) : [],
   );
+  if (submission.compose?.takeOver && !situation.isNode)
+    problems.push(...fates.flatMap(lackedByTakeOver));
   if (problems.length > 0) throw new OrchError(invalidFault(submission.file, problems));
   const away = awayOf(fates);
   const { startsOf } = await import("./seeds.ts");
@@ -91,7 +94,8 @@ export async function prepareFolders<S extends Submission>(
     document: documentData(withPlaces(read.document, new Map([...places, ...dropped]))),
   };
   const tell = async (): Promise<void> => {
-    if (quiet || away.length === 0) return;
+    // A take-over says itself where the folders are.
+    if (quiet || away.length === 0 || submission.compose?.takeOver) return;
     const { awayNotes, readRecords, usersOf } = await import("./notes.ts");
     const { job, services } = situation;
     const [records, nodes] = await Promise.all([
@@ -129,7 +133,8 @@ async function survey(
   ]);
   const { keyOf } = await import("./send.ts");
   const { lostPaths } = await import("./seeds.ts");
-  const services = present?.spec.services ?? [];
+  const recorded = records.map((record) => record.name);
+  const services = present?.spec.services ?? (await takenOver(client, job, recorded));
   const listings = new Map<string, Listing>();
   return {
     job,
@@ -137,7 +142,7 @@ async function survey(
     isNode: machine.bootId === bootId(),
     hasSeeds: machine.featureLevel >= 3,
     services,
-    recorded: records.map((record) => record.name),
+    recorded,
     lost: await lostPaths(client, { job, services }, records),
     list: (path) => {
       const listing = listings.get(path) ?? listEntries(path);
@@ -147,6 +152,27 @@ async function survey(
     isFile: (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true,
     emptyKey: await keyOf("", EMPTY_FOLDER),
   };
+}
+
+/** After `orch down`, a job gets the folders again that it has taken over from Compose. */
+async function takenOver(
+  client: Client,
+  job: string,
+  recorded: readonly string[],
+): Promise<Situation["services"]> {
+  const { isInHome, pathName } = await import("../../state/tasks/volume.ts");
+  if (!recorded.some((name) => name.startsWith(`${job}:`) && !isInHome(job, name))) return [];
+  const answer = await client.get("/v1/jobs/{name}/take-over", { name: job }).catch((error) => {
+    return faultOf(error).code === "too-old" ? null : unlessMissing(error);
+  });
+  const folders = (answer?.takeOver?.folders ?? []).filter(({ source }) =>
+    recorded.includes(pathName(job, source)),
+  );
+  return folders.map(({ service: name, ...folder }) => ({
+    name,
+    files: [],
+    volumes: [{ kind: "bind", ...folder, readOnly: false, shared: false }],
+  }));
 }
 
 function unlessMissing(error: unknown): null {
@@ -199,6 +225,12 @@ function emptyWarnings(fates: readonly (readonly [RelativeMount, Fate])[]): read
   const message = `${someInWords(names)} ${names.length === 1 ? "does" : "do"} not exist, so tasks get an empty folder instead`;
   const hint = "Check the path, or create the folder.";
   return mounts.map((mount) => problemAtMount(mount, message, hint));
+}
+
+function lackedByTakeOver([mount, { kind }]: readonly [RelativeMount, Fate]): readonly Problem[] {
+  if (kind !== "empty") return [];
+  const message = `${mount.written} does not exist here, so the job would lack the files that Compose has there`;
+  return [problemAtMount(mount, message, "Copy it from the server, or run this command there.")];
 }
 
 function stayWarning([mount, fate]: readonly [RelativeMount, Fate]): readonly Problem[] {

@@ -47,10 +47,7 @@ export async function sendFolder(
       createdMs: null,
       origin: "job",
     } as const;
-    await sendArtifact(client, about, progress.set, async () => ({
-      blobs: [key],
-      sources: new Map(),
-    }));
+    await sendArtifact(client, about, progress.set, async () => [key]);
     progress.finish(name);
     return key;
   }

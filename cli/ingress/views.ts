@@ -1,9 +1,10 @@
-import type { DomainView, IngressProblem, IngressView, ProxyView } from "../../contract/ingress.ts";
+import type { IngressProblem, IngressView, ProxyView } from "../../contract/ingress.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { IngressSettings } from "../../state/ingress/routes.ts";
 import { constraintText } from "../../state/services/constraint.ts";
 import { formatAge } from "../duration.ts";
 import { print, printTable } from "../output/output.ts";
+import type { Address } from "./addresses.ts";
 
 export const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
 
@@ -43,13 +44,15 @@ export function printBelow(lines: readonly string[]): void {
 }
 
 /** Says why routes are not served or their certificates are not renewed, and what to do. */
-export function routeProblems(routes: readonly DomainView[], nowMs: number): readonly string[] {
+export function routeProblems(routes: readonly Address[], nowMs: number): readonly string[] {
   return grouped(
-    routes.flatMap(({ url, job, service, state, problem, nextAttemptAt, probeStatus }) => {
-      const erring = probeStatus && {
-        message: `It answers with the status ${probeStatus}`,
-        hint: `See \`orch logs ${job}.${service}\`.`,
-      };
+    routes.flatMap((route) => {
+      const { url, state, problem, nextAttemptAt } = route;
+      const erring = "job" in route &&
+        route.probeStatus && {
+          message: `It answers with the status ${route.probeStatus}`,
+          hint: `See \`orch logs ${route.job}.${route.service}\`.`,
+        };
       const reason = problem ?? (state === "waiting" ? WAITING : erring || null);
       if (reason === null) return [];
       const next =

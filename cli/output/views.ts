@@ -47,7 +47,7 @@ export function nodeTable(nodes: readonly NodeView[]): Table {
     ],
     rows: nodes.map((node) => [
       node.name,
-      `${node.status ?? "unknown"}${node.diskPressure === null ? "" : ", disk pressure"}`,
+      `${node.status ?? "unknown"}${node.diskPressure === null ? "" : ", disk pressure"}${node.degradedSince ? ", degraded" : ""}`,
       roleText(node),
       share(node, (resources) => resources.cpuMilli / 1_000),
       share(node, (resources) => resources.memoryMib),
@@ -57,8 +57,10 @@ export function nodeTable(nodes: readonly NodeView[]): Table {
       driverText(node),
       node.datacenter ?? "-",
     ]),
-    styles: nodes.map(({ status, engineLostAt, diskPressure }) =>
-      status === "ready" && engineLostAt === null && diskPressure === null ? null : "yellow",
+    styles: nodes.map(({ status, engineLostAt, diskPressure, degradedSince }) =>
+      status === "ready" && !degradedSince && engineLostAt === null && diskPressure === null
+        ? null
+        : "yellow",
     ),
   };
 }

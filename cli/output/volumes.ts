@@ -85,8 +85,9 @@ export function printOperations(operations: readonly OperationView[], nowMs: num
   );
 }
 
-function kindOf({ kind, snapshot, isLastGood }: KeptView): string {
+function kindOf({ kind, snapshot, isLastGood, isFiles }: KeptView): string {
   if (snapshot !== undefined) return `snapshot ${snapshot}`;
   if (isLastGood === true) return "last good";
+  if (isFiles === true) return "replaced files";
   return kind === "work" ? "capture" : kind;
 }

@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { AddFlags } from "../commands/cluster/backup-targets.ts";
-import { withContext } from "../context.ts";
+import type { FilesFlags } from "../commands/volumes/files.ts";
+import { collect, withContext } from "../context.ts";
 
 export function addBackup(program: Command): void {
   const backup = program
@@ -15,6 +16,7 @@ export function addBackup(program: Command): void {
     .argument("<name>")
     .argument("<repository>", "s3:HOST/BUCKET, or an absolute path that all nodes share")
     .option("--every <duration>", "such as 6h or 7d, or never (default: daily)")
+    .option("--verify-every <duration>", "verify each job so often, such as 7d (default: never)")
     .option("--keep-last <n>", "keep so many of the newest backups (default: 3)")
     .option("--keep-daily <n>", "also keep the last one of so many days (default: 7)")
     .option("--keep-weekly <n>", "also keep the last one of so many weeks (default: 4)")
@@ -33,14 +35,19 @@ export function addBackup(program: Command): void {
         name === undefined ? backupLs(context) : snapshotLs(context, name),
       );
     });
+  addFiles(backup);
   backup
     .command("run")
     .description("back up everything now, and wait for it")
     .argument("[name]", "the target (default: all)")
-    .action(async (name: string | undefined, _flags: unknown, command: Command) => {
-      const { backupRun } = await import("../commands/cluster/backup-targets.ts");
-      await withContext(command, (context) => backupRun(context, name));
+    .option("--job <job>", "only the data of this job")
+    .action(async (name: string | undefined, { job }: { job?: string }, command: Command) => {
+      const { backupJob, backupRun } = await import("../commands/cluster/backup-targets.ts");
+      await withContext(command, (context) =>
+        job === undefined ? backupRun(context, name) : backupJob(context, job, name),
+      );
     });
+  addVerify(backup);
   backup
     .command("accept")
     .description("let the backups age out that another writer has made under this cluster's id")
@@ -56,6 +63,34 @@ export function addBackup(program: Command): void {
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { backupRm } = await import("../commands/cluster/backup-targets.ts");
       await withContext(command, (context) => backupRm(context, name));
+    });
+}
+
+function addFiles(backup: Command): void {
+  addSnapshotChoice(backup.command("files"))
+    .description("list a folder of a volume as its backup has it, or a snapshot of its job")
+    .argument("<volume>", "a name from `orch volume ls`")
+    .argument("[path]", "from the top of the volume, or absolute as in its containers", ".")
+    .option("--slot <n>", "the replica, if each has its own data")
+    .option("--from <name>", "the backup target (default: the one with its latest backup)")
+    .action(async (volume: string, path: string, flags: FilesFlags, command: Command) => {
+      const { listFiles } = await import("../commands/volumes/files.ts");
+      await withContext(command, (context) => listFiles(context, volume, path, flags));
+    });
+}
+
+function addVerify(backup: Command): void {
+  backup
+    .command("verify")
+    .summary("prove that each job works with its newest backup")
+    .description(
+      "Restores each job's newest backup into an isolated clone, waits until it works, runs its `x-orch.verify` commands, and removes it.",
+    )
+    .argument("[name]", "the target (default: all)")
+    .option("--job <job>", "only this job; can be repeated", collect)
+    .action(async (name: string | undefined, flags: { job?: string[] }, command: Command) => {
+      const { backupVerify } = await import("../commands/cluster/backup-verify.ts");
+      await withContext(command, (context) => backupVerify(context, name, flags));
     });
 }
 

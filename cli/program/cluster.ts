@@ -1,4 +1,4 @@
-import type { Command } from "commander";
+import { Argument, type Command } from "commander";
 import type { RestoreFlags } from "../commands/cluster/restore.ts";
 import { handToNode, withContext } from "../context.ts";
 import type { ImportFlags } from "../import/swarm.ts";
@@ -34,6 +34,19 @@ export function addCluster(program: Command): void {
     .action(async (_flags: unknown, command: Command) => {
       const { clusterRelease } = await import("../commands/cluster/cluster.ts");
       await withContext(command, clusterRelease);
+    });
+  cluster
+    .command("degraded")
+    .description("show or choose what is done about nodes that work badly")
+    .addArgument(
+      new Argument(
+        "[policy]",
+        "`treat` lets other nodes take their work, and `report` only names them",
+      ).choices(["treat", "report"]),
+    )
+    .action(async (policy: "treat" | "report" | undefined, _flags: unknown, command: Command) => {
+      const { clusterDegraded } = await import("../commands/cluster/cluster.ts");
+      await withContext(command, (context) => clusterDegraded(context, policy));
     });
   addUpgrades(cluster);
   addRecovery(cluster);
@@ -82,6 +95,7 @@ function addRecovery(cluster: Command): void {
     .description("restore the jobs, configs and secrets that the cluster does not have")
     .argument("[file]", "the backup, or - for stdin")
     .option("--dry-run", "only show what would be restored")
+    .option("--isolated", "as a trial: no outside connections, schedules, backups or messages")
     .option("--passphrase-file <file>", "the passphrase of the secrets in the backup")
     .option(
       "--from <repository>",

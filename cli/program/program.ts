@@ -23,7 +23,7 @@ import { addNetwork } from "./network.ts";
 import { addNode } from "./node.ts";
 import { addImage } from "./image.ts";
 import { addCert, addDomain, addIngress } from "./ingress.ts";
-import { addStatus, addUi } from "./ui.ts";
+import { addPage, addStatus, addUi } from "./ui.ts";
 import { addSnapshot } from "./snapshot.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
@@ -32,6 +32,7 @@ import { addKey } from "./key.ts";
 import { addNotify } from "./notify.ts";
 import { addToken } from "./token.ts";
 import { addBackup } from "./backup.ts";
+import { addClones } from "./clone.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
 
@@ -153,6 +154,7 @@ function addCommands(program: Command): void {
   addIngress(program);
   addDomain(program);
   addCert(program);
+  addPage(program);
   program.commandsGroup("This machine:");
   addContext(program);
   addDoctor(program);
@@ -311,6 +313,7 @@ function addJob(program: Command): void {
   addJobVerbs(job);
   addTrigger(job);
   addPromote(job);
+  addClones(job);
   job
     .command("rm")
     .description("remove stopped jobs with their tasks, containers and output; volumes stay")

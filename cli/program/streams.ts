@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { ExecFlags } from "../commands/jobs/exec.ts";
 import type { StatsFlags } from "../commands/jobs/stats.ts";
+import type { CopyFlags } from "../commands/jobs/cp.ts";
 import { collect, flagsOf, withContext, withTarget } from "../context.ts";
 
 /** The commands that connect with running tasks. */
@@ -26,9 +27,11 @@ export function addStreams(program: Command): void {
     )
     .argument("<source>", "the file or folder to copy")
     .argument("<destination>", "a folder to copy it into, or its new path")
-    .action(async (from: string, to: string, _flags: unknown, command: Command) => {
+    .option("-a, --archive", "keep the numeric owners; a copy to this machine needs root for that")
+    .option("--chown <user[:group]>", "give the copy in the task this owner, by name or number")
+    .action(async (from: string, to: string, flags: CopyFlags, command: Command) => {
       const { cp } = await import("../commands/jobs/cp.ts");
-      await withContext(command, (context) => cp(context, from, to));
+      await withContext(command, (context) => cp(context, from, to, flags));
     });
   program
     .command("port-forward")

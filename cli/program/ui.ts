@@ -38,3 +38,29 @@ export function addStatus(program: Command): void {
       return withContext(command, status);
     });
 }
+
+export function addPage(program: Command): void {
+  const page = program
+    .command("page")
+    .summary("put the page of `orch ui` on a domain, with a login")
+    .description("Puts the page of `orch ui` on a domain of the ingress, for people with a token.")
+    .commandsGroup("HTTPS:");
+  page
+    .command("publish")
+    .summary("serve the page on a domain, or move it to another")
+    .description(
+      "Serves the page on a domain, and waits until every working proxy does. People log in with a token of `orch token create`, and have only its rights.",
+    )
+    .argument("<domain>", "a domain that no service has")
+    .action(async (domain: string, _flags: unknown, command: Command) => {
+      const { publishPage } = await import("../commands/https/page.ts");
+      await withContext(command, (context) => publishPage(context, domain));
+    });
+  page
+    .command("unpublish")
+    .description("take the page off its domain, and end all logins")
+    .action(async (_flags: unknown, command: Command) => {
+      const { unpublishPage } = await import("../commands/https/page.ts");
+      await withContext(command, unpublishPage);
+    });
+}

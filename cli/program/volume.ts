@@ -40,7 +40,7 @@ export function addVolume(program: Command): void {
   volume
     .command("prune")
     .description(
-      "delete old data that moves and recoveries have kept, and unwanted copies; asks first",
+      "delete old data that moves, recoveries and restores have kept, and unwanted copies; asks first",
     )
     .argument("[volume]", VOLUME)
     .option("--node <node>", "only the data on this node")
@@ -112,14 +112,28 @@ function addOperations(volume: Command): void {
       await withContext(command, (context) => volumeAccept(context, name, flags));
     },
   );
-  addSnapshotChoice(add("restore", "return a volume to the time of a backup; asks first"))
+  addSnapshotChoice(
+    add("restore", "return a volume, or one file or folder, to the time of a backup; asks first"),
+  )
+    .option(
+      "--path <path>",
+      "only this file or folder, while the services run; `orch backup files` lists them",
+      collect,
+    )
+    .option(
+      "--to <dir>",
+      "put the files into this folder of your computer, and leave the volume alone",
+    )
     .option("--from <name>", "the backup target (default: the one with its latest backup)")
     .option("--node <node>", "where the data goes (default: where it is)")
     .option("-y, --yes", YES)
     .option("-d, --detach", DETACH)
     .action(async (name: string, flags: VolumeRestoreFlags, command: Command) => {
-      const { volumeRestore } = await import("../commands/volumes/from-backup.ts");
-      await withContext(command, (context) => volumeRestore(context, name, flags));
+      const restore =
+        (flags.path ?? flags.to) === undefined
+          ? (await import("../commands/volumes/from-backup.ts")).volumeRestore
+          : (await import("../commands/volumes/files.ts")).restoreFiles;
+      await withContext(command, (context) => restore(context, name, flags));
     });
   add("cancel", "end a move, copy, recovery, backup or restore; the data stays as it was").action(
     async (name: string, flags: OperationFlags, command: Command) => {

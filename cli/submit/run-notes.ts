@@ -20,7 +20,9 @@ export async function versionNotes(
   const diff = await client.get("/v1/jobs/{name}/diff", { name, to: version }).catch(() => null);
   if (diff === null) return [];
   if (diff.from === null)
-    return [`Job ${name} is new. It begins at version ${version}, above those of removed jobs.`];
+    return [
+      `Job ${name} is new. It begins at version ${version}, above those of removed jobs and clones.`,
+    ];
   return diff.services.flatMap(({ service, keys }) => {
     const { from = null, to = null } = keys.find(({ key }) => key === "deploy.replicas") ?? {};
     if (from === null || to === null) return [];

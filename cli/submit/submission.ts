@@ -1,4 +1,5 @@
 import { basename, dirname, join, resolve } from "node:path";
+import type { JobSubmission } from "../../contract/submission.ts";
 import { buffer as readAll } from "node:stream/consumers";
 import type { Build } from "../../compose/build/build.ts";
 import { documentData, type DocumentData } from "../../compose/document/data.ts";
@@ -60,6 +61,8 @@ export interface ComposeSubmission {
   readonly builds: readonly Build[];
   /** The services to deploy. Without it, the whole job is deployed. */
   readonly only?: readonly string[];
+  /** What to do about the same project under Docker Compose. */
+  readonly compose?: Pick<JobSubmission, "takeOver" | "ignoreCompose">;
   /** The flags that have chosen the job. See `flagsSchema`. */
   readonly flags?: readonly string[];
 }
@@ -275,8 +278,8 @@ export async function submitPlan(
 
 /** The name of a job in the API, and the body that describes it. */
 export function requestOf(submission: ComposeSubmission): InputOf<"PUT /v1/jobs/{name}"> {
-  const { name, content, file, defaultName, origin, only } = submission;
-  const body = { ...content, file, defaultName, origin, bootId: bootId(), only };
+  const { name, content, file, defaultName, origin, only, compose } = submission;
+  const body = { ...content, file, defaultName, origin, bootId: bootId(), only, ...compose };
   return { name: name ?? "-", body };
 }
 

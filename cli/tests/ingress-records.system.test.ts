@@ -142,3 +142,15 @@ test("a trusted proxy needs feature level 3", async () => {
     message: expect.stringContaining("trusted proxy"),
   });
 });
+
+test("a restore ends with a warning that it has left out the floating address", async () => {
+  const [old, fresh] = [await start(2), await start(2)];
+  const put = { kind: "config-put", name: "ingress:failover", data: "e30" } as const;
+  const command = { ...put, ifVersion: null };
+  await old.backend.request({ kind: "write", key: "k", command }, 5_000);
+  const file = join(old.folder, "backup");
+  await run(old, "cluster", "backup", file);
+  expect((await run(fresh, "cluster", "restore", file)).stderr).toMatch(
+    /Warning: the floating address .* --address or --hook\.\n$/,
+  );
+});

@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { about, advice } from "../../conditions/condition.ts";
-import type { CertificateView, DomainView, ProxyView } from "../../contract/ingress.ts";
+import type { CertificateView, DomainView, PageView, ProxyView } from "../../contract/ingress.ts";
 import {
   type ApiHandler,
   type Finished,
@@ -240,6 +240,35 @@ test("`ingress enable` puts the settings back if the new ones stop all proxies",
   const done = await run("ingress", "enable", "--http-port", "22");
   expect([done.code, done.stderr]).toEqual([1, expect.stringMatching(/put back.*again on n0/s)]);
   expect(puts()).toEqual([{ ...SETTINGS, httpPort: 22 }, SETTINGS]);
+});
+
+const PAGE: PageView = {
+  domain: "orch.example.com",
+  url: "https://orch.example.com",
+  state: "serving",
+  certificate: { ...CERTIFICATE, name: "a.example" },
+  problem: PROBLEM,
+  nextAttemptAt: null,
+};
+
+test.each([
+  ["domain ls", /^https:..orch.example.com +\(page\) +- +- +serving .*Correct its DNS/ms],
+  ["domain ls --quiet", /^orch.example.com$/m],
+  ["ingress disable", /take orch.example.com offline/],
+  ["cert rm a.example", /take orch.example.com offline/],
+  ["cert add FILE FILE", /It serves orch.example.com/],
+  ["page publish orch.example.com", /on n1, so clients/],
+])("`%s` knows the published page and its proxies", async (line, words) => {
+  api = await TestApi.start({
+    "GET /v1/ingress": sendJson({ ...ingress("serving", "failing"), page: PAGE }),
+    "GET /v1/domains": sendJson([]),
+    "POST /v1/certificates": sendJson({ ...WRITTEN, certificate: CERTIFICATE }),
+    "PUT /v1/ingress/page": sendJson(WRITTEN),
+  });
+  const file = join(api.folder, "both.pem");
+  writeFileSync(file, "-----BEGIN CERTIFICATE-----");
+  const { stdout, stderr } = await run(...line.replaceAll("FILE", file).split(" "));
+  expect(stdout + stderr).toMatch(words);
 });
 
 const RUN = ["run", "--name", "hello", "--image", "a", "--domain", SERVED.domain];

@@ -1,12 +1,18 @@
+import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFile } from "node:fs/promises";
 import { expect, onTestFinished, test } from "vitest";
+import { encodeOutput } from "../../lib/channel.ts";
+import { encodeStep, EXIT } from "../../node/features/files/requests.ts";
 import { keyOf } from "../../state/data/records.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { finished, ORCH, orch, sendJson, startOrch, TestApi } from "../../test/fixtures/api.ts";
 import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
+import { shell } from "../../test/fixtures/data-disk.ts";
 import { database, DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
 import { dockerRequest } from "../../test/fixtures/docker-api.ts";
+import { installedOrch } from "../../test/fixtures/installed.ts";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
 import { spawnOrch } from "../../test/fixtures/orch-process.ts";
 import { NEVER } from "../../test/fixtures/scenes.ts";
@@ -67,6 +73,35 @@ test("a move names all that goes along, and its old data stays until it is prune
   expect(await run("volume prune --node c --json")).toBe("[]\n");
   expect(await run("volume prune -y")).not.toContain("Warning");
   expect(scene.a.node.replica.state.keptData.size).toBe(0);
+});
+
+test("single files are refused below feature level 4", async () => {
+  const { run } = await serve(new DataScene().startOnB(database()));
+  expect(await run("backup files j_files", 1)).toMatch(/need feature level 4.*finalize/s);
+});
+
+test("a user without root's rights can download a read-only folder", async () => {
+  need("namespaces");
+  const { server, ORCH_HOST } = await serve(new DataScene().startOnB(database()));
+  const script = "mkdir -p data/in; echo a >data/in/a; chmod -R a-w data; tar -cf a.tar data";
+  shell(server.folder, `${script}; chmod -R u+w data`);
+  server.backend.featureLevel = 4;
+  async function* openFiles(): AsyncIterable<Uint8Array> {
+    yield encodeOutput({ kind: "started", hasTerminal: false, file: null });
+    yield encodeStep({ source: { kind: "replaced", id: "replaced", at: null, target: null } });
+    yield encodeOutput({ kind: "stdout", data: await readFile(`${server.folder}/a.tar`) });
+    yield EXIT;
+  }
+  Object.defineProperty(server.backend, "openFiles", { value: openFiles });
+  const words = ["--map-user=1000", "--map-group=1000", installedOrch()];
+  words.push(..."volume restore j_files --path site --to old".split(" "));
+  const options = { cwd: server.folder, env: { ...process.env, ORCH_HOST } };
+  expect(await finished(spawn("unshare", words, options))).toMatchObject({
+    code: 0,
+    stderr: expect.not.stringContaining("Error"),
+  });
+  const look = "ls -A old; stat -c %A old/site; cat old/site/in/a; chmod -R u+w old";
+  expect(shell(server.folder, look)).toMatch(/^site\ndr-x\S+\na\n$/);
 });
 
 test("a move fails if the data does not arrive, or if its service does not start", async () => {

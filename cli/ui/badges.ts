@@ -51,6 +51,7 @@ export function nodeBadge(node: NodeView): Badge {
   if (node.status === "down") return { text: "down", tone: "bad" };
   if (isAway(node)) return { text: "suspect", tone: "warn" };
   if (node.engineLostAt !== null) return { text: "no Docker", tone: "bad" };
+  if (node.degradedSince) return { text: "degraded", tone: "warn" };
   if (node.diskPressure !== null) return { text: "disk pressure", tone: "warn" };
   if (node.status === null) return { text: "unknown", tone: "idle" };
   return { text: node.status, tone: node.status === "ready" ? "good" : "busy" };

@@ -12,9 +12,9 @@ import { Watcher } from "./watcher.ts";
 import { orchWith } from "../output/command-line.ts";
 
 const HOST = "127.0.0.1";
-const MAX_REQUEST_BYTES = 16 << 10;
+export const MAX_REQUEST_BYTES: number = 16 << 10;
 
-const HEADERS = {
+export const HEADERS: Readonly<Record<string, string>> = {
   "content-security-policy": [
     "default-src 'none'",
     "script-src 'self'",

@@ -8,6 +8,7 @@ import {
   type PageMessage,
   type PageRequest,
   pageRequestSchema,
+  type Right,
   type Subject,
   type View,
 } from "../../contract/page.ts";
@@ -20,19 +21,23 @@ import { feedRequests } from "./request-feed.ts";
 import type { Views } from "./views.ts";
 import type { Watcher } from "./watcher.ts";
 import type { Orch } from "../output/command-line.ts";
+import type { Stamp } from "../../state/jobs/job-history.ts";
 
 const STATUS_MS = 1_000;
 /** A page that has this much unread gets nothing more until it has caught up. */
 const MAX_UNREAD_BYTES = 4 << 20;
 const POLICY_VIOLATION = 1008;
 
-/** What all pages of one `orch ui` share. */
+/** What all pages of one `orch ui` share, or those of one token on a published page. */
 export interface Shared {
   readonly client: Client;
   readonly watcher: Watcher;
   readonly views: Views;
   readonly orch: Orch;
   readonly isReadOnly: boolean;
+  readonly denied?: readonly Right[];
+  /** For the history of jobs. Without it, the sender is this process's user. */
+  readonly stamp?: Stamp;
 }
 
 interface Showing {
@@ -137,9 +142,9 @@ export class Session {
   }
 
   async #preview(id: number, action: Action): Promise<Answer> {
-    const { client, orch, isReadOnly } = this.#shared;
-    if (isReadOnly)
-      throw new OrchError(fault("forbidden", "This page is read-only", "Leave out --read-only."));
+    const { client, orch, isReadOnly, denied } = this.#shared;
+    const hint = denied ? "Log in with a token that has more rights." : "Leave out --read-only.";
+    if (isReadOnly) throw new OrchError(fault("forbidden", "This page is read-only", hint));
     const proposal = await propose(client, action, orch);
     if (id > (this.#proposed?.id ?? -1)) this.#proposed = { ...proposal, id, key: randomUUID() };
     return { kind: "preview", preview: proposal.preview };
@@ -149,12 +154,13 @@ export class Session {
     if (this.#proposed?.id !== preview)
       throw new OrchError(fault("conflict", "This preview is out of date", "Begin again."));
     const { route, input, key, ifVersion } = this.#proposed;
-    await this.#shared.client.write(route, input, { key, ifVersion });
+    const { client, stamp } = this.#shared;
+    await client.write(route, input, { key, ifVersion, ...(stamp && { stamp }) });
     return { kind: "done" };
   }
 
   #sendStatus(): void {
-    const { client, watcher, isReadOnly } = this.#shared;
+    const { client, watcher, isReadOnly, denied = [] } = this.#shared;
     const { link } = watcher.link.kind === "live" ? this.#basis : watcher;
     const { confirmedMs } = this.#basis;
     const ageMs = confirmedMs === null ? null : Math.abs(Date.now() - confirmedMs);
@@ -162,7 +168,7 @@ export class Session {
     const { endpoint, dateMs } = client;
     this.#send({
       kind: "status",
-      status: { link, ageMs, host: endpoint.host, dateMs, isReadOnly, problems },
+      status: { link, ageMs, host: endpoint.host, dateMs, isReadOnly, problems, denied },
     });
   }
 

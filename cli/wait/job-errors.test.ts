@@ -77,3 +77,17 @@ test("an update says that it waits for Traefik when nothing else is left", () =>
     "updating, 3 of 3 done: keeps an old task until Traefik has polled",
   ]);
 });
+
+test("the output of a failed update stands below its own version, if the rollback fails too", () => {
+  const cluster = new RollingCluster(
+    { replicas: 1, update: { order: "stop-first" } },
+    { featureLevel: 4 },
+  );
+  cluster.update("dies");
+  for (const node of cluster.state.nodes.keys()) cluster.troubles.set(node, "dies");
+  let failure = judgementOf(cluster, 2);
+  for (; typeof failure !== "object"; failure = judgementOf(cluster, 2)) cluster.run(1);
+  cluster.run(60);
+  const { message } = failedError(seen(cluster), failure, ["unknown option"]);
+  expect(message).toMatch(/\n {2}Version 2 failed.*\n.*\n {4}unknown option\n {2}Version 3 failed/);
+});

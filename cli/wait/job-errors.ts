@@ -4,6 +4,7 @@ import type { Condition } from "../../contract/conditions.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
+import { sentences } from "../../lib/words.ts";
 import { newestOfSlots, parseAnswer } from "../boundary.ts";
 import type { Client } from "../client/client.ts";
 import { commandsOf } from "../output/command-line.ts";
@@ -60,11 +61,14 @@ export function failedError(
   );
   const usual = isServing(seen.job) ? "runs only in part" : "does not run";
   const how = code === "task-unknown" ? "is not known to work" : usual;
+  // After a failed rollback, the condition is about that. The output is still that of the update.
+  const later = task !== null && (own?.task ?? task) !== task ? own : undefined;
   const lines = [
     isUpdate ? (own?.summary ?? `The update of job ${name} has failed`) : `Job ${name} ${how}`,
-    `  ${own?.cause ?? cause}`,
+    `  ${later ? sentences(cause) : (own?.cause ?? cause)}`,
     ...(output.length === 0 ? [] : [`  The last lines of task ${task}:`]),
     ...output.map((line) => `    ${line}`),
+    ...(later ? [`  ${later.cause}`] : []),
     ...linesOf(others),
   ];
   const commands = own

@@ -58,7 +58,7 @@ function stuckFault(operation: OperationView): Fault {
   return fault("unknown", message, "The cluster keeps trying. `orch status` says what you can do.");
 }
 
-function lineOf({ subject, message, progress, trouble }: OperationView): ProgressLine {
+export function lineOf({ subject, message, progress, trouble }: OperationView): ProgressLine {
   const left = progress?.leftMs ? `, ${formatAge(progress.leftMs + 999)} left` : "";
   return {
     key: subject,

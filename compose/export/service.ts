@@ -51,6 +51,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly StoredFile
       "x-orch": section({
         domain: service.routes?.map((route) => routeEntry(route, allFiles)),
         active: service.active && activeEntry(service.active),
+        verify: service.verify,
         data: dataKeys(service, null),
         ...batchEntries(service),
         max_concurrent: service.maxConcurrent,

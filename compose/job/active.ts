@@ -30,7 +30,7 @@ export function withActive(
   };
   const intervalMs = durationMs("interval") ?? DEFAULTS.activeIntervalMs;
   const timeoutMs = durationMs("timeout") ?? DEFAULTS.activeTimeoutMs;
-  const test = readCommand(reading, fields.get("test"), field);
+  const test = readCommand(reading, fields.get("test"), field, ["the active check", HINT]);
   if (isBatch(service))
     refuse(reading, field, "a batch service has no active task", "Remove active.");
   if (service.ports.some(({ mode, address }) => (mode ?? address) !== undefined)) {
@@ -41,10 +41,28 @@ export function withActive(
   return test === null ? service : { ...service, active: { test, intervalMs, timeoutMs } };
 }
 
+/** Adds `x-orch.verify`, the command that judges a restored backup. */
+export function withVerify(
+  reading: Reading,
+  entry: Field,
+  service: ServiceSpec,
+  featureLevel: number,
+): ServiceSpec {
+  const field = below(entry, "x-orch", "verify");
+  if (field === null) return service;
+  requireLevel(reading, field, featureLevel, 4);
+  const hint = "Write a command that fails if the data is wrong, such as `verify: test -s app.db`.";
+  const verify = readCommand(reading, field, field, ["the check of a backup", hint]);
+  if (isBatch(service))
+    refuse(reading, field, "the check needs a task that keeps running", "Give it to a service.");
+  return verify === null ? service : { ...service, verify };
+}
+
 function readCommand(
   reading: Reading,
   field: Field | undefined,
   owner: Field,
+  [what, hint]: readonly [string, string],
 ): readonly string[] | null {
   const problems = reading.problems.size;
   // As a line for the shell, `true` would make all replicas active.
@@ -53,5 +71,5 @@ function readCommand(
     field === undefined || isNothing(field) || isSwitch ? null : readTest(reading, field);
   if (test !== null && test[0] !== "NONE") return test;
   if (reading.problems.size > problems) return null;
-  return refuse(reading, field ?? owner, "the active check needs a command", HINT);
+  return refuse(reading, field ?? owner, `${what} needs a command`, hint);
 }

@@ -154,3 +154,14 @@ test("the keys appear in a diff, and only replicas that begin to share restart",
   expect(hasSameTasks(before, after)).toBe(true);
   expect(hasSameTasks(before, dbOf(file("replicas: share")))).toBe(false);
 });
+
+test("the services take the job's partition, unless they have their own", () => {
+  const text = `services:
+  db: {image: db, volumes: [v:/v]}
+  web: {image: web, x-orch: {partition: at-least-one}}
+volumes: {v: {}}
+x-orch: {partition: at-most-one, data: {${RECOVER}}}`;
+  const partitions = servicesOf(parseText(text)).map(({ partition }) => partition);
+  expect(partitions).toEqual(["at-most-one", "at-least-one"]);
+  expect(JSON.stringify(parseText(text.replace("at-most-one", "one")))).toContain("at-most-one");
+});

@@ -32,7 +32,7 @@ import {
 } from "./reading.ts";
 import { contentsOf, readTopFiles } from "./files.ts";
 import { TOP, TOP_X_ORCH } from "./sections.ts";
-import { readService, type JobScope } from "./service.ts";
+import { readPartition, readService, type JobScope } from "./service.ts";
 import { readTopVolumes } from "./top-volumes.ts";
 import { quote, type Tree } from "../document/tree.ts";
 import { withPreStart } from "./pre-start.ts";
@@ -42,7 +42,7 @@ import { withRoutes } from "./routes.ts";
 import { settleSidecars } from "./sidecars.ts";
 import { noteStackRestarts } from "./stack-defaults.ts";
 import { type DataScope, withData } from "./data.ts";
-import { withActive } from "./active.ts";
+import { withActive, withVerify } from "./active.ts";
 
 /** A document that was read from Compose files, perhaps on another machine. */
 export interface DocumentOptions {
@@ -101,7 +101,7 @@ export function parseDocument(
   if (isNothing(root)) refuse(reading, root, `${options.file} is empty`, "Add services.");
   const fields = readSection(reading, root, TOP);
   const orch = fields.get("x-orch");
-  if (orch !== undefined) readSection(reading, orch, TOP_X_ORCH);
+  const ofJob = orch && readSection(reading, orch, TOP_X_ORCH);
   const volumes = fields.get("volumes");
   const networks = fields.get("networks");
   const scope: JobScope = {
@@ -111,6 +111,7 @@ export function parseDocument(
     ports: { claims: new Map(), count: 0 },
     datacenters: readDatacenters(reading, root) ?? [],
     moveRules: readMoveRules(reading, root),
+    partition: readPartition(reading, ofJob?.get("partition")),
     standing: readStanding(reading, root),
     // Until an upgrade is finalized, old and new nodes must make the same job of a file.
     obeysRestart: (type) => (options.featureLevel ?? Infinity) >= (isBatch({ type }) ? 2 : 3),
@@ -158,11 +159,9 @@ function readServices(
   const specs = entries.slice(0, MAX_SERVICES).map(([name, { keyAt, field: service }]) => {
     const message = problemOfName(name, taken);
     if (message !== null) reading.problems.add(service.path, keyAt, message, NAME_HINT);
-    const spec = withActive(
-      reading,
-      service,
+    const spec = [withActive, withVerify].reduce(
+      (read, withCheck) => withCheck(reading, service, read, data.featureLevel),
       readService(reading, name, service, scope),
-      data.featureLevel,
     );
     return {
       ...withDemand(reading, service, scope.standing, spec),

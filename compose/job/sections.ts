@@ -37,7 +37,15 @@ const MODELS =
   "It needs Docker Model Runner, which nodes do not have. Run the model's server as a service.";
 
 export const TOP_X_ORCH: SectionKeys = {
-  supported: ["data", "datacenters", "priority", "strategy", "rebalance", "replace_after"],
+  supported: [
+    "data",
+    "datacenters",
+    "partition",
+    "priority",
+    "strategy",
+    "rebalance",
+    "replace_after",
+  ],
   refused: {},
   mistaken: misplaced(PROTECTION_KEYS, "x-orch.data"),
 };
@@ -60,6 +68,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "folders",
     "seeds",
     "swarm_name",
+    "verify",
     "partition",
     "progress_deadline",
     "rebalance",

@@ -49,6 +49,7 @@ export interface JobScope {
   readonly ports: TakenPorts;
   readonly datacenters: ServiceSpec["constraints"];
   readonly moveRules: MoveRules;
+  readonly partition: Partition | null;
   readonly standing: Standing;
   /** Whether `restart: no` counts beside `deploy` for a service of this type. */
   readonly obeysRestart: (type: ServiceSpec["type"]) => boolean;
@@ -118,7 +119,7 @@ export function readService(
       ...(networkMode === undefined ? {} : { networkMode }),
     },
     ...(networks === undefined ? {} : { networks }),
-    partition: orch.partition,
+    partition: orch.partition ?? scope.partition ?? DEFAULTS.partition,
     ...(deploy.labels === null ? {} : { labels: deploy.labels }),
     health: at("healthcheck", (value) => readHealth(reading, value)),
     dependsOn: at("depends_on", (value) => readDependsOn(reading, value)) ?? [],
@@ -151,14 +152,13 @@ interface OrchKeys {
   readonly driver: "docker" | "process" | null;
   readonly optional: Pick<ServiceSpec, "progressDeadlineMs" | "folders" | "seeds">;
   readonly diskMib: number;
-  readonly partition: Partition;
+  readonly partition: Partition | null;
 }
 
 function readOrch(reading: Reading, field: Field | undefined): OrchKeys {
   const fields = field === undefined ? null : readSection(reading, field, SERVICE_X_ORCH);
   const driver = fields?.get("driver");
   const disk = fields?.get("disk");
-  const partition = fields?.get("partition");
   return {
     driver: driver === undefined ? null : readChoice(reading, driver, ["docker", "process"]),
     optional: {
@@ -168,11 +168,12 @@ function readOrch(reading: Reading, field: Field | undefined): OrchKeys {
     diskMib:
       (disk === undefined ? null : readParsed(reading, disk, parseSizeMib)) ??
       DEFAULTS.reservedDiskMib,
-    partition:
-      (partition === undefined
-        ? null
-        : readChoice(reading, partition, ["at-least-one", "at-most-one"])) ?? DEFAULTS.partition,
+    partition: readPartition(reading, fields?.get("partition")),
   };
+}
+
+export function readPartition(reading: Reading, field: Field | undefined): Partition | null {
+  return field === undefined ? null : readChoice(reading, field, ["at-least-one", "at-most-one"]);
 }
 
 interface DriverChoice {

@@ -4,7 +4,7 @@ import { OrchError } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import { same } from "../../state/equal.ts";
 import { boundMessage, problemOf } from "../../state/schemas/data-of.ts";
-import { serviceSchema } from "../../state/schemas/services/service.ts";
+import { isTooLarge, serviceSchema } from "../../state/schemas/services/service.ts";
 import { hasSameTasks } from "../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { swarmServiceName } from "../../state/swarm/names.ts";
@@ -180,10 +180,12 @@ function translate(spec: DockerSpec, given: Omit<Context, "refuse" | "warn">): T
   };
   checkSubnets(spec, context);
   const parts = new Map(TABLE.map(({ path, read }) => [path, read(spec, context)]));
-  let fields = USUAL;
+  const fields = { ...USUAL };
+  const joined = { files: new Array<unknown>(), options: {} };
   for (const part of parts.values()) {
-    const files = [...(fields.files ?? []), ...(part.files ?? [])];
-    fields = { ...fields, ...part, files, options: { ...fields.options, ...part.options } };
+    joined.files.push(...(part.files ?? []));
+    Object.assign(joined.options, part.options);
+    Object.assign(fields, part, joined);
   }
   return { fields, parts, refusals, warnings };
 }
@@ -250,5 +252,5 @@ function withSpelling(job: string, service: ServiceSpec, sent: DockerSpec): Serv
   const spelling = spellingOf(job, service, sent);
   const spelled = { ...service, spelling };
   // A service that fits only without its spelling is still accepted.
-  return spelling !== undefined && serviceSchema.safeParse(spelled).success ? spelled : service;
+  return spelling !== undefined && !isTooLarge(spelled) ? spelled : service;
 }

@@ -117,5 +117,6 @@ export function withSharedFiles(chosen: References, job: string, spec: ServiceSp
     if (found === undefined || found.job !== undefined) return file;
     return { ...file, external: true, name, version: 0, isFolder: false };
   });
-  return { ...spec, files };
+  // The same object keeps its translation.
+  return files.every((file, at) => file === spec.files[at]) ? spec : { ...spec, files };
 }

@@ -215,7 +215,7 @@ const port = struct({
   PublishMode: choice("ingress"),
 });
 
-export const dockerSpecSchema = struct({
+const spec = struct({
   Name: word,
   Labels: wholeMap.default({}),
   TaskTemplate: task.prefault({}),
@@ -226,6 +226,9 @@ export const dockerSpecSchema = struct({
   Networks: networks,
   EndpointSpec: struct({ Mode: choice("vip"), Ports: list(port) }).optional(),
 });
+
+/** Compiled at its first use, because each write of a service parses it three times. */
+export const dockerSpecSchema = z.lazy(() => z.compile(spec));
 
 export type DockerSpec = z.output<typeof dockerSpecSchema>;
 export type DockerTask = DockerSpec["TaskTemplate"];

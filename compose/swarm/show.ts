@@ -8,16 +8,10 @@ import { spelledSpec } from "./spelling.ts";
 import { withValues } from "./table.ts";
 import { showRestart } from "./task.ts";
 
-/** Thousands of tasks share one spec, and proxies ask for them every few seconds. */
-const translated = new WeakMap<ServiceSpec, { readonly job: string; readonly spec: DockerSpec }>();
-
 /** Returns Docker's spec of a service. Callers must not change it, because its parts are shared. */
 export function showSpec(references: References, job: string, service: ServiceSpec): DockerSpec {
-  const known = translated.get(service);
-  const spec = known?.job === job ? known.spec : spelledSpec(job, service);
-  translated.set(service, { job, spec });
   // An old task may refer to things that are gone.
-  return withLinks(spec, {
+  return withLinks(spelledSpec(job, service), {
     network: references.networkId,
     file: (kind, name) => findFile(references, kind, job, name)?.id ?? "",
   });

@@ -25,8 +25,19 @@ export function spellingOf(
   return same(plain, spelled) ? undefined : JSON.stringify(difference(plain, spelled));
 }
 
-/** Returns Docker's spec of a service, with names in place of ids. */
+/** Thousands of tasks share one spec, and a client reads a service before it updates it. */
+const translated = new WeakMap<ServiceSpec, { readonly job: string; readonly spec: DockerSpec }>();
+
+/** Returns Docker's spec of a service, with names in place of ids. Callers must not change it. */
 export function spelledSpec(job: string, service: ServiceSpec): DockerSpec {
+  const known = translated.get(service);
+  if (known?.job === job) return known.spec;
+  const spec = applySpelling(job, service);
+  translated.set(service, { job, spec });
+  return spec;
+}
+
+function applySpelling(job: string, service: ServiceSpec): DockerSpec {
   const plain = plainSpec(job, service);
   if (service.spelling === undefined) return plain;
   let written: DockerSpec;

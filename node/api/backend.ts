@@ -1,4 +1,5 @@
 import type { DoctorView } from "../../contract/doctor.ts";
+import type { LookForCompose } from "../features/volumes/compose-looks.ts";
 import type { ProgramView } from "../../contract/programs.ts";
 import type { Program } from "../../lib/programs.ts";
 import type { NodeUpgradeView, UpgradeOrder } from "../../contract/upgrade.ts";
@@ -6,6 +7,7 @@ import type { HistogramView } from "../../lib/histogram.ts";
 import type { Request, Response } from "../core/request.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
+import type { ApiTls } from "../features/api-tls/api-tls.ts";
 import type { ApiAuthority } from "../features/api-tls/authority.ts";
 import type { Catalog } from "../features/artifacts/catalog.ts";
 import type { Uploads } from "../features/artifacts/uploads.ts";
@@ -17,6 +19,7 @@ import type { OverlayInspector } from "../features/overlay/inspection/inspector.
 import type { NamedNode } from "../network/peers/request.ts";
 import type { BackupSecrets } from "../features/streams/backup.ts";
 import type { FedEvent } from "../features/streams/events.ts";
+import type { OpenFiles } from "../features/files/volume-files.ts";
 import type { OpenChannel } from "../features/streams/task-channels.ts";
 import type { ClusterOutput } from "../features/output/output.ts";
 import type { TaskLogs } from "../features/output/task-logs.ts";
@@ -55,6 +58,7 @@ export interface Backend {
   readonly logs: TaskLogs;
   readonly output: ClusterOutput;
   readonly open: OpenChannel;
+  readonly openFiles: OpenFiles;
   /** Measures tasks on their nodes. If a task cannot be measured, its row gives the reason. */
   measure(tasks: readonly TaskView[]): Promise<readonly TaskStatsView[]>;
   /**
@@ -72,6 +76,7 @@ export interface Backend {
   readonly uploads: Pick<Uploads, "find" | "write" | "put">;
   readonly images: Pick<Catalog, "list" | "remove">;
   readonly courier: Pick<Courier, "test">;
+  readonly apiTls?: Pick<ApiTls, "address">;
   readonly apiAuthority: Pick<ApiAuthority, "fingerprint" | "root" | "requireLevel">;
   readonly inspector: Inspector;
   readonly clusterMetrics: ClusterMetrics;
@@ -87,6 +92,7 @@ export interface Inspector extends OverlayInspector {
   /** What `orch doctor` reports. */
   checkMachines(isQuick: boolean, leftMs: number): Promise<DoctorView>;
   readonly lookAtPaths: LookAtPaths;
+  readonly lookForCompose: LookForCompose;
   readonly listenersOf: TaskPorts;
   readonly volumes: NodeVolumes;
   readonly withSizes: WithSizes;

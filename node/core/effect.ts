@@ -1,7 +1,7 @@
 import type { Answers } from "../../state/ingress/answers.ts";
 import type { Tallies } from "../../state/jobs/canary.ts";
 import type { DataOrder, DataReport } from "../../state/data/records.ts";
-import type { DomainView, FailoverView, ProxyView } from "../../contract/ingress.ts";
+import type { DomainView, FailoverView, PageView, ProxyView } from "../../contract/ingress.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type {
   ContainerStatus,
@@ -21,6 +21,7 @@ import type { DiskWrite, HeldSecrets } from "./ports/disk.ts";
 import type { Digest, KnownMembers, Member, NodeMessage } from "./message.ts";
 import type { Request, Response } from "./request.ts";
 import type { CommandOf } from "../../state/command.ts";
+import type { MachineSample } from "./vitals/machine-meter.ts";
 
 /** The facts about a machine that can change while its node runs. */
 export type ChangingFacts = Partial<
@@ -33,6 +34,7 @@ export type ChangingFacts = Partial<
     | "engineId"
     | "engineVersion"
     | "volumes"
+    | "composeProjects"
     | "diskPressure"
     | "oomKill"
     | "overlay"
@@ -45,6 +47,7 @@ export interface IngressReport {
   readonly proxies: readonly ProxyView[];
   readonly routes: readonly DomainView[];
   readonly failover?: FailoverView;
+  readonly page?: PageView;
   readonly tallies?: Tallies;
   readonly probes?: Answers["probes"];
 }
@@ -112,6 +115,7 @@ export type NodeInput =
   /** The node is about to end, and will start again at once. */
   | { readonly kind: "restarting" }
   | { readonly kind: "usage"; readonly usage: Usage }
+  | { readonly kind: "vitals"; readonly sample: MachineSample }
   | { readonly kind: "gossip"; readonly from: NodeId; readonly digest: Digest }
   /**
    * The machine's date was set. `leadMs`: how far it is ahead of the node's own clock; null if the

@@ -190,6 +190,11 @@ it("a flapping node is ready again only after it has had a session for a while",
     b.runEngine();
     a.deliver({ kind: "peer-up", peer: b.id });
     const startMs = world.now;
+    // Each change of its facts opens another session.
+    for (const engineVersion of ["1", "2"]) {
+      world.pass(300);
+      b.deliver({ kind: "new-facts", facts: { engineVersion } });
+    }
     world.until("it is ready", () => liveness() === "ready");
     waits.push(world.now - startMs);
     world.pass(30_000);
@@ -198,6 +203,8 @@ it("a flapping node is ready again only after it has had a session for a while",
   expect(waits[1]).toBeLessThan(1_000);
   expect(waits[2]).toBeGreaterThanOrEqual(5_000);
   expect(waits[3]).toBeGreaterThanOrEqual(15_000);
+  const notes = a.others.filter((each) => each.kind === "note" && each.text.includes("is back"));
+  expect(notes, "the log says it once for each return").toHaveLength(2);
 });
 
 it("the newest facts of a node count, even if older ones are still being committed", () => {

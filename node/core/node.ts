@@ -41,6 +41,7 @@ import { WorkerOutputs } from "./worker-outputs.ts";
 import { MachineShutdown } from "./machine-shutdown.ts";
 import type { Drainable } from "../../runtime/worker/drain.ts";
 import type { KeyOrders } from "../../state/keys.ts";
+import { Vitals } from "./vitals/vitals.ts";
 
 type EngineInput = Extract<
   NodeInput,
@@ -70,6 +71,7 @@ export class Node {
   readonly #memberSync: MemberSync;
   readonly #editions: Editions;
   readonly #detector: FailureDetector;
+  readonly #vitals: Vitals;
   readonly #digests: Digests;
   readonly #events: RecentEvents = new RecentEvents();
   readonly #shutdown: Shutdown = new Shutdown((effect) => this.#effects.push(effect));
@@ -92,20 +94,15 @@ export class Node {
     this.#worker = new Worker({ ...setup, memory: image.worker });
     this.#lostTasks = new LostTasks(now);
     const send = (to: NodeId, message: NodeMessage): void => this.#send(to, message);
+    const sendMeasured = (to: NodeId, message: NodeMessage): void =>
+      this.#sendMeasured(to, message);
     const effect = (wanted: Effect): void => void this.#effects.push(wanted);
     this.#requests = new Requests({
       send,
       reply: (id, response) => effect({ kind: "reply", id, response }),
       knownIndex: () => Math.max(this.#replica.raft.appliedIndex, this.#memberList.heardIndex),
     });
-    this.#session = new SessionClient({
-      raftId: identity.raftId,
-      facts: setup.facts,
-      reports: () => this.#workerOutputs.reports(),
-      clock: this.#clock,
-      members: () => this.#memberSync.opening(),
-      send,
-    });
+    this.#session = this.#newSessionClient();
     this.#workerOutputs = new WorkerOutputs({
       worker: this.#worker,
       replica: this.#replica,
@@ -113,7 +110,8 @@ export class Node {
       effect: (wanted) => this.#machine.fromWorker(wanted),
     });
     this.#memberList = new MemberList(identity);
-    this.#detector = new FailureDetector(this.#self, this.#memberList, send, now);
+    this.#detector = new FailureDetector(this.#self, this.#memberList, sendMeasured, now);
+    this.#vitals = this.#measureVitals();
     this.#digests = new Digests(this.#self, setup.orchVersion);
     this.#editions = new Editions(this.#memberList, setup.digestOf);
     this.#memberSync = this.#syncMembers();
@@ -149,6 +147,28 @@ export class Node {
     this.diskGuard = new DiskGuard({ ...shared, start: setup.start }, image);
     const { marks } = this.#replica;
     this.#audit = new StateAuditor({ ...shared, self: this.#self, marks });
+  }
+
+  #newSessionClient(): SessionClient {
+    return new SessionClient({
+      raftId: this.#setup.identity.raftId,
+      facts: this.#setup.facts,
+      reports: () => this.#workerOutputs.reports(),
+      clock: this.#clock,
+      members: () => this.#memberSync.opening(),
+      isConnected: (node) => this.#detector.isConnected(node),
+      send: (to, message) => this.#sendMeasured(to, message),
+    });
+  }
+
+  #measureVitals(): Vitals {
+    const context = {
+      subjects: () => this.#memberList.neighbours.subjects,
+      isLost: (peer: NodeId) => this.#detector.lost.has(peer),
+      featureLevel: () => this.featureLevel,
+      send: (to: NodeId, message: NodeMessage) => this.#sendMeasured(to, message),
+    };
+    return new Vitals(context, this.#now);
   }
 
   #syncMembers(): MemberSync {
@@ -193,6 +213,11 @@ export class Node {
     }
     this.#settle(released);
     return this.#effects;
+  }
+
+  /** The peers whose links are being measured closely. */
+  get watchedPeers(): readonly NodeId[] {
+    return this.#vitals.watched(this.#now);
   }
 
   /** The members that this node knows. */
@@ -294,10 +319,7 @@ export class Node {
           this.#message(input.from, input.message);
         return;
       case "peer-up":
-        this.#detector.peerUp(input.peer, this.#now);
-        this.diskGuard.peerUp(input.peer);
-        this.#digests.peerUp(this.#now);
-        return;
+        return this.#peerUp(input.peer);
       case "peer-lost":
         return this.#peerLost(input.peer);
       case "copy":
@@ -327,6 +349,8 @@ export class Node {
       case "usage":
         this.#digests.measured(input.usage, this.#worker.live(), this.#now);
         return;
+      case "vitals":
+        return this.#vitals.measured(input.sample, this.#digests.usageOf(this.#self), this.#now);
       case "gossip":
         this.#digests.heard(input.from, input.digest, this.#now);
         return;
@@ -387,6 +411,7 @@ export class Node {
     this.#lastTickMs = this.#now;
     this.#requests.tick(this.#now);
     this.#detector.tick(this.isManager || this.#session.manager !== null, this.#now);
+    this.#vitals.tick(this.#now);
     this.#role.tick(this.#now);
     const askable = this.#memberList.others(this.#memberSync.possibleVoters);
     const beat = { usage: this.#digests.usageOf(this.#self), needsLease: this.#worker.needsLease };
@@ -429,8 +454,16 @@ export class Node {
     this.#session.reopen(this.#now);
   }
 
+  #peerUp(peer: NodeId): void {
+    this.#detector.peerUp(peer, this.#now);
+    this.#vitals.connectionChanged(peer);
+    this.diskGuard.peerUp(peer);
+    this.#digests.peerUp(this.#now);
+  }
+
   #peerLost(peer: NodeId): void {
     this.#detector.peerLost(peer, this.#now);
+    this.#vitals.connectionChanged(peer);
     const member = this.#memberList.find(peer);
     if (member !== undefined) this.#replica.raft.peerLost(member.raftId);
     this.#role.peerLost(peer, this.#now);
@@ -466,16 +499,27 @@ export class Node {
     this.#effects.push({ kind: "reply", id, response });
   }
 
+  /** Only probes and the session are measured, so that requests and Raft pay nothing for it. */
+  #sendMeasured(to: NodeId, message: NodeMessage): void {
+    this.#send(to, this.#vitals.sending(to, message, this.#now));
+  }
+
   #send(to: NodeId, message: NodeMessage): void {
     if (to === this.#self) this.#inbox.push(message);
     else this.#effects.push({ kind: "send", to, message });
   }
 
   #message(from: NodeId, message: NodeMessage): void {
-    if (isDetectorMessage(message)) return this.#detector.message(from, message, this.#now);
+    if (isDetectorMessage(message)) {
+      this.#vitals.received(from, message, this.#now);
+      return this.#detector.message(from, message, this.#now);
+    }
     if (isDiskMessage(message)) return this.diskGuard.message(from, message);
     if (isWorkerMessage(message)) return this.#role.onWorkerMessage(from, message, this.#now);
-    if (isManagerMessage(message)) return this.#onManagerMessage(message);
+    if (isManagerMessage(message)) {
+      this.#vitals.received(from, message, this.#now);
+      return this.#onManagerMessage(message);
+    }
     switch (message.kind) {
       case "raft":
         this.#raft(from, message);

@@ -45,6 +45,7 @@ import {
   SNAPSHOT_BYTES,
   TICK_MS,
 } from "./timing.ts";
+import { isAvoided } from "../../state/nodes/degradation.ts";
 
 /** The outcome of a proposal whose entry would be larger than MAX_ENTRY_BYTES. */
 interface ProposalTooLarge {
@@ -402,16 +403,23 @@ export class Replica {
   }
 
   /**
-   * Begins to transfer leadership to the voter that is most up to date. Returns false if there is
-   * none.
+   * Begins to transfer leadership to the voter that is most up to date, and if possible not
+   * degraded. Returns false if there is none.
    */
   transferLeadership(): boolean {
     const { raft } = this;
+    const degraded = new Set(
+      this.#state.nodes
+        .values()
+        .filter(isAvoided)
+        .map((it) => it.raftId),
+    );
     let best = { id: 0, match: -1 };
     for (const id of raft.followers()) {
       const progress = raft.progressOf(id);
       if (progress?.isActive !== true || !isVoter(raft.membership, id)) continue;
-      if (progress.match > best.match) best = { id, match: progress.match };
+      const match = degraded.has(id) ? 0 : progress.match;
+      if (match > best.match) best = { id, match };
     }
     return best.id !== 0 && raft.transferLeader(best.id).kind === "begun";
   }

@@ -30,6 +30,7 @@ class Worker {
     facts: FACTS,
     reports: () => this.current,
     members: () => "none",
+    isConnected: () => true,
     clock: new ClusterClock(),
     send: (to, message) => this.#sent.push({ to, message }),
   });

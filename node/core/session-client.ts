@@ -37,6 +37,7 @@ export interface SessionClientContext {
   readonly clock: Pick<ClusterClock, "at">;
   /** The hash of the member list that this node has from earlier sessions. */
   readonly members: () => string;
+  readonly isConnected: (node: NodeId) => boolean;
   readonly send: (to: NodeId, message: NodeMessage) => void;
 }
 
@@ -214,9 +215,15 @@ export class SessionClient {
     return askedAtMs + RESTART_LEASE_MS;
   }
 
+  /**
+   * Only a connected node can answer. In a large cluster those are few, and a node that waited for
+   * all others in turn would be declared down before it had found the new manager.
+   */
   #nextHolder(holders: readonly NodeId[]): NodeId | null {
+    const connected = holders.filter(this.#context.isConnected);
+    const choice = connected.length > 0 ? connected : holders;
     this.#turn += 1;
-    return holders[this.#turn % Math.max(1, holders.length)] ?? null;
+    return choice[this.#turn % Math.max(1, choice.length)] ?? null;
   }
 
   #open(manager: NodeId, now: Millis): void {

@@ -2,6 +2,7 @@ import { readFileSync, statfsSync } from "node:fs";
 import { isIPv4, SocketAddress } from "node:net";
 import { arch, availableParallelism, networkInterfaces, platform, totalmem } from "node:os";
 import { orNull } from "../../lib/errors.ts";
+import { every } from "../../runtime/pulse.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { MAX_ADDRESSES } from "../../state/schemas/nodes/node.ts";
@@ -98,7 +99,7 @@ export function followAddresses(
   let seen = look();
   let told = seen;
   tell(told);
-  const timer = setInterval(() => {
+  return every(everyMs, () => {
     const now = look();
     // A machine without a cable has only its loopback address, which is of no use to anybody. It
     // will probably get its old address back.
@@ -108,8 +109,7 @@ export function followAddresses(
       tell(told);
     }
     seen = now;
-  }, everyMs);
-  return () => clearInterval(timer);
+  });
 }
 
 /**

@@ -330,7 +330,7 @@ describe("a field", () => {
   const OPTIONAL_OF_OBJECTS = /\.(?:engineVersion|hardware)$|command\.(?:labels|network\.(?!name))/;
   const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.takenPorts|\.isIngress)$/;
   const OPTIONAL_OF_LEVEL_4 =
-    /(?:facts\.oomKill|reports\.\d+\.wasCutOff|upsert\.\d+\.progressDeadlineMs|isRestarting|restartTasks|command\.unready)$/;
+    /(?:facts\.(?:oomKill|composeProjects)|reports\.\d+\.wasCutOff|upsert\.\d+\.progressDeadlineMs|container\.confinement|isRestarting|restartTasks|command\.unready)$/;
 
   it("that is missing, however deep, makes the message invalid", () => {
     fc.assert(

@@ -3,7 +3,7 @@ import { mkdir, open, realpath } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { statOrNull } from "./tools.ts";
 
-const FOLDER = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
+export const FOLDER: number = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 
 /**
  * Calls `change` with another name for `path`, which stays right even if a container swaps a folder

@@ -1,10 +1,12 @@
 import { randomUUID } from "node:crypto";
 import { rename } from "node:fs/promises";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { dirname } from "node:path";
+import { syncFolder } from "../../io/files.ts";
+import { codeOf, fault, OrchError } from "../../lib/errors.ts";
 import type { DataResult, OrderOf } from "../../state/data/records.ts";
 import { requireSource } from "./checks.ts";
 import { requireClearWay } from "./install.ts";
-import { type Place, placesOf } from "./places.ts";
+import { type Place, placeOf, placesOf } from "./places.ts";
 import { cloneCommand, hasReflinks } from "./reflinks.ts";
 import { isOutOfRoom, keepingReserve, requireRoom } from "./room.ts";
 import { confined } from "./rsync.ts";
@@ -12,6 +14,7 @@ import {
   dataIn,
   generationFolder,
   incomingFolder,
+  makeFolder,
   openIncoming,
   removeSealed,
   sealGeneration,
@@ -31,9 +34,16 @@ export async function stage(
   const places = await placesOf(host, order.parts);
   const sources: { place: Place; path: string; bytes: number }[] = [];
   await requireClearWay(host, places, order);
+  const taken: Place[] = [];
   for (const place of places) {
-    const path = await sourceOf(place, generation);
-    sources.push({ place, path, bytes: await treeBytes(path, work.signal) });
+    const part = order.origins?.find(({ id }) => id === place.part.id)?.part;
+    const origin = part === undefined ? place : await placeOf(host, part);
+    if (order.takesOrigins && generation !== null && (await take(origin, place, generation)))
+      taken.push(place);
+    else {
+      const path = await sourceOf(origin, generation);
+      sources.push({ place, path, bytes: await treeBytes(path, work.signal) });
+    }
   }
   if (generation === null) await requireUnused(host, places, "write");
   const totalBytes = sources.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -42,7 +52,7 @@ export async function stage(
     for (const { place, path, bytes } of sources) {
       work.progress({ doneBytes, totalBytes, leftMs: null });
       const incoming = await openIncoming(place);
-      await requireRoom(place, (await hasReflinks(place)) ? 0 : bytes);
+      await requireRoom(place, (await hasReflinks(place)) ? 0 : bytes, order.origins !== undefined);
       // The cp of a node that was killed may still write to its own draft.
       const draft = `${incoming}-${randomUUID()}`;
       const command = cloneCommand(path, draft);
@@ -64,10 +74,28 @@ export async function stage(
   }
   if (generation === null) await requireUnused(host, places, "write");
   await requireClearWay(host, places, order);
-  for (const place of places)
-    if (consumed === null) await sealIncoming(place, operation, work.signal);
-    else await sealGeneration(place, consumed, operation);
+  for (const place of places) {
+    const own = taken.includes(place) ? generation : consumed;
+    if (own === null) await sealIncoming(place, operation, work.signal);
+    else await sealGeneration(place, own, operation);
+  }
   return { bytes: Object.fromEntries(sources.map(({ place, bytes }) => [place.part.id, bytes])) };
+}
+
+/** Moves a generation into another part's store. Returns false if that is on another disk. */
+async function take(from: Place, to: Place, generation: string): Promise<boolean> {
+  const [source, target] = [generationFolder(from, generation), generationFolder(to, generation)];
+  if ((await statOrNull(dataIn(target))) !== null) return true;
+  await sourceOf(from, generation);
+  await makeFolder(to, dirname(target));
+  try {
+    await rename(source, target);
+  } catch (error) {
+    if (codeOf(error) === "EXDEV") return false;
+    throw error;
+  }
+  for (const folder of [dirname(target), to.store, dirname(to.store)]) await syncFolder(folder);
+  return true;
 }
 
 async function sourceOf(place: Place, generation: string | null): Promise<string> {

@@ -6,7 +6,7 @@ import { messageOf, OrchError } from "../../lib/errors.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, connect, statusOf, unavailable, withTimeout } from "./client.ts";
 import { setFreezer } from "./freezer.ts";
-import { CLUSTER_LABEL, SLOT_LABEL } from "./spec.ts";
+import { CLUSTER_LABEL, SLOT_LABEL, TASK_LABEL } from "./spec.ts";
 import { dockerVolumes } from "./volume-store.ts";
 
 export interface VolumeDriver {
@@ -19,10 +19,12 @@ export interface MountingContainer {
   readonly name: string;
   /** `JOB.SERVICE`, or empty if it is no task. */
   readonly service: string;
+  readonly task: string | null;
   readonly isPaused: boolean;
   readonly mounts: readonly {
     readonly volume: string | null;
     readonly source: string;
+    readonly target: string;
     readonly isWritable: boolean;
   }[];
 }
@@ -86,6 +88,12 @@ export class DataEngine {
     }
   }
 
+  /** The paths that a task's container mounts. None if it does not exist yet. */
+  async sourcesOf(task: string): Promise<readonly string[]> {
+    const listed = await this.#list({ all: true, filters: { label: [`${TASK_LABEL}=${task}`] } });
+    return listed.flatMap(({ Mounts }) => Mounts.map(({ Source }) => Source));
+  }
+
   /** The containers that run or are paused. */
   async containers(): Promise<readonly MountingContainer[]> {
     const listed = await this.#list({ all: true, filters: { status: ["running", "paused"] } });
@@ -93,10 +101,12 @@ export class DataEngine {
       id: Id,
       name: Names[0]?.replace(/^\//u, "") ?? Id,
       service: Labels?.[SLOT_LABEL]?.replace(/\.[^.]*$/u, "") ?? "",
+      task: Labels?.[TASK_LABEL] ?? null,
       isPaused: State === "paused",
-      mounts: Mounts.map(({ Name, Source, RW }) => ({
+      mounts: Mounts.map(({ Name, Source, Destination, RW }) => ({
         volume: Name || null,
         source: Source,
+        target: Destination,
         isWritable: RW,
       })),
     }));

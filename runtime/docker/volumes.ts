@@ -2,12 +2,12 @@ import { posix } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { z } from "zod";
-import { pause } from "../../io/waits.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { referencesOf } from "../../state/schemas/services/sidecar.ts";
 import { writtenData } from "../../state/tasks/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Owner } from "../owner.ts";
+import { rest } from "../pulse.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, connect, withTimeout } from "./client.ts";
 import { CLUSTER_LABEL, isOwn } from "./spec.ts";
@@ -44,28 +44,50 @@ export async function volumeNames(address: EngineAddress): Promise<readonly stri
  * until `signal` aborts. It follows the engine's events, because a script may create a volume and
  * run its job in the same second.
  */
-export async function followVolumes(
+export function followVolumes(
   address: EngineAddress,
   tell: (names: readonly string[]) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const filters = JSON.stringify({
-    type: ["volume"],
-    event: ["create", "destroy", "remove", "prune"],
-  });
+  const filters = { type: ["volume"], event: ["create", "destroy", "remove", "prune"] };
+  return follow({ address, filters, list: volumeNames }, tell, signal);
+}
+
+interface Followed<Listed> {
+  readonly address: EngineAddress;
+  /** The events after which the list may differ. */
+  readonly filters: Readonly<Record<string, readonly string[]>>;
+  /** The time between two lists while the engine sends no such event. */
+  readonly quietMs?: number;
+  readonly list: (address: EngineAddress) => Promise<Listed | null>;
+}
+
+/** Calls `tell` with a list of the engine, at once and whenever it may have changed. */
+export async function follow<Listed>(
+  { address, list, quietMs = RELIST_MS, ...followed }: Followed<Listed>,
+  tell: (listed: Listed) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const filters = JSON.stringify(followed.filters);
+  // An event may come before the list shows its change, so one more list follows soon.
+  let wasQuiet = false;
   while (!signal.aborted) {
     const round = new AbortController();
     const end = (): void => round.abort();
+    const endSoon = (): void => void rest(RELIST_MS, round.signal).then(end);
     signal.addEventListener("abort", end);
     // Listen before the list is read, so that no change falls between the two.
-    await withTimeout(LIST_MS, async () => {
+    const isHeard = await withTimeout(LIST_MS, async () => {
       const events = await connect(address).getEvents({ filters, abortSignal: round.signal });
-      events.on("data", end).on("error", end);
-    }).catch(() => undefined);
-    const names = await volumeNames(address);
-    if (names !== null && !signal.aborted) tell(names);
+      events.on("data", end).on("error", end).on("close", endSoon);
+      return true;
+    }).catch(() => false);
+    const listed = await list(address);
+    if (listed !== null && !signal.aborted) tell(listed);
     await delay(PAUSE_MS, undefined, { ref: false });
-    await pause(RELIST_MS, round.signal, { ref: false });
+    const waitMs = wasQuiet && isHeard && listed !== null ? quietMs : RELIST_MS;
+    await rest(waitMs, round.signal);
+    wasQuiet = !round.signal.aborted;
     signal.removeEventListener("abort", end);
     end();
   }

@@ -14,6 +14,7 @@ import { anonymousName, newMounts, volumeKey } from "../../state/tasks/volume.ts
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "../../state/tasks/templates.ts";
 import { swarmIdentity } from "../../state/tasks/swarm-identity.ts";
+import { confinementOf } from "../../state/jobs/home.ts";
 import { ownerOf } from "../../state/services/owner.ts";
 import { settingOf } from "../../state/data/protection.ts";
 import { isOutdated } from "../../state/jobs/rollout.ts";
@@ -48,6 +49,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
   const record = state.serviceRecord(task.job, task.service);
   const part = containerPartOf(spec);
   const seeds = spec.seeds && dueSeeds(task, (key) => volumes.get(key));
+  const confinement = confinementOf(jobs.get(task.job), spec);
   const filled = fillTemplates(
     { ...part, options: withDeviceIds(withHostname(task), task), usedVolumes: task.usedVolumes },
     { task, node, state },
@@ -90,6 +92,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       }),
       publishAddress: node.publishAddress,
       ...(task.isCheck && { isCheck: true }),
+      ...(confinement && { confinement }),
     },
     restart: spec.restart,
     leased: spec.partition === "at-most-one",

@@ -15,6 +15,7 @@ import {
 import { slotsOfRun } from "../slots.ts";
 import { runState, tasksOfRun } from "./lost-runs.ts";
 import { resultOf, taskAtWork } from "../batch-result.ts";
+import { isDenied } from "../../state/data/clones.ts";
 
 /**
  * Returns the first date after `afterDateMs` at which a schedule is due, or null if there is none.
@@ -52,7 +53,9 @@ export function timetableSteps(
   return job.spec.services.flatMap((service) => {
     const { schedule } = service;
     if (schedule === undefined || calendar === undefined) return [];
-    return advance({ state, job, service, schedule, calendar, now }) ?? [];
+    // A user can still trigger a run.
+    const dates = isDenied(state, job.name, "schedules") ? () => null : calendar;
+    return advance({ state, job, service, schedule, calendar: dates, now }) ?? [];
   });
 }
 

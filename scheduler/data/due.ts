@@ -24,6 +24,8 @@ import { copyMachines, mayHoldCopy } from "./targets.ts";
 import { dueEmptyStarts, type Witness } from "./empty-starts.ts";
 import { byService } from "../../state/jobs/service-index.ts";
 import { dueDeletions } from "./room.ts";
+import { isAtWork } from "../../state/data/clones.ts";
+import { dueCloneSteps } from "../../state/clones/verdict.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
@@ -32,7 +34,7 @@ export const RECOVERY_RETRY_MS = 30_000;
 const REST_MS = 5_000;
 
 type Due = CommandOf<
-  "data-request" | "backup-round" | "start-empty" | "snapshot-remove" | "data-prune"
+  "data-request" | "backup-round" | "start-empty" | "snapshot-remove" | "data-prune" | "clone-step"
 >;
 
 /** Yields the copies, recoveries and backups that the users' settings ask for now. */
@@ -40,6 +42,11 @@ export function* dueRequests(state: ClusterState, now: Millis, witness?: Witness
   yield* dueFor(state, copiedRecords(state), now);
   yield* dueEmptyStarts(state, now, { witness });
   yield* dueDeletions(state, now);
+  yield* dueCloneSteps(
+    state,
+    state.clones.values().filter((each) => !isAtWork(each)),
+    now,
+  );
   for (const target of state.backupTargets.values())
     if (!target.restoring) yield* dueBackups(state, target, now);
 }

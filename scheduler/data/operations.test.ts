@@ -735,3 +735,15 @@ test("data that its node does not delete stays listed, until a prune forgets it"
   cluster.apply({ kind: "data-prune", kept });
   expect(cluster.state.keptData.size).toBe(0);
 });
+
+test.each([
+  ["an automatic recovery", { recover: { afterMs: 60_000, maxAgeMs: 3_600_000 } }, ["j.db"]],
+  ["a recovery by hand", {}, []],
+])("the order of a copy for %s names these services: %j", (_, setting, expected) => {
+  const protection = [{ target: "/db", copies: 1, ...setting }];
+  const cluster = new DataCluster(db({ protection, partition: "at-most-one" }));
+  cluster.ask({ kind: "copy", ...DB });
+  cluster.run("send");
+  const orders = ordersOf(cluster.state, present(cluster.last.targets[0], "it has a target"));
+  expect(orders).toMatchObject([{ kind: "fetch", services: expected.map((slot) => ({ slot })) }]);
+});

@@ -18,6 +18,7 @@ import { loneDraft } from "../placement/node-pool.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Resources } from "../../state/spec.ts";
 import { isWorker } from "../../state/nodes/role.ts";
+import { isAvoided, isDegraded } from "../../state/nodes/degradation.ts";
 
 /* Chooses the nodes to which data goes. */
 
@@ -88,7 +89,7 @@ export function chooseUploader(state: ClusterState, record: VolumeRecord): NodeR
   return [...state.nodes.values()]
     .filter((node) => !isWorker(node) && node.liveness === "ready" && node.mayWork && !node.leaving)
     .filter((node) => !needsEngine || (node.engineId !== null && node.engineLostAtMs === null))
-    .toSorted((a, b) => rank(a) - rank(b))[0];
+    .toSorted((a, b) => Number(isAvoided(a)) - Number(isAvoided(b)) || rank(a) - rank(b))[0];
 }
 
 /**
@@ -114,7 +115,8 @@ export function chooseHolders(
     diskPressure !== null ||
     last?.results.some(({ node, failure }) => node === id && failure) === true;
   const tiers = Map.groupBy(nodes, (node) => {
-    if (hasFailed(node)) return "failed";
+    // A degraded node keeps its copies, because a new one would cost a whole transfer.
+    if (hasFailed(node) || (isAvoided(node) && !holders.has(node.id))) return "failed";
     if (!suits(state, dataset, node)) return "unsuited";
     return hasRoom(state, dataset, node.id) ? "free" : "full";
   });
@@ -152,7 +154,7 @@ export function ownersInOrder(state: ClusterState, record: VolumeRecord): readon
   return otherMachines(state, record)
     .filter((node) => !isWorker(node) || servesOnWorker(state, dataset, node))
     .filter(({ availability, diskPressure }) => availability === undefined && diskPressure === null)
-    .toSorted((a, b) => rank(a) - rank(b));
+    .toSorted((a, b) => Number(isDegraded(a)) - Number(isDegraded(b)) || rank(a) - rank(b));
 }
 
 function wantedServices({ services }: Dataset): Dataset["services"] {

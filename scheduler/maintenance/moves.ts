@@ -26,6 +26,7 @@ import { isSickMove } from "../../state/tasks/maintenance.ts";
 import { needsReplacement } from "./sick.ts";
 import { type Answers, ANSWERS_LEVEL } from "../../state/ingress/answers.ts";
 import { waitsForBoot } from "./shutdown.ts";
+import { mayFlee } from "./degraded.ts";
 
 type Cause = Extract<Reason, { readonly code: "moves" }>["cause"];
 
@@ -106,12 +107,20 @@ export class Moves {
       constraintsOf(service).every((each) => !isOfRole(each) || holds(each, node));
     const cause = emptyingCause(node) ?? (matches ? shutdownCause(job, task, node) : "mismatch");
     if (cause === null) {
+      if (node.degradation?.phase === "evacuated" && this.#flees(job, task)) return "degraded";
       const isRebalanced = moving?.code === "moves" && moving.cause === "rebalance";
       return isRebalanced && !this.#isInVain(job, task) ? "rebalance" : null;
     }
     // A batch task runs to its end, and a sidecar follows its primary.
     if (isBatch(spec) || primariesOf(spec.options).length > 0) return null;
     return this.#obstacles.bondOf(job, task) === null ? cause : null;
+  }
+
+  #flees(job: Job, task: Task): boolean {
+    const { state, pool, now, wakeAt } = this.#pass;
+    // Another node may get room, and a pause may end.
+    wakeAt(now - (now % AUTO_PAUSE_MS) + AUTO_PAUSE_MS);
+    return mayFlee(state, pool, job, task, now) && !this.#isInVain(job, task);
   }
 
   /** Whether the task has no other node, or its replacement has failed since it was marked. */

@@ -15,6 +15,7 @@ import { NodePool } from "../placement/node-pool.ts";
 import { overlapsOf } from "../placement/path-groups.ts";
 import { termsOf } from "../placement/score.ts";
 import { openRollout } from "../../state/jobs/rollout.ts";
+import { isAvoided } from "../../state/nodes/degradation.ts";
 
 /*
  * A task moves only if that gains something: a better spread of its service, or the same spread on
@@ -71,7 +72,7 @@ export function automaticMove(
   return state.tasksOfNode(move.to.id).some(isNew) ? null : move;
 }
 
-/** For each machine that has rebooted lately, returns from when replicas are spread again. */
+/** For each node that has rebooted or recovered lately, returns from when replicas are spread. */
 export function spreadTimes(state: ClusterState, now: Millis): readonly Millis[] {
   const times: Millis[] = [];
   for (const { spreadFromMs } of state.nodes.values())
@@ -183,8 +184,8 @@ function* gainfulMoves(
 function bestOther({ choice, failed }: Movable, from: NodeDraft): NodeDraft | undefined {
   let best: NodeDraft | undefined;
   choice.ranking.inOrder((draft) => {
-    if (draft !== from && !failed.has(draft.record.id) && draft.load.lacks !== "memory")
-      best = draft;
+    const isFit = draft.load.lacks !== "memory" && !isAvoided(draft.record);
+    if (draft !== from && isFit && !failed.has(draft.record.id)) best = draft;
     return best === undefined;
   });
   return best;

@@ -22,8 +22,9 @@ export interface Placement {
  * rating is the time of that failure. Null means that the task must not be placed there.
  */
 export type Rating = number | null;
-export const BEST = -2;
-export const SPARE = -1;
+export const BEST = -3;
+export const SPARE = -2;
+export const DEGRADED = -1;
 
 /** Chooses nodes for one service by filters and scores alone. */
 export class NodeChoice {

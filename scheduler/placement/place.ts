@@ -12,7 +12,7 @@ import { isLive, type Task } from "../../state/tasks/task.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
 import { isGlobal, slotOfNode } from "../../state/services/slots.ts";
 import { type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
-import { BEST, NodeChoice, type Placement, type Rating, SPARE } from "./choice.ts";
+import { BEST, DEGRADED, NodeChoice, type Placement, type Rating, SPARE } from "./choice.ts";
 import { type Arrival, type ArrivalsOn, crowdsOut } from "./arrival.ts";
 import { priorityOf } from "../../state/jobs/priority.ts";
 import { fits, isEligible } from "./filter.ts";
@@ -24,6 +24,7 @@ import { type PathHome, PathHomes } from "./path-homes.ts";
 import { Replicas } from "./replicas.ts";
 import { primariesOf } from "../../state/schemas/services/sidecar.ts";
 import { Primaries } from "./primaries.ts";
+import { isAvoided } from "../../state/nodes/degradation.ts";
 
 /** Places tasks during one pass. It keeps track of how the nodes fill up. */
 export class Placer {
@@ -435,7 +436,9 @@ export class ServicePlacer {
     if (before === null || this.#service.image === null || failed.has(before)) return null;
     const draft = this.#pool.draftOf(before);
     if (draft === undefined || this.#choice.exclusionOf(draft) !== null) return null;
-    const stays = this.#hasVolumesOn(before, earlier) || this.#choice.isAmongBest(draft);
+    const stays =
+      this.#hasVolumesOn(before, earlier) ||
+      (!isAvoided(draft.record) && this.#choice.isAmongBest(draft));
     return stays ? this.#choice.take(draft, "earlier") : null;
   }
 
@@ -538,9 +541,11 @@ export class ServicePlacer {
     return { ...reason, excluded: [...reason.excluded, { filter: "other-replica", nodes }] };
   }
 
-  #rate({ id }: NodeRecord, failed: FailedNodes): number {
+  #rate(node: NodeRecord, failed: FailedNodes): number {
+    const { id } = node;
     const task = failed.get(id);
     if (task !== undefined) return task.finishedAtMs ?? 0;
+    if (isAvoided(node)) return DEGRADED;
     return this.#pool.draftOf(id)?.load.lacks === "memory" || this.#crowdsOut(id) ? SPARE : BEST;
   }
 

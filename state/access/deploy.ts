@@ -1,4 +1,4 @@
-import type { Fault } from "../../lib/errors.ts";
+import { type Fault, fault } from "../../lib/errors.ts";
 import type { Command, CommandOf } from "../command.ts";
 import { rollbackTarget } from "../jobs/job-history.ts";
 import { referencesOf, withReferences } from "../schemas/services/sidecar.ts";
@@ -9,15 +9,20 @@ import type { Tables } from "../tables/tables.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { coversJob, foreignJobFault, roleFault, type Token } from "../tokens.ts";
 import { type AccessState, Neighbours } from "./neighbours.ts";
-import { type Lack, lackFault } from "./refusal.ts";
+import { type Lack, lackFault, linkHint } from "./refusal.ts";
 import { serviceNeeds } from "./services.ts";
 import { snapshotsOf } from "../job-snapshots/snapshots.ts";
-import { SNAPSHOTS_GRANT } from "./grants.ts";
+import { SITE_GRANT, siteFault, SNAPSHOTS_GRANT } from "./grants.ts";
+import { datasetOf } from "../data/dataset.ts";
+import { jobOfVolume } from "../indexes.ts";
+import { byService, type JobIndex } from "../jobs/service-index.ts";
+import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
+import { homePaths, nestedPaths } from "../jobs/home.ts";
 
 /* What a token with the role `deploy` may do. See decision 0121. */
 
 type Deployer = Pick<Token, "name" | "role" | "jobs" | "grants">;
-export type Submission = Pick<CommandOf<"job-put">, "spec" | "only">;
+export type Submission = Pick<CommandOf<"job-put">, "spec" | "only" | "compose">;
 
 type Rule<C> = (state: AccessState, token: Deployer, command: C) => Fault | null;
 type Commands = { readonly [Kind in Command["kind"]]: CommandOf<Kind> };
@@ -43,6 +48,17 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "snapshot-create": (state, token, { job }) => refuseChange(state, token, job),
   "snapshot-remove": refuseSnapshots,
   "snapshot-restore": refuseRestore,
+  "clone-create": (state, token, { plan, spec }) =>
+    refuseClone(state, token, { job: plan.of, name: plan.name, version: plan.version }) ??
+    refuseSubmission(state, token, { spec }),
+  "clone-allow": (state, token, { job }) =>
+    refuseChange(state, token, job) ?? siteFault(token, "change what a clone may do"),
+  "clone-remove": (state, token, { job }) =>
+    refuseChange(state, token, job) ?? siteFault(token, "delete a clone with its data"),
+  "clone-fail": DENIED,
+  "clone-step": DENIED,
+  "data-request": refuseCopy,
+  "job-backup": refuseBackup,
   "data-accept": DENIED,
   "job-restore": DENIED,
   "service-put": DENIED,
@@ -51,9 +67,9 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "volume-adopt": DENIED,
   "volume-forget": DENIED,
   "volume-gone": DENIED,
-  "data-request": DENIED,
   "data-cancel": DENIED,
   "data-prune": DENIED,
+  "files-aside": DENIED,
   "backup-target-put": DENIED,
   "backup-target-remove": DENIED,
   "backup-round": DENIED,
@@ -97,10 +113,13 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "restart-lease": DENIED,
   "restart-lease-end": DENIED,
   "node-handed-over": DENIED,
+  "node-degradation": DENIED,
+  "degraded-policy": DENIED,
   "reboot-step": DENIED,
   "deployment-end": DENIED,
   "start-empty": DENIED,
   "data-step": DENIED,
+  "take-over-step": DENIED,
   "data-result": DENIED,
   notify: DENIED,
   plan: DENIED,
@@ -134,10 +153,11 @@ function refuseCommand<Kind extends keyof Commands>(
 export function refuseSubmission(
   state: AccessState,
   token: Deployer,
-  { spec: { name: job, services }, only }: Submission,
+  { spec: { name: job, services }, only, compose }: Submission,
 ): Fault | null {
   const foreign = refuseForeign(state, token, { job });
   if (foreign !== null) return foreign;
+  if (compose?.isTakeOver === true) return roleFault(token, "take a Compose project over");
   const present = state.jobs.get(job)?.spec.services ?? [];
   if (present[0]?.oneOff !== undefined) return roleFault(token, "replace a one-off command");
   // The first names another job's secrets. An admin's Docker client would submit the second.
@@ -157,7 +177,10 @@ export function refuseEntering(
   task: Task | undefined,
 ): Fault | null {
   if (task === undefined || !coversJob(token, task.job, state.jobs)) return foreignTaskFault(token);
-  return refuseChange(state, token, task.job, { entered: [task.spec] });
+  return refuseChange(state, token, task.job, {
+    entered: [task.spec],
+    hasEnded: isTerminal(task.state),
+  });
 }
 
 function refuseRollback(
@@ -178,11 +201,52 @@ function refuseSnapshots(
   token: Deployer,
   { job }: { readonly job: string },
 ): Fault | null {
-  const hint = `It needs the grant \`${SNAPSHOTS_GRANT}\`, which an admin gives with \`orch token create --allow ${SNAPSHOTS_GRANT}\`.`;
+  const hint = `An admin can make a token that may, by adding \`--allow ${SITE_GRANT}\` or only \`--allow ${SNAPSHOTS_GRANT}\` to \`orch token create\`.`;
   const lack = { ...roleFault(token, "restore or delete snapshots"), hint };
+  const isGranted = [SITE_GRANT, SNAPSHOTS_GRANT].some((grant) => token.grants.includes(grant));
+  return refuseForeign(state, token, { job }) ?? (isGranted ? null : lack);
+}
+
+function refuseCopy(
+  state: AccessState,
+  token: Deployer,
+  { request }: CommandOf<"data-request">,
+): Fault | null {
+  if (request.kind !== "copy" || state.featureLevel < 4)
+    return roleFault(token, "make this change");
+  const record = state.volumes.get(volumeKey(request.volume, request.slot));
+  if (record !== undefined && coversJob(token, record.job, state.jobs))
+    return refuseSaving(state, token, [record]);
+  // A foreign volume and a missing one get the same answer.
+  const { volume } = request;
+  return fault("not-found", `The token's jobs have no volume "${volume}"`, "", { volume });
+}
+
+function refuseBackup(
+  state: AccessState,
+  token: Deployer,
+  { job }: CommandOf<"job-backup">,
+): Fault | null {
   return (
-    refuseForeign(state, token, { job }) ?? (token.grants.includes(SNAPSHOTS_GRANT) ? null : lack)
+    refuseForeign(state, token, { job }) ??
+    refuseSaving(state, token, state.volumes.where(jobOfVolume, job))
   );
+}
+
+/** A copy or backup pauses all users of a dataset. */
+function refuseSaving(
+  state: AccessState,
+  token: Deployer,
+  records: readonly VolumeRecord[],
+): Fault | null {
+  const isOwn = (record: VolumeRecord): boolean => {
+    const { records: all, services } = datasetOf(state, record);
+    const jobs = [...all.map(({ job }) => job), ...services.map(({ job }) => job.name)];
+    return jobs.every((job) => coversJob(token, job, state.jobs));
+  };
+  return records.every(isOwn)
+    ? siteFault(token, "copy or back up data")
+    : roleFault(token, "copy or back up data that is not only its own");
 }
 
 function refuseRestore(
@@ -196,6 +260,24 @@ function refuseRestore(
     refuseSnapshots(state, token, { job }) ??
     (shared.length > 0 ? roleFault(token, "restore data that other jobs use") : null) ??
     refuseChange(state, token, job, { asked })
+  );
+}
+
+/** The token reads all data of the original through the clone. */
+export function refuseClone(
+  state: AccessState,
+  token: Deployer,
+  {
+    job,
+    name,
+    version,
+  }: { readonly job: string; readonly name: string; readonly version?: number },
+): Fault | null {
+  const entered = state.versionsOf(job).find((each) => each.version === version)?.services ?? [];
+  return (
+    refuseChange(state, token, job, { entered }) ??
+    refuseForeign(state, token, { job: name }) ??
+    siteFault(token, "clone or rename a job")
   );
 }
 
@@ -227,6 +309,8 @@ interface Wish {
   /** The other services of its file. Only their powers count. */
   readonly beside?: readonly ServiceSpec[];
   readonly entered?: readonly ServiceSpec[];
+  /** Whether the task of `entered` has ended. */
+  readonly hasEnded?: boolean;
 }
 
 /**
@@ -237,22 +321,39 @@ function refuseChange(
   state: AccessState,
   token: Deployer,
   job: string,
-  { asked = [], beside = [], entered = [] }: Wish = {},
+  { asked = [], beside = [], entered = [], hasEnded = false }: Wish = {},
 ): Fault | null {
   const foreign = refuseForeign(state, token, { job });
   if (foreign !== null) return foreign;
   const owner = ownerOf(job, state.jobs.get(job)?.spec.services[0] ?? {});
-  const neighbours = new Neighbours(state, token, owner);
+  const present = new Set([job, owner].flatMap((name) => presentServices(state, name, asked)));
+  for (const service of entered) present.add(service);
+  const nested = nestedPaths(owner, [...asked, ...beside, ...present, ...oneOffs(state, owner)]);
+  // Since a task has ended, another one may have left a link, which `orch cp` would follow.
+  const unchecked = hasEnded ? entered.flatMap((service) => homePaths(owner, service)) : [];
+  const neighbours = new Neighbours(state, token, owner, [...nested.keys(), ...unchecked]);
   const lacksOf = (service: ServiceSpec, isPresent: boolean): readonly Lack[] =>
     serviceNeeds(withoutPrimaries(state, service), neighbours)
       .filter(({ isPower }) => isPower || asked.includes(service))
       .filter(({ isMetBy }) => !isMetBy(token.grants))
       .map(({ key, grant }) => ({ service: service.name, key, grant, isPresent }));
-  const present = new Set([job, owner].flatMap((name) => presentServices(state, name, asked)));
-  return lackFault(token.name, owner, [
+  const lacks = [
     ...[...asked, ...beside].flatMap((service) => lacksOf(service, false)),
-    ...[...present, ...entered].flatMap((service) => lacksOf(service, true)),
-  ]);
+    ...[...present].flatMap((service) => lacksOf(service, true)),
+  ];
+  const refusal = lackFault(token.name, owner, lacks);
+  const hint = token.grants.includes(SITE_GRANT) ? linkHint(lacks, nested, unchecked) : null;
+  return refusal && hint !== null ? { ...refusal, hint } : refusal;
+}
+
+const ownerOfOneOff: JobIndex = byService(({ oneOff }) => (oneOff ? [oneOff.job] : []));
+
+/** The one-off commands of a job that have not ended. Each has the mounts of its own time. */
+function oneOffs(state: AccessState, owner: string): readonly ServiceSpec[] {
+  return state.jobs.where(ownerOfOneOff, owner).flatMap(({ name, spec }) => {
+    const tasks = state.tasksOfJob(name);
+    return tasks.length > 0 && tasks.every((task) => isTerminal(task.state)) ? [] : spec.services;
+  });
 }
 
 /** The services that run in a job, or may run again without a user's command. */

@@ -1,7 +1,7 @@
 import { posix } from "node:path";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { grantFault, nameNeed, pathNeed, portNeed, routeNeed } from "./grants.ts";
+import { grantFault, nameNeed, pathNeed, portNeed, routeNeed, siteFault } from "./grants.ts";
 
 const words = (...all: string[]) => fc.array(fc.constantFrom(...all), { maxLength: 5 });
 
@@ -17,6 +17,14 @@ test("a grant has a known kind, and a value in the form of that kind", () => {
   expect(good.filter((text) => grantFault(text) !== null)).toEqual([]);
   expect(["", ...bad].filter((text) => grantFault(text) === null)).toEqual([]);
   expect(grantFault("port=http")?.hint).toBe("Write it like port=8080.");
+});
+
+test("the grant site needs feature level 4, and a token without it is told the flag", () => {
+  expect([grantFault("site", 3)?.code, grantFault("site", 4)]).toEqual(["invalid", null]);
+  expect(siteFault({ name: "ci", grants: ["site"] }, "clone")).toBeNull();
+  expect(siteFault({ name: "ci", grants: ["privileged"] }, "clone")?.hint).toContain(
+    "--allow site",
+  );
 });
 
 test("any text is a grant or is refused, and the refusal is safe to print", () => {

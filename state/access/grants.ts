@@ -4,7 +4,7 @@ import { isPlain, plain } from "../../lib/plain.ts";
 import { rangeText } from "../../lib/port-ranges.ts";
 import { type Route, routeName } from "../ingress/routes.ts";
 import { covers, isDomain, isWildcard } from "../names.ts";
-import { fitsPattern } from "../tokens.ts";
+import { fitsPattern, type Token } from "../tokens.ts";
 
 /* The syntax of grants, `KIND` or `KIND=VALUE`, and what each one permits. See decision 0121. */
 
@@ -20,6 +20,9 @@ const READ_ONLY = ":ro";
 
 /** Lets a token restore and delete the snapshots of its jobs. It needs feature level 4. */
 export const SNAPSHOTS_GRANT = "snapshots";
+/** Lets a token look after the data and the visitors of its jobs. It needs feature level 4. */
+export const SITE_GRANT = "site";
+const LEVEL_4_GRANTS: readonly string[] = [SNAPSHOTS_GRANT, SITE_GRANT];
 
 const FLAG: Kind = { value: null, isPower: true };
 const NAMES = /^[\w.*-]+$/;
@@ -31,6 +34,7 @@ const KINDS = {
   "docker-socket": FLAG,
   priority: FLAG,
   [SNAPSHOTS_GRANT]: { value: null, isPower: false },
+  [SITE_GRANT]: { value: null, isPower: false },
   capability: kind("NET_ADMIN", true, /^(?!CAP_)[A-Z_*]+$/),
   device: kind("/dev/dri/*", true, /^[\w./:=*-]+$/),
   driver: kind("nfs", true, /^[\w./:*-]+$/),
@@ -48,7 +52,8 @@ const KINDS = {
 
 type KindName = keyof typeof KINDS;
 type Flag = "privileged" | "process" | "docker-socket" | "priority";
-type Named = Exclude<KindName, Flag | typeof SNAPSHOTS_GRANT | "host-path" | "domain" | "port">;
+type Right = typeof SNAPSHOTS_GRANT | typeof SITE_GRANT;
+type Named = Exclude<KindName, Flag | Right | "host-path" | "domain" | "port">;
 
 function kind(example: string, isPower: boolean, form: Pick<RegExp, "test">): Kind {
   return { value: { example, fits: (text) => form.test(text) }, isPower };
@@ -76,7 +81,7 @@ function portsIn(text: string): readonly [first: number, last: number] | null {
 
 /** Returns why a text is no grant, or null if it is one. */
 export function grantFault(text: string, featureLevel = Infinity): Fault | null {
-  const kinds = keysOf(KINDS).filter((each) => each !== SNAPSHOTS_GRANT || featureLevel >= 4);
+  const kinds = keysOf(KINDS).filter((each) => featureLevel >= 4 || !LEVEL_4_GRANTS.includes(each));
   const [, word, value] = /^([^=]*)(?:=(.*))?$/s.exec(text) ?? [];
   const name = kinds.find((each) => each === word);
   const refusal = (hint: string): Fault =>
@@ -102,6 +107,14 @@ export function flagNeed(name: Flag): Need {
 }
 
 export const PRIVILEGED: Need = flagNeed("privileged");
+
+/** Returns why the token may not do `what`, or null if it has the grant `site`. */
+export function siteFault(token: Pick<Token, "name" | "grants">, what: string): Fault | null {
+  if (token.grants.includes(SITE_GRANT)) return null;
+  const hint = `An admin can make a token that may, by adding \`--allow ${SITE_GRANT}\` to \`orch token create\`.`;
+  const message = `The token "${token.name}" lacks the grant ${SITE_GRANT}, which it needs to ${what}`;
+  return fault("forbidden", message, hint, { token: token.name, grants: [SITE_GRANT] });
+}
 
 /** What no grant can name needs the highest one. */
 function need(name: KindName, value: string, isMet: (values: readonly string[]) => boolean): Need {
@@ -138,6 +151,14 @@ export function pathNeed(source: string, isReadOnly: boolean): Need {
   };
   const wanted = `/${parts.join("/")}${isReadOnly ? READ_ONLY : ""}`;
   return need("host-path", wanted, (values) => values.some(fits));
+}
+
+/** The need of a path that the grant `site` covers too. */
+export function orSite(path: Need): Need {
+  if (path === PRIVILEGED) return path;
+  const isMetBy = (grants: readonly string[]): boolean =>
+    grants.includes(SITE_GRANT) || path.isMetBy(grants);
+  return { ...path, grant: SITE_GRANT, isMetBy };
 }
 
 export function portNeed(first: number, last: number): Need {

@@ -43,9 +43,11 @@ const NAMED_RULES: Rules<Mount<"named">, Place> = {
   subpath: FREE,
 };
 
-const BIND_RULES: Rules<Mount<"bind">, null> = {
+const BIND_RULES: Rules<Mount<"bind">, Place> = {
   ...DATA,
-  source: (source, mount) => [bindNeed(source, onlyReads(mount))],
+  source: (source, mount, { neighbours }) => [
+    isSocketPath(source) ? DOCKER_SOCKET : neighbours.pathNeed(source, onlyReads(mount)),
+  ],
   // Another mount inside this one would cover the machine's own files, even with `readOnly`.
   propagation: (mode) => when(mode.endsWith("shared"), PRIVILEGED),
   recursive: FREE,
@@ -67,7 +69,7 @@ export function mountNeeds(mount: VolumeSpec, place: Place): readonly Need[] {
     case "named":
       return judge(NAMED_RULES, mount, place);
     case "bind":
-      return judge(BIND_RULES, mount, null);
+      return judge(BIND_RULES, mount, place);
     case "image":
       return judge(IMAGE_RULES, mount, null);
     case "anonymous":
@@ -83,8 +85,9 @@ export function imageNeed(image: string): Need {
   return nameNeed("image", repository.replace(/^docker\.io\/(?:library\/(?=[^/]+$))?/, ""));
 }
 
-function bindNeed(source: string, isReadOnly: boolean): Need {
-  return isSocketPath(source) ? DOCKER_SOCKET : pathNeed(source, isReadOnly);
+/** The grant `site` covers none, because an engine keeps a volume's folder after its job. */
+function deviceNeed(device: string): Need {
+  return isSocketPath(device) ? DOCKER_SOCKET : pathNeed(device, false);
 }
 
 /** SELinux relabels the files, and orch copies and replaces those of a relative path. */
@@ -99,7 +102,7 @@ function driverNeeds({ name, options }: NonNullable<Mount<"named">["driver"]>): 
   if (`${type}${o}`.includes("{{")) return [PRIVILEGED];
   // The kernel ignores the type of a bind mount. With blanks or quotes, the engine may see none.
   if (/(?:^|,)\W*r?bind\W*(?:,|$)/.test(o))
-    return [/^[\w,=]+$/.test(o) ? bindNeed(device, false) : PRIVILEGED];
+    return [/^[\w,=]+$/.test(o) ? deviceNeed(device) : PRIVILEGED];
   if (/^(?:nfs4?|cifs)$/.test(type)) return [nameNeed("driver", type.replace("4", ""))];
   const isInMemory = type === "tmpfs" && ["", "none", "tmpfs"].includes(device);
   return when(!isInMemory && Object.keys(options).some((key) => key !== "size"), PRIVILEGED);

@@ -17,6 +17,10 @@ import { engineVolumeName, withTemplate } from "../tasks/volume.ts";
 import { coversJob, type TokenRights } from "../tokens.ts";
 import { byService, type JobIndex } from "../jobs/service-index.ts";
 import type { DataState } from "../data/records.ts";
+import { type Need, orSite, pathNeed } from "./grants.ts";
+import { asHomePath } from "../jobs/home.ts";
+
+const TIME_ZONE_FILES: readonly string[] = ["/etc/localtime", "/etc/timezone"];
 
 /** The part of the replicated state that the rights of a token depend on. */
 export interface AccessState extends DataState {
@@ -32,10 +36,18 @@ export class Neighbours {
   readonly job: string;
   readonly #state: AccessState;
   readonly #rights: Pick<TokenRights, "jobs">;
+  readonly #exposed: ReadonlySet<string>;
   /** By the key of a network. */
   readonly #takenNames = new Map<string, ReadonlySet<string>>();
 
-  constructor(state: AccessState, rights: Pick<TokenRights, "jobs">, job: string) {
+  /** `exposed` are the paths in the job's home that a link could lead out of it. */
+  constructor(
+    state: AccessState,
+    rights: Pick<TokenRights, "jobs">,
+    job: string,
+    exposed: Iterable<string> = [],
+  ) {
+    this.#exposed = new Set(exposed);
     this.#state = state;
     this.#rights = rights;
     this.job = job;
@@ -48,6 +60,14 @@ export class Neighbours {
     if (this.#has(volumesOfJob, name)) return true;
     if (records.length === 0) return this.#others(volumesOfJob, name).length === 0;
     return records.every(({ job }) => job === this.job);
+  }
+
+  /** The need of a mount or a seed. The grant `site` covers the job's home, and the time zone. */
+  pathNeed(source: string, isReadOnly: boolean): Need {
+    const [need, path] = [pathNeed(source, isReadOnly), asHomePath(this.job, source)];
+    const isOfSite =
+      path === null ? isReadOnly && TIME_ZONE_FILES.includes(source) : !this.#exposed.has(path);
+    return isOfSite && this.#state.featureLevel >= 4 ? orSite(need) : need;
   }
 
   ownsNetwork(key: string): boolean {

@@ -1,4 +1,4 @@
-import { CDI_DEVICE } from "../schemas/services/options.ts";
+import { CDI_DEVICE, LOCAL_LOGGING } from "../schemas/services/options.ts";
 import { GPU, isForGpus } from "../services/devices.ts";
 import type { Hook, Options, OptionValues } from "../spec.ts";
 import { flagNeed, nameNeed, type Need, PRIVILEGED } from "./grants.ts";
@@ -16,8 +16,6 @@ const USUAL_CAPABILITIES: ReadonlySet<string> = new Set(
 );
 /** Each container has its own values of these. */
 const NAMESPACED_SYSCTL = /^(?:net\.|fs\.mqueue\.|kernel\.(?:msg|sem|shm))/;
-/** All other drivers connect from the machine to an address of the user's choice. */
-const LOCAL_LOGGING = ["", "json-file", "local", "none"];
 /** Podman has more, such as `path`, which writes the output to any file of the machine. */
 const LOCAL_LOGGING_OPTION =
   /^(?:max-(?:size|file|buffer-size)|compress|mode|tag|(?:labels|env)(?:-regex)?)$/;

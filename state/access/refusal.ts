@@ -32,3 +32,18 @@ export function lackFault(token: string, job: string, lacks: readonly Lack[]): F
     { token, job, grants },
   );
 }
+
+/** Says why the grant `site` does not cover a path in the home. Null if it covers them all. */
+export function linkHint(
+  lacks: readonly Lack[],
+  nested: ReadonlyMap<string, string>,
+  ofEndedTask: readonly string[],
+): string | null {
+  const isLacking = (path: string): boolean =>
+    lacks.some(({ grant }) => grant.replace(/:ro$/, "") === `host-path=${path}`);
+  if (ofEndedTask.some(isLacking))
+    return "The grant site does not cover the folders of a task that has ended. Use one that runs.";
+  const [outer, inner] = [...nested].find(([path]) => isLacking(path))?.toSorted() ?? [];
+  if (outer === undefined) return null;
+  return `The grant site does not cover ${inner} together with ${outer}, where a task could leave a link. Mount only one of them. To change from one to the other, run \`orch down\` first, which keeps their data.`;
+}

@@ -4,7 +4,7 @@ import { PRIORITIES } from "../schemas/services/device.ts";
 import { GPU, kindOf } from "../services/devices.ts";
 import type { StoredFile } from "../configs/stored-files.ts";
 import type { PortSpec, ServiceFile, ServiceSpec } from "../spec.ts";
-import { flagNeed, nameNeed, type Need, pathNeed, portNeed, routeNeed } from "./grants.ts";
+import { flagNeed, nameNeed, type Need, portNeed, routeNeed } from "./grants.ts";
 import { labelNeeds } from "./labels.ts";
 import { DOCKER_SOCKET, mountNeeds } from "./mounts.ts";
 import type { Neighbours } from "./neighbours.ts";
@@ -93,10 +93,10 @@ const SERVICE_RULES: Rules<ServiceSpec, Neighbours, KeyedNeed> = {
   health: FREE,
   // Only somebody who has the files knows their hash.
   folders: FREE,
-  seeds: (seeds) =>
+  seeds: (seeds, _, neighbours) =>
     at(
       "volumes",
-      seeds.map(({ path }) => pathNeed(path, false)),
+      seeds.map(({ path }) => neighbours.pathNeed(path, false)),
     ),
   ports: (ports) => at("ports", portNeeds(ports)),
   endpointMode: FREE,
@@ -134,6 +134,7 @@ const SERVICE_RULES: Rules<ServiceSpec, Neighbours, KeyedNeed> = {
   active: FREE,
   startsEmptyAfterMs: FREE,
   canary: FREE,
+  verify: FREE,
 };
 
 export function serviceNeeds(service: ServiceSpec, neighbours: Neighbours): readonly KeyedNeed[] {

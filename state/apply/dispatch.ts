@@ -4,7 +4,9 @@ import {
   applyBackupTargetPut,
   applyBackupTargetRemove,
 } from "./data/backup-targets.ts";
-import { applyDataPrune } from "./data/kept-data.ts";
+import { withCompose } from "./take-over/begin.ts";
+import { applyTakeOverStep, applyToTakeOver } from "./take-over/steps.ts";
+import { applyDataPrune, applyFilesAside } from "./data/kept-data.ts";
 import { applyDataResult } from "./data/steps.ts";
 import { applyDataCancel, applyDataRequest } from "./data/requests.ts";
 import { endDeployment } from "./jobs/deployments.ts";
@@ -27,13 +29,7 @@ import {
 import { withFoundPaths } from "./data/found-paths.ts";
 import { applyJobRemove } from "./jobs/removal.ts";
 import { applyJobVerb, applyTaskRestart } from "./jobs/verbs.ts";
-import {
-  applyJobPut,
-  applyJobRestore,
-  applyJobStart,
-  applyJobStop,
-  applyTaskStop,
-} from "./jobs/jobs.ts";
+import { applyJobPut, applyJobStart, applyJobStop, applyTaskStop } from "./jobs/jobs.ts";
 import {
   applyAdmit,
   applyFacts,
@@ -77,13 +73,29 @@ import { applyReboot, applyRebootCancel, applyRebootStep } from "./nodes/reboots
 import { applyKeyRotate, applySealingStep } from "./access/keys.ts";
 import { applyRestartLease, applyRestartLeaseEnd } from "./tasks/restart-leases.ts";
 import { applyDataAccept } from "./data/acceptance.ts";
+import { applyJobBackup } from "./data/job-backup.ts";
 import { applySnapshotCreate } from "./data/snapshot-requests.ts";
 import { applySnapshotStep, withSnapshots } from "./job-snapshots/deployments.ts";
 import { applySnapshotRemove, applySnapshotRestore } from "./job-snapshots/restore.ts";
+import { applyDegradation, applyDegradedPolicy } from "./nodes/degradation.ts";
+import { withIsolation } from "./clones/guard.ts";
+import {
+  applyCloneAllow,
+  applyCloneCreate,
+  applyCloneFail,
+  applyCloneRemove,
+  applyIsolatedRestore,
+} from "./clones/requests.ts";
+import { applyCloneStep } from "./clones/steps.ts";
 
 /** Applies a command by the rule for its kind. */
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
-  return withSnapshots(tables, command, change, () => applyKind(tables, command, change));
+  return (
+    applyToTakeOver(tables, command, change) ??
+    withIsolation(tables, command, change, (own) =>
+      withSnapshots(tables, own, change, () => applyKind(tables, own, change)),
+    )
+  );
 }
 
 // oxlint-disable-next-line max-lines-per-function -- one switch lists every command
@@ -117,6 +129,10 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
       return applyRestartLease(tables, command, change);
     case "restart-lease-end":
       return applyRestartLeaseEnd(tables, command, change);
+    case "node-degradation":
+      return applyDegradation(tables, command, change);
+    case "degraded-policy":
+      return applyDegradedPolicy(tables, command, change);
     case "node-handed-over":
       return applyHandedOver(tables, command, change);
     case "nodes-reboot":
@@ -142,9 +158,13 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "hold-release":
       return applyHoldRelease(tables, change);
     case "job-put":
-      return withBuildRecords(tables, command, change, () =>
-        withFoundPaths(tables, command, change, () => applyJobPut(tables, command, change)),
+      return withCompose(tables, command, change, (put) =>
+        withBuildRecords(tables, put, change, () =>
+          withFoundPaths(tables, put, change, () => applyJobPut(tables, put, change)),
+        ),
       );
+    case "take-over-step":
+      return applyTakeOverStep(tables, command, change);
     case "job-stop":
       return applyJobStop(tables, command, change);
     case "job-start":
@@ -152,7 +172,7 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "job-remove":
       return applyJobRemove(tables, command, change);
     case "job-restore":
-      return applyJobRestore(tables, command, change);
+      return applyIsolatedRestore(tables, command, change);
     case "job-scale":
     case "job-restart":
     case "job-rollback":
@@ -208,6 +228,8 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
       return applyDataCancel(tables, command, change);
     case "data-prune":
       return applyDataPrune(tables, command, change);
+    case "files-aside":
+      return applyFilesAside(tables, command, change);
     case "data-step":
       return applySnapshotStep(tables, command, change);
     case "data-result":
@@ -220,12 +242,24 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
       return applySnapshotRestore(tables, command, change);
     case "snapshot-remove":
       return applySnapshotRemove(tables, command, change);
+    case "clone-create":
+      return applyCloneCreate(tables, command, change);
+    case "clone-step":
+      return applyCloneStep(tables, command, change);
+    case "clone-allow":
+      return applyCloneAllow(tables, command, change);
+    case "clone-remove":
+      return applyCloneRemove(tables, command, change);
+    case "clone-fail":
+      return applyCloneFail(tables, command, change);
     case "backup-target-put":
       return applyBackupTargetPut(tables, command, change);
     case "backup-target-remove":
       return applyBackupTargetRemove(tables, command, change);
     case "backup-accept":
       return applyBackupAccept(tables, command);
+    case "job-backup":
+      return applyJobBackup(tables, command, change);
     case "backup-round":
       return applyBackupRound(tables, command, change);
     case "receiver-mute":

@@ -3,6 +3,7 @@ import { dataMounts, engineVolumeName, hostPath } from "../tasks/volume.ts";
 import { hasFilesOf } from "./path-users.ts";
 import { isHostFolder, usesOf, wantsBackup } from "./protection.ts";
 import type { DataState } from "./records.ts";
+import { isDenied, isVerification } from "./clones.ts";
 
 /** Data of a job that is in no backup. `reason` completes "because". */
 export interface Uncovered {
@@ -14,10 +15,13 @@ export function uncoveredBy(state: DataState, target: string): readonly Uncovere
   const reasons = new Map<string, string>();
   for (const record of state.volumes.values()) {
     if (!record.isUsed || wantsBackup(state, record, target)) continue;
+    if (isVerification(state, record.job)) continue;
     const others = record.name.includes(":/") ? state.volumes.where(nodeOfVolume, record.node) : [];
     if (others.some((each) => hasFilesOf(each, record) && wantsBackup(state, each, target)))
       continue;
     if (usesOf(state, record).length === 0) reasons.set(record.name, "no job mounts it");
+    else if (isDenied(state, record.job, "backups"))
+      reasons.set(record.name, "its job is isolated");
     else if (isHostFolder(state, record))
       reasons.set(record.name, "it is a folder of the machine without `x-orch: {backup: true}`");
     else reasons.set(record.name, "its setting `backup` leaves it out");

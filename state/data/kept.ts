@@ -31,11 +31,14 @@ export function isKept(state: DataState, row: KeptData): boolean {
   return row.generation !== IN_PLACE || !lacksVolume(node, row.name);
 }
 
-/** Returns what members keep of a volume, the newest first. Snapshots belong to their job. */
+/**
+ * Returns what members keep of a volume, the newest first. Snapshots belong to their job, and
+ * single files cannot stand in for the volume.
+ */
 export function keptOf(state: DataState, { name, slot }: VolumeId): readonly KeptData[] {
   return state.keptData
     .where(nameOfKept, name)
-    .filter((row) => row.slot === slot && row.snapshot === undefined && isKept(state, row))
+    .filter((row) => row.slot === slot && !row.snapshot && !row.isFiles && isKept(state, row))
     .toSorted((a, b) => b.atMs - a.atMs);
 }
 

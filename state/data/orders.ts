@@ -1,10 +1,13 @@
 import { asideOf, type NodeId } from "../ids.ts";
+import { isWorker } from "../nodes/role.ts";
+import { composeOrders } from "./take-overs.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf, datasetsOf } from "./dataset.ts";
 import { nodeOfDropped } from "./kept.ts";
 import { isHostFolder, protectionOf } from "./protection.ts";
 import {
+  type BackupTarget,
   type DataOperation,
   type DataOrder,
   type DataState,
@@ -18,12 +21,14 @@ import {
   WORK,
 } from "./records.ts";
 import { expectationOf } from "./watches.ts";
+import { clonesAtWork } from "./clones.ts";
 
 /* A node's orders follow from the state alone, so every manager gives the same ones. */
 
 export function ordersOf(state: DataState, node: NodeId): readonly DataOrder[] {
   return [
     ...state.keptData.where(nodeOfDropped, node).map(dropOrder),
+    ...composeOrders(state, node),
     ...openOperations(state, node).flatMap((operation) => orderOf(state, operation, node) ?? []),
   ];
 }
@@ -83,6 +88,12 @@ function aheadOfInstall(
   return { cleared: empty.flatMap(({ parts }) => parts), stopping: [] };
 }
 
+/** A full disk would delete them again at once, and a worker gets only those of its tasks. */
+function mayKeepImages({ nodes }: DataState, id: NodeId): boolean {
+  const node = nodes.get(id);
+  return node !== undefined && node.diskPressure === null && !isWorker(node);
+}
+
 function suppliesOf(job: string, service: ServiceSpec): OrderOf<"fetch">["services"][number] {
   const { name, image, imagePin, pull, options, volumes, folders } = service;
   return {
@@ -114,16 +125,21 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
   if (from !== null && node === source && request.kind !== "snapshot")
     return { ...reading, kind: "serve", from, to: targets };
   if (!awaited(operation).includes(node)) return null;
-  const { maxPauseMs, bytesPerSecond } = protectionOf(state, records);
+  const { maxPauseMs, bytesPerSecond, recover } = protectionOf(state, records);
   if (request.kind === "snapshot") {
     const snapshot = phase === "precopy" ? "prepare" : "keep";
-    const modest = operation.isScheduled && ({ isModest: true } as const);
+    const isForClone = clonesAtWork(state).some((each) => each.snapshot === operation.index);
+    const modest = (operation.isScheduled || isForClone) && ({ isModest: true } as const);
     return { ...reading, kind: "capture", maxPauseMs, snapshot, ...modest };
   }
   if (phase === "capture") return { ...reading, kind: "capture", maxPauseMs };
-  const ahead = aheadOfInstall(state, operation, node);
+  const { origins, takesOrigins } = operation;
+  const ahead = { ...aheadOfInstall(state, operation, node), ...(origins && { origins }) };
   if (from !== null && source !== null) {
-    const users = from === "live" && records[0] ? datasetOf(state, records[0]).services : [];
+    const isStandby =
+      request.kind === "copy" && recover !== undefined && mayKeepImages(state, node);
+    const needsImages = from === "live" || isStandby;
+    const users = needsImages && records[0] ? datasetOf(state, records[0]).services : [];
     const services = users.map(({ job, service }) => suppliesOf(job.name, service));
     const limit = from === "capture" ? bytesPerSecond : null;
     return {
@@ -146,6 +162,7 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
       ...(request.kind === "recover" &&
         request.snapshot &&
         request.mayConsume && { mayConsume: true }),
+      ...(takesOrigins && { takesOrigins }),
     };
   if (phase === "install")
     return { ...order, kind: "install", cleared: ahead.cleared, aside: asideOf(operation) };
@@ -154,7 +171,17 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
   if (target === undefined) return null;
   if (request.kind === "restore")
     return { ...order, ...ahead, kind: "download", target, snapshot: request.snapshot };
-  return { ...order, ...uploadOf(state, operation, node), kind: "upload", target };
+  const extra = state.featureLevel >= 4 && isExtra(operation, target) && { isExtra: true as const };
+  return { ...order, ...uploadOf(state, operation, node), ...extra, kind: "upload", target };
+}
+
+/** A token can cause any number of these: backups of one job, and states after that of a round. */
+function isExtra(
+  { createdAtMs, source, isScheduled }: DataOperation,
+  { roundAtMs, savedAtMs }: BackupTarget,
+): boolean {
+  if (createdAtMs === roundAtMs) return false;
+  return source === null ? (savedAtMs ?? -1) >= (roundAtMs ?? 0) : !isScheduled;
 }
 
 function uploadOf(

@@ -9,6 +9,7 @@ import {
   type VolumeRecord,
 } from "../tasks/volume.ts";
 import type { DataState } from "./records.ts";
+import { isDenied } from "./clones.ts";
 
 export type Setting = NonNullable<ServiceSpec["protection"]>[number];
 
@@ -108,7 +109,13 @@ function settingAround({ volumes, protection = [] }: ServiceSpec, path: string):
 }
 
 export function settingsOf(state: DataState, record: VolumeRecord): readonly Setting[] {
-  return usesOf(state, record).flatMap((use) => settingOf(use, state.featureLevel) ?? []);
+  const settings = usesOf(state, record).flatMap((use) => settingOf(use, state.featureLevel) ?? []);
+  return isDenied(state, record.job, "backups") ? settings.map(onlySnapshots) : settings;
+}
+
+function onlySnapshots({ target, maxPauseMs, backup, snapshot }: Setting): Setting {
+  const pause = maxPauseMs !== undefined && { maxPauseMs };
+  return { target, ...pause, backup: false, snapshot: snapshot ?? backup !== false };
 }
 
 /** Whether it is an absolute path that no file has named as data. orch leaves such a path alone. */

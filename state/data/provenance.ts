@@ -1,13 +1,14 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeId } from "../ids.ts";
 import { MONITOR_MS, openRollout } from "../jobs/rollout.ts";
-import { reachedFrom } from "../jobs/steps.ts";
+import { isStep, reachedFrom } from "../jobs/steps.ts";
 import { isBatch } from "../services/slots.ts";
-import { isUp, type Task } from "../tasks/task.ts";
+import { isTerminal, isUp, type Task } from "../tasks/task.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { type Dataset, datasetsOf } from "./dataset.ts";
 import type { DataOperation, DataState } from "./records.ts";
 import { type Job, serviceVersion } from "../jobs/job.ts";
+import type { ServiceSpec } from "../spec.ts";
 
 type Health = Pick<NonNullable<DataOperation["provenance"]>, "hasWorked" | "hasRun">;
 
@@ -55,9 +56,29 @@ export function healthOf(
 ): Health {
   const datasets = Array.from(datasetsOf(state, records), ([, dataset]) => dataset);
   const verdicts = datasets.flatMap((dataset) => verdictsOn(state, dataset, now, before));
-  const isHurt = (dataset: Dataset): boolean => hasFailingClient(state, dataset, now);
+  const isHurt = (dataset: Dataset): boolean =>
+    hasFailingClient(state, dataset, now) ||
+    dataset.services.some(({ job }) => isMigrating(state, job));
   if (verdicts.length === 0 || verdicts.includes(false)) return { hasWorked: false };
   return datasets.some(isHurt) ? { hasWorked: false, hasRun: true } : { hasWorked: true };
+}
+
+/**
+ * Whether a step may have changed the data, and its release has not yet shown that it works. A step
+ * counts once it may start, because the report of its start can come after the end of a capture.
+ */
+function isMigrating(state: DataState, job: Job): boolean {
+  return job.spec.services.some(({ name }) => {
+    const task = isStep(job.spec, name)
+      ? state.slotsOfJob(job.name).get(name)?.get(1)?.at(-1)
+      : undefined;
+    if (task === undefined || task.isCheck || task.released === null || task.node === null)
+      return false;
+    const isOnTrial = (other: ServiceSpec): boolean =>
+      openRollout(job, other.name)?.state === "running" &&
+      serviceVersion(job, other.name) <= task.version;
+    return !isTerminal(task.state) || (task.attempts > 0 && job.spec.services.some(isOnTrial));
+  });
 }
 
 /** A database runs well without its tables. Only the services that depend on it show the damage. */

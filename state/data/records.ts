@@ -1,4 +1,5 @@
 import type { Rows } from "../collections/indexed-map.ts";
+import type { takeOverSchema } from "../schemas/data/take-over.ts";
 import { plainRows, type TableDescriptor } from "../collections/table.ts";
 import type { NodeId, TaskId } from "../ids.ts";
 import type { Job } from "../jobs/job.ts";
@@ -20,6 +21,7 @@ import type { DataOf } from "../schemas/data-of.ts";
 import { backupTargetRowSchema } from "../schemas/services/protection.ts";
 import type { Task } from "../tasks/task.ts";
 import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
+import type { Clone } from "./clones.ts";
 
 export interface DataOperation extends DataOf<typeof dataOperationSchema> {}
 export interface KeptData extends DataOf<typeof keptDataSchema> {}
@@ -28,6 +30,7 @@ export interface VolumeParts extends DataOf<typeof volumePartsSchema> {}
 export interface DataResult extends DataOf<typeof dataResultSchema> {}
 export interface DataProgress extends DataOf<typeof dataProgressSchema> {}
 export interface DataReport extends DataOf<typeof dataReportSchema> {}
+export interface TakeOver extends DataOf<typeof takeOverSchema> {}
 export type DataRequest = DataOf<typeof dataRequestSchema>;
 export type DataOrder = DataOf<typeof dataOrderSchema>;
 export type OrderOf<Kind extends DataOrder["kind"]> = Extract<DataOrder, { readonly kind: Kind }>;
@@ -43,6 +46,8 @@ export interface DataState {
   readonly dataOperations: Rows<string, DataOperation>;
   readonly keptData: Rows<string, KeptData>;
   readonly backupTargets: Rows<string, BackupTarget>;
+  readonly clones: Rows<string, Clone>;
+  readonly takeOvers: Rows<string, TakeOver>;
   readonly dateOffsetMs: number;
   readonly featureLevel: number;
   tasksOfJob(job: string): readonly Task[];

@@ -2,7 +2,7 @@ import { nameOfVolume } from "../indexes.ts";
 import { isBatch, isGlobal } from "../services/slots.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { usesOf } from "./protection.ts";
-import type { DataState } from "./records.ts";
+import { type DataState, keyOf, type VolumeId } from "./records.ts";
 
 /* Scaling down leaves the records of the slots that are gone. */
 
@@ -23,4 +23,15 @@ export function isPhantom(state: DataState, record: VolumeRecord): boolean {
   return state.volumes
     .where(nameOfVolume, name)
     .some((each) => each.node === node && each.slot < slot && each.isUsed);
+}
+
+/** Leaves out the rows about such records, which would show users the same files twice. */
+export function withoutPhantoms<Row extends VolumeId>(
+  state: DataState,
+  rows: readonly Row[],
+): readonly Row[] {
+  return rows.filter((row) => {
+    const record = state.volumes.get(keyOf(row));
+    return record === undefined || !isPhantom(state, record);
+  });
 }

@@ -231,7 +231,8 @@ export function obstacleOf(state: DataState, operation: DataOperation): Fault | 
   const records = recordsOf(state, operation);
   const isSame = (record: VolumeRecord): boolean =>
     record.node === source && record.createdAtMs <= operation.createdAtMs;
-  const dataset = isTakeover(operation) && records[0] ? datasetOf(state, records[0]).records : [];
+  const isWhole = isTakeover(operation) && operation.origins === undefined;
+  const dataset = isWhole && records[0] ? datasetOf(state, records[0]).records : [];
   if (
     records.filter(isSame).length < volumes.length ||
     dataset.some((each) => !records.includes(each))
@@ -372,6 +373,8 @@ function waitForTurn(state: DataState, operation: DataOperation, now: Millis): V
  * restored, the job's other tasks stop too, because their code may not fit the earlier data.
  */
 export function tasksOf(state: DataState, operation: DataOperation): readonly Task[] {
+  // Nothing has used the first data of a clone.
+  if (operation.origins !== undefined) return [];
   const datasets = [...datasetsOf(state, recordsOf(state, operation))];
   const { request } = operation;
   const stopping = request.kind === "recover" && request.snapshot;

@@ -1,7 +1,7 @@
 import { parseJson } from "../../lib/json.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { isWorker } from "../nodes/role.ts";
-import { ingressSettingsSchema } from "../schemas/ingress/ingress.ts";
+import { ingressSettingsSchema, publishedPageSchema } from "../schemas/ingress/ingress.ts";
 import { holds } from "../services/constraint.ts";
 import type { IngressSettings } from "./routes.ts";
 
@@ -14,10 +14,23 @@ export function runsProxy(settings: IngressSettings | null, node: NodeRecord | u
 
 /** Reads the content of the config with the settings. Null if it is not valid. */
 export function settingsIn(base64url: string): IngressSettings | null {
+  return contentIn(base64url, ingressSettingsSchema);
+}
+
+/** Reads the domain from the config of the page. Null if it is missing or not valid. */
+export function pageIn(base64url: string | undefined, featureLevel: number): string | null {
+  if (base64url === undefined || featureLevel < 4) return null;
+  return contentIn(base64url, publishedPageSchema)?.domain ?? null;
+}
+
+function contentIn<Value>(
+  base64url: string,
+  schema: { parse(json: unknown): Value },
+): Value | null {
   try {
     const binary = atob(base64url.replaceAll("-", "+").replaceAll("_", "/"));
     const bytes = Uint8Array.from(binary, (letter) => letter.charCodeAt(0));
-    return ingressSettingsSchema.parse(parseJson(new TextDecoder().decode(bytes)));
+    return schema.parse(parseJson(new TextDecoder().decode(bytes)));
   } catch {
     return null;
   }

@@ -72,7 +72,7 @@ export function dnsFor(settings: IngressSettings | null, domain: string): DnsSet
 
 /** The address of a route for a browser. */
 export function routeUrl(
-  { domain, path, hasPlainHttp }: Route,
+  { domain, path, hasPlainHttp }: Pick<Route, "domain" | "path" | "hasPlainHttp">,
   settings: IngressSettings | null,
 ): string {
   const [scheme, usual, port = usual] = hasPlainHttp

@@ -1,4 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
+import { awaitsCompose } from "../data/take-overs.ts";
 import { jobOfVolume, nameOfVolume } from "../indexes.ts";
 import type { Job } from "../jobs/job.ts";
 import { differing, type JobVersion, rollbackTarget } from "../jobs/job-history.ts";
@@ -111,9 +112,9 @@ export function restoresOf(state: DataState, job: string): readonly DataOperatio
   );
 }
 
-/** Whether the job's tasks are being stopped for a restore, so that no new ones may be placed. */
+/** Whether no task may be placed, because the job stops for a restore or waits for Compose. */
 export function isJobHeld(state: DataState, job: string): boolean {
-  return restoresOf(state, job).some(({ phase }) => phase === "stop");
+  return awaitsCompose(state, job) || restoresOf(state, job).some(({ phase }) => phase === "stop");
 }
 
 export function areAlike(a: readonly ServiceSpec[], b: readonly ServiceSpec[]): boolean {
@@ -227,6 +228,31 @@ export function rollbackSnapshot(
   return firstOf(job.spec.services) < firstOf(other?.services)
     ? (same ?? before)
     : (before ?? same);
+}
+
+/**
+ * Whether the job has returned to the snapshot's version, and has since had another update that
+ * took no snapshot. A failure of that update is no reason to give up the writes since this one.
+ */
+export function isOfEarlierUpdate(
+  state: DataState,
+  versions: readonly JobVersion[],
+  snapshot: Snapshot,
+): boolean {
+  const [own, guarded, ...later] = versions.filter(({ version }) => version >= snapshot.version);
+  if (own?.version !== snapshot.version || guarded === undefined) return false;
+  const newest =
+    snapshotsOf(state, snapshot.job).find((each) => each.isAutomatic && each.isComplete) ??
+    snapshot;
+  const back = later.findIndex(
+    ({ version, hasFailed, services }) =>
+      version > newest.version && !hasFailed && areAlike(services, own.services),
+  );
+  // A retry may fail because the first attempt has changed the data.
+  const isNew = ({ services }: JobVersion): boolean =>
+    !areAlike(services, own.services) &&
+    !(guarded.hasFailed && areAlike(services, guarded.services));
+  return back >= 0 && later.slice(back).some(isNew);
 }
 
 /**

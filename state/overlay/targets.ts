@@ -9,7 +9,21 @@ export function targetsOf(
   endpoints: readonly EndpointRow[],
   silent: ReadonlySet<NodeId>,
 ): readonly EndpointRow[] {
+  return preferred(candidatesOf(endpoints, silent));
+}
+
+/** Like `targetsOf`, but with the tasks on degraded nodes. */
+export function candidatesOf(
+  endpoints: readonly EndpointRow[],
+  silent: ReadonlySet<NodeId>,
+): readonly EndpointRow[] {
   return readyOf(endpoints.filter(isBehindName), silent);
+}
+
+/** Leaves out the tasks on degraded nodes, unless there are no others. */
+export function preferred(rows: readonly EndpointRow[]): readonly EndpointRow[] {
+  const healthy = rows.filter(({ isAvoided }) => isAvoided !== true);
+  return healthy.length > 0 ? healthy : rows;
 }
 
 export function isBehindName({ role }: EndpointRow): boolean {
@@ -39,7 +53,7 @@ export function innerTargetsOf(
   endpoints: readonly EndpointRow[],
   silent: ReadonlySet<NodeId>,
 ): readonly EndpointRow[] {
-  return reachableOf(endpoints.filter(isBehindName), silent);
+  return preferred(reachableOf(endpoints.filter(isBehindName), silent));
 }
 
 /** Like `innerTargetsOf`, for the names of tasks, which lead to passive tasks too. */

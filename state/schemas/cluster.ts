@@ -7,6 +7,7 @@ import { keySchema, textSchema } from "./text.ts";
 import { rangeSchema } from "./overlay/overlay.ts";
 import { storedNameSchema, nameSchema } from "./services/service.ts";
 import { keysSchema } from "./access/keys.ts";
+import { degradedPolicySchema } from "./nodes/degradation.ts";
 
 /** The maximum length of a content in base64url. */
 const MAX_CONFIG_CHARACTERS = Math.ceil(((MAX_CONFIG_BYTES + SEAL_BYTES) * 4) / 3);
@@ -47,6 +48,8 @@ export const clusterRecordSchema = z.object({
   holdReleasedIndex: countSchema,
   /** No log holder keeps the entries up to this index. Absent if none must go. */
   purgedIndex: since(3, countSchema.optional()),
+  /** What is done about degraded nodes. Absent means `treat`. */
+  degradedPolicy: since(4, degradedPolicySchema.optional()),
   /** Absent until a key is replaced. */
   keys: since(3, keysSchema.optional()),
   /** The time of the last command, by the cluster clock. */

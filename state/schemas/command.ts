@@ -1,4 +1,6 @@
 import { z } from "zod";
+import { confinementSchema } from "./services/mount.ts";
+import { composeFindingsSchema, takeOverStepSchema } from "./data/take-over.ts";
 import { canarySchema } from "./services/canary.ts";
 import { dataOwnCommands, dataUserCommands } from "./data/operation.ts";
 import { deploymentFailureSchema } from "./jobs/deployment.ts";
@@ -37,6 +39,13 @@ import { notifyCommandSchema, receiverUserCommands } from "./receiver.ts";
 import { tokenUserCommands } from "./access/token.ts";
 import { rebootStepSchema, rebootTermsSchema } from "./nodes/reboot.ts";
 import { keyRotateSchema, sealingStepSchema } from "./access/keys.ts";
+import { degradationSchema, degradedPolicySchema } from "./nodes/degradation.ts";
+import {
+  clonePlanSchema,
+  cloneStepSchema,
+  cloneUserCommands,
+  isolationSchema,
+} from "./data/clone.ts";
 
 const text = z.string();
 const slotNumber = z.int();
@@ -184,6 +193,7 @@ export const jobPutSchema = z.object({
   only: since(3, z.array(text.max(256)).min(1).optional()),
   images: z.array(resolvedImageSchema).optional(),
   paths: foundPathsSchema,
+  compose: since(4, composeFindingsSchema.optional()),
   contents,
   stamp,
 });
@@ -231,6 +241,9 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     origin: originSchema.nullable(),
     /** Where the job's data was when the backup was made. */
     volumes: z.array(volumeRecordSchema).optional(),
+    /** Set if the job comes back isolated, and may do only this. */
+    isolation: since(4, isolationSchema.optional()),
+    confinement: since(4, confinementSchema.optional()),
     contents,
     stamp,
   }),
@@ -309,6 +322,18 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   /** Forgets one slot's data if it is still expected on `node`, whose engine has removed it. */
   z.object({ kind: z.literal("volume-gone"), volume: text, slot: slotNumber, node: nodeIdSchema }),
   ...dataUserCommands,
+  ...cloneUserCommands,
+  /** Only the manager's node sends this, because it can seal the secrets under the new name. */
+  since(
+    4,
+    z.object({
+      kind: z.literal("clone-create"),
+      plan: clonePlanSchema,
+      spec: jobSpecSchema,
+      contents,
+      stamp,
+    }),
+  ),
   ...receiverUserCommands,
   keyRotateSchema,
   ...tokenUserCommands,
@@ -421,6 +446,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
    * longer cause a hold.
    */
   z.object({ kind: z.literal("hold-release") }),
+  since(4, z.object({ kind: z.literal("degraded-policy"), policy: degradedPolicySchema })),
   /** Creates the job `name`, which runs one command like a task of another job's service. */
   since(
     2,
@@ -482,7 +508,17 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     reason: text,
     /** Those of `stillRunning` that are not known to work. */
     unready: since(4, z.array(taskIdSchema).optional()),
+    /** Set if the node returns with symptoms, so that its tasks displace no healthy ones. */
+    looksSick: since(4, z.literal(true).optional()),
   }),
+  since(
+    4,
+    z.object({
+      kind: z.literal("node-degradation"),
+      node: nodeIdSchema,
+      degradation: degradationSchema,
+    }),
+  ),
   /** A node that is being demoted no longer holds the log. */
   since(3, z.object({ kind: z.literal("node-demoted"), node: nodeIdSchema })),
   /** These tasks may get a restart lease. The outcome's `version` is its index. */
@@ -519,6 +555,8 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     }),
   ),
   ...dataOwnCommands,
+  cloneStepSchema,
+  since(4, takeOverStepSchema),
   notifyCommandSchema,
   sealingStepSchema,
   /** The actions that the scheduler planned in one pass. */

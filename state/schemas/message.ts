@@ -14,6 +14,7 @@ import {
 import { overlayUpdateSchema } from "./overlay/overlay.ts";
 import { keyOrdersSchema } from "./access/keys.ts";
 import { requestSchema, responseSchema } from "./request.ts";
+import { symptomsSchema } from "./nodes/degradation.ts";
 
 /**
  * The schemas of everything that nodes send to each other as JSON. A peer that runs another
@@ -88,13 +89,25 @@ const outcome = z.discriminatedUnion("kind", [
 ]);
 
 const reports = z.array(taskReportSchema);
+/** Absent while all is well. */
+const symptoms = since(4, symptomsSchema.optional());
 const session = count;
 const diskPosition = z.object({ start: count, write: count });
 
 export const messageSchema = z.discriminatedUnion("kind", [
   /** An observer checks whether the receiver is up. */
-  z.object({ kind: z.literal("probe"), n: count }),
-  z.object({ kind: z.literal("probe-reply"), n: count }),
+  z.object({
+    kind: z.literal("probe"),
+    n: count,
+    /** Set if answers on this link come late, so that the receiver measures it too. */
+    isInDoubt: since(4, z.literal(true).optional()),
+  }),
+  z.object({
+    kind: z.literal("probe-reply"),
+    n: count,
+    /** Set if the sender's start or work may have delayed the answer, or traffic fills its link. */
+    busyWith: since(4, z.enum(["start", "work", "traffic"]).optional()),
+  }),
   /** An observer that doesn't hear its subject asks the receiver to probe it. */
   z.object({ kind: z.literal("probe-indirect"), n: count, subject: nodeRef }),
   z.object({ kind: z.literal("probe-indirect-reply"), n: count, there: z.boolean() }),
@@ -120,6 +133,7 @@ export const messageSchema = z.discriminatedUnion("kind", [
      * managers. If it is empty, the manager sends the whole list, and no excerpts.
      */
     members: text,
+    symptoms,
   }),
   z.object({
     kind: z.literal("disk-at"),
@@ -202,6 +216,7 @@ export const messageSchema = z.discriminatedUnion("kind", [
     lease: count.nullable(),
     /** Set while a node that is about to restart waits for the restart lease. */
     isRestarting: since(4, z.literal(true).optional()),
+    symptoms,
   }),
   /** Grants the request with this number. The lease lasts LEASE_MS from the time of the request. */
   z.object({

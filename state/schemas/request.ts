@@ -87,6 +87,14 @@ const queries = z.discriminatedUnion("kind", [
     }),
   ),
   since(4, z.object({ kind: z.literal("snapshots"), job: text })),
+  /** Null if the job is no clone, and has not lately been one. */
+  since(4, z.object({ kind: z.literal("clone"), job: text })),
+  /** How each version of the job is kept from its original. Null if the job is no clone. */
+  since(4, z.object({ kind: z.literal("clone-terms"), job: text })),
+  /** It has no answer, and is refused unless a token may clone the job under this name. */
+  since(4, z.object({ kind: z.literal("clone-access"), job: text, name: text })),
+  since(4, z.object({ kind: z.literal("take-over"), job: text })),
+  since(4, z.object({ kind: z.literal("compose-search"), job: text, volumes: z.array(text) })),
   /** Without `snapshot`, it takes the one that goes with a rollback to the version `to`. */
   since(
     4,

@@ -15,6 +15,7 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // Only the manager reads them.
   "protection",
   "startsEmptyAfterMs",
+  "verify",
   // How tasks compete for room.
   "priority",
   "strategy",

@@ -2,13 +2,14 @@ import type { ClusterState } from "../cluster.ts";
 import type { Config } from "../configs/config.ts";
 import { backupEndSchema, backupHeadSchema, clusterRecordSchema } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data-of.ts";
-import { freezeRows } from "../collections/table.ts";
+import { freezeRows, type FrozenSection } from "../collections/table.ts";
 import type { FrozenState } from "../tables/tables.ts";
 import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
 import { API_CA_SECRET, isBackupName } from "../names.ts";
 import { withLevel1Tasks } from "../tables/task-sections.ts";
 import { withoutNewer } from "../schemas/levels.ts";
+import { isObject } from "../../lib/json.ts";
 
 /*
  * A backup is a text with one JSON object in each line:
@@ -67,6 +68,7 @@ export function* backupLines(
   // backup could join the cluster, or read the answers that other users got.
   const sections = frozen.sections
     .filter(({ name }) => name !== "cachedOutcomes" && !LEFT_OUT.has(name))
+    .map((section) => (section.name === "clones" ? withoutProofs(section) : section))
     // No task is restored, so its newer fields need not keep an older CLI from making backups.
     .map((section) => (section.name === "tasks" ? withLevel1Tasks(section) : section))
     .map((section) =>
@@ -82,6 +84,12 @@ export function* backupLines(
   const state = { ...frozen, cluster: { ...first, joinSecret: "" }, sections };
   // An older CLI checks the backup that it stores, and can read it unless it has a newer field.
   for (const chunk of snapshotChunks(state, 1)) yield decoder.decode(chunk);
+}
+
+/** No restore uses the records of removed clones, and an older CLI cannot read them. */
+function withoutProofs({ name, rows }: FrozenSection): FrozenSection {
+  const present = rows.filter((row) => isObject(row) && row["phase"] !== "gone");
+  return freezeRows(name, present, (row) => row);
 }
 
 /** Reads the snapshot in a backup of data format 1. Throws SnapshotError. */

@@ -1,4 +1,6 @@
+import { narrowed } from "../jobs/home.ts";
 import { keptInPlace } from "../data/kept.ts";
+import { TAKE_OVERS } from "../data/take-overs.ts";
 import {
   BACKUP_TARGETS,
   type BackupTarget,
@@ -8,6 +10,7 @@ import {
   KEPT_DATA,
   type KeptData,
   keptKey,
+  type TakeOver,
   type VolumeId,
 } from "../data/records.ts";
 import { type Receiver, RECEIVERS } from "../receivers.ts";
@@ -54,6 +57,7 @@ import { ServiceRecords } from "./service-records.ts";
 import { type NetworkRecord, NETWORKS } from "../overlay/networks.ts";
 import { listChange } from "../../lib/list-change.ts";
 import { byService, passServicesOn } from "../jobs/service-index.ts";
+import { type Clone, CLONES } from "../data/clones.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {
@@ -137,6 +141,8 @@ export class Tables {
   readonly dataOperations: Table<string, DataOperation> = this.#table(DATA_OPERATIONS);
   readonly keptData: Table<string, KeptData> = this.#table(KEPT_DATA);
   readonly backupTargets: Table<string, BackupTarget> = this.#table(BACKUP_TARGETS);
+  readonly clones: Table<string, Clone> = this.#table(CLONES);
+  readonly takeOvers: Table<string, TakeOver> = this.#table(TAKE_OVERS);
   readonly receivers: Table<string, Receiver> = this.#table(RECEIVERS);
   readonly tokens: Table<string, Token> = this.#table(TOKENS);
   readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
@@ -169,6 +175,8 @@ export class Tables {
       dataOperations: this.dataOperations.rows,
       keptData: this.keptData.rows,
       backupTargets: this.backupTargets.rows,
+      clones: this.clones.rows,
+      takeOvers: this.takeOvers.rows,
       dateOffsetMs: this.cluster.dateOffsetMs,
       featureLevel: this.cluster.featureLevel,
       tasksOfJob: (job) => this.tasks.ofJob(job),
@@ -215,6 +223,13 @@ export class Tables {
   putKeys(keys: NonNullable<ClusterRecord["keys"]>, change: Change, message: string): void {
     this.cluster.keys = keys;
     this.hash.add(`keys ${JSON.stringify(keys)}`);
+    change.events.push({ ...blank(change, "cluster"), message });
+  }
+
+  putDegradedPolicy(policy: NonNullable<ClusterRecord["degradedPolicy"]>, change: Change): void {
+    this.cluster.degradedPolicy = policy;
+    this.hash.add(`degraded policy ${policy}`);
+    const message = `degraded nodes are ${policy === "treat" ? "treated" : "only reported"}`;
     change.events.push({ ...blank(change, "cluster"), message });
   }
 
@@ -291,7 +306,9 @@ export class Tables {
       this.serviceRecords.hasFiles(job.name);
     const { featureLevel } = this.cluster;
     const createdIndex = old === undefined && featureLevel >= 3 ? change.index : old?.createdIndex;
-    const row = createdIndex === job.createdIndex ? job : { ...job, createdIndex };
+    const dated = createdIndex === job.createdIndex ? job : { ...job, createdIndex };
+    const confinement = job.confinement ?? old?.confinement;
+    const row = confinement ? { ...dated, confinement: narrowed(job, confinement) } : dated;
     const isPartial = old !== undefined && service !== null && featureLevel >= 3;
     this.jobs.put(row, isPartial ? hashedChange(old, row, service) : undefined);
     if (old !== undefined) passServicesOn(old.spec, job.spec);

@@ -8,20 +8,22 @@ import type { NodeView } from "../../contract/nodes.ts";
 import { bound, ProcessCluster } from "../fixtures/process-cluster.ts";
 import { FIXED_JOBS, settledJobs, startJobs } from "./jobs.ts";
 import { Namespaces } from "./namespaces.ts";
+import { runBusyShop } from "./busy-shop.ts";
 
 /**
- * Checks that busy nodes are not declared down. Every core is busy with other work, and every link
- * loses one packet in twenty:
+ * Checks that busy nodes are neither declared down nor degraded. Every core is busy with other
+ * work, and every link loses one packet in twenty. With `--shop`, see busy-shop.ts instead.
  *
- * npm run alarms -- [--nodes 5] [--minutes 30] [--folder DIR]
+ * npm run alarms -- [--nodes 5] [--minutes 30] [--folder DIR] [--shop]
  *
- * Exits with 1 if a node is declared down or a task is lost. Needs root, Linux, `ip` and
+ * Exits with 1 if a node is down or degraded, or a task is lost. Needs root, Linux, `ip` and
  * `iptables`.
  */
 const OPTIONS = {
   nodes: { type: "string", default: "5" },
   minutes: { type: "string", default: "30" },
   folder: { type: "string" },
+  shop: { type: "boolean", default: false },
 } as const;
 
 const SLACK_MS = 300_000;
@@ -34,8 +36,8 @@ if (process.getuid?.() !== 0 || !existsSync("/usr/bin/setpriv")) {
   process.stderr.write("this needs Linux, root and /usr/bin/setpriv\n");
   process.exit(2);
 }
-bound(minutes * 60_000 + SLACK_MS);
-process.exit(await run());
+bound(minutes * 60_000 + (values.shop ? 5 : 1) * SLACK_MS);
+process.exit(await (values.shop ? runBusyShop(minutes, say) : run()));
 
 async function run(): Promise<number> {
   const namespaces = new Namespaces(count);
@@ -53,7 +55,7 @@ async function run(): Promise<number> {
   for (const { namespace } of namespaces.places) namespaces.disturb(namespace);
   const burners = Array.from({ length: availableParallelism() }, burn);
   say(`${count} nodes, ${minutes} minutes, ${burners.length} busy processes, 5 % of packets lost`);
-  const suspicions = await look(cluster, performance.now() + minutes * 60_000);
+  const { suspicions, degraded } = await look(cluster, performance.now() + minutes * 60_000);
   const [, load = 0] = loadavg();
   for (const burner of burners) burner.kill("SIGKILL");
   events.end();
@@ -62,10 +64,10 @@ async function run(): Promise<number> {
   const moved = heard.filter(({ type, to }) => type === "task" && to === "lost");
   for (const { time, message } of [...alarms, ...moved]) say(`${time} ${message}`);
   say(
-    `${alarms.length} nodes declared down, ${moved.length} tasks lost, ${suspicions} times a node was found suspect; load ${load.toFixed(1)}`,
+    `${alarms.length} nodes declared down, ${degraded.size} degraded, ${moved.length} tasks lost, ${suspicions} times a node was found suspect; load ${load.toFixed(1)}`,
   );
   cluster.destroy();
-  return alarms.length + moved.length === 0 ? 0 : 1;
+  return alarms.length + moved.length + degraded.size === 0 ? 0 : 1;
 }
 
 /** Starts a process that keeps a core busy, at normal priority. It ends when this process ends. */
@@ -75,21 +77,27 @@ function burn(): ChildProcess {
 }
 
 /**
- * Asks for the status of all nodes regularly until `endMs`. Returns how often a node was `suspect`.
+ * Asks for the status of all nodes regularly until `endMs`. Returns how often a node was `suspect`,
+ * and which were degraded.
  */
-async function look(cluster: ProcessCluster, endMs: number): Promise<number> {
+async function look(
+  cluster: ProcessCluster,
+  endMs: number,
+): Promise<{ readonly suspicions: number; readonly degraded: ReadonlySet<string> }> {
+  const degraded = new Set<string>();
   let suspicions = 0;
   while (performance.now() < endMs) {
     try {
       const manager = await cluster.manager();
       const nodes = await manager?.get<readonly NodeView[]>("/v1/nodes");
       suspicions += nodes?.filter(({ status }) => status === "suspect").length ?? 0;
+      for (const { name, degradedSince } of nodes ?? []) if (degradedSince) degraded.add(name);
     } catch {
       // A busy node may answer late, which is not a failure here.
     }
     await delay(LOOK_EVERY_MS);
   }
-  return suspicions;
+  return { suspicions, degraded };
 }
 
 function say(text: string): void {

@@ -39,6 +39,7 @@ export const EVERYTHING: readonly string[] = [
   "getIngress",
   "putIngress",
   "putFailover",
+  "putPage",
   "getAuthorityRoot",
   "listDomains",
   "listRequests",
@@ -64,16 +65,24 @@ export const EVERYTHING: readonly string[] = [
   "transferManager",
   "finalizeUpgrade",
   "releaseHold",
+  "setDegradedPolicy",
   "backupCluster",
   "restoreCluster",
   "listBackupTargets",
   "addBackupTarget",
   "removeBackupTarget",
   "runBackup",
+  "backUpJob",
+  // These look for the clone's domain in every job, or for its rows in all kept data.
+  "cloneJob",
+  "renameJob",
+  "verifyBackup",
+  "removeClone",
   "acceptBackups",
   "listSnapshots",
   "planVolumeRestore",
   "restoreVolume",
+  "openVolumeFiles",
   "listTokens",
   "createToken",
   "revokeToken",
@@ -109,6 +118,7 @@ export const STATELESS: readonly string[] = [
   "getReadiness",
   "getRaft",
   "getOpenapi",
+  "getCaller",
   "getMachine",
   "getNodeOverlay",
   "findArtifacts",
@@ -199,7 +209,9 @@ function jobReads(round: Round): void {
   round.add("planJob, putJob", { body: { compose: composeOf(number, "nginx:2") } }, "changed");
   const question = { job: { compose: composeOf(number) }, offers: [], pull: false };
   round.add("adviseOnImages", { body: question });
-  round.add("getJob, getJobSpec, getJobHistory, getJobDiff, listListeners, getJoinToken");
+  round.add(
+    "getJob, getJobSpec, getTakeOver, getJobHistory, getJobDiff, listListeners, getJoinToken",
+  );
   round.add("listTasks, listTaskStats, planRebalance", { query: { job } }, "of a job");
   round.add("searchOutput", { id: "a", query: { job } });
   round.add("listTasks", { query: { node: job } }, "of a node");
@@ -334,6 +346,14 @@ function jobWrites(round: Round): void {
   const spec = jobSpec(`waits${number}`, huge);
   round.add("restoreJob", { id: spec.name, body: { spec, stopped: [], version: 1 } }, "too large");
   round.add("removeJob", { id: spec.name, query: { force: "true" } }, "too large");
+  const trial = { id: `trial${number}` };
+  const isolation = { of: job, purpose: "trial", without: [], domain: null, allowed: ["outbound"] };
+  const restored = { spec: { ...spec, name: trial.id }, stopped: [], version: 1, isolation };
+  round.add("restoreJob", { ...trial, body: restored }, "isolated");
+  round.add("getClone", trial);
+  const permissions = ["schedules", "backups"];
+  round.add("allowClone", { ...trial, body: { permissions, isAllowed: true } });
+  round.add("removeJob", { ...trial, query: { force: "true" } }, "isolated");
 }
 
 const FREE = "{services: {db: {image: redis, volumes: [data:/data]}}, volumes: {data: {}}}";

@@ -1,11 +1,20 @@
 import { expect, test, vi } from "vitest";
+import type { z } from "zod";
+import { dockerSpecSchema } from "../../compose/swarm/shape.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
 import { RecentEvents } from "../../node/core/recent-events.ts";
+import { serviceSchema } from "../../state/schemas/services/service.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
 import { Bench, type Sample } from "./bench.ts";
 import { countVisits } from "./visits.ts";
 
 /* Like costs.system.test.ts, this is a system test only to get a process of its own. */
+
+// The real `ss` lists the sockets of other tests too, and one of them may have a service's port.
+vi.mock(import("../../node/features/overlay/command.ts"), async (original) => ({
+  ...(await original()),
+  run: () => Promise.resolve(""),
+}));
 
 const SMALL = 20;
 const LARGE = 10 * SMALL;
@@ -69,4 +78,27 @@ test("a request for one service of a stack does not cost more in a larger stack"
     return few > 0 && many <= limit ? [] : `${what}: ${few} and ${many}`;
   });
   expect(grown).toEqual([]);
+});
+
+/** Returns how often a request parses a whole spec: Docker's, and that of orch. */
+async function parsesOf(send: () => Promise<void>): Promise<readonly number[]> {
+  const spies = [dockerSpecSchema, serviceSchema].map((schema: z.ZodType) => [
+    vi.spyOn(schema, "parse"),
+    vi.spyOn(schema, "safeParse"),
+  ]);
+  await send();
+  const counts = spies.map((pair) => pair.flatMap(({ mock }) => mock.calls).length);
+  vi.restoreAllMocks();
+  return counts;
+}
+
+test("a write parses few specs, and does not translate again what the client has read", async () => {
+  const bench = new Bench(1);
+  await bench.send("POST /networks/create", { body: { Name: "large_default", Driver: "overlay" } });
+  const body = specOf(0, "app:1");
+  expect(await parsesOf(() => bench.send("POST /services/create", { body }))).toEqual([3, 2]);
+  await bench.send("GET /services", {});
+  const query = { version: String(bench.state.serviceRecord("large", "s0")?.modifiedIndex) };
+  const update = () => bench.send("POST /services/{id}/update", { id: "large_s0", query, body });
+  expect(await parsesOf(update)).toEqual([4, 2]);
 });

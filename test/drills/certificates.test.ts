@@ -327,6 +327,22 @@ test("only a backup with a passphrase has the keys, and its restore orders nothi
   expect(having(/PRIVATE KEY|UFJJVkFURSBLRV|BSSVZBVEUgS0VZ|QUklWQVRFIEtFW/)).toEqual([]);
 });
 
+test("the published page gets a certificate from the authority, and returns with a backup", async () => {
+  const [node, file] = [await manager(), join(pebble.folder, "with-page")];
+  await pebble.point(
+    "page.test",
+    three.map(({ host }) => host),
+  );
+  expect(await command(node, "page", "publish", "page.test")).toBe("https://page.test\n");
+  await served("page.test");
+  await command(node, "cluster", "backup", file);
+  await command(node, "page", "unpublish");
+  await command(node, "cluster", "restore", file);
+  await served("page.test");
+  expect(placed("page.test")).toHaveLength(1);
+  await command(node, "page", "unpublish");
+});
+
 test("an account that the authority has forgotten is made anew, and a certificate is renewed in time", async () => {
   await pebble.restart(12);
   await route("brief.test");

@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Condition } from "../../contract/conditions.ts";
 import type { IngressView } from "../../contract/ingress.ts";
 import { present } from "../../lib/assert.ts";
@@ -51,12 +51,14 @@ async function holders(address = ADDRESS): Promise<readonly string[]> {
 
 /** Waits until all proxies could take the address, and returns the one that has it. */
 async function settled(): Promise<Server> {
-  const parts = async () => (await status()).proxies.map(({ floating }) => floating?.state ?? "");
-  await expect
-    .poll(async () => (await parts()).toSorted().join(), SOON)
-    .toMatch(/^(?:holds|ready),ready,ready$/);
-  await expect.poll(status, SOON).toMatchObject({ failover: { state: "serving", problem: null } });
-  const { holder } = (await status()).failover ?? {};
+  // All of it must hold in one answer, because a proxy may miss the next survey.
+  const holder = await vi.waitFor(async () => {
+    const { proxies, failover } = await status();
+    const parts = proxies.map(({ floating }) => floating?.state ?? "");
+    expect(parts.toSorted().join()).toMatch(/^(?:holds|ready),ready,ready$/);
+    expect(failover).toMatchObject({ state: "serving", problem: null });
+    return failover?.holder;
+  }, SOON);
   return present(
     servers.find(({ name }) => name === holder),
     "a server holds the address",
@@ -177,6 +179,11 @@ test("it leaves a proxy that hangs while no node has a manager", SLOW, async () 
   expect(await holders()).not.toContain(name);
   await holder.attempt(`kill -CONT ${pids}`);
   await onAll("nft delete table ip cut");
+  // Until the tunnels are back, a request may wait 2 s for a task. That would prolong a handover.
+  const quickPages = `for _ in $(seq 9); do curl -fsS --max-time 1 --output /dev/null \
+    --cacert root.crt --resolve ${DOMAIN}:443:${ADDRESS} https://${DOMAIN} || exit; done`;
+  await settled();
+  await expect.poll(() => sh(quickPages), SOON).toBe("");
 });
 
 test("a drain and a stop move it without a failed request", SLOW, async () => {

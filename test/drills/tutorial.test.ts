@@ -2,14 +2,13 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { installOrch, packCheckout } from "../fixtures/servers/orch.ts";
+import { exitCodeOf, prepareLaptop, standIn, type } from "../fixtures/servers/reader.ts";
 import type { Server } from "../fixtures/servers/server.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";
 import { importShopImages } from "../fixtures/shop/images.ts";
 import { FLOATING } from "../fixtures/shop/open-shop.ts";
 import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 import { masked, patternOf, stepsOf } from "../fixtures/transcript.ts";
-import { rcloneProgram } from "../needs/newer.ts";
 
 // Covers: docs/start/tutorial README cli/output/ cli/commands/cluster/ cli/commands/jobs/
 // Covers: examples/shop/
@@ -27,11 +26,9 @@ const SOON = { timeout: 120_000, interval: 1_000 };
 /** These commands show a state that the reader may have to wait for. */
 const REPEATED = new Set(["orch status", "orch node ls", "orch logs shop.worker --tail 1"]);
 
-const rclone = rcloneProgram();
 const lab = await testLab({ servers: 3 });
 const { laptop } = lab;
 const visitors = new Visitors(laptop, [FLOATING]);
-const S3 = `${laptop.host}:9000`;
 /** The server that holds the address. The text calls it s1. */
 let holder = "s1";
 
@@ -45,31 +42,6 @@ function swapped(text: string): string {
       name === holder ? "s1" : holder,
     )
     .replaceAll(/(?:^s\d {2}.*\n)+/gm, (rows) => rows.split(/^/m).toSorted().join(""));
-}
-
-function standIn(text: string): string {
-  return text.replaceAll("192.168.1.50", FLOATING.host).replace("s3.example.com", `http://${S3}`);
-}
-
-/** Runs a command with the folder and the variables that the previous one has left. */
-async function type(command: string): Promise<{ code: number | null; output: string }> {
-  const script = `exec 2>&1; set +e; . /root/shell
-    ${command}
-    code=$?; { export -p; echo "cd $PWD"; } >/root/shell; exit $code`;
-  const { code, stdout } = await laptop.attempt(script);
-  return { code, output: stdout.replace(/^Using the context .*\n/, "") };
-}
-
-function exitCodeOf(command: string, shown: string): number {
-  if (command.includes("--what-if")) return 2;
-  return /^critical: /m.test(shown) ? 1 : 0;
-}
-
-async function prepareLaptop(): Promise<void> {
-  const file = await packCheckout(lab.folder);
-  await Promise.all([installOrch(laptop, file), importShopImages(laptop), laptop.put(rclone)]);
-  await laptop.sh(`touch shell; mkdir -p s3/my-bucket
-    systemd-run /root/rclone serve s3 --auth-key YOUR_KEY_ID,YOUR_SECRET_KEY --addr ${S3} /root/s3`);
 }
 
 /** A visitor leaves a file first, which `checkShop` must find again. */
@@ -90,7 +62,7 @@ test("the tutorial works as it is written", SLOW, async () => {
   expect(STEPS.filter(({ kind }) => kind === "plug")).toHaveLength(2);
   const removal = STEPS.find((step) => "command" in step && step.command.startsWith("orch down"));
   expect(removal).toBeDefined();
-  await prepareLaptop();
+  await Promise.all([prepareLaptop(lab), importShopImages(laptop)]);
   for (const step of STEPS) {
     if (step.kind === "plug") {
       const server = lab.server(Number(swapped(step.machine).slice(1)));
@@ -100,7 +72,7 @@ test("the tutorial works as it is written", SLOW, async () => {
     const { command, shown } = step;
     const running = lab.servers.filter(({ isOn }) => isOn).map(({ name }) => swapped(name));
     const check = async (): Promise<void> => {
-      const { code, output } = await type(swapped(standIn(command)));
+      const { code, output } = await type(laptop, swapped(standIn(command)));
       holder = /^Address: .* \(on (s\d)\)$/m.exec(output)?.[1] ?? holder;
       expect({ command, code, output: masked(swapped(output), running) }).toEqual({
         command,

@@ -1,5 +1,7 @@
 import { LOG_BOUNDS, MEMBER_BOUNDS, REPLACE_AFTER_MS } from "../../node/core/timing.ts";
-import type { SimOptions } from "./options.ts";
+import { CROWD, type SimOptions } from "./options.ts";
+import { Prng } from "../../lib/prng.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 
 /** The options of a run without faults. Each regression lists only what differs. */
 export const CALM = {
@@ -40,6 +42,8 @@ export const CALM = {
   hasProxy: false,
   hasCanary: false,
   judgesRelease: false,
+  hasVitals: false,
+  distantMs: 0,
   hasWorkers: false,
   losesFolder: false,
   removesJobs: false,
@@ -64,3 +68,21 @@ export const CALM = {
   engineEveryMs: null,
   shutdownEveryMs: null,
 } as const satisfies Partial<SimOptions>;
+
+/** The options of a run whose only faults are those of sick-drill.ts. */
+export function drawSickOptions(seed: number): SimOptions {
+  const prng = new Prng(seed);
+  return {
+    ...CALM,
+    seed,
+    nodes: prng.chance(100) ? prng.between(10, CROWD) : prng.pick([3, 3, 3, 4, 5, 7, 9]),
+    safetyMs: 1_000,
+    requestEveryMs: 1_000,
+    newestLevel: FEATURE_LEVEL,
+    featureLevel: FEATURE_LEVEL,
+    hasVitals: true,
+    distantMs: prng.pick([0, 0, 60]),
+    delayMs: { low: 1, high: prng.pick([2, 10, 50]) },
+    clockDriftPerMille: prng.pick([0, 20]),
+  };
+}

@@ -142,6 +142,8 @@ export class DataDisk {
       case "serve":
       case "watch":
         return null;
+      case "compose":
+        throw new Error("No simulated node has a project of Compose");
     }
   }
 

@@ -6,11 +6,13 @@ import { drawOptions, faultsOf } from "./options.ts";
 import type { Outcome } from "./run.ts";
 import type { Batch } from "./thread.ts";
 import type { RunResult } from "./world.ts";
+import { drawSickOptions } from "./calm.ts";
 
 /**
  * Runs the simulator: `npm run sim -- --seeds 1000 [--from S] [--until-violation]` runs many seeds,
  * and `npm run sim -- --seed S` runs one seed and prints its trace. `--from new` draws the first
  * seed at random. The regressions run before the seeds, unless `--no-regressions` is given.
+ * With `--sick`, the only faults are those of sick-drill.ts.
  */
 
 const PROGRESS_EVERY_MS = 60_000;
@@ -23,10 +25,10 @@ function say(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-async function replay(seed: number): Promise<void> {
+async function replay(seed: number, isSick: boolean): Promise<void> {
   // Loading the core takes seconds, and only a replay needs it in this thread.
   const { run } = await import("./run.ts");
-  const options = drawOptions(seed);
+  const options = isSick ? drawSickOptions(seed) : drawOptions(seed);
   say(JSON.stringify(options, null, 2));
   const { result, problem } = run(options, say);
   say(
@@ -35,9 +37,9 @@ async function replay(seed: number): Promise<void> {
   process.exitCode = problem === null ? 0 : 1;
 }
 
-function sayViolation({ seed, problem }: Outcome): void {
+function sayViolation({ seed, problem }: Outcome, { isSick }: Batch): void {
   say(`seed ${seed}: ${problem}`);
-  say(`  replay with: npm run sim -- --seed ${seed}`);
+  say(`  replay with: npm run sim -- --seed ${seed}${isSick ? " --sick" : ""}`);
 }
 
 /**
@@ -79,7 +81,7 @@ async function runAll(batch: Batch): Promise<Outcome[]> {
     });
     worker.on("message", (outcome: Outcome) => {
       outcomes.push(outcome);
-      if (outcome.problem !== null) sayViolation(outcome);
+      if (outcome.problem !== null) sayViolation(outcome, batch);
       tell(outcomes);
     });
     await new Promise<void>((resolve, reject) => {
@@ -91,7 +93,7 @@ async function runAll(batch: Batch): Promise<Outcome[]> {
   return outcomes.toSorted((a, b) => a.seed - b.seed);
 }
 
-function report(outcomes: readonly Outcome[], from: number, seconds: number): void {
+function report(outcomes: readonly Outcome[], { from, isSick }: Batch, seconds: number): void {
   const sum = (pick: (result: RunResult) => number): number =>
     outcomes.reduce((total, { result }) => total + (result === null ? 0 : pick(result)), 0);
   const faults = new Map<string, number>();
@@ -100,7 +102,7 @@ function report(outcomes: readonly Outcome[], from: number, seconds: number): vo
       faults.set(name, (faults.get(name) ?? 0) + count);
     }
   }
-  for (const { seed } of outcomes) {
+  for (const { seed } of isSick ? [] : outcomes) {
     for (const name of faultsOf(drawOptions(seed))) {
       if (!faults.has(name)) faults.set(name, 0);
     }
@@ -127,12 +129,13 @@ async function main(): Promise<void> {
       seeds: { type: "string", default: "100" },
       from: { type: "string", default: "1" },
       seed: { type: "string" },
+      sick: { type: "boolean", default: false },
       regressions: { type: "boolean", default: true },
       "until-violation": { type: "boolean", default: false },
     },
   });
   if (values.seed !== undefined) {
-    await replay(Number(values.seed));
+    await replay(Number(values.seed), values.sick);
     return;
   }
   const from =
@@ -143,8 +146,9 @@ async function main(): Promise<void> {
   say(`first seed: ${from}`);
   const started = performance.now();
   const { regressions: hasRegressions, "until-violation": endsAtViolation } = values;
-  const outcomes = await runAll({ from, count, hasRegressions, endsAtViolation });
-  report(outcomes, from, (performance.now() - started) / 1000);
+  const batch = { from, count, isSick: values.sick, hasRegressions, endsAtViolation };
+  const outcomes = await runAll(batch);
+  report(outcomes, batch, (performance.now() - started) / 1000);
 }
 
 await main();

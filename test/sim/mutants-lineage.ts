@@ -83,7 +83,7 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
     name: "a backup from failing services replaces the last good one",
     needs: spoils,
     file: "node/features/backups/retention.ts",
-    find: "if (isFromFailing(newest))",
+    find: "if (ends.some(isFromFailing))",
     replace: "if (false)",
   },
   {

@@ -7,12 +7,14 @@ import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
 import { REPLICA_MUTANTS } from "./mutants-replicas.ts";
+import { VITALS_MUTANTS } from "./mutants-vitals.ts";
 
 const MUTANTS = [
   ...RAFT_MUTANTS,
   ...NODE_MUTANTS,
   ...LEASE_MUTANTS,
   ...OVERLAY_MUTANTS,
+  ...VITALS_MUTANTS,
   ...DATA_MUTANTS,
   ...LINEAGE_MUTANTS,
   ...REPLICA_MUTANTS,

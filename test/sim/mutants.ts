@@ -12,6 +12,7 @@ import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
 import { REPLICA_MUTANTS } from "./mutants-replicas.ts";
+import { VITALS_MUTANTS } from "./mutants-vitals.ts";
 
 /**
  * Tests the simulator: plants one known bug at a time in a copy of the sources and checks that the
@@ -27,6 +28,7 @@ const MUTANTS: readonly Mutant[] = [
   ...NODE_MUTANTS,
   ...LEASE_MUTANTS,
   ...OVERLAY_MUTANTS,
+  ...VITALS_MUTANTS,
   ...DATA_MUTANTS,
   ...LINEAGE_MUTANTS,
   ...REPLICA_MUTANTS,

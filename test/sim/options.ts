@@ -128,6 +128,10 @@ export interface SimOptions {
   readonly hasCanary: boolean;
   /** Whether, at the end, a release is judged by its answers. This needs the overlay. */
   readonly judgesRelease: boolean;
+  /** Whether nodes measure their machines, and whether some fall sick at the end. */
+  readonly hasVitals: boolean;
+  /** How much longer all messages to and from the second node take. */
+  readonly distantMs: number;
   /** Whether nodes are demoted and promoted, and whether workers attack at the end. */
   readonly hasWorkers: boolean;
   /** Whether users also remove jobs. */
@@ -189,7 +193,7 @@ export type Drill = (typeof DRILLS)[number] | "a job rages";
  * The number of nodes in a large cluster, in which each node observes and connects to only some of
  * the others.
  */
-const CROWD = 20;
+export const CROWD = 20;
 
 const SNAPSHOTS = [
   LOG_BOUNDS,
@@ -292,6 +296,8 @@ export function drawOptions(seed: number): SimOptions {
     hasOverlay: new Prng(seed ^ 0x0e71).chance(400),
     hasCanary: new Prng(seed ^ 0xca9b).chance(300),
     judgesRelease: new Prng(seed ^ 0xa45e).chance(300),
+    hasVitals: seed % 10 === 8,
+    distantMs: 0,
     hasWorkers: new Prng(seed ^ 0x3013).chance(150),
     hasProxy: new Prng(seed ^ 0x7aef).chance(400),
     hasReleases: new Prng(seed ^ 0x57e9).chance(400),

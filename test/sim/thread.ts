@@ -2,17 +2,20 @@ import { parentPort, workerData } from "node:worker_threads";
 import { type Outcome, run } from "./run.ts";
 import { drawOptions } from "./options.ts";
 import { REGRESSIONS } from "./regressions.ts";
+import { drawSickOptions } from "./calm.ts";
 
 /* One thread of main.ts. Runs differ much in length, so it takes the next one when it is free. */
 
 export interface Batch {
   readonly from: number;
   readonly count: number;
+  readonly isSick: boolean;
   readonly hasRegressions: boolean;
   readonly endsAtViolation: boolean;
 }
 
 const batch: Batch = workerData.batch;
+const optionsOf = batch.isSick ? drawSickOptions : drawOptions;
 /** How many regressions, and how many seeds, all threads together have taken. */
 const taken: Readonly<Record<"regressions" | "seeds", Int32Array>> = workerData.taken;
 
@@ -29,7 +32,7 @@ function checkRegressions(): void {
 
 /** Checks that a seed gives the same trace again. Otherwise no violation could be replayed. */
 function checkDeterminism({ seed, result, problem }: Outcome): void {
-  const again = run(drawOptions(seed), null);
+  const again = run(optionsOf(seed), null);
   const [first, second] = [result?.traceHash, again.result?.traceHash];
   // The stack of an error depends on the caller.
   if (first !== second || problem?.split("\n")[0] !== again.problem?.split("\n")[0])
@@ -40,7 +43,7 @@ function runSeeds(): void {
   for (;;) {
     const at = Atomics.add(taken.seeds, 0, 1);
     if (at >= batch.count) return;
-    const outcome = run(drawOptions(batch.from + at), null);
+    const outcome = run(optionsOf(batch.from + at), null);
     if (at === 0) checkDeterminism(outcome);
     parentPort?.postMessage(outcome);
     if (batch.endsAtViolation && outcome.problem !== null) return;

@@ -40,6 +40,8 @@ import { Workers } from "./workers.ts";
 import { Workload } from "./workload.ts";
 import { LineageDrill } from "./lineage-drill.ts";
 import { ReplicaDrill } from "./replica-drill.ts";
+import { SickDrill } from "./sick-drill.ts";
+import { Sicknesses } from "./sickness.ts";
 
 const CLUSTER = "simulatedcluster";
 const SECRETS = { clusterId: CLUSTER, joinSecret: "secret", memberSecret: "member" };
@@ -111,6 +113,8 @@ export class SimWorld implements HostWorld {
    */
   run(): RunResult {
     this.#founding();
+    const sicknesses = new Sicknesses(this);
+    if (this.options.hasVitals) sicknesses.begin();
     this.#storm.begin();
     this.#rare.begin();
     this.#workers.begin();
@@ -161,6 +165,10 @@ export class SimWorld implements HostWorld {
     if (this.options.announcesRestart && !hasDisks) {
       this.until(this.queue.nowMs + STORM_MS);
       if (restartLeased(this)) this.#checkers.replay();
+    }
+    if (this.options.hasVitals && !hasDisks) {
+      new SickDrill(this, sicknesses).run();
+      this.#checkers.replay();
     }
     // It enables the ingress, whose surveys no later drill would deliver.
     if (this.options.hasOverlay && this.options.judgesRelease && !hasDisks) {
@@ -477,7 +485,9 @@ export class SimWorld implements HostWorld {
   #start(host: SimHost): void {
     host.start();
     for (const other of this.running()) {
-      if (other !== host) other.deliver({ kind: "peer-up", peer: host.id });
+      if (other === host) continue;
+      other.deliver({ kind: "peer-up", peer: host.id });
+      host.deliver({ kind: "peer-up", peer: other.id });
     }
   }
 

@@ -23,6 +23,12 @@ function fitTogether(steps: readonly Step[]): boolean {
   return urgent.length <= 1 || (urgent.length <= MAX_STEPS && cores <= MAX_CORES);
 }
 
+/** An optional step overtakes required ones only if they could still run after it, one by one. */
+function leavesTime(step: Step, blocked: readonly Step[], leftS: number): boolean {
+  const steps = [step, ...blocked.filter(({ isOptional }) => !isOptional)];
+  return !step.isOptional || steps.reduce((sum, it) => sum + expectedCost(it).totalS, 0) <= leftS;
+}
+
 /** The progress of one phase. The phase is over when no step runs and `start` returns none. */
 export class Schedule {
   readonly #phase: Phase;
@@ -40,7 +46,7 @@ export class Schedule {
     const blocked: Step[] = [];
     for (const step of this.#waiting) {
       if (step.isOptional && expectedCost(step).totalS > leftS) this.#waiting.delete(step);
-      else if (this.#mayStart(step, blocked)) {
+      else if (leavesTime(step, blocked, leftS) && this.#mayStart(step, blocked)) {
         this.#waiting.delete(step);
         this.#running.add(step);
         started.push(step);

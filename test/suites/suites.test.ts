@@ -58,6 +58,7 @@ test.for([
   ["node/features/ingress/failover/keepalived.ts", "floating"],
   ["examples/postgres/compose.yaml", "postgres"],
   ["docs/start/tutorial.md", "tutorial"],
+  ["docs/start/from-compose.md", "from-compose"],
   ["test/fixtures/databases/held-move.ts", "data-moves"],
 ] as const)("a change of %s makes CI run %s", ([file, drill]) => {
   const property = fc.property(seeds, (seed) => {

@@ -4,7 +4,6 @@ import { expect, onTestFinished, test } from "vitest";
 import { keptOf } from "../../state/data/kept.ts";
 import type { DataResult } from "../../state/data/records.ts";
 import { CONDITION_CODES } from "../../contract/conditions.ts";
-import { INGRESS_CODES } from "../../contract/ingress.ts";
 import { present } from "../../lib/assert.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isUp, type Task } from "../../state/tasks/task.ts";
@@ -82,6 +81,25 @@ const CAUSES: Record<
       node: idOf("b"),
       availability: "cordoned",
     });
+  },
+  "node-degraded": (scene) => {
+    scene.deploy(web());
+    const [segments, links] = [{ sent: 0, resent: 0 }, new Map()];
+    const calm = { ownCpuMs: 0, stealPercent: 0, memoryPressurePercent: 0, isReadOnly: false };
+    const sample = { ...calm, flushMs: 9_000, segments, links };
+    for (let seconds = 0; seconds < 30; seconds++) {
+      scene.world.machines.get(idOf("b"))?.deliver({ kind: "vitals", sample });
+      scene.world.pass(1_000);
+    }
+  },
+  "replicas-together": (scene) => {
+    const set = (availability: "cordoned" | "active") => {
+      for (const name of "bcde")
+        scene.write({ kind: "node-availability", node: idOf(name), availability });
+    };
+    set("cordoned");
+    scene.deploy(web({ replicas: 2 }));
+    set("active");
   },
   "task-failed": (scene) => endOnce(scene, "exit 1", {}),
   "data-unavailable": (scene) => {
@@ -187,13 +205,19 @@ const CAUSES: Record<
   "update-rolled-back": (scene) => breakUpdate(scene, {}),
 };
 
-const AT_LEVEL_4 = new Set(["data-older", "writes-lost", "backup-damaged", "backup-foreign"]);
+/** These remedies are meant to move one task. Its successor must run. */
+const MOVES_A_TASK = new Set(["node-degraded", "replicas-together"]);
+const AT_LEVEL_4 = new Set([
+  "node-degraded",
+  "data-older",
+  "writes-lost",
+  "backup-damaged",
+  "backup-foreign",
+]);
 
 test("the manual has every code, and each of its remedies has a test", () => {
-  const manual = read("docs/guides/status.md");
-  const pageOf = (code: string) =>
-    INGRESS_CODES.some((each) => each === code) ? read("docs/guides/https.md") : manual;
-  expect(CONDITION_CODES.filter((code) => !pageOf(code).includes(`\`${code}\``))).toEqual([]);
+  const manual = read("docs/reference/conditions.md");
+  expect(CONDITION_CODES.filter((code) => !manual.includes(`\`${code}\``))).toEqual([]);
   expect(manual.match(/(?<=^\| `)[a-z-]+(?=`.*\| `orch [^|]*\|$)/gm)).toEqual(Object.keys(CAUSES));
 });
 
@@ -235,6 +259,9 @@ test.each(Object.entries(CAUSES))(
     expect({ printed, ...done }).toEqual({ printed, ...done, code: 0 });
     server.pass(15_000);
     expect(codes()).not.toContain(code);
-    expect(healthy()).toEqual(expect.arrayContaining(before));
+    expect(before.filter((task) => !healthy().includes(task))).toHaveLength(
+      MOVES_A_TASK.has(code) ? 1 : 0,
+    );
+    expect(healthy().length).toBeGreaterThanOrEqual(before.length);
   },
 );

@@ -1,5 +1,14 @@
-import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, rmSync, watch, writeFileSync } from "node:fs";
+import { randomBytes, randomUUID } from "node:crypto";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  watch,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { sendArtifact, sendFile } from "../../cli/artifacts/send.ts";
@@ -72,6 +81,30 @@ test("two clients send one file at once, and three of four nodes keep it", async
   await expect.poll(() => holdersOf(key).length, patient).toBe(3);
 });
 
+test("holders get a file while it is uploaded, and a piece may overtake another", async () => {
+  const path = fileOf(6);
+  const [hash, upload, bytes] = [await hashOfFile(path), randomUUID(), readFileSync(path)];
+  const put = (offset: number, end: number) =>
+    client.putPiece("/v1/uploads/{upload}/{hash}", {
+      upload,
+      hash,
+      offset,
+      body: bytes.subarray(offset, end),
+    });
+  await put(0, 1 << 20);
+  await Promise.all([put(5 << 20, 6 << 20), put(1 << 20, 5 << 20)]);
+  const sizes = () =>
+    [1, 2, 3].map((at) => {
+      const part = join(cluster.node(at).dataDir, "artifacts/parts", hash.slice(7));
+      return statSync(part, { throwIfNoEntry: false })?.size;
+    });
+  await expect.poll(sizes, patient).toEqual([6 << 20, 6 << 20, 6 << 20]);
+  expect(holdersOf(hash)).toEqual([]);
+  await send(path);
+  await expect.poll(() => holdersOf(hash).length, patient).toBe(3);
+  expect(sizes()).toEqual([undefined, undefined, undefined]);
+});
+
 test("a file above the budget and a file that has changed on the way are refused", async () => {
   await expect(send(fileOf(41))).rejects.toThrow(/No node can hold file.*its budget is 40 MiB/u);
   const [path, key] = [fileOf(1), await hashOfFile(fileOf(1))];
@@ -83,12 +116,11 @@ test("a file above the budget and a file that has changed on the way are refused
     createdMs: null,
     origin: "job",
   } as const;
-  const sources = new Map([[key, { path, pack: fileAsBlob }]]);
   const sent = sendArtifact(
     client,
     about,
     () => {},
-    async () => ({ blobs: [key], sources }),
+    async (upload) => upload.sendFiles(new Map([[key, path]]), fileAsBlob).then(() => [key]),
   );
   await expect(sent).rejects.toThrow("is damaged");
   expect(holdersOf(key)).toEqual([]);

@@ -121,7 +121,7 @@ beforeAll(async () => {
   await addToken("deploy", {
     role: "deploy",
     jobs: ["shop", "alien-*"],
-    grants: [...grants, "snapshots"],
+    grants: [...grants, "snapshots", "site"],
   });
   await addToken("admin", { role: "admin" });
   await addToken("revoked", { role: "admin" });
@@ -170,6 +170,10 @@ function sampleOf(route: Route, job: string): Sample {
     scaleJob: { body: { replicas: { web: 1 } } },
     createOneOff: { body: ONE_OFF },
     triggerJob: { body: { service: "web" } },
+    // Its own name is taken, so nothing is cloned.
+    cloneJob: { body: { name: job } },
+    renameJob: { body: { name: job } },
+    allowClone: { body: { permissions: ["outbound"], isAllowed: false } },
     findArtifacts: { body: { keys: [], blobs: [] } },
   };
   return { path, ...special[route.id] };
@@ -239,13 +243,19 @@ type Verdict = "allowed" | "hidden" | "unauthorized" | "forbidden";
 function verdictFor(role: "view" | "deploy", isLimited: boolean, { id }: Route): Verdict {
   const rule = ROUTE_RULES[id];
   const isHighEnough = rule?.role === "anyone" || rule?.role === "view" || rule?.role === role;
-  return isHighEnough && !(isLimited && rule.reach === "all jobs") ? "allowed" : "forbidden";
+  // Only the token with the role deploy has the grant site.
+  const isBeyond = rule?.reach === "all jobs" || (rule?.site !== undefined && role === "view");
+  return isHighEnough && !(isLimited && isBeyond) ? "allowed" : "forbidden";
 }
 
 function verdictOf({ id }: Route, { status, said }: { status: number; said: string }): Verdict {
   if (status === 401 || status === 403) return status === 401 ? "unauthorized" : "forbidden";
-  // The job has no data, so a caller who sees it still finds no snapshot.
-  if (status === 404 && /has no (?:snapshot|data for a snapshot)/.test(said)) return "allowed";
+  // The job has no data and is no clone, so a caller who sees it still finds neither.
+  if (
+    status === 404 &&
+    /has no (?:snapshot|data for a|record of a volume)|have no volume|is no clone/.test(said)
+  )
+    return "allowed";
   return status === 404 && ROUTE_RULES[id]?.reach === "own jobs" ? "hidden" : "allowed";
 }
 

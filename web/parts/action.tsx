@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Action, Answer } from "../../contract/page.ts";
-import { isCurrent, preview, useLive } from "../live.ts";
+import { isCurrent, preview, useLive, useRight } from "../live.ts";
 import { Diff } from "./diff.tsx";
 import { Command, Prose } from "./text.tsx";
 
@@ -26,7 +26,8 @@ function titleOf(action: Action): string {
 
 export function ActionButton({ action }: { readonly action: Action }): VNode | null {
   const isLive = useLive(isCurrent);
-  if (useLive(({ status }) => status?.isReadOnly !== false)) return null;
+  const isDenied = !useRight("drains") && "node" in action;
+  if (useLive(({ status }) => status?.isReadOnly !== false) || isDenied) return null;
   return (
     <button
       type="button"

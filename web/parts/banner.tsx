@@ -3,6 +3,7 @@ import type { Status } from "../../contract/page.ts";
 import { duration } from "../format.ts";
 import { isCurrent, useLive } from "../live.ts";
 import { Prose } from "./text.tsx";
+import { IS_PUBLISHED } from "../login.ts";
 
 /* Says whether the page shows the present. */
 
@@ -19,7 +20,7 @@ export function LinkState(): VNode {
 
 export function Banner(): VNode {
   const live = useLive((all) => all);
-  const words = isCurrent(live) ? null : wordsFor(live.status, live.silentMs);
+  const words = isCurrent(live) ? null : wordsFor(live.status, live.silentMs, live.refusal);
   return (
     <aside aria-label="Connection" class={words === null ? "" : "banner"}>
       {/* The ages change every second, so only the first sentence is announced. */}
@@ -32,9 +33,12 @@ export function Banner(): VNode {
 function wordsFor(
   status: Status | null,
   silentMs: number | null,
+  refusal: string | null,
 ): readonly [string, string] | null {
   const ageMs = status?.ageMs ?? null;
   const age = ageMs === null ? "" : `What you see is ${duration(ageMs + (silentMs ?? 0))} old.`;
+  if (silentMs !== null && IS_PUBLISHED)
+    return ["The cluster does not answer.", `${age} The page keeps trying. ${refusal ?? ""}`];
   if (silentMs !== null)
     return [
       "`orch ui` does not answer.",

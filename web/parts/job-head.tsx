@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import type { JobView } from "../../contract/jobs.ts";
 import type { Badged } from "../../contract/page.ts";
 import { href } from "../address.ts";
-import { show, useLive } from "../live.ts";
+import { show, useLive, useRight } from "../live.ts";
 import { ActionButton } from "./action.tsx";
 import { Ago, Badge } from "./text.tsx";
 
@@ -44,6 +44,7 @@ export function JobHead({ job }: { readonly job: Badged<JobView> }): VNode {
 /** `orch ui` sends the values only after this is pressed. Another address hides them again. */
 export function RevealButton(): VNode | null {
   const subject = useLive((live) => live.subject);
+  if (!useRight("specs")) return <span class="dim">Your token may not read these values.</span>;
   if (!("reveals" in subject)) return null;
   return (
     <button type="button" onClick={() => show({ ...subject, reveals: !subject.reveals })}>

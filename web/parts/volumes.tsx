@@ -32,9 +32,19 @@ export function Copies({ copies = [], wantedCopies = 0 }: Partial<VolumeDetails>
 export function Backups({ backups = [] }: Partial<VolumeDetails>): VNode {
   return (
     <div>
-      {backups.map(({ target, at }) => (
+      {backups.map(({ target, at, proof }) => (
         <div key={target}>
           {target} {at === null ? "never" : <Ago time={at} />}
+          <div class="dim" title={proof?.failure ?? ""}>
+            {proof?.provenAt ? (
+              <>
+                proven <Ago time={proof.provenAt} /> in {Math.ceil((proof.tookMs ?? 0) / 1_000)} s
+              </>
+            ) : (
+              "never proven"
+            )}
+            {proof?.failure && ", last try failed"}
+          </div>
         </div>
       ))}
       {backups.length === 0 && <span class="dim">none</span>}

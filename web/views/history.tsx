@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { href } from "../address.ts";
+import { useRight } from "../live.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { Diff } from "../parts/diff.tsx";
 import { JobHead, RevealButton } from "../parts/job-head.tsx";
@@ -10,6 +11,7 @@ import type { ViewOf } from "./view.ts";
 const TONES = { current: "good", earlier: "idle", failed: "bad" } as const;
 
 export function History({ job, versions, diff }: ViewOf<"history">): VNode {
+  const seesSpecs = useRight("specs");
   const title =
     diff === null
       ? "Differences"
@@ -56,7 +58,7 @@ export function History({ job, versions, diff }: ViewOf<"history">): VNode {
         />
       </Section>
       <Section title={title}>
-        <Diff diff={diff} />
+        {seesSpecs ? <Diff diff={diff} /> : <p class="empty">Your token may not read them.</p>}
         {diff?.services.some(({ keys }) => keys.some(({ key }) => key.includes("environment"))) && (
           <p>
             <RevealButton />

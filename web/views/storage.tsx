@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { href } from "../address.ts";
 import { memory, size } from "../format.ts";
+import { useRight } from "../live.ts";
 import { Table } from "../parts/table.tsx";
 import { Ago, Badge, NodeLink, Section } from "../parts/text.tsx";
 import { Backups, Copies, Kept, Operations } from "../parts/volumes.tsx";
@@ -41,25 +42,31 @@ export function Storage({ volumes, images, operations = [], kept = [] }: ViewOf<
       </Section>
       {operations.length > 0 && <Operations rows={operations} />}
       {kept.length > 0 && <Kept rows={kept} />}
-      <Section title="Images">
-        <Table
-          of="images"
-          rows={images}
-          empty="The nodes hold no images yet."
-          keyOf={({ name, key, architecture }) => `${name} ${key} ${architecture}`}
-          textOf={({ name, jobs, holders }) => [name, ...jobs, ...holders].join(" ")}
-          columns={{
-            Image: ({ name }) => <strong>{name}</strong>,
-            Key: ({ key }) => <code class="bare">{key.slice("sha256:".length).slice(0, 12)}</code>,
-            Size: ({ addedAt, storedBytes }) => addedAt && memory(storedBytes / 2 ** 20),
-            Jobs: ({ jobs, isNeeded }) =>
-              jobs.map((job) => (isNeeded ? job : `${job} (earlier)`)).join(", "),
-            Holders: ({ holders, isPulled }) =>
-              holders.join(", ") || (isPulled ? "only the registry" : "none"),
-            Message: ({ message }) => message,
-          }}
-        />
-      </Section>
+      {useRight("images") && <Images images={images} />}
     </>
+  );
+}
+
+function Images({ images }: Pick<ViewOf<"storage">, "images">): VNode {
+  return (
+    <Section title="Images">
+      <Table
+        of="images"
+        rows={images}
+        empty="The nodes hold no images yet."
+        keyOf={({ name, key, architecture }) => `${name} ${key} ${architecture}`}
+        textOf={({ name, jobs, holders }) => [name, ...jobs, ...holders].join(" ")}
+        columns={{
+          Image: ({ name }) => <strong>{name}</strong>,
+          Key: ({ key }) => <code class="bare">{key.slice("sha256:".length).slice(0, 12)}</code>,
+          Size: ({ addedAt, storedBytes }) => addedAt && memory(storedBytes / 2 ** 20),
+          Jobs: ({ jobs, isNeeded }) =>
+            jobs.map((job) => (isNeeded ? job : `${job} (earlier)`)).join(", "),
+          Holders: ({ holders, isPulled }) =>
+            holders.join(", ") || (isPulled ? "only the registry" : "none"),
+          Message: ({ message }) => message,
+        }}
+      />
+    </Section>
   );
 }

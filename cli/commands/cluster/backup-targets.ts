@@ -14,6 +14,7 @@ import { followOperations, requireDone } from "../../wait/operations.ts";
 
 export interface AddFlags extends CredentialFlags {
   readonly every?: string;
+  readonly verifyEvery?: string;
   readonly keepLast?: string;
   readonly keepDaily?: string;
   readonly keepWeekly?: string;
@@ -34,7 +35,8 @@ export async function backupAdd(
   flags: AddFlags,
 ): Promise<void> {
   const { client, json, quiet } = context;
-  const everyMs = flags.every === undefined ? undefined : readEveryMs(flags.every);
+  const everyMs = readEveryMs("--every", flags.every);
+  const verifyEveryMs = readEveryMs("--verify-every", flags.verifyEvery);
   const keep = {
     last: readCount("last", flags.keepLast, 1),
     daily: readCount("daily", flags.keepDaily, 0),
@@ -45,6 +47,7 @@ export async function backupAdd(
   const body = {
     repository,
     everyMs,
+    verifyEveryMs,
     keep,
     credentials: await readCredentials(repository, flags, true),
   };
@@ -71,11 +74,12 @@ export async function backupAdd(
   );
 }
 
-function readEveryMs(text: string): number | null {
+function readEveryMs(flag: string, text: string | undefined): number | null | undefined {
+  if (text === undefined) return undefined;
   if (text === "never") return null;
   const everyMs = parseSpanMs(text === "daily" ? "1d" : text);
   if (everyMs !== null && everyMs >= 10_000) return Math.round(everyMs);
-  throw usageError(`Invalid --every "${text}"`, "Give at least 10s, such as 6h or 7d, or never.");
+  throw usageError(`Invalid ${flag} "${text}"`, "Give at least 10s, such as 6h or 7d, or never.");
 }
 
 function readCount(rule: string, text: string | undefined, least: number): number | undefined {
@@ -84,7 +88,7 @@ function readCount(rule: string, text: string | undefined, least: number): numbe
   throw usageError(`Invalid --keep-${rule} "${text}"`, `Give a whole number from ${least} on.`);
 }
 
-function everyOf({ everyMs }: BackupTargetView): string {
+function everyOf({ everyMs }: Pick<BackupTargetView, "everyMs">): string {
   if (everyMs === null) return "never";
   const units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000 });
   const [unit, unitMs] = units.find(([, ms]) => everyMs % ms === 0) ?? ["s", 1_000];
@@ -131,6 +135,22 @@ export async function backupLs({ client, json, quiet }: CommandContext): Promise
     ];
   });
   printTable(["NAME", "EVERY", "STATE SAVED", "VOLUMES SAVED", "OLDEST", "REPOSITORY"], rows);
+  const proofs = targets.flatMap(({ name, verifyEveryMs = null, proofs: all = [] }) =>
+    all.map(({ job, provenAt, tookMs, omitted, failure }) => [
+      job,
+      name,
+      everyOf({ everyMs: verifyEveryMs }),
+      age(provenAt),
+      tookMs === null ? "-" : formatAge(tookMs),
+      failure === null
+        ? omitted.map((each) => `without ${each}`).join(", ")
+        : `the last try has failed: ${failure}`,
+    ]),
+  );
+  if (proofs.length > 0) {
+    print("");
+    printTable(["JOB", "TARGET", "VERIFY EVERY", "PROVEN", "TOOK", "MESSAGE"], proofs);
+  }
   targets.forEach(noteGaps);
 }
 
@@ -184,6 +204,21 @@ export async function backupRun(
   if (json) printJson(operations);
   else if (!quiet && isSound) for (const subject of saved) note(`Saved ${subject}.`);
   if (!json) after.forEach(noteGaps);
+  requireDone(operations);
+}
+
+/** `orch backup run [NAME] --job JOB`. It reads no target, because a token may not. */
+export async function backupJob(
+  context: CommandContext,
+  name: string,
+  target: string | undefined,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const { version } = await client.write("POST /v1/jobs/{name}/backup", { name, body: { target } });
+  const operations = await followOperations(context, present(version, "a backup has operations"));
+  const saved = operations.filter(({ phase }) => phase === "done");
+  if (json) printJson(operations);
+  else if (!quiet) for (const each of saved) note(`Saved ${each.subject} to ${each.backupTarget}.`);
   requireDone(operations);
 }
 

@@ -125,6 +125,23 @@ function followerText({ match, state, active }: FollowerView): string {
   return match === 0 ? "answers, but its log is not known yet" : `has at least ${match}`;
 }
 
+/** `orch cluster degraded [treat|report]` */
+export async function clusterDegraded(
+  { client, json, quiet }: CommandContext,
+  wanted: "treat" | "report" | undefined,
+): Promise<void> {
+  if (wanted !== undefined)
+    await client.write("POST /v1/cluster/degraded", { body: { policy: wanted } });
+  const policy = wanted ?? (await client.get("/v1/cluster")).degradedPolicy ?? "treat";
+  if (json) return printJson({ policy });
+  if (quiet) return print(policy);
+  print(
+    policy === "treat"
+      ? "treat: other nodes take the visitors and tasks of a degraded node."
+      : "report: degraded nodes are only reported.",
+  );
+}
+
 /**
  * `orch cluster release`: ends the mass-failure hold. It reads the hold first, so that the output
  * can say how many tasks were waiting.

@@ -161,6 +161,7 @@ const DONE = {
   cordon: "keeps its tasks, but takes no new ones.",
   uncordon: "takes new tasks again. `orch rebalance` moves running tasks to it.",
 } as const;
+const RECOVERED = "is no longer degraded. If it is still sick, `orch status` soon says so again.";
 
 /** `orch node cordon|uncordon|undrain NODE` */
 export async function nodeCordon(
@@ -169,9 +170,10 @@ export async function nodeCordon(
   verb: keyof typeof DONE,
 ): Promise<void> {
   const { client } = context;
-  const { id, name } = await client.get("/v1/nodes/{id}", { id: wanted });
+  const { id, name, degradedSince } = await client.get("/v1/nodes/{id}", { id: wanted });
   const written = await client.write(`POST /v1/nodes/{id}/${verb}`, { id });
-  report(context, written, id, `Node ${name} ${DONE[verb]}`);
+  const done = degradedSince && verb === "uncordon" ? RECOVERED : DONE[verb];
+  report(context, written, id, `Node ${name} ${done}`);
 }
 
 function report({ json, quiet }: CommandContext, body: unknown, id: string, text: string): void {

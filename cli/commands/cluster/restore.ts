@@ -6,13 +6,14 @@ import { configKey } from "../../../state/configs/config.ts";
 import { restorableData } from "../../backup/data.ts";
 import { type Backup, readBackup } from "../../backup/file.ts";
 import { type RepositoryFlags, restoreFromRepository } from "../../backup/from-repository.ts";
-import { reportItems, requireRestored, restoreItems } from "../../backup/items.ts";
+import { reportItems, requireRestored, restoreItems, warnOfAddress } from "../../backup/items.ts";
 import { lackNotes, requireStartable } from "../../backup/lacks.ts";
 import { keyFrom, readPassphrase } from "../../backup/passphrase.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { note } from "../../output/output.ts";
 import { splitLines } from "../../streams.ts";
+import { noteTrial, requireOneKind } from "../../backup/trial.ts";
 
 export interface RestoreFlags extends RepositoryFlags {
   readonly from?: string;
@@ -38,17 +39,18 @@ export async function clusterRestore(
     return restoreFromFile(context, file, flags);
   throw usageError(
     "Give either a backup file or --from REPOSITORY",
-    "A file takes only --dry-run and --passphrase-file. A repository takes --password-file.",
+    "A file takes only --dry-run, --isolated and --passphrase-file. A repository takes --password-file.",
   );
 }
 
 async function restoreFromFile(
   context: CommandContext,
   file: string,
-  { dryRun = false, passphraseFile }: RestoreFlags,
+  { dryRun = false, passphraseFile, isolated: isTrial }: RestoreFlags,
 ): Promise<void> {
   const { client, json, quiet } = context;
   const backup = await readBackup(linesOf(file), file, () => Promise.resolve());
+  await requireOneKind(client, isTrial === true);
   const { head } = backup;
   if (!json && !quiet) {
     note(
@@ -69,16 +71,18 @@ async function restoreFromFile(
   const nodes = backup.isOld ? await client.get("/v1/nodes") : null;
   const data = restorableData(backup.state, nodes && new Set(nodes.map(({ id }) => id)));
   const records = data.records.filter(({ anonymous }) => anonymous === undefined);
-  const outcomes = await restoreItems(client, { backup, key, records }, dryRun);
+  const outcomes = await restoreItems(client, { backup, key, records, isTrial }, dryRun);
   const tried = outcomes.filter(({ outcome }) => outcome !== "skipped");
   for (const { job, warning } of data.unplaced)
     if (tried.some(({ kind, name }) => kind === "job" && name === job)) note(warning);
   if (key === null && [...backup.state.configs.keys()].some(isIngressName)) note(NO_CERTIFICATES);
   reportItems(outcomes, json, quiet);
   requireRestored(outcomes);
+  if (isTrial && !dryRun && !json && !quiet) await noteTrial(client);
   if (!dryRun) await requireStartable(context, backup.state);
   if (!json && !quiet && tried.length > 0)
     note("The cluster creates new tasks for these jobs. Nodes and keys are not restored.");
+  if (!json && !dryRun) warnOfAddress(outcomes);
 }
 
 /** Refuses a wrong passphrase before anything is restored, so that a dry run notices it too. */

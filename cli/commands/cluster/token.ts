@@ -38,7 +38,7 @@ export async function tokenCreate(
   await readTokens(client);
   const secret = randomBytes(32);
   const digest = createHash("sha256").update(secret).digest("hex");
-  const { fingerprint } = await client
+  const { fingerprint, hasTls } = await client
     .write("PUT /v1/tokens/{name}", { name, body: { digest, role, jobs, grants, lifetimeMs } })
     .catch((error: unknown) => {
       if (faultOf(error).code !== "unknown") throw error;
@@ -52,6 +52,10 @@ export async function tokenCreate(
   if (quiet) return;
   note("This is the only time that the token is shown. A client takes it from ORCH_TOKEN.");
   if (lifetimeMs === null) note(`It is valid until \`orch token revoke ${name}\`.`);
+  if (hasTls === false)
+    note(
+      "The node that answered has no --api-tls. A client without ssh needs a node that has it: run `orch node start --api-tls 0.0.0.0:7443` on one.",
+    );
 }
 
 /** A number without a unit is refused, because `--expires 30` hardly means seconds. */

@@ -4,6 +4,7 @@ import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { someInWords } from "../../../lib/words.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
+import { type Address, readAddresses } from "../../ingress/addresses.ts";
 import { confirmsOffline } from "../../ingress/offline.ts";
 import { timeText } from "../../ingress/views.ts";
 import { note, print, printJson, printTable } from "../../output/output.ts";
@@ -50,7 +51,7 @@ export async function certAdd(
   if (json) return printJson(written);
   if (quiet) return print(name);
   note(`The certificate for ${someInWords(names)} was stored as ${name}.`);
-  const routes = await client.get("/v1/domains").catch(() => null);
+  const routes = await readAddresses(client).catch(() => null);
   const domains = [...new Set(routes?.map(({ domain }) => domain))].filter(
     (domain) => names.includes(domain) || names.includes(domain.replace(/^[^.]+/, "*")),
   );
@@ -84,7 +85,7 @@ export async function certRm(
   isSure: boolean,
 ): Promise<void> {
   const name = nameOf(text);
-  const usesIt = ({ certificate }: DomainView): boolean =>
+  const usesIt = ({ certificate }: Address): boolean =>
     certificate?.source === "own" && certificate.name === name;
   const until = " until another certificate is there";
   if (!isSure && !(await confirmsOffline(client, usesIt, until)))
@@ -102,13 +103,14 @@ export async function certRenew(context: CommandContext, text: string): Promise<
   const { client, json, quiet, timeoutMs } = context;
   const domain = nameOf(text);
   // A stopped service has no problems.
-  const routeIn = (routes: readonly DomainView[]): DomainView | undefined =>
+  const routeIn = (routes: readonly Address[]): Address | undefined =>
     routes.find((route) => route.domain === domain && route.state !== "stopped") ??
     routes.find((route) => route.domain === domain);
-  const before = routeIn(await client.get("/v1/domains"));
+  const read = (): Promise<readonly Address[]> => readAddresses(client);
+  const before = routeIn(await read());
   await client.ask("/v1/certificates/{name}/renew", { name: domain });
   const freshAtMs = performance.now() + OLD_PROBLEM_MS;
-  const outcomeIn = (routes: readonly DomainView[]): CertificateView | DomainView["problem"] => {
+  const outcomeIn = (routes: readonly Address[]): CertificateView | DomainView["problem"] => {
     const now = routeIn(routes);
     if (now === undefined) return { message: "No service has this domain any more", hint: "" };
     const { certificate, problem, nextAttemptAt } = now;
@@ -117,7 +119,6 @@ export async function certRenew(context: CommandContext, text: string): Promise<
     const isNew = nextAttemptAt !== before?.nextAttemptAt || performance.now() > freshAtMs;
     return isPutOff && isNew ? problem : null;
   };
-  const read = (): Promise<readonly DomainView[]> => client.get("/v1/domains");
   const routes = await follow(context, read, { limitMs: timeoutMs ?? DEFAULT_WAIT_MS }, (all) => {
     const known = routeIn(all)?.problem ?? before?.problem;
     const doing = `ordering a certificate${known ? `. Known problem: ${known.message}` : ""}`;

@@ -9,6 +9,7 @@ import type { CommandContext } from "../../context.ts";
 import { pinMoment } from "../../duration.ts";
 import { readRange } from "../../time-flags.ts";
 import { usageError } from "../../errors.ts";
+import { readAddresses } from "../../ingress/addresses.ts";
 import {
   droppedText,
   FOLLOW_MS,
@@ -115,7 +116,7 @@ async function explain(
   const off = whyNoLog((await client.get("/v1/ingress")).settings);
   if (off !== null) note(off);
   if (domain === undefined || !isEmpty) return;
-  const routes = await client.get("/v1/domains");
+  const routes = await readAddresses(client);
   if (routes.some((route) => covers(route.domain, domain))) return;
   const message = `No service has the domain ${domain}, and no request for it matches`;
   throw new OrchError(fault("not-found", message, "`orch domain ls` shows all domains."));

@@ -1,18 +1,19 @@
 import type { DomainView } from "../../../contract/ingress.ts";
 import type { CommandContext } from "../../context.ts";
+import { type Address, readAddresses } from "../../ingress/addresses.ts";
 import { noteProxies } from "../../ingress/proxy-note.ts";
 import { printBelow, routeProblems, STATE_STYLES, timeText } from "../../ingress/views.ts";
 import { note, print, printJson, printTable } from "../../output/output.ts";
 
 /** `orch domain ls` */
 export async function domainLs({ client, json, quiet }: CommandContext): Promise<void> {
-  const routes = await client.get("/v1/domains");
-  if (json) return printJson(routes);
+  if (json) return printJson(await client.get("/v1/domains"));
+  const routes = await readAddresses(client);
   if (quiet) {
     for (const domain of new Set(routes.map((route) => route.domain))) print(domain);
     return;
   }
-  const options = routes.map((route) => optionWords(route).join(", "));
+  const options = routes.map((route) => ("job" in route ? optionWords(route).join(", ") : ""));
   const hasOptions = options.some((words) => words !== "");
   printTable(
     [
@@ -24,13 +25,11 @@ export async function domainLs({ client, json, quiet }: CommandContext): Promise
       "EXPIRES",
       ...(hasOptions ? ["OPTIONS"] : []),
     ],
-    routes.map(({ url, job, service, port, healthyTasks, state, certificate, redirect }, row) => [
-      url,
-      `${job}.${service}`,
-      redirect ? "-" : String(port),
-      redirect ? "-" : String(healthyTasks),
-      state,
-      timeText(certificate?.expiresAt, client.dateMs, "expired"),
+    routes.map((route, row) => [
+      route.url,
+      ...serviceCells(route),
+      route.state,
+      timeText(route.certificate?.expiresAt, client.dateMs, "expired"),
       ...(hasOptions ? [options[row] || "-"] : []),
     ]),
     (row) => STATE_STYLES[routes[row]?.state ?? "serving"],
@@ -39,6 +38,12 @@ export async function domainLs({ client, json, quiet }: CommandContext): Promise
   await noteProxies(client, routes);
   if (routes.length === 0)
     note("A service gets a domain with `x-orch: {domain: shop.example.com}`.");
+}
+
+function serviceCells(route: Address): readonly string[] {
+  if (!("job" in route)) return ["(page)", "-", "-"];
+  const { job, service, port, healthyTasks, redirect } = route;
+  return [`${job}.${service}`, ...(redirect ? ["-", "-"] : [String(port), String(healthyTasks)])];
 }
 
 /** The keys of the Compose file. `orch job inspect` has the lists of addresses and headers. */

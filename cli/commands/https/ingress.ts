@@ -1,4 +1,5 @@
-import type { IngressView, ProxyView } from "../../../contract/ingress.ts";
+import { problemText } from "../../../conditions/ingress.ts";
+import type { IngressView, PageView, ProxyView } from "../../../contract/ingress.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { someInWords } from "../../../lib/words.ts";
 import { same } from "../../../state/equal.ts";
@@ -235,6 +236,7 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   if (workers.length > 0) print(`Workers:         ${named.join(", ") || "none (see --worker)"}`);
   print(`Ports:           ${httpPort} for HTTP, ${httpsPort} for HTTPS`);
   if (view.failover) printFailover(view.failover);
+  if (view.page) print(`Page:            ${pageText(view.page)}`);
   print(`Certificates:    ${authorityText(authority)}`);
   if (authority.kind === "acme" && authority.dns)
     print(`DNS challenge:   ${dnsText(authority.dns)}`);
@@ -249,6 +251,10 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   print(`Limits:          ${connections}, ${PROXY_LIMITS.headersKb} kB of headers in a request`);
   print("");
   printProxies(view);
+}
+
+function pageText(page: PageView): string {
+  return `${page.url}, ${page.state}${page.problem ? `. ${problemText(page)}` : ""}`;
 }
 
 function authorityText(authority: IngressSettings["authority"]): string {

@@ -1,16 +1,16 @@
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { spawn, spawnSync } from "node:child_process";
 import { lstatSync, mkdtempSync, renameSync, rmSync, statSync } from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, dirname, join, posix, resolve } from "node:path";
 import { fileKind } from "../../../io/files.ts";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
 import { Channel } from "../../client/channel.ts";
 import type { Client } from "../../client/client.ts";
+import { endOf, owning, unpack, writeOutput } from "../../client/tar.ts";
 import type { CommandContext } from "../../context.ts";
-import { drained } from "../../streams.ts";
 import { runningTask } from "../../running-task.ts";
 import { usageError } from "../../errors.ts";
 import { fullName } from "../../full-name.ts";
+import { type Owner, ownerNamed, warnOfOwner } from "./cp-owner.ts";
 
 /** A path in a task, as in `hello.web.1:/etc/hosts`. */
 interface TaskPath {
@@ -18,14 +18,29 @@ interface TaskPath {
   readonly path: string;
 }
 
+export interface CopyFlags {
+  readonly archive?: boolean;
+  readonly chown?: string;
+}
+
 /**
  * `orch cp SRC DST`: copies between this machine and a task, with the rules of `docker cp`. The
  * program `tar` of this machine reads and writes the files.
  */
-export async function cp({ client }: CommandContext, from: string, to: string): Promise<void> {
+export async function cp(
+  { client }: CommandContext,
+  from: string,
+  to: string,
+  flags: CopyFlags,
+): Promise<void> {
   const [source, target] = [parsePath(from), parsePath(to)];
-  if (source !== null && target === null) return copyFrom(client, source, to);
-  if (source === null && target !== null) return copyTo(client, from, target);
+  if (flags.chown !== undefined && (target === null || from === "-" || flags.archive === true))
+    throw usageError(
+      "--chown is only for a file or folder that goes into a task",
+      target === null ? "Leave it out." : "Use it without - and --archive.",
+    );
+  if (source !== null && target === null) return copyFrom(client, source, to, flags);
+  if (source === null && target !== null) return copyTo(client, from, target, flags);
   const hint =
     "Write it as TASK:PATH, as in hello.web.1:/etc/hosts. A local path may begin with ./";
   throw usageError("Exactly one of the two paths must be in a task", hint);
@@ -38,12 +53,21 @@ function parsePath(text: string): TaskPath | null {
   return task === undefined || path === undefined ? null : { task, path };
 }
 
-async function copyFrom(client: Client, { task, path }: TaskPath, to: string): Promise<void> {
+async function copyFrom(
+  client: Client,
+  { task, path }: TaskPath,
+  to: string,
+  { archive = false }: CopyFlags,
+): Promise<void> {
+  if (archive && to !== "-" && process.getuid?.() !== 0) {
+    const hint = "The destination - writes a tar stream with the owners, which `orch cp -` takes.";
+    throw usageError("Only root can keep the owners on this machine", hint);
+  }
   const { id } = await runningTask(client, await fullName(client, task, "reads"));
   const channel = await Channel.open(client, id, "copy-from", { path });
   try {
     if (to === "-") return await writeOutput(channel, process.stdout);
-    if (fileKind(to) === "folder") return await unpackInto(channel, path, to);
+    if (fileKind(to) === "folder") return await unpackInto(channel, path, to, archive);
     if (statSync(to, { throwIfNoEntry: false })?.isFile() === false)
       throw refusal(`Cannot copy over ${to}, because it is neither a file nor a folder`);
     const isFolder = channel.started.file === "folder";
@@ -56,7 +80,7 @@ async function copyFrom(client: Client, { task, path }: TaskPath, to: string): P
     // only when it is complete.
     const folder = mkdtempSync(join(parent, ".orch-cp-"));
     try {
-      await unpack(channel, folder);
+      await unpack(channel, folder, archive);
       const inner = join(folder, basename(path));
       renameSync(lstatSync(inner, { throwIfNoEntry: false }) === undefined ? folder : inner, to);
     } finally {
@@ -72,13 +96,18 @@ async function copyFrom(client: Client, { task, path }: TaskPath, to: string): P
  * may be hostile and add other files, such as a `.profile`. So unpack it in a folder of its own,
  * and take only what was asked for.
  */
-async function unpackInto(channel: Channel, path: string, to: string): Promise<void> {
+async function unpackInto(
+  channel: Channel,
+  path: string,
+  to: string,
+  keepsOwners: boolean,
+): Promise<void> {
   const name = basename(path);
   // The user asked for the whole content of the folder, so accept any file name.
-  if (["", ".", ".."].includes(name)) return unpack(channel, to);
+  if (["", ".", ".."].includes(name)) return unpack(channel, to, keepsOwners);
   const folder = mkdtempSync(join(to, ".orch-cp-"));
   try {
-    await unpack(channel, folder);
+    await unpack(channel, folder, keepsOwners);
     if (lstatSync(join(folder, name), { throwIfNoEntry: false }) === undefined)
       throw refusal(`The task's node did not send ${path}`);
     if (lstatSync(join(to, name), { throwIfNoEntry: false }) === undefined)
@@ -87,7 +116,7 @@ async function unpackInto(channel: Channel, path: string, to: string): Promise<v
     const own = spawn("tar", ["-c", "-f", "-", "-C", folder, "--", name], {
       stdio: ["ignore", "pipe", "inherit"],
     });
-    const tar = spawn("tar", ["-x", "-f", "-", "--no-same-owner", "-p", "-C", to], {
+    const tar = spawn("tar", ["-x", "-f", "-", ...owning(keepsOwners), "-p", "-C", to], {
       stdio: ["pipe", "inherit", "inherit"],
     });
     tar.stdin.on("error", () => undefined);
@@ -98,32 +127,25 @@ async function unpackInto(channel: Channel, path: string, to: string): Promise<v
   }
 }
 
-/**
- * Unpacks the archive that a task sends. The files belong to the user of this command and keep
- * their modes, except for setuid and setgid. `tar` refuses to write outside of the folder.
- */
-async function unpack(channel: Channel, folder: string): Promise<void> {
-  const options = ["-x", "-f", "-", "--no-same-owner", "--no-same-permissions", "-C", folder];
-  const mask = process.umask(0);
-  const tar = spawn("tar", options, { stdio: ["pipe", "inherit", "inherit"] });
-  process.umask(mask);
-  const ended = endOf(tar);
-  tar.stdin.on("error", () => undefined);
-  await writeOutput(channel, tar.stdin);
-  tar.stdin.end();
-  await ended;
-}
-
-async function writeOutput(channel: Channel, sink: NodeJS.WritableStream): Promise<void> {
-  for await (const output of channel.outputs()) {
-    if (output.kind === "stdout" && sink.writable && !sink.write(output.data)) await drained(sink);
-  }
-}
-
-async function copyTo(client: Client, from: string, { task, path }: TaskPath): Promise<void> {
+async function copyTo(
+  client: Client,
+  from: string,
+  { task, path }: TaskPath,
+  { archive, chown }: CopyFlags,
+): Promise<void> {
   const kind = from === "-" ? null : fileKind(from);
   if (from !== "-" && kind === null) throw refusal(`There is no file or folder ${from}`);
-  const { id } = await runningTask(client, await fullName(client, task, "changes"));
+  const { id, image } = await runningTask(client, await fullName(client, task, "changes"));
+  if (image === null && (chown !== undefined || archive === true))
+    throw usageError(
+      `Copies belong to the user of ${task}, because it has no image`,
+      "Leave out --chown and --archive.",
+    );
+  const owner = chown === undefined ? null : await ownerNamed(client, id, chown);
+  if (image !== null && from !== "-" && owner === null && archive !== true) {
+    const inner = isContent(from) ? [] : [posix.join(path, basename(resolve(from)))];
+    await warnOfOwner(client, id, from, [...inner, path, posix.dirname(path)]);
+  }
   const channel = await Channel.open(client, id, "copy-to", { path });
   try {
     const { file, name = basename(path) } = channel.started;
@@ -135,7 +157,7 @@ async function copyTo(client: Client, from: string, { task, path }: TaskPath): P
       throw refusal(`Cannot copy the folder ${from} over the file ${path}`);
     if (kind === "file" && file === null && path.endsWith("/"))
       throw refusal(`There is no folder ${path} in ${task}`);
-    const tar = spawn("tar", packing(from, file === "folder" ? null : name), {
+    const tar = spawn("tar", packing(from, file === "folder" ? null : name, owner), {
       stdio: ["ignore", "pipe", "inherit"],
       // Otherwise the tar of macOS adds a file `._NAME` for each file with attributes.
       env: { ...process.env, COPYFILE_DISABLE: "1" },
@@ -148,11 +170,14 @@ async function copyTo(client: Client, from: string, { task, path }: TaskPath): P
   }
 }
 
+function isContent(path: string): boolean {
+  return /(^|\/)\.\/*$/u.test(path);
+}
+
 /** The arguments of `tar` that pack a file or folder. If `name` is not null, it is the new name. */
-function packing(from: string, name: string | null): string[] {
-  const isContent = /(^|\/)\.\/*$/u.test(from);
+function packing(from: string, name: string | null, owner: Owner | null): string[] {
   const full = resolve(from);
-  const [folder, old] = isContent ? [full, "."] : [dirname(full), basename(full)];
+  const [folder, old] = isContent(from) ? [full, "."] : [dirname(full), basename(full)];
   // macOS and Windows have bsdtar, which also packs attributes that Linux would refuse.
   const isBsd = spawnSync("tar", ["--version"], { encoding: "utf8" }).stdout?.startsWith("bsdtar");
   const rename =
@@ -163,6 +188,8 @@ function packing(from: string, name: string | null): string[] {
     "-",
     ...(isBsd ? ["--format=gnutar"] : []),
     "--numeric-owner",
+    ...(owner === null ? [] : [`${isBsd ? "--uid=" : "--owner=:"}${owner.uid}`]),
+    ...(owner === null ? [] : [`${isBsd ? "--gid=" : "--group=:"}${owner.gid}`]),
     ...rename,
     "-C",
     folder,
@@ -190,21 +217,6 @@ async function send(
   sent.catch(() => channel.close());
   for await (const _ of channel.outputs());
   await sent;
-}
-
-/** Resolves when `tar` has succeeded. It prints its own errors. */
-function endOf(tar: ChildProcess): Promise<void> {
-  const ended = once(tar, "close");
-  const end = async (): Promise<void> => {
-    await ended.catch((error: unknown) => {
-      throw refusal(`Cannot run tar: ${messageOf(error)}`);
-    });
-    if (tar.exitCode !== 0) throw refusal("Not everything was copied: see the messages of tar");
-  };
-  const result = end();
-  // The caller may still be busy with the archive when `tar` fails.
-  result.catch(() => undefined);
-  return result;
 }
 
 function refusal(message: string): OrchError {

@@ -31,6 +31,10 @@ export async function down(
   const all = await client.get("/v1/jobs");
   const job = all.find((each) => each.name === name);
   if (project !== null && job !== undefined) requireOwnJob(project, job, name);
+  if (flags.volumes === true && (job === undefined || job.isolation !== undefined)) {
+    const { downClone } = await import("./job-clone.ts");
+    if (await downClone(context, name, flags)) return;
+  }
   const jobs = all.flatMap((each) => (each === job || each.oneOff?.job === name ? each.name : []));
   const survey =
     flags.volumes === true ? await client.get("/v1/engine-volumes").catch(needsAdmin) : null;

@@ -9,6 +9,7 @@ import { showRoutes } from "../../ingress/job-routes.ts";
 import { printSchedules } from "../../output/batch.ts";
 import { note, paint, print, printJson } from "../../output/output.ts";
 import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../../output/views.ts";
+import { noteIsolation } from "../../output/isolation.ts";
 
 /** `orch job ls` */
 export async function jobLs({ client, json, quiet }: CommandContext): Promise<void> {
@@ -45,6 +46,7 @@ export async function jobStatus(
   const isWaiting = deployment?.failure?.code === "canary-undecided";
   const outcome = isWaiting ? "undecided" : deployment?.outcome;
   if (deployment) print(`Deployment of version ${deployment.version}: ${outcome}${cause}`);
+  noteIsolation(job, print);
   print("");
   printServices(job);
   showConditions(job.conditions ?? (await olderJobConditions(client, job)), nowMs, print);

@@ -1,4 +1,5 @@
 import type { PlanView } from "../../../contract/history.ts";
+import { takeOverLines } from "../../wait/take-over.ts";
 import { listInWords, sentences } from "../../../lib/words.ts";
 import type { CommandContext } from "../../context.ts";
 import { print, printJson, printTable } from "../../output/output.ts";
@@ -48,6 +49,7 @@ function printPlan(view: PlanView): void {
     if (more > 0) print(`And ${more} more`);
     print("");
   }
+  for (const line of view.takeOver ? takeOverLines(view.takeOver) : []) print(line);
   if (view.snapshot !== undefined) print(snapshotLine(view.snapshot));
   const waiting = wait === 0 ? "" : `, ${wait} without a node`;
   print(

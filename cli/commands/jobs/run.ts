@@ -19,6 +19,7 @@ import { PortWatch } from "../../wait/port-watch.ts";
 import { usageError } from "../../errors.ts";
 import { withFlags } from "../../submit/choice.ts";
 import { noteDataWarnings } from "../../output/data-warnings.ts";
+import { noteIsolation } from "../../output/isolation.ts";
 
 export interface RunFlags {
   readonly name?: string;
@@ -31,6 +32,9 @@ export interface RunFlags {
   readonly only?: readonly string[];
   readonly profile?: readonly string[];
   readonly envFile?: readonly string[];
+  readonly takeOver?: boolean;
+  readonly from?: string;
+  readonly ignoreCompose?: boolean;
   readonly image?: string;
   readonly type?: string;
   readonly replicas?: string;
@@ -63,7 +67,7 @@ export async function run(
     imageFlags(flags),
   );
   const { name } = written;
-  if (!silent && !written.changed)
+  if (!silent && !written.changed && !flags.takeOver)
     note(`Job ${name} has not changed, and stays at version ${written.version}.`);
   const [lines, emptied] = silent
     ? [[], []]
@@ -79,6 +83,10 @@ export async function run(
     else if (written.changed) note(`Job ${name} was submitted as version ${written.version}.`);
     if (written.hasRoutes && !silent) await showRoutes(context, name);
     return;
+  }
+  if (flags.takeOver) {
+    const { followTakeOver } = await import("../../wait/take-over.ts");
+    await followTakeOver(client, name, { quiet: silent, limitMs: context.timeoutMs ?? Infinity });
   }
   const { job, tasks } = await waitForJob(client, {
     name,
@@ -125,6 +133,7 @@ async function report(
       : `runs${job.status === "degraded" ? " only in part" : ""} (version ${job.version}, ${count}`;
   note("Job ", paint("green", job.name), ` ${outcome}, ${seconds} s).`);
   noteIdle(job);
+  noteIsolation(job, note);
   // A new job that is over as a whole was a one-off command.
   if (!hasChanged || job.status !== "complete") noteEnded(job);
   const others = job.conditions?.filter(
@@ -154,13 +163,25 @@ export async function chosenSubmission(
   words: readonly string[],
   flags: RunFlags,
 ): Promise<ComposeSubmission> {
-  const submission = await submissionOf(client, words, flags);
+  const compose = composeWish(flags);
+  const submission = { ...(await submissionOf(client, words, flags)), compose };
   if (flags.only === undefined) return submission;
   const { featureLevel } = (await client.get("/v1/cluster")).log;
   if (featureLevel >= 3) return { ...submission, only: flags.only };
   const message = `--only needs feature level 3, but the cluster is at level ${featureLevel}`;
   const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
   throw new OrchError(fault("too-old", message, hint));
+}
+
+function composeWish(flags: RunFlags): NonNullable<ComposeSubmission["compose"]> {
+  const { takeOver, from: node, ignoreCompose, build, pull } = flags;
+  if (!takeOver && node !== undefined) throw usage("--from works only with --take-over");
+  if (takeOver && (build === true || pull !== undefined))
+    throw usageError(
+      "A take-over keeps the images of Compose",
+      "Use --build or --pull afterwards.",
+    );
+  return { ...(takeOver && { takeOver: { node } }), ...(ignoreCompose && { ignoreCompose }) };
 }
 
 async function submissionOf(

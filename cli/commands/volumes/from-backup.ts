@@ -22,6 +22,8 @@ export interface VolumeRestoreFlags extends OperationFlags, ChoiceFlags {
   readonly from?: string;
   readonly node?: string;
   readonly yes?: boolean;
+  readonly path?: readonly string[];
+  readonly to?: string;
 }
 
 /** `orch volume restore VOLUME`. It uses the snapshot that it has described, or none. */

@@ -197,7 +197,7 @@ function* planWarnings(plan: SnapshotRestoreView): Iterable<string> {
       : `${each.shortName} stays as it is, because ${listInWords(each.jobs)} uses it too. \`--volume ${each.shortName}\` returns it.`;
 }
 
-function parseId(job: string, word: string): number {
+export function parseId(job: string, word: string): number {
   if (/^\d{1,15}$/.test(word)) return Number(word);
   throw usageError(
     `"${word}" is not the id of a snapshot`,

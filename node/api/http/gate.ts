@@ -4,6 +4,7 @@ import { type TokenHolder, tokenHolderSchema } from "../../../contract/tokens.ts
 import { isApiToken, parseApiToken } from "../../../io/api-token.ts";
 import { within } from "../../../io/waits.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
+import { siteFault } from "../../../state/access/grants.ts";
 import { hasRole, limitFault, roleFault, UNKNOWN_TOKEN } from "../../../state/tokens.ts";
 import { WORKER_REFUSAL } from "../../core/access/forwarded.ts";
 import { ROUTE_RULES } from "../../core/access/routes.ts";
@@ -102,10 +103,13 @@ export class Gate {
 }
 
 function refuseRoute(holder: TokenHolder, { id, method, path }: NamedRoute): Fault | null {
-  const { role = "admin", reach = "all jobs" } = ROUTE_RULES[id] ?? {};
+  const { role = "admin", reach = "all jobs", site } = ROUTE_RULES[id] ?? {};
   if (role !== "anyone" && !hasRole(holder, role))
     return roleFault(holder, `use ${method} ${path}`);
-  return reach === "all jobs" && holder.jobs.length > 0 ? limitFault(holder) : null;
+  if (holder.jobs.length === 0) return null;
+  // Only the role deploy can have a grant.
+  if (site !== undefined && holder.role === "deploy") return siteFault(holder, site);
+  return reach === "all jobs" || site !== undefined ? limitFault(holder) : null;
 }
 
 const NO_TOKEN = fault(

@@ -25,6 +25,7 @@ import { oneOffSchema } from "../../../contract/one-off.ts";
 import { taskSchema } from "../../../contract/tasks.ts";
 import { type Api, startApi } from "./server.ts";
 import { SEALED } from "../../../test/fixtures/secrets.ts";
+import { CloneScene } from "../../../test/fixtures/clone-scenes.ts";
 
 const CODES: readonly ErrorCode[] = [
   "invalid",
@@ -286,17 +287,27 @@ const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   searchOutput: undefined,
 };
 const LEVEL_4_EXAMPLES: Record<string, unknown> = {
+  setDegradedPolicy: { policy: "report" },
+  putPage: { domain: null },
+  backUpJob: {},
   acceptBackups: undefined,
   acceptVolume: {},
+  getTakeOver: undefined,
   createJobSnapshot: undefined,
   listJobSnapshots: undefined,
   planSnapshotRestore: undefined,
   restoreJobSnapshot: {},
   removeJobSnapshot: undefined,
+  getClone: undefined,
+  allowClone: { permissions: ["schedules"], isAllowed: true },
+  removeClone: undefined,
 };
-/** test/system/backups.test.ts and the drill `offsite` call these. */
+/** test/system/backups.test.ts and the drills `offsite` and `clones` call these. */
 const NEED_A_REPOSITORY = new Set([
   "addBackupTarget",
+  "cloneJob",
+  "renameJob",
+  "verifyBackup",
   "listSnapshots",
   "planVolumeRestore",
   "restoreCluster",
@@ -337,7 +348,8 @@ test("every answer of feature level 3 matches its schema in the document", async
 });
 
 test("every answer of feature level 4 matches its schema in the document", async () => {
-  const scene = new DataScene("bc", false, 4).startOnB(database());
+  const scene = new CloneScene().startOnB(database());
+  scene.begin().reach();
   const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
   scene.write({
     kind: "backup-target-put",
@@ -355,6 +367,7 @@ test("every answer of feature level 4 matches its schema in the document", async
     const snapshot = String(snapshots()[0]?.id);
     const path = route.path
       .replace("volumes/{name}", "volumes/j_files")
+      .replace("{name}/clone", "k/clone")
       .replace("{id}", snapshot)
       .replace("restore-plan", `restore-plan?snapshot=${snapshot}`)
       .replace(/{\w+}/, "j");

@@ -23,8 +23,9 @@ import { ROUTES } from "../routes/all.ts";
 import { listenOnSocket } from "../socket.ts";
 import { begin, send } from "../routes/streams.ts";
 import { TlsEntrances } from "../tls/entrances.ts";
-import { answerChannel, isWebSocket, routeUpgrades } from "./websocket.ts";
+import { answerChannel, isWebSocket } from "./websocket.ts";
 import type { AdminToken } from "../../features/secrets/admin-token.ts";
+import { routeUpgrades } from "../../../io/upgrades.ts";
 
 /** The HTTP server of a node. It has the same routes on its socket, loopback and TLS. */
 
@@ -35,13 +36,13 @@ const MAX_BODY_BYTES = 4 * 1024 * 1024;
  * connection needs a file descriptor.
  */
 const MAX_CONNECTIONS = 1_024;
-/** How many requests may wait for the cluster at the same time, counted over both listeners. */
+/** How many requests may wait for the cluster at the same time, in one `Load`. */
 const MAX_WAITING = 512;
-/** How many streams may be open at the same time, counted over both listeners. */
+/** How many streams may be open at the same time, in one `Load`. */
 const MAX_STREAMS = 128;
 /**
- * How many channels may be open at the same time, counted over both listeners. Each connection to a
- * forwarded port needs one.
+ * How many channels may be open at the same time, in one `Load`. Each connection to a forwarded
+ * port needs one.
  */
 const MAX_CHANNELS = 256;
 /**
@@ -82,7 +83,14 @@ export interface Api {
   close(): Promise<void>;
 }
 
-/** The state that the socket and loopback share. Callers over TLS have counts of their own. */
+/** What is open for one kind of callers. */
+interface Load {
+  waiting: number;
+  streams: number;
+  channels: number;
+}
+
+/** The state that the socket and loopback share. Callers over TLS have loads of their own. */
 interface Shared {
   readonly context: RouteContext;
   readonly counters: ApiCounters;
@@ -93,9 +101,13 @@ interface Shared {
   readonly ends: WeakMap<FastifyRequest, AbortSignal>;
   /** The callers of the requests that have a token. `refused` aborts when it is no longer valid. */
   readonly bearers: WeakMap<FastifyRequest, Bearer & { readonly refused: AbortSignal }>;
-  waiting: number;
-  streams: number;
-  channels: number;
+  /** Tokens count apart, so that the visitors of the published page cannot shut out an admin. */
+  readonly loads: { readonly admin: Load; readonly tokens: Load };
+}
+
+function newLoads(): Shared["loads"] {
+  const idle = { waiting: 0, streams: 0, channels: 0 };
+  return { admin: { ...idle }, tokens: { ...idle } };
 }
 
 /** The routes by their method and their path in the syntax of Fastify. */
@@ -136,13 +148,11 @@ export async function startApi(options: ApiOptions): Promise<Api> {
     ends: new WeakMap(),
     gate: new Gate(backend, check),
     bearers: new WeakMap(),
-    waiting: 0,
-    streams: 0,
-    channels: 0,
+    loads: newLoads(),
   };
   const local = buildServer(shared, "socket");
   const remote = tcp === null ? null : buildServer(shared, "loopback");
-  const secure: Shared = { ...shared };
+  const secure: Shared = { ...shared, loads: newLoads() };
   const entrances = new TlsEntrances(backend.apiTls, {
     build: (prepare) => buildServer(secure, "tls", prepare),
     onRefused: () => void counters.refused++,
@@ -242,24 +252,25 @@ function serve(app: FastifyInstance, route: Route, shared: Shared): void {
     method: route.method,
     url: urlOf(route),
     handler: async (request, reply) => {
-      if (shared.waiting >= MAX_WAITING) throw overloaded("requests", MAX_WAITING);
-      shared.waiting++;
+      const bearer = shared.bearers.get(request);
+      const load = bearer === undefined ? shared.loads.admin : shared.loads.tokens;
+      if (load.waiting >= MAX_WAITING) throw overloaded("requests", MAX_WAITING);
+      load.waiting++;
       let answer: HttpResult;
       try {
-        const bearer = shared.bearers.get(request);
         // The body may have taken long, and not every handler shows the token to the manager.
         bearer?.refused.throwIfAborted();
         answer = await route.run(request, shared.context, bearer?.holder ?? null);
         if (bearer !== undefined) answer = whileValid(answer, bearer.refused);
       } finally {
-        shared.waiting--;
+        load.waiting--;
       }
-      if (answer.kind === "stream") return answerStream(answer, reply, shared);
+      if (answer.kind === "stream") return answerStream(answer, reply, shared, load);
       if (answer.kind === "channel") {
-        if (shared.channels >= MAX_CHANNELS) throw overloaded("channels", MAX_CHANNELS);
-        shared.channels++;
+        if (load.channels >= MAX_CHANNELS) throw overloaded("channels", MAX_CHANNELS);
+        load.channels++;
         return answerChannel(answer, request, reply, endOf(request, shared)).finally(() => {
-          shared.channels--;
+          load.channels--;
         });
       }
       reply.raw.setTimeout(STALL_MS);
@@ -298,14 +309,15 @@ async function answerStream(
   stream: HttpStream,
   reply: FastifyReply,
   shared: Shared,
+  load: Load,
 ): Promise<void> {
-  if (shared.streams >= MAX_STREAMS) throw overloaded("streams", MAX_STREAMS);
+  if (load.streams >= MAX_STREAMS) throw overloaded("streams", MAX_STREAMS);
   const { raw } = reply;
   const gone = new AbortController();
   const signal = AbortSignal.any([gone.signal, endOf(reply.request, shared)]);
   raw.once("close", () => gone.abort());
   if (raw.destroyed) gone.abort();
-  shared.streams++;
+  load.streams++;
   try {
     const begun = await begin(stream, signal);
     // From here on, this code writes the response itself, because Fastify would buffer the pieces.
@@ -323,7 +335,7 @@ async function answerStream(
     if (end === "stalled") raw.destroy();
     else raw.end();
   } finally {
-    shared.streams--;
+    load.streams--;
     gone.abort();
   }
 }
@@ -485,7 +497,11 @@ async function closeAll(
   for (const { closing } of all) closing.abort();
   const untilMs = performance.now() + CLOSE_MS;
   await release();
-  while (all.some(({ waiting, streams }) => waiting + streams > 0) && performance.now() < untilMs) {
+  const loads = all.flatMap((shared) => Object.values(shared.loads));
+  while (
+    loads.some(({ waiting, streams }) => waiting + streams > 0) &&
+    performance.now() < untilMs
+  ) {
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
   await entrances.close();

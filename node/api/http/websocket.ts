@@ -1,9 +1,9 @@
 import { once } from "node:events";
-import { type IncomingMessage, ServerResponse } from "node:http";
-import { Socket } from "node:net";
+import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyReply, FastifyRequest } from "fastify";
 import { createWebSocketStream, type WebSocket, WebSocketServer } from "ws";
+import { upgrades } from "../../../io/upgrades.ts";
 import { encodeOutput } from "../../../lib/channel.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { HttpChannel } from "../call.ts";
@@ -23,27 +23,6 @@ const server = new WebSocketServer({
   clientTracking: false,
   maxPayload: MAX_MESSAGE_BYTES,
 });
-const upgrades = new WeakMap<IncomingMessage, { socket: Socket; head: Buffer }>();
-
-/**
- * Passes requests for a WebSocket to the routes, so that they are checked and refused like all
- * others.
- */
-export function routeUpgrades(app: FastifyInstance): void {
-  app.server.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    socket.on("error", () => undefined);
-    if (!(socket instanceof Socket)) {
-      socket.destroy();
-      return;
-    }
-    upgrades.set(request, { socket, head });
-    const response = new ServerResponse(request);
-    response.assignSocket(socket);
-    // This is an ordinary answer, such as a fault. Nobody reads further requests from the socket.
-    response.once("finish", () => socket.destroySoon());
-    app.routing(request, response);
-  });
-}
 
 /** Whether a request can become a WebSocket. Other kinds of upgrades are ignored. */
 export function isWebSocket({ headers }: IncomingMessage): boolean {

@@ -127,3 +127,18 @@ test("a source is told to end, and its channel fails even if it hangs", async ()
   await expect(next).rejects.toThrow("revoked");
   expect(told?.aborted).toBe(true);
 });
+
+async function openEvents(headers: Record<string, string>): Promise<number> {
+  const { statusCode, body } = await server.pool.request({
+    method: "GET",
+    path: "/v1/events",
+    headers,
+  });
+  onTestFinished(() => void body.on("error", () => undefined).destroy());
+  return statusCode;
+}
+
+test("the streams of tokens, as those of the published page, leave the admin room on the socket", async () => {
+  for (let nth = 0; nth < 128; nth++) await openEvents({ authorization });
+  expect([await openEvents({ authorization }), await openEvents({})]).toEqual([429, 200]);
+});

@@ -25,10 +25,12 @@ import { UPGRADE_HANDLERS } from "./upgrade.ts";
 import { USAGE_HANDLERS } from "./usage.ts";
 import { SNAPSHOT_HANDLERS } from "./snapshots.ts";
 import { VOLUME_DATA_HANDLERS } from "./volume-data.ts";
+import { VOLUME_FILES_HANDLERS } from "./volume-files.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
 import { WHAT_IF_HANDLERS } from "./what-if.ts";
 import { ONE_OFF_HANDLERS } from "./one-off.ts";
 import { BACKUP_HANDLERS } from "./backups.ts";
+import { CLONE_HANDLERS } from "./clones.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
 export const ROUTES: readonly Route[] = [
@@ -44,8 +46,10 @@ export const ROUTES: readonly Route[] = [
   ...ONE_OFF_HANDLERS,
   ...VOLUME_HANDLERS,
   ...VOLUME_DATA_HANDLERS,
+  ...VOLUME_FILES_HANDLERS,
   ...SNAPSHOT_HANDLERS,
   ...BACKUP_HANDLERS,
+  ...CLONE_HANDLERS,
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,
   ...KEY_HANDLERS,

@@ -17,6 +17,11 @@ export const BACKUP_HANDLERS = handlersOf(BACKUP_ROUTES, {
     target: params.name,
     isScheduled: false,
   })),
+  backUpJob: writes(({ params, body }) => ({
+    kind: "job-backup",
+    job: params.name,
+    target: body?.target ?? null,
+  })),
   acceptBackups: writes(({ params }) => ({ kind: "backup-accept", target: params.name })),
   listSnapshots: asks(({ params: { name } }) => ({ kind: "snapshots", name })),
   planVolumeRestore: asks(({ params: { name }, body }) => ({ kind: "volume", name, input: body })),

@@ -10,7 +10,7 @@ import { inputFault } from "../../../contract/input.ts";
 import { decodeControl } from "../../../lib/channel.ts";
 import { OrchError } from "../../../lib/errors.ts";
 import type { ChannelRequest } from "../../../runtime/engine.ts";
-import { type Call, type Handler, handlersOf } from "../call.ts";
+import { type Call, type Handler, handlersOf, type HttpChannel } from "../call.ts";
 import { readTask } from "./tasks.ts";
 
 export const CHANNEL_HANDLERS = handlersOf(CHANNEL_ROUTES, {
@@ -30,17 +30,29 @@ function opens<S extends z.ZodType>(
     const { task } = await readTask(cluster, params.id);
     if (cluster.token?.role === "deploy")
       await cluster.read({ kind: "task-access", task: task.id });
-    return {
-      kind: "channel",
-      open: async function* (input, signal) {
-        const messages = input[Symbol.asyncIterator]();
-        const first = await messages.next();
-        if (first.done === true) return;
-        const options = schema.safeParse(decodeControl(first.value));
-        if (!options.success) throw new OrchError(inputFault("first message", options.error));
-        const rest = { [Symbol.asyncIterator]: () => messages };
-        yield* backend.open(task, request(options.data), rest, signal);
-      },
-    };
+    return channelAfter(schema, (options, ...rest) =>
+      backend.open(task, request(options), ...rest),
+    );
+  };
+}
+
+/** `open` gets the first message, which must match `schema`, and then the other ones. */
+export function channelAfter<S extends z.ZodType>(
+  schema: S,
+  open: (
+    options: z.infer<S>,
+    ...rest: Parameters<HttpChannel["open"]>
+  ) => AsyncIterable<Uint8Array>,
+): HttpChannel {
+  return {
+    kind: "channel",
+    open: async function* (input, signal) {
+      const messages = input[Symbol.asyncIterator]();
+      const first = await messages.next();
+      if (first.done === true) return;
+      const options = schema.safeParse(decodeControl(first.value));
+      if (!options.success) throw new OrchError(inputFault("first message", options.error));
+      yield* open(options.data, { [Symbol.asyncIterator]: () => messages }, signal);
+    },
   };
 }

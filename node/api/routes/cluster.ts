@@ -61,6 +61,7 @@ export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
     return json(body, headers);
   },
   releaseHold: writes(() => ({ kind: "hold-release" })),
+  setDegradedPolicy: writes(({ body }) => ({ kind: "degraded-policy", policy: body.policy })),
   backupCluster: ({ cluster, body, rawHeaders }, { backend }) => {
     const waitMs = cluster.left();
     const secrets = body?.secrets ?? null;

@@ -1,4 +1,4 @@
-import { INGRESS_FAILOVER, INGRESS_SETTINGS } from "../../../state/names.ts";
+import { INGRESS_FAILOVER, INGRESS_PAGE, INGRESS_SETTINGS } from "../../../state/names.ts";
 import { writeSchema } from "../../../contract/common.ts";
 import { INGRESS_ROUTES } from "../../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
@@ -51,6 +51,27 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
   },
   putFailover: async ({ cluster, body, key }, { backend }) =>
     store(cluster, INGRESS_FAILOVER, await checkedFailover(body, cluster, backend.ingress), key),
+  putPage: async ({ cluster, body: { domain }, key }, { backend }) => {
+    await backend.ingress.requireLevel(cluster.left(), 4, "A published page");
+    const { settings, page } = await backend.ingress.status(cluster.left());
+    if (domain !== null && settings?.isEnabled !== true) {
+      const message = "The page needs the ingress, which is not enabled";
+      throw new OrchError(fault("conflict", message, "Run `orch ingress enable` first."));
+    }
+    // A new version of the config would end all logins.
+    const present = page === undefined || page.state === "stopped" ? null : page.domain;
+    if (domain === present) return json({ version: null, changed: false });
+    if (domain !== null) {
+      // The key of logins comes from the API's CA, which this creates if there is none yet.
+      await backend.apiAuthority.fingerprint(cluster.left());
+      return store(cluster, INGRESS_PAGE, { domain }, key);
+    }
+    const done = await cluster.write(
+      { kind: "config-remove", name: INGRESS_PAGE, ifVersion: null },
+      key,
+    );
+    return json(done.body, { ...done.headers, "idempotency-key": key });
+  },
   getAuthorityRoot: async ({ cluster }, { backend }) =>
     json({ pem: await backend.ingress.root(cluster.left()) }),
   listDomains: async ({ cluster }, { backend }) => {

@@ -12,6 +12,7 @@ import { adviseOnImages } from "../submit/image-advice.ts";
 import { prepareJobPut, sealContents } from "../submit/job-put.ts";
 
 export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
+  getTakeOver: reads(({ params: { name } }) => ({ kind: "take-over", job: name })),
   listJobs: reads(() => ({ kind: "jobs" })),
   getJob: reads(({ params: { name } }) => ({ kind: "job", job: name })),
   getJobSpec: reads(({ params: { name } }) => ({ kind: "job-spec", job: name })),

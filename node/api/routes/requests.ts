@@ -1,6 +1,8 @@
 import { REQUEST_ROUTES } from "../../../contract/requests.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import type { LoggingNode } from "../../features/ingress/traffic/cluster-log.ts";
+import { scopeOf } from "../../features/ingress/traffic/own-requests.ts";
+import { isLimited } from "../own-jobs.ts";
 import { type Cluster, handlersOf } from "../call.ts";
 import { joinedTexts } from "../../network/peers/joined-texts.ts";
 import { jsonStream } from "./streams.ts";
@@ -16,7 +18,12 @@ export const REQUEST_HANDLERS = handlersOf(REQUEST_ROUTES, {
     const places = query.after?.split(",").map((each) => each.split(":"));
     const after = places ? new Map(places.map(([node = "", ms]) => [node, Number(ms)])) : null;
     const statuses = query.status?.split(",") ?? [];
-    const asked = { domain, statuses, since, until, grep, tail, after };
+    const token = isLimited(cluster.token) ? cluster.token : null;
+    const page = token ? (await ingress.status(cluster.left())).page?.domain : undefined;
+    const own = token && {
+      scope: scopeOf(token.jobs, await ingress.domains(cluster.left()), page),
+    };
+    const asked = { domain, statuses, since, until, grep, tail, after, ...own };
     const entries = (signal: AbortSignal) => ingress.requests(proxies, asked, signal);
     return {
       ...jsonStream(entries, 0),

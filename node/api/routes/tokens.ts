@@ -4,11 +4,13 @@ import { handlersOf, json, reads, writes } from "../call.ts";
 
 export const TOKEN_HANDLERS = handlersOf(TOKEN_ROUTES, {
   listTokens: reads(() => ({ kind: "tokens" })),
+  getCaller: ({ cluster }) => json({ token: cluster.token }),
   createToken: async ({ cluster, params, body, key }, { backend }) => {
     const fingerprint = await backend.apiAuthority.fingerprint(cluster.left());
     const done = await cluster.write({ kind: "token-create", ...params, ...body }, key);
     const headers = { ...done.headers, "idempotency-key": key };
-    return json({ ...writeSchema.parse(done.body), fingerprint }, headers);
+    const hasTls = (backend.apiTls?.address ?? null) !== null;
+    return json({ ...writeSchema.parse(done.body), fingerprint, hasTls }, headers);
   },
   revokeToken: writes(({ params }) => ({ kind: "token-revoke", ...params })),
 });

@@ -1,4 +1,5 @@
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
+import type { ComposePorts } from "./ingress-checks.ts";
 import { chosenServices } from "../../../state/apply/jobs/only.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import type { Resolution } from "../../features/images/resolver.ts";
@@ -20,11 +21,21 @@ export interface Admitted {
 export async function admitJob(
   put: CommandOf<"job-put">,
   cluster: Cluster,
-  how: { readonly resolveImages: () => Promise<Resolution>; readonly staysStopped?: boolean },
+  how: {
+    readonly resolveImages: () => Promise<Resolution>;
+    readonly staysStopped?: boolean;
+    readonly composePorts?: ComposePorts;
+  },
 ): Promise<Admitted> {
   const chosen = chosenServices(put.spec, put.only);
-  const networking = how.staysStopped ? [] : await checkNetworking(chosen, cluster);
-  const resolution = await how.resolveImages();
+  // Both wait for other nodes, and a stack pays that wait for each service.
+  const resolving = how.resolveImages();
+  // A job with two faults is always refused for that of its network.
+  resolving.catch(() => undefined);
+  const networking = how.staysStopped
+    ? []
+    : await checkNetworking(chosen, cluster, how.composePorts);
+  const resolution = await resolving;
   const images = [...(put.images ?? []), ...resolution.images];
   const command = { ...put, ...(images.length > 0 && { images }) };
   const search = await searchPaths(command, cluster);

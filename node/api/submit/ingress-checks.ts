@@ -21,6 +21,7 @@ const PORT_HINT =
 
 const listenersSchema = z.array(z.object({ port: z.string(), program: z.string() }));
 
+export type ComposePorts = NonNullable<Parameters<Cluster["inspector"]["requireFreePorts"]>[3]>;
 type Reader = Pick<Cluster, "read">;
 
 /** Throws OrchError `invalid` if the settings have a new ACME directory that cannot be used. */
@@ -116,9 +117,10 @@ export async function requireFreePorts(
   runs: (service: string) => boolean,
   cluster: Reader &
     Pick<Cluster, "left"> & { readonly inspector: Pick<Cluster["inspector"], "requireFreePorts"> },
+  composePorts?: ComposePorts,
 ): Promise<readonly string[]> {
   try {
-    return await cluster.inspector.requireFreePorts(job, runs, cluster.left());
+    return await cluster.inspector.requireFreePorts(job, runs, cluster.left(), composePorts);
   } catch (error) {
     const { message, details } = faultOf(error);
     const first = listenersSchema.safeParse(details["listeners"]).data?.[0];

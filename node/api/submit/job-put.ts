@@ -1,4 +1,5 @@
 import type { JobSubmission } from "../../../contract/submission.ts";
+import { searchCompose } from "./compose-search.ts";
 import { bootId } from "../../../runtime/local/boot-id.ts";
 import { chosenServices } from "../../../state/apply/jobs/only.ts";
 import { hasRelativePaths } from "../../../state/apply/jobs/relative-paths.ts";
@@ -14,6 +15,8 @@ import { outageWarnings } from "./outage-warnings.ts";
 import { submissionOf } from "./submission.ts";
 import { TokenImages } from "./token-images.ts";
 import { admitJob, type Admitted } from "./admission.ts";
+import { separated } from "../../../state/clones/separation.ts";
+import { isolationSchema } from "../../../state/schemas/data/clone.ts";
 
 /** Turns a submission into its command. Changes nothing, so a plan can use the same command. */
 export async function prepareJobPut(
@@ -22,7 +25,8 @@ export async function prepareJobPut(
 ): Promise<Admitted> {
   const name = params.name === "-" ? null : params.name;
   const facts = { featureLevel: backend.featureLevel, hasWorkers: backend.hasWorkers?.() };
-  const { warnings, contents: plain, ...read } = submissionOf(name, body, facts);
+  const { warnings, contents: plain, ...given } = submissionOf(name, body, facts);
+  const read = { ...given, spec: await isolated(given.spec, cluster, backend) };
   const chosen = body.images ?? [];
   if (chosen.length > 0) requireTravel(backend.featureLevel);
   const only = onlyOf(read.spec, body);
@@ -37,13 +41,27 @@ export async function prepareJobPut(
   };
   const from = submitterOf(spec, body, backend);
   const put = { kind: "job-put", ...read, spec, ...brought, ...from, ifVersion } as const;
-  const open = chosenServices(unresolved, only);
-  const admitted = await admitJob(put, cluster, {
+  const compose = await searchCompose(put, body, cluster, backend.featureLevel);
+  const tagged = unresolved.services.filter((each) => !compose.pinned.includes(each.name));
+  const open = chosenServices({ ...unresolved, services: tagged }, only);
+  const admitted = await admitJob({ ...put, ...compose.found }, cluster, {
+    composePorts: compose.ports,
     resolveImages: () =>
       confined?.resolve(open) ?? cluster.registries.resolve(open, cluster.left()),
   });
   const outages = await outageWarnings(admitted.command, cluster);
-  return { ...admitted, warnings: [...warnings, ...admitted.warnings, ...outages] };
+  return {
+    ...admitted,
+    warnings: [...warnings, ...compose.warnings, ...admitted.warnings, ...outages],
+  };
+}
+
+/** The state separates a clone too, but the checks before that must not see its ports. */
+async function isolated(spec: JobSpec, cluster: Cluster, backend: Backend): Promise<JobSpec> {
+  if (backend.featureLevel < 4) return spec;
+  const { body } = await cluster.read({ kind: "clone-terms", job: spec.name });
+  const terms = isolationSchema.nullable().parse(body);
+  return terms === null ? spec : separated(spec, { name: spec.name, ...terms });
 }
 
 /** Names this node as the submitter if the job has relative paths and they are on this machine. */

@@ -18,7 +18,7 @@ import { networkSchema as joinedSchema } from "../../../state/schemas/overlay/ne
 import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
 import type { Cluster } from "../call.ts";
 import { isLimited } from "../own-jobs.ts";
-import { hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
+import { type ComposePorts, hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
 import { wildcardWarnings } from "./wildcard-warnings.ts";
 import { type DataOf } from "../../../state/schemas/data-of.ts";
 
@@ -132,8 +132,9 @@ function engineNetworks(spec: Joining, isInOverlay: boolean): ReadonlyMap<string
 export async function checkNetworking(
   spec: JobSpec,
   cluster: Cluster,
+  composePorts: ComposePorts = [],
 ): Promise<readonly ProblemView[]> {
-  const unchecked = await checkPorts(spec, cluster);
+  const unchecked = await checkPorts(spec, cluster, composePorts);
   const networks = await Promise.all([
     externalWarnings(spec, cluster),
     changeWarnings(spec, cluster),
@@ -144,8 +145,12 @@ export async function checkNetworking(
 }
 
 /** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */
-async function checkPorts(spec: JobSpec, cluster: Cluster): Promise<readonly ProblemView[]> {
-  const silent = await requireFreePorts(spec, () => true, cluster);
+async function checkPorts(
+  spec: JobSpec,
+  cluster: Cluster,
+  composePorts: ComposePorts,
+): Promise<readonly ProblemView[]> {
+  const silent = await requireFreePorts(spec, () => true, cluster, composePorts);
   if (silent.length === 0) return [];
   const names = silent.length > 5 ? `${silent.length} nodes` : listInWords(silent);
   const message = `the check for programs on the published ports got no answer from ${names}`;

@@ -1,6 +1,6 @@
 import { isIPv6 } from "node:net";
 
-/** docs/guides/remote.md states these limits. A source is an address, a worker or a socket. */
+/** docs/reference/access.md has these limits. A source is an address, a worker or a socket. */
 export const LIMITS = {
   connections: 1_024,
   connectionsPerSource: 128,

@@ -27,6 +27,9 @@ export const QUERY_RULES: Readonly<Partial<Record<Query["kind"], QueryRule>>> = 
   job: { role: "view", reach: "named job" },
   "job-history": { role: "view", reach: "named job" },
   snapshots: { role: "view", reach: "named job" },
+  clone: { role: "view", reach: "named job" },
+  "clone-access": SUBMISSION,
+  "clone-terms": SUBMISSION,
   "snapshot-plan": { role: "deploy", reach: "named job" },
   task: { role: "view", reach: "task" },
   why: { role: "view", reach: "task" },
@@ -55,4 +58,6 @@ export const QUERY_RULES: Readonly<Partial<Record<Query["kind"], QueryRule>>> = 
   architectures: SUBMISSION,
   "present-builds": SUBMISSION,
   "path-search": SUBMISSION,
+  "compose-search": SUBMISSION,
+  "take-over": SUBMISSION,
 };

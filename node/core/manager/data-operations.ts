@@ -1,4 +1,6 @@
 import type { Millis } from "../../../lib/millis.ts";
+import { nextTakeOverStep } from "../../../scheduler/data/take-over.ts";
+import { openTakeOvers } from "../../../state/data/take-overs.ts";
 import { dueRequests } from "../../../scheduler/data/due.ts";
 import { nextStep } from "../../../scheduler/data/steps.ts";
 import type { Command } from "../../../state/command.ts";
@@ -13,6 +15,8 @@ import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 import type { Witness } from "../../../scheduler/data/empty-starts.ts";
 import { nodeOfVolume } from "../../../state/indexes.ts";
+import { clonesAtWork } from "../../../state/data/clones.ts";
+import { dueCloneSteps } from "../../../state/clones/verdict.ts";
 
 /** How often deadlines are checked. Schedules are checked less often the more data there is. */
 const LOOK_MS = 1_000;
@@ -72,9 +76,9 @@ export class DataOperations implements ManagerPart {
     this.#seenLevel = state.featureLevel;
     if (state.dataChanges === this.#seenChanges) return;
     this.#seenChanges = state.dataChanges;
-    const acting = openOperations(state).flatMap(({ source, targets }) =>
-      targets.concat(source ?? []),
-    );
+    const acting = openOperations(state)
+      .flatMap(({ source, targets }) => targets.concat(source ?? []))
+      .concat(openTakeOvers(state).map(({ node }) => node));
     const busy = [...new Set([...acting, ...state.keptData.terms(nodeOfDropped).map(nodeId)])];
     for (const node of [...this.#busyNodes, ...busy]) this.#sessions.touch(node);
     this.#busyNodes = busy;
@@ -100,10 +104,16 @@ export class DataOperations implements ManagerPart {
       self,
     } = this.#context;
     const context = { state, now: clock.at(now), manager: self, describe: causeOf };
+    for (const takeOver of openTakeOvers(state)) {
+      const step = nextTakeOverStep(state, takeOver, context.now);
+      if (step !== null) return this.#propose("step", step, now);
+    }
     for (const operation of openOperations(state)) {
       const step = nextStep(context, operation);
       if (step.kind !== "wait") return this.#propose("step", step, now);
     }
+    const [step] = dueCloneSteps(state, clonesAtWork(state), context.now);
+    if (step !== undefined) this.#propose("step", step, now);
   }
 
   #propose(key: string, command: Command, now: Millis): void {

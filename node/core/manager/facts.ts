@@ -10,8 +10,10 @@ export function sameFacts(
   // A node whose engine does not answer does not know the engine's id and volumes.
   const engineId = facts.engineId ?? record.engineId;
   const volumes = facts.volumes ?? record.volumes;
+  const projects = record.composeProjects ?? [];
   return (
     same(volumes, record.volumes) &&
+    same(facts.composeProjects ?? projects, projects) &&
     same(facts.devices, record.devices) &&
     same(facts.oomKill, record.oomKill) &&
     same(facts.overlay, record.overlay) &&

@@ -4,6 +4,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import { answered } from "../message.ts";
 import type { Response } from "../request.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
+import { isAvoided } from "../../../state/nodes/degradation.ts";
 
 /**
  * Transfers leadership on request, and answers when another node leads or the transfer has failed.
@@ -32,6 +33,12 @@ export class LeadershipTransfers implements ManagerPart {
     if (node?.raftId === replica.raftId) {
       const index = replica.raft.appliedIndex;
       this.#answer(from, id, { kind: "ok", index, manager: self, body: { from: self } });
+      return;
+    }
+    if (node !== undefined && isAvoided(node)) {
+      const message = `Node ${node.name} is degraded, so it would give the leadership up again`;
+      const hint = `Choose another node. If it is mended, first run \`orch node undrain ${node.name}\`.`;
+      this.#answer(from, id, { kind: "refused", fault: fault("conflict", message, hint) });
       return;
     }
     const isBegun =

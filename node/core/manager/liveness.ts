@@ -11,18 +11,28 @@ import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 import { mayStillServe } from "../../../state/jobs/job.ts";
 import { LATE_ROLLOUT_LEVEL } from "../../../state/jobs/old-tasks.ts";
+import type { Degradations } from "./degradations.ts";
 
 /** Decides which nodes are down and which are ready again. */
 export class NodeLiveness implements ManagerPart {
   readonly #context: ManagerContext;
   readonly #proposals: Proposals;
   readonly #sessions: SessionTable;
+  readonly #degradations: Pick<Degradations, "looksSick">;
   /** The changes of liveness that are proposed but not applied yet. */
   readonly #inFlight: Map<NodeId, "ready" | "down"> = new Map();
   /** The nodes that have come back with another version of orch. That is not flapping. */
   readonly #upgraded: Set<NodeId> = new Set();
+  /** The `livenessIndex` of each node's last note. A node may open many sessions while it waits. */
+  readonly #noted: Map<NodeId, number> = new Map();
 
-  constructor(context: ManagerContext, proposals: Proposals, sessions: SessionTable) {
+  constructor(
+    context: ManagerContext,
+    proposals: Proposals,
+    sessions: SessionTable,
+    degradations: Pick<Degradations, "looksSick">,
+  ) {
+    this.#degradations = degradations;
     this.#context = context;
     this.#proposals = proposals;
     this.#sessions = sessions;
@@ -96,7 +106,10 @@ export class NodeLiveness implements ManagerPart {
       isLast(task) || (task.isPreparing === true && unreplaced.includes(task.id));
     if (this.#sessions.ageMs(node, now) >= dampingMs) this.#propose(node, "ready", now, running);
     else if (tasks.some(mustStay)) this.#propose(node, "ready", now, unreplaced);
-    else if (this.#sessions.damp(node)) this.#context.note(flapNote(record, dampingMs));
+    else if (this.#sessions.damp(node) && this.#noted.get(node) !== record.livenessIndex) {
+      this.#noted.set(node, record.livenessIndex);
+      this.#context.note(flapNote(record, dampingMs));
+    }
   }
 
   #propose(
@@ -110,8 +123,10 @@ export class NodeLiveness implements ManagerPart {
     const { state } = this.#context.replica;
     const unready = stillRunning.filter((id) => this.#sessions.isUnready(node, id, state));
     const health = state.featureLevel >= LATE_ROLLOUT_LEVEL && unready.length > 0 && { unready };
+    const isSick = stillRunning.length > 0 && this.#degradations.looksSick(node, now);
+    const doubt = isSick && ({ looksSick: true } as const);
     const outcome = this.#proposals.propose(
-      { kind: "node-liveness", node, liveness, stillRunning, reason, ...health },
+      { kind: "node-liveness", node, liveness, stillRunning, reason, ...health, ...doubt },
       now,
       () => this.#inFlight.delete(node),
     );

@@ -25,6 +25,7 @@ import { Notifications } from "./notifications.ts";
 import { Shutdowns } from "./shutdowns.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import { RestartLeases } from "./restart-leases.ts";
+import { Degradations } from "./degradations.ts";
 
 /**
  * The manager's work, for as long as this node leads. Each part does one job, and this class only
@@ -49,7 +50,8 @@ export class Manager {
    * 11. `shutdowns`: ends the hand-over of machines that shut down, and leads requested reboots.
    * 12. `notifications`: queues messages about the conditions.
    * 13. `restartLeases`: records when the long leases of restarts have ended.
-   * 14. `voters`: may end this node's leadership, so it comes last.
+   * 14. `degradations`: records which nodes work badly, and may hand over the leadership.
+   * 15. `voters`: may end this node's leadership, so it comes last.
    */
   readonly #parts: readonly ManagerPart[];
   readonly #requests: UserRequests;
@@ -59,6 +61,7 @@ export class Manager {
   readonly #proposals: Proposals;
   readonly #data: DataOperations;
   readonly #restartLeases: RestartLeases;
+  readonly #degradations: Degradations;
   readonly sessions: Pick<SessionTable, "usage">;
   readonly conditions: ConditionCache;
 
@@ -68,7 +71,9 @@ export class Manager {
     const proposals = new Proposals(context);
     const transfers = new LeadershipTransfers(context);
     const reads = new Reads(replica.raft);
-    const liveness = new NodeLiveness(context, proposals, sessions);
+    this.conditions = new ConditionCache(replica.state, true);
+    this.#degradations = new Degradations(context, { proposals, conditions: this.conditions }, now);
+    const liveness = new NodeLiveness(context, proposals, sessions, this.#degradations);
     const upgrades = new Upgrades(context, proposals, sessions);
     const noteMassFailure = massFailureNotes(note);
     this.#reads = reads;
@@ -79,7 +84,6 @@ export class Manager {
       isSeenRunning: ({ id, node, pause }) =>
         node !== null && (pause === "restart" ? sessions.has(node) : sessions.isRunning(node, id)),
     });
-    this.conditions = new ConditionCache(replica.state, true);
     const shared = { proposals, reads, sessions, upgrades, conditions: this.conditions };
     this.#requests = new UserRequests(context, { ...shared, transfers, liveness }, now);
     this.#dispatcher = new Dispatcher(context, { ...shared, liveness }, now);
@@ -100,6 +104,7 @@ export class Manager {
       new Shutdowns(context, { ...shared, queryContext }),
       new Notifications(context, { ...shared, queryContext }),
       this.#restartLeases,
+      this.#degradations,
       new VoterManager(
         {
           ...context,
@@ -159,6 +164,8 @@ export class Manager {
   }
 
   onWorkerMessage(from: NodeId, message: WorkerMessage, memberList: MemberList, now: Millis): void {
+    if (message.kind !== "session-reports")
+      this.#degradations.reported(from, message.symptoms, now);
     switch (message.kind) {
       case "session-open":
         this.#dispatcher.opened(from, message, memberList.revisionOf(message.members), now);

@@ -1,4 +1,5 @@
 import { type Failure, settleMsOf } from "../../../conditions/deployment.ts";
+import { awaitsCompose } from "../../../state/data/take-overs.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
@@ -68,7 +69,7 @@ export class Verdicts implements ManagerPart {
       this.#machinesAtMs = now + MACHINES_MS.least + MACHINES_MS.perNode * state.nodes.size;
     }
     for (const [name, judgement] of conditions.judgements) {
-      if (judgement === "in-progress") continue;
+      if (judgement === "in-progress" || awaitsCompose(state, name)) continue;
       const [job, index] = [state.jobs.get(name), state.deploymentOf(name)?.index ?? 0];
       const failure = judgement === "succeeded" ? null : judgement;
       const settleMs = settleMsOf(failure);

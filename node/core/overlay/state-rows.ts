@@ -25,6 +25,8 @@ import { ownerOf } from "../../../state/services/owner.ts";
 import { isWorker } from "../../../state/nodes/role.ts";
 import { runsProxy } from "../../../state/ingress/proxies.ts";
 import { ROUTED, topicsOfTask } from "../../../state/overlay/topics.ts";
+import { isAvoided } from "../../../state/nodes/degradation.ts";
+import { isDenied } from "../../../state/data/clones.ts";
 
 /* Derives the rows of the overlay from the replicated state. */
 
@@ -112,6 +114,7 @@ export function endpointRow(
   if (state === null) return null;
   const { job, spec } = task;
   const networks = networksOf(spec);
+  const isIsolated = isDenied(cluster, ownerOf(job, spec), "outbound");
   const { dnsSearch, externalLinks } = spec.options;
   const texts = { options: withHostname(task), environment: {}, volumes: [], usedVolumes: [] };
   const owner = cluster.jobs.get(job);
@@ -133,15 +136,19 @@ export function endpointRow(
     state,
     networks: networks.map((network) => networkKey(job, network)),
     ports: [...ingressPorts(spec), ...taken],
-    isInternal: networks.every(
-      (each) => each.isInternal === true || internal?.has(networkKey(job, each)) === true,
-    ),
+    ...(isIsolated && { isIsolated }),
+    isInternal:
+      isIsolated ||
+      networks.every(
+        (each) => each.isInternal === true || internal?.has(networkKey(job, each)) === true,
+      ),
     name: swarmTaskName(swarmIdentity(task, node.id, cluster)),
     hostname: fillTemplates(texts, { task, node, state: cluster }).options.hostname ?? null,
     resolvers: spec.options.dns ?? [],
     ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),
     ...(externalLinks === undefined ? {} : { links: externalLinks }),
     ...ownRoutes(task, owner, heir ?? service),
+    ...(isAvoided(node) && { isAvoided: true }),
     ...(spec.active && { role: roleOf(task, cluster) }),
     ...(owner && state === "unknown" && shareOf(task, owner, service)),
     ...(owner && service && releaseOf(task, owner, service, cluster)),

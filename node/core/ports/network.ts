@@ -110,10 +110,20 @@ export interface Network {
   findCluster(on: boolean): void;
   /** Whether there is a stream to that peer, opened by either side. */
   isConnected(peer: NodeId): boolean;
+  /** The multiaddr at the other end of that stream's connection. Null without a stream. */
+  remoteAddress(peer: NodeId): string | null;
   /** Publishes a digest to all members. */
   gossip(payload: Uint8Array): void;
-  /** Opens a bulk stream to a member that is connected or that `connect` has named. */
-  bulk(to: NodeId, request: Uint8Array, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /**
+   * Opens a bulk stream to a member that is connected or that `connect` has named. `isLarge`: the
+   * answer is worth a connection of its own, which takes longer to open but less time for a byte.
+   */
+  bulk(
+    to: NodeId,
+    request: Uint8Array,
+    signal: AbortSignal,
+    isLarge?: boolean,
+  ): AsyncIterable<Uint8Array>;
   /**
    * Opens a channel to a member, under the same conditions as `bulk`. Sends the messages of
    * `input`, and yields the peer's messages. Reads `input` only after the peer's first message, so
@@ -124,6 +134,7 @@ export interface Network {
     request: Uint8Array,
     input: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
+    isLarge?: boolean,
   ): AsyncIterable<Uint8Array>;
   /** Counts since the start, for metrics. */
   counters(): NetworkCounters;

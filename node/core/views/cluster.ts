@@ -24,6 +24,7 @@ export function clusterView(state: ClusterState, context: QueryContext): Cluster
     tasksPending: state.taskCount("pending"),
     quorum: context.quorum,
     massFailureHold: massFailureHoldView(state, context),
+    ...(state.degradedPolicy === "report" && { degradedPolicy: "report" }),
     log: context.log,
     version: context.orchVersion,
     upgrade: context.upgrade,

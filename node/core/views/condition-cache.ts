@@ -1,6 +1,10 @@
 import { Clock, worstFirst } from "../../../conditions/condition.ts";
 import { judge, type Judgement } from "../../../conditions/deployment.ts";
-import { failoverConditions, proxyConditions } from "../../../conditions/ingress.ts";
+import {
+  failoverConditions,
+  pageConditions,
+  proxyConditions,
+} from "../../../conditions/ingress.ts";
 import { jobConditions } from "../../../conditions/jobs.ts";
 import { machineConditions, oomConditions } from "../../../conditions/machines.ts";
 import { receiverConditions } from "../../../conditions/receivers.ts";
@@ -22,6 +26,13 @@ import { recordsOfJob } from "../../../state/job-snapshots/snapshots.ts";
 import { dateOf } from "./date.ts";
 import { jobFacts } from "./jobs/facts.ts";
 import { nodeView } from "./nodes/node.ts";
+import {
+  degradedConditions,
+  type Unblamed,
+  unblamedConditions,
+} from "../../../conditions/degraded.ts";
+import { servicesOnOneNode, togetherConditions } from "./jobs/together.ts";
+import { isVerification } from "../../../state/data/clones.ts";
 
 /**
  * Keeps the conditions of a state. It judges a job again only if the job, its tasks or data, their
@@ -44,11 +55,17 @@ export class ConditionCache {
   readonly #followsData: Set<string> = new Set();
   /** The jobs whose conditions depend on the sizes of all nodes. */
   readonly #waitsForRoom: Set<string> = new Set();
+  /** The jobs with a service whose replicas share one node. */
+  readonly #crowded: Set<string> = new Set();
+  #together: { readonly key: string; readonly found: readonly Condition[] } | null = null;
+  #unblamed: Unblamed = { overloaded: new Map(), badLinks: new Map() };
+  #calm: ReadonlySet<NodeId> = new Set();
   #seenData = { changes: "", targets: "" };
   #seen = { jobChanges: -Infinity, nodeChanges: -1 };
   #nodes: ReadonlyMap<NodeId, NodeRecord> = new Map();
   #proxies: IngressReport["proxies"] = [];
   #failover: IngressReport["failover"];
+  #page: IngressReport["page"];
   #routes: ReadonlyMap<string, readonly DomainView[]> = new Map();
 
   /** `isWatching`: it is refreshed all the time, so a condition begins when it is first seen. */
@@ -57,18 +74,27 @@ export class ConditionCache {
     this.#isWatching = isWatching;
   }
 
-  surveyed({ index, proxies, routes, failover }: IngressReport): void {
-    this.#failover = failover;
+  surveyed({ index, proxies, routes, failover, page }: IngressReport): void {
+    [this.#failover, this.#page] = [failover, page];
     const byJob = Map.groupBy(routes, ({ job }) => job);
     for (const job of [...this.#routes.keys(), ...byJob.keys()])
       if (!same(this.#routes.get(job), byJob.get(job))) this.#changed.add(job);
     [this.ingressIndex, this.#proxies, this.#routes] = [index, proxies, byJob];
   }
 
+  /** `calm`: the degraded nodes whose symptoms have ended. */
+  diagnosed(unblamed: Unblamed, calm: ReadonlySet<NodeId>): void {
+    [this.#unblamed, this.#calm] = [unblamed, calm];
+  }
+
   /** Returns the jobs that must be judged again, those that have waited longest first. */
   outdated(timeMs: Millis): ReadonlySet<string> {
     const { jobChanges, nodeChanges, jobs, nodes } = this.#state;
-    const known = (): readonly string[] => [...this.#ofJobs.keys(), ...this.judgements.keys()];
+    const known = (): readonly string[] => [
+      ...this.#ofJobs.keys(),
+      ...this.judgements.keys(),
+      ...this.#crowded,
+    ];
     for (const job of jobChanges.since(this.#seen.jobChanges) ?? [...jobs.keys(), ...known()])
       this.#changed.add(job);
     if (nodeChanges !== this.#seen.nodeChanges) {
@@ -87,6 +113,8 @@ export class ConditionCache {
     const node = state.nodes.get(id);
     if (before === node) return;
     for (const { job } of state.keptData.where(nodeOfKept, id)) this.#changed.add(job);
+    for (const { name } of [before, node].flatMap((each) => each?.composeProjects ?? []))
+      if (state.takeOvers.has(name)) this.#changed.add(name);
     if (isAlike(before, node)) return;
     for (const job of this.#waitsForRoom) this.#changed.add(job);
     for (const { job } of [...state.tasksOfNode(id), ...state.volumes.where(nodeOfVolume, id)])
@@ -113,13 +141,15 @@ export class ConditionCache {
     const [state, before] = [this.#state, this.#ofJobs.get(name) ?? []];
     if (!this.#changed.delete(name)) return before;
     for (const map of [this.#ofJobs, this.#wakeAtMs, this.judgements]) map.delete(name);
-    for (const set of [this.#followsData, this.#waitsForRoom]) set.delete(name);
+    for (const set of [this.#followsData, this.#waitsForRoom, this.#crowded]) set.delete(name);
     const job = state.jobs.get(name);
     if (job === undefined) return [];
     const clock = new Clock(timeMs + state.dateOffsetMs);
     const facts = { ...jobFacts(state, job, timeMs, clock), routes: this.#routes.get(name) ?? [] };
-    const conditions = this.#dated(jobConditions(facts, clock), before, timeMs);
+    const found = isVerification(state, name) ? [] : jobConditions(facts, clock);
+    const conditions = this.#dated(found, before, timeMs);
     if (conditions.length > 0) this.#ofJobs.set(name, conditions);
+    if (servicesOnOneNode(state, job).length > 0) this.#crowded.add(name);
     if (facts.tasks.some((task) => task.mustComplete && task.state === "pending"))
       this.#waitsForRoom.add(name);
     // A change of data counts only as a change of the job that has first used it.
@@ -148,12 +178,26 @@ export class ConditionCache {
         .flatMap(({ id, name, oomKill }) =>
           oomKill === undefined ? [] : oomConditions(name, oomKill, state.tasksOfNode(id)),
         ),
+      ...state.nodes
+        .values()
+        .flatMap((node) => degradedConditions(state, node, this.#calm.has(node.id))),
+      ...unblamedConditions(state, this.#unblamed),
+      ...this.#ofCrowded(context.timeMs),
       ...proxyConditions(this.#proxies),
       ...failoverConditions(this.#failover),
+      ...pageConditions(this.#page),
       ...clusterDataConditions(state, context),
       ...receiverConditions(state.receivers.values()),
     ];
     return (this.#ofMachines = this.#dated(all, this.#ofMachines, context.timeMs));
+  }
+
+  /** These depend on the room that all other jobs leave, so they are not kept with their job. */
+  #ofCrowded(timeMs: Millis): readonly Condition[] {
+    const key = `${this.#state.lastIndex} ${Math.floor(timeMs / 60_000)} ${this.#crowded.size}`;
+    if (this.#together?.key !== key)
+      this.#together = { key, found: togetherConditions(this.#state, this.#crowded, timeMs) };
+    return this.#together.found;
   }
 
   all(context: QueryContext): readonly Condition[] {

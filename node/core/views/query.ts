@@ -1,4 +1,5 @@
 import type { JobView } from "../../../contract/jobs.ts";
+import { composeSearch, takeOverView } from "./data/take-over.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { ConditionCache } from "./condition-cache.ts";
 import { unreachable } from "../../../lib/assert.ts";
@@ -46,11 +47,14 @@ import { findHolder, listTokens } from "./access/tokens.ts";
 import { listReboots, planReboots, rebootFacts } from "./nodes/reboots.ts";
 import { presentSpec } from "./jobs/present-spec.ts";
 import { deploymentSnapshot, listSnapshots, restorePlan } from "./data/snapshots.ts";
+import { cloneView, isolationField } from "./data/clones.ts";
+import { isolationOf } from "../../../state/data/clones.ts";
 
 /** These need nothing but the state. */
 const OF_STATE = [
   "present-spec",
   "job-created",
+  "clone-terms",
   "guarded-by",
   "overlapping-jobs",
   "job-history",
@@ -70,6 +74,8 @@ const OF_STATE = [
   "architectures",
   "present-builds",
   "path-search",
+  "compose-search",
+  "take-over",
 ] as const;
 type StateQuery = Extract<Query, { kind: (typeof OF_STATE)[number] }>;
 
@@ -101,6 +107,7 @@ export function answerQuery(
       return ok(listReceivers(state, context.timeMs));
     case "submission-access":
     case "task-access":
+    case "clone-access":
       return ok(null);
     case "tokens":
       return ok(listTokens(state, dateMsOf(state, context)));
@@ -123,6 +130,7 @@ export function answerQuery(
     case "backup-targets":
     case "snapshots":
     case "snapshot-plan":
+    case "clone":
       return answerForData(state, query, context);
     case "cluster":
       return ok(clusterView(state, context));
@@ -142,6 +150,10 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
     case "job-created": {
       const job = state.jobs.get(query.job);
       return ok(job === undefined ? null : { createdIndex: job.createdIndex });
+    }
+    case "clone-terms": {
+      const { purpose, of, without, domain, allowed } = isolationOf(state, query.job) ?? {};
+      return ok(purpose === "clone" ? { purpose, of, without, domain, allowed } : null);
     }
     case "guarded-by":
       return ok(guardedBy(state, query.secret));
@@ -177,6 +189,10 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
       return ok(query.spec.services.map((service) => architecturesFor(state, service)));
     case "present-builds":
       return ok(presentBuilds(state.jobs.get(query.spec.name), query.spec));
+    case "compose-search":
+      return ok(composeSearch(state, query));
+    case "take-over":
+      return ok({ takeOver: takeOverView(state.takeOvers.get(query.job)) });
     case "path-search":
       return ok(pathSearch(state, query.spec));
     default:
@@ -204,6 +220,7 @@ function answerForData(
         | `${"volume" | "snapshot"}${string}`
         | "data-operations"
         | "recovery-plan"
+        | "clone"
         | "backup-targets";
     }
   >,
@@ -220,6 +237,10 @@ function answerForData(
       return listSnapshots(state, query.job);
     case "snapshot-plan":
       return restorePlan(state, query);
+    case "clone": {
+      const clone = state.clones.get(query.job);
+      return ok(clone === undefined ? null : cloneView(state, clone));
+    }
     case "volume-forget-plan":
       return forgetPlan(state, query);
     case "volume-data":
@@ -247,6 +268,7 @@ function showJobs(
   const view = (job: Job): JobView => ({
     ...(query.kind === "job-spec" ? jobSpecView : jobView)(state, job, timeMs),
     conditions: conditions.ofJob(job.name, timeMs),
+    ...isolationField(state, job.name),
     ...(query.kind !== "jobs" && dataWarnings(state, job.spec)),
     ...(query.kind !== "jobs" && deploymentSnapshot(state, job)),
   });

@@ -111,6 +111,7 @@ const MOVE_CAUSES = {
   leave: "which leaves the cluster",
   mismatch: "which no longer meets its constraints",
   rebalance: "because another node is emptier",
+  degraded: "which is degraded",
   shutdown: "whose machine shuts down",
 } as const;
 

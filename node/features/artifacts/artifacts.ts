@@ -27,7 +27,8 @@ import { ArtifactStore } from "./store.ts";
 import { type Amount, Transfers } from "./transfers.ts";
 import { spareOf, type Wants, wantsOf } from "./wants.ts";
 import { Allowance } from "./allowance.ts";
-import { idOf } from "./manifest.ts";
+import { Forwarding } from "./forwarding.ts";
+import { COPIES, idOf } from "./manifest.ts";
 
 /** How long nodes have to say what they hold. */
 const ASK_MS = 3_000;
@@ -82,6 +83,7 @@ export class Artifacts {
   readonly allowance: Allowance;
   readonly #parts: ArtifactParts;
   readonly #transfers: Transfers;
+  readonly #forwarding: Forwarding;
   readonly #asker: Asker<z.infer<typeof HOLDINGS.schema>, Holdings>;
   readonly #readTake: Read<DataOf<typeof TAKE.schema>, Amount>;
 
@@ -92,6 +94,7 @@ export class Artifacts {
     this.room = new Room(this.store, settings);
     this.allowance = new Allowance(parts.local, this.store);
     this.#transfers = new Transfers(peers, this.store, this.allowance, (id) => this.named(id).name);
+    this.#forwarding = new Forwarding(peers, this.store, this.room, this.#transfers);
     this.#asker = peers.question(HOLDINGS, (asked, { from }) => this.#holdings(asked, from));
     this.#readTake = peers.stream<DataOf<typeof TAKE.schema>, Amount>(
       TAKE,
@@ -176,6 +179,13 @@ export class Artifacts {
       isDoubtful: silent.length >= Math.min(2, holders.length),
       blobs: [...new Map(found.map((blob) => [blob.hash, blob])).values()],
     };
+  }
+
+  /** Has the likely holders fetch what an upload has brought so far. Never throws. */
+  forward(upload: string, hash: string): void {
+    const { local, peers } = this.#parts;
+    const others = this.holders.slice(0, COPIES).filter((id) => id !== peers.self);
+    if (local.node.featureLevel >= 4) this.#forwarding.offer(upload, hash, others);
   }
 
   /** Makes a node hold the artifact, and yields how far it is. Throws OrchError. */

@@ -46,6 +46,13 @@ export class Room {
     if (bytes > freeBytes - reserveBytes * (1 - PASSING_SHARE)) throw this.#full(bytes, freeBytes);
   }
 
+  /** Whether a part of this size fits into the budget and beside the reserve as they are. */
+  async hasPlenty(part: string, bytes: number): Promise<boolean> {
+    const { freeBytes, reserveBytes, budgetBytes } = await this.#disk();
+    const heldBytes = storedBytesOf(this.#store.keptBlobs) + this.#store.otherPartsBytes(part);
+    return bytes < Math.min(freeBytes - reserveBytes, budgetBytes - heldBytes);
+  }
+
   /**
    * Runs `work`, which stores the blobs. First deletes as many of the spare artifacts as that
    * needs, in their order. Throws OrchError `too-large` if that is not enough, and deletes none.
@@ -78,7 +85,14 @@ export class Room {
   ): Promise<{ surplus: readonly Manifest[]; refusal: OrchError | null }> {
     const { freeBytes, reserveBytes, budgetBytes } = await this.#disk();
     const promised = [...this.#promised].flat();
-    const newBytes = storedBytesOf(promised.filter(({ hash }) => !this.#store.blob(hash)));
+    const newBytes = storedBytesOf(
+      promised
+        .filter(({ hash }) => !this.#store.blob(hash))
+        .map((blob) => ({
+          ...blob,
+          storedBytes: Math.max(0, blob.storedBytes - this.#store.partBytes(blob.hash)),
+        })),
+    );
     const left = new Set(this.#store.manifests());
     const usedBytes = (): number =>
       storedBytesOf([...promised, ...left.values().flatMap(({ blobs }) => blobs)]);

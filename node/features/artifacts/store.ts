@@ -1,12 +1,14 @@
-import { constants, existsSync, readdirSync, statSync } from "node:fs";
+import { constants, existsSync, fstatSync, readdirSync, statSync } from "node:fs";
 import { mkdir, open, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type BlobView, type Manifest, manifestSchema } from "../../../contract/artifacts.ts";
 import { readJsonFile, replaceFile, syncFolder } from "../../../io/files.ts";
+import { sum } from "../../../lib/collections.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { contentOfBlob } from "../../../runtime/blobs.ts";
 import { noteGarbage, withGarbage } from "../../../io/garbage.ts";
 import { idOf } from "./manifest.ts";
+import { PartChecks } from "./part-checks.ts";
 import { tooLarge } from "./scopes.ts";
 
 /** Unwritten data of a large file would delay the log's next sync on the same disk. */
@@ -31,6 +33,7 @@ export class ArtifactStore {
   readonly #manifests = new Map<string, Manifest>();
   readonly #notedAtMs = new WeakMap<Manifest, number>();
   readonly #blobs = new Map<string, BlobView>();
+  readonly #checks = new PartChecks();
   readonly #uses = new Set<readonly string[]>();
   /** Renames and deletions run one after the other, so that an old deletion hits no new file. */
   #changes: Promise<unknown> = Promise.resolve();
@@ -73,19 +76,35 @@ export class ArtifactStore {
     return statSync(this.partPath(part), { throwIfNoEntry: false })?.size ?? 0;
   }
 
+  /** The size of all parts but this one. */
+  otherPartsBytes(part: string): number {
+    return sum(this.#namesIn("parts").map((name) => this.partBytes(name))) - this.partBytes(part);
+  }
+
   /** Writes a piece of a part. If that fails, the part is deleted, because the disk may be full. */
-  async write(part: string, offset: number, chunks: readonly Uint8Array[]): Promise<void> {
+  write(part: string, offset: number, chunks: readonly Uint8Array[]): Promise<void> {
+    return this.#checks.inTurn(part, () => this.#write(part, offset, chunks));
+  }
+
+  async #write(part: string, offset: number, chunks: readonly Uint8Array[]): Promise<void> {
     const path = this.partPath(part);
-    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    const bytes = sum(chunks.map(({ length }) => length));
     noteGarbage(bytes);
     try {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
       await using file = await open(path, constants.O_WRONLY | constants.O_CREAT, 0o600);
+      const checked = this.#checks.add(
+        part,
+        { offset, fileBytes: fstatSync(file.fd).size },
+        chunks,
+      );
       const end = offset + bytes;
       if (offset + (await file.writev(chunks, offset)).bytesWritten < end)
         throw new Error("the disk is full");
       if (Math.floor(end / SYNC_BYTES) > Math.floor(offset / SYNC_BYTES)) await file.datasync();
+      await checked;
     } catch (error) {
+      void this.#checks.end(part);
       await rm(path, { force: true }).catch(() => undefined);
       const message = `Cannot write to ${this.folder}: ${messageOf(error)}`;
       throw new OrchError(fault("data-unwritable", message, "Free space on that disk."), error);
@@ -96,15 +115,23 @@ export class ArtifactStore {
    * Makes a complete part a blob. Deletes it and throws OrchError `data-damaged` if it is not, and
    * `too-large` if it has more than `maxBytes` uncompressed.
    */
-  async admit(part: string, hash: string, maxBytes: number = Infinity): Promise<BlobView> {
+  admit(part: string, hash: string, maxBytes: number = Infinity): Promise<BlobView> {
+    return this.#checks.inTurn(part, () => this.#admit(part, hash, maxBytes));
+  }
+
+  async #admit(part: string, hash: string, maxBytes: number): Promise<BlobView> {
     const path = this.partPath(part);
-    let bytes = 0;
+    const early = await this.#checks.end(part);
+    const isChecked =
+      early?.hash === hash && early.storedBytes === this.partBytes(part) && early.bytes <= maxBytes;
+    let bytes = isChecked ? early.bytes : 0;
     try {
-      for await (const chunk of withGarbage(contentOfBlob(path, hash))) {
+      for await (const chunk of isChecked ? [] : withGarbage(contentOfBlob(path, hash))) {
         bytes += chunk.length;
         if (bytes > maxBytes) throw tooLarge();
       }
     } catch (error) {
+      if (SHORTAGE.test(messageOf(error))) throw error;
       await rm(path, { force: true });
       throw bytes > maxBytes ? error : damaged(hash, error);
     }
@@ -119,9 +146,19 @@ export class ArtifactStore {
     return blob;
   }
 
-  /** A piece of a blob as it is stored. It is shorter than `bytes` only at the end. */
-  async *piece(hash: string, start: number, bytes: number): AsyncIterable<Uint8Array> {
-    const file = await open(this.blobPath(hash)).catch((error: unknown) => {
+  /**
+   * A piece of a blob as it is stored, or as far as `upload` has brought it. It is shorter than
+   * `bytes` only at the end.
+   */
+  async *piece(
+    hash: string,
+    start: number,
+    bytes: number,
+    upload?: string,
+  ): AsyncIterable<Uint8Array> {
+    const path =
+      upload === undefined ? this.blobPath(hash) : this.partPath(uploadPart(upload, hash));
+    const file = await open(path).catch((error: unknown) => {
       throw new OrchError(fault("not-found", `The node no longer has ${hash}`, ""), error);
     });
     yield* withGarbage(
@@ -196,6 +233,8 @@ export class ArtifactStore {
     for (const paths of parts.values().map((names) => names.map((name) => this.partPath(name))))
       if ((await Promise.all(paths.map(isOld))).every(Boolean))
         for (const path of paths) await rm(path, { recursive: true, force: true });
+    for (const part of this.#checks.parts)
+      if (this.partBytes(part) === 0) void this.#checks.end(part);
     const kept = new Set(this.keptBlobs.map(({ hash }) => hash));
     for (const hash of this.#namesIn("blobs").map((name) => `sha256:${name}`))
       if (!kept.has(hash) && (await isOld(this.blobPath(hash))))
@@ -233,12 +272,17 @@ export class ArtifactStore {
   }
 }
 
+/** The name of the part that an upload writes. */
+export function uploadPart(upload: string, hash: string): string {
+  return `${upload}-${hash}`;
+}
+
 /** A damaged manifest counts as missing, so the manager has the artifact copied again. */
 function readManifest(path: string): Manifest | null {
   return readJsonFile(path, manifestSchema);
 }
 
-function damaged(hash: string, cause: unknown): OrchError {
+export function damaged(hash: string, cause: unknown): OrchError {
   const message = `The file with the hash ${hash.slice(0, 19)} is damaged: ${messageOf(cause)}`;
   return new OrchError(fault("data-damaged", message, "", { hash }), cause);
 }

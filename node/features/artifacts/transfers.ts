@@ -10,7 +10,7 @@ import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
 import type { Allowance } from "./allowance.ts";
 import { storedBytesOf } from "./manifest.ts";
-import type { ArtifactStore } from "./store.ts";
+import { type ArtifactStore, damaged } from "./store.ts";
 
 /** How long a transfer may delay other messages. Heartbeats may be several times later. */
 const DELAY_MS = 50;
@@ -21,6 +21,8 @@ const PIECE_MS = 15_000;
 /** How many pieces a node sends at once, however many nodes ask. */
 const MAX_SENT = 8;
 const BUSY_MS = 200;
+/** A piece up to this size is not worth a bulk connection. */
+const SMALL_BYTES = 256 << 10;
 
 /** With `isSuspect`, the node sends nothing. It checks its copy, and deletes a damaged one. */
 export const BLOB = {
@@ -32,6 +34,8 @@ export const BLOB = {
       offset: z.int().min(0),
       bytes: z.int().min(1).max(MAX_PIECE_BYTES),
       isSuspect: z.boolean(),
+      /** Asks for what this upload has brought so far. */
+      upload: since(4, z.uuid().optional()),
     }),
   ),
 } as const;
@@ -44,8 +48,10 @@ export class Transfers {
   readonly #store: ArtifactStore;
   readonly #read: Read<BlobRequest, Uint8Array>;
   readonly #nameOf: (node: NodeId) => string;
-  readonly #running = new Map<string, Promise<void>>();
+  readonly #running = new Map<string, Promise<unknown>>();
   #sent = 0;
+  /** The pace of the upload that was followed last. */
+  #followed: { readonly upload: string; readonly pace: Pace } | undefined;
 
   constructor(
     peers: Pick<Peers, "bytes">,
@@ -55,10 +61,14 @@ export class Transfers {
   ) {
     this.#nameOf = nameOf;
     this.#store = store;
-    this.#read = peers.bytes(BLOB, (asked, { from }) => {
-      allowance.requireBlob(from, asked.hash);
-      return this.#serve(asked);
-    });
+    this.#read = peers.bytes(
+      BLOB,
+      (asked, { from }) => {
+        allowance.requireBlob(from, asked.hash);
+        return this.#serve(asked);
+      },
+      ({ bytes }) => bytes > SMALL_BYTES,
+    );
   }
 
   /** Returns a function that says how far the blobs are that this node lacks now. */
@@ -87,10 +97,27 @@ export class Transfers {
       // Two writers would mix their bytes.
       while (this.#running.has(hash)) await this.#running.get(hash)?.catch(() => undefined);
       if (this.#store.blob(hash) !== undefined) continue;
-      const fetched = this.#fetch(blob, order, pace, signal);
-      this.#running.set(hash, fetched);
-      await fetched.finally(() => this.#running.delete(hash));
+      await this.#alone(hash, this.#fetch(blob, order, pace, signal));
     }
+  }
+
+  /** Gets the first `bytes` of a blob that is being uploaded to `source`. `fetch` resumes there. */
+  async follow(
+    { upload, hash, bytes }: Readonly<{ upload: string; hash: string; bytes: number }>,
+    source: NodeId,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (this.#running.has(hash) || this.#store.blob(hash) !== undefined) return;
+    if (this.#followed?.upload !== upload)
+      this.#followed = { upload, pace: new Pace(DELAY_MS, PIECE_BYTES) };
+    const { pace } = this.#followed;
+    await this.#alone(hash, this.#download({ hash, upload }, bytes, source, pace, signal));
+  }
+
+  #alone(hash: string, work: Promise<unknown>): Promise<unknown> {
+    const done = work.finally(() => this.#running.delete(hash));
+    this.#running.set(hash, done);
+    return done;
   }
 
   /** Moves a source that does not answer to the end, so that the next blob does not wait for it. */
@@ -107,8 +134,14 @@ export class Transfers {
     for (let source = queue.shift(); source !== undefined; source = queue.shift()) {
       const isResumed = this.#store.partBytes(hash) > 0;
       try {
-        await this.#download(blob, source, pace, signal);
-        await this.#store.admit(hash, hash);
+        // Compression adds little to data that it cannot shrink.
+        const maxBytes = blob.bytes * 1.1 + PIECE_BYTES;
+        if (!(await this.#download({ hash }, maxBytes, source, pace, signal)))
+          await rm(this.#store.partPath(hash), { force: true });
+        // The first bytes may be from any client's upload, so they may unpack to any size.
+        await this.#store.admit(hash, hash, blob.bytes).catch((error: unknown) => {
+          throw faultOf(error).code === "too-large" ? damaged(hash, "it is too long") : error;
+        });
         return;
       } catch (error) {
         signal.throwIfAborted();
@@ -125,14 +158,19 @@ export class Transfers {
     throw failure;
   }
 
-  async #download(blob: BlobView, source: NodeId, pace: Pace, signal: AbortSignal): Promise<void> {
-    const { hash } = blob;
-    // Compression adds little to data that it cannot shrink.
-    const maxBytes = blob.bytes * 1.1 + PIECE_BYTES;
-    for (let offset = this.#store.partBytes(hash); offset <= maxBytes;) {
+  /** Returns true at the end of the source's file, and false if it has `maxBytes` before that. */
+  async #download(
+    file: Pick<BlobRequest, "hash" | "upload">,
+    maxBytes: number,
+    source: NodeId,
+    pace: Pace,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { hash } = file;
+    for (let offset = this.#store.partBytes(hash); offset < maxBytes;) {
       const [{ bytes }, beginMs] = [pace, performance.now()];
       const late = AbortSignal.timeout(PIECE_MS);
-      const asked = { kind: "blob", hash, offset, bytes, isSuspect: false } as const;
+      const asked = { kind: "blob", ...file, offset, bytes, isSuspect: false } as const;
       const chunks: Uint8Array[] = [];
       let got = 0;
       try {
@@ -148,10 +186,10 @@ export class Transfers {
       }
       if (got === bytes) pace.took(performance.now() - beginMs);
       await this.#store.write(hash, offset, chunks);
-      if (got < bytes) return;
+      if (got < bytes) return true;
       offset += got;
     }
-    await rm(this.#store.partPath(hash), { force: true });
+    return false;
   }
 
   #suspect(source: NodeId, hash: string): void {
@@ -159,13 +197,19 @@ export class Transfers {
     Array.fromAsync(this.#read(source, asked, AbortSignal.timeout(PIECE_MS))).catch(() => []);
   }
 
-  async *#serve({ hash, offset, bytes, isSuspect }: BlobRequest): AsyncIterable<Uint8Array> {
+  async *#serve({
+    hash,
+    offset,
+    bytes,
+    isSuspect,
+    upload,
+  }: BlobRequest): AsyncIterable<Uint8Array> {
     if (this.#sent >= MAX_SENT && !isSuspect)
       throw new OrchError(fault("overloaded", "The node is busy with other transfers", ""));
     this.#sent += 1;
     try {
       if (isSuspect) await this.#store.check(hash);
-      else yield* this.#store.piece(hash, offset, bytes);
+      else yield* this.#store.piece(hash, offset, bytes, upload);
     } finally {
       this.#sent -= 1;
     }

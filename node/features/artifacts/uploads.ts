@@ -8,7 +8,7 @@ import type {
 } from "../../../contract/artifacts.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { whileWaiting } from "../../../io/waits.ts";
+import { pollUntil, whileWaiting } from "../../../io/waits.ts";
 import { type Artifacts, REPORT_MS } from "./artifacts.ts";
 import { COPIES } from "./manifest.ts";
 import {
@@ -19,10 +19,13 @@ import {
   scopedKey,
   UploadQuota,
 } from "./scopes.ts";
+import { uploadPart } from "./store.ts";
 import { stampOf } from "./times.ts";
 
 /** A client waits for this many copies, so that the artifact survives the loss of any node. */
 const AWAITED_COPIES = 2;
+const OVERTAKEN_MS = 2_000;
+const LOOK_MS = 5;
 /** The copies go on without the client, so that the last one is made too. */
 const NEVER = new AbortController().signal;
 
@@ -62,11 +65,15 @@ export class Uploads {
   ): Promise<number> {
     const { store, room } = this.#artifacts;
     this.#artifacts.requireLevel();
-    const part = `${upload}-${hash}`;
-    if (offset > store.partBytes(part)) throw lacks(hash);
+    const part = uploadPart(upload, hash);
+    // A client sends two pieces at once, and the second may overtake the first.
+    const waitMs = store.partBytes(part) > 0 ? OVERTAKEN_MS : 0;
+    if (!(await pollUntil(() => offset <= store.partBytes(part), waitMs, LOOK_MS)))
+      throw lacks(hash);
     if (scope !== null) this.#quota.take(scope, piece.length, performance.now());
     await room.require(piece.length);
     await store.write(part, offset, [piece]);
+    this.#artifacts.forward(upload, hash);
     return store.partBytes(part);
   }
 
@@ -93,8 +100,8 @@ export class Uploads {
     const { store, holders } = artifacts;
     let leftBytes = isScoped(about) ? MAX_SCOPED_BYTES : Infinity;
     for (const hash of hashes)
-      if (store.partBytes(`${upload}-${hash}`) > 0)
-        leftBytes -= (await store.admit(`${upload}-${hash}`, hash, leftBytes)).bytes;
+      if (store.partBytes(uploadPart(upload, hash)) > 0)
+        leftBytes -= (await store.admit(uploadPart(upload, hash), hash, leftBytes)).bytes;
     const question = { only: { keys: [about.key], names: [about.name] }, blobs: [...hashes] };
     const answers = await artifacts.ask([this.#self, ...holders], question);
     const known = [...answers.values()].flatMap((answer) => answer.blobs);

@@ -1,4 +1,5 @@
 import type { Manifest } from "../../../contract/artifacts.ts";
+import { openTakeOver } from "../../../state/data/take-overs.ts";
 import { architectureOf } from "../../../lib/architecture.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
@@ -33,15 +34,22 @@ export type Wants = ReadonlyMap<string, Want>;
 export function wantsOf(state: ClusterState): Wants {
   const wants = new Map<string, Want>();
   for (const job of state.jobs.values()) {
+    const sparesImages = isTakenOverInPlace(state, job.name);
     const add = (service: ServiceSpec, isNeeded: boolean): readonly Want[] =>
-      namedBy(service).map((named) => {
-        const blank = { isNeeded, jobs: new Set<string>(), nodes: new Map<string, Set<NodeId>>() };
-        const want = wants.get(named.key) ?? { ...named, ...blank };
-        wants.set(named.key, want);
-        want.isNeeded ||= isNeeded;
-        want.jobs.add(job.name);
-        return want;
-      });
+      namedBy(service)
+        .filter((named) => !sparesImages || named.service === null)
+        .map((named) => {
+          const blank = {
+            isNeeded,
+            jobs: new Set<string>(),
+            nodes: new Map<string, Set<NodeId>>(),
+          };
+          const want = wants.get(named.key) ?? { ...named, ...blank };
+          wants.set(named.key, want);
+          want.isNeeded ||= isNeeded;
+          want.jobs.add(job.name);
+          return want;
+        });
     for (const service of neededServices(state, job)) add(service, true);
     for (const service of new Set(state.versionsOf(job.name).flatMap(({ services }) => services)))
       add(service, false);
@@ -58,6 +66,12 @@ export function wantsOf(state: ClusterState): Wants {
     }
   }
   return wants;
+}
+
+/** An export of the images would keep the disk busy, and so lengthen the downtime. */
+function isTakenOverInPlace(state: ClusterState, job: string): boolean {
+  const home = openTakeOver(state, job)?.node;
+  return home !== undefined && state.tasksOfJob(job).every(({ node }) => (node ?? home) === home);
 }
 
 /** The artifacts that a service names. */

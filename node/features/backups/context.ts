@@ -46,7 +46,7 @@ export function folderOf({ settings }: BackupParts, name: string): string {
 }
 
 /** Returns the state with all confirmed writes. Only the manager has it. */
-export async function presentState({ loop }: BackupParts): Promise<ClusterState> {
+export async function presentState({ loop }: Pick<BackupParts, "loop">): Promise<ClusterState> {
   const response = await loop.request(
     { kind: "read", query: { kind: "cluster" }, stale: false },
     MANAGER_MS,
@@ -56,16 +56,23 @@ export async function presentState({ loop }: BackupParts): Promise<ClusterState>
 }
 
 /** Returns the version of the outcome. */
-export async function write({ loop }: BackupParts, command: UserCommand): Promise<number | null> {
+export async function write(
+  { loop }: Pick<BackupParts, "loop">,
+  command: UserCommand,
+  author: { readonly token?: string; readonly isByAdmin?: true } = {},
+): Promise<number | null> {
   const response = await loop.request(
-    { kind: "write", key: crypto.randomUUID(), command },
+    { kind: "write", key: crypto.randomUUID(), command, ...author },
     MANAGER_MS,
   );
   if (response.kind === "refused") throw new OrchError(response.fault);
   return writeSchema.parse(response.body).version;
 }
 
-export function storedCredentials({ loop, vault }: BackupParts, target: string): Credentials {
+export function storedCredentials(
+  { loop, vault }: Pick<BackupParts, "loop" | "vault">,
+  target: string,
+): Credentials {
   const secret = loop.node.replica.state.secrets.get(BACKUP_PREFIX + target);
   if (secret !== undefined)
     return credentialsSchema.parse(

@@ -45,7 +45,7 @@ async function pathToUpload(place: Place, generation: string | undefined): Promi
 export async function uploadData(
   access: Access,
   places: readonly Place[],
-  { target, volumes, dateMs, generation, provenance }: OrderOf<"upload">,
+  { target, volumes, dateMs, generation, provenance, isExtra }: OrderOf<"upload">,
   progress: Work["progress"],
 ): Promise<DataResult> {
   const { signal } = access;
@@ -70,25 +70,26 @@ export async function uploadData(
     });
   }
   const ids = volumes.map(({ name, slot, sinceMs }) => ({ name, slot, sinceMs }));
-  await saveSnapshot(
-    access,
-    { ...signatureOf(target, "data"), dateMs, jobs: null, volumes: ids, parts, provenance },
-    progress,
-    { cwd: null, isDamaged: target.damage !== undefined },
-  );
+  const about = { dateMs, jobs: null, volumes: ids, parts, provenance, isExtra };
+  const how = { cwd: null, isDamaged: target.damage !== undefined };
+  await saveSnapshot(access, { ...signatureOf(target, "data"), ...about }, progress, how);
   return { bytes: Object.fromEntries(parts.map(({ id, bytes }) => [id, bytes])) };
 }
 
 export async function downloadData(
   access: Access,
   { host, places }: { readonly host: DataHost; readonly places: readonly Place[] },
-  { snapshot: id, operation, ...ahead }: OrderOf<"download">,
+  { snapshot, origins, operation, ...ahead }: OrderOf<"download">,
   progress: Work["progress"],
 ): Promise<DataResult> {
   const listing = await listSnapshots(access);
-  const snapshot = listing.snapshots.find((each) => each.id === id);
-  if (snapshot === undefined) requireReadable(listing);
-  const wanted = places.map((place) => ({ place, saved: savedPart(snapshot, place) }));
+  const wanted = places.map((place) => {
+    const origin = origins?.find((each) => each.id === place.part.id);
+    const { part, backup: id = snapshot } = origin ?? { ...place, backup: snapshot };
+    const found = listing.snapshots.find((each) => each.id === id);
+    if (found === undefined) requireReadable(listing);
+    return { place, saved: { ...savedPart(found, { ...place, part }), id } };
+  });
   const totalBytes = sum(wanted.map(({ saved }) => saved.bytes));
   const [bytes, beganMs]: [Record<string, number>, number] = [{}, performance.now()];
   const onWritten = (written: number): void => {
@@ -105,9 +106,9 @@ export async function downloadData(
     const incoming = await openIncoming(place);
     await removeTree(incoming, access.signal);
     await removeTree(scratchOf(incoming), access.signal);
-    await requireRoom(place, saved.bytes);
+    await requireRoom(place, saved.bytes, origins !== undefined);
     const write = (signal: AbortSignal): Promise<void> =>
-      restorePart({ ...access, signal }, { ...saved, id }, incoming, onWritten);
+      restorePart({ ...access, signal }, saved, incoming, onWritten);
     await keepingReserve([place], access.signal, write, () => removeTree(incoming));
     bytes[place.part.id] = await treeBytes(incoming, access.signal);
   }
@@ -117,7 +118,10 @@ export async function downloadData(
 }
 
 /** A mounted folder may be in the snapshot as a piece of another one. */
-function savedPart(snapshot: Snapshot | undefined, { part, name }: Place): SavedPart {
+export function savedPart(
+  snapshot: Snapshot | undefined,
+  { part, name }: Pick<Place, "part" | "name">,
+): SavedPart {
   const own = snapshot?.parts.find(({ id }) => id === part.id);
   if (own !== undefined) return own;
   for (const { source, ...above } of snapshot?.parts ?? [])
@@ -135,17 +139,18 @@ function scratchOf(incoming: string): string {
   return join(dirname(incoming), "restic");
 }
 
-/** `id` is that of the snapshot. */
-async function restorePart(
+/** `id` is that of the snapshot. `only` is the one path in the part that is wanted. */
+export async function restorePart(
   access: Access,
   { id, path, hasHoles, hasLabels }: SavedPart,
   incoming: string,
   onWritten: (bytes: number) => void,
+  only: string = "",
 ): Promise<void> {
   const scratch = scratchOf(incoming);
   const fillsHoles = hasHoles && (await isResticBefore(access, "0.15"));
   const words = ["restore", id, "--no-lock", `--target=${scratch}`];
-  words.push(`--include=${path.replaceAll(/[\\*?[\]]/gu, String.raw`\$&`)}`);
+  words.push(`--include=${join(path, only).replaceAll(/[\\*?[\]]/gu, String.raw`\$&`)}`);
   if (hasHoles && !fillsHoles) words.push("--sparse");
   // Older versions can write wrong content from a bad file, and still succeed.
   if (await isResticBefore(access, "0.13")) words.push("--verify");

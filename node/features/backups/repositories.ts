@@ -84,6 +84,9 @@ export class Repositories {
     return (await this.#work()).perform(host, order, credentials, work);
   }
 
+  readonly use: RepositoryWork["use"] = async (where, read) =>
+    (await this.#work()).use(where, read);
+
   #work(): Promise<RepositoryWork> {
     return (this.#loaded ??= import("./work.ts").then(
       (code) => new code.RepositoryWork(this.#parts),

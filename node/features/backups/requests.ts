@@ -9,12 +9,27 @@ import {
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import { backupTargetNameSchema } from "../../../state/schemas/services/protection.ts";
+import { cloneInputSchema } from "../../../contract/clones.ts";
+import { stampSchema } from "../../../state/schemas/jobs/stamp.ts";
+
+/** `token`: the id of the user's token, whose rights limit the clone. */
+const cloneTaskSchema = z.object({
+  kind: z.literal("clone"),
+  purpose: z.enum(["clone", "verify", "rename"]),
+  of: z.string(),
+  input: cloneInputSchema,
+  key: z.string(),
+  stamp: stampSchema,
+  token: z.string().optional(),
+});
+export interface CloneTask extends DataOf<typeof cloneTaskSchema> {}
 
 const taskSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("add"), name: backupTargetNameSchema, input: targetInputSchema }),
   z.object({ kind: z.literal("snapshots"), name: backupTargetNameSchema }),
   z.object({ kind: z.literal("volume"), name: z.string(), input: volumeChoiceSchema }),
   z.object({ kind: z.literal("cluster"), input: restorationInputSchema }),
+  since(4, cloneTaskSchema),
 ]);
 export type BackupTask = DataOf<typeof taskSchema>;
 

@@ -187,7 +187,7 @@ const CAUSES: readonly (readonly [RegExp, ErrorCode, hint: string])[] = [
 const DAMAGES: readonly RegExp[] = [
   /pack \w+: (?:does not exist|unexpected file size)|packs from index missing|pack size does not/u,
   /Load\(<data\/.*(?:no such file|key does not exist)/u,
-  /Pack ID does not match|ciphertext verification failed|invalid data returned/u,
+  /Pack ID does not match|ciphertext verification failed|nonce is invalid|invalid data returned/u,
   /not found in (?:the )?(?:new )?(?:index|repository)|Unknown blob/u,
 ];
 /** What `restore --verify` finds. A server that has failed meanwhile causes the same. */

@@ -101,8 +101,8 @@ export async function restoreCluster(
 }
 
 /** What the old cluster had found says nothing about this one's nodes and rounds. */
-function settingsOf({ name, repository, everyMs, keep }: Target): Target {
-  return { name, repository, everyMs, keep };
+function settingsOf({ name, repository, everyMs, verifyEveryMs, keep }: Target): Target {
+  return { name, repository, everyMs, verifyEveryMs, keep };
 }
 
 function heirOf(

@@ -12,13 +12,13 @@ import { constraintsOf, constraintText, holds } from "../../../state/services/co
 import type { VolumeRecord } from "../../../state/tasks/volume.ts";
 import { isLost } from "./restore-plan.ts";
 import { runsProxy } from "../../../state/ingress/proxies.ts";
+import { isRestorable } from "../../../state/data/clones.ts";
 
 /* What must be true before the restore of a cluster changes anything. */
 
 export function missingJobs(state: ClusterState, saved: ClusterState): readonly Job[] {
   return [...saved.jobs.values()].filter(
-    ({ name, removing, spec }) =>
-      !state.jobs.has(name) && !removing && spec.services[0]?.oneOff === undefined,
+    (job) => !state.jobs.has(job.name) && isRestorable(saved, job),
   );
 }
 

@@ -35,6 +35,7 @@ import {
   otherWriter,
   roundsOf,
 } from "./writers.ts";
+import { isDenied } from "../../../state/data/clones.ts";
 
 /* Decides which data a restore takes from which snapshot. */
 
@@ -92,7 +93,7 @@ function beforeNewBeginning(
 }
 
 /** Returns the volume's snapshots that count for this choice, and the one to restore. */
-function chooseData(
+export function chooseData(
   all: readonly Snapshot[],
   target: BackupTarget,
   record: VolumeRecord,
@@ -222,6 +223,7 @@ export function savedRecords(
     const { isPartial, anonymous, ...record } = old;
     const mayHaveData = old.isUsed || old.cause !== undefined || known.has(keyOf(old));
     if (!mayHaveData || usesOf(saved, old).every(({ job }) => job.removing)) return [];
+    if (isDenied(saved, old.job, "backups")) return [];
     const engineId = saved.nodes.get(old.node)?.engineId ?? old.engineId;
     // Machines from one image have the same engine id, but not the volumes.
     const isClone = [...state.nodes.values()].some(

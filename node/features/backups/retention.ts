@@ -22,7 +22,8 @@ const PERIODS = [
 
 /**
  * Returns the cluster's snapshots that no rule keeps. The rules count for each volume on its own,
- * and only periods with a backup count. A state keeps the data of its time.
+ * and only periods with a backup count. A state keeps the data of its time. Extra snapshots age
+ * out among the others, but push none of them out.
  */
 export function expired(
   all: readonly Snapshot[],
@@ -30,12 +31,14 @@ export function expired(
   keep: BackupTarget["keep"],
 ): readonly Snapshot[] {
   const own = all.filter((each) => each.cluster === cluster);
-  const keptOf = (series: readonly Snapshot[]): readonly Snapshot[] =>
+  const byRules = (series: readonly Snapshot[]): readonly Snapshot[] =>
     PERIODS.flatMap(([rule, periodOf]) =>
       [...Map.groupBy<unknown, Snapshot>(series, periodOf).values()]
         .slice(0, keep[rule])
         .flatMap((period) => period.slice(0, 1)),
     );
+  const keptOf = (series: readonly Snapshot[]): readonly Snapshot[] =>
+    [series, series.filter(({ isExtra }) => !isExtra)].flatMap(byRules);
   // A cluster whose jobs were all removed must not push out the backups that have them.
   const states = [own.filter(({ jobs }) => jobs), own.filter(({ jobs }) => jobs === 0)].flatMap(
     keptOf,
@@ -48,9 +51,9 @@ export function expired(
     // Backups of a volume that has begun anew must not push out the last one of its lost data.
     const lives = [...Map.groupBy(group, ({ volume }) => volume.sinceMs).values()];
     for (const life of [group, ...lives.slice(0, 1 + EARLIER_LIVES)]) {
-      const newest = life[0]?.snapshot;
-      kept.add(newest);
-      if (isFromFailing(newest))
+      const ends = [life[0]?.snapshot, lastMade(life.map(({ snapshot }) => snapshot))];
+      for (const each of ends) kept.add(each);
+      if (ends.some(isFromFailing))
         for (const grade of [1, 2])
           kept.add(
             life.find(({ snapshot: { provenance } }) => provenance && gradeOf(provenance) >= grade)
@@ -60,6 +63,13 @@ export function expired(
     for (const state of states) kept.add(series.find(({ dateMs }) => dateMs <= state.dateMs));
   }
   return own.filter((each) => !kept.has(each));
+}
+
+/** If the date has jumped back between two rounds, the later one has the earlier date. */
+function lastMade(series: readonly Snapshot[]): Snapshot | undefined {
+  let [last] = series;
+  for (const each of series) if (each.earlier?.includes(last?.round ?? "")) last = each;
+  return last;
 }
 
 /** Returns the ids, in restic's sense, that the cluster may forget at this date. */

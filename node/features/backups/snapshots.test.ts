@@ -48,6 +48,14 @@ test("the last snapshot of a volume stays, and so do those of other clusters", (
   expect(ids(expired(all, "a", ONE))).toEqual(["a 8"]);
 });
 
+test("backups between the rounds push out only each other", () => {
+  const extra = (day: number, content: number | readonly string[]): Snapshot =>
+    Object.assign(made("a", day, content), { isExtra: true as const });
+  const all = [extra(1.8, 1), extra(1.7, ["db"]), extra(1.6, 1), extra(1.5, ["db"])];
+  all.push(made("a", 1.2, 1), made("a", 1.1, ["db"]));
+  expect(ids(expired(all, "a", { ...ONE, daily: 7 }))).toEqual(["a 1.6", "a 1.5"]);
+});
+
 test("an emptied cluster keeps its last state with jobs, and the data of that time", () => {
   const all = [
     made("a", 9, 0),

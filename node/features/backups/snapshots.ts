@@ -12,7 +12,7 @@ import { shortNameFor } from "../../core/views/data/names.ts";
 
 /* What a snapshot says about itself, and which one counts. Lists have the newest first. */
 
-const savedPartSchema = z.object({
+export const savedPartSchema = z.object({
   id: z.string(),
   /** The path of the machine, if the part is one. */
   source: z.string().nullable(),
@@ -32,6 +32,7 @@ export const aboutSchema = lineageSchema.extend({
   volumes: z.array(z.object({ name: z.string(), slot: z.int(), sinceMs: z.int().optional() })),
   parts: z.array(savedPartSchema),
   provenance: provenanceSchema.optional(),
+  isExtra: z.literal(true).optional(),
   /** Its round, and the earlier ones of its writer. Releases before feature level 4 have none. */
   round: z.string().optional(),
   earlier: roundsSchema.optional(),

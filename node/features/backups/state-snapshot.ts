@@ -63,7 +63,7 @@ export interface SavedState extends DataOf<typeof indexSchema> {
 export async function uploadState(
   parts: BackupParts,
   access: Access,
-  { target, dateMs }: OrderOf<"upload">,
+  { target, dateMs, isExtra }: OrderOf<"upload">,
   progress: Work["progress"],
 ): Promise<readonly string[]> {
   const [{ artifacts, backups, loop }, { signal }] = [parts, access];
@@ -96,7 +96,7 @@ export async function uploadState(
     const index = { key, target: target.name, targets, manifests, lacking };
     await replaceFile(join(folder, "backup.jsonl"), `${lines.join("\n")}\n`);
     await replaceFile(join(folder, "index.json"), JSON.stringify(index));
-    const about = { dateMs, jobs: state.jobs.size, volumes: [], parts: [] };
+    const about = { dateMs, jobs: state.jobs.size, volumes: [], parts: [], isExtra };
     const how = { cwd: folder, isDamaged: target.damage !== undefined };
     await saveSnapshot(access, { ...signatureOf(target, "state"), ...about }, progress, how);
     return lacking;

@@ -66,10 +66,10 @@ export async function addTarget(
   // A target that is added again still has the backups from before the cluster's restore.
   const { ancestors = [] } = snapshots.find(({ cluster }) => cluster === state.clusterId) ?? {};
   const lineage = old?.lineage ?? { cluster: state.clusterId, ancestors };
-  const { everyMs = (old ?? USUAL).everyMs } = input;
+  const { everyMs = (old ?? USUAL).everyMs, verifyEveryMs = old?.verifyEveryMs } = input;
   const keep = Object.assign({}, (old ?? USUAL).keep, input.keep);
   const found = { onNode: host?.id, rounds: adoptedRounds({ snapshots, rows }, lineage.cluster) };
-  const target = { name, repository, everyMs, keep, lineage, ...found };
+  const target = { name, repository, everyMs, verifyEveryMs, keep, lineage, ...found };
   await storeTarget(context, target, input.credentials);
   const others = snapshots.filter((each) => !belongsTo(lineage, each));
   const otherClusters = [...new Set(others.map(({ cluster }) => cluster))];

@@ -11,6 +11,7 @@ import { type BackupParts, folderOf, presentState, type TaskContext } from "./co
 import { downloadData, uploadData } from "./data-snapshot.ts";
 import { openRepository, snapshotsToRestore } from "./repository.ts";
 import type { BackupTask } from "./requests.ts";
+import type { Access } from "./restic.ts";
 import { restoreCluster } from "./restoration.ts";
 import { recordNamed, planVolume, usualTarget } from "./restore-plan.ts";
 import { snapshotView } from "./snapshots.ts";
@@ -18,6 +19,7 @@ import { uploadState } from "./state-snapshot.ts";
 import { addTarget, listingOf, targetNamed } from "./targets.ts";
 import { keepUp } from "./upkeep.ts";
 import { otherWriter } from "./writers.ts";
+import { beginClone } from "./clone-start.ts";
 
 const MAX_CACHE_BYTES = 1 << 30;
 
@@ -63,6 +65,7 @@ export class RepositoryWork {
     return this.#withCache(async () => {
       const state = await presentState(context);
       if (task.kind === "add") return addTarget(context, task.name, task.input);
+      if (task.kind === "clone") return beginClone(context, task);
       if (task.kind === "snapshots") {
         const { snapshots } = await listingOf(context, targetNamed(state, task.name));
         // A round may have begun meanwhile.
@@ -90,6 +93,18 @@ export class RepositoryWork {
         { target, all, nowMs: Date.now() - state.dateOffsetMs },
         task.input,
       );
+    });
+  }
+
+  /** Opens a repository for a caller that reads it. */
+  use<Result>(
+    where: Omit<Access, "cache">,
+    read: (access: Access) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#withCache(async (cache) => {
+      await this.#parts.ensureProgram("restic", where.signal);
+      await openRepository({ ...where, cache });
+      return read({ ...where, cache });
     });
   }
 

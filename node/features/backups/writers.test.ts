@@ -135,3 +135,15 @@ test("a target that is added again knows its rounds, unless there were two write
   });
   expect(adopted(CLONED).foreign).toEqual(["b5", "b4", "a3", "a2"]);
 });
+
+test.for(["a5 a3", "a5 a3 a4", "a5 a4 a3", "a3 a5 a4"])(
+  "the data of the last of the rounds %s stays, though the date has jumped back",
+  (own) => {
+    const snapshots = own
+      .split(" ")
+      .flatMap((_, at, all) => round(all.slice(0, at + 1).join(" ")))
+      .toSorted((a, b) => b.dateMs - a.dateMs);
+    const ids = toForget({ snapshots, remains: [] }, writer(own), NOW_MS);
+    expect(ids).not.toContain(`${own.slice(-2)}data`);
+  },
+);

@@ -6,6 +6,7 @@ import type { Inbox } from "../../local-node.ts";
 import { type DiskFigures, diskPressure } from "../../machine/disk-pressure.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import type { FullDisks } from "../output/full-disks.ts";
+import type { DiskProbe } from "../../machine/disk-probe.ts";
 
 /** How often the disks are measured. */
 const MEASURE_MS = 5_000;
@@ -18,6 +19,7 @@ const FULL_BYTES = 1024 * 1024;
 interface Parts {
   readonly fullDisks: Pick<FullDisks, "note">;
   readonly engines: Pick<Engines, "storage">;
+  readonly diskProbe: Pick<DiskProbe, "folders">;
   readonly loop: Inbox;
   readonly log: (line: string) => void;
 }
@@ -28,7 +30,7 @@ interface Parts {
  */
 export function followDisks(
   settings: NodeSettings,
-  { engines, loop, log, fullDisks }: Parts,
+  { engines, loop, log, fullDisks, diskProbe }: Parts,
 ): () => void {
   const stop = new AbortController();
   const { signal } = stop;
@@ -43,6 +45,7 @@ export function followDisks(
       // the cause.
       engineFolders = await storage.folders().catch(() => engineFolders);
     }
+    diskProbe.folders = [settings.dataDir, ...engineFolders];
     const disks = [
       ...(await Promise.all(engineFolders.map((folder) => measure("engine", folder)))).flat(),
       ...(await measure("data", settings.dataDir)),

@@ -18,7 +18,8 @@ export async function volumeFacts(
 }
 
 /**
- * Tells the core whenever the engine's volumes change. Returns a function that stops the reporting.
+ * Tells the core whenever the engine's volumes or Compose projects change. Returns a function that
+ * stops the reporting.
  */
 export function reportVolumes(
   docker: EnginePresence,
@@ -39,6 +40,13 @@ export function reportVolumes(
   if (docker.kind === "there") {
     void import("../../../runtime/docker/volumes.ts").then(({ followVolumes }) =>
       followVolumes(docker.address, tell, stop.signal),
+    );
+    void import("../../../runtime/docker/compose-project.ts").then(({ followProjects }) =>
+      followProjects(
+        docker.address,
+        (composeProjects) => loop.deliver({ kind: "new-facts", facts: { composeProjects } }),
+        stop.signal,
+      ),
     );
   }
   return () => stop.abort();

@@ -166,3 +166,53 @@ test("the holders are asked once about each tag, and never about a digest", asyn
   await resolver.resolve(jobPut("j", pinned, ...tagged).spec, 10_000);
   expect(asked).toEqual([["app:1"]]);
 });
+
+test("for one service, the engine is asked once, while the holders answer", async () => {
+  const asked: string[] = [];
+  const local = async () => (asked.push("engine"), BUILT);
+  const resolver = new ImageResolver({
+    local: NodeWorld.founded(2).a,
+    job: () => Promise.resolve(undefined),
+    network: { isConnected: () => false },
+    engines: { images: { ...UNUSED, local, pinned: unused, remote: unused } },
+    vault: { login: () => Promise.resolve(null) },
+    ask: unused,
+    survey: unused,
+    artifacts: { find: async () => (asked.push("holders"), { held: [], blobs: [] }) },
+  });
+  const { spec } = jobPut("j", serviceSpec("s", { image: "app:1" }));
+  expect((await resolver.resolveInSeries(spec, 10_000)).images).toMatchObject([{ pin: BUILT }]);
+  expect(asked.splice(0)).toEqual(["engine", "holders"]);
+  // Advice needs the engine's image even if the service's policy does not.
+  const pulled = jobPut("j", serviceSpec("s", { image: "app:1", pull: { kind: "always" } })).spec;
+  const offers = [{ service: "s", image: "app:1", build: null, local: null }];
+  await resolver.advise(pulled, { offers, pull: false, architectures: [["x64"]] }, 10_000);
+  expect(asked).toContain("engine");
+});
+
+test.each([
+  ["job", false, [hash("7")]],
+  ["job", true, []],
+  ["engine", false, []],
+] as const)(
+  "without a registry, a new job gets what a %s has sent (must be public: %s)",
+  async (origin, mustBePublic, expected) => {
+    const about = { kind: "image", name: "app", key: hash("7"), architecture: "x64" } as const;
+    const manifest = { ...about, blobs: [], origin, createdMs: 2, addedAtMs: 1 };
+    const images = { ...UNUSED, local: async () => null, pinned: async () => null };
+    const resolver = new ImageResolver({
+      local: NodeWorld.founded(2).a,
+      job: () => Promise.resolve(undefined),
+      network: { isConnected: () => false },
+      engines: { images: { ...images, remote: () => Promise.reject(new Error("denied")) } },
+      vault: { login: () => Promise.resolve(null) },
+      ask: () => expect.unreachable(),
+      survey: async () => [],
+      artifacts: { find: async () => ({ held: [{ manifest, nodes: [] }], blobs: [] }) },
+    });
+    const { spec } = jobPut("j", serviceSpec("s", { image: "app" }));
+    const found = await resolver.resolve(spec, 10_000, () => mustBePublic);
+    expect(found.images.map(({ pin }) => pin.content)).toEqual(expected);
+    expect(found.remarks).toHaveLength(expected.length);
+  },
+);

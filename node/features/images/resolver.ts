@@ -30,7 +30,7 @@ import type { Peers } from "../../network/peers/peers.ts";
 import type { Vault } from "../secrets/vault.ts";
 import { adviseAll, type Question } from "./advice.ts";
 import { type Choice, chooseImage, type Copies, type Sources } from "./choice.ts";
-import type { Survey } from "./survey.ts";
+import type { Survey, Surveys } from "./survey.ts";
 import { serviceNamed } from "../../../state/jobs/service-index.ts";
 
 /** How long a request waits for engines and registries. Docker Hub often needs two seconds. */
@@ -101,7 +101,10 @@ interface Round {
   /** When the time for all questions to other nodes is up, by `performance.now()`. */
   readonly endMs: number;
   readonly ask: (image: string) => Promise<Answer>;
+  /** The image that the service's tag has in this node's engine, if that counts. */
+  readonly own: (service: ServiceSpec) => Promise<LocalImage | null>;
   readonly mustBePublic: MustBePublic;
+  readonly surveys: Surveys;
 }
 
 export interface ResolverParts {
@@ -240,11 +243,23 @@ export class ImageResolver {
       answers.set(image, answer);
       return answer;
     };
+    const only = job.services[1] ? undefined : job.services[0];
+    // The engine answers while the holders do, because a stack has a request for each service.
+    const isTag = only?.image && usesLocal(only) && parseImage(only.image).digest === null;
+    const early = isTag ? this.#own(only) : null;
+    const own: Round["own"] = (service) => early ?? this.#own(service);
     const [old, pushed] = await Promise.all([
-      this.#parts.job(job.name, limitMsOf(leftMs), job.services[1] ? undefined : job.services[0]),
+      this.#parts.job(job.name, limitMsOf(leftMs), only),
       this.#pushed(job, leftMs),
     ]);
-    return { old, pushed, endMs, ask, mustBePublic };
+    return { old, pushed, endMs, ask, own, mustBePublic, surveys: new Map() };
+  }
+
+  async #own(service: ServiceSpec): Promise<LocalImage | null> {
+    const { image, options } = service;
+    if (image === null || !usesLocal(service)) return null;
+    const found = this.#parts.engines.images?.local(image, options.platform ?? null);
+    return (await found?.catch(() => null)) ?? null;
   }
 
   async #resolve(
@@ -266,7 +281,11 @@ export class ImageResolver {
       const choice = await (msUntil(endMs) === 0
         ? LATE
         : Promise.race([this.#choose(service, round), tooLate]));
-      if (choice?.kind === "failed") failures.push({ ...choice, service: name, image });
+      const held = choice?.kind === "failed" ? lastResort(service, round) : undefined;
+      if (held !== undefined) {
+        remarks.push(heldRemark(service));
+        images.push({ service: name, source: "engine", pin: this.#pinOf(asLocal(held)) });
+      } else if (choice?.kind === "failed") failures.push({ ...choice, service: name, image });
       if (choice?.kind !== "found") return;
       if (round.pushed === null && choice.source === "registry") remarks.push(doubtRemark(service));
       if (choice.hasOlder) remarks.push(olderRemark(service));
@@ -289,15 +308,11 @@ export class ImageResolver {
     const { images } = this.#parts.engines;
     const { old } = round;
     const present = presentPin(old, service);
-    const usesLocal = pull === undefined || pull.kind === "never";
     const lastMs = old?.refreshed?.find((each) => each.service === name)?.atMs ?? -Infinity;
-    const own = usesLocal ? await images?.local(image, platform).catch(() => null) : null;
-    const wanted = architectureOf(platform ?? undefined);
-    const sent = (round.pushed ?? []).filter(
-      (each) => isSameName(each.name, image) && (wanted === "" || each.architecture === wanted),
-    );
+    const own = await round.own(service);
+    const sent = sentFor(service, round);
     // The image of an earlier `orch run` counts only through its pin, so --pull can replace it.
-    const pushed = usesLocal && sent[0]?.origin === "push" ? asLocal(sent[0]) : undefined;
+    const pushed = usesLocal(service) && sent[0]?.origin === "push" ? asLocal(sent[0]) : undefined;
     const presentKey = present && imageKeyOf({ image, imagePin: present });
     const held = {
       tagged: null,
@@ -313,7 +328,7 @@ export class ImageResolver {
       return { ...ofJob, local: null, pinned: async () => null, others: async () => [] };
     return {
       ...ofJob,
-      local: laterOf(own ?? null, pushed),
+      local: laterOf(own, pushed),
       pinned: async () => {
         // A copy from the holders never had the tag, so it does not show that the tag has moved.
         const copy = presentKey && travelName(image, presentKey);
@@ -341,7 +356,7 @@ export class ImageResolver {
     const { featureLevel, memberList } = this.#parts.local.node;
     const limitMs = Math.min(SURVEY_MS, msUntil(round.endMs));
     if (featureLevel < 2 || memberList.others("all").length === 0 || limitMs === 0) return [];
-    return this.#parts.survey(service, pin, limitMs);
+    return this.#parts.survey(service, pin, limitMs, round.surveys);
   }
 
   /** The images that clients have sent under the job's names, the latest first. */
@@ -413,6 +428,33 @@ export class ImageResolver {
     );
     return Promise.race([images.checkLogin(host, login), late]);
   }
+}
+
+function usesLocal({ pull }: ServiceSpec): boolean {
+  return pull === undefined || pull.kind === "never";
+}
+
+function sentFor({ image, options }: Tagged, { pushed }: Round): readonly Manifest[] {
+  const wanted = architectureOf(options.platform);
+  return (pushed ?? []).filter(
+    (each) => isSameName(each.name, image) && (wanted === "" || each.architecture === wanted),
+  );
+}
+
+/** After a cluster's restore, only the holders have the image of an earlier `orch run`. */
+function lastResort(service: Tagged, round: Round): Manifest | undefined {
+  const { name, image, pull } = service;
+  const isKnown = (round.old && serviceNamed(round.old.spec, name))?.image === image;
+  if (isKnown || pull !== undefined || round.mustBePublic(image)) return undefined;
+  return sentFor(service, round)[0];
+}
+
+function heldRemark({ name, image }: Tagged): Remark {
+  return {
+    service: name,
+    message: `no engine or registry gives ${image}, so ${name} gets the last one that was sent to the cluster`,
+    hint: "`orch image ls` shows it.",
+  };
 }
 
 function asLocal({ key, createdMs }: Manifest): LocalImage {

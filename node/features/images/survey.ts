@@ -30,11 +30,15 @@ export const IMAGE = {
 } as const;
 type ImageQuestion = z.infer<typeof IMAGE.schema>;
 
+/** The surveys of one request, by question and nodes. Its services often share an image. */
+export type Surveys = Map<string, Promise<ReadonlyMap<string, Copies>>>;
+
 /** Asks the nodes that may run a service about its image, and returns what they answer in time. */
 export type Survey = (
   service: ServiceSpec,
   pin: ImagePin | null,
   limitMs: number,
+  begun: Surveys,
 ) => Promise<readonly Copies[]>;
 
 /** Returns those of the nodes whose engines have the service's pinned image. Never throws. */
@@ -47,12 +51,16 @@ export function imageSurvey(
 ): { readonly copies: Survey; readonly locate: Locate } {
   const ask = peers.question(IMAGE, (question) => copiesOn(engines.images, question));
   return {
-    copies: async (service, pin, limitMs) => {
+    copies: async (service, pin, limitMs, begun) => {
       const query = { kind: "eligible-nodes", service } as const;
       const response = await local.request({ kind: "read", query, stale: false }, limitMs);
       if (response.kind === "refused") return [];
       const nodes = namedNodesSchema.parse(response.body);
-      return [...(await ask.all(nodes, questionFor(service, pin), limitMs)).values()];
+      const question = questionFor(service, pin);
+      const key = JSON.stringify([question, nodes]);
+      const answers = begun.get(key) ?? ask.all(nodes, question, limitMs);
+      begun.set(key, answers);
+      return [...(await answers).values()];
     },
     locate: async (service, nodes) => {
       const named = nodes.map((id) => ({ id, name: id }));

@@ -17,6 +17,8 @@ import { type IngressRecords } from "./records.ts";
 import { type FleetFacts, proxyView } from "./views.ts";
 import { runsProxy } from "../../../state/ingress/proxies.ts";
 import { isWorker } from "../../../state/nodes/role.ts";
+import { isAvoided } from "../../../state/nodes/degradation.ts";
+import type { PageReport } from "./page-process.ts";
 
 const RENEW_MS = 30_000;
 const REPORT_MS = 2_000;
@@ -76,10 +78,9 @@ export class Fleet {
   /** Asks the nodes whose plans are outdated. It does not wait, so a slow node delays no other. */
   tell(nowMs: number = performance.now()): void {
     const { nodes } = this.#parts.state();
-    for (const id of this.#members.keys())
-      if (nodes.get(id)?.liveness !== "ready") this.#members.delete(id);
+    for (const id of this.#members.keys()) if (!getsPlans(nodes.get(id))) this.#members.delete(id);
     for (const node of nodes.values()) {
-      if (node.liveness !== "ready") continue;
+      if (!getsPlans(node)) continue;
       const [member, wish] = [
         this.#members.get(node.id) ?? { isAsked: false },
         this.#wishFor(node),
@@ -124,6 +125,7 @@ export class Fleet {
     const proxies: ProxyView[] = [];
     const errors: RecentErrors[] = [];
     const sick: SickTask[] = [];
+    const pages = new Map<string, PageReport>();
     const tallies: (readonly [string, Tally])[] = [];
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
     for (const node of state.nodes.values()) {
@@ -138,6 +140,7 @@ export class Fleet {
       errors.push(...(report?.errors ?? []));
       if (wish !== null && report?.applied) this.#applied.set(node.id, new Map(report.applied));
       else if (wish === null || report) this.#applied.delete(node.id);
+      if (report?.page) pages.set(node.id, report.page);
       sick.push(...(report?.sick ?? []));
       tallies.push(...(report?.tallies ?? []));
       if (!confirmed || !report || report.version === null) continue;
@@ -154,6 +157,7 @@ export class Fleet {
       applied: this.#applied,
       tallies,
       sick,
+      pages,
     };
   }
 
@@ -204,6 +208,11 @@ export class Fleet {
     if (this.#survey !== null)
       this.#survey.untilMs = performance.now() + named.length * REPORT_AGE_MS;
   }
+}
+
+/** A node whose link comes and goes is mostly down, but must learn that it is degraded. */
+function getsPlans(node: NodeRecord | undefined): boolean {
+  return node !== undefined && (node.liveness === "ready" || isAvoided(node));
 }
 
 function isSame(a: Wish | undefined, b: Wish): boolean {

@@ -1,4 +1,4 @@
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { type ErrorWatch, judgeErrors, NO_ERRORS } from "../../../conditions/server-errors.ts";
@@ -12,7 +12,7 @@ import {
 } from "../../../contract/ingress.ts";
 import type { RequestEntry, RouteCounts } from "../../../contract/requests.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { certifiedDomainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
+import { type IngressSettings } from "../../../state/ingress/routes.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { INGRESS_PREFIX } from "../../../state/names.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
@@ -22,6 +22,7 @@ import type { Overlay } from "../overlay/overlay.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Asker, NamedNode } from "../../network/peers/request.ts";
 import { Repeated } from "../../../io/repeated.ts";
+import { onPulse } from "../../../runtime/pulse.ts";
 import type { Vault } from "../secrets/vault.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import type { TaskPorts } from "../streams/task-ports.ts";
@@ -56,7 +57,9 @@ import {
   type LoggingNode,
 } from "./traffic/cluster-log.ts";
 import { COUNTS } from "./traffic/requests.ts";
-import { domainViews } from "./views.ts";
+import { certifiedDomains } from "./page-offer.ts";
+import { PageProcess } from "./page-process.ts";
+import { type DomainFacts, domainViews, type FleetFacts, pageView } from "./views.ts";
 import { runsProxy } from "../../../state/ingress/proxies.ts";
 
 /** How often a log holder looks whether it has become the manager, with and without an ingress. */
@@ -117,7 +120,7 @@ export class Ingress {
   readonly #releases: ReleaseProbes;
   readonly #askProxy: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   readonly #askManager: Asker<Asked, { body: unknown }>;
-  readonly #looks: Repeated = new Repeated(() => this.#look());
+  readonly #looks: Repeated = new Repeated(() => this.#look(), onPulse);
   readonly #surveyor: Surveyor;
   #led: { readonly term: number; readonly fleet: Fleet } | null = null;
   #errors: ErrorWatch = NO_ERRORS;
@@ -139,7 +142,12 @@ export class Ingress {
     const source = new PlanSource(peers, local, records, this.#offers);
     const accessLog = new AccessLog(join(settings.dataDir, "access-log"));
     [this.#accessLog, this.#readLog] = [accessLog, nodeReader(peers, accessLog)];
-    this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, accessLog, log });
+    const page = new PageProcess({
+      folder,
+      apiSocket: resolve(settings.dataDir, "orch.sock"),
+      log,
+    });
+    this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, accessLog, page, log });
     const firewall = new FirewallCheck(parts.closedPorts, () => this.#floating.vrrpDevice);
     const reportOf = async (hasNews: boolean, patienceMs?: number): Promise<ProxyReport> => {
       const report = await (hasNews ? this.#fetcher.renew() : this.#proxy.status(patienceMs));
@@ -299,15 +307,17 @@ export class Ingress {
       throw new OrchError(fault("forbidden", `Node ${from} is a worker`, "Ask a full member."));
     switch (about) {
       case "certificates":
-        return certificatesOf(records, certifiedDomainsOf(replica.state.jobs.values()));
+        return certificatesOf(records, certifiedDomains(replica.state));
       case "root":
         return this.#issuer.root();
       case "renew":
         await this.#issuer.renew(domain);
         return null;
       case "status": {
-        const { proxies } = await this.#fleet.survey();
-        return { proxies, settings: records.settings(), ...this.#failover.view(proxies) };
+        const fleet = await this.#fleet.survey();
+        const [{ proxies }, page] = [fleet, pageView(this.#factsOf(fleet))];
+        const more = { ...this.#failover.view(proxies), ...(page && { page }) };
+        return { proxies, settings: records.settings(), ...more };
       }
       case "domains":
         return (await this.#survey()).routes;
@@ -320,17 +330,8 @@ export class Ingress {
     this.#releases.refresh(replica.state);
     if (records.settings()?.isEnabled === true) await this.#probes.refresh(replica.state);
     const fleet = await this.#fleet.survey();
-    const nowMs = Date.now();
-    const choose = certificateChooser(records, nowMs);
-    const views = domainViews({
-      state: replica.state,
-      settings: records.settings(),
-      fleet,
-      nowMs,
-      certificateOf: (name) => choose(name)?.view ?? null,
-      resultOf: (probes) => this.#probes.resultOf(probes),
-      standing: (name) => this.#issuer.standing(name),
-    });
+    const facts = this.#factsOf(fleet);
+    const [views, page] = [domainViews(facts), pageView(facts)];
     const { proxies, errors = [], tallies = [] } = fleet;
     const { watch, routes } = judgeErrors(this.#errors, views, errors, performance.now());
     this.#errors = watch;
@@ -342,6 +343,22 @@ export class Ingress {
       tallies: summed,
       probes: this.#releases.refresh(replica.state, summed),
       ...this.#failover.view(proxies),
+      ...(page && { page }),
+    };
+  }
+
+  #factsOf(fleet: FleetFacts): DomainFacts {
+    const nowMs = Date.now();
+    let choose: ReturnType<typeof certificateChooser> | undefined;
+    return {
+      state: this.#parts.loop.node.replica.state,
+      settings: this.#records.settings(),
+      fleet,
+      nowMs,
+      certificateOf: (name) =>
+        (choose ??= certificateChooser(this.#records, nowMs))(name)?.view ?? null,
+      resultOf: (probes) => this.#probes.resultOf(probes),
+      standing: (name) => this.#issuer.standing(name),
     };
   }
 
@@ -391,14 +408,16 @@ export class Ingress {
 
   async #look(): Promise<number> {
     if (this.#records.settings() === null) return LOOK_MS.unused;
+    if (!this.#parts.loop.node.isManager) {
+      this.#led = null;
+      return LOOK_MS.used;
+    }
     const startMs = performance.now();
-    if (!this.#parts.loop.node.isManager) this.#led = null;
-    else
-      try {
-        this.#fleet.tell();
-      } catch (error) {
-        this.#logOnce(error);
-      }
+    try {
+      this.#fleet.tell();
+    } catch (error) {
+      this.#logOnce(error);
+    }
     await delay((performance.now() - startMs) * REST_FACTOR, null, { ref: false });
     return LOOK_MS.used;
   }

@@ -118,6 +118,7 @@ export class PlanSource {
       domains: [...offer.domains],
       ...(offer.awaited && { awaited: offer.awaited }),
       ...(offer.guarding && { guards: offer.guarding.guards }),
+      ...(offer.page && { page: offer.page }),
     };
     return { plan: { ...plan, ...floatingOf(replica.state, this.#records, node) }, pairs: [] };
   }

@@ -2,8 +2,8 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
-import { certifiedDomainsOf, dnsFor, domainsOf } from "../../../state/ingress/routes.ts";
-import { isWildcard } from "../../../state/names.ts";
+import { dnsFor, domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
+import { INGRESS_SETTINGS, isWildcard } from "../../../state/names.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries } from "../../../state/overlay/membership.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
@@ -17,7 +17,9 @@ import { certificateChooser, thumbprintOf } from "./certificates/choice.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { type GuardOffer, guardOffer, guardsSchema } from "./guards/offer.ts";
 import type { IngressRecords } from "./records.ts";
-import { runsProxy } from "../../../state/ingress/proxies.ts";
+import { runsProxy, settingsIn } from "../../../state/ingress/proxies.ts";
+import { isAvoided } from "../../../state/nodes/degradation.ts";
+import { certifiedDomains, type PageOffer, pageOffer, pageOfferSchema } from "./page-offer.ts";
 
 /** The choice of a certificate also changes with the date. */
 const OFFER_AGE_MS = 60_000;
@@ -26,7 +28,7 @@ type Records = Pick<IngressRecords, "all" | "get" | "settings" | "open">;
 
 const digestSchema = z.string().regex(/^[0-9a-f]{16}$/);
 
-/** What a node's proxy needs besides the rows of the overlay. It has no private keys. */
+/** What a node's proxy needs besides the rows of the overlay. It has no keys of certificates. */
 export const planSchema = z.object({
   settings: ingressSettingsSchema,
   /** Whether load balancers are to send requests to this node. */
@@ -44,7 +46,10 @@ export const planSchema = z.object({
   hasHook: since(3, z.literal(true).optional()),
   /** Another healthy node could take the address. */
   hasHeir: since(3, z.literal(true).optional()),
+  /** The node is degraded, and a healthy one runs a proxy. */
+  isDegraded: since(4, z.literal(true).optional()),
   guards: since(3, guardsSchema.optional()),
+  page: since(4, pageOfferSchema.optional()),
 });
 export interface Plan extends DataOf<typeof planSchema> {}
 
@@ -56,6 +61,7 @@ export interface Offer {
   /** By digest. */
   readonly pairs: ReadonlyMap<string, KeyPair>;
   readonly guarding?: GuardOffer | undefined;
+  readonly page?: PageOffer | undefined;
 }
 
 const DIGESTS: WeakMap<KeyPair, string> = new WeakMap();
@@ -92,6 +98,7 @@ export class Offers {
       old?.thumbprint === next.thumbprint &&
       same([...old.domains], [...next.domains]) &&
       same(old.awaited, next.awaited) &&
+      same(old.page, next.page) &&
       same(old.guarding, next.guarding);
     this.#offer = isKept ? old : next;
     this.#untilMs = performance.now() + OFFER_AGE_MS;
@@ -105,13 +112,15 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
   const guarding = guardOffer(state, (key, data) => records.open(key, data));
   // A guarded domain that an update removes must not go to a wildcard while its old tasks run.
   const guarded = guarding?.guards.routes.map(({ domain }) => domain) ?? [];
-  for (const domain of new Set([...domainsOf(state.jobs.values()), ...guarded].toSorted())) {
+  const page = pageOffer(state, records);
+  const all = [...domainsOf(state.jobs.values()), ...guarded, ...(page ? [page.domain] : [])];
+  for (const domain of new Set(all.toSorted())) {
     const pair = choose(domain)?.pair;
     domains.set(domain, pair === undefined ? null : digestOf(pair));
     if (pair !== undefined) pairs.set(digestOf(pair), pair);
   }
   const isOrdered = records.settings()?.authority.kind === "acme" && state.featureLevel >= 3;
-  const awaited = certifiedDomainsOf(isOrdered ? state.jobs.values() : []).filter(
+  const awaited = (isOrdered ? certifiedDomains(state) : []).filter(
     (domain) =>
       domains.get(domain) === null && !isWildcard(domain) && !dnsFor(records.settings(), domain),
   );
@@ -121,13 +130,30 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
     ...(awaited.length > 0 && { awaited }),
     pairs,
     guarding,
+    page,
   };
 }
 
 /** Why load balancers are to keep away from a node. Null if they may use it. */
-export function whyUnhealthy(state: ClusterState, node: NodeRecord): "overlay" | "drain" | null {
+export function whyUnhealthy(
+  state: ClusterState,
+  node: NodeRecord,
+): "overlay" | "drain" | "degraded" | null {
   if (!carries(node) && [...state.nodes.values()].some(carries)) return "overlay";
-  return node.leaving || node.shutdown || node.availability === "draining" ? "drain" : null;
+  if (node.leaving || node.shutdown || node.availability === "draining") return "drain";
+  if (!isAvoided(node)) return null;
+  const settings = settingsIn(state.configs.get(INGRESS_SETTINGS)?.data ?? "");
+  const isBetter = (other: NodeRecord): boolean =>
+    !isAvoided(other) && isHealthyProxy(state, settings, other);
+  return state.nodes.values().some(isBetter) ? "degraded" : null;
+}
+
+function isHealthyProxy(
+  state: ClusterState,
+  settings: IngressSettings | null,
+  node: NodeRecord,
+): boolean {
+  return node.liveness === "ready" && runsProxy(settings, node) && !whyUnhealthy(state, node);
 }
 
 /** The part of a node's plan that is about the floating address. */
@@ -135,16 +161,14 @@ export function floatingOf(
   state: ClusterState,
   records: Pick<IngressRecords, "settings" | "failover">,
   node: NodeRecord,
-): Pick<Plan, "address" | "hasHook" | "hasHeir"> {
+): Pick<Plan, "address" | "hasHook" | "hasHeir" | "isDegraded"> {
   const { address, hook } = records.failover() ?? {};
   const isHeir = (other: NodeRecord): boolean =>
-    other.id !== node.id &&
-    other.liveness === "ready" &&
-    runsProxy(records.settings(), other) &&
-    whyUnhealthy(state, other) === null;
+    other.id !== node.id && isHealthyProxy(state, records.settings(), other);
   return {
     ...(address && { address }),
     ...(hook && { hasHook: true }),
     ...(address && state.nodes.values().some(isHeir) && { hasHeir: true }),
+    ...(address && whyUnhealthy(state, node) === "degraded" && { isDegraded: true }),
   };
 }

@@ -129,6 +129,18 @@ test.for(VERSIONS)("a GET that kills its worker is repeated at most once (%s)", 
   expect(times(path)).toBeLessThanOrEqual(2);
 });
 
+test.for([{}, { isSticky: true }] as const)(
+  "it never reaches both of two tasks (%o)",
+  async (options) => {
+    await setRows(rowsOf(options, A, B));
+    for (const version of VERSIONS) {
+      const path = `/kills?two${version}${Object.keys(options).join()}`;
+      expect(await curlVia(HOST, version, `${SHOP}/?[1-9]`, SHOP + path)).toMatch(/ 502$/);
+      expect(times(path)).toBe(1);
+    }
+  },
+);
+
 test("nor does Chromium repeat it more often", async () => {
   const browser = await launchBrowser(`MAP shop.test ${HOST}`);
   onTestFinished(() => browser.close());

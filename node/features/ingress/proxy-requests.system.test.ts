@@ -29,6 +29,7 @@ import { PROGRAM_PATH } from "../overlay/command.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { Admin, certificateFile, pemOf } from "./haproxy/admin.ts";
 import { endHaproxy, proxyFolder, retireOthers } from "./haproxy/process.ts";
+import { INNER_FOLDER } from "./haproxy/setup.ts";
 import { Proxy } from "./proxy.ts";
 
 /* What a client and a task see of each other's failures. See decision 0098. */
@@ -329,6 +330,17 @@ test("a connection from before a reload is served, and gets a 502 too", async ()
   const [first, second] = [await keptConnection(), await keptConnection()];
   await supply(proxy, { loadBalancers: [NOBODY] });
   expect([await first("/pay"), await second("/closes"), arrived.length]).toEqual([200, 502, 2]);
+});
+
+test("a request that has reached the inner hop just before a reload is served", async () => {
+  const socket = connect(join(folder, INNER_FOLDER, "hop.sock"));
+  onTestFinished(() => void socket.destroy());
+  const headers = { host: "shop.test", expect: "100-continue", "content-length": 1 };
+  const slow = request({ createConnection: () => socket, method: "POST", headers });
+  await once(slow, "continue");
+  await proxy.reload();
+  const [late] = await once(slow.end("a"), "response");
+  expect([late.statusCode, await text(late)]).toEqual([200, "fine"]);
 });
 
 test.for([

@@ -46,6 +46,7 @@ import { type Layout, Pools, weightsOf } from "./pools.ts";
 import type { AccessLog } from "./traffic/access-log.ts";
 import { LogReceiver } from "./traffic/log-receiver.ts";
 import { RouteCounter } from "./traffic/route-counter.ts";
+import { type PageProcess, pageReportSchema } from "./page-process.ts";
 
 /** How often HAProxy is checked, or a failed start is repeated. Its end is noticed at once. */
 const CHECK_MS = 5_000;
@@ -89,6 +90,7 @@ export const proxyReportSchema = z.object({
   applied: since(3, appliedSchema.optional()),
   tallies: since(3, talliesSchema.optional()),
   sick: since(4, z.array(sickTaskSchema).optional()),
+  page: since(4, pageReportSchema.optional()),
 });
 export interface ProxyReport extends DataOf<typeof proxyReportSchema> {}
 
@@ -98,6 +100,7 @@ export interface ProxyParts {
   readonly publish: string;
   readonly overlay: Pick<Overlay, "directory" | "silent">;
   readonly accessLog: Pick<AccessLog, "take" | "noteSkipped">;
+  readonly page?: Pick<PageProcess, "follow" | "report">;
   readonly log: (line: string) => void;
 }
 
@@ -246,6 +249,7 @@ export class Proxy {
     await this.#rounds.now();
     this.#hasMore = false;
     this.#forget();
+    this.#parts.page?.follow(undefined);
     this.#counter.save();
     await this.#receiver.close();
     if (isForGood) await this.#end();
@@ -256,7 +260,9 @@ export class Proxy {
     const shortage = this.#shortage && { shortage: this.#shortage };
     const errors = this.#counter.recentErrors(performance.now());
     const sick = this.#process === null ? [] : this.#pools.sick;
+    const page = this.#parts.page?.report;
     const rest = {
+      ...(page && { page }),
       ...shortage,
       ...(sick.length > 0 && { sick }),
       ...(errors.length > 0 && { errors }),
@@ -286,6 +292,7 @@ export class Proxy {
 
   async #end(): Promise<void> {
     this.#forget();
+    this.#parts.page?.follow(undefined);
     [this.#problem, this.#applied] = [null, undefined];
     if (!existsSync(this.#parts.folder)) return;
     await endHaproxy(this.#parts.folder, "finish");
@@ -297,6 +304,7 @@ export class Proxy {
     this.#noteNeeds(plan);
     if (plan !== undefined && performance.now() >= this.#checkAtMs) await this.#check(plan);
     this.#applied = this.#process === null ? undefined : (this.#applied ?? []);
+    this.#parts.page?.follow(this.#process === null ? undefined : plan?.page);
     if (this.#process === null) return;
     const [lacked, lacking] = [this.#lacked, this.#lackingSecrets(plan)];
     this.#lacked = lacking;
@@ -379,6 +387,7 @@ export class Proxy {
     this.#checkAtMs = performance.now() + CHECK_MS;
     const setup = {
       ...setupOf(plan.settings, this.#parts.publish),
+      pageDomain: plan.page?.domain,
       backends: this.#backends,
       headerNames: [...this.#headerNames].toSorted(),
       userlists:

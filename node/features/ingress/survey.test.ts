@@ -95,6 +95,14 @@ test("failing proxies are named, and domains with one cause share a finding", as
   ]);
 });
 
+test("the published page is checked like a route, and its certificate has metrics", async () => {
+  const { domain, url, state, certificate, nextAttemptAt } = domainView({ domain: "orch.test" });
+  const page = { domain, url, state, certificate, nextAttemptAt, problem: DNS };
+  const { findings, series } = await told({ ...ingressView({}), page }, []);
+  expect(findings).toEqual([": orch.test: The name does not exist. Add a record."]);
+  expect(series?.join()).toContain("orch_certificate_expiry_timestamp_seconds");
+});
+
 test("an answer that fails is reported, and the other one stays", async () => {
   expect(
     await told(ingressView({}), new OrchError(fault("key-missing", "No key", "Wait."))),

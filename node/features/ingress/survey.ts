@@ -1,4 +1,4 @@
-import type { DomainView, ProxyView } from "../../../contract/ingress.ts";
+import type { DomainView, PageView, ProxyView } from "../../../contract/ingress.ts";
 import { type Fault, faultOf } from "../../../lib/errors.ts";
 import type { Ingress } from "./ingress.ts";
 
@@ -7,6 +7,7 @@ export interface IngressSurvey {
   readonly proxies: readonly ProxyView[];
   /** Without those of stopped services. */
   readonly routes: readonly DomainView[];
+  readonly page?: PageView | undefined;
   /** Why one of the lists is missing. */
   readonly fault: Fault | null;
 }
@@ -28,6 +29,7 @@ export async function surveyIngress(ingress: Surveyed, timeoutMs: number): Promi
   return {
     proxies: proxies.filter(({ state }) => state !== "off"),
     routes: domains?.filter(({ state }) => state !== "stopped") ?? [],
+    page: status?.page,
     // Below feature level 2 there is no ingress.
     fault: faults.find(({ code }) => code !== "too-old") ?? null,
   };

@@ -1,7 +1,7 @@
 import { onPulse } from "../../../runtime/pulse.ts";
 import type { Answers } from "../../../state/ingress/answers.ts";
 import type { Tallies } from "../../../state/jobs/canary.ts";
-import type { DomainView, FailoverView, ProxyView } from "../../../contract/ingress.ts";
+import type { DomainView, FailoverView, PageView, ProxyView } from "../../../contract/ingress.ts";
 import { Repeated } from "../../../io/repeated.ts";
 
 /** How often a node looks whether it has become the manager, or a survey is due. */
@@ -16,6 +16,7 @@ export interface Survey {
   readonly proxies: readonly ProxyView[];
   readonly routes: readonly DomainView[];
   readonly failover?: FailoverView;
+  readonly page?: PageView;
   readonly tallies?: Tallies;
   readonly probes?: Answers["probes"];
 }

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { pageConditions } from "../../../conditions/ingress.ts";
 import type { CertificateView, ProxyView } from "../../../contract/ingress.ts";
 import { present } from "../../../lib/assert.ts";
 import type { Route } from "../../../state/ingress/routes.ts";
@@ -6,7 +7,7 @@ import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
 import { shortageOf } from "./haproxy/process.ts";
 import type { ProbeOutcome } from "./probes/request.ts";
-import { type DomainFacts, domainViews, proxyView } from "./views.ts";
+import { type DomainFacts, domainViews, pageView, proxyView } from "./views.ts";
 
 const DAY_MS = 86_400_000;
 const PROBLEM = { message: "It is broken", hint: "" };
@@ -155,4 +156,29 @@ test.for([
   const report = { ...RUNS, ...(shortage && { shortage }) };
   const view = proxyView(state, node, { isWanted: true, isSettled: true, report });
   expect([view.state, view.problem?.message]).toEqual(["serving", message]);
+});
+
+const LISTENS = { domain: "shop.test", isServing: true, problem: null };
+const ENDED = { ...LISTENS, isServing: false, problem: "SIGKILL" };
+
+test.each([
+  [true, LISTENS, "serving", []],
+  [true, null, "waiting", ["progress proxy-starting"]],
+  [true, { ...LISTENS, domain: "earlier.test" }, "waiting", ["progress proxy-starting"]],
+  [true, ENDED, "failing", ["warning page-failing"]],
+  [false, LISTENS, "stopped", []],
+  [false, null, undefined, []],
+])("a page (published: %s) whose server says %j is %s", (isPublished, report, state, found) => {
+  const offer = { ...OFFER, ...(isPublished && { page: { domain: "shop.test", key: "" } }) };
+  const view = pageView({
+    state: overlayShop().state,
+    settings: SETTINGS,
+    nowMs: 0,
+    ...probed("answered"),
+    standing: () => ({ problem: null, nextAttemptAtMs: null }),
+    ...fleet({ offer, pages: new Map(report ? [["a", report]] : []) }),
+    certificateOf: lasting(90, null).certificateOf,
+  });
+  const conditions = pageConditions(view).map(({ severity, code }) => `${severity} ${code}`);
+  expect([view?.state, conditions]).toEqual([state, found]);
 });

@@ -4,6 +4,7 @@ import type {
   DomainView,
   IngressCode,
   IngressProblem,
+  PageView,
   ProxyView,
 } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
@@ -31,6 +32,7 @@ import { probesOf } from "./probes/route-probes.ts";
 import type { ProxyReport } from "./proxy.ts";
 import { emptyVerdict, probedVerdict, type Verdict } from "./task-verdict.ts";
 import { isWorker } from "../../../state/nodes/role.ts";
+import type { PageReport } from "./page-process.ts";
 
 /* Explains the proxies and the routes. It does no I/O. */
 
@@ -54,6 +56,8 @@ export interface FleetFacts extends OptionFacts {
   readonly errors?: readonly RecentErrors[];
   readonly tallies?: readonly (readonly [string, Tally])[];
   readonly sick?: readonly SickTask[];
+  /** By the id of the node. */
+  readonly pages?: ReadonlyMap<string, PageReport>;
 }
 
 interface ProxyFacts {
@@ -99,6 +103,10 @@ export function proxyView(state: ClusterState, node: NodeRecord, facts: ProxyFac
       "serving",
       report.shortage && { ...report.shortage, code: report.shortage.code ?? "proxy-limited" },
     );
+  if (unhealthy === "degraded") {
+    const message = "The node is degraded, so its health address sends load balancers away";
+    return view("serving", { code: "proxy-drained", message, hint: "See `orch status`." });
+  }
   const message = `The node ${node.shutdown ? "shuts down" : "is drained"}, so its health address sends load balancers away`;
   return view("serving", {
     code: "proxy-drained",
@@ -171,6 +179,38 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
   return views.toSorted((a, b) => Number(routeKey(a) > routeKey(b)) * 2 - 1);
 }
 
+/** Undefined if the page is not published, and no proxy has it. */
+export function pageView(facts: DomainFacts): PageView | undefined {
+  const { offer, pages } = facts.fleet;
+  const domain = offer.page?.domain ?? pages?.values().next().value?.domain;
+  if (domain === undefined) return undefined;
+  const [certificate, { nextAttemptAtMs }] = [facts.certificateOf(domain), facts.standing(domain)];
+  const verdict: Verdict = offer.page
+    ? (fleetVerdict(facts) ??
+      worse(domainVerdict(facts, domain, certificate), serversVerdict(facts.fleet, domain)))
+    : { state: "stopped", problem: null };
+  return {
+    domain,
+    url: routeUrl({ domain, path: "/" }, facts.settings),
+    ...verdict,
+    certificate,
+    nextAttemptAt: nextAttemptAtMs === null ? null : new Date(nextAttemptAtMs).toISOString(),
+  };
+}
+
+/** Null if the page's server runs beside each proxy that serves. */
+function serversVerdict({ proxies, pages }: FleetFacts, domain: string): Verdict | null {
+  const late = proxies
+    .filter(({ state }) => state === "serving" || state === "starting")
+    .map(({ node, name }) => ({ name, page: pages?.get(node) }))
+    .filter(({ page }) => page?.domain !== domain || !page.isServing);
+  const broken = late.find(({ page }) => page?.problem);
+  if (broken === undefined)
+    return late.length === 0 ? null : waiting("proxy-starting", "The page's servers are starting");
+  const message = `The page's server has ended on ${broken.name}: ${broken.page?.problem}`;
+  return failing("page-failing", message, "The node starts it again.");
+}
+
 /** By `routeKey`. A loop can form when a job drops a domain, which orch does not refuse. */
 function loopVerdicts({ jobs }: ClusterState): ReadonlyMap<string, Verdict> {
   const hint = "Give the redirect's target a route of its own, or remove `redirect`.";
@@ -197,11 +237,15 @@ function serviceVerdict(
   service: ServiceSpec,
   { domain, redirect }: Route,
 ): Verdict | null {
-  const { settings, fleet } = facts;
   if (job.stopped.includes(service.name)) return { state: "stopped", problem: null };
   // Its certificate is still ordered and renewed.
   if (service.replicas === 0 && redirect === undefined && !hasChangingSlots(service))
     return { state: "stopped", problem: facts.standing(domain).problem };
+  return fleetVerdict(facts);
+}
+
+/** Null if a proxy serves. */
+function fleetVerdict({ settings, fleet }: DomainFacts): Verdict | null {
   if (settings?.isEnabled !== true) {
     const problem = { message: "The ingress is not enabled", hint: "Run `orch ingress enable`." };
     // The first time, the user must choose an authority.

@@ -7,6 +7,7 @@ import { sum } from "../../../lib/collections.ts";
 import { routeName } from "../../../state/ingress/routes.ts";
 import type { IngressSurvey } from "../ingress/survey.ts";
 import { ROLLOUT_STATES, type ServiceFigures } from "./services.ts";
+import type { ProofView } from "../../../contract/backups.ts";
 
 /** A metric with one value for each thing. It is a counter if its name ends with `_total`. */
 interface Metric<Thing> {
@@ -114,6 +115,11 @@ function nodeMetrics(down: ReadonlySet<string>): Metrics<NodeView> {
       of: ifUp(({ diskPressure }) => diskPressure !== null),
     },
     {
+      name: "orch_node_degraded",
+      help: "1 if the node works much worse than its peers.",
+      of: ifUp(({ degradedSince }) => degradedSince !== undefined),
+    },
+    {
       name: "orch_node_engine_lost",
       help: "1 if the node's Docker engine has stopped answering.",
       of: ifUp(({ engineLostAt }) => engineLostAt !== null),
@@ -171,11 +177,11 @@ const PROXY_METRICS: Metrics<ProxyView> = [
 ];
 
 function ingressLines(survey: IngressSurvey, nodes: readonly NodeView[]): readonly string[] {
-  const { routes, proxies } = survey;
+  const { routes, page, proxies } = survey;
   const gone = new Set(nodes.filter(isGone).map(({ id }) => id));
   // Several routes may have one certificate, and a series must not come twice.
   const certificates = new Map(
-    routes
+    (page ? [...routes, page] : routes)
       .flatMap(({ state, certificate }) => (state === "off" ? [] : (certificate ?? [])))
       .map((certificate) => [`${certificate.source} ${certificate.name}`, certificate]),
   );
@@ -275,6 +281,19 @@ function momentMetric(kind: "copy" | "backup"): Metric<{ readonly at: string | n
   };
 }
 
+const PROOF_METRICS: readonly Metric<ProofView>[] = [
+  {
+    name: "orch_job_backup_proven_timestamp_seconds",
+    help: "When a verification of the job's backup last passed.",
+    of: ({ provenAt }) => (provenAt === null ? null : Date.parse(provenAt) / 1_000),
+  },
+  {
+    name: "orch_job_backup_proof_seconds",
+    help: "How long that verification took.",
+    of: ({ tookMs }) => (tookMs === null ? null : tookMs / 1_000),
+  },
+];
+
 function volumeLabels({ job, name, slot }: VolumeDetails): Readonly<Record<string, string>> {
   return { job_name: job, volume: name, replica: String(slot) };
 }
@@ -289,6 +308,13 @@ function dataLines({ volumes, kept }: VolumeDataView): readonly string[] {
   const backups = volumes.flatMap((volume) =>
     volume.backups.map(({ at, target }) => ({ at, labels: { ...volumeLabels(volume), target } })),
   );
+  const proofs = new Map(
+    volumes
+      .flatMap((volume) => volume.backups)
+      .flatMap(({ proof, target }) =>
+        proof ? [[`${proof.job} ${target}`, { ...proof, target }] as const] : [],
+      ),
+  );
   const groups = Map.groupBy(
     kept.filter(({ nodeStatus }) => nodeStatus !== "removed"),
     ({ node, kind }) => `${node} ${kind}`,
@@ -297,6 +323,7 @@ function dataLines({ volumes, kept }: VolumeDataView): readonly string[] {
     ...lines(VOLUME_METRICS, volumes, volumeLabels),
     ...lines([momentMetric("copy")], copies, ({ labels }) => labels),
     ...lines([momentMetric("backup")], backups, ({ labels }) => labels),
+    ...lines(PROOF_METRICS, [...proofs.values()], ({ job, target }) => ({ job_name: job, target })),
     ...lines([KEPT_METRIC], [...groups.values()], ([row]) =>
       row ? { node: row.node, node_name: row.nodeName, kind: row.kind } : {},
     ),

@@ -7,7 +7,7 @@ import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import type { Bridges, Member } from "../../../runtime/docker/bridges.ts";
 import type { EnginePresence } from "../../../runtime/docker/presence.ts";
 import type { Attachment, ContainerSpec } from "../../../runtime/engine.ts";
-import { onPulse } from "../../../runtime/pulse.ts";
+import { onPulse, PULSE_EARLY_MS } from "../../../runtime/pulse.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import { Directory } from "../../../state/overlay/directory.ts";
@@ -93,7 +93,7 @@ export class Overlay {
   readonly #engineSettings: EngineSettingsReader;
   readonly #pending: PendingRows = new PendingRows();
   /** The directory and the firewall change only here, one step after the other. */
-  readonly #rounds: Repeated = new Repeated(() => this.#round());
+  readonly #rounds: Repeated = new Repeated(() => this.#round(), onPulse);
   /** The engine and the disk may be slow, so their work must not delay a change of the tables. */
   readonly #linking: Repeated = this.#chore("links", () => this.#tendLinks());
   readonly #saving: Repeated = this.#chore("rows", () => this.#save());
@@ -399,7 +399,7 @@ export class Overlay {
     }
     if (plane !== null || this.#standing.kind === "off") this.#settled.resolve();
     if ((plane?.error ?? null) !== null) return RETRY_MS;
-    return Math.max(0, this.#checkAtMs - performance.now()) + 5;
+    return Math.max(0, this.#checkAtMs - performance.now()) + PULSE_EARLY_MS;
   }
 
   async #confirm(plane: DataPlane | null, revision: number): Promise<void> {

@@ -1,4 +1,5 @@
 import { fault, faultOf, OrchError, orNull } from "../../../lib/errors.ts";
+import { every } from "../../../runtime/pulse.ts";
 import { decodeEnvelope } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { NodeMessage } from "../../core/message.ts";
@@ -7,6 +8,8 @@ import { decodeKeys, encodeKeys, type SealingKey } from "./sealing-key.ts";
 
 /** How often a node without the sealing key asks for it. */
 const KEY_RETRY_MS = 250;
+/** A node without the log never has a key, so it looks for as long as it runs. */
+const FIRST_KEY_LOOK_MS = 200;
 /** Between attempts to create the key, new log holders can learn that there is none. */
 const CREATE_PAUSE_MS = 1_000;
 /** The entry that switches to a new key is shorter, so longer ones need not be searched. */
@@ -144,8 +147,8 @@ export class KeyExchange {
   awaitFirstKey(): () => void {
     const { key, log } = this.#parts;
     let isBusy = false;
-    const timer = setInterval(() => {
-      if (key.all.length > 0) clearInterval(timer);
+    const stop = every(FIRST_KEY_LOOK_MS, () => {
+      if (key.all.length > 0) stop();
       if (isBusy || !this.#mayCreateKey) return;
       isBusy = true;
       this.#isCreatingKey = true;
@@ -155,8 +158,8 @@ export class KeyExchange {
           this.#isCreatingKey = false;
           setTimeout(() => (isBusy = false), CREATE_PAUSE_MS).unref();
         });
-    }, KEY_RETRY_MS).unref();
-    return () => clearInterval(timer);
+    });
+    return stop;
   }
 
   /** A cluster from data format 1 has no sealing key, so its manager creates one. */

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { resumeLeftPaused } from "../../../runtime/data/capture/pause-notes.ts";
+import { requireConfined } from "../../../runtime/data/confined.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
 import type { DataOrder, DataReport } from "../../../state/data/records.ts";
 import type { Inbox, LocalNode } from "../../local-node.ts";
@@ -22,6 +23,7 @@ interface OrderParts extends HandlerParts {
 export interface DataOrders {
   readonly takeOrders: (orders: readonly DataOrder[] | null) => void;
   readonly checkData: Watcher["check"];
+  readonly between: OrderRunner["between"];
 }
 
 /** Takes this node's orders. The code for all but watches is loaded with the first one. */
@@ -31,9 +33,13 @@ export function dataOrders(parts: OrderParts): DataOrders {
   let performer: Promise<Performer> | undefined;
   const load = (): Promise<Performer> =>
     (performer ??= import("./handlers.ts").then((code) => code.performer(parts, open)));
-  const open = parts.peers.channel(DATA.schema, async function* (...call) {
-    yield* (await load()).source.answer(...call);
-  });
+  const open = parts.peers.channel(
+    DATA.schema,
+    async function* (...call) {
+      yield* (await load()).source.answer(...call);
+    },
+    ({ step }) => step.kind === "read",
+  );
   const report = (news: DataReport): void => loop.deliver({ kind: "data-report", report: news });
   const host = {
     folder: runtimeFolder(settings.dataDir),
@@ -56,6 +62,12 @@ export function dataOrders(parts: OrderParts): DataOrders {
       watcher.update(orders && orders.filter((order) => order.kind === "watch"));
       runner.update(orders?.filter((order) => order.kind !== "watch") ?? []);
     },
-    checkData: (container) => watcher.check(container),
+    between: runner.between,
+    checkData: (container) => {
+      if (container.confinement === undefined) return watcher.check(container);
+      return requireConfined(host, container, loop.node.worker.assignments).then(
+        () => watcher.check(container) ?? undefined,
+      );
+    },
   };
 }

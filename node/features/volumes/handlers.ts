@@ -60,6 +60,8 @@ function handlersOf(
     // The watcher takes these.
     watch: () => Promise.resolve({}),
     drop: (order, work) => drop(host, order, work),
+    compose: async (order, work) =>
+      (await import("../../../runtime/data/take-over.ts")).takeOver(host, order, work),
     remove: (order) => remove(host, order),
     upload: (order, work) => parts.repositories.perform(host, order, work),
     download: (order, work) => parts.repositories.perform(host, order, work),

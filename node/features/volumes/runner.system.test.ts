@@ -109,3 +109,20 @@ test("a drop ends although its result cannot be stored", async () => {
   calls[0]?.resolve({});
   await expect.poll(() => reports).toEqual([{ order: "drop", result: {} }]);
 });
+
+test("an edit of live data waits for a capture, and an install waits for the edit", async () => {
+  const runner = start({ ...BASE, id: "capture", kind: "capture", maxPauseMs: 1 });
+  await expectCalls("capture");
+  const [edit, events] = [Promise.withResolvers<void>(), new Array<string>()];
+  const edited = runner.between(["db"], () => (events.push("edit"), edit.promise));
+  await runner.between(["other"], async () => void events.push("other"));
+  expect(events).toEqual(["other"]);
+  calls[0]?.resolve({});
+  await expect.poll(() => events).toEqual(["other", "edit"]);
+  runner.update([INSTALL, { ...REMOVE, parts: [] }]);
+  await expectCalls("capture", "remove");
+  await expect(runner.between(["db"], () => edit.promise)).rejects.toThrow("being moved");
+  edit.reject(new Error("failed"));
+  await expect(edited).rejects.toThrow("failed");
+  await expectCalls("capture", "remove", "install");
+});

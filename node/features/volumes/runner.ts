@@ -1,6 +1,14 @@
 import { pause } from "../../../io/waits.ts";
 import { backoffMs } from "../../../lib/backoff.ts";
-import { codeOf, type Fault, fault, faultOf, messageOf, orNull } from "../../../lib/errors.ts";
+import {
+  codeOf,
+  type Fault,
+  fault,
+  faultOf,
+  messageOf,
+  OrchError,
+  orNull,
+} from "../../../lib/errors.ts";
 import { isDeeperThan } from "../../../lib/json.ts";
 import { plain } from "../../../lib/plain.ts";
 import type { Work } from "../../../runtime/data/work.ts";
@@ -35,6 +43,8 @@ export class OrderRunner {
   readonly #wanted = new Map<string, AbortController>();
   /** An order that was withdrawn stays here until its work has ended. */
   readonly #unfinished = new Map<Promise<void>, DataOrder>();
+  /** The work of `between`, with the ids of its parts. */
+  readonly #edits = new Map<Promise<unknown>, readonly string[]>();
 
   constructor(parts: RunnerParts) {
     this.#parts = parts;
@@ -50,11 +60,32 @@ export class OrderRunner {
     for (const order of orders) if (!this.#wanted.has(order.id)) this.#begin(order);
   }
 
+  /**
+   * Runs short work on the live data of these parts, while no order reads or replaces that. It
+   * waits for a capture, and throws OrchError `conflict` for the other orders, which may take long.
+   */
+  readonly between = async <Result>(
+    ids: readonly string[],
+    work: () => Promise<Result>,
+  ): Promise<Result> => {
+    const earlier = [...this.#unfinished].filter(([, order]) => usesLive(order, ids));
+    if (earlier.some(([, { kind }]) => kind !== "capture")) {
+      const message = "The data is being moved, replaced or deleted";
+      throw new OrchError(fault("conflict", message, "Repeat the command after that."));
+    }
+    const edits = [...this.#edits].filter(([, other]) => other.some((id) => ids.includes(id)));
+    const run = Promise.all([...earlier, ...edits].map(([ended]) => ended)).then(work);
+    const ended: Promise<unknown> = Promise.allSettled([run]).then(() => this.#edits.delete(ended));
+    this.#edits.set(ended, ids);
+    return run;
+  };
+
   #begin(order: DataOrder): void {
     const withdrawal = new AbortController();
     this.#wanted.set(order.id, withdrawal);
     const earlier = [...this.#unfinished].filter(([, other]) => mustTakeTurns(order, other));
-    const run: Promise<void> = Promise.all(earlier.map(([ended]) => ended))
+    const edits = [...this.#edits].filter(([, ids]) => usesLive(order, ids));
+    const run: Promise<void> = Promise.all([...earlier, ...edits].map(([ended]) => ended))
       .then(() => this.#run(order, withdrawal.signal))
       .finally(() => this.#unfinished.delete(run));
     this.#unfinished.set(run, order);
@@ -73,7 +104,8 @@ export class OrderRunner {
         if (signal.aborted) return;
         const failure = failureOf(error, this.#parts.nodeName());
         if (tries === 0) this.#parts.log(`Order ${order.id} has failed. ${failure.message}`);
-        if (order.kind === "remove") await this.#remember(order, { failure });
+        if (order.kind === "remove" || order.kind === "compose")
+          await this.#remember(order, { failure });
         if (order.kind !== "install" && order.kind !== "drop")
           return report({ result: { failure } });
         work.progress({ ...NO_BYTES, trouble: failure });
@@ -84,7 +116,7 @@ export class OrderRunner {
 
   async #attempt(order: DataOrder, work: Work): Promise<DataResult> {
     const { perform, done } = this.#parts;
-    if (!["install", "drop", "remove"].includes(order.kind)) return perform(order, work);
+    if (!["install", "drop", "remove", "compose"].includes(order.kind)) return perform(order, work);
     const result = done.resultOf(order.id) ?? (await perform(order, work));
     await this.#remember(order, result);
     return result;
@@ -122,6 +154,13 @@ function sparesUpload(order: DataOrder, upload: OrderOf<"upload">): boolean {
   return (
     order.kind === "drop" && order.what === "generation" && order.generation !== upload.generation
   );
+}
+
+function usesLive(order: DataOrder, ids: readonly string[]): boolean {
+  if (!partsOf(order).some(({ id }) => ids.includes(id))) return false;
+  if (order.kind === "serve") return order.from !== "capture";
+  if (order.kind === "drop") return order.what === "left";
+  return order.kind === "capture" || order.kind === "install" || order.kind === "remove";
 }
 
 function partsOf(order: DataOrder): readonly Part[] {

@@ -9,8 +9,9 @@ import { note, problem } from "./finding.ts";
  * closed port.
  */
 export function judgeIngress(survey: IngressSurvey): FindingView[] {
-  const { proxies, routes, fault } = survey;
-  const troubled = routes.flatMap(({ domain, path, state, problem: trouble }) =>
+  const { proxies, routes, page, fault } = survey;
+  const addresses = page ? [...routes, { ...page, path: "/" }] : routes;
+  const troubled = addresses.flatMap(({ domain, path, state, problem: trouble }) =>
     trouble === null || trouble.code === "port-blocked"
       ? []
       : { state, name: path === "/" ? domain : domain + path, ...trouble },

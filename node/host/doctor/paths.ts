@@ -1,5 +1,6 @@
 import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
+import { mapParallel } from "../../../io/parallel.ts";
 import { overlap } from "../../../lib/ip-range.ts";
 import { isPrivateHost, parseTcp, type TcpAddress } from "../../../lib/tcp-address.ts";
 import type { Member } from "../../core/message.ts";
@@ -13,6 +14,8 @@ const MAX_ADDRESSES = 8;
 const REPLY_MS = 1_500;
 /** A packet for networks with jumbo frames, and one for all others. */
 const FULL_SIZES = [9_000, 1_500];
+/** A lossy path also loses small packets, and must not look narrow by chance. */
+const FULL_TRIES = 5;
 const SIZES = [
   ...FULL_SIZES,
   1_492,
@@ -28,6 +31,8 @@ const SIZES = [
   1_000,
   576,
 ];
+
+type Target = Pick<TcpAddress, "host" | "port">;
 
 export interface TcpPath {
   /** The address that has worked, or else the first one, as `host:port`. */
@@ -66,12 +71,16 @@ export async function tryTcp(
 }
 
 /** A small MTU does no harm if the kernel learns it. So this looks only for packets that vanish. */
-async function findNarrow(target: TcpAddress): Promise<TcpPath["narrow"]> {
-  const tryAll = (sizes: readonly number[]): Promise<(string | null)[]> =>
-    Promise.all(sizes.map((size) => sendPacket(target, size)));
-  if (!(await tryAll(FULL_SIZES)).includes(null)) return null;
+export async function findNarrow(target: Target): Promise<TcpPath["narrow"]> {
+  const passes = async (size: number, tries: number): Promise<string | null> => {
+    const all = await mapParallel(Array(tries).keys(), tries, () => sendPacket(target, size));
+    return all.find((own) => own !== null) ?? null;
+  };
+  if (!(await Promise.all(FULL_SIZES.map((size) => passes(size, 1)))).includes(null)) return null;
   // The large packets are sent again beside the small ones, because the node may have been busy.
-  const results = await tryAll(SIZES);
+  const results = await Promise.all(
+    SIZES.map((size) => passes(size, FULL_SIZES.includes(size) ? FULL_TRIES : 1)),
+  );
   const lost = results.slice(0, FULL_SIZES.length).lastIndexOf(null);
   const largest = results.findIndex((own, at) => at > lost && own !== null);
   const [mtu, own] = [SIZES[largest], results[largest]];
@@ -87,7 +96,7 @@ async function findNarrow(target: TcpAddress): Promise<TcpPath["narrow"]> {
  * Answers a node's greeting with an IP packet of `size` bytes. That is no proof, so a node of any
  * release hangs up as soon as it arrives. Returns this machine's address if the node did so.
  */
-function sendPacket({ host, port }: TcpAddress, size: number): Promise<string | null> {
+function sendPacket({ host, port }: Target, size: number): Promise<string | null> {
   const { promise, resolve } = Promise.withResolvers<string | null>();
   const socket = connect({ host, port, noDelay: true });
   let own: string | null = null;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { familyOf } from "../../../lib/programs.ts";
-import { obstacleOf } from "./installation.ts";
+import { obstacleOf, shownLines } from "./installation.ts";
 
 const FIT = { family: familyOf("ID=fedora"), isRoot: true, hasSystemd: true };
 
@@ -24,4 +24,12 @@ test.for([
 ] as const)("%j is told where it gets %s", ([osRelease, program, command]) => {
   const machine = { ...FIT, isRoot: false, family: familyOf(osRelease) };
   expect(obstacleOf(program, machine)?.hint).toMatch(command);
+});
+
+test("the complaints about the unit that orch has masked are not shown, but other errors are", () => {
+  const log = `Setting up haproxy (2.6.12-1) ...
+Failed to preset unit, unit /run/systemd/system/haproxy.service is masked.\r
+/usr/bin/deb-systemd-helper: error: systemctl preset failed on haproxy.service: No such file or directory
+dpkg: error: disk full`;
+  expect(shownLines(log)).toEqual(["Setting up haproxy (2.6.12-1) ...", "dpkg: error: disk full"]);
 });

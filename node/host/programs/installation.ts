@@ -41,9 +41,7 @@ export async function programState(program: Program): Promise<ProgramView> {
   // The program appears before its package is complete, so the unit is asked first.
   const isRunning = hasSystemd() && (await isActive(unitOf(program)));
   const log = isRoot() ? textOf(logOf(program)) : null;
-  const output = (log?.match(/[^\r\n]+/g) ?? [])
-    .slice(-LAST_LINES)
-    .map((line) => plain(line.slice(0, LINE_CHARACTERS)));
+  const output = shownLines(log ?? "");
   if (isRunning) return { state: "installing", output, obstacle: null };
   if (hasProgram(program))
     return { state: "installed", output, obstacle: await whyTooOld(program) };
@@ -55,6 +53,14 @@ export async function programState(program: Program): Promise<ProgramView> {
     output,
     obstacle: fault("conflict", message, howToGet(program, machine.family)),
   };
+}
+
+/** The script masks the package's unit on purpose, so the complaints about that mean nothing. */
+export function shownLines(log: string): readonly string[] {
+  return (log.match(/[^\r\n]+/g) ?? [])
+    .filter((line) => !/\bis masked\b|deb-systemd-helper: error: systemctl preset/.test(line))
+    .slice(-LAST_LINES)
+    .map((line) => plain(line.slice(0, LINE_CHARACTERS)));
 }
 
 let turn: Promise<unknown> = Promise.resolve();

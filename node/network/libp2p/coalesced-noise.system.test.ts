@@ -34,7 +34,8 @@ async function counter(port: number): Promise<{ port: number; back: { bytes: num
   return { port: address.port, back };
 }
 
-test("a frame is sent with one write, and causes no answer", async () => {
+/** Connects two networks, and counts the bytes that the second one sends. */
+async function pair() {
   const [a, b] = [await networks.open(), await networks.open()];
   const listening = Number(/\/tcp\/(\d+)/.exec(b.network.addresses()[0] ?? "")?.[1]);
   const { port, back } = await counter(listening);
@@ -42,7 +43,11 @@ test("a frame is sent with one write, and causes no answer", async () => {
   for (const { network } of [a, b]) network.admit(members, CLUSTER_SECRETS);
   a.network.connect([{ id: b.network.self, addresses: [`/ip4/127.0.0.1/tcp/${port}`] }]);
   await vi.waitFor(() => expect([a.log.up.length, b.log.up.length]).toEqual([1, 1]), patient);
+  return { a, b, back };
+}
 
+test("a frame is sent with one write, and causes no answer", async () => {
+  const { a, b, back } = await pair();
   const before = back.bytes;
   const writes = vi.spyOn(Socket.prototype, "write");
   for (let count = 1; count <= FRAMES; count++) {
@@ -57,5 +62,23 @@ test("a frame is sent with one write, and causes no answer", async () => {
   expect(pieces).toEqual([]);
   // The listener sends only a little gossip and a few keepalives. An answer to each frame would add
   // 30 bytes per frame.
+  expect(back.bytes - before).toBeLessThan(FRAMES * 15);
+});
+
+test("gossip causes no answer, and flows on when it has filled the stream's window", async () => {
+  const { a, b, back } = await pair();
+  await vi.waitFor(
+    () => {
+      a.network.gossip(Buffer.from("first"));
+      expect(b.log.gossip).not.toEqual([]);
+    },
+    { ...patient, interval: 100 },
+  );
+  const before = back.bytes;
+  for (let count = 1; count <= FRAMES; count++) {
+    const text = String(count).padEnd(8_000);
+    a.network.gossip(Buffer.from(text));
+    await vi.waitFor(() => expect(b.log.gossip.at(-1)?.text).toBe(text), patient);
+  }
   expect(back.bytes - before).toBeLessThan(FRAMES * 15);
 });

@@ -105,7 +105,7 @@ function isWindowed(stream: object): stream is Windowed {
  * Also ends the process, with an uncaught error. libp2p catches the error that a connection throws,
  * so a patch that does not apply would look like a peer that does not answer.
  */
-function assertLoudly(applies: boolean, why: string): asserts applies {
+export function assertLoudly(applies: boolean, why: string): asserts applies {
   if (!applies) setImmediate(() => assert(false, why));
   assert(applies, why);
 }

@@ -52,6 +52,8 @@ export interface ProtectorInit {
   readonly onRefused?: (by: NodeId, refusal: Refusal) => void;
   /** See `NetworkHandlers`. */
   readonly removal?: Pick<NetworkHandlers, "isRemoved" | "wasMember" | "onRemoved">;
+  /** Takes the socket of a dialer that shows a ticket. Returns false if that is not valid. */
+  readonly onTicket?: (ticket: string, connection: MessageStream) => boolean;
 }
 
 const bytes = z.base64url().transform((word) => new Uint8Array(Buffer.from(word, "base64url")));
@@ -71,6 +73,8 @@ const DialerProof = z.object({
   nonce,
   ...proof,
 });
+/** In place of a proof, for a bulk connection. */
+const Ticket = z.object({ ticket: z.string() });
 const ListenerProof = z.object(proof);
 /**
  * Tells a former member that it was removed while it was away. Because this makes the node end its
@@ -97,6 +101,7 @@ export class ConnectionProtector implements Libp2pProtector {
    * libp2p puts the same timeline object into the raw connection and into the finished one.
    */
   readonly #proven = new WeakMap<object, Proven>();
+  readonly #taken = new WeakSet<object>();
 
   constructor(init: ProtectorInit) {
     this.#init = init;
@@ -110,6 +115,11 @@ export class ConnectionProtector implements Libp2pProtector {
    */
   isRelayed(connection: { readonly timeline: object }, peer: { toString(): string }): boolean {
     return this.provenBy(connection)?.node !== peer.toString();
+  }
+
+  /** Whether the connection has become a bulk connection, and so has left libp2p. */
+  isTaken({ timeline }: { readonly timeline: object }): boolean {
+    return this.#taken.has(timeline);
   }
 
   /** What the other end has proved; undefined if `protect` has not accepted this connection. */
@@ -154,7 +164,11 @@ export class ConnectionProtector implements Libp2pProtector {
     const stream = this.#framed(connection);
     const listenerNonce = randomBytes(NONCE_BYTES);
     await stream.write(encodeJson({ node: this.#self, nonce: text(listenerNonce) }), options);
-    const said = read(DialerProof, await stream.read(options));
+    const said = read(z.union([DialerProof, Ticket]), await stream.read(options));
+    if ("ticket" in said) {
+      if (this.#init.onTicket?.(said.ticket, connection)) this.#taken.add(connection.timeline);
+      throw new Error("this connection is not for libp2p");
+    }
     // Read the join secret only now, because it may have changed while this node waited for the
     // dialer.
     const verifier = this.#verifier();

@@ -15,7 +15,14 @@ const WRITE_BYTES = 256 << 10;
  * The size of a frame's header: the number of bytes that follow (4 bytes, big-endian), then the
  * frame's type (1 byte).
  */
-const HEAD_BYTES = 5;
+export const HEAD_BYTES = 5;
+
+export function frameHead(type: number, payload: Uint8Array): Uint8Array {
+  const head = allocate(HEAD_BYTES);
+  new DataView(head.buffer, head.byteOffset).setUint32(0, payload.byteLength + 1);
+  head[4] = type;
+  return head;
+}
 
 export class StreamLostError extends Error {
   override name = "StreamLostError";
@@ -108,10 +115,7 @@ export class FrameStream {
   }
 
   #append(type: number, payload: Uint8Array): void {
-    const head = allocate(HEAD_BYTES);
-    new DataView(head.buffer, head.byteOffset).setUint32(0, payload.byteLength + 1);
-    head[4] = type;
-    this.#out.append(head);
+    this.#out.append(frameHead(type, payload));
     if (payload.byteLength > 0) this.#out.append(payload);
     if (this.#flushing) return;
     this.#flushing = true;

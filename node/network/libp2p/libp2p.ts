@@ -1,5 +1,5 @@
 import { performance } from "node:perf_hooks";
-import type { Connection, Listener, PrivateKey } from "@libp2p/interface";
+import type { Connection, Listener, PrivateKey, StreamHandler } from "@libp2p/interface";
 import { multiaddr, type Multiaddr } from "@multiformats/multiaddr";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { every } from "../../../runtime/pulse.ts";
@@ -11,7 +11,16 @@ import type {
   PeerAddress,
 } from "../../core/ports/network.ts";
 import { isMultiaddr } from "./address.ts";
-import { readBulk, serveBulk, type BulkCall, type BulkCounts } from "./bulk.ts";
+import { BulkConnections } from "./bulk-connections.ts";
+import {
+  type Answer,
+  type BulkCall,
+  type BulkCounts,
+  type FrameLink,
+  readBulk,
+  serveBulk,
+  streamLink,
+} from "./bulk.ts";
 import type { Verifier } from "./connection-proof.ts";
 import { ConnectionProtector } from "./connection-protector.ts";
 import { Connections } from "./connections.ts";
@@ -24,7 +33,9 @@ import { createHost, startHost, type Host } from "./host.ts";
 import { nodeIdOf } from "./identity.ts";
 import { LIMITS, type Limits } from "./network-limits.ts";
 import {
+  BULK_FRAME,
   BULK_PROTOCOL,
+  BULK_TLS_PROTOCOL,
   CHANNEL_PROTOCOL,
   JOIN_PROTOCOL,
   RPC_PROTOCOL,
@@ -67,11 +78,13 @@ export async function createNetwork(
   const { key, listen, announce, events, log } = options;
   const counters = newCounters();
   const refusals = new RefusalLog(log);
+  const bulkConnections = new BulkConnections(limits, counters);
   const protector: ConnectionProtector = new ConnectionProtector({
     key,
     limits,
     verifier: () => network.verifier(),
     removal: events,
+    onTicket: (ticket, connection) => bulkConnections.redeem(ticket, connection),
     onRefused: (by, refusal) => {
       // A worker has no secret to show, so refusals are usual until both ends have the member list.
       const own = network.verifier();
@@ -86,7 +99,7 @@ export async function createNetwork(
   const network: Libp2pNetwork = new Libp2pNetwork(
     options,
     host,
-    { protector, nonMembers },
+    { protector, nonMembers, bulkConnections },
     counters,
     limits,
   );
@@ -94,9 +107,11 @@ export async function createNetwork(
   return network;
 }
 
+/** The parts that see a connection before libp2p does. */
 interface Guards {
   readonly protector: ConnectionProtector;
   readonly nonMembers: NonMembers;
+  readonly bulkConnections: BulkConnections;
 }
 
 class Libp2pNetwork implements Network {
@@ -115,6 +130,7 @@ class Libp2pNetwork implements Network {
   readonly #bulkCounts: BulkCounts = new Map();
   readonly #channelCounts: BulkCounts = new Map();
   readonly #protector: ConnectionProtector;
+  readonly #bulkConnections: BulkConnections;
   readonly #memberQuery: MemberQuery;
   readonly #dialBack: DialBack;
   readonly #paths: PathFinder;
@@ -125,7 +141,7 @@ class Libp2pNetwork implements Network {
   constructor(
     options: NetworkOptions,
     host: Host,
-    { protector, nonMembers }: Guards,
+    { protector, nonMembers, bulkConnections }: Guards,
     counters: Counters,
     limits: Limits,
   ) {
@@ -135,6 +151,7 @@ class Libp2pNetwork implements Network {
     this.#host = host;
     this.#nonMembers = nonMembers;
     this.#protector = protector;
+    this.#bulkConnections = bulkConnections;
     this.#counters = counters;
     this.#events = events;
     this.#limits = limits;
@@ -296,6 +313,10 @@ class Libp2pNetwork implements Network {
       this.#nonMembers.askIfPromoted(connection);
   }
 
+  remoteAddress(peer: NodeId): string | null {
+    return this.#connections.connectionTo(peer)?.remoteAddr.toString() ?? null;
+  }
+
   isConnected(peer: NodeId): boolean {
     return this.#connections.connectionTo(peer) !== null;
   }
@@ -304,8 +325,13 @@ class Libp2pNetwork implements Network {
     if (this.#closed === null) this.#gossip.publish(payload);
   }
 
-  bulk(to: NodeId, request: Uint8Array, signal: AbortSignal): AsyncIterable<Uint8Array> {
-    return this.#read(to, { request, input: null }, this.#bulkCounts, signal);
+  bulk(
+    to: NodeId,
+    request: Uint8Array,
+    signal: AbortSignal,
+    isLarge = false,
+  ): AsyncIterable<Uint8Array> {
+    return this.#read(to, { request, input: null }, this.#bulkCounts, signal, isLarge);
   }
 
   channel(
@@ -313,8 +339,9 @@ class Libp2pNetwork implements Network {
     request: Uint8Array,
     input: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
+    isLarge = false,
   ): AsyncIterable<Uint8Array> {
-    return this.#read(to, { request, input }, this.#channelCounts, signal);
+    return this.#read(to, { request, input }, this.#channelCounts, signal, isLarge);
   }
 
   #read(
@@ -322,12 +349,13 @@ class Libp2pNetwork implements Network {
     call: BulkCall,
     counts: BulkCounts,
     signal: AbortSignal,
+    isLarge: boolean,
   ): AsyncIterable<Uint8Array> {
     const either = AbortSignal.any([signal, this.#closing.signal]);
     return readBulk(
       to,
       (until) => this.#bulkConnection(to, until),
-      call,
+      isLarge ? { ...call, quickLink: (over) => this.#bulkConnections.take(over, either) } : call,
       either,
       counts,
       this.#limits,
@@ -388,22 +416,7 @@ class Libp2pNetwork implements Network {
       ),
       { maxInboundStreams: 4, maxOutboundStreams: 4 },
     );
-    const { onBulk, onChannel } = this.#events;
-    const answers = [
-      {
-        protocol: BULK_PROTOCOL,
-        most: 2 * limits.bulkStreamsPerPeer,
-        answer: (from, request, _input, signal) => onBulk(from, request, signal),
-      },
-      { protocol: CHANNEL_PROTOCOL, most: 2 * limits.channelsPerPeer, answer: onChannel },
-    ] satisfies { protocol: string; most: number; answer: NetworkHandlers["onChannel"] }[];
-    for (const { protocol, most, answer } of answers) {
-      const serve = nonMembers.membersOnly((stream, connection) => {
-        const from = peerOf(connection);
-        void serveBulk(stream, from, answer, this.#closing.signal, limits, this.#counters);
-      });
-      await host.handle(protocol, serve, { maxInboundStreams: most, maxOutboundStreams: most });
-    }
+    await this.#handleBulk();
     await host.handle(
       MEMBERS_PROTOCOL,
       nonMembers.membersOnly((stream, connection) => {
@@ -424,6 +437,39 @@ class Libp2pNetwork implements Network {
       },
       { maxInboundStreams: 1 },
     );
+  }
+
+  async #handleBulk(): Promise<void> {
+    const [limits, counters, { onBulk, onChannel }] = [this.#limits, this.#counters, this.#events];
+    const bulk = (from: NodeId): Answer => ({
+      takesInput: false,
+      serve: (request, _input, signal) => onBulk(from, request, signal),
+    });
+    const channel = (from: NodeId): Answer => ({
+      takesInput: true,
+      serve: (request, input, signal) => onChannel(from, request, input, signal),
+    });
+    const serve = (link: FrameLink, answers: Record<number, Answer>): void =>
+      void serveBulk(link, answers, this.#closing.signal, limits, counters);
+    const handle = (protocol: string, most: number, handler: StreamHandler): Promise<void> =>
+      this.#host.handle(protocol, this.#nonMembers.membersOnly(handler), {
+        maxInboundStreams: most,
+        maxOutboundStreams: most,
+      });
+    for (const [protocol, most, answer] of [
+      [BULK_PROTOCOL, limits.bulkStreamsPerPeer, bulk],
+      [CHANNEL_PROTOCOL, limits.channelsPerPeer, channel],
+    ] as const)
+      await handle(protocol, 2 * most, (stream, connection) => {
+        const link = streamLink(stream, limits.bulkRequestBytes, counters);
+        serve(link, { [BULK_FRAME.request]: answer(peerOf(connection)) });
+      });
+    await handle(BULK_TLS_PROTOCOL, limits.bulkConnectionsPerPeer, async (stream, connection) => {
+      const link = await this.#bulkConnections.accept(stream, connection);
+      const from = peerOf(connection);
+      if (link !== null)
+        serve(link, { [BULK_FRAME.request]: bulk(from), [BULK_FRAME.channel]: channel(from) });
+    });
   }
 
   async #close(): Promise<void> {
@@ -462,9 +508,8 @@ class Libp2pNetwork implements Network {
 }
 
 function hasBulk({ streams }: Connection): boolean {
-  return streams.some(
-    ({ protocol }) => protocol === BULK_PROTOCOL || protocol === CHANNEL_PROTOCOL,
-  );
+  const protocols = [BULK_PROTOCOL, CHANNEL_PROTOCOL, BULK_TLS_PROTOCOL];
+  return streams.some(({ protocol }) => protocols.includes(protocol));
 }
 
 function peerOf(connection: Connection): NodeId {

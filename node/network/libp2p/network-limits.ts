@@ -34,6 +34,21 @@ export interface Limits {
    * forwarded ports never delay snapshots or logs. Each end of a channel holds up to 2 MiB.
    */
   readonly channelsPerPeer: number;
+  /** How many bulk connections belong to one libp2p connection. One more counts as a failure. */
+  readonly bulkConnectionsPerPeer: number;
+  /**
+   * How many unread bytes a bulk connection may have on their way, beside one frame. On a slow
+   * link, Raft's messages wait behind them. libp2p's streams have the same window.
+   */
+  readonly bulkWindowBytes: number;
+  /** How long a stream waits for the next request. Its connection cannot move meanwhile. */
+  readonly spareStreamMs: number;
+  /** How long a bulk connection waits for the next piece of a transfer. */
+  readonly bulkIdleMs: number;
+  /** If a reader gives up after a longer silence, its bulk connection has failed. */
+  readonly bulkStallMs: number;
+  /** How long transfers use libp2p's streams after a bulk connection has failed. */
+  readonly bulkRetryMs: number;
   /**
    * The longest gossiped digest. It must fit into one packet of gossipsub (64 KiB, see host.ts). A
    * usual digest has about 300 bytes.
@@ -257,6 +272,12 @@ export const LIMITS: Limits = {
   bulkRequestBytes: 1 << 20,
   bulkStreamsPerPeer: 128,
   channelsPerPeer: 64,
+  bulkConnectionsPerPeer: 32,
+  bulkWindowBytes: 1 << 20,
+  spareStreamMs: 300,
+  bulkIdleMs: 3_000,
+  bulkStallMs: 5_000,
+  bulkRetryMs: 60_000,
   gossipBytes: 48 << 10,
   keepaliveMs: 2_000,
   silenceMs: 7_000,

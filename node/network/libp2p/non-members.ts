@@ -10,6 +10,7 @@ import type {
 } from "@libp2p/interface";
 import { nodeId, type NodeId } from "../../../state/ids.ts";
 import type { ClusterSecrets } from "../../core/ports/network.ts";
+import { rareWindowUpdates } from "./coalesced-noise.ts";
 import type { Verifier } from "./connection-proof.ts";
 import type { ConnectionProtector } from "./connection-protector.ts";
 import type { Counters } from "./counters.ts";
@@ -47,7 +48,7 @@ export class NonMembers {
     this.gater = {
       denyDialMultiaddr: () => false,
       denyInboundConnection: (raw) => {
-        this.#watch(raw);
+        this.#watch(raw, protector);
         return false;
       },
       denyOutboundEncryptedConnection: (peer, raw) => protector.isRelayed(raw, peer),
@@ -123,8 +124,14 @@ export class NonMembers {
       getProtocols: () => registrar.getProtocols(),
       getHandler: (protocol) => registrar.getHandler(protocol),
       getTopologies: (protocol) => registrar.getTopologies(protocol),
-      handle: (protocol, handler, options) =>
-        registrar.handle(protocol, this.membersOnly(handler), options),
+      handle: (protocol, handler, options) => {
+        const serve = this.membersOnly((stream, connection) => {
+          // Otherwise each copy of each digest causes a packet in the other direction.
+          rareWindowUpdates(stream);
+          return handler(stream, connection);
+        });
+        return registrar.handle(protocol, serve, options);
+      },
       unhandle: (protocol, options) => registrar.unhandle(protocol, options),
       register: (protocol, topology, options) =>
         registrar.register(protocol, this.#membersTopology(topology), options),
@@ -194,9 +201,9 @@ export class NonMembers {
     };
   }
 
-  #watch(raw: MultiaddrConnection): void {
+  #watch(raw: MultiaddrConnection, protector: ConnectionProtector): void {
     raw.addEventListener("close", () => {
-      if (!this.#encrypted.has(raw)) this.#counters.nonMembersRefused++;
+      if (!this.#encrypted.has(raw) && !protector.isTaken(raw)) this.#counters.nonMembersRefused++;
     });
   }
 

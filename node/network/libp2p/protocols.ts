@@ -5,6 +5,7 @@
 export const RPC_PROTOCOL = "/orch/rpc/1";
 export const BULK_PROTOCOL = "/orch/bulk/1";
 export const CHANNEL_PROTOCOL = "/orch/channel/1";
+export const BULK_TLS_PROTOCOL = "/orch/bulk-tls/1";
 export const JOIN_PROTOCOL = "/orch/join/1";
 export const MEMBERS_PROTOCOL = "/orch/members/1";
 export const METRICS_TOPIC = "orch/metrics/1";
@@ -23,9 +24,19 @@ export const RPC_FRAME = {
 } as const;
 /**
  * A bulk stream: the client's request, then the server's chunks and one end or fault. On a channel,
- * the client also sends inputs, after the first chunk.
+ * the client also sends inputs, after the first chunk. A bulk connection has three more frames:
+ * its `ticket`, `channel` as the request of a channel, and `credit` for bytes that were read.
  */
-export const BULK_FRAME = { request: 1, chunk: 2, end: 3, fault: 4, input: 5 } as const;
+export const BULK_FRAME = {
+  request: 1,
+  chunk: 2,
+  end: 3,
+  fault: 4,
+  input: 5,
+  ticket: 6,
+  channel: 7,
+  credit: 8,
+} as const;
 /** A join: the joining node's description of itself, then the answer or a fault. */
 export const JOIN_FRAME = { hello: 1, answer: 2, fault: 3 } as const;
 /** A query for the member list, and the answer. */

@@ -35,8 +35,13 @@ function star(): Record<"a" | "b" | "c", Peers> & {
         return at(machines.findIndex(({ id }) => id === to)).serve(machine.id, request, signal);
       },
       (peer) => machine === a || peer === a.id,
-      (to, ...call) =>
-        at(machines.findIndex(({ id }) => id === to)).serveChannel(machine.id, ...call),
+      (to, request, input, until) =>
+        at(machines.findIndex(({ id }) => id === to)).serveChannel(
+          machine.id,
+          request,
+          input,
+          until,
+        ),
     ),
   );
   const at = (index: number): Peers => present(all[index], "the node exists");
@@ -67,6 +72,17 @@ test("a question reaches this node, a peer, and a node behind a log holder", asy
     `id-a ${envelope}"id-c"}`,
     `id-c ${envelope}null,"origin":"id-b"}`,
   ]);
+});
+
+test("the answer to a question is read to its end, so that its stream can be used again", async () => {
+  const { world, a } = NodeWorld.founded();
+  let ends = 0;
+  const peers = peersOf(a.id, new MemoryNode(world, a), async function* () {
+    yield Buffer.from('"b"\n');
+    ends += 1;
+  });
+  const ask = peers.question(NAME, async () => "a");
+  expect([await ask.one({ id: "id-b", name: "b" }, ASKED, signal), ends]).toEqual(["b", 1]);
 });
 
 test("a stream is passed on only if its request allows it", async () => {

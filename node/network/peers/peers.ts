@@ -1,4 +1,4 @@
-import { setMaxListeners } from "node:events";
+import { addAbortListener, setMaxListeners } from "node:events";
 import { z } from "zod";
 import { mapParallel } from "../../../io/parallel.ts";
 import { assert } from "../../../lib/assert.ts";
@@ -65,13 +65,18 @@ export class Peers {
     this.#paths = new PeerPaths(local, network);
   }
 
-  /** Registers the handler of a request, and returns the function that sends the request. */
+  /**
+   * Registers the handler of a request, and returns the function that sends the request. See
+   * `Network.bulk` for `isLarge`.
+   */
   bytes<Asked>(
     { schema }: BytesRequest<Asked>,
     handle: (asked: Asked, call: Call) => Items<Uint8Array>,
+    isLarge?: (asked: Asked) => boolean,
   ): Read<Asked, Uint8Array> {
     this.#register(kindsOf(schema), (request, call) => handle(parse(schema, request), call));
-    return (node, asked, signal) => this.#send(node, asked, signal);
+    return (node, asked, signal) =>
+      this.#network.bulk(node, encode(asked), signal, isLarge?.(asked));
   }
 
   /** Registers the handler of a request, and returns the function that sends the request. */
@@ -112,23 +117,26 @@ export class Peers {
     const one: Asker<Asked, Answer>["one"] = async ({ id, name }, asked, signal, unfit) => {
       const hint = "`orch node ls` shows whether it is up.";
       const message = `Node ${name} did not answer in time`;
-      const late = new OrchError(fault("unreachable", message, hint, { node: id }));
-      if (signal.aborted) throw late;
+      const late = (): Error => new OrchError(fault("unreachable", message, hint, { node: id }));
+      if (signal.aborted) throw late();
       const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<Answer> => {
         // After this error, the next relay is tried.
-        if (unfit?.has(peer) === true) throw late;
+        if (unfit?.has(peer) === true) throw late();
         return this.#values(nodeId(id), send(peer, asked, onward, signal), answer);
       };
       const ask = async (): Promise<Answer> => {
         if (id === this.self) return answer.parse(await handle(asked, { from: this.self, signal }));
+        // Only a stream that was read to its end can carry the next question.
+        const values: Answer[] = [];
         for await (const value of this.#paths.read(nodeId(id), "The answer", open, signal))
-          return value;
-        throw late;
+          if (values.push(value) > 1) break;
+        for (const value of values) return value;
+        throw late();
       };
-      return new Promise((resolve, reject) => {
-        signal.addEventListener("abort", () => reject(late), { once: true });
-        ask().then(resolve, reject);
-      });
+      const { promise, resolve, reject } = Promise.withResolvers<Answer>();
+      using _ = addAbortListener(signal, () => reject(late()));
+      ask().then(resolve, reject);
+      return await promise;
     };
     return { one, all: askingAll(one) };
   }
@@ -140,6 +148,7 @@ export class Peers {
   channel<Asked extends z.infer<typeof onwardSchema>>(
     schema: z.ZodType<Asked>,
     handle: (asked: Asked, input: Bytes, call: Call) => Bytes,
+    isLarge?: (asked: Asked) => boolean,
   ): OpenPeerChannel<Asked> {
     const [kind = TASK_CHANNEL] = kindsOf(schema);
     assert(Object.hasOwn(PEER_REQUESTS, kind), `the table of callers has a rule for ${kind}`);
@@ -149,11 +158,11 @@ export class Peers {
       if (asked.node === null) return handle(asked, input, call);
       const to = this.#paths.relayTo(asked.node);
       const onward = { ...asked, node: null, origin: call.from };
-      return this.#network.channel(to, encode(onward), input, call.signal);
+      return this.#network.channel(to, encode(onward), input, call.signal, isLarge?.(asked));
     });
     return (asked, what, input, signal) => {
       const open = (peer: NodeId, node: NodeId | null): Bytes =>
-        this.#network.channel(peer, encode({ ...asked, node }), input, signal);
+        this.#network.channel(peer, encode({ ...asked, node }), input, signal, isLarge?.(asked));
       return this.#paths.read(asked.node, what, open, signal);
     };
   }

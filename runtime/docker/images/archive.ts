@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { createWriteStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join, posix } from "node:path";
+import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import tar from "tar-stream";
 import { z } from "zod";
@@ -14,7 +15,10 @@ import type { ImageBlobs } from "../../engine.ts";
 const savedSchema = z.array(z.object({ Config: z.string(), Layers: z.array(z.string()) }));
 const configSchema = z.object({ rootfs: z.object({ diff_ids: z.array(z.string()) }) });
 
-/** A file of a saved image. `path` is null for a layer that was not asked for. */
+/** Takes an uncompressed layer while the archive is read, so that it needs no file. */
+type TakeLayer = (hash: string, content: AsyncIterable<Uint8Array>, bytes: number) => Promise<void>;
+
+/** A file of a saved image. `path` is null for a layer that was not asked for, or was taken. */
 export interface SavedBlob {
   readonly hash: string;
   readonly path: string | null;
@@ -22,16 +26,23 @@ export interface SavedBlob {
 
 /**
  * Unpacks the archive of the image `name` into an empty folder. Returns its configuration, and then
- * the `layers`, except for those that are `known`. Throws OrchError `image-missing` if one is not
+ * the `layers`, except for those that are `held`. Throws OrchError `image-missing` if one is not
  * there, because an engine may save an incomplete archive without an error.
  */
 export async function unpackImage(
   archive: AsyncIterable<Uint8Array>,
   folder: string,
   { name, layers }: { readonly name: string; readonly layers: readonly string[] },
-  known: ReadonlySet<string>,
+  held: ReadonlySet<string>,
+  take?: TakeLayer,
 ): Promise<readonly SavedBlob[]> {
-  const pathOf = await extract(archive, folder, known);
+  const known = new Set(held);
+  const pathOf = await extract(archive, folder, (hash, content, bytes) => {
+    if (known.has(hash)) return new Promise((skipped) => content.on("end", skipped).resume());
+    if (take === undefined || !layers.includes(hash)) return null;
+    known.add(hash);
+    return take(hash, content, bytes);
+  });
   const json = async (entry: string): Promise<unknown> => {
     const path = pathOf(entry);
     return path === null ? null : JSON.parse(await readFile(path, "utf8"));
@@ -56,18 +67,17 @@ export async function unpackImage(
 async function extract(
   archive: AsyncIterable<Uint8Array>,
   folder: string,
-  known: ReadonlySet<string>,
+  divert: (hash: string, content: Readable, bytes: number) => Promise<void> | null,
 ): Promise<(entry: string) => string | null> {
   const paths = new Map<string, string>();
   const links = new Map<string, string>();
   const entries = tar.extract();
-  entries.on("entry", ({ name, type, linkname }, content, next) => {
+  entries.on("entry", ({ name, type, linkname, size }, content, next) => {
     // Older engines save a layer that occurs twice as a link.
     if (type === "symlink") links.set(name, posix.join(posix.dirname(name), linkname ?? ""));
-    if (type !== "file" || known.has(name.replace("blobs/sha256/", "sha256:"))) {
-      content.on("end", next).resume();
-      return;
-    }
+    if (type !== "file") return void content.on("end", next).resume();
+    const diverted = divert(name.replace("blobs/sha256/", "sha256:"), content, size ?? 0);
+    if (diverted !== null) return void diverted.then(() => next(), next);
     const path = join(folder, String(paths.size));
     paths.set(name, path);
     const file = createWriteStream(path, { mode: 0o600, highWaterMark: 1 << 20 });

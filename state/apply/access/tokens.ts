@@ -1,9 +1,11 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import { refuseDeploy } from "../../access/deploy.ts";
-import { grantFault } from "../../access/grants.ts";
+import { grantFault, SITE_GRANT } from "../../access/grants.ts";
+import { homePaths } from "../../jobs/home.ts";
 import type { Command, CommandOf, Envelope } from "../../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
+import type { ServiceSpec } from "../../spec.ts";
 import { blank, type Change, type Tables } from "../../tables/tables.ts";
 import {
   MAX_TOKENS,
@@ -29,14 +31,40 @@ export function withToken(
   tables: Tables,
   id: string,
   command: Command,
+  change: Change,
   apply: () => Outcome,
 ): Outcome {
   const token = validToken(tables.tokens.rows.get(id), dateMsOf(tables));
   if ("code" in token) return refused(token);
   const refusal = refuseCommand(tables, token, command);
-  const outcome = refusal === null ? apply() : refused(refusal);
+  const run = token.grants.includes(SITE_GRANT)
+    ? () => withConfinement(tables, command, change, apply)
+    : apply;
+  const outcome = refusal === null ? run() : refused(refusal);
   if (outcome.kind === "done") return outcome;
   return refused(withoutForeignNames(token, outcome.fault, tables.jobs.rows));
+}
+
+/** Confines a job if the command gives it a new path in its home. See state/jobs/home.ts. */
+function withConfinement(
+  tables: Tables,
+  command: Command,
+  change: Change,
+  apply: () => Outcome,
+): Outcome {
+  const name = "spec" in command ? command.spec.name : "job" in command ? command.job : "";
+  const pathsOf = (services: readonly ServiceSpec[] = []): ReadonlySet<string> =>
+    new Set(services.flatMap((service) => homePaths(name, service)));
+  const before = pathsOf(tables.jobs.rows.get(name)?.spec.services);
+  const outcome = apply();
+  const job = tables.jobs.rows.get(name);
+  if (outcome.kind === "refused" || job === undefined || job.confinement) return outcome;
+  // The version of a snapshot returns only later, with its data.
+  const versions = command.kind === "snapshot-restore" ? tables.history.of(name) : [job.spec];
+  if (versions.every(({ services }) => pathsOf(services).isSubsetOf(before))) return outcome;
+  const confinement = { trusted: [...before] };
+  tables.putJob({ ...job, confinement, modifiedIndex: change.index }, change, null, null);
+  return outcome;
 }
 
 function refuseCommand(tables: Tables, token: Token, command: Command): Fault | null {

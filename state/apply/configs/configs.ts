@@ -20,6 +20,7 @@ import {
   isNeededByUpdate,
   servicesWith,
 } from "./config-use.ts";
+import { pageConflict } from "../ingress/page.ts";
 
 /** Creates a config or secret, or gives it a new version, even if the content is the same. */
 export function applyConfigPut(
@@ -32,6 +33,7 @@ export function applyConfigPut(
   const problem =
     checkConfig(kind, name, data, tables.cluster.featureLevel) ??
     checkVersion(tables, kind, name, ifVersion) ??
+    (kind === "config" ? pageConflict(tables, name, data) : null) ??
     checkSpace(tables, kind, [{ name, data }]);
   if (problem !== null) return refused(problem);
   const current = tables.configsOf(kind).rows.get(name)?.version ?? tables.cluster.configFloor;
@@ -105,6 +107,7 @@ export function applyConfigRestore(
   const problem =
     checkConfig(kind, name, data, tables.cluster.featureLevel) ??
     checkIsNew(tables, kind, name) ??
+    (kind === "config" ? pageConflict(tables, name, data) : null) ??
     checkSpace(tables, kind, [{ name, data }]);
   if (problem !== null) return refused(problem);
   const version = Math.max(command.version, tables.cluster.configFloor + 1);

@@ -144,6 +144,20 @@ export function applyDataPrune(
   return tables.keptData.changes === before ? UNCHANGED : CHANGED;
 }
 
+/** The row precedes the files, so that no crash leaves them on a disk unlisted. */
+export function applyFilesAside(
+  tables: Tables,
+  { volume: name, slot, node, part, generation, bytes }: CommandOf<"files-aside">,
+  { timeMs: atMs }: Change,
+): Outcome {
+  const record = tables.volumes.rows.get(keyOf({ name, slot }));
+  if (record?.node !== node)
+    return refused(fault("conflict", `${name} has moved meanwhile`, "Repeat the command."));
+  const content = { kind: "aside", isFiles: true, generation, atMs, bytes } as const;
+  tables.keptData.put(keptRow(tables, { ...record, parts: [part] }, node, content));
+  return CHANGED;
+}
+
 /** Called when a user gives up a record. Its data stays on the node. */
 export function noteForgotten(tables: Tables, record: VolumeRecord, change: Change): void {
   dropCapture(tables, record, change);

@@ -282,7 +282,7 @@ test("accepting a break deletes no copy of the branches before it", () => {
   expect(cluster.kept).toEqual(["aside: v1", "aside: v1", "aside: v1"]);
 });
 
-test("data is good during an update until a step of the release starts", () => {
+test("data is good during an update until a step of the release may start", () => {
   const dependsOn = [
     { service: "step", condition: "completed", isRequired: true, restarts: false },
   ] as const;
@@ -295,11 +295,39 @@ test("data is good during an update until a step of the release starts", () => {
     healthOf(cluster.state, [...cluster.state.volumes.values()], cluster.now).hasWorked;
   const fresh = () => cluster.live("j").filter(({ version }) => version === 2);
   cluster.apply({ ...jobPut("j", ...job("v2")), caller: idOf("a") });
+  expect(hasWorked()).toBe(true);
   cluster.pass();
-  expect([fresh().length > 0, hasWorked()]).toEqual([true, true]);
+  expect([fresh().length > 0, hasWorked()]).toEqual([true, false]);
   for (const task of fresh()) if (task.isCheck) cluster.report(task, "complete");
   cluster.pass();
   const step = fresh().find(({ service }) => service === "step");
   cluster.report(present(step, "it starts first"), "running");
   expect([cluster.images, hasWorked()]).toEqual(["v1 v2", false]);
+});
+
+const needs = (service: string, condition: "started" | "completed") =>
+  [{ service, condition, isRequired: true, restarts: false }] as const;
+
+const withStep = (image: string) => [
+  release("v1", { snapshot: false }),
+  serviceSpec("step", { image, ...NEVER, dependsOn: needs("db", "started") }),
+  serviceSpec("web", { image, dependsOn: needs("step", "completed") }),
+];
+
+test("nor is it good from when a client's step may start, until that client's update is over", () => {
+  const cluster = new DiskCluster(...withStep("v1")).skip(60_000);
+  const hasWorked = () =>
+    healthOf(cluster.state, [...cluster.state.volumes.values()], cluster.now).hasWorked;
+  const step = () => cluster.task("j", "step", 1);
+  expect(hasWorked()).toBe(true);
+  cluster.apply({ ...jobPut("j", ...withStep("v2")), caller: idOf("a") });
+  for (let round = 0; round < 5; round++) {
+    cluster.pass();
+    for (const task of cluster.live("j")) if (task.isCheck) cluster.report(task, "complete");
+  }
+  expect([step().version, step().state, hasWorked()]).toEqual([2, "assigned", false]);
+  cluster.report(step(), "complete", { exitCode: 0 });
+  expect(hasWorked()).toBe(false);
+  cluster.skip(60_000).skip(60_000);
+  expect(hasWorked()).toBe(true);
 });

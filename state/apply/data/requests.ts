@@ -1,4 +1,5 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
+import { openTakeOver } from "../../data/take-overs.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { CommandOf } from "../../command.ts";
 import { datasetOf, datasetsOf, partsOf } from "../../data/dataset.ts";
@@ -231,6 +232,9 @@ export function refusalOf(state: DataState, operation: DataOperation): Fault | n
     return isTakeover(each) || each.request.kind === "delete";
   });
   if (busy !== undefined) return inProgress(busy);
+  const lent = volumes.find(({ job }) => openTakeOver(state, job) !== undefined);
+  if (lent !== undefined)
+    return fault("conflict", `${lent.name} is being taken over from Compose`, "Try again later.");
   if (!("volume" in request)) return null;
   if (!volumes.some((each) => each.isCovered))
     return fault(

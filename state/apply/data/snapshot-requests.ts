@@ -1,5 +1,5 @@
 import { present } from "../../../lib/assert.ts";
-import { fault } from "../../../lib/errors.ts";
+import { type Fault, fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { snapshotSetting, usesOf } from "../../data/protection.ts";
 import { provenanceOf } from "../../data/provenance.ts";
@@ -55,20 +55,33 @@ export function applySnapshotCreate(
     const hint = `Delete one with \`orch snapshot rm ${name} ID\`.`;
     return refused(fault("too-large", `A job keeps at most ${MAX_SNAPSHOTS} snapshots`, hint));
   }
+  const refusal = requestSnapshot(tables, job, records, change);
+  if (refusal !== null) return refused(refusal);
+  return { kind: "done", changed: true, version: change.index };
+}
+
+/** Queues a snapshot of these records, or returns why none can be taken now. */
+export function requestSnapshot(
+  tables: Tables,
+  job: Job,
+  records: readonly VolumeRecord[],
+  change: Change,
+): Fault | null {
+  const [state, { name }] = [tables.data, job];
   const open = snapshotOperations(state, name).find(isOpen);
-  if (open !== undefined) return refused(inProgress(open));
+  if (open !== undefined) return inProgress(open);
   // The data may have met the new version, or not yet.
   if (job.rollouts?.some((each) => each.state === "running")) {
     const hint = "Try again when the update has ended.";
-    return refused(fault("conflict", `Job "${name}" is being updated`, hint, { job: name }));
+    return fault("conflict", `Job "${name}" is being updated`, hint, { job: name });
   }
   const terms = { awaiting: [], isDue: true, isRequired: false };
   for (const operation of drafts(tables, job, records, terms, change)) {
     const refusal = refusalOf(state, operation) ?? obstacleOf(state, operation);
-    if (refusal !== null) return refused(refusal);
+    if (refusal !== null) return refusal;
   }
   queueAll(tables, job, records, terms, change);
-  return { kind: "done", changed: true, version: change.index };
+  return null;
 }
 
 interface Release {

@@ -5,6 +5,7 @@ import { type Route, routeKey, routeName, routesOfJob } from "../../ingress/rout
 import type { Job } from "../../jobs/job.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import type { Tables } from "../../tables/tables.ts";
+import { pageTaken } from "./page.ts";
 
 /**
  * Finds a route that two running services would have, a way around a guard, or a loop of redirects.
@@ -12,9 +13,10 @@ import type { Tables } from "../../tables/tables.ts";
  */
 export function routeConflict(
   tables: Tables,
-  { name: job, services }: JobSpec,
+  spec: JobSpec,
   stopped: readonly string[],
 ): Fault | null {
+  const { name: job, services } = spec;
   const owners = new Map<string, string>();
   for (const { name, routes = [] } of services) {
     for (const route of routes) {
@@ -33,7 +35,11 @@ export function routeConflict(
       }
     }
   }
-  return aliasFault(job, services) ?? loopFault(tables, job, services);
+  return (
+    pageTaken(tables, spec, stopped) ??
+    aliasFault(job, services) ??
+    loopFault(tables, job, services)
+  );
 }
 
 function aliasFault(job: string, services: readonly ServiceSpec[]): Fault | null {
@@ -80,10 +86,16 @@ function routeTaken(
   isFreedByStop: boolean,
 ): Fault {
   const stop = isFreedByStop ? `, or run \`orch stop ${holder}\`` : "";
+  const [other, twin] = holder.split(".");
+  // A stop would put an empty site on the live domain.
+  const rename =
+    twin === service && other !== job
+      ? ` If ${job} is a new name for ${other}, run \`orch job rename ${other} ${job}\` instead, which takes the data along.`
+      : "";
   return fault(
     "conflict",
     `${job}.${service} cannot have ${routeName(route)}, because it already goes to ${holder}`,
-    `Choose another domain or path, or remove it from the \`x-orch.domain\` of ${holder}${stop}.`,
+    `Choose another domain or path, or remove it from the \`x-orch.domain\` of ${holder}${stop}.${rename}`,
     { job, route: routeName(route), holder },
   );
 }

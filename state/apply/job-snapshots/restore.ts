@@ -18,6 +18,7 @@ import { newOperation, queue, refusalOf, volumesOf } from "../data/requests.ts";
 import { checkAgain } from "../jobs/deployments.ts";
 import { beingRemoved, versionMismatch } from "../jobs/jobs.ts";
 import { returnFault, returnTo } from "../jobs/verbs.ts";
+import { clonesAtWork } from "../../data/clones.ts";
 
 /* A restore is a recovery on each node. The job gets its version when all tasks have stopped. */
 
@@ -35,6 +36,8 @@ export function applySnapshotRestore(
   if (open !== undefined) return refused(inProgress(open));
   const snapshot = findSnapshot(state, name, id);
   if ("code" in snapshot) return refused(snapshot);
+  if (clonesAtWork(state).some((each) => each.snapshot === id))
+    return refused(fault("conflict", `Snapshot ${id} is becoming a clone`, "Choose another one."));
   const scope = restoreScope(state, job, snapshot, shared);
   if ("code" in scope) return refused(scope);
   const problem = isOfJob(tables, snapshot) ? returnFault(tables, job, snapshot.version) : null;

@@ -44,7 +44,7 @@ export function checkGuessedName(job: Job, origin: Origin | null): Fault | null 
 }
 
 function refusal({ name, origin }: Job, message: string): Fault {
-  const hint = `The name was only guessed, so nothing was changed. To update this job, add \`--name ${name}\`. To run another job beside it, add \`--name\` with a new name.`;
+  const hint = `The name was only guessed, so nothing was changed. To update this job, add \`--name ${name}\`. To run another job beside it, add \`--name\` with a new name; that one starts without the data.`;
   return fault("conflict", message, hint, { job: name, origin });
 }
 

@@ -3,6 +3,7 @@ import type { Command, CommandOf } from "../../command.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { noteFailedDeployment } from "../receivers.ts";
+import { isVerification } from "../../data/clones.ts";
 
 const DEPLOYING: ReadonlySet<Command["kind"]> = new Set([
   "job-put",
@@ -77,7 +78,7 @@ export function endDeployment(
   const isNew = tables.history.of(job).at(-1)?.createdAtMs === open.startedAtMs;
   if (failure === null || (isNew && failure.routeCode?.startsWith("route-") === true))
     tables.history.mark(job, open.version, open.version, failure !== null);
-  if (failure !== null && failure.code !== "stopped")
+  if (failure !== null && failure.code !== "stopped" && !isVerification(tables.data, job))
     noteFailedDeployment(tables, { ...failure, job, version: open.version }, change);
   const result = failure === null ? "succeeded" : `failed: ${failure.cause}`;
   const message = `the deployment of version ${open.version} has ${result}`;

@@ -161,6 +161,7 @@ export function applyJobRestore(
   tables: Tables,
   command: CommandOf<"job-restore">,
   change: Change,
+  cause = "was restored from a backup",
 ): Outcome {
   const version = Math.max(command.version, tables.cluster.jobFloor + 1);
   const old = tables.jobs.rows.get(command.spec.name);
@@ -174,7 +175,7 @@ export function applyJobRestore(
   const names = spec.services.map((service) => service.name);
   if (old !== undefined) {
     const stillStopped = names.filter((name) => command.stopped.includes(name));
-    return start(tables, old, stillStopped, "was restored from a backup", change, command.stamp);
+    return startJob(tables, old, stillStopped, cause, change, command.stamp);
   }
   const joined = joinOverlay(tables, undefined, spec, command);
   if ("code" in joined) return refused(joined);
@@ -189,10 +190,11 @@ export function applyJobRestore(
     createdAtMs: change.timeMs,
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,
+    ...(command.confinement && { confinement: command.confinement }),
   };
   putAdded(tables, spec.name, added, change);
   restoreData(tables, spec, command.volumes ?? [], change);
-  tables.putJob(job, change, null, `version ${version} was restored from a backup`, command.stamp);
+  tables.putJob(job, change, null, `version ${version} ${cause}`, command.stamp);
   return { kind: "done", changed: true, version };
 }
 
@@ -298,7 +300,7 @@ export function applyJobStart(
   if (job.removing) return refused(beingRemoved(name));
   const stopped = service === null ? [] : job.stopped.filter((other) => other !== service);
   const how = service === null ? "" : `starts ${service} again`;
-  return start(
+  return startJob(
     tables,
     job,
     stopped,
@@ -312,7 +314,7 @@ export function applyJobStart(
  * Gives the job a new version in which only the services in `stopped` are stopped. The versions of
  * its services stay, so tasks that have completed stay as they are.
  */
-function start(
+export function startJob(
   tables: Tables,
   job: Job,
   stopped: readonly string[],

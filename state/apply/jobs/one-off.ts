@@ -68,6 +68,7 @@ export function applyOneOffCreate(
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,
     ...(owner.foundPaths && { foundPaths: owner.foundPaths }),
+    ...(owner.confinement && { confinement: owner.confinement }),
   };
   tables.putJob(job, change, null, `version 1 runs a command like ${owner.name}.${source.name}`);
   return { kind: "done", changed: true, version: 1 };

@@ -20,6 +20,8 @@ import { type Intent, startRollouts } from "./rollout-start.ts";
 import { withClearedVersions } from "./step-records.ts";
 import { checkStandalone, checkSwarmNames } from "../swarm/names.ts";
 import { checkModes } from "./checks.ts";
+import { escapeFault } from "../../clones/escapes.ts";
+import { isolationOf } from "../../data/clones.ts";
 
 type Verb = CommandOf<"job-scale" | "job-restart" | "job-rollback">;
 
@@ -192,7 +194,10 @@ function rolledBack(tables: Tables, job: Job, to: number | null): Draft | Fault 
   const stopped = services
     .map(({ name }) => name)
     .filter((name) => isAllStopped || job.stopped.includes(name));
+  const clone = isolationOf(tables.data, job.name);
+  const running = services.filter(({ name }) => !stopped.includes(name));
   const spec =
+    (clone && escapeFault(clone, running)) ??
     checkFiles(tables, job.name, target) ??
     checkStandalone(job, { ...job.spec, services }) ??
     checkSwarmNames(tables, { ...job.spec, services }) ??

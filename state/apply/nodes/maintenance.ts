@@ -18,6 +18,7 @@ import { retryMoves } from "../tasks/moves.ts";
 import { noSuchNode } from "../missing-node.ts";
 import { markMoving } from "../plan.ts";
 import { applyRole, refuseDemotion } from "./roles.ts";
+import { endDegradation } from "./degradation.ts";
 
 const MAX_LABELS = 200;
 
@@ -37,6 +38,14 @@ export function applyAvailability(
   const old = tables.nodes.rows.get(id);
   if (old === undefined) return noSuchNode(id);
   if (old.leaving) return isLeaving(old);
+  if (wanted === "active" && endDegradation(tables, old, change)) {
+    applyAvailability(
+      tables,
+      { kind: "node-availability", node: id, availability: wanted },
+      change,
+    );
+    return CHANGED;
+  }
   if (withData === true) {
     applyAvailability(
       tables,

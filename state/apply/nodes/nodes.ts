@@ -204,14 +204,16 @@ export function applyFacts(
   // While its engine does not answer, a node cannot report the engine's id. Keep the old id, which
   // is still valid.
   const engineId = said.engineId ?? old.engineId;
-  const facts = withSubnet(tables, old, { ...said, ...names, engineId });
+  const projects = old.composeProjects && { composeProjects: old.composeProjects };
+  const facts = withSubnet(tables, old, { ...projects, ...said, ...names, engineId });
   const first = old.firstRaftId === undefined ? {} : { firstRaftId: old.firstRaftId };
   const lives = { ...first, liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
   const guessed = old.guessed === undefined ? {} : { guessed: old.guessed };
   const kept = { ...knownVolumes(old, facts, change), ...userSettings(old, facts), ...guessed };
-  const own = { id, raftId, ...lives, ...departure, ...times, ...roleFields(old) };
+  const health = old.degradation && { degradation: old.degradation };
+  const own = { id, raftId, ...health, ...lives, ...departure, ...times, ...roleFields(old) };
   const next: NodeRecord = { ...facts, ...kept, ...own, ...shutdownFields(old, facts, change) };
   if (same(old, next)) return UNCHANGED;
   const message =

@@ -15,9 +15,11 @@ import { counts, hasOldVersion, isOutdated } from "../../jobs/rollout.ts";
 import { FIRST_START_LEVEL, hasData } from "../../jobs/first-start.ts";
 import { startsFirst } from "../../jobs/update-order.ts";
 import { isBatch } from "../../services/slots.ts";
+import { isAvoided } from "../../nodes/degradation.ts";
 
 /** From this feature level on, a returned task that is not kept may drain. */
 const DRAIN_LEVEL = 4;
+const SICK_NODE = "that node works badly, and a healthy task has taken its place";
 const NO_LEASE = "its service has become at-most-one, and the task has no lease";
 
 /**
@@ -29,7 +31,7 @@ const NO_LEASE = "its service has become at-most-one, and the task has no lease"
 export function reinstate(
   tables: Tables,
   node: NodeRecord,
-  { stillRunning, unready = [] }: CommandOf<"node-liveness">,
+  { stillRunning, unready = [], looksSick }: CommandOf<"node-liveness">,
   change: Change,
 ): void {
   for (const id of stillRunning) {
@@ -37,7 +39,10 @@ export function reinstate(
     if (lost?.state !== "lost" || lost.node !== node.id) continue;
     // Its next report comes only after the scheduler has judged it.
     const task = { ...lost, healthy: unready.includes(id) ? false : null };
-    const refusal = refusalReason(tables, task);
+    // The data of a task is worth more than the health of its node.
+    const givesWay =
+      (looksSick ?? isAvoided(node)) && !hasData(task) && counts(activeTaskOf(tables, task));
+    const refusal = refusalReason(tables, task) ?? (givesWay ? SICK_NODE : null);
     if (refusal === null) reinstateTask(tables, node, task, change);
     else if (mustStopOnItsNode(tables, task)) reinstateToStop(tables, node, task, NO_LEASE, change);
     else if (mayDrain(tables, task)) reinstateToStop(tables, node, task, refusal, change);

@@ -1,5 +1,11 @@
 import { z } from "zod";
-import { dataResultSchema, generationSchema, volumePartsSchema } from "./order.ts";
+import {
+  dataResultSchema,
+  generationSchema,
+  originsSchema,
+  partSchema,
+  volumePartsSchema,
+} from "./order.ts";
 import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { stampSchema } from "../jobs/stamp.ts";
@@ -104,6 +110,9 @@ export const dataOperationSchema = z.object({
   provenance: since(4, provenanceSchema.optional()),
   /** Set if it uses the second capture. */
   isSpare: since(4, z.literal(true).optional()),
+  /** Set if it gives a clone its first data. */
+  origins: originsSchema,
+  takesOrigins: since(4, z.literal(true).optional()),
 });
 
 /** Data of a volume on a node, which no task uses. */
@@ -141,6 +150,8 @@ export const keptDataSchema = volumePartsSchema.extend({
     4,
     snapshotSchema.extend({ isAutomatic: z.boolean(), volumes: countSchema }).optional(),
   ),
+  /** Set if it has only the files that a restore of single files has replaced. */
+  isFiles: since(4, z.literal(true).optional()),
   /** Set while the node has yet to delete it. */
   dropped: z.object({ index: countSchema, atMs: countSchema }).optional(),
 });
@@ -164,6 +175,17 @@ export const dataUserCommands = [
       kept: z.array(volume.extend({ node: nodeIdSchema, generation: generationSchema })),
     }),
   ),
+  /** Notes that a node is about to set single files aside. */
+  since(
+    4,
+    volume.extend({
+      kind: z.literal("files-aside"),
+      node: nodeIdSchema,
+      part: partSchema,
+      generation: generationSchema,
+      bytes: countSchema,
+    }),
+  ),
   /** `sealed`: the new content of the target's secret. */
   since(
     3,
@@ -177,6 +199,8 @@ export const dataUserCommands = [
   since(4, z.object({ kind: z.literal("backup-accept"), target: text })),
   /** Backs up everything. The `version` of the outcome is the `index` of the operations. */
   since(3, z.object({ kind: z.literal("backup-round"), target: text, isScheduled: z.boolean() })),
+  /** Backs up the data of one job, by default to all targets. Its outcome is like a round's. */
+  since(4, z.object({ kind: z.literal("job-backup"), job: text, target: text.nullable() })),
   /** Goes on with the present data of a volume's services, whatever it lacks. */
   since(4, volume.extend({ kind: z.literal("data-accept") })),
   /** The `version` of the outcome is the id of the snapshot, and the `index` of its operations. */

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { composeWorkSchema } from "./take-over.ts";
 import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { pathSchema } from "../services/mount.ts";
@@ -54,6 +55,11 @@ const beforeInstall = order.extend({
   /** The services, as `JOB.SERVICE`, whose tasks on this node stop before the install. */
   stopping: z.array(text),
 });
+/** For each part of a clone: the part of its original, and the backup that has that. */
+export const originsSchema = since(
+  4,
+  z.array(z.object({ id: text, part: partSchema, backup: text.optional() })).optional(),
+);
 /** What a service needs on a node before it can start. `slot` is `JOB.SERVICE`. */
 const suppliesSchema = z
   .object(containerFields)
@@ -119,6 +125,9 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     generation: generationSchema.nullable(),
     /** Without room for a copy, the install then puts the generation itself in place. */
     mayConsume: since(4, z.literal(true).optional()),
+    origins: originsSchema,
+    /** Set if the origins' generation was made for this order, which may take it away. */
+    takesOrigins: since(4, z.literal(true).optional()),
   }),
   /**
    * Puts the incoming data in place, and empties the places of `cleared`. What was there becomes
@@ -138,6 +147,15 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     what: z.enum(["generation", "left", "work"]),
     generation: generationSchema,
   }),
+  /** Stops a Compose project for a take-over, or puts it back. The node never does it twice. */
+  since(
+    4,
+    order.extend({
+      kind: z.literal("compose"),
+      action: z.enum(["stop", "resume"]),
+      ...composeWorkSchema.shape,
+    }),
+  ),
   /** Deletes a volume of the engine. The node never does it twice. */
   order.extend({ kind: z.literal("remove"), name: text }),
   /**
@@ -150,11 +168,18 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     volumes: z.array(volumePartsSchema.extend({ sinceMs: countSchema.optional() })),
     dateMs: z.int(),
     provenance: since(4, provenanceSchema.optional()),
+    /** Set if it is made in addition to those of the rounds, and so must push none of them out. */
+    isExtra: since(4, z.literal(true).optional()),
     /** Set if the node has fetched the capture of a worker into this generation. */
     generation: generationSchema.optional(),
   }),
   /** Reads a snapshot into the incoming data. */
-  beforeInstall.extend({ kind: z.literal("download"), target: backupTargetSchema, snapshot: text }),
+  beforeInstall.extend({
+    kind: z.literal("download"),
+    target: backupTargetSchema,
+    snapshot: text,
+    origins: originsSchema,
+  }),
 ]);
 
 export const dataResultSchema = z.object({

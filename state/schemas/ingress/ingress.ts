@@ -196,3 +196,6 @@ export const failoverSchema = z.strictObject({
     .nullable()
     .describe("Runs as a one-off task whenever the holder or the healthy proxies change"),
 });
+
+/** Where the proxies serve the page. See decision 0138. */
+export const publishedPageSchema = z.strictObject({ domain: domainSchema });

@@ -6,7 +6,7 @@ import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "../services/service.ts";
 import { rolloutSchema, stepFailureSchema, undoneSchema } from "./rollout.ts";
 import type { DataOf } from "../data-of.ts";
-import { pathSchema } from "../services/mount.ts";
+import { confinementSchema, pathSchema } from "../services/mount.ts";
 
 export const MAX_SERVICES = 1000;
 
@@ -192,6 +192,10 @@ export const jobSchema = z.object({
   foundPaths: foundPathsSchema,
   /** The last builds of each service, the oldest first. */
   builds: since(3, z.array(buildRecordSchema).optional()),
+  /** Set if it is a clone that verifies the backup of this job, and so has that job's data. */
+  verifies: since(4, nameSchema.optional()),
+  /** Set if its tasks must follow no link in its home. See state/jobs/home.ts. */
+  confinement: since(4, confinementSchema.optional()),
   /** Tasks from before this log index belong to an earlier job with the same name. */
   createdIndex: since(3, countSchema.optional()),
 });

@@ -6,6 +6,7 @@ import { since } from "../levels.ts";
 import { overlayFactsSchema, subnetSchema } from "../overlay/overlay.ts";
 import { driverSchema } from "../services/service.ts";
 import { rebootSchema } from "./reboot.ts";
+import { degradationSchema } from "./degradation.ts";
 
 /*
  * These schemas describe what a node tells the others about itself. Operators see all of it on
@@ -25,6 +26,8 @@ export const MAX_ADDRESSES = 100;
 
 /** The maximum number of volumes that a node reports. */
 export const MAX_NODE_VOLUMES = 1000;
+
+export const MAX_COMPOSE_PROJECTS = 500;
 
 const line = z.string().refine(isLine, "must be a single line of at most 1,000 characters");
 export const figureSchema = countSchema.max(MAX_FIGURE);
@@ -75,6 +78,14 @@ export const nodeFactsSchema = z.object({
   engineVersion: line.optional(),
   /** The names of the engine's volumes, sorted. Absent if the node does not know them now. */
   volumes: z.array(line.max(255)).max(MAX_NODE_VOLUMES).optional(),
+  /** The engine's Compose projects with containers. `folder` is the job name of their folder. */
+  composeProjects: since(
+    4,
+    z
+      .array(z.object({ name: line.max(63), folder: line.max(63), isRunning: z.boolean() }))
+      .max(MAX_COMPOSE_PROJECTS)
+      .optional(),
+  ),
   /** Null if the node's disks have enough room. */
   diskPressure: diskPressureSchema.nullable(),
   /** Absent if the node has not said anything about the overlay. */
@@ -188,9 +199,11 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   ),
   /** The last `bootId`. It outlasts a session that began before the node knew the feature level. */
   lastBootId: since(3, line.optional()),
-  /** From when replicas are spread again, because the machine is back from its last reboot. */
+  /** From when replicas are spread again, because the node is back from a reboot or an illness. */
   spreadFromMs: since(3, countSchema.optional()),
   reboot: since(3, rebootSchema.optional()),
+  /** Present if the node works badly, or once did. */
+  degradation: since(4, degradationSchema.optional()),
   /** Absent for a full member. A node is `demoting` until it has left Raft. */
   role: since(3, z.enum(["demoting", "worker"]).optional()),
   /** A worker's addresses when it became one. Constraints on `node.ip` believe no later ones. */

@@ -108,6 +108,8 @@ export const endpointRowSchema = z.object({
   ports: z.array(ingressPortSchema),
   /** Whether all its networks are internal, so that it has no way out of the overlay. */
   isInternal: z.boolean(),
+  /** Set if it may not even reach its own machine, or a published port. */
+  isIsolated: since(4, z.literal(true).optional()),
   /** The name of its container. Absent in a row from an older version. */
   name: z.string().optional(),
   /** Its `hostname` with the templates filled in. Null if the engine chooses it. */
@@ -125,6 +127,8 @@ export const endpointRowSchema = z.object({
   ),
   /** Set if it has an active check. A `passive` task is reached only by its own names. */
   role: since(3, z.enum(["active", "passive"]).optional()),
+  /** Set if its node is degraded. It then gets connections only if no other task can. */
+  isAvoided: since(4, z.literal(true).optional()),
   /** Set while the proxies send it and its like this percentage of its service's requests. */
   canary: since(
     3,

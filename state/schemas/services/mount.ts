@@ -143,3 +143,6 @@ export const volumeSchema = z.discriminatedUnion("kind", [
     mode: z.int().min(0).max(0o7777).optional(),
   }),
 ]);
+
+/** `trusted`: the paths that an admin had chosen before. They may be links to another disk. */
+export const confinementSchema = z.object({ trusted: z.array(z.string()) });

@@ -24,6 +24,9 @@ const OWN_LABEL = /^orch\./;
 /** The name of a device in the Container Device Interface, such as `nvidia.com/gpu=all`. */
 export const CDI_DEVICE: RegExp = /^[A-Za-z][\w.-]*\/[\w.-]+=[\w.:-]+$/;
 
+/** All other log drivers connect from the machine to an address of the user's choice. */
+export const LOCAL_LOGGING: readonly string[] = ["", "json-file", "local", "none"];
+
 /** A request for devices that a driver of the engine provides, such as GPUs. */
 const deviceRequest = z.strictObject({
   driver: textSchema,

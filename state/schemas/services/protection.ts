@@ -60,6 +60,8 @@ export const backupTargetSchema = z.object({
   repository: z.string().min(1).max(4096),
   /** Null if backups are made only on request. */
   everyMs: z.int().min(MIN_EVERY_MS).nullable(),
+  /** How often each job's backup is verified. Absent or null if only on request. */
+  verifyEveryMs: since(4, z.int().min(MIN_EVERY_MS).nullable().optional()),
   keep: z.object({
     last: z.int().min(1),
     daily: countSchema,

@@ -342,6 +342,8 @@ const fields = z.strictObject({
   /** `recover: empty`: a replica whose node is down for this long starts without its data. */
   startsEmptyAfterMs: since(3, countSchema.optional()),
   canary: since(3, canaryConfigSchema.optional()),
+  /** The command that judges a restored backup. It is written like `test` in `healthSchema`. */
+  verify: since(4, activeCheckSchema.shape.test.optional()),
 });
 
 type Fields = z.infer<typeof fields>;

@@ -155,7 +155,7 @@ export const reasonSchema = z.discriminatedUnion("code", [
     cause: z
       .enum(["drain", "leave", "mismatch", "rebalance"])
       .or(since(3, z.literal("shutdown")))
-      .or(since(4, z.literal("sick"))),
+      .or(since(4, z.enum(["sick", "degraded"]))),
     nodeName: z.string(),
   }),
   /** The task was told to stop without a replacement, because its node must become empty. */

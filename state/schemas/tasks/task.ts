@@ -16,7 +16,7 @@ import {
 } from "../services/service.ts";
 import { portNumberSchema, protocolSchema } from "../ip.ts";
 import { swarmIdentitySchema } from "../swarm/swarm.ts";
-import { mountTargetSchema } from "../services/mount.ts";
+import { confinementSchema, mountTargetSchema } from "../services/mount.ts";
 
 export const taskStateSchema = z.enum([
   "pending",
@@ -295,6 +295,11 @@ export const containerSchema = containerPartSchema.extend({
   publishAddress: z.string(),
   /** If set, `create` makes no container. It gets the image, and looks for paths and devices. */
   isCheck: since(2, z.literal(true).optional()),
+  /**
+   * If set, the task must follow no link in its job's home. With `isApart`, it also waits for tasks
+   * that mount a folder in or around its own. See state/jobs/home.ts.
+   */
+  confinement: since(4, confinementSchema.extend({ isApart: z.boolean() }).optional()),
 });
 
 /** One task as its worker is told to run it. */

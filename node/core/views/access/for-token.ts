@@ -1,6 +1,6 @@
 import { type Fault, fault } from "../../../../lib/errors.ts";
 import { isObject } from "../../../../lib/json.ts";
-import { refuseEntering, refuseSubmission } from "../../../../state/access/deploy.ts";
+import { refuseClone, refuseEntering, refuseSubmission } from "../../../../state/access/deploy.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { taskId } from "../../../../state/ids.ts";
 import {
@@ -50,6 +50,11 @@ export function answerToken(
 function grantsFault(state: ClusterState, token: Token, query: Query): Fault | null {
   if (query.kind === "job-plan") return refuseSubmission(state, token, query.command);
   if (query.kind === "submission-access") return refuseSubmission(state, token, query);
+  // The record of a verification outlasts its job, and quotes its output.
+  const clone = query.kind === "clone" ? state.clones.get(query.job) : undefined;
+  if (clone?.purpose === "verify" && !coversJob(token, clone.of, state.jobs))
+    return unseenJobFault(token, clone.name);
+  if (query.kind === "clone-access") return refuseClone(state, token, query);
   if (query.kind !== "task-access") return null;
   return refuseEntering(state, token, state.tasks.get(taskId(query.task)));
 }

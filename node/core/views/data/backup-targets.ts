@@ -4,6 +4,7 @@ import { uncoveredBy } from "../../../../state/data/coverage.ts";
 import { wantsBackup } from "../../../../state/data/protection.ts";
 import { placeOf, shortNameFor } from "./names.ts";
 import { dateOrNull } from "../date.ts";
+import { proofsOf } from "./clones.ts";
 
 export function listBackupTargets(state: ClusterState): readonly BackupTargetView[] {
   return [...state.backupTargets.values()].map((row) => {
@@ -28,6 +29,10 @@ export function listBackupTargets(state: ClusterState): readonly BackupTargetVie
       })),
       ...(onNode !== undefined && { onNode: placeOf(state, onNode).nodeName }),
       ...(damage !== undefined && { damage }),
+      ...(state.featureLevel >= 4 && {
+        verifyEveryMs: row.verifyEveryMs ?? null,
+        proofs: proofsOf(state, name),
+      }),
       hasForeign: Boolean(rounds?.foreign.length),
     };
   });

@@ -216,3 +216,18 @@ test("a failed backup is a problem although the last one is recent, until one su
   backUp();
   expect(scene.problems).toEqual([]);
 });
+
+test("such a slot is in no list, and in no operation's title", () => {
+  const pin = { attribute: "node.name", operator: "==", value: "b" } as const;
+  const service = (replicas: number) =>
+    database({ copies: 1, everyMs: 10_000 }, { replicas, constraints: [pin] });
+  const scene = new DataScene().startOnB(service(2));
+  const lists = (): string => {
+    scene.world.pass(30_000);
+    const kinds = ["volumes", "volume-data"] as const;
+    return JSON.stringify(kinds.map((kind) => scene.read({ kind, volume: null })));
+  };
+  expect(lists()).toMatch(/"slot":2/);
+  scene.deploy(service(1));
+  expect(lists()).toMatch(/^(?!.*(?:"slot":2|replica 2)).*"slot":1/);
+});

@@ -1,5 +1,5 @@
 import { isStep } from "../../../../state/jobs/steps.ts";
-import { repositoryDrafts } from "../../../../conditions/backups.ts";
+import { repositoryDrafts, unprovenConditions } from "../../../../conditions/backups.ts";
 import { about, Clock } from "../../../../conditions/condition.ts";
 import {
   type BackupFacts,
@@ -221,7 +221,8 @@ export function clusterDataConditions(
     .flatMap((backup) => Array.from(lateBackup("the cluster's state", backup, clock)));
   const stuck = [...state.nodes.values()].flatMap((node) => stuckOn(state, node, context));
   const repositories = repositoryDrafts([...state.backupTargets.values()]);
-  return [...stuck, ...about("cluster", "", [...repositories, ...late.slice(0, 1)])];
+  const unproven = unprovenConditions([...state.clones.values()], state.dateOffsetMs);
+  return [...stuck, ...about("cluster", "", [...repositories, ...late.slice(0, 1)]), ...unproven];
 }
 
 function stuckOn(

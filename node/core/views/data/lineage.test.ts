@@ -123,6 +123,46 @@ test.each([true, false])(
   },
 );
 
+const BAD = { command: ["exit", "1"] };
+const GOOD_V2 = { image: "v2" };
+const BAD_V2 = { ...BAD, ...GOOD_V2 };
+
+test.each<[string, object[], boolean]>([
+  ["a new image", [BAD_V2], true],
+  ["its retry", [BAD_V2, BAD_V2], true],
+  ["a new image after an undone one", [GOOD_V2, {}, { ...BAD, image: "v3" }], true],
+  ["a command", [BAD], false],
+  ["a command after an undone image", [GOOD_V2, {}, BAD], false],
+  ["a command after a failed image", [BAD_V2, BAD], false],
+])("only a snapshot of the failed update is advised: %s", (_, updates, isAdvised) => {
+  const scene = sceneAt().startOnB(database());
+  for (const update of updates) {
+    const isBack = Object.keys(update).length === 0;
+    if (isBack) scene.write({ kind: "job-rollback", job: "j", to: null, ifVersion: null });
+    else scene.write({ ...jobPut("j", database(undefined, update)), caller: idOf("b") });
+    scene.world.pass(60_000);
+  }
+  expect(find(scene, "update-rolled-back")?.cause.includes("--with-data")).toBe(isAdvised);
+});
+
+test("nor is an old snapshot advised if an undone release comes again and gets none", () => {
+  const scene = sceneAt().startOnB(database());
+  const release = { ...jobPut("j", database(undefined, GOOD_V2)), caller: idOf("b") };
+  for (const command of [
+    release,
+    { kind: "job-rollback", job: "j", to: null, ifVersion: null } as const,
+  ]) {
+    scene.write(command);
+    scene.world.pass(60_000);
+  }
+  scene.reports.set("capture", { result: { failure: FULL } });
+  scene.commands.set("db", "exit 1");
+  scene.write(release);
+  scene.world.pass(60_000);
+  expect(find(scene, "update-paused")?.cause).toContain("has no snapshot");
+  expect(remedyOf(scene, "update-paused")).toBeUndefined();
+});
+
 test("a node has the present watches of its own data, from level 4 on", () => {
   expect(sceneAt(3).startOnB(database()).machine("b").watches.size).toBe(0);
   const scene = sceneAt().startOnB(database());

@@ -13,6 +13,7 @@ import {
   isOpen,
   type Phase,
 } from "../../../../state/data/records.ts";
+import { withoutPhantoms } from "../../../../state/data/scaled-away.ts";
 import { isReady } from "../../../../state/data/verdict.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import type { QueryContext } from "../answer.ts";
@@ -55,7 +56,7 @@ function operationView(
   const { id, index, request, isScheduled, source, phase, failure } = operation;
   const datasets = [...datasetsOf(state, recordsOf(state, operation))];
   const services = [...new Set(datasets.flatMap(([, each]) => serviceNames(each)))].toSorted();
-  const volumes = operation.volumes.map((each) =>
+  const volumes = withoutPhantoms(state, operation.volumes).map((each) =>
     Object.assign(namesOf(state, each), { isCovered: each.isCovered }),
   );
   const targets = operation.targets.map((node) => placeOf(state, node));

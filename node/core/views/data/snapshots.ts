@@ -24,6 +24,7 @@ import {
 import {
   recordsOfJob,
   replaceable,
+  isOfEarlierUpdate,
   rollbackSnapshot,
   type Snapshot,
   snapshotsOf,
@@ -76,7 +77,10 @@ export function restorePlan(state: ClusterState, asked: Asked): QueryResult {
   const shared = asked.shared.map((name) => fullNameOf(state, name) ?? name);
   const scope = restoreScope(state, job, snapshot, shared);
   if ("code" in scope) return { kind: "refused", fault: scope };
-  const target = state.versionsOf(job.name).find(({ version }) => version === snapshot.version);
+  const versions = state.versionsOf(job.name);
+  const isEarlier = isOfEarlierUpdate(state, versions, snapshot);
+  const failed = isEarlier ? undefined : automaticRollback(versions)?.failed;
+  const target = versions.find(({ version }) => version === snapshot.version);
   const [present, earlier] = [job.spec.services, target?.services ?? job.spec.services];
   const datasets = datasetsOf(
     state,
@@ -90,7 +94,7 @@ export function restorePlan(state: ClusterState, asked: Asked): QueryResult {
   return ok({
     snapshot: snapshotView(state, snapshot),
     fromVersion: job.version,
-    laterVersion: automaticRollback(state.versionsOf(job.name))?.failed ?? job.version,
+    laterVersion: failed ?? job.version,
     toVersion: target?.version ?? null,
     changed: [...new Set([...differing(present, earlier), ...differing(earlier, present)])],
     changesProtection: protectionText(present) !== protectionText(earlier),
@@ -165,8 +169,9 @@ export function snapshotFacts(
   if (state.keptData.size + state.dataOperations.size === 0) return {};
   const versions = state.versionsOf(job.name);
   const undo = rollbackSnapshot(state, job, versions, undefined);
+  const isAdvised = undo?.isAutomatic && !isOfEarlierUpdate(state, versions, undo);
   return {
-    undoAtMs: undo?.isAutomatic ? undo.atMs + state.dateOffsetMs : undefined,
+    undoAtMs: isAdvised ? undo.atMs + state.dateOffsetMs : undefined,
     snapshotFailure: deploymentSnapshot(state, job).snapshot?.failure?.message,
   };
 }

@@ -9,6 +9,7 @@ import {
   isHostFolder,
   isTied,
   protectionOf,
+  usesOf,
   wantsBackup,
   wantsCopies,
 } from "../../../../state/data/protection.ts";
@@ -21,6 +22,7 @@ import {
   WORK,
 } from "../../../../state/data/records.ts";
 import { isLastResort, riskOf } from "../../../../state/data/risk.ts";
+import { withoutPhantoms } from "../../../../state/data/scaled-away.ts";
 import { isAvailable } from "../../../../state/data/verdict.ts";
 import { nameOfVolume } from "../../../../state/indexes.ts";
 import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
@@ -30,6 +32,8 @@ import { type DataContext, operationViews, progressOn } from "./operations.ts";
 import { dateOrNull } from "../date.ts";
 import { byNameAndSlot, noSuchVolume, volumeView } from "./volumes.ts";
 import { replicaOf } from "../../../../state/data/empty-start.ts";
+import { verificationOf } from "../../../../state/clones/proofs.ts";
+import { proofView } from "./clones.ts";
 
 /** Lists the records and the kept data of one volume, or of all if `volume` is null. */
 export function volumeData(
@@ -40,10 +44,15 @@ export function volumeData(
   const { volumes, keptData, nodes } = state;
   const name = volume === null ? null : fullNameOf(state, volume);
   if (name === undefined) return noSuchVolume(state, volume ?? "");
-  const records = name === null ? [...volumes.values()] : volumes.where(nameOfVolume, name);
+  const all = name === null ? [...volumes.values()] : volumes.where(nameOfVolume, name);
+  const records = withoutPhantoms(state, all);
   const rows = (name === null ? [...keptData.values()] : keptData.where(nameOfKept, name)).filter(
     (row) =>
       nodes.has(row.node) ? isKept(state, row) || row.dropped || row.staysOnDisk : !row.dropped,
+  );
+  // A user must still be able to prune all but copies.
+  const { copies = [], others = [] } = Object.groupBy(rows, ({ kind }) =>
+    kind === "copy" ? "copies" : "others",
   );
   // Each copy measures its volume, and a path of the machine may be a whole disk.
   const unmeasured = records
@@ -54,7 +63,7 @@ export function volumeData(
   return ok({
     unmeasured: Object.fromEntries(unmeasured.map((each) => [keyOf(each), each.parts])),
     volumes: records.toSorted(byNameAndSlot).map((each) => detailsOf(state, each, viewOf)),
-    kept: [...rows, ...records.flatMap(captureOf)]
+    kept: [...withoutPhantoms(state, copies), ...others, ...records.flatMap(captureOf)]
       .toSorted((a, b) => byNameAndSlot(a, b) || b.atMs - a.atMs)
       .map((row) => keptView(state, row, context)),
   });
@@ -84,8 +93,10 @@ function detailsOf(
     ),
     backups: [...state.backupTargets.keys()].flatMap((target) => {
       const atMs = record.backups?.find((each) => each.target === target)?.atMs ?? null;
+      const job = (state.clones.size > 0 && usesOf(state, record)[0]?.job.name) || record.job;
+      const proof = verificationOf(state, job, target) && { proof: proofView(state, job, target) };
       return atMs !== null || wantsBackup(state, record, target)
-        ? { target, at: dateOrNull(atMs, state) }
+        ? { target, at: dateOrNull(atMs, state), ...proof }
         : [];
     }),
     operations: shown.map((each) => viewOf(each)),
@@ -108,6 +119,7 @@ function keptView(state: ClusterState, row: KeptData, context: DataContext): Kep
     bytes: row.bytes,
     ...(row.snapshot && { snapshot: row.snapshot.id }),
     ...(row.isLastGood && { isLastGood: true }),
+    ...(row.isFiles && { isFiles: true }),
     isWanted:
       liveAround(state, row) !== undefined ||
       (record !== undefined && isWanted(state, row, record)),

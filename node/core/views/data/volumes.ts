@@ -2,6 +2,7 @@ import { isTied } from "../../../../state/data/protection.ts";
 import { fault } from "../../../../lib/errors.ts";
 import { didYouMean } from "../../../../lib/suggest.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
+import { withoutPhantoms } from "../../../../state/data/scaled-away.ts";
 import { dataOfTask, nameOfVolume } from "../../../../state/indexes.ts";
 import { isTerminal } from "../../../../state/tasks/task.ts";
 import { lacksVolume, usesData, type VolumeRecord } from "../../../../state/tasks/volume.ts";
@@ -18,7 +19,7 @@ export function listVolumes(state: ClusterState, volume: string | null): QueryRe
   const { volumes } = state;
   const records =
     volume === null
-      ? [...volumes.values()].filter((each) => isTied(state, each))
+      ? withoutPhantoms(state, [...volumes.values()]).filter((each) => isTied(state, each))
       : volumes.where(nameOfVolume, volume);
   if (volume !== null && records.length === 0) return noSuchVolume(state, volume);
   return ok(records.toSorted(byNameAndSlot).map((record) => volumeView(state, record)));

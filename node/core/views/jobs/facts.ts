@@ -38,6 +38,7 @@ import { workOf } from "./schedule.ts";
 import { taskView } from "../tasks/task.ts";
 import { vacanciesOf } from "./vacancies.ts";
 import { isPassive } from "../../../../state/tasks/active.ts";
+import { takeOverFacts } from "../data/take-over.ts";
 import { snapshotFacts } from "../data/snapshots.ts";
 
 /** Collects what the state knows for the conditions of a job. `timeMs`: by the cluster clock. */
@@ -94,23 +95,26 @@ export function jobFacts(
   const hasFailed = versions.at(-1)?.hasFailed === true;
   return {
     job: jobView(state, job, timeMs),
-    tasks: tasks.map((task) => {
-      const { reason } = task;
-      if (reason?.code !== "waits-for" || !failedSteps.get(reason.service)) return task;
-      return { ...task, reason: { ...reason, trouble: reason.trouble || "it has failed" } };
-    }),
+    tasks: tasks.map((task) => withFailedStep(task, failedSteps)),
     rollback: automaticRollback(versions),
     unguarded: undoneGuards(versions),
     flags: versions.findLast(({ stamp }) => stamp?.flags)?.stamp?.flags,
     hasFailed,
     delicate: hasFailed || isPaused(job) ? delicate(state, job, steps) : [],
     ...snapshotFacts(state, job),
+    ...takeOverFacts(state, job.name),
     failedSteps,
     failedRuns: failedRunsOf(state, job),
     vacancies: vacanciesOf(state, job),
     strays: straysOf(state, job),
     volumes: volumeFacts(state, job, timeMs, clock),
   };
+}
+
+function withFailedStep(task: TaskFacts, failedSteps: ReadonlyMap<string, number>): TaskFacts {
+  const { reason } = task;
+  if (reason?.code !== "waits-for" || !failedSteps.get(reason.service)) return task;
+  return { ...task, reason: { ...reason, trouble: reason.trouble || "it has failed" } };
 }
 
 function straysOf(state: ClusterState, { spec }: Job): readonly Stray[] {

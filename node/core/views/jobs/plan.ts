@@ -1,4 +1,5 @@
 import { busyNodes } from "../../../../scheduler/busy-nodes.ts";
+import { takeOverView } from "../data/take-over.ts";
 import { type Preview, preview } from "../../../../scheduler/preview.ts";
 import { wantedSlots } from "../../../../scheduler/slots.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
@@ -48,6 +49,10 @@ export function answerPlan(
     counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
     ...(job && dataWarnings(state, job.spec, job)),
     ...plannedSnapshot(state, result.state, command.spec.name),
+    ...(job &&
+      command.compose?.isTakeOver && {
+        takeOver: takeOverView(result.state.takeOvers.get(job.name)),
+      }),
     ...(command.paths && job && { pathWarnings: pathWarnings(state, result.state, job.name) }),
   };
   return { kind: "ok", body };

@@ -23,6 +23,7 @@ import type { ViewContext } from "../answer.ts";
 import { dateOf, dateOrNull } from "../date.ts";
 import { nodeOverlayView } from "../overlay/overlay.ts";
 import { isWorker } from "../../../../state/nodes/role.ts";
+import { describeEvidence, isDegraded } from "../../../../state/nodes/degradation.ts";
 
 export function nodeView(state: ClusterState, node: NodeRecord, context: ViewContext): NodeView {
   const allocated = state.allocated(node.id);
@@ -61,6 +62,10 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
     engineLostAt: dateOrNull(node.engineLostAtMs, state),
     overlay: nodeOverlayView(state, node),
     joinedAt: dateOf(node.joinedAtMs, state),
+    ...(isDegraded(node) && {
+      degradedSince: dateOf(node.degradation?.sinceMs ?? 0, state),
+      degradedBecause: describeEvidence(node.name, node.degradation?.evidence ?? [], state.nodes),
+    }),
     ...(node.liveness === "down" && { downSince: dateOf(node.livenessAtMs, state) }),
   };
 }

@@ -1,6 +1,6 @@
 import { Repeated } from "../../../../io/repeated.ts";
 import { fault, faultOf, OrchError } from "../../../../lib/errors.ts";
-import { certifiedDomainsOf, dnsFor } from "../../../../state/ingress/routes.ts";
+import { dnsFor } from "../../../../state/ingress/routes.ts";
 import { INGRESS_SETTINGS, isWildcard } from "../../../../state/names.ts";
 import type { LocalNode } from "../../../local-node.ts";
 import type { IngressRecords } from "../records.ts";
@@ -12,6 +12,7 @@ import * as plan from "./plan.ts";
 import type { Action, Notes, Situation } from "./plan.ts";
 import { codeOf, FINE, NO_DNS, type Standing, standingOf } from "./standing.ts";
 import { Steps } from "./steps.ts";
+import { certifiedDomains } from "../page-offer.ts";
 
 /** How many steps run at once. Probes count apart, because those of bad names are slow. */
 const MAX_STEPS = 4;
@@ -261,7 +262,7 @@ export class Issuer {
 
   #look(): Survey {
     const { records, local } = this.#parts;
-    const routed = new Set(certifiedDomainsOf(local.node.replica.state.jobs.values()));
+    const routed = new Set(certifiedDomains(local.node.replica.state));
     const stored = records.all(DOMAIN);
     const ownOf = ownFinder(records);
     const id = this.#authority()?.id ?? "";

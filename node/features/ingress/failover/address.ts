@@ -21,12 +21,15 @@ import {
 } from "./keepalived.ts";
 import { deviceOf, hasAddress, hostRoute, leaveGently } from "./network.ts";
 import { Ranking, RANKS } from "./rank.ts";
+import { knock } from "../../overlay/tunnel/probes.ts";
 
 const ROUND_MS = 1_000;
 /** How often the node looks again for the address's network. */
 const DEVICE_MS = 10_000;
 /** `restart` covers an upgrade on a slow machine. */
 const LEASE_S = { usual: 5, restart: 60 } as const;
+/** If nobody answers at the address for this long, a degraded node is better than none. */
+const ABSTAIN_MS = 8_000;
 
 interface Parts {
   readonly dataDir: string;
@@ -75,6 +78,7 @@ export class FloatingAddress {
   #electedAtMs = 0;
   /** The last round in which the machine did not have the address. */
   #lackedAtMs = -Infinity;
+  #answeredAtMs = -Infinity;
   #isStopping = false;
 
   constructor(parts: Parts) {
@@ -166,10 +170,19 @@ export class FloatingAddress {
     return device;
   }
 
+  /** Whether another machine has lately accepted a connection at the address. Tries again. */
+  #isServedElsewhere(host: string, port: number): boolean {
+    if (hasAddress(host)) return false;
+    void knock({ host, port }).then((outcome) => {
+      if (outcome === "accepted") this.#answeredAtMs = performance.now();
+    });
+    return performance.now() - this.#answeredAtMs < ABSTAIN_MS;
+  }
+
   async #announce(
     address: string,
     device: string,
-    { isHealthy, hasHeir }: Plan,
+    { isHealthy, hasHeir, isDegraded, settings }: Plan,
   ): Promise<IngressProblem | null> {
     const [{ isServing, hasManager, proxy, log }, folder] = [this.#parts, this.#folder];
     const rank = this.#ranking.after(await isServing(), isHealthy && !this.#isStopping);
@@ -188,7 +201,13 @@ export class FloatingAddress {
       log(`The node has handed over the floating address ${address}`);
     }
     const config = configText(folder, address, device);
-    if (await runsWith(folder, config)) return null;
+    const isRunning = await runsWith(folder, config);
+    // On a bad link it would miss the holder's adverts, and take the address again and again.
+    if (isDegraded && this.#isServedElsewhere(address, settings.httpsPort)) {
+      if (isRunning) await endKeepalived(folder);
+      return null;
+    }
+    if (isRunning) return null;
     if (!hasProgram("keepalived")) {
       const hint = "Run `orch ingress enable --install`, or install it there. orch then starts it.";
       return { message: "The program keepalived is not installed", hint };

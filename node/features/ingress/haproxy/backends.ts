@@ -86,7 +86,8 @@ export function hop(setup: ProxySetup): string {
  * ones. If that one refuses the connection, the request has not been sent yet, and goes to another.
  */
 export function poolRules(setup: ProxySetup): string {
-  const noTask = `http-request return status 503 ${outagePage("The service has no healthy task.")} if { be_name,nbsrv eq 0 }`;
+  // A process that stops counts no servers, but still passes its last requests on to them.
+  const noTask = `http-request return status 503 ${outagePage("The service has no healthy task.")} if { be_name,nbsrv eq 0 } !{ stopping }`;
   return `
     defaults pools from common
       balance leastconn

@@ -4,6 +4,7 @@ import { TABLE_SECTION } from "./counters.ts";
 import { frontends } from "./frontends.ts";
 import { VISITORS_SECTION } from "./limits.ts";
 import { LOG_SOCKET, logSections } from "./logging.ts";
+import { pageSection } from "./page.ts";
 import { REPEATS_SECTION } from "./reuse.ts";
 import { userlistSections } from "./route-rules.ts";
 import { POOLS_FILE } from "./servers.ts";
@@ -30,6 +31,7 @@ export function configText(setup: ProxySetup, mark: string): string {
     REPEATS_SECTION,
     VISITORS_SECTION,
     ifLogged(setup, logSections(innerAddress(setup, LOG_SOCKET))),
+    pageSection(setup),
     // Each of these two changes the defaults of the sections after it.
     hop(setup),
     poolRules(setup),

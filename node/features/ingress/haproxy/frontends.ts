@@ -2,6 +2,7 @@ import { SCHEME_HEADER } from "../../../../state/ingress/routes.ts";
 import { TO_BACKEND } from "./backends.ts";
 import { logRules, rateRules } from "./logging.ts";
 import { NO_CERTIFICATE, STAND_IN } from "./maps.ts";
+import { pageRoute, toPage } from "./page.ts";
 import { reuseRules } from "./reuse.ts";
 import { hasOption } from "./route-options.ts";
 import {
@@ -61,6 +62,7 @@ function receive(setup: ProxySetup, scheme: "http" | "https", port: number): str
       acl crooked req.hdr(connection) -m beg -i x-
       # Without this check, a host with a slash would choose the route of another path.
       http-request set-var(txn.pool) ${POOL} if !crooked !challenge known
+      ${pageRoute(setup)}
       acl routed var(txn.pool) -m found`;
 }
 
@@ -93,6 +95,7 @@ function passOn(setup: ProxySetup): string {
       http-request add-header x-forwarded-port %[var(txn.port)]
       http-request add-header x-forwarded-host %[req.fhdr(host)]
       ${reuseRules(setup)}
+      ${toPage(setup)}
       ${TO_BACKEND}`;
 }
 

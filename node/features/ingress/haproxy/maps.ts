@@ -4,7 +4,7 @@ import { routeAt } from "../../../../state/ingress/route-at.ts";
 import { isGuarded, type Route, routeName } from "../../../../state/ingress/routes.ts";
 import type { Directory } from "../../../../state/overlay/directory.ts";
 import type { EndpointRow, ServiceRow } from "../../../../state/overlay/rows.ts";
-import { targetsOf } from "../../../../state/overlay/targets.ts";
+import { candidatesOf, preferred } from "../../../../state/overlay/targets.ts";
 import { guardEntry, headerEntries, subnetEntries } from "./option-maps.ts";
 import { canariesOf, canaryEntries } from "./canary.ts";
 import { entryOf } from "./route-options.ts";
@@ -94,7 +94,7 @@ export function routingOf(
   const [names, pools] = [new Map<string, string>(), new Map<string, Pool>()];
   const routed = [...directory.services.values()].filter((row) => row.routes !== undefined);
   for (const service of routed.toSorted(byKey)) {
-    const tasks = targetsOf(directory.endpointsOf(service.key), silent);
+    const tasks = candidatesOf(directory.endpointsOf(service.key), silent);
     const canaries = canariesOf(directory.endpointsOf(service.key), tasks, silent);
     const rows = [...tasks, ...canaries];
     for (const route of service.routes ?? []) {
@@ -134,6 +134,10 @@ function poolOf(
   const servers = [...named.keys()];
   const weights = new Map(servers.map((name, at) => [name, Number(at < tasks.length)]));
   for (const name of sickOf(servers.slice(0, tasks.length))) weights.delete(name);
+  // A task on a degraded node is still better than a sick one.
+  const working = tasks.filter((row) => weights.has(nameOf(row)));
+  for (const row of new Set(working).difference(new Set(preferred(working))))
+    weights.delete(nameOf(row));
   return { tasks: named, weights };
 }
 

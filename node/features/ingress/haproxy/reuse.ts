@@ -1,11 +1,12 @@
-import { hasOption } from "./route-options.ts";
+import { entryField, hasOption } from "./route-options.ts";
 import type { ProxySetup } from "./setup.ts";
 
 /*
  * A GET or HEAD may use a connection that its task has kept open. If the task closes that without
  * an answer, HAProxy tells the client to repeat the request. But the request may have killed the
  * task. So HAProxy counts the answers for each visitor and URL, and a request that follows a lost
- * one runs once. See decision 0098.
+ * one runs once. Two tasks may still die, so a pool of exactly two shares no connections. See
+ * decision 0098.
  */
 
 const TABLE = "repeats";
@@ -21,7 +22,11 @@ export const MAY_REUSE = "{ var(txn.line) -m found }";
 export function reuseRules({ reusesConnections }: ProxySetup): string {
   if (reusesConnections !== true) return "";
   // In this order of reading, a request that ends on another thread never counts as lost.
-  return `http-request track-sc2 url,concat(,txn.host),concat(,txn.client),crc32c table ${TABLE} if { method GET HEAD } !${hasOption("once")}
+  return `acl has_two_tasks var(txn.pool),map(pools.map),nbsrv eq 2
+      acl has_two_tasks ${entryField("pool")},map(pools.map),nbsrv eq 2
+      # A canary has no weight, so HAProxy does not count it.
+      acl has_two_tasks var(txn.pool) -m sub ,canary,
+      http-request track-sc2 url,concat(,txn.host),concat(,txn.client),crc32c table ${TABLE} if { method GET HEAD } !${hasOption("once")} !has_two_tasks
       http-request set-var(txn.ended) sc2_conn_cnt
       http-request set-var(txn.ended) sc2_conn_cur,neg,add(txn.ended)
       http-request set-var(txn.line) var(txn.host) if { sc2_get_gpc0,sub(txn.ended) ge 0 }

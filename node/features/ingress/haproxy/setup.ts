@@ -26,6 +26,7 @@ export interface ProxySetup extends Pick<
   /** The secrets that have logins with bcrypt. */
   readonly userlists?: Guards["secrets"];
   readonly trustedProxies: readonly string[];
+  readonly pageDomain?: string | undefined;
 }
 
 /** The port for HTTP takes this part of `maxConnections`, so a flood there spares HTTPS. */

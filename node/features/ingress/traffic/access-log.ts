@@ -6,6 +6,7 @@ import { covers } from "../../../../state/names.ts";
 import { LineStore } from "../../../storage/lines/line-store.ts";
 import type { TimedLine } from "../../../storage/lines/segments.ts";
 import { droppedIn, requestOf } from "../haproxy/logging.ts";
+import { isInScope } from "./own-requests.ts";
 import type { LogPiece, RequestFilter } from "./requests.ts";
 
 const MAX_AGE_MS = 7 * 86_400_000;
@@ -115,8 +116,9 @@ function mayMatch(text: string, { statuses, domain }: RequestFilter): boolean {
 
 function matches(request: Omit<LoggedRequest, "node">, filter: RequestFilter): boolean {
   const { client, method, scheme, domain, path, slot, task, id, status } = request;
-  const { grep, statuses } = filter;
+  const { grep, statuses, scope } = filter;
   return (
+    (scope === undefined || isInScope(scope, request)) &&
     (filter.domain === null || covers(filter.domain, domain)) &&
     (statuses.length === 0 || statuses.some((each) => `${status}`.startsWith(digitsOf(each)))) &&
     (grep === null ||

@@ -6,6 +6,7 @@ import type { ProxyLog } from "../../../../contract/requests.ts";
 import { ALL_REQUESTS } from "../../../../test/fixtures/proxy.ts";
 import { AccessLog } from "./access-log.ts";
 import { clusterRequests, type ReadNode, type RequestQuery } from "./cluster-log.ts";
+import { scopeOf } from "./own-requests.ts";
 
 const START_MS = Date.now() - 60_000;
 const PROXIES = [
@@ -120,4 +121,32 @@ test("errors are still found when the other lines of their time are gone", async
   const { paths, proxies } = await read({ statuses: ["5xx"] });
   expect(paths).toBe("/three/four");
   expect(JSON.stringify(proxies[0])).toContain(new Date(START_MS + 30).toISOString());
+});
+
+test("a token gets the lines of its tasks, and the proxy's own answers for its routes", async () => {
+  const routes = [
+    ["blog", "shop.test", "/blog"],
+    ["shop", "shop.test", "/"],
+    ["shop", "shop.test", "/blog/cart"],
+    ["blog", "*.sites.test", "/"],
+    ["shop", "shop.sites.test", "/api"],
+    ["blog", "both.test", "/"],
+    ["shop", "both.test", "/"],
+  ].map(([job = "", domain = "", path = ""]) => ({ job, domain, path }));
+  const unserved = (domain: string, path: string): string =>
+    line(60, path, 503, domain).replace("shop.web.1/t-1", "-");
+  logs.a.take([
+    line(55, "blog/a").replace("shop.web", "blog2.web"),
+    // The route has been another job's.
+    line(56, "blog/earlier"),
+    ...["blog", "blog/b", "blogs", "blog/cart/1", "x"].map((path) => unserved("shop.test", path)),
+    unserved("a.sites.test", "c"),
+    ...["shop.sites.test", "both.test", "other.test", "page.sites.test"].map((domain) =>
+      unserved(domain, "no"),
+    ),
+  ]);
+  const scope = scopeOf(["blog*"], routes, "page.sites.test");
+  expect((await read({ scope })).paths).toBe("/blog/a/blog/blog/b/c");
+  expect((await read({ scope, tail: 1 })).paths).toBe("/c");
+  expect((await read({ scope, grep: "earlier" })).paths).toBe("");
 });

@@ -10,6 +10,15 @@ export const COUNTS = {
 
 const moment = z.object({ kind: z.enum(["ago", "at"]), ms: z.number() }).nullable();
 
+/** The job patterns of a token, and all routes that could get a request for one of its domains. */
+const scopeSchema = z.object({
+  jobs: z.array(z.string()),
+  routes: z.array(z.object({ domain: z.string(), path: z.string(), job: z.string() })),
+  /** The domain of the page, which no wildcard gets. */
+  page: z.string().optional(),
+});
+export type RequestScope = z.infer<typeof scopeSchema>;
+
 const filterSchema = z.object({
   domain: z.string().nullable(),
   /** Such as `404` or `5xx`. Empty means all. */
@@ -18,6 +27,7 @@ const filterSchema = z.object({
   until: moment,
   grep: z.string().nullable(),
   tail: z.number().nullable(),
+  scope: since(4, scopeSchema.optional()),
 });
 export type RequestFilter = z.infer<typeof filterSchema>;
 

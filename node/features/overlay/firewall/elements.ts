@@ -107,6 +107,7 @@ export class Elements {
       this.#groups.setCaller(after, true);
       elements.push(["hairpins", `${address} . ${address}`]);
       if (!after.isInternal) elements.push(["outbound", address]);
+      if (after.isIsolated) elements.push(["isolated", address]);
     }
     this.store.put(`task ${after.task}`, elements);
   }

@@ -29,6 +29,8 @@ export const SETS = {
   allowed: ["inet", "set", "ipv4_addr . mark"],
   /** The tasks of this node that may leave the overlay. */
   outbound: ["inet", "set", "ipv4_addr"],
+  /** The tasks of this node that may call only the services and tasks of their networks. */
+  isolated: ["inet", "set", "ipv4_addr"],
   /** The address of each task of this node, twice. */
   hairpins: ["inet", "set", "ipv4_addr . ipv4_addr"],
   /** By the first address of a node's subnet. */
@@ -280,6 +282,7 @@ function forwarding(words: Words): string {
       ct state established ip daddr @groups accept
       ct state established ip daddr & ${rangeMask} @groups goto break_off
       ct state != new drop
+      ip saddr @isolated ct status dnat ct original ip daddr != ${services} goto refuse
       ct status dnat ct original ip daddr != ${services} accept
       iifname ${bridge} meta mark set ip daddr map @groups ip saddr . meta mark @allowed meta mark set 0 accept
       drop
@@ -287,6 +290,7 @@ function forwarding(words: Words): string {
     chain from_overlay {
       ct state established, related accept
       ct state new iifname ${bridge} oifname != ${bridge} ip saddr @outbound accept
+      ip saddr @isolated goto refuse
       drop
     }
     chain forwarded {
@@ -312,6 +316,7 @@ function ownTraffic(words: Words): string {
       ip daddr ${own} udp dport ${PROBE_PORT} iifname != ${tunnel} drop
       ct state established, related accept
       ip daddr ${own} tcp dport ${PROBE_PORT} goto refuse
+      ip saddr @isolated ip daddr != ${own} goto refuse
       iifname ${bridge} ip daddr ${own} meta l4proto { tcp, udp } th dport != ${open} goto refuse
       iifname ${tunnel} ip daddr ${own} meta l4proto { tcp, udp } th dport != { ${PROBE_PORT}, ${vxlan} } goto refuse
       iifname ${ingress} drop

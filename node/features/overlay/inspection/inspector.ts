@@ -41,11 +41,17 @@ export interface OverlayInspector {
   /**
    * Throws OrchError `conflict` if a program on any node listens on a port that a job would newly
    * publish. `job` is a spec, or the name of a known job. Returns the nodes that did not answer.
+   * `compose`: the ports of the job's Compose project. A take-over frees them.
    */
   requireFreePorts(
     job: JobSpec | string,
     runs: (service: string) => boolean,
     leftMs: number,
+    compose?: readonly {
+      readonly node: string;
+      readonly port: string;
+      readonly isFreed: boolean;
+    }[],
   ): Promise<readonly string[]>;
 }
 
@@ -73,7 +79,7 @@ function portCheck(
   overlay: LocalOverlay,
 ): OverlayInspector["requireFreePorts"] {
   const ask = peers.question(LISTENERS, ({ ports }) => findListeners(overlay, ports));
-  return async (job, runs, leftMs) => {
+  return async (job, runs, leftMs, compose = []) => {
     // Each of the three waits gets a quarter of the time, so that some is left for the write.
     const limitMs = Math.ceil(leftMs / 4);
     const spec = typeof job === "string" ? (await readJob(local, job, limitMs))?.spec : job;
@@ -99,9 +105,14 @@ function portCheck(
       { kind: "listeners", ports },
       Math.min(SURVEY_MS, limitMs),
     );
-    const listeners = nodes.flatMap(
-      ({ id, name }) => answers.get(id)?.map((each) => ({ ...each, node: name })) ?? [],
-    );
+    const ofCompose = (each: {
+      node: string;
+      port: string;
+    }): (typeof compose)[number] | undefined =>
+      compose.find(({ node, port }) => node === each.node && port === each.port);
+    const listeners = nodes
+      .flatMap(({ id, name }) => answers.get(id)?.map((each) => ({ ...each, node: name })) ?? [])
+      .filter((each) => ofCompose(each)?.isFreed !== true);
     const [first] = listeners;
     if (first === undefined)
       return nodes.filter(({ id }) => !answers.has(id)).map(({ name }) => name);
@@ -111,7 +122,9 @@ function portCheck(
       fault(
         "conflict",
         `${spec.name}.${owners.get(port)} cannot publish port ${port}, because ${program} listens on it on node ${node}`,
-        `Every node answers a published port. Choose another port, stop that program, or use \`mode: host\` on other nodes.${more}`,
+        ofCompose(first)
+          ? "That is the same project under Docker Compose. To replace it, add --take-over."
+          : `Every node answers a published port. Choose another port, stop that program, or use \`mode: host\` on other nodes.${more}`,
         { job: spec.name, listeners },
       ),
     );

@@ -13,6 +13,7 @@ import { Reader, type ReaderParts } from "./reader.ts";
 import { ownAbilities } from "./rsync-process.ts";
 
 export const STALL_MS = 60_000;
+const IMAGES_MS = 30 * 60_000;
 /** Live data is read again until a round is this short, or hardly shorter than the one before. */
 const ROUNDS = { shortMs: 1_000, share: 0.75, most: 6 } as const;
 
@@ -29,6 +30,8 @@ export class Fetcher {
   readonly #parts: FetcherParts;
   /** By the id of the part. They are not stored, because a crash may damage the incoming data. */
   readonly #precopies = new Map<string, Precopy & { readonly operation: string }>();
+  /** The services whose images are on their way for a recovery. */
+  readonly #preparing = new Set<string>();
 
   constructor(parts: FetcherParts) {
     this.#parts = parts;
@@ -37,7 +40,8 @@ export class Fetcher {
   async fetch(order: OrderOf<"fetch">, work: Work): Promise<DataResult> {
     const { from, generation } = order;
     const places = await placesOf(this.#parts.host, order.parts);
-    if (from !== "capture") await requireClearWay(this.#parts.host, places, order);
+    if (from === "capture") this.#prepareRecovery(order.services);
+    else await requireClearWay(this.#parts.host, places, order);
     const abilities = await ownAbilities(work.signal);
     const meter = new Meter(work.progress);
     const read = (signal: AbortSignal): Promise<Sizes> => {
@@ -60,6 +64,19 @@ export class Fetcher {
       if (from === "capture") await free();
       throw error;
     }
+  }
+
+  /** Gets the images now, so that a recovery need not. The copy must not depend on that. */
+  #prepareRecovery(services: OrderOf<"fetch">["services"]): void {
+    const key = services.map(({ slot }) => slot).join();
+    if (key === "" || this.#preparing.has(key)) return;
+    this.#preparing.add(key);
+    // A node deletes an unused folder within a minute.
+    const images = services.map(({ folders: _folders, ...service }) => service);
+    void this.#parts
+      .provide(images, AbortSignal.timeout(IMAGES_MS))
+      .catch(() => undefined)
+      .finally(() => this.#preparing.delete(key));
   }
 
   async #precopy(

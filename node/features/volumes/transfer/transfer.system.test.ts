@@ -344,3 +344,15 @@ test("a copy shares no file with a snapshot, which may become live data", async 
   ]);
   expect(sentBytes).toBeLessThan(500_000);
 });
+
+test("a copy asks for the images of its services, but neither waits for them nor fails", async () => {
+  const [asked, image] = [[] as unknown[], Promise.withResolvers<void>()];
+  fetcher = newFetcher({ provide: (services) => (asked.push(services), image.promise) });
+  const services = [{ slot: "j.db", image: "db", options: {}, volumes: [] }];
+  for (const generation of ["g1", "g2"]) {
+    await capture(generation);
+    expect(await transfer("capture", { generation, services })).not.toHaveProperty("failure");
+  }
+  expect(asked).toEqual([services]);
+  image.reject(new Error("no image"));
+});

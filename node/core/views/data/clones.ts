@@ -1,0 +1,67 @@
+import type { ProofView } from "../../../../contract/backups.ts";
+import type { CloneView } from "../../../../contract/clones.ts";
+import type { JobView } from "../../../../contract/jobs.ts";
+import { backedUp, verificationOf } from "../../../../state/clones/proofs.ts";
+import { type Clone, deniedTo, isolationOf } from "../../../../state/data/clones.ts";
+import type { ClusterState } from "../../../../state/cluster.ts";
+import { dateOrNull } from "../date.ts";
+import { shortNameFor } from "./names.ts";
+
+const PHASE_TEXTS: Readonly<Record<Clone["phase"], string>> = {
+  queued: "waiting for the original",
+  snapshot: "capturing the original's data",
+  data: "getting its data",
+  check: "starting, to be checked",
+  done: "complete",
+  stop: "stopping",
+  remove: "deleting its data",
+  gone: "removed",
+};
+
+export function cloneView(state: ClusterState, clone: Clone): CloneView {
+  const { name, of, purpose, index, phase, phaseIndex, source, version, without, domain } = clone;
+  const hasPassed = clone.proof !== undefined && clone.proof.atMs > clone.createdAtMs;
+  return {
+    job: name,
+    of,
+    purpose,
+    index,
+    phase,
+    message: PHASE_TEXTS[phase],
+    phaseIndex,
+    source,
+    version,
+    dataAt: dateOrNull(clone.dataAtMs, state),
+    empty: clone.empty.map((each) => shortNameFor(state, each)),
+    without,
+    domain,
+    denied: purpose === "rename" ? [] : deniedTo(clone),
+    failure: clone.failure,
+    tookMs: hasPassed ? clone.proof.tookMs : null,
+  };
+}
+
+export function isolationField(state: ClusterState, job: string): Pick<JobView, "isolation"> {
+  const clone = isolationOf(state, job);
+  if (clone === undefined) return {};
+  return { isolation: { of: clone.of, purpose: clone.purpose, denied: deniedTo(clone) } };
+}
+
+export function proofView(state: ClusterState, job: string, target: string): ProofView {
+  const { proof, doubt } = verificationOf(state, job, target) ?? {};
+  return {
+    job,
+    provenAt: dateOrNull(proof?.atMs ?? null, state),
+    tookMs: proof?.tookMs ?? null,
+    dataAt: dateOrNull(proof?.dataAtMs ?? null, state),
+    omitted: proof?.omitted.map((each) => shortNameFor(state, each)) ?? [],
+    failure: doubt?.failure.message ?? null,
+  };
+}
+
+/** One for each job with data that the target gets. */
+export function proofsOf(state: ClusterState, target: string): readonly ProofView[] {
+  return [...state.jobs.values()]
+    .filter((job) => backedUp(state, job, target).length > 0)
+    .map(({ name }) => proofView(state, name, target));
+}

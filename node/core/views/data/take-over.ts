@@ -1,0 +1,62 @@
+import type { TakeOverView } from "../../../../contract/take-over.ts";
+import { takeOverText } from "../../../../state/apply/take-over/steps.ts";
+import type { ClusterState } from "../../../../state/cluster.ts";
+import type { TakeOver } from "../../../../state/data/records.ts";
+import { isWorker } from "../../../../state/nodes/role.ts";
+import type { JobFacts } from "../../../../conditions/jobs.ts";
+import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
+import { isTerminal } from "../../../../state/tasks/task.ts";
+import { engineKey, holdsVolume } from "../../../../state/tasks/volume.ts";
+
+export function takeOverView(takeOver: TakeOver | undefined): TakeOverView | null {
+  if (takeOver === undefined) return null;
+  const { job, nodeName, phase, failure, folders, anonymous, containers, snapshot } = takeOver;
+  return {
+    job,
+    nodeName,
+    phase,
+    message: takeOverText(takeOver),
+    failure,
+    containers: containers.map(({ name }) => name),
+    folders,
+    anonymous: anonymous.map(({ service, target }) => ({ service, target })),
+    hasSnapshot: snapshot !== null,
+  };
+}
+
+/** Lists one node for each engine that may have a Compose project. Null if the job is not new. */
+export function composeSearch(
+  state: ClusterState,
+  { job, volumes }: { readonly job: string; readonly volumes: readonly string[] },
+): unknown {
+  if (state.jobs.has(job)) return null;
+  const all = [...state.nodes.values()].filter(
+    ({ drivers, engineLostAtMs }) => drivers.includes("docker") || engineLostAtMs !== null,
+  );
+  const byEngine = Map.groupBy(all, (node) => (node.engineId === null ? node.id : engineKey(node)));
+  return [...byEngine.values()].flatMap((alike) => {
+    const node = alike.find(isReady) ?? alike[0];
+    if (node === undefined) return [];
+    const { id, name, composeProjects = [] } = node;
+    const names = composeProjects.flatMap((each) =>
+      each.name === job || each.folder === job ? each.name : [],
+    );
+    const hasVolume = volumes.some((volume) => holdsVolume(node, volume));
+    return { id, name, isReady: isReady(node), isWorker: isWorker(node), names, hasVolume };
+  });
+}
+
+function isReady({ liveness, drivers }: NodeRecord): boolean {
+  return liveness === "ready" && drivers.includes("docker");
+}
+
+/** What the conditions of a job need to know about its take-over. */
+export function takeOverFacts(state: ClusterState, job: string): Pick<JobFacts, "compose"> {
+  const last = state.takeOvers.get(job);
+  if (last === undefined || last.phase === "failed") return {};
+  if (last.phase !== "done") return { compose: { kind: "open", text: takeOverText(last) } };
+  const node = state.nodes.get(last.node);
+  const runs = node?.composeProjects?.some(({ name, isRunning }) => name === job && isRunning);
+  const isLive = runs === true && state.tasksOfJob(job).some((task) => !isTerminal(task.state));
+  return node && isLive ? { compose: { kind: "runs-again", nodeName: node.name } } : {};
+}

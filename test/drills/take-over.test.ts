@@ -1,0 +1,280 @@
+import { beforeAll, expect, test } from "vitest";
+import type { JobSnapshotView } from "../../contract/snapshots.ts";
+import type { TakeOverView } from "../../contract/take-over.ts";
+import { STORES } from "../../runtime/data/places.ts";
+import { IMAGE } from "../fixtures/machine-image.ts";
+import type { Machine } from "../fixtures/machine.ts";
+import type { OrchFinished } from "../fixtures/orch-process.ts";
+import { testMachines } from "../fixtures/test-machines.ts";
+import { newestDockerCliFolder } from "../needs/newer.ts";
+
+// Covers: state/apply/take-over/ state/data/take-overs scheduler/data/take-over cli/wait/take-over
+// Covers: runtime/data/take-over runtime/docker/compose-project node/api/submit/compose-search
+// Covers: state/take-over/
+
+/* Sites run under Docker Compose on m1. The laptop talks to m3. The tests run in order. */
+
+const machines = testMachines(3, ["newest"]);
+const [one, two, three] = [machines.at(1), machines.at(2), machines.at(3)];
+const SLOW = { timeout: 240_000 };
+const SOON = { timeout: 90_000, interval: 250 };
+const COMPOSE = `${newestDockerCliFolder()}/cli-plugins/docker-compose --progress quiet`;
+/** The machines share all other files, with each other and with the real machine. */
+const OWN_DISK = "mkdir -p lib /run/gates; mount --bind lib /var/lib";
+
+/** A file in /run/gates holds its stop back, or makes it fail under orch. */
+const DB = `trap 'touch /gates/stopping; while [ -e /gates/hold ]; do sleep 0.1; done
+    echo clean >>/data/stops; exit' TERM
+  if [ -n "$$ORCH_SLOT" ] && [ -e /gates/fail ]; then echo no such table; exit 1; fi
+  httpd -p 80 -h /data; sleep 9000 & wait`;
+
+function site(port: number): object {
+  const db = {
+    image: "db:latest",
+    command: ["sh", "-c", DB],
+    restart: "always",
+    stop_grace_period: "2m",
+    volumes: ["/run/gates:/gates"],
+  };
+  const web = {
+    image: IMAGE,
+    command: "httpd -f -p 80 -h /site",
+    restart: "unless-stopped",
+    stop_signal: "SIGKILL",
+    depends_on: ["db"],
+    ports: [`${port}:80`],
+    volumes: ["pages:/site/pages", "./uploads:/site/uploads"],
+  };
+  return { services: { db, web }, volumes: { pages: {} } };
+}
+
+function buildDb(version: string): Promise<string> {
+  return one.sh(`docker import -c 'VOLUME /data' -c 'ENV VERSION=${version}' \\
+    ${machines.client.folder}/image.tar db:latest`);
+}
+
+function compose(name: string, words: string): Promise<string> {
+  return one.sh(`cd /var/lib/sites/${name}; ${COMPOSE} ${words}`);
+}
+
+function writeIn(folder: string): string {
+  return `mkdir -p ${folder}; cat >${folder}/compose.yaml`;
+}
+
+/** Starts a site with a file in each kind of mount. The laptop gets only the Compose file. */
+async function open(name: string, port: number): Promise<void> {
+  await one.sh(writeIn(`/var/lib/sites/${name}`), JSON.stringify(site(port)));
+  await machines.client.sh(writeIn(name), JSON.stringify(site(port)));
+  await compose(name, "up -d");
+  await compose(name, "exec -T db sh -c 'echo row >/data/row'");
+  await compose(name, "exec -T web sh -c 'echo page >/site/pages/a; echo upload >/site/uploads/a'");
+}
+
+function onLaptop(name: string, script: string): Promise<OrchFinished> {
+  const setting = `export ORCH_DATA_DIR=${three.folder}/orch; cd ${name}`;
+  return machines.client.attempt(`${setting}; ${script}`, "", 200);
+}
+
+async function expectFiles(port: number): Promise<void> {
+  const get = (path: string): Promise<string> =>
+    machines.client.fetch(`http://${one.host}:${port}/${path}/a`).catch(String);
+  await expect
+    .poll(() => Promise.all(["pages", "uploads"].map(get)), SOON)
+    .toEqual(["page", "upload"]);
+}
+
+/** The state and the restart policy of each container of Compose. */
+function originals(name: string): Promise<string> {
+  const format = "{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}";
+  return one.sh(`docker inspect -f '${format}' ${name}-db-1 ${name}-web-1`);
+}
+
+async function phaseOf(name: string): Promise<string | undefined> {
+  const answer = three.get<{ takeOver: TakeOverView | null }>(`/v1/jobs/${name}/take-over`);
+  return (await answer.catch(() => null))?.takeOver?.phase;
+}
+
+/** Begins a take-over that no client follows, and waits until the database is stopping. */
+async function holdInStop(name: string): Promise<void> {
+  await one.sh("rm -f /run/gates/*; touch /run/gates/hold");
+  expect(await onLaptop(name, "orch run --take-over --no-wait")).toMatchObject({ code: 0 });
+  await expect.poll(() => one.sh("ls /run/gates"), SOON).toContain("stopping");
+}
+
+async function kill(machine: Machine): Promise<void> {
+  await machine.end("node", "KILL");
+  await machine.startNode("start");
+}
+
+beforeAll(async () => {
+  await machines.start();
+  for (const machine of machines.all) await machine.sh(OWN_DISK);
+  await buildDb("1");
+  await open("blog", 8080);
+  await machines.form(3);
+}, 240_000);
+
+test(
+  "a new job does not start beside the project, and names what it would lack",
+  SLOW,
+  async () => {
+    for (const command of ["orch run", "orch plan"]) {
+      const { code, stderr } = await onLaptop("blog", command);
+      expect([code, stderr]).toEqual([1, expect.stringContaining("add --take-over")]);
+      expect(stderr).toContain("anonymous volume at /data of blog-db-1");
+      expect(stderr).toContain("/var/lib/sites/blog/uploads");
+    }
+    const plan = await onLaptop("blog", "orch plan --take-over");
+    expect(plan).toMatchObject({ code: 2, stdout: expect.stringContaining("./uploads stays in") });
+    const ignoring = await onLaptop("blog", "orch plan --ignore-compose");
+    expect(ignoring.stderr).toContain("cannot publish port 8080");
+    const other = await onLaptop("blog", "orch run --take-over --name shop");
+    expect(other.stderr).toContain("No node has a Compose project shop");
+    expect(await three.get("/v1/jobs")).toEqual([]);
+    expect(await originals("blog")).toBe("running always\nrunning unless-stopped");
+  },
+);
+
+test("Compose runs again with all its data if the job does not stay up", SLOW, async () => {
+  await one.sh("touch /run/gates/fail");
+  const { code, stderr } = await onLaptop("blog", "orch run --take-over");
+  expect([code, stderr]).toEqual([1, expect.stringContaining("no such table")]);
+  expect(await originals("blog")).toBe("running always\nrunning unless-stopped");
+  await expectFiles(8080);
+  expect(await compose("blog", "exec -T db sh -c 'cat /data/row; rm /data/stops'")).toBe("row");
+  await expect.poll(() => three.get("/v1/jobs"), SOON).toEqual([]);
+});
+
+test("a take-over outlasts its client, the manager and its node", SLOW, async () => {
+  await buildDb("2");
+  await two.sh("orch cluster transfer m2");
+  await holdInStop("blog");
+  await kill(two);
+  await kill(one);
+  expect(await three.get("/v1/tasks?job=blog")).toEqual([]);
+  await one.sh("rm /run/gates/hold");
+  const { code, stderr } = await onLaptop("blog", "orch run --take-over");
+  expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining("Job blog runs") });
+  await expectFiles(8080);
+  expect(await three.sh("orch exec blog.web wget -qO- db/row")).toBe("row");
+  expect(await three.sh("orch exec blog.db sh -c 'echo $VERSION'")).toBe("1");
+});
+
+test("its snapshot is from after the clean stop, and can be restored", SLOW, async () => {
+  const [snapshot] = await three.get<readonly JobSnapshotView[]>("/v1/jobs/blog/snapshots");
+  expect(snapshot).toMatchObject({ isComplete: true, volumes: { length: 3 } });
+  expect(await one.sh(`cat docker/${STORES}/*anonymous*/generations/*/data/stops`)).toBe(
+    "clean\nclean",
+  );
+  await three.sh(`orch exec blog.db rm /data/row; orch exec blog.web rm /site/uploads/a
+    orch snapshot restore blog ${snapshot?.id} --yes`);
+  await expectFiles(8080);
+  expect(await three.sh("orch exec blog.db cat /data/row")).toBe("row");
+});
+
+test(
+  "Compose stays stopped when Docker restarts, and the laptop keeps the folder",
+  SLOW,
+  async () => {
+    await one.end("engine", "TERM");
+    await one.startEngine();
+    await expectFiles(8080);
+    expect(await originals("blog")).toBe("exited no\nexited no");
+    expect((await onLaptop("blog", "orch run --take-over")).stderr).toContain("taken over already");
+    const again = await onLaptop("blog", "orch run; orch down --yes; orch run");
+    expect(again).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining("/sites/blog/uploads"),
+    });
+    await expectFiles(8080);
+  },
+);
+
+test("a loss of power during the stop ends with one of the two serving", SLOW, async () => {
+  await open("shop", 8081);
+  await holdInStop("shop");
+  await one.powerOff();
+  await one.powerOn();
+  await one.sh(OWN_DISK);
+  await one.startEngine();
+  await one.startNode("start");
+  await expect.poll(() => phaseOf("shop"), SOON).toBe("done");
+  await expectFiles(8081);
+  expect(await three.sh("orch exec shop.db cat /data/row")).toBe("row");
+  expect(await originals("shop")).toBe("exited no\nexited no");
+});
+
+test("a take-over that its user stops brings Compose back", SLOW, async () => {
+  await open("wiki", 8082);
+  await holdInStop("wiki");
+  expect((await onLaptop("wiki", "orch run")).stderr).toContain("is being taken over");
+  await three.sh("orch stop wiki");
+  await one.sh("rm /run/gates/hold");
+  await expect.poll(() => phaseOf("wiki"), SOON).toBe("failed");
+  expect(await originals("wiki")).toBe("running always\nrunning unless-stopped");
+  await expectFiles(8082);
+  expect(await compose("wiki", "exec -T db cat /data/row")).toBe("row");
+});
+
+test("after `docker compose down`, only the project's own folder has its paths", SLOW, async () => {
+  await compose("wiki", "down");
+  const { code, stderr } = await onLaptop("wiki", "orch run");
+  expect([code, stderr]).toEqual([1, expect.stringContaining("no container that shows where")]);
+  await one.sh("cd /var/lib/sites/wiki; orch run");
+  await expectFiles(8082);
+});
+
+/** `app` has no restart policy, and ends if it starts before `db` is healthy. */
+function forum(): object {
+  const base = { image: IMAGE, stop_signal: "SIGKILL", command: "sleep 9000" };
+  const db = {
+    ...base,
+    command: ["sh", "-c", "sleep 2; exec httpd -f -p 80 -h /data"],
+    healthcheck: { test: "wget -qO- 127.0.0.1/row", interval: "1s", retries: 30 },
+    volumes: ["/data"],
+  };
+  const app = {
+    ...base,
+    command: ["sh", "-c", "wget -qO- 127.0.0.1/row && exec sleep 9000"],
+    network_mode: "service:db",
+    volumes_from: ["db"],
+    depends_on: { db: { condition: "service_healthy" } },
+  };
+  const worker = { ...base, scale: 2, volumes: ["/spool"] };
+  const gate = {
+    ...base,
+    command: ["sh", "-c", '[ -n "$$ORCH_SLOT" ] && [ -e /gates/fail ] && exit 1; sleep 9000'],
+    volumes: ["/run/gates:/gates"],
+  };
+  return { services: { db, app, worker, gate, tool: { ...base, profiles: ["tools"] } } };
+}
+
+function prod(words: string): Promise<string> {
+  return compose("forum", `-p prod ${words}`);
+}
+
+test("sidecars, replicas and a project's own name go there and back", SLOW, async () => {
+  await one.sh(writeIn("/var/lib/sites/forum"), JSON.stringify(forum()));
+  await machines.client.sh(writeIn("forum"), JSON.stringify(forum()));
+  await prod("up -d db worker gate");
+  await prod("exec -T db sh -c 'echo row >/data/row'");
+  await prod("exec -T --index 2 worker sh -c 'echo mail >/spool/a'");
+  await prod("up -d");
+  await prod("run -T tool true");
+  expect((await onLaptop("forum", "orch plan")).stderr).toContain("--name prod --take-over");
+  const takeOver = (): Promise<OrchFinished> =>
+    onLaptop("forum", "orch run --name prod --take-over");
+  await one.sh("touch /run/gates/fail");
+  expect((await takeOver()).stderr).toContain("are as they were before");
+  expect(await prod("exec -T app sh -c 'sleep 1; cat /data/row'")).toBe("row");
+  await one.sh("rm /run/gates/fail");
+  await expect.poll(() => three.sh("orch job ls"), SOON).not.toContain("prod");
+  expect(await takeOver()).toMatchObject({ code: 0 });
+  expect(await three.sh("orch exec prod.app cat /data/row")).toBe("row");
+  expect(await three.sh("orch exec prod.worker.2 cat /spool/a")).toBe("mail");
+  const status = async (): Promise<string> => (await onLaptop("forum", "orch status -q")).stdout;
+  await prod("up -d worker");
+  await expect.poll(status, SOON).toContain("compose-running");
+  await prod("down");
+  await expect.poll(status, SOON).not.toContain("compose-running");
+});
