@@ -3,7 +3,7 @@ import type { Millis } from "../../lib/millis.ts";
 import { nodeOfDropped } from "../data/kept.ts";
 import { type DataState, indexOfOperation, isOpen, snapshotOperations } from "../data/records.ts";
 import { awayFault, DROP_MS, isReady } from "../data/verdict.ts";
-import { nodeId } from "../ids.ts";
+import { type NodeId, nodeId } from "../ids.ts";
 import { jobOfVolume } from "../indexes.ts";
 import { isTerminal } from "../tasks/task.ts";
 import { type Clone, supersedes } from "../data/clones.ts";
@@ -14,6 +14,8 @@ import { commandsOf } from "./overlaps.ts";
 
 /** The check gives up long before this, unless no manager lasts until its end. */
 const CHECK_MS = 3_600_000;
+/** A node's restart says nothing about the backup. So a check waits for it, as a deployment does. */
+const RESTART_MS = 60_000;
 /** How long a client can still read how a clone has ended. */
 const FOLLOWED_MS = 3_600_000;
 
@@ -36,7 +38,7 @@ export function cloneVerdict(state: DataState, clone: Clone, now: Millis): Clone
   if (phase === "stop") return goIf(isOverdue || hasStopped(state, name));
   if (phase === "remove")
     return goIf(isOverdue || (!state.jobs.has(name) && !isDeleting(state, name)));
-  const obstacle = obstacleOf(state, clone);
+  const obstacle = obstacleOf(state, clone, now);
   if (obstacle !== null) return obstacle;
   if (phase === "check") return now > phaseAtMs + CHECK_MS ? failed("It took an hour") : "wait";
   if (phase === "queued") {
@@ -59,13 +61,16 @@ function failed(message: string): Fault {
   return fault("conflict", message, "Try again.");
 }
 
-function obstacleOf(state: DataState, { name, of, purpose, data, phase }: Clone): Fault | null {
+function obstacleOf(state: DataState, clone: Clone, now: Millis): Fault | null {
+  const { name, of, purpose, data, phase } = clone;
   const [job, original] = [state.jobs.get(name), state.jobs.get(of)];
   if (job?.removing !== false) return failed(`Job ${name} was removed`);
   if (original?.removing !== false) return failed(`Job ${of} was removed`);
   if (purpose === "rename" && original.stopped.length < original.spec.services.length)
     return failed(`Job ${of} was started meanwhile`);
-  const away = data.find(({ node }) => !isReady(state, node));
+  const mayReturn = (node: NodeId): boolean =>
+    phase === "check" && now < (state.nodes.get(node)?.livenessAtMs ?? -Infinity) + RESTART_MS;
+  const away = data.find(({ node }) => !isReady(state, node) && !mayReturn(node));
   if (away !== undefined) return awayFault(state, away.node);
   const cramped = (phase === "check" ? state.volumes.where(jobOfVolume, name) : []).find(
     ({ lineage, node }) => lineage?.isCramped ?? state.nodes.get(node)?.diskPressure,

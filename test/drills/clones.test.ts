@@ -4,6 +4,7 @@ import type { CloneView } from "../../contract/clones.ts";
 import type { Condition } from "../../contract/conditions.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { present } from "../../lib/assert.ts";
 import { verificationName } from "../../state/clones/proofs.ts";
 import { SLOW, SOON } from "../fixtures/databases/drill.ts";
@@ -201,8 +202,10 @@ test("a backup without its rows fails the user's check", SLOW, async () => {
   await sh("orch backup run");
 });
 
-test("a schedule goes on when the manager dies during the check", SLOW, async () => {
+test("a check goes on when the manager dies on the clone's own node", SLOW, async () => {
   const path = `/v1/jobs/${verificationName("notes", "far")}/clone`;
+  const tasks = await ask<readonly TaskView[]>(lab, "/v1/tasks?job=notes");
+  await sh(`orch cluster transfer ${tasks.find(({ service }) => service === "db")?.nodeName}`);
   const add = `orch backup add far ${REPOSITORY} ${SECRETS} --verify-every`;
   await sh(`${add} 10s`);
   await expect.poll(() => ask<CloneView>(lab, path), SOON).toMatchObject({ phase: "check" });
@@ -210,6 +213,9 @@ test("a schedule goes on when the manager dies during the check", SLOW, async ()
     await serverWhere(({ manager }) => manager)
   ).sh("systemctl kill --kill-who=main -sKILL orch");
   await expect.poll(() => sh(`${add} never`), SOON).toContain("Opened");
+  await expect
+    .poll(() => ask<CloneView>(lab, path), SOON)
+    .toMatchObject({ phase: "gone", failure: null });
   await expect.poll(codes, SOON).toEqual([]);
   await expect.poll(() => traces("-verify-"), SOON).toBe("");
 });

@@ -60,3 +60,47 @@ test.each<[string, Partial<ServiceSpec>, Behaviour, RegExp]>([
 ])("a clone that %s is none", async (_, changes, behaviour, message) => {
   expect(await verdictOn(changes, behaviour)).toMatch(message);
 });
+
+/** The clone's node is away from `fromMs` on. Returns the clone once its check has ended. */
+async function checkedDespiteAbsence(fromMs: number, awayMs: number) {
+  const scene = new CloneScene().startOnB(database(undefined, CHECKED)).addTarget();
+  const clone = scene.beginVerification().reach("check", VERIFICATION);
+  const name = clone.data[0]?.node.slice(3) ?? "";
+  let nowMs = 0;
+  const isAway = () => nowMs >= fromMs && nowMs < fromMs + awayMs;
+  const probes: Probes = {
+    ports: () => Promise.resolve([80]),
+    status: () => Promise.resolve(200),
+    exec: () => Promise.resolve({ code: isAway() ? null : 0, output: "" }),
+    lastLines: () => Promise.resolve(""),
+  };
+  const pause = (waitMs: number) => {
+    if (nowMs === fromMs) scene.kill(name);
+    if (nowMs === fromMs + awayMs) scene.revive(name);
+    nowMs += waitMs;
+    scene.world.pass(waitMs);
+    const isOver = scene.clone(VERIFICATION).phase !== "check";
+    return isOver ? Promise.reject(new Error("over")) : Promise.resolve();
+  };
+  await checkClone(clone, { probes, pause, state: () => scene.state, nowMs: () => nowMs }).then(
+    (failure) => {
+      const check = { index: clone.index, failure };
+      return scene.write({ kind: "clone-remove", job: VERIFICATION, check });
+    },
+    (error: Error) => expect(error.message).toBe("over"),
+  );
+  return scene.clone(VERIFICATION);
+}
+
+test.each([0, 2_000, 5_000].flatMap((fromMs) => [2_000, 20_000, 50_000].map((ms) => [fromMs, ms])))(
+  "a node that leaves after %i ms, for %i ms, raises no doubt about the backup",
+  async (fromMs = 0, awayMs = 0) => {
+    const { proof, doubt } = await checkedDespiteAbsence(fromMs, awayMs);
+    expect([doubt, proof?.dataAtMs]).toEqual([undefined, 1]);
+  },
+);
+
+test("a node that stays away fails the verification, and is named", async () => {
+  const { doubt } = await checkedDespiteAbsence(2_000, Infinity);
+  expect(doubt?.failure).toMatchObject({ code: "unreachable", message: "Node b is down" });
+});

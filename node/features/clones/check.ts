@@ -2,6 +2,7 @@ import type { TaskView } from "../../../contract/tasks.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Clone } from "../../../state/data/clones.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { isReady } from "../../../state/data/verdict.ts";
 import { isBatch } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isUp, type Task } from "../../../state/tasks/task.ts";
@@ -44,6 +45,11 @@ export async function checkClone(clone: Clone, checking: Checking): Promise<Faul
   let steady = { runs: "", sinceMs: 0 };
   for (; ; await checking.pause(LOOK_MS)) {
     const state = checking.state();
+    // The log ends the verification if a node stays away.
+    if (clone.data.some(({ node }) => !isReady(state, node))) {
+      sinceMs.clear();
+      continue;
+    }
     const { end = null } = state.deploymentOf(clone.name) ?? {};
     if (end === null) continue;
     if (end.failure !== null) {
