@@ -88,6 +88,7 @@ export class SimHost {
    * Changes whenever the process starts or ends, so that replies to an earlier process are dropped.
    */
   life = 0;
+  powerLosses = 0;
   isPaused = false;
   /** Inputs that arrived while the process was paused. */
   #backlog: NodeInput[] = [];
@@ -205,7 +206,7 @@ export class SimHost {
       machine: this.machine,
       owner: ownerOf(this.id, { clusterId, raftId, host: this.machineName }),
       now: () => this.clocks.engine(),
-      after: (delayMs, run) => this.#world.queue.after(delayMs, run),
+      after: (delayMs, run) => this.#whilePowered(delayMs, run),
       fate: (step) => this.#fate(step),
     });
     this.#lastEngine = this.engine;
@@ -213,6 +214,14 @@ export class SimHost {
     const leadMs = this.clocks.dateLeadMs;
     if (leadMs !== 0) this.deliver({ kind: "date-set", leadMs });
     this.#tickLater(life);
+  }
+
+  /** An engine completes its steps after the death of its node, but not without power. */
+  #whilePowered(delayMs: number, run: () => void): void {
+    const { powerLosses } = this;
+    this.#world.queue.after(delayMs, () => {
+      if (this.powerLosses === powerLosses) run();
+    });
   }
 
   get hasEngine(): boolean {

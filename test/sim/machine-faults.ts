@@ -15,6 +15,7 @@ export function failMachine(
   if (how === "pause") host.pause();
   else if (how === "cut") world.isolate(host);
   else world.crash(host, how, awayMs);
+  if (how === "power loss") host.powerLosses += 1;
   for (const task of how === "power loss" ? (engine?.running() ?? []) : [])
     engine?.interrupt(task, 255);
   world.queue.after(awayMs, () => (how === "cut" ? world.network.heal() : host.resume()));

@@ -41,6 +41,7 @@ function shutDownOne(world: SimWorld, prng: Prng): void {
   if (kind === "restarts its engine without events") link.lose("stopped", false);
   if (kind === "stops its node, and then its engine" || kind === "loses power")
     world.crash(host, "shutdown");
+  if (kind === "loses power") host.powerLosses += 1;
   for (const task of engine?.running() ?? [])
     engine?.interrupt(task, kind === "loses power" ? VANISHED : prng.pick(EXIT_CODES));
   if (host.hasEngine) link.lose("stopped", false);
