@@ -143,6 +143,7 @@ export class ReplicaDrill {
       return world.queue.after(awayMs, () => world.network.heal());
     }
     world.crash(host, how, awayMs);
+    if (how === "power loss") host.powerLosses += 1;
     for (const task of how === "power loss" ? tasks : []) engine?.interrupt(task, 255);
   }
 

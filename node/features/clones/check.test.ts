@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
+import { isReady } from "../../../state/data/verdict.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { CloneScene, VERIFICATION } from "../../../test/fixtures/clone-scenes.ts";
+import { idOf } from "../../../test/fixtures/cluster.ts";
 import { database } from "../../../test/fixtures/data-scenes.ts";
 import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { checkClone } from "./check.ts";
@@ -66,18 +68,22 @@ async function checkedDespiteAbsence(fromMs: number, awayMs: number) {
   const scene = new CloneScene().startOnB(database(undefined, CHECKED)).addTarget();
   const clone = scene.beginVerification().reach("check", VERIFICATION);
   const name = clone.data[0]?.node.slice(3) ?? "";
-  let nowMs = 0;
+  let [nowMs, watchedMs] = [0, 0];
   const isAway = () => nowMs >= fromMs && nowMs < fromMs + awayMs;
   const probes: Probes = {
     ports: () => Promise.resolve([80]),
     status: () => Promise.resolve(200),
-    exec: () => Promise.resolve({ code: isAway() ? null : 0, output: "" }),
+    exec: () => {
+      if (!isAway() && watchedMs < 5_000) throw new Error("It is asked before it has kept running");
+      return Promise.resolve({ code: isAway() ? null : 0, output: "" });
+    },
     lastLines: () => Promise.resolve(""),
   };
   const pause = (waitMs: number) => {
     if (nowMs === fromMs) scene.kill(name);
     if (nowMs === fromMs + awayMs) scene.revive(name);
-    nowMs += waitMs;
+    const isDown = !isReady(scene.state, idOf(name));
+    [nowMs, watchedMs] = [nowMs + waitMs, isDown ? 0 : watchedMs + waitMs];
     scene.world.pass(waitMs);
     const isOver = scene.clone(VERIFICATION).phase !== "check";
     return isOver ? Promise.reject(new Error("over")) : Promise.resolve();

@@ -48,6 +48,7 @@ export async function checkClone(clone: Clone, checking: Checking): Promise<Faul
     // The log ends the verification if a node stays away.
     if (clone.data.some(({ node }) => !isReady(state, node))) {
       sinceMs.clear();
+      steady = { runs: "", sinceMs: nowMs() };
       continue;
     }
     const { end = null } = state.deploymentOf(clone.name) ?? {};
