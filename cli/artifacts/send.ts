@@ -63,9 +63,9 @@ export async function sendArtifact(
       const { code, message } = faultOf(error);
       const isFull = !isUploaded && client.hasOthers && NO_ROOM.has(code);
       if (attempt === ATTEMPTS || !(isFull || PASSING.has(code))) throw error;
-      if (!isFull) continue;
-      report({ key: about.name, text: `${message}. Trying another node`, isWarning: true });
-      client.passOverEndpoint();
+      const text = `${message}. ${isFull ? "Trying another node" : "Sending it again"}`;
+      report({ key: about.name, text, isWarning: true });
+      if (isFull) client.passOverEndpoint();
     }
   }
 }
