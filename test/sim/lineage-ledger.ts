@@ -117,7 +117,9 @@ export class LineageLedger extends DataDisks {
   }
 
   #followCopies(): void {
-    for (const { kind, node, generation, parts, snapshot, dropped } of this.state.keptData.values())
+    // Other jobs have their data from before these disks, when hosts only pretended to have files.
+    const own = [...this.state.keptData.values()].filter(({ job }) => job === STORE);
+    for (const { kind, node, generation, parts, snapshot, dropped } of own)
       for (const { id } of dropped === undefined && (kind === "copy" || snapshot) ? parts : []) {
         const content = this.disks.get(node)?.generations.get(`${generation} ${id}`);
         if (content === undefined)

@@ -36,6 +36,8 @@ export function goBack(
   world.until(world.queue.nowMs + STARTED_MS);
   const raft = manager.node?.isManager === true ? manager.node.replica.raft : undefined;
   if (raft === undefined) return;
+  // A voter that was leaving may have left meanwhile. It never starts again.
+  if (manager.node?.replica.state.nodes.has(voter.id) === false) return;
   const voters = world
     .running()
     .filter(({ node }) => isVoter(raft.membership, node?.replica.raftId ?? 0));
