@@ -11,7 +11,7 @@ import { holdOn, holdText, isReplicaSet } from "../state/data/disruption.ts";
 import { writesData } from "../state/jobs/update-order.ts";
 import { isInFirstStart } from "../state/jobs/first-start.ts";
 import { someInWords } from "../lib/words.ts";
-import { isBatch } from "../state/services/slots.ts";
+import { runsToItsEnd } from "../state/jobs/steps.ts";
 
 /* Decides the steps of `orch node reboot`. All reasons are ends of sentences. */
 
@@ -95,11 +95,12 @@ export function nextRebootStep(facts: RebootFacts, node: RebootingNode): RebootS
   return waitFor("its machine has not begun to shut down", sinceMs, Math.min(limitMs, OBEY_MS));
 }
 
-/** The scheduled and other batch services that are at work on the node. */
+/** The batch services and steps that are at work on the node. */
 export function runsOn(state: ClusterState, node: NodeRecord): readonly string[] {
   const tasks = state
     .tasksOfNode(node.id)
-    .filter((task) => isBatch(task.spec) && isLive(task) && task.released !== null);
+    .filter((task) => isLive(task) && task.released !== null)
+    .filter((task) => runsToItsEnd(state.jobs.get(task.job), task));
   return [...new Set(tasks.map(({ job, service }) => `${job}.${service}`))];
 }
 

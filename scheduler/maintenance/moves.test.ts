@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { EMPTYING_MS } from "../../state/tasks/maintenance.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { idOf, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
+import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import {
   allOnA,
   places,
@@ -9,6 +9,7 @@ import {
   setAvailability,
   VOLUME,
 } from "../../test/fixtures/maintenance.ts";
+import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { schedule } from "../schedule.ts";
 import { isUp } from "../../state/tasks/task.ts";
 
@@ -26,7 +27,10 @@ function label(cluster: TestCluster, name: string, disk: string | null): void {
 
 describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)", (way) => {
   function emptied(...services: readonly ServiceSpec[]): TestCluster {
-    const cluster = allOnA(...services);
+    return empty(allOnA(...services));
+  }
+
+  function empty(cluster: TestCluster): TestCluster {
     if (way === "leave") cluster.apply({ kind: "node-leave", node: idOf("a"), force: false });
     else setAvailability(cluster, "a", way);
     return cluster;
@@ -52,6 +56,34 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
     const cluster = emptied(serviceSpec("vpn"), sidecar);
     runFor(cluster, 30);
     expect(places(cluster)).toBe("bb");
+  });
+
+  it.each(["complete", "failed"] as const)("and work that is %s before its stop ends", (end) => {
+    const cluster = new TestCluster();
+    cluster.admitWith("a", { featureLevel: 4 });
+    cluster.apply({ kind: "feature-level", level: 4 });
+    cluster.put("j", serviceSpec("s", { restart: NO_RESTART, partition: "at-most-one" }));
+    runFor(cluster, 10);
+    cluster.admitWith("b", { featureLevel: 4 });
+    const task = empty(cluster).task("j", "s", 1);
+    const retires = () => cluster.plan(1_000).actions.some(({ kind }) => kind === "retire");
+    for (let passes = 0; passes < 20 && !retires(); passes++) runFor(cluster, 1);
+    const { actions } = cluster.plan(1_000);
+    expect(actions).toContainEqual(expect.objectContaining({ kind: "retire", task: task.id }));
+    cluster.report(task, end, { exitCode: Number(end === "failed") });
+    cluster.apply({ kind: "plan", actions });
+    runFor(cluster, 30);
+    expect(cluster.task("j", "s", 1)).toMatchObject({ id: task.id, state: end });
+  });
+
+  it("and a migration is neither interrupted nor started a second time", () => {
+    const cluster = emptied(serviceSpec("s", ONCE), serviceSpec("web", awaits("s")));
+    const task = cluster.task("j", "s", 1);
+    const steps = () => cluster.state.tasksOfSlot("j", "s", 1);
+    runFor(cluster, 30, () => expect(steps()).toMatchObject([{ id: task.id, desired: "running" }]));
+    cluster.report(task, "complete", { exitCode: 0 });
+    runFor(cluster, 30);
+    expect([steps().length, places(cluster)]).toEqual([1, "b"]);
   });
 
   it.each(BOUND)("and a task with %s stops only by force", (_, changes) => {

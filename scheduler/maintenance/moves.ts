@@ -8,7 +8,7 @@ import type { Job } from "../../state/jobs/job.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
 import { primariesOf } from "../../state/schemas/services/sidecar.ts";
-import { isBatch } from "../../state/services/slots.ts";
+import { runsToItsEnd } from "../../state/jobs/steps.ts";
 import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
 import { NodePool } from "../placement/node-pool.ts";
@@ -99,6 +99,7 @@ export class Moves {
   }
 
   #causeOf(job: Job, task: Task, node: NodeRecord): Cause | null {
+    if (runsToItsEnd(job, task)) return null;
     const { spec, moving } = task;
     // A change of `node.role` restarts no task, so the task's own spec may lack it.
     const service = job.spec.services.find(({ name }) => name === task.service) ?? spec;
@@ -111,8 +112,8 @@ export class Moves {
       const isRebalanced = moving?.code === "moves" && moving.cause === "rebalance";
       return isRebalanced && !this.#isInVain(job, task) ? "rebalance" : null;
     }
-    // A batch task runs to its end, and a sidecar follows its primary.
-    if (isBatch(spec) || primariesOf(spec.options).length > 0) return null;
+    // A sidecar follows its primary.
+    if (primariesOf(spec.options).length > 0) return null;
     return this.#obstacles.bondOf(job, task) === null ? cause : null;
   }
 
@@ -140,7 +141,7 @@ export class Moves {
     if (isUnknown(task, node) && !isHeld) return true;
     this.#pass.wakeAt(node.emptyByMs);
     if (isHeld) return false;
-    if (isBatch(task.spec)) return task.released === null;
+    if (runsToItsEnd(job, task)) return task.released === null;
     return !isUp(task) || this.#obstacles.of(job, task) !== null;
   }
 

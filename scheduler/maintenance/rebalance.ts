@@ -15,6 +15,7 @@ import { NodePool } from "../placement/node-pool.ts";
 import { overlapsOf } from "../placement/path-groups.ts";
 import { termsOf } from "../placement/score.ts";
 import { openRollout } from "../../state/jobs/rollout.ts";
+import { isStep } from "../../state/jobs/steps.ts";
 import { isAvoided } from "../../state/nodes/degradation.ts";
 
 /*
@@ -122,6 +123,7 @@ function movableServices(
   const groups = dataGroups(job.spec);
   return job.spec.services.flatMap((service) => {
     if (groups.has(service.name) || !mayRebalance(job.spec, service)) return [];
+    if (isStep(job.spec, service.name)) return [];
     if (state.featureLevel >= 2 && needsFiles(job, service)) return [];
     const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
     const live = slots.flat().filter((task) => !isTerminal(task.state));

@@ -2,7 +2,8 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { primariesOf } from "../../state/schemas/services/sidecar.ts";
-import { isBatch, isGlobal } from "../../state/services/slots.ts";
+import { runsToItsEnd } from "../../state/jobs/steps.ts";
+import { isGlobal } from "../../state/services/slots.ts";
 import { HANDOVER_MS } from "../../state/tasks/maintenance.ts";
 import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { NodePool } from "../placement/node-pool.ts";
@@ -32,7 +33,8 @@ function isAwaited(state: ClusterState, obstacles: Obstacles, task: Task): boole
   // It finishes its open requests, or its replacement starts only after its end.
   if (task.desired === "stopped") return task.moving !== undefined;
   if (!isUp(task) || task.trial === "beside" || waitsForBoot(job, task)) return false;
-  if (isBatch(spec) || isGlobal(spec) || primariesOf(spec.options).length > 0) return false;
+  if (runsToItsEnd(job, task) || isGlobal(spec) || primariesOf(spec.options).length > 0)
+    return false;
   if ((task.moveFailure?.retry ?? "now") !== "now") return false;
   const target = replacementOf(state, task)?.node ?? null;
   if (target !== null) return state.nodes.get(target)?.shutdown === undefined;

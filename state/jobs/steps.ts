@@ -1,4 +1,6 @@
+import { isBatch } from "../services/slots.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
+import type { Task } from "../tasks/task.ts";
 import { hasFailedStep, type Job, serviceVersion } from "./job.ts";
 
 /* A step is a service that others await until it has completed, such as a migration. */
@@ -7,6 +9,13 @@ export function isStep({ services }: JobSpec, name: string): boolean {
   return services.some(({ dependsOn }) =>
     dependsOn.some(({ service, condition }) => service === name && condition === "completed"),
   );
+}
+
+/** Whether a move must not interrupt or double the task. A step that restarts might never end. */
+export function runsToItsEnd(job: Job | undefined, task: Task): boolean {
+  if (isBatch(task.spec)) return true;
+  const hasBegun = task.released !== null && task.attempts <= 1;
+  return hasBegun && job !== undefined && isStep(job.spec, task.service);
 }
 
 /** The steps without which the service does not start. */

@@ -14,13 +14,15 @@ import {
   updatesAhead,
 } from "../../jobs/rollout.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
-import { isUp, type Task } from "../../tasks/task.ts";
+import { isTerminal, isUp, type Task } from "../../tasks/task.ts";
 import { stopTask } from "../stop-task.ts";
 import { withoutMove } from "../tasks/moves.ts";
 import { beginLateRollout } from "./late-rollout.ts";
 import { updatedFrom } from "./rollback-scope.ts";
 import { rollBack } from "./rollback.ts";
 import { holdOn } from "../../data/disruption.ts";
+
+const ENDED_WORK_LEVEL = 4;
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -58,6 +60,9 @@ export function retire(
   const slots = tables.tasks.services(task.job).get(task.service);
   if (job?.version !== version || slots?.get(task.slot)?.at(-1) !== task) return false;
   if (task.hasTurn === true || (task.moving === undefined && !isOutdated(job, task))) return false;
+  // Work that has ended since the plan needs no move, and a turn would run it again.
+  const isOver = isTerminal(task.state) && !isOutdated(job, task);
+  if (isOver && tables.cluster.featureLevel >= ENDED_WORK_LEVEL) return false;
   // A lost task may be reinstated. It would then keep its turn for ever, because nothing stops it.
   if (task.state === "lost") return false;
   if (holdOn(tables.data, task) !== null) return false;

@@ -10,7 +10,8 @@ import type { ClusterState } from "../../../../state/cluster.ts";
 import { slotName } from "../../../../state/ids.ts";
 import { mayReturnTo } from "../../../../state/tasks/maintenance.ts";
 import { isEmptying, type NodeRecord } from "../../../../state/nodes/node-record.ts";
-import { isBatch, isGlobal } from "../../../../state/services/slots.ts";
+import { runsToItsEnd } from "../../../../state/jobs/steps.ts";
+import { isGlobal } from "../../../../state/services/slots.ts";
 import { isTerminal, isUp, type Task } from "../../../../state/tasks/task.ts";
 import { leftBehind } from "../data/left-behind.ts";
 import type { DrainTaskView, DrainView, RebalanceView } from "../../../../contract/maintenance.ts";
@@ -25,7 +26,7 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
   const obstacles = new Obstacles(state, () => pool);
   const stepOf = (task: Task): Step => {
     if (task.desired === "stopped" || isTerminal(task.state)) return { step: "stops", message: "" };
-    if (isBatch(task.spec)) return { step: "finishes", message: "" };
+    if (runsToItsEnd(state.jobs.get(task.job), task)) return { step: "finishes", message: "" };
     if (isGlobal(task.spec)) return { step: "last", message: "" };
     const failed = failedStep(state, node, task);
     if (failed !== null) return failed;
