@@ -86,6 +86,16 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
     expect([steps().length, places(cluster)]).toEqual([1, "b"]);
   });
 
+  it.each([null, "start-first"] as const)("and a retried migration moves alone: %s", (order) => {
+    const restart = { ...NO_RESTART, condition: "on-failure" } as const;
+    const step = serviceSpec("s", { restart, ...(order && { update: { order } }) });
+    const cluster = emptied(step, serviceSpec("web", awaits("s")));
+    cluster.report(cluster.task("j", "s", 1), "running", { attempts: 2 });
+    const steps = () => cluster.state.tasksOfSlot("j", "s", 1).filter(isUp);
+    runFor(cluster, 30, () => expect(steps().length).toBeLessThan(2));
+    expect(steps()).toMatchObject([{ node: idOf("b") }]);
+  });
+
   it.each(BOUND)("and a task with %s stops only by force", (_, changes) => {
     const cluster = emptied(serviceSpec("s", changes));
     runFor(cluster, 20);

@@ -21,6 +21,7 @@ import {
   rulesOf,
   versionBeside,
 } from "../../state/jobs/rollout.ts";
+import { isStep } from "../../state/jobs/steps.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isSuccessor, isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
@@ -571,7 +572,7 @@ class Replacements {
       if (!isHealing && !room.mayMove(current, spec)) return "cannot";
     } else if (!isRetry && !this.#isDue(burstEndsAt(tasks, current))) return "soon";
     const { order } = this.#rules;
-    const isStartFirst = startsFirst(job, current, spec, order);
+    const isStartFirst = startsFirst(job, current, spec, order) && !isStep(job.spec, service.name);
     if (aheadOf !== null && (!isStartFirst || room.isCrowded(current, spec, aheadOf)))
       return "cannot";
     if (isCanary && !isStartFirst) return { slot: current.slot, cause: "not-beside", detail: "" };
