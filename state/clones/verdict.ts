@@ -14,7 +14,7 @@ import { commandsOf } from "./overlaps.ts";
 
 /** The check gives up long before this, unless no manager lasts until its end. */
 const CHECK_MS = 3_600_000;
-/** A node's restart says nothing about the backup. So a check waits for it, as a deployment does. */
+/** A node's restart says nothing about the backup. A check waits for it, as a deployment does. */
 const RESTART_MS = 60_000;
 /** How long a client can still read how a clone has ended. */
 const FOLLOWED_MS = 3_600_000;

@@ -222,9 +222,7 @@ export function awayFault(state: DataState, node: NodeId): Fault {
   const name = state.nodes.get(node)?.name;
   const message =
     name === undefined ? "A node was removed from the cluster" : `Node ${name} is down`;
-  const hint =
-    name === undefined ? "Try again." : "Try again when `orch node ls` shows it as ready.";
-  return fault("unreachable", message, hint, { node });
+  return fault("unreachable", message, "`orch node ls` shows the nodes.", { node });
 }
 
 /** Returns why the operation can no longer do what it was asked for. */
