@@ -44,6 +44,7 @@ test.each(CASES)("$fault on a server that $role", SLOW, async ({ script, server 
   const sum = await laptop.sh(`cd app; head -c ${IMAGE_MB}M /dev/urandom >payload
     printf 'FROM debian:13-slim\\nCOPY payload /\\n' >Dockerfile; cksum payload | cut -d' ' -f1`);
   const [first] = await Promise.all([laptop.attempt(RUN), onArrival(server, script)]);
-  if (first.code !== 0) await expect.poll(() => laptop.sh(RUN), SOON).toContain("Job app");
+  const exitCode = async () => (first.code === 0 ? first : await laptop.attempt(RUN)).code;
+  await expect.poll(exitCode, SOON).toBe(0);
   await expect.poll(checksums, SOON).toEqual([sum, sum, sum]);
 });
