@@ -102,7 +102,7 @@ test("holders get a file while it is uploaded, and a piece may overtake another"
   expect(holdersOf(hash)).toEqual([]);
   await send(path);
   await expect.poll(() => holdersOf(hash).length, patient).toBe(3);
-  expect(sizes()).toEqual([undefined, undefined, undefined]);
+  await expect.poll(sizes, patient).toEqual([undefined, undefined, undefined]);
 });
 
 test("a file above the budget and a file that has changed on the way are refused", async () => {
@@ -163,7 +163,9 @@ test("a holder dies while another node copies from it, and the next one continue
   const watcher = watch(join(folder, "parts"), () => void (killed ??= source?.end("SIGKILL")));
   onTestFinished(() => watcher.close());
   rmSync(join(folder, "blobs", key.slice(7)));
-  await manager.get("/v1/images");
+  // A look finds nothing missing while the first copy is still being completed.
+  const hasBegun = () => manager.get("/v1/images").then(() => killed !== undefined);
+  await expect.poll(hasBegun, patient).toBe(true);
   await expect.poll(() => holdersOf(key).includes(present(taker, "it runs")), patient).toBe(true);
   await killed;
   expect(source?.isRunning).toBe(false);
