@@ -15,7 +15,7 @@ const KINDS: readonly Visit["kind"][] = ["page", "order"];
 /** A fault lasts for so many visits after the shop serves again, so that a late failure shows. */
 const STAY_VISITS = 20;
 /** After a recovery, these wait for a person. */
-const BEARABLE = ["data-returned", "data-replaced"];
+const BEARABLE = ["data-returned", "data-replaced", "writes-lost"];
 
 /**
  * Hits a server that holds the addresses and is the manager, and prints what visitors noticed. The
