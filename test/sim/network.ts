@@ -1,4 +1,5 @@
 import type { Prng } from "../../lib/prng.ts";
+import { LIMITS } from "../../node/network/libp2p/network-limits.ts";
 import type { SimOptions } from "./options.ts";
 import type { Segments } from "../../node/core/vitals/machine-meter.ts";
 
@@ -15,12 +16,16 @@ export interface BadPath {
 /** TCP repeats a lost segment after this time, and doubles it with each further loss. */
 const RTO_MS = 200;
 const DISTANT = "node-2";
+/** The real network ends a stream that has been silent for so long, and dials a new one. */
+export const STALL_MS = { lost: LIMITS.silenceMs, replaced: LIMITS.silenceMs + 1_000 } as const;
 
 /**
  * A simulated network. It knows which links are cut, and decides which messages are lost, delayed
  * or repeated.
  */
 export class SimNetwork {
+  /** Called when a stream begins a silence that it will not survive. */
+  onStall: (from: string, to: string) => void = () => {};
   readonly #prng: Prng;
   readonly #options: SimOptions;
   /** The links that are cut, as `from>to`. Each link has one direction. */
@@ -33,6 +38,8 @@ export class SimNetwork {
   /** By a place, or by `from>to`. */
   readonly #badPaths: Map<string, BadPath> = new Map();
   readonly #segments: Map<string, Map<string, Segments>> = new Map();
+  /** By `from>to`. A stalled stream delivers nothing until it is replaced. */
+  readonly #replacedAtMs: Map<string, number> = new Map();
   #healed = false;
 
   constructor(prng: Prng, options: SimOptions) {
@@ -119,21 +126,31 @@ export class SimNetwork {
     const { lossPerMille, repeatPerMille, reorderPerMille, delayMs } = this.#options;
     const prng = this.#prng;
     const draw = (): number => nowMs + prng.between(delayMs.low, delayMs.high);
-    if (this.isCut(from, to)) return [];
+    if (this.isCut(from, to) || this.#isStalled(from, to, nowMs)) return [];
     let lastMs = this.#lastArrivalMs.get(from);
     if (lastMs === undefined) this.#lastArrivalMs.set(from, (lastMs = new Map<string, number>()));
-    const inOrder = (): number => {
-      const atMs = Math.max(draw() + this.#extraMs(from, to, nowMs), lastMs.get(to) ?? 0);
+    const inOrder = (): number[] => {
+      const [plainMs, extraMs] = [draw(), this.#extraMs(from, to, nowMs)];
+      if (extraMs > STALL_MS.lost) {
+        this.#replacedAtMs.set(`${from}>${to}`, nowMs + STALL_MS.replaced);
+        this.onStall(from, to);
+        return [];
+      }
+      const atMs = Math.max(plainMs + extraMs, lastMs.get(to) ?? 0);
       lastMs.set(to, atMs);
-      return atMs;
+      return [atMs];
     };
     this.#count(from, to, 0);
-    if (this.#healed) return [inOrder()];
+    if (this.#healed) return inOrder();
     if (prng.chance(lossPerMille)) {
       this.#count(from, to, 1);
       return [];
     }
-    const first = prng.chance(reorderPerMille) ? draw() + prng.below(300) : inOrder();
-    return prng.chance(repeatPerMille) ? [first, draw() + prng.below(500)] : [first];
+    const first = prng.chance(reorderPerMille) ? [draw() + prng.below(300)] : inOrder();
+    return prng.chance(repeatPerMille) ? [...first, draw() + prng.below(500)] : first;
+  }
+
+  #isStalled(from: string, to: string, nowMs: number): boolean {
+    return this.#replacedAtMs.size > 0 && nowMs < (this.#replacedAtMs.get(`${from}>${to}`) ?? 0);
   }
 }

@@ -17,3 +17,9 @@ test.for([
 ] as const)("a node with one-way loss is treated if %s", { timeout: 120_000 }, ([, seed]) => {
   expect(run(drawSickOptions(seed), () => {}).problem).toBeNull();
 });
+
+test("a node is treated if its loss ends a stream", { timeout: 120_000 }, () => {
+  const { problem, result } = run(drawSickOptions(701_817_448), () => {});
+  expect(problem).toBeNull();
+  expect(result?.faults["stalled stream"]).toBe(1);
+});

@@ -1,6 +1,7 @@
 import { Prng } from "../../lib/prng.ts";
 import type { MachineSample, Segments } from "../../node/core/vitals/machine-meter.ts";
 import type { SimHost } from "./host.ts";
+import { STALL_MS } from "./network.ts";
 import type { SimWorld } from "./world.ts";
 import { sum } from "../../lib/collections.ts";
 
@@ -49,6 +50,15 @@ export class Sicknesses {
   constructor(world: SimWorld) {
     this.#world = world;
     this.#prng = new Prng(world.options.seed ^ 0x51c4);
+    world.network.onStall = (from, to) => {
+      const tell = (kind: "peer-lost" | "peer-up"): void => {
+        const [a, b] = [from, to].map((place) => world.running().find((it) => it.place === place));
+        if (a && b) tellBoth(kind, a, b);
+      };
+      world.count("stalled stream");
+      world.queue.after(STALL_MS.lost, () => tell("peer-lost"));
+      world.queue.after(STALL_MS.replaced, () => tell("peer-up"));
+    };
   }
 
   /** From now on, every node gets the samples of its machine. */
@@ -91,10 +101,7 @@ export class Sicknesses {
     queue.after(periodMs - ((queue.nowMs - offMs) % periodMs), () => {
       if (this.#of.get(host) !== "a link that comes and goes") return;
       for (const other of this.#world.running().filter((each) => each !== host))
-        for (const kind of ["peer-lost", "peer-up"] as const) {
-          host.deliver({ kind, peer: other.id });
-          other.deliver({ kind, peer: host.id });
-        }
+        for (const kind of ["peer-lost", "peer-up"] as const) tellBoth(kind, host, other);
       this.#reconnect(host);
     });
   }
@@ -115,4 +122,9 @@ export class Sicknesses {
       host.resume();
     });
   }
+}
+
+function tellBoth(kind: "peer-lost" | "peer-up", a: SimHost, b: SimHost): void {
+  a.deliver({ kind, peer: b.id });
+  b.deliver({ kind, peer: a.id });
 }
