@@ -9,6 +9,7 @@ import { SnapshotDecoder, snapshotChunks } from "../../state/snapshot/snapshot.t
 import type { VolumeSpec } from "../../state/spec.ts";
 import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { copied, DataCluster, DB, db, MOUNT, named } from "../../test/fixtures/data-cluster.ts";
+import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { dueRequests } from "./due.ts";
 
 test("services that share data move together, also through other volumes and with a sidecar", () => {
@@ -505,6 +506,32 @@ test.each(["a batch task", "an earlier move"])("copies go on while a move waits 
   if (what === "a batch task") cluster.report(cluster.task("j", "import", 1), "complete");
   cluster.run();
   expect(cluster.task("j", "db", 1).node).toBe(idOf("b"));
+});
+
+test.each([
+  ["mounts the data", { volumes: [named("db")] }],
+  ["only calls the database", {}],
+] as const)("a move waits for a migration that %s", (_, changes) => {
+  const step = serviceSpec("migrate", { ...ONCE, ...changes });
+  const cluster = new DataCluster(db(), step, serviceSpec("web", awaits("migrate"))).finalized();
+  const tasks = () => ["db", "migrate"].map((name) => cluster.task("j", name, 1));
+  const before = tasks().map(({ id }) => ({ id, state: "running", desired: "running" }));
+  cluster.move("b");
+  cluster.wait(60_000);
+  expect(tasks()).toMatchObject(before);
+  cluster.report(cluster.task("j", "migrate", 1), "complete", { exitCode: 0 });
+  cluster.run();
+  expect(cluster.task("j", "db", 1).node).toBe(idOf("b"));
+});
+
+test("a move does not wait for a migration whose database does not run", () => {
+  const step = serviceSpec("migrate", ONCE);
+  const cluster = new DataCluster(db(), step, serviceSpec("web", awaits("migrate"))).finalized();
+  cluster.apply({ kind: "job-stop", job: "j", service: "db" });
+  cluster.settle();
+  cluster.move("b");
+  cluster.run();
+  expect([cluster.last.phase, cluster.task("j", "migrate", 1).state]).toEqual(["done", "running"]);
 });
 
 test("no automatic recovery starts with the files that its target has in a folder", () => {

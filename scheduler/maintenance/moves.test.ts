@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { EMPTYING_MS } from "../../state/tasks/maintenance.ts";
+import { EMPTYING_MS, HANDOVER_MS } from "../../state/tasks/maintenance.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { idOf, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import {
   allOnA,
   places,
@@ -11,6 +11,7 @@ import {
 } from "../../test/fixtures/maintenance.ts";
 import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { schedule } from "../schedule.ts";
+import { hasHandedOver } from "./shutdown.ts";
 import { isUp } from "../../state/tasks/task.ts";
 
 const ON_SSD = [{ attribute: "node.labels.disk", operator: "==", value: "ssd" }] as const;
@@ -76,9 +77,10 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
     expect(cluster.task("j", "s", 1)).toMatchObject({ id: task.id, state: end });
   });
 
-  it("and a migration is neither interrupted nor started a second time", () => {
+  it.each([1, 2])("and a migration is neither interrupted nor doubled in start %i", (attempts) => {
     const cluster = emptied(serviceSpec("s", ONCE), serviceSpec("web", awaits("s")));
     const task = cluster.task("j", "s", 1);
+    cluster.report(task, "running", { attempts });
     const steps = () => cluster.state.tasksOfSlot("j", "s", 1);
     runFor(cluster, 30, () => expect(steps()).toMatchObject([{ id: task.id, desired: "running" }]));
     cluster.report(task, "complete", { exitCode: 0 });
@@ -162,4 +164,38 @@ it("a plan from before a drain puts no task on the node", () => {
   setAvailability(cluster, "b", "draining");
   cluster.apply({ kind: "plan", actions });
   expect(places(cluster)).toBe("a");
+});
+
+describe("a migration", () => {
+  function migrating(changes: Partial<ServiceSpec>): TestCluster {
+    const cluster = new TestCluster();
+    cluster.admitWith("a", { featureLevel: 4 });
+    cluster.apply({ kind: "feature-level", level: 4 });
+    cluster.put("j", serviceSpec("s", { ...ONCE, ...changes }), serviceSpec("web", awaits("s")));
+    runFor(cluster, 10);
+    cluster.admitWith("b", { featureLevel: 4 });
+    return cluster;
+  }
+
+  it.each([{}, { volumes: [VOLUME] }])("delays a shutdown, but not for ever: %j", (changes) => {
+    const cluster = migrating(changes);
+    const facts = nodeFacts("a", { featureLevel: 4, isShuttingDown: true });
+    cluster.apply({ kind: "node-facts", node: idOf("a"), facts });
+    runFor(cluster, 5);
+    const goesOn = (laterMs: number) =>
+      hasHandedOver(cluster.state, cluster.state.nodes.get(idOf("a"))!, cluster.now + laterMs);
+    expect([goesOn(0), goesOn(HANDOVER_MS)]).toEqual([false, true]);
+    cluster.report(cluster.task("j", "s", 1), "complete", { exitCode: 0 });
+    expect(goesOn(0)).toBe(true);
+  });
+
+  it("stays on a degraded node, also when it is retried", () => {
+    const cluster = migrating({ restart: { ...NO_RESTART, condition: "on-failure" } });
+    const task = cluster.task("j", "s", 1);
+    cluster.report(task, "running", { attempts: 2 });
+    const degradation = { phase: "evacuated", sinceMs: 0, relapses: 0, evidence: [] } as const;
+    cluster.apply({ kind: "node-degradation", node: idOf("a"), degradation });
+    runFor(cluster, 30);
+    expect(cluster.task("j", "s", 1)).toMatchObject({ id: task.id, desired: "running" });
+  });
 });

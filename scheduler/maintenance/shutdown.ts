@@ -2,8 +2,8 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { primariesOf } from "../../state/schemas/services/sidecar.ts";
-import { runsToItsEnd } from "../../state/jobs/steps.ts";
-import { isGlobal } from "../../state/services/slots.ts";
+import { isBegunStep } from "../../state/jobs/steps.ts";
+import { isBatch, isGlobal } from "../../state/services/slots.ts";
 import { HANDOVER_MS } from "../../state/tasks/maintenance.ts";
 import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { NodePool } from "../placement/node-pool.ts";
@@ -19,7 +19,7 @@ export function waitsForBoot(job: Job, { hasVolumes, service }: Task): boolean {
   return hasVolumes === true || wanted?.replaceAfterMs !== undefined;
 }
 
-/** Whether a shutdown may go on, because no task can still move or HANDOVER_MS have passed. */
+/** Whether a shutdown may go on, because no task can still move or end, or after HANDOVER_MS. */
 export function hasHandedOver(state: ClusterState, node: NodeRecord, now: Millis): boolean {
   if (now >= (node.shutdown?.sinceMs ?? 0) + HANDOVER_MS) return true;
   let pool: NodePool | null = null;
@@ -32,9 +32,9 @@ function isAwaited(state: ClusterState, obstacles: Obstacles, task: Task): boole
   if (job === undefined || isTerminal(task.state)) return false;
   // It finishes its open requests, or its replacement starts only after its end.
   if (task.desired === "stopped") return task.moving !== undefined;
+  if (isUp(task) && isBegunStep(job, task)) return true;
   if (!isUp(task) || task.trial === "beside" || waitsForBoot(job, task)) return false;
-  if (runsToItsEnd(job, task) || isGlobal(spec) || primariesOf(spec.options).length > 0)
-    return false;
+  if (isBatch(spec) || isGlobal(spec) || primariesOf(spec.options).length > 0) return false;
   if ((task.moveFailure?.retry ?? "now") !== "now") return false;
   const target = replacementOf(state, task)?.node ?? null;
   if (target !== null) return state.nodes.get(target)?.shutdown === undefined;

@@ -1,7 +1,7 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeId } from "../ids.ts";
-import { isStep } from "../jobs/steps.ts";
+import { isBegunStep, isStep } from "../jobs/steps.ts";
 import { isBatch } from "../services/slots.ts";
 import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import { isUnknown } from "../tasks/engine.ts";
@@ -389,13 +389,21 @@ function isBusy({ spec, trial, state }: Task): boolean {
   return state === "running" && (isBatch(spec) || trial !== undefined);
 }
 
+/** A step needs its job's database, also if it mounts no data. It may wait for one that is down. */
+function migrationAmong(state: DataState, tasks: readonly Task[]): Task | undefined {
+  if (state.featureLevel < 4) return undefined;
+  return [...new Set(tasks.filter(isUp).map(({ job }) => job))]
+    .flatMap((job) => state.tasksOfJob(job))
+    .find((task) => isUp(task) && isBegunStep(state.jobs.get(task.job), task));
+}
+
 function waitForTasks(state: DataState, operation: DataOperation, now: Millis): Verdict | null {
   const { phase, request, source, phaseAtMs } = operation;
   if (!isTakeover(operation) || phase === "install" || source === null) return null;
   const [tasks, node] = [tasksOf(state, operation), state.nodes.get(source)];
   if (phase !== "stop") {
     if (request.kind !== "move" || phase === "final") return null;
-    const busy = tasks.find(isBusy);
+    const busy = tasks.find(isBusy) ?? migrationAmong(state, tasks);
     if (busy === undefined) return waitForReplicas(state, tasks, phase);
     return {
       kind: "wait",

@@ -11,11 +11,17 @@ export function isStep({ services }: JobSpec, name: string): boolean {
   );
 }
 
-/** Whether a move must not interrupt or double the task. A step that restarts might never end. */
+/** Whether the task is a step that has begun. One that is being retried might never end. */
+export function isBegunStep(job: Job | undefined, task: Task): boolean {
+  const isRetried = task.attempts > 1 && task.spec.restart.condition !== "none";
+  return (
+    task.released !== null && !isRetried && job !== undefined && isStep(job.spec, task.service)
+  );
+}
+
+/** Whether a move must not interrupt or double the task. */
 export function runsToItsEnd(job: Job | undefined, task: Task): boolean {
-  if (isBatch(task.spec)) return true;
-  const hasBegun = task.released !== null && task.attempts <= 1;
-  return hasBegun && job !== undefined && isStep(job.spec, task.service);
+  return isBatch(task.spec) || isBegunStep(job, task);
 }
 
 /** The steps without which the service does not start. */
