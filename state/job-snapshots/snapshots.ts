@@ -225,9 +225,27 @@ export function rollbackSnapshot(
   // A release that is deployed again is newer than the one that it replaces.
   const firstOf = (services: readonly ServiceSpec[] = []): number =>
     versions.findIndex((each) => areAlike(each.services, services));
-  return firstOf(job.spec.services) < firstOf(other?.services)
-    ? (same ?? before)
-    : (before ?? same);
+  const isBack = firstOf(job.spec.services) < firstOf(other?.services);
+  const usual = isBack ? (same ?? before) : (before ?? same);
+  return all.find((each) => isLaterWayBack(versions, each, usual)) ?? usual;
+}
+
+/**
+ * A release that went back only in part leaves a version that nobody has submitted. If the job
+ * worked in it until a new release, an undo of that release must not lose the writes of that time.
+ */
+function isLaterWayBack(
+  versions: readonly JobVersion[],
+  { id, version: own, isComplete, hasWorked }: Snapshot,
+  usual: Snapshot | undefined,
+): boolean {
+  const known = versions.filter(
+    ({ version }) => version >= (usual?.version ?? 0) && version <= own,
+  );
+  if (id <= (usual?.id ?? 0) || !isComplete || !hasWorked) return false;
+  const isNew = ({ version, undone, services }: JobVersion): boolean =>
+    version > own && undone === undefined && !known.some((old) => areAlike(old.services, services));
+  return known.at(-1)?.undone !== undefined && versions.some(isNew);
 }
 
 /**

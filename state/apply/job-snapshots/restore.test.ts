@@ -71,6 +71,20 @@ test.each([
   expect(cluster.trace.filter((line) => !line.startsWith("stop"))).toEqual(["start db v2"]);
 });
 
+const pair = (own: string, web: string) => [v(own), serviceSpec("web", { image: web })];
+
+test.each([
+  ["a failed release", pair("v3", "bad"), ["v1 v2", "v1 v2"]],
+  ["a good release", pair("v3", "v3"), ["v1 v2", "v1 v2"]],
+  ["a retry", pair("v2", "bad"), ["v1 v1", "v1"]],
+  ["the old file", pair("v1", "v1"), ["v1 v1", "v1"]],
+])("a rollback with data undoes %s after one that went back in part", (_what, later, expected) => {
+  const cluster = new DiskCluster(...pair("v1", "v1")).deploy(...pair("v2", "bad"));
+  expect(cluster.images).toBe("v1 v2");
+  undo(cluster.skip(86_400_000).deploy(...later)).run();
+  expect([cluster.images, cluster.data()]).toEqual(expected);
+});
+
 test("a rollback with data undoes only the last deployment of a good release", () => {
   const cluster = new DiskCluster(v("v1")).deploy(v("v2")).deploy(v("v1")).deploy(v("v2"));
   undo(cluster).run();
