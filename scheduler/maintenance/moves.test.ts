@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { present } from "../../lib/assert.ts";
 import { EMPTYING_MS, HANDOVER_MS } from "../../state/tasks/maintenance.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
@@ -16,6 +17,7 @@ import { isUp } from "../../state/tasks/task.ts";
 
 const ON_SSD = [{ attribute: "node.labels.disk", operator: "==", value: "ssd" }] as const;
 const NO_RESTART = { ...serviceSpec("s").restart, condition: "none" } as const;
+const RETRIED = { restart: { ...NO_RESTART, condition: "on-failure" } } as const;
 const BOUND: readonly (readonly [string, Partial<ServiceSpec>])[] = [
   ["data", { volumes: [VOLUME] }],
   ["data and no restarts", { volumes: [VOLUME], restart: NO_RESTART }],
@@ -78,7 +80,7 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
   });
 
   it.each([1, 2])("and a migration is neither interrupted nor doubled in start %i", (attempts) => {
-    const cluster = emptied(serviceSpec("s", ONCE), serviceSpec("web", awaits("s")));
+    const cluster = emptied(serviceSpec("s", RETRIED), serviceSpec("web", awaits("s")));
     const task = cluster.task("j", "s", 1);
     cluster.report(task, "running", { attempts });
     const steps = () => cluster.state.tasksOfSlot("j", "s", 1);
@@ -88,11 +90,10 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
     expect([steps().length, places(cluster)]).toEqual([1, "b"]);
   });
 
-  it.each([null, "start-first"] as const)("and a retried migration moves alone: %s", (order) => {
-    const restart = { ...NO_RESTART, condition: "on-failure" } as const;
-    const step = serviceSpec("s", { restart, ...(order && { update: { order } }) });
+  it.each([null, "start-first"] as const)("and a failing migration moves alone: %s", (order) => {
+    const step = serviceSpec("s", { ...RETRIED, ...(order && { update: { order } }) });
     const cluster = emptied(step, serviceSpec("web", awaits("s")));
-    cluster.report(cluster.task("j", "s", 1), "running", { attempts: 2 });
+    cluster.report(cluster.task("j", "s", 1), "running", { attempts: 5, isFailing: true });
     const steps = () => cluster.state.tasksOfSlot("j", "s", 1).filter(isUp);
     runFor(cluster, 30, () => expect(steps().length).toBeLessThan(2));
     expect(steps()).toMatchObject([{ node: idOf("b") }]);
@@ -166,31 +167,31 @@ it("a plan from before a drain puts no task on the node", () => {
   expect(places(cluster)).toBe("a");
 });
 
-describe("a migration", () => {
-  function migrating(changes: Partial<ServiceSpec>): TestCluster {
-    const cluster = new TestCluster();
-    cluster.admitWith("a", { featureLevel: 4 });
-    cluster.apply({ kind: "feature-level", level: 4 });
-    cluster.put("j", serviceSpec("s", { ...ONCE, ...changes }), serviceSpec("web", awaits("s")));
-    runFor(cluster, 10);
-    cluster.admitWith("b", { featureLevel: 4 });
-    return cluster;
-  }
+function migrating(changes: Partial<ServiceSpec>): TestCluster {
+  const cluster = new TestCluster();
+  cluster.admitWith("a", { featureLevel: 4 });
+  cluster.apply({ kind: "feature-level", level: 4 });
+  cluster.put("j", serviceSpec("s", { ...ONCE, ...changes }), serviceSpec("web", awaits("s")));
+  runFor(cluster, 10);
+  cluster.admitWith("b", { featureLevel: 4 });
+  return cluster;
+}
 
+describe("a migration", () => {
   it.each([{}, { volumes: [VOLUME] }])("delays a shutdown, but not for ever: %j", (changes) => {
     const cluster = migrating(changes);
     const facts = nodeFacts("a", { featureLevel: 4, isShuttingDown: true });
     cluster.apply({ kind: "node-facts", node: idOf("a"), facts });
     runFor(cluster, 5);
-    const goesOn = (laterMs: number) =>
-      hasHandedOver(cluster.state, cluster.state.nodes.get(idOf("a"))!, cluster.now + laterMs);
+    const node = () => present(cluster.state.nodes.get(idOf("a")), "the node exists");
+    const goesOn = (laterMs: number) => hasHandedOver(cluster.state, node(), cluster.now + laterMs);
     expect([goesOn(0), goesOn(HANDOVER_MS)]).toEqual([false, true]);
     cluster.report(cluster.task("j", "s", 1), "complete", { exitCode: 0 });
     expect(goesOn(0)).toBe(true);
   });
 
-  it("stays on a degraded node, also when it is retried", () => {
-    const cluster = migrating({ restart: { ...NO_RESTART, condition: "on-failure" } });
+  it("stays on a degraded node, also in its second try", () => {
+    const cluster = migrating(RETRIED);
     const task = cluster.task("j", "s", 1);
     cluster.report(task, "running", { attempts: 2 });
     const degradation = { phase: "evacuated", sinceMs: 0, relapses: 0, evidence: [] } as const;

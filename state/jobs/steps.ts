@@ -11,12 +11,10 @@ export function isStep({ services }: JobSpec, name: string): boolean {
   );
 }
 
-/** Whether the task is a step that has begun. One that is being retried might never end. */
+/** Whether the task is a step that has begun. One that keeps failing might never end. */
 export function isBegunStep(job: Job | undefined, task: Task): boolean {
-  const isRetried = task.attempts > 1 && task.spec.restart.condition !== "none";
-  return (
-    task.released !== null && !isRetried && job !== undefined && isStep(job.spec, task.service)
-  );
+  const isAtWork = task.released !== null && !task.isFailing;
+  return isAtWork && job !== undefined && isStep(job.spec, task.service);
 }
 
 /** Whether a move must not interrupt or double the task. */
