@@ -19,6 +19,7 @@ export const takeOverViewSchema = shape("TakeOver", {
   containers: z.array(text).describe("The names of Compose's containers"),
   folders: folders.describe("Where Compose had the job's relative paths"),
   anonymous: z.array(z.object({ service: text, target: text })).describe("Anonymous volumes"),
+  steps: z.array(text).describe("The steps of the job, such as migrations. They run again"),
   hasSnapshot: z.boolean().describe("False if the job has no data for a snapshot"),
 });
 export interface TakeOverView extends DataOf<typeof takeOverViewSchema> {}

@@ -9,7 +9,7 @@ import { lastLines } from "./job-errors.ts";
 
 /** The lines that say what a take-over takes. */
 export function takeOverLines(view: TakeOverView): readonly string[] {
-  const { nodeName, containers, folders, anonymous, hasSnapshot } = view;
+  const { nodeName, containers, folders, anonymous, steps, hasSnapshot } = view;
   return [
     `The job takes over ${someInWords(containers)} on ${nodeName}, ${hasSnapshot ? "with" : "without"} a snapshot.`,
     ...new Set(folders.map(({ relative, source }) => `  ./${relative} stays in ${source}.`)),
@@ -17,6 +17,9 @@ export function takeOverLines(view: TakeOverView): readonly string[] {
       anonymous.map(
         ({ service, target }) => `  ${service} keeps its anonymous volume at ${target}.`,
       ),
+    ),
+    ...steps.map(
+      (step) => `  ${step} runs again. The services that wait for it are down meanwhile.`,
     ),
   ];
 }

@@ -11,6 +11,8 @@ import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { MOUNT, named } from "../../test/fixtures/data-cluster.ts";
 import { DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
 import { NEVER } from "../../test/fixtures/scenes.ts";
+import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
+import { takeOverView } from "../../node/core/views/data/take-over.ts";
 import { nextTakeOverStep } from "./take-over.ts";
 
 type Container = Project["containers"][number];
@@ -285,4 +287,12 @@ test("a token with the role deploy cannot take over", () => {
   const plain = { volumes: [named("db")] };
   expect(refuseSubmission(state, token, put(false, [], plain))).toBeNull();
   expect(refuseSubmission(state, token, put(true, [], plain))?.code).toBe("forbidden");
+});
+
+test("a take-over names the steps that run again", () => {
+  const [site, command] = [new Site(), put(true, undefined, awaits("migrate"))];
+  const services = [...command.spec.services, serviceSpec("migrate", ONCE)];
+  site.write({ ...command, spec: { name: "j", services } });
+  site.reach("prepare");
+  expect(takeOverView(site.state, "j")?.steps).toEqual(["migrate"]);
 });

@@ -192,7 +192,7 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
     case "compose-search":
       return ok(composeSearch(state, query));
     case "take-over":
-      return ok({ takeOver: takeOverView(state.takeOvers.get(query.job)) });
+      return ok({ takeOver: takeOverView(state, query.job) });
     case "path-search":
       return ok(pathSearch(state, query.spec));
     default:

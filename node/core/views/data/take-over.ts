@@ -1,16 +1,17 @@
 import type { TakeOverView } from "../../../../contract/take-over.ts";
 import { takeOverText } from "../../../../state/apply/take-over/steps.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
-import type { TakeOver } from "../../../../state/data/records.ts";
 import { isWorker } from "../../../../state/nodes/role.ts";
 import type { JobFacts } from "../../../../conditions/jobs.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import { isTerminal } from "../../../../state/tasks/task.ts";
+import { isStep } from "../../../../state/jobs/steps.ts";
 import { engineKey, holdsVolume } from "../../../../state/tasks/volume.ts";
 
-export function takeOverView(takeOver: TakeOver | undefined): TakeOverView | null {
+export function takeOverView(state: ClusterState, job: string): TakeOverView | null {
+  const [takeOver, spec] = [state.takeOvers.get(job), state.jobs.get(job)?.spec];
   if (takeOver === undefined) return null;
-  const { job, nodeName, phase, failure, folders, anonymous, containers, snapshot } = takeOver;
+  const { nodeName, phase, failure, folders, anonymous, containers, snapshot } = takeOver;
   return {
     job,
     nodeName,
@@ -20,6 +21,7 @@ export function takeOverView(takeOver: TakeOver | undefined): TakeOverView | nul
     containers: containers.map(({ name }) => name),
     folders,
     anonymous: anonymous.map(({ service, target }) => ({ service, target })),
+    steps: spec?.services.flatMap(({ name }) => (isStep(spec, name) ? name : [])) ?? [],
     hasSnapshot: snapshot !== null,
   };
 }

@@ -51,7 +51,7 @@ export function answerPlan(
     ...plannedSnapshot(state, result.state, command.spec.name),
     ...(job &&
       command.compose?.isTakeOver && {
-        takeOver: takeOverView(result.state.takeOvers.get(job.name)),
+        takeOver: takeOverView(result.state, job.name),
       }),
     ...(command.paths && job && { pathWarnings: pathWarnings(state, result.state, job.name) }),
   };
