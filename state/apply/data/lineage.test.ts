@@ -167,6 +167,38 @@ test.each([true, false])("a recovery records lost writes if it is automatic: %s"
   expect(lineageOf(cluster)?.loss).toBeUndefined();
 });
 
+// The columns: the owner's last upload, its answer, and whether a copy follows it.
+test.each([
+  ["is recorded", undefined, false],
+  ["has no answer", null, false],
+  ["has reported a failure", fault("unreachable", "The connection broke", ""), false],
+  ["is recorded, and older than the copy", undefined, true],
+  ["has no answer, and is older than the copy", null, true],
+] as const)(
+  "after an automatic recovery, only a descendant replaces a backup that %s",
+  (_what, answer, isCopied) => {
+    const service = release("v1", { recover: RECOVER, everyMs: 600_000 });
+    const cluster = new DiskCluster({ ...service, partition: "at-most-one" });
+    const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+    const target = { name: "far", repository: "/far", everyMs: 1e7, keep };
+    const nextLife = () => {
+      const { source } = present(cluster.run(20, "upload").open[0], "a backup is open");
+      const orders = ordersOf(cluster.state, present(source, "it has data"));
+      const upload = orders.find((order) => order.kind === "upload");
+      return present(upload?.volumes[0]?.sinceMs, "it says since when the data lives");
+    };
+    cluster.apply({ kind: "backup-target-put", target });
+    const before = nextLife();
+    if (answer !== undefined) cluster.answers.set("upload a", answer);
+    cluster.run(5);
+    if (isCopied) ask(cluster, { kind: "copy", ...DB });
+    cluster.run(5).liveness("a", "down");
+    expect(lineageOf(cluster.skip(80_000).run())?.loss).toBeDefined();
+    cluster.apply({ kind: "job-backup", job: "j", target: null });
+    expect(nextLife() === before).toBe(isCopied);
+  },
+);
+
 test("copies and snapshots go on during an upload, and leave its capture alone", () => {
   const cluster = new DiskCluster(release("v1"));
   const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };

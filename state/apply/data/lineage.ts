@@ -124,10 +124,12 @@ export function installedLineage(
   if (!operation.isScheduled) return { ...kept, ...branch };
   const untilMs = tables.nodes.rows.get(record.node)?.livenessAtMs ?? change.timeMs;
   const fromMs = Math.min(operation.dataAtMs, loss?.fromMs ?? Infinity);
-  const isBehindBackup = record.backups?.some(({ atMs }) => atMs > operation.dataAtMs) === true;
+  // An upload that counts as failed may still arrive, so any later capture may be a backup.
+  const savedAtMs = [capturedAtMs ?? 0, ...(record.backups ?? []).map(({ atMs }) => atMs)];
+  const mayBeBehindBackup = savedAtMs.some((atMs) => atMs > operation.dataAtMs);
   return {
     ...kept,
-    ...(isBehindBackup ? { branchMs: change.timeMs } : branch),
+    ...(mayBeBehindBackup ? { branchMs: change.timeMs } : branch),
     loss: { fromMs, untilMs: Math.max(fromMs, untilMs), nodeName: record.nodeName },
   };
 }
