@@ -3,7 +3,6 @@ import type { ClusterState } from "../../state/cluster.ts";
 import { hasData } from "../../state/jobs/first-start.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { rulesOf } from "../../state/jobs/rollout.ts";
-import { isStep } from "../../state/jobs/steps.ts";
 import { startsFirst } from "../../state/jobs/update-order.ts";
 import { FLIGHT_PAUSE_MS, isAvoided } from "../../state/nodes/degradation.ts";
 import type { Task } from "../../state/tasks/task.ts";
@@ -25,7 +24,7 @@ export function mayFlee(
   now: Millis,
 ): boolean {
   const { spec, service, createdAtMs } = task;
-  if (spec.type !== "service" || hasData(task) || isStep(job.spec, service)) return false;
+  if (spec.type !== "service" || hasData(task)) return false;
   if (isFleeing(task)) return true;
   const moving = { code: "moves", cause: "degraded", nodeName: "" } as const;
   if (!startsFirst(job, { ...task, moving }, spec, rulesOf(spec, null).order)) return false;

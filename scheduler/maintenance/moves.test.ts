@@ -178,17 +178,21 @@ function migrating(changes: Partial<ServiceSpec>): TestCluster {
 }
 
 describe("a migration", () => {
-  it.each([{}, { volumes: [VOLUME] }])("delays a shutdown, but not for ever: %j", (changes) => {
-    const cluster = migrating(changes);
-    const facts = nodeFacts("a", { featureLevel: 4, isShuttingDown: true });
-    cluster.apply({ kind: "node-facts", node: idOf("a"), facts });
-    runFor(cluster, 5);
-    const node = () => present(cluster.state.nodes.get(idOf("a")), "the node exists");
-    const goesOn = (laterMs: number) => hasHandedOver(cluster.state, node(), cluster.now + laterMs);
-    expect([goesOn(0), goesOn(HANDOVER_MS)]).toEqual([false, true]);
-    cluster.report(cluster.task("j", "s", 1), "complete", { exitCode: 0 });
-    expect(goesOn(0)).toBe(true);
-  });
+  it.each([{}, { volumes: [VOLUME] }])(
+    "delays a shutdown until it ends or the time is up: %j",
+    (changes) => {
+      const cluster = migrating(changes);
+      const facts = nodeFacts("a", { featureLevel: 4, isShuttingDown: true });
+      cluster.apply({ kind: "node-facts", node: idOf("a"), facts });
+      runFor(cluster, 5);
+      const node = () => present(cluster.state.nodes.get(idOf("a")), "the node exists");
+      const goesOn = (laterMs: number) =>
+        hasHandedOver(cluster.state, node(), cluster.now + laterMs);
+      expect([goesOn(0), goesOn(HANDOVER_MS)]).toEqual([false, true]);
+      cluster.report(cluster.task("j", "s", 1), "complete", { exitCode: 0 });
+      expect(goesOn(0)).toBe(true);
+    },
+  );
 
   it("stays on a degraded node, also in its second try", () => {
     const cluster = migrating(RETRIED);
