@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { runsOn } from "../../conditions/reboots.ts";
 import { present } from "../../lib/assert.ts";
 import { EMPTYING_MS, HANDOVER_MS } from "../../state/tasks/maintenance.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
@@ -193,6 +194,20 @@ describe("a migration", () => {
       expect(goesOn(0)).toBe(true);
     },
   );
+
+  it("delays neither a reboot nor a shutdown once it keeps failing", () => {
+    const cluster = migrating({ ...RETRIED, volumes: [VOLUME] });
+    const facts = nodeFacts("a", { featureLevel: 4, isShuttingDown: true });
+    cluster.apply({ kind: "node-facts", node: idOf("a"), facts });
+    const after = (isFailing: boolean) => {
+      cluster.report(cluster.task("j", "s", 1), "running", { attempts: 5, isFailing });
+      const { state, now } = cluster;
+      const node = present(state.nodes.get(idOf("a")), "the node exists");
+      return { awaited: runsOn(state, node), goesOn: hasHandedOver(state, node, now) };
+    };
+    expect(after(false)).toEqual({ awaited: ["j.s"], goesOn: false });
+    expect(after(true)).toEqual({ awaited: [], goesOn: true });
+  });
 
   it("stays on a degraded node, also in its second try", () => {
     const cluster = migrating(RETRIED);
