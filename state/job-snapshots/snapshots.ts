@@ -245,7 +245,10 @@ function isLaterWayBack(
   if (id <= (usual?.id ?? 0) || !isComplete || !hasWorked) return false;
   const isNew = ({ version, undone, services }: JobVersion): boolean =>
     version > own && undone === undefined && !known.some((old) => areAlike(old.services, services));
-  return known.at(-1)?.undone !== undefined && versions.some(isNew);
+  const [last, [first, ...rest]] = [known.at(-1), versions.filter(isNew)];
+  if (first === undefined || (last?.undone === undefined && !last?.isMixed)) return false;
+  // After a further release, the snapshot is right only in place of an even older one.
+  return usual !== undefined || rest.every(({ services }) => areAlike(services, first.services));
 }
 
 /**

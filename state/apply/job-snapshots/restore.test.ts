@@ -85,6 +85,30 @@ test.each([
   expect([cluster.images, cluster.data()]).toEqual(expected);
 });
 
+test.each([
+  { kind: "job-scale", job: "j", replicas: { web: 2 }, ifVersion: null },
+  { kind: "job-restart", job: "j", service: "web", ifVersion: null },
+] as const)("an undo keeps the writes since a partial rollback and a $kind", (command) => {
+  const cluster = new DiskCluster(...pair("v1", "v1")).deploy(...pair("v2", "bad"));
+  cluster.apply(command);
+  cluster.run();
+  const { images } = cluster;
+  undo(cluster.deploy(...pair("v3", "v3"))).run();
+  expect([cluster.images, cluster.data()]).toEqual([images, "v1 v2"]);
+});
+
+test.each(["v2 v4", "bad v4", "bad bad", "bad v4 v5", "bad v4 bad"])(
+  "a release without a snapshot is not undone with that of an earlier one: %s",
+  (story) => {
+    const [first = "", ...later] = story.split(" ");
+    const cluster = new DiskCluster(...pair("v1", "v1")).deploy(...pair("v2", first));
+    for (const web of ["v3", ...later]) cluster.deploy(...pair("v3", web));
+    const { state } = cluster;
+    const job = present(state.jobs.get("j"), "the job exists");
+    expect(rollbackSnapshot(state, job, state.versionsOf("j"), undefined)).toBeUndefined();
+  },
+);
+
 test("a rollback with data undoes only the last deployment of a good release", () => {
   const cluster = new DiskCluster(v("v1")).deploy(v("v2")).deploy(v("v1")).deploy(v("v2"));
   undo(cluster).run();
