@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { isPlaced } from "./obstacles.ts";
 import { runsOn } from "../../conditions/reboots.ts";
 import { present } from "../../lib/assert.ts";
 import { EMPTYING_MS, HANDOVER_MS } from "../../state/tasks/maintenance.ts";
@@ -100,6 +101,22 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
     expect(steps()).toMatchObject([{ node: idOf("b") }]);
   });
 
+  it("and a migration whose tries fail slowly moves between two of them", () => {
+    const cluster = emptied(serviceSpec("s", RETRIED), serviceSpec("web", awaits("s")));
+    const nodesAfter = (attempts: number, pause: "restart" | null) => {
+      cluster.report(cluster.task("j", "s", 1), "running", { attempts, pause });
+      for (let pass = 0; pass < 5; pass++) cluster.pass();
+      return cluster.state
+        .tasksOfSlot("j", "s", 1)
+        .filter(isPlaced)
+        .map(({ node }) => node);
+    };
+    expect([nodesAfter(2, "restart"), nodesAfter(3, null)]).toEqual([[idOf("a")], [idOf("a")]]);
+    expect(nodesAfter(3, "restart")).not.toContain(idOf("a"));
+    runFor(cluster, 30);
+    expect(cluster.task("j", "s", 1)).toMatchObject({ node: idOf("b"), state: "running" });
+  });
+
   it.each(BOUND)("and a task with %s stops only by force", (_, changes) => {
     const cluster = emptied(serviceSpec("s", changes));
     runFor(cluster, 20);
@@ -178,6 +195,19 @@ function migrating(changes: Partial<ServiceSpec>): TestCluster {
   return cluster;
 }
 
+it("a removal by force replaces a task without restarts, but none that a user has stopped", () => {
+  const cluster = new TestCluster();
+  cluster.admitWith("a", { featureLevel: 4 });
+  cluster.apply({ kind: "feature-level", level: 4 });
+  cluster.put("j", serviceSpec("s", { replicas: 2, restart: NO_RESTART }));
+  runFor(cluster, 10);
+  cluster.admitWith("b", { featureLevel: 4 });
+  cluster.apply({ kind: "task-stop", task: cluster.task("j", "s", 1).id });
+  cluster.apply({ kind: "node-leave", node: idOf("a"), force: true });
+  runFor(cluster, 30);
+  expect(cluster.live("j")).toMatchObject([{ slot: 2, node: idOf("b"), state: "running" }]);
+});
+
 describe("a migration", () => {
   it.each([{}, { volumes: [VOLUME] }])(
     "delays a shutdown until it ends or the time is up: %j",
@@ -207,6 +237,19 @@ describe("a migration", () => {
     };
     expect(after(false)).toEqual({ awaited: ["j.s"], goesOn: false });
     expect(after(true)).toEqual({ awaited: [], goesOn: true });
+  });
+
+  it.each([
+    ["stopped", "b"],
+    ["complete", "a"],
+  ] as const)("that is %s as its node is removed by force is then on %s", (end, name) => {
+    const cluster = migrating({});
+    const task = cluster.task("j", "s", 1);
+    cluster.apply({ kind: "node-leave", node: idOf("a"), force: true });
+    cluster.report(task, end, { exitCode: end === "complete" ? 0 : 143 });
+    runFor(cluster, 30);
+    expect(cluster.task("j", "s", 1).node).toBe(idOf(name));
+    expect(cluster.state.jobs.get("j")?.failedSteps).toBeUndefined();
   });
 
   it("stays on a degraded node, also in its second try", () => {

@@ -11,9 +11,13 @@ export function isStep({ services }: JobSpec, name: string): boolean {
   );
 }
 
+/** After this many tries, a step may move before its next one. Slow tries never set `isFailing`. */
+const TRIES_IN_PLACE = 3;
+
 /** Whether the task is a step that has begun. One that keeps failing might never end. */
 export function isBegunStep(job: Job | undefined, task: Task): boolean {
-  const isAtWork = task.released !== null && !task.isFailing;
+  const hasUsedItsTries = task.pause === "restart" && task.attempts >= TRIES_IN_PLACE;
+  const isAtWork = task.released !== null && !task.isFailing && !hasUsedItsTries;
   return isAtWork && job !== undefined && isStep(job.spec, task.service);
 }
 

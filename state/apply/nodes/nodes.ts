@@ -361,8 +361,13 @@ export function applyLeave(
   const suffix = command.force ? " without delay, because a user removed it" : "";
   tables.putNode(node, change, `${message}${suffix}`);
   if (!command.force) return CHANGED;
+  const moving = { code: "moves", cause: "leave", nodeName: node.name } as const;
   for (const task of tables.tasks.ofNode(node.id)) {
-    stopTask(tables, task, `its node ${message}`, change);
+    // As in a forced drain, the mark gets the task a replacement despite its restart policy.
+    const { type, restart } = task.spec;
+    const needsMark = type === "service" && restart.condition === "none";
+    const stopped = needsMark && tables.cluster.featureLevel >= 4 ? { ...task, moving } : task;
+    stopTask(tables, stopped, `its node ${message}`, change);
   }
   return CHANGED;
 }
