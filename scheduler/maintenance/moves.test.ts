@@ -117,6 +117,18 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
     expect(cluster.task("j", "s", 1)).toMatchObject({ node: idOf("b"), state: "running" });
   });
 
+  it("and such a migration also moves if its pause ends after one pass", () => {
+    const cluster = emptied(serviceSpec("s", RETRIED), serviceSpec("web", awaits("s")));
+    const task = cluster.task("j", "s", 1);
+    cluster.report(task, "running", { attempts: 3, pause: "restart" });
+    cluster.pass();
+    cluster.report(task, "running", { attempts: 4, pause: null });
+    runFor(cluster, 30);
+    expect(cluster.live("j").filter(({ service }) => service === "s")).toMatchObject([
+      { node: idOf("b") },
+    ]);
+  });
+
   it.each(BOUND)("and a task with %s stops only by force", (_, changes) => {
     const cluster = emptied(serviceSpec("s", changes));
     runFor(cluster, 20);

@@ -16,7 +16,9 @@ const TRIES_IN_PLACE = 3;
 
 /** Whether the task is a step that has begun. One that keeps failing might never end. */
 export function isBegunStep(job: Job | undefined, task: Task): boolean {
-  const hasUsedItsTries = task.pause === "restart" && task.attempts >= TRIES_IN_PLACE;
+  // A move that has begun goes on, because the pause may be too short for all of it.
+  const mayGo = task.pause === "restart" || task.moving !== undefined;
+  const hasUsedItsTries = mayGo && task.attempts >= TRIES_IN_PLACE;
   const isAtWork = task.released !== null && !task.isFailing && !hasUsedItsTries;
   return isAtWork && job !== undefined && isStep(job.spec, task.service);
 }

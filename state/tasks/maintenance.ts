@@ -2,6 +2,7 @@ import type { NodeId } from "../ids.ts";
 import type { NodeFacts, NodeRecord } from "../nodes/node-record.ts";
 import { primariesOf } from "../schemas/services/sidecar.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
+import type { Reason } from "./reason.ts";
 import { isSuccessor, isTerminal, isUp, type Task } from "./task.ts";
 import { dataMounts } from "./volume.ts";
 
@@ -100,6 +101,13 @@ export function homeOfPrimary(
 ): NodeId | null {
   const primaries = primariesOf(options).map((name) => currentOf(name));
   return primaries.find((task) => task?.moveFailure !== undefined)?.node ?? null;
+}
+
+/** Returns the mark that a task without restarts needs to be replaced when its node is removed. */
+export function removalMark({ name }: NodeRecord, task: Task): Reason | null {
+  const { type, restart } = task.spec;
+  if (type !== "service" || restart.condition !== "none" || isTerminal(task.state)) return null;
+  return { code: "moves", cause: "leave", nodeName: name };
 }
 
 /** Whether the node is drained, but not by force, and could still start a task. */

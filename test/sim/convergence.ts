@@ -111,14 +111,6 @@ function hasGivenUp({ state, exitCode, attempts, spec }: Task): boolean {
   return exitCode === 1 || (isKilled && attempts > (spec.restart.maxAttempts ?? Infinity));
 }
 
-/** The upgrade guide says that, below level 4, a removal by force ends a task without restarts. */
-function endedWithNode(state: ClusterState, job: Job, task: Task): boolean {
-  const isGone = task.node !== null && !state.nodes.has(task.node);
-  if (state.featureLevel >= 4 || !isGone || task.state !== "stopped") return false;
-  if (task.moving !== undefined || task.mustRestart === true) return false;
-  return task.spec.restart.condition === "none" && task.version >= retryVersion(job, task.service);
-}
-
 /** Whether the tasks of this spec never start, or end again and again. */
 function cannotLast({ image, command, health }: ServiceSpec): boolean {
   return image === "missing" || command?.[0] === "exit" || health?.test?.[1] === "fail";
@@ -149,8 +141,7 @@ function lacksStep(state: ClusterState, job: Job, task: Task): boolean {
 function awaitsFailedStep(state: ClusterState, job: Job, { dependsOn }: ServiceSpec): boolean {
   return dependsOn.some(({ service, condition }) => {
     const task = state.tasksOfSlot(job.name, service, 1).at(-1);
-    if (condition !== "completed" || task === undefined) return false;
-    if (task.state !== "failed") return endedWithNode(state, job, task);
+    if (condition !== "completed" || task?.state !== "failed") return false;
     // Otherwise the step must run again.
     return task.mustRestart !== true && task.version >= retryVersion(job, service);
   });
@@ -246,7 +237,6 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
         const count = running.get(name)?.length ?? 0;
         const newest = state.tasksOfSlot(job.name, service.name, slot).at(-1);
         if (newest !== undefined && hasGivenUp(newest)) continue;
-        if (newest !== undefined && endedWithNode(state, job, newest)) continue;
         if (newest !== undefined && (lacksData(newest) || waitsInVain(newest, job))) continue;
         if (newest !== undefined && lacksStep(state, job, newest)) continue;
         if (lacksGpu(state, newest)) continue;

@@ -13,6 +13,7 @@ import { isWorker } from "../../../state/nodes/role.ts";
 import type { Outcome } from "../../../state/outcome.ts";
 import { commandSchema } from "../../../state/schemas/command.ts";
 import { newerPart } from "../../../state/schemas/levels.ts";
+import { removalMark } from "../../../state/tasks/maintenance.ts";
 import { mayWorkerSend, WORKER_REFUSAL } from "../access/forwarded.ts";
 import { answered, type ForwardedRequest, tryAgain } from "../message.ts";
 import {
@@ -141,9 +142,21 @@ export class UserRequests implements ManagerPart {
       const { node, force } = command;
       const refusal = refuseRemoval(state.nodes.get(node), force);
       const leave = { kind: "node-leave", node, force: true } as const;
-      if (refusal !== null) this.#answer(from, id, { kind: "refused", fault: refusal });
-      else this.#propose({ from, id }, command, leave, now, { ...keyed, key: null, since: null });
+      if (refusal !== null) return this.#answer(from, id, { kind: "refused", fault: refusal });
+      if (state.featureLevel < 4) this.#markForRemoval(node, now);
+      this.#propose({ from, id }, command, leave, now, { ...keyed, key: null, since: null });
     }
+  }
+
+  /** From level 4 on, the leave sets these marks itself, also for tasks that are being placed. */
+  #markForRemoval(id: NodeId, now: Millis): void {
+    const { state } = this.#context.replica;
+    const node = state.nodes.get(id);
+    const actions = state.tasksOfNode(id).flatMap((task) => {
+      const reason = node && removalMark(node, task);
+      return reason ? ({ kind: "move", task: task.id, reason } as const) : [];
+    });
+    if (actions.length > 0) this.#parts.proposals.propose({ kind: "plan", actions }, now, () => {});
   }
 
   /**

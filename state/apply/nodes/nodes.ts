@@ -4,7 +4,13 @@ import { type Fault, fault } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { CommandOf } from "../../command.ts";
 import { same } from "../../equal.ts";
-import { edited, EMPTYING_MS, userSettings, withoutDeadline } from "../../tasks/maintenance.ts";
+import {
+  edited,
+  EMPTYING_MS,
+  removalMark,
+  userSettings,
+  withoutDeadline,
+} from "../../tasks/maintenance.ts";
 import { describePressure, type NodeFacts, type NodeRecord } from "../../nodes/node-record.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import { whyNoOverlay } from "../../overlay/membership.ts";
@@ -361,13 +367,9 @@ export function applyLeave(
   const suffix = command.force ? " without delay, because a user removed it" : "";
   tables.putNode(node, change, `${message}${suffix}`);
   if (!command.force) return CHANGED;
-  const moving = { code: "moves", cause: "leave", nodeName: node.name } as const;
   for (const task of tables.tasks.ofNode(node.id)) {
-    // As in a forced drain, the mark gets the task a replacement despite its restart policy.
-    const { type, restart } = task.spec;
-    const needsMark = type === "service" && restart.condition === "none";
-    const stopped = needsMark && tables.cluster.featureLevel >= 4 ? { ...task, moving } : task;
-    stopTask(tables, stopped, `its node ${message}`, change);
+    const moving = tables.cluster.featureLevel >= 4 ? removalMark(node, task) : null;
+    stopTask(tables, { ...task, ...(moving && { moving }) }, `its node ${message}`, change);
   }
   return CHANGED;
 }
