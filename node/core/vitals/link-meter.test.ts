@@ -52,3 +52,16 @@ test("a single outage is no symptom", () => {
   const run = link();
   expect([run(20, OUT), run(60)].flat()).toEqual([]);
 });
+
+test.for([0, 1, 2, 3, 4])(
+  "a pause during probe %i of a new link hides no later delay",
+  (paused) => {
+    const meter = new LinkMeter(nodeId("peer"));
+    for (let n = 0; n < 7; n++) {
+      const now = 1_000_000 + 5_000 * n;
+      meter.probed(n, now);
+      meter.answered(n, () => n === paused, now + (n === paused ? 1_500 : 20));
+    }
+    expect([meter.usualMs, meter.isLate(300)]).toEqual([20, true]);
+  },
+);

@@ -120,7 +120,9 @@ export class LinkMeter {
     if (sentAtMs === undefined) return;
     const rttMs = now - sentAtMs;
     const isLate = this.isLate(rttMs);
-    if (isLate && isExcused(sentAtMs)) return;
+    // A pause must not become the usual time of a new link, or it would hide a later delay.
+    const isSlow = this.usualMs === null ? rttMs > LATE_MS : isLate;
+    if (isSlow && isExcused(sentAtMs)) return;
     if (isLate) this.watch(now);
     else this.#baseline.add(rttMs, now);
     if (now < this.#watchUntilMs) this.#samples.push({ atMs: now, rttMs, isLate });
