@@ -27,6 +27,7 @@ const restoreSchema = shape("SnapshotRestorePlan", {
   fromVersion: count.describe("The job's present version"),
   laterVersion: count.describe("The present version, or the release that it rolls back by itself"),
   toVersion: count.nullable().describe("Null if the history no longer has the snapshot's version"),
+  releases: count.describe("How many different releases came after the snapshot"),
   changed: z.array(text).describe("The services that differ between these versions"),
   volumes: snapshotSchema.shape.volumes.describe("The data that returns"),
   moving: snapshotSchema.shape.volumes.describe(

@@ -172,6 +172,17 @@ function wasReturnedTo(versions: readonly JobVersion[], snapshot: Snapshot): boo
   return isAlike.includes(false) && isAlike.lastIndexOf(true) > isAlike.indexOf(false);
 }
 
+/** Counts the releases after the snapshot. A retry, a scaling or a way back is none. */
+export function releasesSince(versions: readonly JobVersion[], snapshot: Snapshot): number {
+  const since = versions.filter(({ version }) => version >= snapshot.version);
+  return since.filter(
+    ({ version, undone, services }, at) =>
+      version > snapshot.version &&
+      undone === undefined &&
+      !since.slice(0, at).some((earlier) => areAlike(earlier.services, services)),
+  ).length;
+}
+
 function hasFailedBetween(
   versions: readonly JobVersion[],
   earlier: Pick<SnapshotId, "version">,

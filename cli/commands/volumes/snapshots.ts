@@ -188,6 +188,8 @@ function* planWarnings(plan: SnapshotRestoreView): Iterable<string> {
   const { snapshot, toVersion, staying } = plan;
   if (toVersion === null)
     yield `the history no longer has its version ${snapshot.version}, so the job keeps its present one.`;
+  if (plan.releases > 1)
+    yield `the snapshot is older than the last ${plan.releases} releases, so the writes between them are lost too.`;
   if (plan.changesProtection)
     yield "that version has other keys for copies and backups, and they return too.";
   if (!snapshot.hasWorked) yield "the services were not known to work at that time.";

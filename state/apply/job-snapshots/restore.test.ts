@@ -9,7 +9,7 @@ import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { tokenCreate, withToken } from "../../../test/fixtures/tokens.ts";
 import type { Command } from "../../command.ts";
 import { ordersOf } from "../../data/orders.ts";
-import { rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
+import { releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 
 const v = (image: string, changes: Partial<ServiceSpec> = {}) => db({ image, ...changes });
@@ -108,6 +108,25 @@ test.each(["v2 v4", "bad v4", "bad bad", "bad v4 v5", "bad v4 bad"])(
     expect(rollbackSnapshot(state, job, state.versionsOf("j"), undefined)).toBeUndefined();
   },
 );
+
+test.each([
+  ["v2/v2", 1],
+  ["v2/bad", 1],
+  ["v2/bad v2/bad", 1],
+  ["v2/v2 v1/v1", 1],
+  ["v2/bad v3/v3", 1],
+  ["v2/bad v2/v4", 2],
+  ["v2/bad v2/bad v2/v4", 2],
+  ["v2/v2 undo v1/v4", 2],
+])("after %s, an undo says that it spans %i releases", (story, count) => {
+  const cluster = new DiskCluster(...pair("v1", "v1"));
+  for (const [own = "", web = ""] of story.split(" ").map((each) => each.split("/")))
+    if (own === "undo") undo(cluster).run();
+    else cluster.deploy(...pair(own, web));
+  const [job, versions] = [cluster.state.jobs.get("j"), cluster.state.versionsOf("j")];
+  const snapshot = job && rollbackSnapshot(cluster.state, job, versions, undefined);
+  expect(snapshot && releasesSince(versions, snapshot)).toBe(count);
+});
 
 test("a rollback with data undoes only the last deployment of a good release", () => {
   const cluster = new DiskCluster(v("v1")).deploy(v("v2")).deploy(v("v1")).deploy(v("v2"));

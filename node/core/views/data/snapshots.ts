@@ -23,6 +23,7 @@ import {
 } from "../../../../state/job-snapshots/restore-scope.ts";
 import {
   recordsOfJob,
+  releasesSince,
   replaceable,
   isOfEarlierUpdate,
   rollbackSnapshot,
@@ -96,6 +97,7 @@ export function restorePlan(state: ClusterState, asked: Asked): QueryResult {
     fromVersion: job.version,
     laterVersion: failed ?? job.version,
     toVersion: target?.version ?? null,
+    releases: releasesSince(versions, snapshot),
     changed: [...new Set([...differing(present, earlier), ...differing(earlier, present)])],
     changesProtection: protectionText(present) !== protectionText(earlier),
     volumes: scope.returning.map(({ row }) => volumeOf(state, row)),
