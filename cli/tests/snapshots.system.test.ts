@@ -49,6 +49,15 @@ test("a snapshot is taken, listed, restored and deleted", async () => {
   expect(await run("snapshot create j", 1)).toContain(FULL.message);
 });
 
+test("a restore warns before it asks if it spans several releases", async () => {
+  const { scene, run } = await serve();
+  const id = (await run("snapshot create j -q")).trim();
+  scene.deploy(NEXT);
+  expect(await run(`snapshot restore j ${id}`, 64)).not.toContain("releases");
+  scene.deploy(database({ copies: 1 }, { image: "v3" }));
+  expect(await run(`snapshot restore j ${id}`, 64)).toContain("older than the last 2 releases");
+});
+
 test("a failed rollback prints the command that returns version and data", async () => {
   const { scene, run, image } = await serve();
   expect(await run("rollback j --with-data --yes", 1)).toContain("nothing was changed");
