@@ -264,6 +264,20 @@ describe("a migration", () => {
     expect(cluster.state.jobs.get("j")?.failedSteps).toBeUndefined();
   });
 
+  it("whose pause found no other node runs its next try to the end", () => {
+    const cluster = migrating(RETRIED);
+    const task = cluster.task("j", "s", 1);
+    setAvailability(cluster, "b", "draining");
+    setAvailability(cluster, "a", "draining");
+    cluster.report(task, "running", { attempts: 3, pause: "restart" });
+    runFor(cluster, 5);
+    cluster.report(task, "running", { attempts: 4, pause: null });
+    cluster.admitWith("c", { featureLevel: 4 });
+    runFor(cluster, 30);
+    const steps = cluster.state.tasksOfSlot("j", "s", 1);
+    expect(steps).toMatchObject([{ id: task.id, desired: "running" }]);
+  });
+
   it("stays on a degraded node, also in its second try", () => {
     const cluster = migrating(RETRIED);
     const task = cluster.task("j", "s", 1);

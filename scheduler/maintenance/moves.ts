@@ -8,7 +8,7 @@ import type { Job } from "../../state/jobs/job.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
 import { primariesOf } from "../../state/schemas/services/sidecar.ts";
-import { runsToItsEnd } from "../../state/jobs/steps.ts";
+import { isStep, runsToItsEnd } from "../../state/jobs/steps.ts";
 import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
 import { NodePool } from "../placement/node-pool.ts";
@@ -114,6 +114,8 @@ export class Moves {
     }
     // A sidecar follows its primary.
     if (primariesOf(spec.options).length > 0) return null;
+    // The mark ends the protection of a step, so a step gets it only if it can go now.
+    if (isStep(job.spec, task.service)) return this.#obstacles.of(job, task) ? null : cause;
     return this.#obstacles.bondOf(job, task) === null ? cause : null;
   }
 
