@@ -174,10 +174,13 @@ function wasReturnedTo(versions: readonly JobVersion[], snapshot: Snapshot): boo
 
 /** Counts the releases after the snapshot. A retry, a scaling or a way back is none. */
 export function releasesSince(versions: readonly JobVersion[], snapshot: Snapshot): number {
-  const since = versions.filter(({ version }) => version >= snapshot.version);
+  const [own, ...later] = versions.filter(({ version }) => version >= snapshot.version);
+  // The snapshot of a writer that was held back is newer than some later versions.
+  const newer = later.filter((_, at) => (later[at + 1]?.createdAtMs ?? Infinity) >= snapshot.atMs);
+  const since = own === undefined ? [] : [own, ...newer];
   return since.filter(
-    ({ version, undone, services }, at) =>
-      version > snapshot.version &&
+    ({ undone, services }, at) =>
+      at > 0 &&
       undone === undefined &&
       !since.slice(0, at).some((earlier) => areAlike(earlier.services, services)),
   ).length;

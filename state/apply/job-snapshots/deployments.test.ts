@@ -10,7 +10,7 @@ import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { ON_NETWORK } from "../../data/lineage.ts";
 import { isLastResort } from "../../data/risk.ts";
 import { SNAPSHOT_MS } from "../../data/verdict.ts";
-import { AUTOMATIC, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
+import { AUTOMATIC, releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 
 type Changes = Partial<ServiceSpec>;
@@ -593,6 +593,7 @@ test("a writer that a failed release has held back gets a new snapshot, to which
   const undo = rollbackSnapshot(state, job, state.versionsOf("j"), undefined);
   expect([cluster.data(), undo?.version]).toEqual(["v1 v2", 1]);
   expect(undo?.atMs).toBeGreaterThanOrEqual(now);
+  expect(undo && releasesSince(state.versionsOf("j"), undo)).toBe(1);
 });
 
 test.each([false, true])(

@@ -128,6 +128,13 @@ test.each([
   expect(snapshot && releasesSince(versions, snapshot)).toBe(count);
 });
 
+test("the oldest version in a history that has lost the snapshot's is no release", () => {
+  const { state } = new DiskCluster(v("v1")).deploy(v("v2"));
+  const [job, versions] = [state.jobs.get("j"), state.versionsOf("j")];
+  const snapshot = job && rollbackSnapshot(state, job, versions, undefined);
+  expect(snapshot && releasesSince(versions.slice(1), snapshot)).toBe(0);
+});
+
 test("a rollback with data undoes only the last deployment of a good release", () => {
   const cluster = new DiskCluster(v("v1")).deploy(v("v2")).deploy(v("v1")).deploy(v("v2"));
   undo(cluster).run();
