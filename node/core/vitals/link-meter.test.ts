@@ -10,10 +10,13 @@ interface Weather {
 const STEP_MS = 200;
 
 /** Returns a function that runs a known link for some seconds, and returns its symptoms. */
-function link(): (seconds: number, weather?: Weather) => readonly string[] {
+function link(usualMs = 1): (seconds: number, weather?: Weather) => readonly string[] {
   const meter = new LinkMeter(nodeId("peer"));
   let [now, answers] = [1_000_000, [] as { n: number; atMs: number }[]];
-  const run = (seconds: number, { rttMs = 1, resent = 0 }: Weather = {}): readonly string[] => {
+  const run = (
+    seconds: number,
+    { rttMs = usualMs, resent = 0 }: Weather = {},
+  ): readonly string[] => {
     const kinds = new Set<string>();
     for (const endMs = now + 1_000 * seconds; now < endMs; now += STEP_MS) {
       for (const { n, atMs } of answers) if (atMs <= now) meter.answered(n, () => false, atMs);
@@ -65,3 +68,12 @@ test.for([0, 1, 2, 3, 4])(
     expect([meter.usualMs, meter.isLate(300)]).toEqual([20, true]);
   },
 );
+
+test.for([5, 10, 30])("a lucky answer every %i s does not make a delay usual", (everyS) => {
+  const run = link(150);
+  for (let s = 0; s < 180; s += everyS) {
+    run(everyS, { rttMs: 400 });
+    run(0.2, { rttMs: 320 });
+  }
+  expect(run(10, { rttMs: 400 })).toEqual(["delay"]);
+});

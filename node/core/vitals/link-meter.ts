@@ -124,7 +124,8 @@ export class LinkMeter {
     const isSlow = this.usualMs === null ? rttMs > LATE_MS : isLate;
     if (isSlow && isExcused(sentAtMs)) return;
     if (isLate) this.watch(now);
-    else this.#baseline.add(rttMs, now);
+    // Samples count by time, so a lucky answer in a delay would get the weight of all late ones.
+    this.#baseline.add(isLate ? (this.usualMs ?? rttMs) : rttMs, now);
     if (now < this.#watchUntilMs) this.#samples.push({ atMs: now, rttMs, isLate });
   }
 
