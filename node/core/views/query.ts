@@ -78,6 +78,7 @@ const OF_STATE = [
   "take-over",
 ] as const;
 type StateQuery = Extract<Query, { kind: (typeof OF_STATE)[number] }>;
+const STATE_KINDS: ReadonlySet<string> = new Set(OF_STATE);
 
 /** Answers a query from this node's state. Lists are sorted by name, and tasks by slot and age. */
 export function answerQuery(
@@ -140,7 +141,7 @@ export function answerQuery(
 }
 
 function isOfState(query: Query): query is StateQuery {
-  return OF_STATE.some((kind) => kind === query.kind);
+  return STATE_KINDS.has(query.kind);
 }
 
 function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
