@@ -1,5 +1,5 @@
 /** The newest format of data folders that this version of orch reads and writes. */
-export const DATA_FORMAT = 5;
+export const DATA_FORMAT = 6;
 
 /**
  * The format of a new or migrated folder. The folder keeps it until its node writes at feature

@@ -13,14 +13,15 @@ import type { upgradeSchema } from "./schemas/nodes/upgrade.ts";
  * - 1: everything in release 0.1.0.
  * - 2: everything in the first release 0.2.0, commit 75d1a11.
  * - 3: everything in the second release 0.2.0, commit 7ce84b8.
- * - 4: everything since, up to release 0.4.0.
+ * - 4: everything in release 0.4.0, commit 7169a39.
+ * - 5: everything since, up to release 0.5.0.
  *
  * A new command, field or value declares its level with `since` (schemas/levels.ts). A new rule of
  * `apply` asks for the level of the cluster, never for this constant, because all versions must
  * apply an entry in the same way. A rule for stored data may never become stricter, because an
  * upgraded node would refuse its own snapshot. Check a stricter rule where users submit something.
  */
-export const FEATURE_LEVEL = 4;
+export const FEATURE_LEVEL = 5;
 
 export type Upgrade = DataOf<typeof upgradeSchema>;
 

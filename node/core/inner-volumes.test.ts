@@ -34,7 +34,6 @@ test("an image's volume inside a mount gets its copies once the upgrade is final
     dataWarnings(state, { name: "j", services: [service] }).dataWarnings;
   cluster.wait(3_600_000);
   expect([copied(), warned()]).toMatchObject([["j_db"], [{ code: "anonymous-data" }]]);
-  cluster.finalized();
   const clock = new Clock(cluster.now + state.dateOffsetMs);
   const job = present(state.jobs.get("j"), "the job runs");
   expect(volumeDrafts(volumeFacts(state, job, cluster.now, clock), clock)).toEqual([]);

@@ -25,7 +25,7 @@ const RESTORE = {
 
 /** The data is on `a`, and `b` and `c` have the copy `generation`. */
 function withCopies(): { cluster: DataCluster; generation: string } {
-  const cluster = new DataCluster(copied(2)).finalized();
+  const cluster = new DataCluster(copied(2));
   cluster.apply({ kind: "backup-target-put", target: TARGET });
   cluster.wait(10_000);
   return { cluster, generation: cluster.last.generation };

@@ -513,7 +513,7 @@ test.each([
   ["only calls the database", {}],
 ] as const)("a move waits for a migration that %s", (_, changes) => {
   const step = serviceSpec("migrate", { ...ONCE, ...changes });
-  const cluster = new DataCluster(db(), step, serviceSpec("web", awaits("migrate"))).finalized();
+  const cluster = new DataCluster(db(), step, serviceSpec("web", awaits("migrate")));
   const tasks = () => ["db", "migrate"].map((name) => cluster.task("j", name, 1));
   const before = tasks().map(({ id }) => ({ id, state: "running", desired: "running" }));
   cluster.move("b");
@@ -526,7 +526,7 @@ test.each([
 
 test("a move does not wait for a migration whose database does not run", () => {
   const step = serviceSpec("migrate", ONCE);
-  const cluster = new DataCluster(db(), step, serviceSpec("web", awaits("migrate"))).finalized();
+  const cluster = new DataCluster(db(), step, serviceSpec("web", awaits("migrate")));
   cluster.apply({ kind: "job-stop", job: "j", service: "db" });
   cluster.settle();
   cluster.move("b");
@@ -751,7 +751,7 @@ test.for([
 });
 
 test("data that its node does not delete stays listed, until a prune forgets it", () => {
-  const cluster = new DataCluster(db()).finalized();
+  const cluster = new DataCluster(db());
   const kept = [{ ...DB, node: idOf("a"), generation: IN_PLACE }];
   cluster.move("b");
   cluster.run();

@@ -32,7 +32,6 @@ class Site extends DataCluster {
 
   constructor(grants: readonly string[] = ["site"]) {
     super(db());
-    this.finalized();
     this.#token = tokenCreate("ci", { role: "deploy", jobs: ["j", "blog*"], grants });
     this.apply(this.#token);
     const target = { name: "far", repository: "/far", everyMs: null, keep: KEEP };

@@ -28,5 +28,5 @@ test.each([
   ["join x, rm a", "a", "a"],
 ])("after %s, the data belongs to %s, and at level 3 to %s", (steps, owner, released) => {
   expect(ownerAfter(new DataCluster(db()), steps)).toBe(released);
-  expect(ownerAfter(new DataCluster(db()).finalized(), steps)).toBe(owner);
+  expect(ownerAfter(new DataCluster(db()), steps)).toBe(owner);
 });

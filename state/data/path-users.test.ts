@@ -14,7 +14,7 @@ function user(name: string, source: string, more: Partial<ServiceSpec> = {}): Se
 
 /** Both jobs begin on the node `a`. A service named `web` only reads. */
 function begin(own: Partial<ServiceSpec>, ...others: readonly ServiceSpec[]): DataCluster {
-  const cluster = new DataCluster(user("app", "/srv/media", own)).finalized();
+  const cluster = new DataCluster(user("app", "/srv/media", own));
   const set = (availability: "cordoned" | "active"): void => {
     for (const name of "bc")
       cluster.apply({ kind: "node-availability", node: idOf(name), availability });

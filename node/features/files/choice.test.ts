@@ -73,7 +73,7 @@ function chosenIn({ state }: TestCluster, name: string, input: Partial<FilesInpu
 test("a replica does not get the snapshot of a folder with its path on another node", () => {
   const folder = { source: "/srv/up", target: "/up" };
   const volumes = [{ ...MOUNT, ...folder, kind: "bind", replicas: "own" }] as const;
-  const cluster = new DataCluster().finalized();
+  const cluster = new DataCluster();
   const protection = [{ target: "/up", backup: true }];
   for (const replicas of [1, 2]) {
     cluster.put("j", serviceSpec("web", { volumes, protection, replicas }));
@@ -89,7 +89,7 @@ test("a replica does not get the snapshot of a folder with its path on another n
 });
 
 test("replaced files outlast a move and its prune, but never stand in for the volume", () => {
-  const cluster = new DataCluster(database()).finalized();
+  const cluster = new DataCluster(database());
   const [{ state }, node, generation] = [cluster, idOf("a"), "replaced-1"];
   const record = recordNamed(state, "j_db", 1);
   const { part } = locate(state, record, ".");

@@ -106,7 +106,7 @@ test("an upgrade from level 3 begins to watch, and raises no alarm", () => {
   const result = { bytes: { "j_db.1": 1 }, folders: { "j_db.1": "first" } };
   cluster.resultOf = () => result;
   cluster.wait(10_000);
-  const watch = watchOn(cluster.finalized());
+  const watch = watchOn(cluster);
   expect(watch.expected).toEqual({ parts: { "j_db.1": { folder: "first" } } });
   const sights = { "j_db.1": { ...SIGHT, isEmpty: true } };
   cluster.apply({
