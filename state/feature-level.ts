@@ -23,6 +23,12 @@ import type { upgradeSchema } from "./schemas/nodes/upgrade.ts";
  */
 export const FEATURE_LEVEL = 5;
 
+/**
+ * The lowest level at which this version works, and so shares a cluster with the previous release.
+ * It only replays the log of a lower level, and then raises the level before it does anything else.
+ */
+export const OLDEST_SHARED_LEVEL = 4;
+
 export type Upgrade = DataOf<typeof upgradeSchema>;
 
 /** The upgrade of a cluster whose manager runs release 0.1.0, which does not report one. */
