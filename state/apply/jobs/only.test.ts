@@ -50,7 +50,7 @@ test("a service whose dependency the job lacks is refused", () => {
 
 test("a chosen service cannot take the port of a service that stays", () => {
   const cluster = clusterAtLevel(3);
-  cluster.admitWith("worker", { featureLevel: 3, overlay: OVERLAY_ON });
+  cluster.admitWith("worker", { overlay: OVERLAY_ON });
   cluster.apply(jobPut("j", on("api", 80), on("web", 81)));
   const swapped = jobPut("j", on("api", 81), on("web", 80));
   expect(cluster.apply({ ...swapped, only: ["web"] })).toMatchObject({ kind: "refused" });
@@ -96,7 +96,7 @@ test.each(["none", "on-failure"] as const)(
   "work that has failed with restart %s does not run again when another service is deployed",
   (condition) => {
     const cluster = clusterAtLevel(3);
-    cluster.admitWith("worker", { featureLevel: 3 });
+    cluster.admit("worker");
     const restart = { ...service("bill", 1).restart, condition, maxAttempts: 1 };
     const bill = serviceSpec("bill", { type: "batch", restart });
     const run = (tag: number, only?: string[]) => {
