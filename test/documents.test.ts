@@ -5,14 +5,7 @@ import { describe, expect, test } from "vitest";
 import { buildProgram } from "../cli/program/program.ts";
 import { offences } from "./fixtures/offences.ts";
 import { headingOf } from "./sim/mutant.ts";
-import { DATA_MUTANTS } from "./sim/mutants-data.ts";
-import { LEASE_MUTANTS } from "./sim/mutants-lease.ts";
-import { LINEAGE_MUTANTS } from "./sim/mutants-lineage.ts";
-import { NODE_MUTANTS } from "./sim/mutants-node.ts";
-import { OVERLAY_MUTANTS } from "./sim/mutants-overlay.ts";
-import { RAFT_MUTANTS } from "./sim/mutants-raft.ts";
-import { REPLICA_MUTANTS } from "./sim/mutants-replicas.ts";
-import { VITALS_MUTANTS } from "./sim/mutants-vitals.ts";
+import { MUTANTS } from "./sim/mutant-list.ts";
 
 /** Checks the facts in the documents that a program can check. */
 
@@ -224,18 +217,8 @@ test("docs/internals/mutants.md lists all planted bugs", () => {
   const listed = sections.flatMap((text) =>
     [...text.matchAll(/^- (.+?): /gm)].map(([, name]) => `${text.split("\n")[0]}: ${name}`),
   );
-  const planted = [
-    ...RAFT_MUTANTS,
-    ...NODE_MUTANTS,
-    ...DATA_MUTANTS,
-    ...LEASE_MUTANTS,
-    ...REPLICA_MUTANTS,
-    ...LINEAGE_MUTANTS,
-    ...OVERLAY_MUTANTS,
-    ...VITALS_MUTANTS,
-  ];
   expect(new Set(listed)).toEqual(
-    new Set(planted.map(({ rule, name }) => `${headingOf(rule)}: ${name}`)),
+    new Set(MUTANTS.map(({ rule, name }) => `${headingOf(rule)}: ${name}`)),
   );
 });
 

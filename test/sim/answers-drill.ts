@@ -2,7 +2,7 @@ import { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import { awaitedProbes } from "../../scheduler/rollout/answers.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import { ANSWERS_LEVEL, probeId } from "../../state/ingress/answers.ts";
+import { probeId } from "../../state/ingress/answers.ts";
 import { counts } from "../../state/jobs/rollout.ts";
 import { INGRESS_SETTINGS } from "../../state/names.ts";
 import type { Task } from "../../state/tasks/task.ts";
@@ -28,7 +28,7 @@ export function judgeRelease(world: SimWorld): void {
   const replicas = kind === "outage" ? 3 : prng.pick([1, 3]);
   const order =
     kind === "outage" ? "start-first" : prng.pick(["start-first", "stop-first"] as const);
-  if ((managerBut(world, null)?.node?.featureLevel ?? 1) < ANSWERS_LEVEL) return;
+  if (managerBut(world, null) === undefined) return;
   let [outageMs, surveyMs, surveys] = [Infinity, 0, 0];
   let seen = { manager: "", sinceMs: new Map<string, number>() };
   const statusOf = (task: Task): number => {

@@ -24,7 +24,7 @@ type Kind = (typeof KINDS)[number];
 export function updateWithCanary(world: SimWorld): void {
   const prng = new Prng(world.options.seed ^ 0xca9a);
   const [kind, traffic] = [prng.pick(KINDS), new CanaryTraffic(prng)];
-  if ((managerBut(world, null)?.node?.featureLevel ?? 1) < 3) return;
+  if (managerBut(world, null) === undefined) return;
   write(world, "first", release("old"));
   if (!waitFor(world, null, WAIT_MS, (state) => serving(state, "old") === REPLICAS)) return;
   world.count(`${kind} canary`);

@@ -36,7 +36,7 @@ export function runCommands(world: SimWorld): void {
     world.queue.after(atMs, () => {
       const hosts = prng.shuffle(world.running());
       const state = hosts.find(({ node }) => node?.isManager === true)?.node?.replica.state;
-      if (state === undefined || state.featureLevel < 2) return;
+      if (state === undefined) return;
       const command = nextCommand(prng, state, `${MANUAL}-${atMs}`);
       hosts[0]?.request({ kind: "write", key: `command-${atMs}`, command }, 2_000, () => {});
     });

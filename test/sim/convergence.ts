@@ -134,23 +134,13 @@ function lacksStep(state: ClusterState, job: Job, task: Task): boolean {
       (each) =>
         each.service === task.service && each.startedAtMs !== null && !isOutdated(job, each),
     );
-  if (task.released !== null || (hasRun && state.featureLevel >= 3)) return false;
-  return awaitsFailedStep(state, job, task.spec);
-}
-
-function awaitsFailedStep(state: ClusterState, job: Job, { dependsOn }: ServiceSpec): boolean {
-  return dependsOn.some(({ service, condition }) => {
-    const task = state.tasksOfSlot(job.name, service, 1).at(-1);
-    if (condition !== "completed" || task?.state !== "failed") return false;
+  if (task.released !== null || hasRun) return false;
+  return task.spec.dependsOn.some(({ service, condition }) => {
+    const step = state.tasksOfSlot(job.name, service, 1).at(-1);
+    if (condition !== "completed" || step?.state !== "failed") return false;
     // Otherwise the step must run again.
-    return task.mustRestart !== true && task.version >= retryVersion(job, service);
+    return step.mustRestart !== true && step.version >= retryVersion(job, service);
   });
-}
-
-/** Whether an update leaves slots their old version. Below level 3 it waits for a failed step. */
-function keepsOld(state: ClusterState, job: Job, service: ServiceSpec): boolean {
-  if (openRollout(job, service.name)?.state === "paused") return true;
-  return state.featureLevel < 3 && awaitsFailedStep(state, job, service);
 }
 
 /** Whether the slot's task stays down, and so keeps an old task that serves from stopping first. */
@@ -182,18 +172,10 @@ export function mayStillRoll(state: ClusterState, job: Job, service: ServiceSpec
   const lacksDependency = service.dependsOn.some(({ service: name }) => {
     const task = state.tasksOfSlot(job.name, name, 1).at(-1);
     // A running rollout of that service needs an excuse of its own.
-    const ahead = openRollout(job, name)?.state;
-    const isAhead = ahead === "running" || (ahead === "paused" && state.featureLevel < 3);
+    const isAhead = openRollout(job, name)?.state === "running";
     return isAhead || job.stopped.includes(name) || (task !== undefined && hasGivenUp(task));
   });
-  const isHeld = (task: Task): boolean =>
-    task.service === service.name &&
-    (isOutdated(job, task) || (task.trial !== undefined && task.released === null));
-  const awaitsStep =
-    state.featureLevel < 3 &&
-    awaitsFailedStep(state, job, service) &&
-    state.tasksOfJob(job.name).some((task) => isLive(task) && isHeld(task));
-  return isBlocked || lacksDependency || awaitsStep;
+  return isBlocked || lacksDependency;
 }
 
 /**
@@ -229,7 +211,8 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
     if (wait !== null) return wait;
     for (const service of job.spec.services) {
       const fails = cannotLast(service);
-      const isRolling = openRollout(job, service.name)?.state === "running";
+      const rollout = openRollout(job, service.name);
+      const isRolling = rollout?.state === "running";
       if (isRolling && !job.stopped.includes(service.name) && !mayStillRoll(state, job, service))
         return `the rollout of ${job.name}.${service.name} still runs`;
       for (const slot of slotsToFill(state, job, service)) {
@@ -240,7 +223,7 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
         if (newest !== undefined && (lacksData(newest) || waitsInVain(newest, job))) continue;
         if (newest !== undefined && lacksStep(state, job, newest)) continue;
         if (lacksGpu(state, newest)) continue;
-        const oldFails = keepsOld(state, job, service) && newest && cannotLast(newest.spec);
+        const oldFails = rollout?.state === "paused" && newest && cannotLast(newest.spec);
         if (count !== 1 && !fails && !oldFails) return `${name} runs ${count} times`;
         if (count > 1) return `${name} runs ${count} times`;
         running.delete(name);

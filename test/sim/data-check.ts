@@ -39,8 +39,8 @@ export class DataCheck {
   readonly #visited: Set<string> = new Set();
   readonly #changes: StateChanges = new StateChanges();
 
-  check(hosts: ReadonlyMap<NodeId, SimHost>, options: SimOptions): void {
-    if (options.featureLevel >= 2 && !options.mixedLevels) this.#checkRequired(hosts);
+  check(hosts: ReadonlyMap<NodeId, SimHost>): void {
+    this.#checkRequired(hosts);
     checkFiles(hosts);
     for (const host of hosts.values()) checkDevices(host, (a, b) => this.#isExcused(host, a, b));
     for (const { node } of hosts.values())

@@ -4,7 +4,6 @@ import { breakFault, breakOf, type Expectation, type Sights } from "../../state/
 import {
   type DataOrder,
   type DataResult,
-  LINEAGE_LEVEL,
   type OrderOf,
   type Part,
 } from "../../state/data/records.ts";
@@ -236,10 +235,9 @@ export class DataDisk {
       for (const each of [this.incoming, this.#captures, this.#spares]) each.delete(part.id);
       return old !== undefined;
     });
-    const isNew = this.host.facts.featureLevel >= LINEAGE_LEVEL;
     return {
       bytes: sizes(displaced.map(({ id }) => id)),
-      ...(isNew && { sights: this.sightsOf(order.parts) }),
+      sights: this.sightsOf(order.parts),
     };
   }
 

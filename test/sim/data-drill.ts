@@ -75,13 +75,7 @@ export class DataDrill {
   run(): void {
     const [world, ledger] = [this.#world, this.#ledger];
     const nodes = [...ledger.state.nodes.values()];
-    if (
-      ledger.state.featureLevel < 3 ||
-      nodes.length < 3 ||
-      nodes.length > 9 ||
-      nodes.some(({ leaving }) => leaving)
-    )
-      return;
+    if (nodes.length < 3 || nodes.length > 9 || nodes.some(({ leaving }) => leaving)) return;
     this.#settle();
     // The owner fails while no user is there.
     for (const { node } of ledger.state.volumes.inOrder(new Set([`${FIRST.volume}.1`])))

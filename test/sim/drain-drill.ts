@@ -36,7 +36,7 @@ export function drainOnPickyEngines(world: SimWorld): void {
   world.until(world.queue.nowMs + SETTLE_MS);
   const before = managerBut(world, null)?.node?.replica.state;
   const home = liveOf(before, MOVER)[0]?.node ?? null;
-  if (home === null || (before?.featureLevel ?? 1) < 2) return;
+  if (home === null) return;
   const refuses = REFUSALS[Math.floor(world.options.seed / 10) % REFUSALS.length] ?? null;
   for (const host of world.running()) host.refuses = host.id === home ? null : refuses;
   world.count("drain on picky engines");

@@ -1,11 +1,8 @@
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { RollingCluster } from "../fixtures/rolling-cluster.ts";
 import { watchVersions } from "../fixtures/version-changes.ts";
 import { mayStillRoll } from "./convergence.ts";
-
-const LEVEL = { featureLevel: FEATURE_LEVEL };
 
 /** Stops a task, and returns what the checker would say if an update had done that. */
 function complaints(cluster: RollingCluster, hasTurn: boolean): string {
@@ -24,7 +21,7 @@ test.each([
   [4_000, /^$/],
   [5_000, /cannot go back/],
 ])("a stop %i ms after a restart, with no way back, is judged as %s", (ranMs, verdict) => {
-  const cluster = new RollingCluster({ replicas: 1 }, LEVEL);
+  const cluster = new RollingCluster({ replicas: 1 });
   cluster.report(cluster.task("j", "web", 1), "running", { attempts: 2, startedAtMs: cluster.now });
   cluster.update("v2");
   cluster.now += ranMs;
@@ -32,7 +29,7 @@ test.each([
 });
 
 test("a task on trial that serves its slot alone must have its turn", () => {
-  const cluster = new RollingCluster({ replicas: 1, update: { order: "stop-first" } }, LEVEL);
+  const cluster = new RollingCluster({ replicas: 1, update: { order: "stop-first" } });
   cluster.update("v2");
   cluster.run(2);
   expect(cluster.task("j", "web", 1)).toMatchObject({ trial: "alone", state: "running" });
@@ -43,7 +40,7 @@ test("a task on trial that serves its slot alone must have its turn", () => {
 test.each(["start-first", "stop-first"] as const)(
   "a %s rollout whose new task has crashed must end",
   (order) => {
-    const cluster = new RollingCluster({ update: { order } }, LEVEL);
+    const cluster = new RollingCluster({ update: { order } });
     cluster.update("v2", { command: ["exit", "1"] });
     cluster.run(2);
     const fresh = cluster.live("j").find(({ version }) => version === 2);

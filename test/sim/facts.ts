@@ -1,3 +1,4 @@
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 
 /** The facts of the n-th simulated machine, before the options of a run change them. */
@@ -16,7 +17,7 @@ export function factsOf(n: number): NodeFacts {
     publishAddress: "127.0.0.1",
     portRange: { first: 20_000, last: 20_099 },
     orchVersion: "sim",
-    featureLevel: 1,
+    featureLevel: FEATURE_LEVEL,
     mayVote: true,
     mayWork: true,
   };

@@ -1,10 +1,11 @@
-import { drawOptions } from "./options.ts";
+import { text as readText } from "node:stream/consumers";
+import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
 import { SimWorld } from "./world.ts";
 
 /**
- * `node test/sim/hunt.ts SEED...` runs the seeds until one violates an invariant, and prints
- * a `Catch` as JSON. `mutants.ts` runs it in copies of the sources that contain a bug.
+ * Reads the options of some runs as JSON from stdin, runs them until one violates an invariant, and
+ * prints a `Catch` as JSON. `planting.ts` runs it in copies of the sources that contain a bug.
  */
 
 export interface Catch {
@@ -15,18 +16,18 @@ export interface Catch {
   readonly text: string;
 }
 
-function hunt(seeds: readonly number[]): Catch {
-  for (const [at, seed] of seeds.entries()) {
+function hunt(runs: readonly SimOptions[]): Catch {
+  for (const [at, options] of runs.entries()) {
     try {
-      new SimWorld(drawOptions(seed), null).run();
+      new SimWorld(options, null).run();
     } catch (error) {
       const { message } = error instanceof Error ? error : new Error(String(error));
-      const text = `seed ${seed}: ${message.split("\n")[0] ?? ""}`;
+      const text = `seed ${options.seed}: ${message.split("\n")[0] ?? ""}`;
       const by = error instanceof Violation ? error.invariant : "an assertion of the core";
       return { seeds: at + 1, by, text };
     }
   }
-  return { seeds: null, by: "", text: `${seeds.length} seeds hold` };
+  return { seeds: null, by: "", text: `${runs.length} seeds hold` };
 }
 
-process.stdout.write(`${JSON.stringify(hunt(process.argv.slice(2).map(Number)))}\n`);
+process.stdout.write(`${JSON.stringify(hunt(JSON.parse(await readText(process.stdin))))}\n`);

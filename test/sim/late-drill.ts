@@ -21,7 +21,7 @@ const TINY = { image: "sim", reservations: { cpuMilli: 0, memoryMib: 0, diskMib:
  * runs the general checkers, which name the cause of a failure better.
  */
 export function updateLateStarters(world: SimWorld, replay: () => void): void {
-  if ((managerBut(world, null)?.node?.featureLevel ?? 1) < 4) return;
+  if (managerBut(world, null) === undefined) return;
   const prng = new Prng(world.options.seed ^ 0x1a7e);
   const [kind, mustRun] = [prng.pick(KINDS), prng.chance(500)];
   const hasBegun = (state: ClusterState): boolean =>

@@ -1,6 +1,7 @@
 import { Prng } from "../../lib/prng.ts";
 import { copiesOf } from "../../state/data/kept.ts";
-import { LINEAGE_LEVEL, openOperations, snapshotOf } from "../../state/data/records.ts";
+import { openOperations, snapshotOf } from "../../state/data/records.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { verdictOn } from "../../state/data/verdict.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
 import { convergence } from "./convergence.ts";
@@ -43,9 +44,9 @@ export class LineageDrill {
   run(): boolean {
     const { featureLevel, nodes } = this.#ledger.state;
     const isLeaving = [...nodes.values()].some(({ leaving }) => leaving);
-    if (featureLevel < 3 || nodes.size < 2 || nodes.size > 5 || isLeaving) return false;
+    if (nodes.size < 2 || nodes.size > 5 || isLeaving) return false;
     this.#settle();
-    if (featureLevel < LINEAGE_LEVEL) this.#upgrade();
+    if (featureLevel < FEATURE_LEVEL) this.#upgrade();
     if (this.#user.terms.protection.recover && this.#prng.chance(600)) this.#loseOwner();
     for (let storms = 0; storms < 2; storms++) {
       this.#prove();
@@ -73,12 +74,12 @@ export class LineageDrill {
     const world = this.#world;
     world.count("upgrade with data");
     for (const host of world.running()) {
-      host.facts = { ...host.facts, featureLevel: LINEAGE_LEVEL };
+      host.facts = { ...host.facts, featureLevel: FEATURE_LEVEL };
       this.#fail(host, "crash", 500);
       this.#pass(this.#prng.between(1_000, 5_000));
       if (this.#prng.chance(500)) this.#user.move(this.#prng.pick(VOLUMES));
     }
-    for (let waitedMs = 0; this.#ledger.state.featureLevel < LINEAGE_LEVEL; waitedMs += 1_000) {
+    for (let waitedMs = 0; this.#ledger.state.featureLevel < FEATURE_LEVEL; waitedMs += 1_000) {
       if (waitedMs > SETTLE_MS) throw new Violation("liveness", "the upgrade is not finalized");
       this.#manager?.request({ kind: "finalize" }, 1_000, () => {});
       this.#pass(1_000);
@@ -266,13 +267,7 @@ export class LineageDrill {
     const isServed = ledger.state
       .tasksOfSlot(STORE, "web", 1)
       .some(({ state }) => state === "running");
-    if (
-      ledger.state.featureLevel >= LINEAGE_LEVEL &&
-      job &&
-      (isStuck || !isServed) &&
-      waitedMs % 30_000 === 28_000
-    )
-      user.release(false);
+    if (job && (isStuck || !isServed) && waitedMs % 30_000 === 28_000) user.release(false);
     if (ledger.faults.hasDamage) return "a volume is still damaged";
     return isStuck || !isServed ? `${STORE} does not serve` : this.#mendRepository();
   }

@@ -1,7 +1,15 @@
 import { drawOptions, type SimOptions } from "./options.ts";
 
+/** A change of the source that plants a bug. */
+export interface Edit {
+  readonly file: string;
+  /** The code that the bug replaces. It must occur exactly once in the file. */
+  readonly find: string;
+  readonly replace: string;
+}
+
 /** A bug that is planted in the product's code to test the simulator. */
-export interface Mutant {
+export interface Mutant extends Edit {
   /**
    * The number of the rule in docs/internals/raft.md that the bug breaks, or the decision that it
    * breaks.
@@ -10,19 +18,10 @@ export interface Mutant {
   readonly name: string;
   /** The search skips the seeds without this. */
   readonly needs?: (run: SimOptions) => boolean;
-  readonly file: string;
-  /** The code that the bug replaces. It must occur exactly once in the file. */
-  readonly find: string;
-  readonly replace: string;
   /** Set if the simulator finds the bug quickly. CI plants only these, and begins here. */
   readonly quickSeed?: number;
   /** Set if the simulator can't find the bug, with the reason. */
   readonly unfound?: string;
-}
-
-/** Whether the run has all features from its start. */
-export function isNewest({ mixedLevels, featureLevel, newestLevel }: SimOptions): boolean {
-  return !mixedLevels && featureLevel === newestLevel;
 }
 
 /** Returns the next `count` seeds that are worth trying for a bug. */

@@ -1,11 +1,11 @@
-import { isNewest, type Mutant } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 
 /** Bugs in moves, copies and recoveries of data. */
 export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "a task starts at the source while the last changes are sent",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     file: "state/data/verdict.ts",
     find: '["stop", "final", "install", "remove"]',
     replace: '["stop", "install", "remove"]',
@@ -13,7 +13,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "a move sends the last changes before its tasks have ended",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     file: "state/data/verdict.ts",
     find: "if (task === undefined) return null;",
     replace: 'if (task?.desired !== "running") return null;',
@@ -21,7 +21,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "the owner changes although the last pass has failed",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     file: "state/data/verdict.ts",
     find: "if (failure !== undefined) return",
     replace: 'if (failure !== undefined && phase !== "final") return',
@@ -29,7 +29,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "a copy that has failed is recorded",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     quickSeed: 11,
     file: "state/apply/data/generations.ts",
     find: "failure || !tables.nodes.rows.has(node)",
@@ -38,7 +38,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "a failed copy deletes the last good one",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     file: "state/apply/data/steps.ts",
     find: "if (mayHaveFetched) dropWork(tables, volume, node, change, generation);",
     replace:
@@ -47,7 +47,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "an automatic recovery takes a copy of any age",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     file: "scheduler/data/recovery.ts",
     find: "now - atMs <= recover.maxAgeMs",
     replace: "true",
@@ -55,7 +55,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "an automatic recovery does not wait for the leases of all writers",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     file: "scheduler/data/recovery.ts",
     find: "givenUpAtMs(owner, waitMs)",
     replace: "givenUpAtMs(owner, 0)",
@@ -65,7 +65,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "a recovery lets newer copies be replaced",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     file: "state/apply/data/steps.ts",
     find: 'tables.keptData.put({ ...copy, kind: "aside" });',
     replace: "continue;",
@@ -73,7 +73,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0103",
     name: "the data of the old owner is deleted",
-    needs: (run) => run.movesData && isNewest(run),
+    needs: (run) => run.movesData,
     quickSeed: 1,
     file: "state/apply/data/steps.ts",
     find: "tables.keptData.put(left);",

@@ -1,4 +1,4 @@
-import { isNewest, type Mutant } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 
 /**
  * Planted bugs in the handling of lost nodes and their tasks (decision 0026), and of tasks that are
@@ -58,7 +58,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0026",
     name: "a replacement does not wait for a restart lease",
-    needs: (run) => run.announcesRestart && isNewest(run),
+    needs: (run) => run.announcesRestart,
     file: "state/nodes/lease.ts",
     find: "? RESTART_LEASE_MS : LEASE_MS;",
     replace: "? LEASE_MS : LEASE_MS;",
@@ -66,7 +66,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0026",
     name: "a new process forgets its restart lease",
-    needs: (run) => run.announcesRestart && isNewest(run),
+    needs: (run) => run.announcesRestart,
     file: "runtime/worker/worker.ts",
     find: "of options.restartLeases ?? [])",
     replace: "of [])",

@@ -1,15 +1,11 @@
-import { isNewest, type Mutant } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 import type { SimOptions } from "./options.ts";
 
 /** The other runs skip the drill, or spend most of their time before it. */
-function hasDrill(run: SimOptions): boolean {
+function spoils(run: SimOptions): boolean {
   const isCostly = run.hasKinds || run.hasOverlay || run.requestEveryMs < 250;
   const keepsSize = run.churnEveryMs === null && run.rareEveryMs === null;
   return run.spoilsData && run.nodes >= 2 && run.nodes <= 3 && keepsSize && !isCostly;
-}
-
-function spoils(run: SimOptions): boolean {
-  return hasDrill(run) && isNewest(run);
 }
 
 /** Bugs in the lineage of data, and in the snapshots of jobs. */
@@ -105,10 +101,11 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0131",
     name: "an upgrade mistakes the known folders for new ones",
-    needs: (run) => hasDrill(run) && run.featureLevel === 3 && !run.mixedLevels,
+    needs: spoils,
     file: "state/data/watches.ts",
     find: "[id, { folder }]",
     replace: "[id, { folder: id }]",
+    unfound: "only a data folder from before release 0.4.0 has such records",
   },
   {
     rule: "decision 0132",

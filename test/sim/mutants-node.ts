@@ -1,4 +1,4 @@
-import { isNewest, type Mutant } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 
 /**
  * Planted bugs in membership, reads, snapshots, storage and operation. Each breaks one of the rules
@@ -427,7 +427,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0051",
     name: "old tasks that serve late get no rollout",
-    needs: (run) => run.hasReleases && isNewest(run),
+    needs: (run) => run.hasReleases,
     quickSeed: 5,
     file: "state/jobs/old-tasks.ts",
     find: "return isForRollout(job, task) && isLive(task)",
@@ -436,7 +436,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0051",
     name: "an update cannot return to old tasks that have become healthy",
-    needs: (run) => run.hasReleases && isNewest(run),
+    needs: (run) => run.hasReleases,
     file: "state/jobs/old-tasks.ts",
     find: "if (provesVersion(task, now) &&",
     replace: "if (now < 0 &&",
@@ -444,7 +444,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0051",
     name: "unhealthy old tasks are stopped while the new version must wait",
-    needs: (run) => run.hasReleases && isNewest(run),
+    needs: (run) => run.hasReleases,
     file: "scheduler/rollout/steps.ts",
     find: "(isUp(current) || !this.#context.mayUpdate)",
     replace: "isUp(current)",
@@ -452,7 +452,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0051",
     name: "a rollout waits for a step that has failed",
-    needs: (run) => run.hasReleases && isNewest(run),
+    needs: (run) => run.hasReleases,
     file: "scheduler/schedule.ts",
     find: "pass.failSteps(job);",
     replace: "",
@@ -460,7 +460,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0051",
     name: "a service goes back without the others of its image",
-    needs: (run) => run.hasReleases && isNewest(run),
+    needs: (run) => run.hasReleases,
     file: "state/apply/jobs/rollback-scope.ts",
     find: "featureLevel >= 3 && hasDefaultAction(cause)",
     replace: "featureLevel < 0",
@@ -483,7 +483,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0102",
     name: "a deployment waits for a task that has failed for good",
-    needs: (run) => run.hasOrder && run.nodes <= 3 && isNewest(run),
+    needs: (run) => run.hasOrder && run.nodes <= 3,
     file: "conditions/deployment.ts",
     find: 'verdict === "dependency-failed") return 0;',
     replace: 'verdict === "dependency-failed") return Infinity;',

@@ -1,11 +1,11 @@
-import { isNewest, type Mutant } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 
 /** Planted bugs in the addresses, rows and drains of the overlay. */
 export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0111",
     name: "a canary is promoted like any task on trial",
-    needs: (run) => run.hasOverlay && run.hasCanary && isNewest(run),
+    needs: (run) => run.hasOverlay && run.hasCanary,
     file: "scheduler/rollout/steps.ts",
     find: "if (isWanted && isUpdate && this.#canary !== null) return;",
     replace: "",
@@ -13,7 +13,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a new task passes its trial whatever it answers",
-    needs: (run) => run.hasOverlay && run.judgesRelease && isNewest(run),
+    needs: (run) => run.hasOverlay && run.judgesRelease,
     file: "scheduler/rollout/answers.ts",
     find: "if (task.trial === undefined && !hasOld) return PASSES;",
     replace: "if (hasOld || !hasOld) return PASSES;",
@@ -69,7 +69,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0095",
     name: "a replaced task stops before a proxy has polled",
-    needs: (run) => run.hasOverlay && run.hasProxy && isNewest(run),
+    needs: (run) => run.hasOverlay && run.hasProxy,
     file: "node/core/overlay/feed.ts",
     find: "earliestMs: now + waitMs,",
     replace: "earliestMs: now,",
@@ -77,7 +77,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0095",
     name: "a turn that begins during the wait for a proxy does not count",
-    needs: (run) => run.hasOverlay && run.hasProxy && isNewest(run),
+    needs: (run) => run.hasOverlay && run.hasProxy,
     file: "scheduler/rollout/steps.ts",
     find: "busy += 1;",
     replace: "busy += Number(!isEarly);",

@@ -1,8 +1,8 @@
-import { isNewest, type Mutant } from "./mutant.ts";
+import type { Mutant } from "./mutant.ts";
 
 const ALL = {
   rule: "decision 0135",
-  needs: (run) => run.hasVitals && isNewest(run) && run.nodes >= 3 && run.nodes <= 9,
+  needs: (run) => run.hasVitals && run.nodes >= 3 && run.nodes <= 9,
 } satisfies Partial<Mutant>;
 
 /** Planted bugs in how sick nodes are found and treated. */

@@ -1,18 +1,10 @@
-import { spawn } from "node:child_process";
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { availableParallelism, tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
-import type { Catch } from "./hunt.ts";
 import { headingOf, type Mutant, seedsFor } from "./mutant.ts";
-import { DATA_MUTANTS } from "./mutants-data.ts";
-import { LEASE_MUTANTS } from "./mutants-lease.ts";
-import { LINEAGE_MUTANTS } from "./mutants-lineage.ts";
-import { NODE_MUTANTS } from "./mutants-node.ts";
-import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
-import { RAFT_MUTANTS } from "./mutants-raft.ts";
-import { REPLICA_MUTANTS } from "./mutants-replicas.ts";
-import { VITALS_MUTANTS } from "./mutants-vitals.ts";
+import { MUTANTS } from "./mutant-list.ts";
+import { drawOptions } from "./options.ts";
+import { type Found, hunt, plant } from "./planting.ts";
 
 /**
  * Tests the simulator: plants one known bug at a time in a copy of the sources and checks that the
@@ -23,29 +15,6 @@ import { VITALS_MUTANTS } from "./mutants-vitals.ts";
  * `--write` updates the list in docs/internals/mutants.md.
  */
 
-const MUTANTS: readonly Mutant[] = [
-  ...RAFT_MUTANTS,
-  ...NODE_MUTANTS,
-  ...LEASE_MUTANTS,
-  ...OVERLAY_MUTANTS,
-  ...VITALS_MUTANTS,
-  ...DATA_MUTANTS,
-  ...LINEAGE_MUTANTS,
-  ...REPLICA_MUTANTS,
-];
-const FOLDERS = [
-  "io",
-  "lib",
-  "conditions",
-  "consensus",
-  "state",
-  "scheduler",
-  "contract",
-  "runtime",
-  "node",
-  "cli",
-  "test",
-];
 const PAGE = "docs/internals/mutants.md";
 /** The distance between the first seeds of two searches, so that no seed is tried twice. */
 const START_DISTANCE = 100_000;
@@ -53,14 +22,6 @@ const START_DISTANCE = 100_000;
  * How many seeds to try for a bug that is marked as `unfound`. Most other bugs need fewer seeds.
  */
 const UNFOUND_SEEDS = 60;
-/** The timeout for one search, because a planted bug may cause an endless loop. */
-const HUNT_MAX_MS = 1_800_000;
-/** Most objects of a simulation die young. */
-const LARGE_YOUNG_GENERATION = "--max-semi-space-size=64";
-
-interface Found extends Catch {
-  readonly seconds: number;
-}
 
 interface Verdict {
   readonly mutant: Mutant;
@@ -69,50 +30,11 @@ interface Verdict {
   readonly found: readonly Found[];
 }
 
-function plant(mutant: Mutant): string | null {
-  const path = mutant.file;
-  const source = readFileSync(path, "utf8");
-  if (source.split(mutant.find).length !== 2) return null;
-  const folder = mkdtempSync(join(tmpdir(), "orch-mutant-"));
-  for (const name of FOLDERS) cpSync(name, join(folder, name), { recursive: true });
-  cpSync("package.json", join(folder, "package.json"));
-  symlinkSync(join(process.cwd(), "node_modules"), join(folder, "node_modules"));
-  // A replacement that is a string would give `$` a special meaning, so use a function.
-  writeFileSync(
-    join(folder, path),
-    source.replace(mutant.find, () => mutant.replace),
-  );
-  return folder;
-}
-
-/** Runs the simulator in a process of its own, because a bug may hang it. */
-function hunt(folder: string, seeds: readonly number[]): Promise<Found> {
-  const begun = performance.now();
-  const words = ["test/sim/hunt.ts", ...seeds.map(String)];
-  return new Promise((resolve) => {
-    const stdio = ["ignore", "pipe", "inherit"] as const;
-    const child = spawn(process.execPath, [LARGE_YOUNG_GENERATION, ...words], {
-      cwd: folder,
-      stdio: [...stdio],
-    });
-    const overdue = setTimeout(() => child.kill("SIGKILL"), HUNT_MAX_MS);
-    let output = "";
-    child.stdout?.on("data", (data: Buffer) => (output += data.toString()));
-    child.once("close", () => {
-      clearTimeout(overdue);
-      const seconds = (performance.now() - begun) / 1000;
-      const ended = { seeds: null, by: "", text: "the simulator ended without a result" };
-      const caught: Catch = output === "" ? ended : JSON.parse(output);
-      resolve({ ...caught, seconds });
-    });
-  });
-}
-
 /** The same few seeds find most bugs, so each runs only once without a bug. */
 const controls = new Map<number, Promise<Found>>();
 
 function withoutBug(seed: number): Promise<Found> {
-  const control = controls.get(seed) ?? hunt(".", [seed]);
+  const control = controls.get(seed) ?? hunt(".", [drawOptions(seed)]);
   controls.set(seed, control);
   return control;
 }
@@ -121,7 +43,7 @@ function withoutBug(seed: number): Promise<Found> {
 async function huntBug(folder: string, seeds: readonly number[]): Promise<Found> {
   let seconds = 0;
   for (let tried = 0; ;) {
-    const found = await hunt(folder, seeds.slice(tried));
+    const found = await hunt(folder, seeds.slice(tried).map(drawOptions));
     seconds += found.seconds;
     if (found.seeds === null) return { ...found, seconds };
     tried += found.seeds;
@@ -136,7 +58,7 @@ async function judge(
   starts: number,
   seeds: number,
 ): Promise<Verdict> {
-  const folder = plant(mutant);
+  const folder = plant([mutant]);
   if (folder === null) {
     const problem = `can't be planted, because ${mutant.file} has changed`;
     return { mutant, ok: false, problem, found: [] };

@@ -50,7 +50,7 @@ export function submitBilling(world: SimWorld): void {
 /** Counts on the machines how often batch work without retries starts. */
 export class StartCount {
   /** The work of each task: its slot, with its run or else with the version of its job. */
-  readonly #works: Map<TaskId, string | null> = new Map();
+  readonly #works: Map<TaskId, string> = new Map();
   /** The first start of each work. */
   readonly #starts: Map<string, string> = new Map();
   readonly #changes: StateChanges = new StateChanges();
@@ -59,8 +59,8 @@ export class StartCount {
     for (const host of hosts.values()) this.#learn(host);
     for (const { machineName, machine } of hosts.values()) {
       for (const { spec, status } of machine.containers.values()) {
-        const work = this.#works.get(spec.task) ?? null;
-        if (work === null || status.startedAtMs === null) continue;
+        const work = this.#works.get(spec.task);
+        if (work === undefined || status.startedAtMs === null) continue;
         const start = `${spec.task} on ${machineName} at ${status.startedAtMs}`;
         const first = this.#starts.get(work) ?? start;
         this.#starts.set(work, first);
@@ -81,8 +81,7 @@ export class StartCount {
       const since = state.jobs.get(job)?.createdAtMs;
       const batch = spec.oneOff === undefined ? `version ${version}` : "any version";
       const which = run === undefined ? batch : `run ${run} since ${since}`;
-      // At feature level 1, workers are not told which tasks start once.
-      this.#works.set(id, state.featureLevel < 2 ? null : `${job}.${service}.${slot} of ${which}`);
+      this.#works.set(id, `${job}.${service}.${slot} of ${which}`);
     }
   }
 }

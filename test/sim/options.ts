@@ -5,7 +5,7 @@ import {
   RAFT_BOUNDS,
   REPLACE_AFTER_MS,
 } from "../../node/core/timing.ts";
-import { FEATURE_LEVEL } from "../../state/feature-level.ts";
+import { FEATURE_LEVEL, OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 
 /** How often the schedules of kinds.ts begin a run. They also do so in a healed cluster. */
 export const RUN_EVERY_S = 6;
@@ -34,11 +34,9 @@ export interface SimOptions {
    * faults cause many elections and diverging logs.
    */
   readonly leaderEveryMs: number | null;
-  /** Whether some nodes have an older feature level and are upgraded when they restart. */
+  /** Whether some nodes have the previous feature level and are upgraded when they restart. */
   readonly mixedLevels: boolean;
-  /** The feature level to which nodes are upgraded. */
-  readonly newestLevel: number;
-  /** Whether an upgrade from the level before it is finalized without an old node in the way. */
+  /** Whether an upgrade is finalized without an old node in the way. */
   readonly completesUpgrade: boolean;
   /** The feature level of all nodes, unless the levels are mixed. */
   readonly featureLevel: number;
@@ -253,9 +251,8 @@ export function drawOptions(seed: number): SimOptions {
     churnEveryMs: maybe(350, 2_000, 10_000),
     transferEveryMs: maybe(350, 500, 8_000),
     mixedLevels: prng.chance(300),
-    newestLevel: FEATURE_LEVEL,
     completesUpgrade: new Prng(seed ^ 0xf17a).chance(800),
-    featureLevel: drawLevel(new Prng(seed ^ 0x1e7e)),
+    featureLevel: new Prng(seed ^ 0x1e7e).chance(150) ? OLDEST_SHARED_LEVEL : FEATURE_LEVEL,
     replaceAfterMs: prng.pick([2_000, 10_000, REPLACE_AFTER_MS]),
     logBounds: drawBounds(prng),
     memberBounds: drawMemberBounds(new Prng(seed ^ 0xed17)),
@@ -377,10 +374,4 @@ export function faultsOf(options: SimOptions): string[] {
     ["engine fault", options.engineFaultPerMille > 0],
   ];
   return names.filter(([, on]) => on).map(([name]) => name);
-}
-
-/** Clusters of older releases stay at their level until somebody finalizes the upgrade. */
-function drawLevel(prng: Prng): number {
-  for (let level = 1; level < FEATURE_LEVEL; level++) if (prng.chance(150)) return level;
-  return FEATURE_LEVEL;
 }

@@ -27,7 +27,7 @@ export function submitPaths(world: SimWorld): void {
  */
 export function checkPaths(world: SimWorld): boolean {
   const state = managerState(world);
-  if (state === undefined || state.featureLevel < 2) return false;
+  if (state === undefined) return false;
   const prng = new Prng(world.options.seed ^ 0x9a76);
   const [home] = prng
     .shuffle([...state.nodes.values()])
@@ -59,8 +59,7 @@ function submit(world: SimWorld, prng: Prng, job: string, home: NodeId): void {
     serviceSpec(name, { image: "sim", command: ["run"], volumes: [bind(mount)], reservations }),
   );
   const paths = [{ path: mounts.two, kind: "content", nodes: [home] }] as const;
-  const mayFind = (managerState(world)?.featureLevel ?? 1) >= 2;
-  const command = { ...jobPut(job, ...prng.shuffle(services)), ...(mayFind && { paths }) };
+  const command = { ...jobPut(job, ...prng.shuffle(services)), paths };
   const [host] = prng.shuffle(world.running());
   host?.request({ kind: "write", key: `${job}-${world.queue.nowMs}`, command }, ASK_MS, () => {});
 }

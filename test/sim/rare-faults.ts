@@ -2,6 +2,7 @@ import { z } from "zod";
 import type { Prng } from "../../lib/prng.ts";
 import { AUTOPILOT_MS, TICK_MS } from "../../node/core/timing.ts";
 import { upgradeSchema } from "../../state/schemas/nodes/upgrade.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { type Faults, HOSTS_MAX } from "./faults.ts";
 import type { SimHost } from "./host.ts";
 import { strand } from "./strand.ts";
@@ -133,12 +134,11 @@ export class RareFaults {
   /** Upgrades all nodes to the highest feature level, one after the other. */
   #upgrade(): void {
     const world = this.#world;
-    const { newestLevel } = world.options;
-    const old = world.running().filter(({ facts }) => facts.featureLevel < newestLevel);
+    const old = world.running().filter(({ facts }) => facts.featureLevel < FEATURE_LEVEL);
     old.forEach((host, i) => {
       world.queue.after(i * 300, () => {
-        if (!world.faultsOn || !host.isUp || host.facts.featureLevel >= newestLevel) return;
-        host.facts = { ...host.facts, featureLevel: newestLevel };
+        if (!world.faultsOn || !host.isUp || host.facts.featureLevel >= FEATURE_LEVEL) return;
+        host.facts = { ...host.facts, featureLevel: FEATURE_LEVEL };
         host.deliver({ kind: "restarting" });
         world.queue.after(TICK_MS, () => host.isUp && world.crash(host, "upgrade", 200));
       });
@@ -167,7 +167,7 @@ export class RareFaults {
 
   #finalize(manager: SimHost, oldLevel: number): void {
     const world = this.#world;
-    if (world.options.completesUpgrade && oldLevel === world.options.newestLevel - 1) {
+    if (world.options.completesUpgrade) {
       world.count("finalize");
       return manager.request({ kind: "finalize" }, 5_000, () => {});
     }

@@ -1,23 +1,48 @@
 import { readFileSync } from "node:fs";
+import { present } from "../../lib/assert.ts";
 import { CALM } from "./calm.ts";
+import type { Edit } from "./mutant.ts";
+import { MUTANTS } from "./mutant-list.ts";
 import type { SimOptions } from "./options.ts";
 
-interface Regression {
-  /** The bug that the run found. */
+interface Entry {
+  /** The bug that the simulator found. */
   readonly found: string;
-  readonly options: SimOptions;
+  /** The edits that bring the bug back, or the name of a planted bug that does. */
+  readonly bug?: readonly Edit[] | string;
+  /** A run that finds the bug. It lists only what differs from `CALM`. */
+  readonly options?: SimOptions;
+  /** A file of unit tests that finds the bug, if no short run does. */
+  readonly test?: string;
+  /** Why the bug cannot come back. Such an entry has nothing else. */
+  readonly obsolete?: string;
 }
 
-const RECORDED: readonly Regression[] = JSON.parse(
-  readFileSync(new URL("regressions.json", import.meta.url), "utf8"),
+export interface Regression extends Pick<Entry, "found" | "test" | "obsolete"> {
+  readonly edits: readonly Edit[];
+  readonly options: SimOptions | null;
+}
+
+const ENTRIES: readonly Entry[] = ["cluster", "workloads"].flatMap((theme) =>
+  JSON.parse(readFileSync(new URL(`regressions-${theme}.json`, import.meta.url), "utf8")),
 );
 
+function editsOf(bug: Entry["bug"] = []): readonly Edit[] {
+  if (typeof bug !== "string") return bug;
+  const mutant = MUTANTS.find(({ name }) => name === bug);
+  return [present(mutant, `a planted bug is named "${bug}"`)];
+}
+
 /**
- * Runs that once violated an invariant. An option that a run does not list has its value in `CALM`,
- * so the runs stay the same when `drawOptions` changes. They run before all other seeds and are
- * never removed.
+ * The bugs that the simulator has found. Their runs do not depend on `drawOptions`, and come before
+ * all other seeds. A change of the product can still change the path of a run, so `replant.ts`
+ * checks that each finds its bug.
  */
-export const REGRESSIONS: readonly Regression[] = RECORDED.map(({ found, options }) => ({
-  found,
-  options: { ...CALM, ...options, logBounds: { ...CALM.logBounds, ...options.logBounds } },
+export const REGRESSIONS: readonly Regression[] = ENTRIES.map(({ bug, options, ...entry }) => ({
+  ...entry,
+  edits: editsOf(bug),
+  options:
+    options === undefined
+      ? null
+      : { ...CALM, ...options, logBounds: { ...CALM.logBounds, ...options.logBounds } },
 }));

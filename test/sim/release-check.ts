@@ -14,7 +14,7 @@ export class ReleaseCheck {
   applied(state: ClusterState, command: Command, index: number): void {
     const old = this.#job;
     const job = (this.#job = state.jobs.get(RELEASES));
-    if (state.featureLevel < 3 || old === undefined || job === undefined) return;
+    if (old === undefined || job === undefined) return;
     const task = state.tasksOfSlot(RELEASES, "migrate", 1).at(-1);
     const isAside =
       command.kind === "plan" ||
@@ -49,7 +49,6 @@ function stampOf({ spec }: Job, service: string): string | undefined {
 
 /** Names a rollout of a healed cluster that still waits for a failed step. */
 export function needlessWait(state: ClusterState, job: Job): string | null {
-  if (state.featureLevel < 3) return null;
   for (const { name, dependsOn } of job.spec.services) {
     if (job.stopped.includes(name)) continue;
     const rollout = job.rollouts?.find(({ service }) => service === name);

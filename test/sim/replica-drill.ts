@@ -39,9 +39,9 @@ export class ReplicaDrill {
 
   /** Returns false if the cluster cannot have three replicas. */
   run(): boolean {
-    const [world, prng, { featureLevel, nodes }] = [this.#world, this.#prng, this.#state];
+    const [world, prng, { nodes }] = [this.#world, this.#prng, this.#state];
     const isLeaving = [...nodes.values()].some(({ leaving }) => leaving);
-    if (featureLevel < 3 || nodes.size < 3 || nodes.size > 9 || isLeaving) return false;
+    if (nodes.size < 3 || nodes.size > 9 || isLeaving) return false;
     for (const host of world.hosts.values()) this.#prepare(host);
     this.#settle();
     world.count("replica set");

@@ -2,7 +2,6 @@ import type { Prng } from "../../lib/prng.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Command } from "../../state/command.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { isOutdated } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import type { VolumeRecord } from "../../state/tasks/volume.ts";
@@ -88,9 +87,6 @@ function checkStops(state: ClusterState, set: Before, index: number): void {
     const node = old.node === null ? undefined : state.nodes.get(old.node);
     if (node?.engineLostAtMs !== null || state.timeMs >= (node.emptyByMs ?? Infinity)) continue;
     if (node.shutdown !== undefined) continue;
-    // Until it is finalized, a cluster must apply each plan as the released nodes do.
-    const isLate = old.modifiedIndex > job.modifiedIndex && isOutdated(job, old);
-    if (state.featureLevel < 4 && isLate && job.rollouts === undefined) continue;
     const gap = gapBeside(state, set, old.slot);
     if (gap !== undefined)
       throw new Violation(

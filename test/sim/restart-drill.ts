@@ -20,7 +20,7 @@ const REPLACED_MS = 400_000;
  */
 export function restartLeased(world: SimWorld): boolean {
   const node = managerBut(world, null)?.node;
-  if (!node || node.featureLevel < 4) return false;
+  if (!node) return false;
   const prng = new Prng(world.options.seed ^ 0x1ea5);
   const voters = node.replica.membership.voters.length;
   const fate = voters < 3 ? "is slow" : prng.pick(FATES);

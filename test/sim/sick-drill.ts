@@ -1,7 +1,7 @@
 import { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import { DEGRADATION_LEVEL, isAvoided, isDegraded } from "../../state/nodes/degradation.ts";
+import { isAvoided, isDegraded } from "../../state/nodes/degradation.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { isUp } from "../../state/tasks/task.ts";
 import type { SimHost } from "./host.ts";
@@ -57,8 +57,7 @@ export class SickDrill {
   run(): void {
     const [world, prng] = [this.#world, this.#prng];
     const hosts = prng.shuffle(world.running());
-    if (hosts.length < 3 || (managerBut(world, null)?.node?.featureLevel ?? 1) < DEGRADATION_LEVEL)
-      return;
+    if (hosts.length < 3 || managerBut(world, null) === undefined) return;
     world.until(world.queue.nowMs + SETTLE_MS);
     if (!waitFor(world, null, 600_000, ({ nodes }) => !nodes.values().some(isDegraded)))
       throw new Violation("liveness", "a healthy node stays degraded");

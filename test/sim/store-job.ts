@@ -22,13 +22,13 @@ export interface Release {
   readonly stepFails: boolean;
 }
 
-export function drawTerms(prng: Prng, featureLevel: number): StoreTerms {
+export function drawTerms(prng: Prng): StoreTerms {
   const protection = {
     target: null,
     copies: prng.between(1, 2),
     everyMs: 10_000,
     ...(prng.chance(500) && { recover: { afterMs: 0, maxAgeMs: 600_000 } }),
-    ...(featureLevel >= 4 && prng.chance(300) && ({ snapshot: "required" } as const)),
+    ...(prng.chance(300) && ({ snapshot: "required" } as const)),
   };
   return { protection, isStubborn: prng.chance(500) };
 }

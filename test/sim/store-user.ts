@@ -35,7 +35,7 @@ export class StoreUser {
 
   constructor(ledger: LineageLedger) {
     [this.#ledger, this.#prng] = [ledger, ledger.prng];
-    this.terms = drawTerms(ledger.prng, ledger.state.featureLevel);
+    this.terms = drawTerms(ledger.prng);
   }
 
   send(command: UserCommand): void {

@@ -25,7 +25,7 @@ export class SuccessCheck {
       const task = state.tasks.get(id);
       if (task !== undefined && !works(task)) this.#idleAtMs.set(id, state.timeMs);
     }
-    const actions = command.kind === "plan" && state.featureLevel >= 2 ? command.actions : [];
+    const actions = command.kind === "plan" ? command.actions : [];
     this.#retiring = actions
       .flatMap((action) => (action.kind === "retire" ? (state.tasks.get(action.task) ?? []) : []))
       .filter(works);

@@ -24,6 +24,7 @@ function checkRegressions(): void {
   for (;;) {
     const regression = REGRESSIONS[Atomics.add(taken.regressions, 0, 1)];
     if (regression === undefined) return;
+    if (regression.options === null) continue;
     const { seed, problem } = run(regression.options, null);
     if (problem !== null)
       throw new Error(`regression, seed ${seed} (${regression.found}): ${problem}`);

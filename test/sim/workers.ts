@@ -55,7 +55,6 @@ export class Workers {
     const world = this.#world;
     const members = [...(this.#state()?.nodes.keys() ?? [])];
     if (!world.options.hasWorkers || members.length < 3) return false;
-    if ((this.#state()?.featureLevel ?? 0) < 3) return false;
     world.until(world.queue.nowMs + STORM_MS);
     const ids = this.#prng.shuffle(members).slice(2);
     const hosts = ids.flatMap((id) => world.hosts.get(id) ?? []);
@@ -91,7 +90,7 @@ export class Workers {
   }
 
   #setRole(node: NodeId, role: "member" | "worker"): void {
-    if ((this.#state()?.featureLevel ?? 0) < 3) return;
+    if (this.#state() === undefined) return;
     const world = this.#world;
     world.say(`${node} is to be a ${role}`);
     world.count(role === "worker" ? "demotion" : "promotion");

@@ -26,6 +26,7 @@ import { RareFaults } from "./rare-faults.ts";
 import type { HostWorld } from "./host-world.ts";
 import { SimHost } from "./host.ts";
 import { NO_WRITE } from "../../node/core/ports/disk.ts";
+import { FEATURE_LEVEL, OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 import { SimNetwork } from "./network.ts";
 import type { SimOptions } from "./options.ts";
 import { convergence } from "./convergence.ts";
@@ -210,7 +211,7 @@ export class SimWorld implements HostWorld {
     if (inputs.some(({ kind }) => kind === "tick" || kind === "container")) {
       checkOnce(this.hosts);
       this.#starts.check(this.hosts);
-      this.#data.check(this.hosts, this.options);
+      this.#data.check(this.hosts);
     }
     if (!this.faultsOn) return;
     this.#storm.watch(host);
@@ -241,8 +242,10 @@ export class SimWorld implements HostWorld {
   }
 
   #facts(n: number): NodeFacts {
-    const { mixedLevels, newestLevel, featureLevel: common } = this.options;
-    const featureLevel = mixedLevels ? this.#prng.between(1, newestLevel) : common;
+    const { mixedLevels, featureLevel: common } = this.options;
+    const featureLevel = mixedLevels
+      ? this.#prng.between(OLDEST_SHARED_LEVEL, FEATURE_LEVEL)
+      : common;
     return { ...factsOf(n), ...oldData(n, this.options), ...devicesOf(this.options), featureLevel };
   }
 
@@ -278,7 +281,7 @@ export class SimWorld implements HostWorld {
       const admitted = response?.kind === "ok" ? admission(response.body) : null;
       if (admitted === null || contact.node === null) {
         const isTooOld = response?.kind === "refused" && response.fault.code === "too-old";
-        if (isTooOld) host.facts = { ...host.facts, featureLevel: this.options.newestLevel };
+        if (isTooOld) host.facts = { ...host.facts, featureLevel: FEATURE_LEVEL };
         again();
         return;
       }
@@ -302,8 +305,8 @@ export class SimWorld implements HostWorld {
       this.#start(host);
     };
     const joinSecret = contact.node?.memberList.secrets.joinSecret ?? "";
-    const plain = { kind: "node-admit", node: host.id, facts: host.facts, joinSecret } as const;
-    const command = (contact.node?.featureLevel ?? 1) >= 2 ? { ...plain, guessed: [] } : plain;
+    const { id: node, facts } = host;
+    const command = { kind: "node-admit", node, facts, joinSecret, guessed: [] } as const;
     this.#joins += 1;
     const key = `join-${host.id}-${this.#joins}`;
     contact.request({ kind: "write", key, command }, 5_000, settle);
@@ -434,7 +437,7 @@ export class SimWorld implements HostWorld {
       return;
     }
     if (reason.code === "too-old") {
-      host.facts = { ...host.facts, featureLevel: this.options.newestLevel };
+      host.facts = { ...host.facts, featureLevel: FEATURE_LEVEL };
       this.crash(host, "too old");
       return;
     }
