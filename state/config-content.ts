@@ -1,11 +1,5 @@
 import { type Fault, fault } from "../lib/errors.ts";
-import {
-  CONFIG_NAME,
-  CONFIG_NAME_RULE,
-  isIngressName,
-  isLoginName,
-  isLevel3Name,
-} from "./names.ts";
+import { CONFIG_NAME, CONFIG_NAME_RULE, isLoginName } from "./names.ts";
 
 /* What a config or secret may contain. The CLI checks this too, without loading the schemas. */
 
@@ -41,20 +35,17 @@ export function contentBytes(kind: ConfigKind, data: string): number {
 }
 
 /**
- * Returns why the name or the content is not valid for any config, or null if both are valid. From
- * `featureLevel` 2 on, the names of the ingress are valid too.
+ * Returns why the name or the content is not valid for any config, or null if both are valid.
+ * `mayBeReserved`: the caller also accepts this name, which is one of orch's own.
  */
 export function checkConfig(
   kind: ConfigKind,
   name: string,
   data: string,
-  featureLevel = 1,
+  mayBeReserved = false,
 ): Fault | null {
   const details = { [kind]: name.slice(0, 100) };
-  const isReserved =
-    (kind === "secret" && isLoginName(name)) ||
-    (featureLevel >= 2 && isIngressName(name)) ||
-    (kind === "secret" && featureLevel >= 3 && isLevel3Name(name));
+  const isReserved = mayBeReserved || (kind === "secret" && isLoginName(name));
   if (!CONFIG_NAME.test(name) && !isReserved) {
     const message = `${titleOf(kind)} "${name.slice(0, 100)}": the name ${CONFIG_NAME_RULE}`;
     return fault("invalid", message, "Choose another name.", details);

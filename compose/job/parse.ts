@@ -95,7 +95,7 @@ export function parseDocument(
   options: DocumentOptions,
   earlier: Reading = newReading(),
 ): ParseOutcome {
-  const roles = demandableRoles(options.featureLevel ?? Infinity, options.hasWorkers ?? false);
+  const roles = demandableRoles(options.hasWorkers ?? false);
   const reading = { ...earlier, roles };
   const root: Field = { path: "", at: tree.at, tree };
   if (isNothing(root)) refuse(reading, root, `${options.file} is empty`, "Add services.");

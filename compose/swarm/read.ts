@@ -94,7 +94,7 @@ export function examineSpec(all: References, body: unknown, present: OldService 
     old: old?.spec ?? null,
   };
   // A role that was only spelled so far counts as new.
-  const stored = old?.spec.constraints.some(isOfRole) === true ? demandableRoles(3, true) : [];
+  const stored = old?.spec.constraints.some(isOfRole) === true ? demandableRoles(true) : [];
   const before = shown && translate(shown, { ...context, roles: stored });
   const after = translate(sent, { ...context, roles: [...stored, ...(all.roles?.() ?? [])] });
   // A service from a Compose file may already have what Swarm refuses, such as no image.

@@ -112,8 +112,6 @@ export interface Call<P = unknown, Q = unknown, B = unknown> {
   readonly lastEventId: EventPosition | null;
   /** The part of a command that has the client's stamp. Empty below feature level 3. */
   readonly stamped: { readonly stamp?: Stamp };
-  /** All headers as they arrived. Nothing in them has been checked. */
-  readonly rawHeaders: RawCall["headers"];
   readonly cluster: Cluster;
 }
 
@@ -206,7 +204,7 @@ function withHandler<D extends RouteDefinition>(
       const timeoutMs = common.timeout ?? headers.timeoutMs ?? DEFAULT_TIMEOUT_MS;
       const stale = common.consistency === "stale";
       const cluster = clusterOf(context.backend, timeoutMs, stale, token);
-      const parts = { route, params, query, body, bytes, ...headers, rawHeaders: raw.headers };
+      const parts = { route, params, query, body, bytes, ...headers };
       const stamped = stamp !== null && context.backend.featureLevel >= 3 ? { stamp } : {};
       return handler({ ...parts, stamped, cluster }, context);
     },

@@ -18,6 +18,7 @@ import { jobOfVolume } from "../indexes.ts";
 import { byService, type JobIndex } from "../jobs/service-index.ts";
 import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
 import { homePaths, nestedPaths } from "../jobs/home.ts";
+import { predates } from "../replay-rules.ts";
 
 /* What a token with the role `deploy` may do. See decision 0121. */
 
@@ -212,7 +213,7 @@ function refuseCopy(
   token: Deployer,
   { request }: CommandOf<"data-request">,
 ): Fault | null {
-  if (request.kind !== "copy" || state.featureLevel < 4)
+  if (request.kind !== "copy" || predates(state.featureLevel, "copies-by-token"))
     return roleFault(token, "make this change");
   const record = state.volumes.get(volumeKey(request.volume, request.slot));
   if (record !== undefined && coversJob(token, record.job, state.jobs))

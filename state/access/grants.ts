@@ -5,6 +5,7 @@ import { rangeText } from "../../lib/port-ranges.ts";
 import { type Route, routeName } from "../ingress/routes.ts";
 import { covers, isDomain, isWildcard } from "../names.ts";
 import { fitsPattern, type Token } from "../tokens.ts";
+import { predates } from "../replay-rules.ts";
 
 /* The syntax of grants, `KIND` or `KIND=VALUE`, and what each one permits. See decision 0121. */
 
@@ -81,7 +82,9 @@ function portsIn(text: string): readonly [first: number, last: number] | null {
 
 /** Returns why a text is no grant, or null if it is one. */
 export function grantFault(text: string, featureLevel = Infinity): Fault | null {
-  const kinds = keysOf(KINDS).filter((each) => featureLevel >= 4 || !LEVEL_4_GRANTS.includes(each));
+  const kinds = keysOf(KINDS).filter(
+    (each) => !predates(featureLevel, "site-grants") || !LEVEL_4_GRANTS.includes(each),
+  );
   const [, word, value] = /^([^=]*)(?:=(.*))?$/s.exec(text) ?? [];
   const name = kinds.find((each) => each === word);
   const refusal = (hint: string): Fault =>

@@ -19,6 +19,7 @@ import { byService, type JobIndex } from "../jobs/service-index.ts";
 import type { DataState } from "../data/records.ts";
 import { type Need, orSite, pathNeed } from "./grants.ts";
 import { asHomePath } from "../jobs/home.ts";
+import { predates } from "../replay-rules.ts";
 
 const TIME_ZONE_FILES: readonly string[] = ["/etc/localtime", "/etc/timezone"];
 
@@ -67,7 +68,7 @@ export class Neighbours {
     const [need, path] = [pathNeed(source, isReadOnly), asHomePath(this.job, source)];
     const isOfSite =
       path === null ? isReadOnly && TIME_ZONE_FILES.includes(source) : !this.#exposed.has(path);
-    return isOfSite && this.#state.featureLevel >= 4 ? orSite(need) : need;
+    return isOfSite && !predates(this.#state.featureLevel, "site-grants") ? orSite(need) : need;
   }
 
   ownsNetwork(key: string): boolean {

@@ -8,7 +8,7 @@ import { same } from "../equal.ts";
 import { type NodeId, slotName, taskId } from "../ids.ts";
 import { type Job, retryVersion } from "../jobs/job.ts";
 import { homeOfPrimary, isGentlyDrained, mayReturnTo } from "../tasks/maintenance.ts";
-import { LATE_ROLLOUT_LEVEL, needsRollout } from "../jobs/old-tasks.ts";
+import { needsRollout } from "../jobs/old-tasks.ts";
 import { inheritedCutOff } from "../jobs/unfinished-data.ts";
 import { hasForerunner } from "../jobs/heirs.ts";
 import { ingressHost } from "../overlay/membership.ts";
@@ -38,6 +38,7 @@ import { holdOn, isReplicaSet } from "../data/disruption.ts";
 import { mayRun, hasRoom, isWanted } from "./tasks/fit.ts";
 import { awaitedSnapshots } from "../job-snapshots/snapshots.ts";
 import { makeDue } from "./data/snapshot-requests.ts";
+import { predates } from "../replay-rules.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -146,7 +147,8 @@ function isSuperseded(tables: Tables, task: Task, reason: ActionOf<"stop">["reas
   if (reason.code !== "outdated") return false;
   const job = tables.data.jobs.get(task.job);
   if (job === undefined) return false;
-  if (tables.cluster.featureLevel >= LATE_ROLLOUT_LEVEL && needsRollout(job, task)) return true;
+  if (!predates(tables.cluster.featureLevel, "late-rollouts") && needsRollout(job, task))
+    return true;
   if (job.version <= reason.version) return false;
   return job.spec.services.some((each) => each.name === task.service && isReplicaSet(each));
 }
@@ -242,7 +244,7 @@ function versionFor(
     if (slot.some((task) => isLive(task) && !isSuccessor(task) && !outlastsRun(tables, task)))
       return null;
     const next = versionAfter(job, service, last);
-    if (tables.cluster.featureLevel < 2) return next;
+    if (predates(tables.cluster.featureLevel, "move-trials")) return next;
     // A move is on trial even if a paused rollout keeps the slot at its old version.
     if ((next.trial ?? last?.movedFrom) !== undefined)
       return { ...next, trial: "alone", ...openMove(last) };
@@ -298,7 +300,10 @@ export function markMoving(
   const next = reason === null ? unmarked : { ...marked, moving: reason };
   tables.putTask({ ...next, modifiedIndex: change.index }, change, reason ?? "stays on its node");
   const isFirstMark = moving === null && reason?.code === "moves";
-  const left = isFirstMark && tables.cluster.featureLevel >= 2 ? anonymousData(task) : null;
+  const left =
+    isFirstMark && !predates(tables.cluster.featureLevel, "anonymous-data-warning")
+      ? anonymousData(task)
+      : null;
   if (
     left !== null &&
     !staysWithAnonymous(tables, task) &&

@@ -13,6 +13,7 @@ import {
 } from "../receivers.ts";
 import { receiverSettingsSchema } from "../schemas/receiver.ts";
 import { blank, type Change, type Tables } from "../tables/tables.ts";
+import { predates } from "../replay-rules.ts";
 
 const FRESH = {
   mutedUntilMs: 0,
@@ -29,7 +30,8 @@ export function withReceiver(
   command: CommandOf<"secret-put" | "secret-restore" | "secret-remove">,
   apply: () => Outcome,
 ): Outcome {
-  if (tables.cluster.featureLevel < 3 || !isReceiverName(command.name)) return apply();
+  if (predates(tables.cluster.featureLevel, "reserved-secrets") || !isReceiverName(command.name))
+    return apply();
   const [name, { rows }] = [command.name.slice(RECEIVER_PREFIX.length), tables.receivers];
   if (command.kind === "secret-remove") {
     const outcome = rows.has(name) ? apply() : noSuchReceiver(tables, name);

@@ -14,6 +14,7 @@ import {
   type Part,
   type VolumeParts,
 } from "./records.ts";
+import { predates } from "../replay-rules.ts";
 
 /** The data on one node that must stay together, because services share it. */
 export interface Dataset {
@@ -30,7 +31,9 @@ export function datasetOf(state: DataState, first: VolumeRecord): Dataset {
   // All slots of a name have the same users, so each name is visited once.
   const names = new Set([first.name]);
   // A move also takes the jobs that share a path. At all other times, each has its own dataset.
-  for (const operation of state.featureLevel < 4 ? [] : operationsOn(state, [first]))
+  for (const operation of predates(state.featureLevel, "shared-paths")
+    ? []
+    : operationsOn(state, [first]))
     if (operation.request.kind === "move" && isOpen(operation))
       for (const { name } of operation.volumes) names.add(name);
   const records = new Set([first]);

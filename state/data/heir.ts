@@ -2,6 +2,7 @@ import type { NodeId } from "../ids.ts";
 import { slotOfNode } from "../services/slots.ts";
 import { engineKey, lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
+import { predates } from "../replay-rules.ts";
 
 /*
  * Recognizes a machine that has joined again as a new node. Its engine id is not enough, because
@@ -29,7 +30,7 @@ export function withSameEngineId(
 export function heirOf({ nodes, featureLevel }: Members, node: NodeRecord): NodeRecord | undefined {
   if (node.liveness !== "down") return undefined;
   const others = withSameEngineId(nodes.values(), node);
-  if (featureLevel < SUCCESSION_LEVEL)
+  if (predates(featureLevel, "succession"))
     return others.find(({ joinedAtMs }) => others.length === 1 && joinedAtMs >= node.livenessAtMs);
   let last: NodeRecord | undefined;
   for (const next of [node, ...others].toSorted((a, b) => slotOfNode(a) - slotOfNode(b))) {
@@ -58,6 +59,6 @@ export function mayFindDataOf(
   if (old?.liveness !== "down" || node.engineId === null || node.engineId !== data.engineId)
     return false;
   if (data.name.includes("/") || node.volumes?.includes(data.name) === true) return true;
-  if (members.featureLevel < SUCCESSION_LEVEL || lacksVolume(node, data.name)) return false;
+  if (predates(members.featureLevel, "succession") || lacksVolume(node, data.name)) return false;
   return heirOf(members, old) === node;
 }

@@ -15,7 +15,6 @@ import {
   isTakeover,
   type KeptData,
   keyOf,
-  LINEAGE_LEVEL,
   openOperations,
   type OrderOf,
   WORK,
@@ -119,7 +118,7 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
   const records = recordsOf(state, operation);
   const reading = {
     ...order,
-    ...(state.featureLevel >= LINEAGE_LEVEL && { expected: expectationOf(records) }),
+    expected: expectationOf(records),
     ...(operation.isSpare && { isSpare: operation.isSpare }),
   };
   if (from !== null && node === source && request.kind !== "snapshot")
@@ -171,7 +170,7 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
   if (target === undefined) return null;
   if (request.kind === "restore")
     return { ...order, ...ahead, kind: "download", target, snapshot: request.snapshot };
-  const extra = state.featureLevel >= 4 && isExtra(operation, target) && { isExtra: true as const };
+  const extra = isExtra(operation, target) && { isExtra: true as const };
   return { ...order, ...uploadOf(state, operation, node), ...extra, kind: "upload", target };
 }
 

@@ -9,6 +9,7 @@ import { type Dataset, datasetOf } from "./dataset.ts";
 import { parentsOf } from "./groups.ts";
 import { isHostFolder, pathOf, settingsOf, usesOf } from "./protection.ts";
 import type { DataState } from "./records.ts";
+import { predates } from "../replay-rules.ts";
 
 /* Each job has its own record of a path, so only the paths show which jobs use the same files. */
 
@@ -35,7 +36,7 @@ function sharersOf(state: DataState, record: VolumeRecord): readonly VolumeRecor
  * mounts a folder further up nor a common /var/log ties two jobs together.
  */
 export function carries(state: DataState, outer: VolumeRecord, inner: VolumeRecord): boolean {
-  if (state.featureLevel < 4 || !hasFilesOf(outer, inner)) return false;
+  if (predates(state.featureLevel, "shared-paths") || !hasFilesOf(outer, inner)) return false;
   if ((!outer.isUsed && outer.cause === undefined) || isHostFolder(state, outer)) return false;
   // These two settings are how a file says that a path holds no data.
   const settings = settingsOf(state, outer);

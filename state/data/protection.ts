@@ -10,6 +10,7 @@ import {
 } from "../tasks/volume.ts";
 import type { DataState } from "./records.ts";
 import { isDenied } from "./clones.ts";
+import { predates } from "../replay-rules.ts";
 
 export type Setting = NonNullable<ServiceSpec["protection"]>[number];
 
@@ -84,13 +85,16 @@ export function isCopyable(mount: VolumeSpec): boolean {
 /** A mount's own setting overrides that of its job, which does not cover absolute paths. */
 export function settingOf(
   { service, mount, target }: Omit<Use, "job">,
-  featureLevel: number,
+  featureLevel = Infinity,
 ): Setting | null {
   const { protection = [] } = service;
   if (mount !== undefined && !isCopyable(mount)) return null;
   const own = protection.find((each) => each.target === target);
   if (own === undefined && mount?.kind === "bind" && mount.relative === undefined) return null;
-  const around = mount === undefined && featureLevel >= 4 ? settingAround(service, target) : {};
+  const around =
+    mount === undefined && !predates(featureLevel, "inherited-protection")
+      ? settingAround(service, target)
+      : {};
   return { target, ...protection.find((each) => each.target === null), ...around, ...own };
 }
 

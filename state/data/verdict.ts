@@ -34,6 +34,7 @@ import { holdOn, holdText } from "./disruption.ts";
 import { isReplicated } from "./replicas.ts";
 import { breakFault } from "./lineage.ts";
 import { spanInWords } from "../../lib/data-words.ts";
+import { predates } from "../replay-rules.ts";
 
 /*
  * Decides whether an operation may leave its phase. `apply` asks again, because the state may have
@@ -391,7 +392,7 @@ function isBusy({ spec, trial, state }: Task): boolean {
 
 /** A step needs its job's database, also if it mounts no data. It may wait for one that is down. */
 function migrationAmong(state: DataState, tasks: readonly Task[]): Task | undefined {
-  if (state.featureLevel < 4) return undefined;
+  if (predates(state.featureLevel, "waiting-for-steps")) return undefined;
   return [...new Set(tasks.filter(isUp).map(({ job }) => job))]
     .flatMap((job) => state.tasksOfJob(job))
     .find((task) => isUp(task) && isBegunStep(state.jobs.get(task.job), task));

@@ -18,8 +18,8 @@ export function settingsIn(base64url: string): IngressSettings | null {
 }
 
 /** Reads the domain from the config of the page. Null if it is missing or not valid. */
-export function pageIn(base64url: string | undefined, featureLevel: number): string | null {
-  if (base64url === undefined || featureLevel < 4) return null;
+export function pageIn(base64url: string | undefined): string | null {
+  if (base64url === undefined) return null;
   return contentIn(base64url, publishedPageSchema)?.domain ?? null;
 }
 

@@ -14,6 +14,7 @@ import { accept } from "../collections/snapshot-error.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Table, TableDescriptor } from "../collections/table.ts";
 import { listChange } from "../../lib/list-change.ts";
+import { predates } from "../replay-rules.ts";
 
 /** How many versions a job keeps, with its present one. */
 export const MAX_VERSIONS = 50;
@@ -258,7 +259,7 @@ export class JobHistory {
 
   /** From feature level 3 on, the hash gets only the versions that have changed, and the count. */
   #store(row: Row): void {
-    if (this.#cluster.featureLevel < 3) return this.#table.put(row);
+    if (predates(this.#cluster.featureLevel, "partial-hashes")) return this.#table.put(row);
     const { come } = listChange(this.of(row.job), row.versions);
     this.#table.put(
       row,

@@ -30,16 +30,13 @@ export const DEFAULT_DATACENTER = "dc1";
 
 /**
  * Whether a node had the name `wanted` in its own settings. The cluster may have added a number to
- * make the name unique, and a user may have renamed the node since. At feature level 1 the record
- * does not say who added a number, so this function assumes that the cluster did.
+ * make the name unique, and a user may have renamed the node since.
  */
 export function isOwnName(
   { name, declaredName = name }: Pick<NodeRecord, "name" | "declaredName">,
   wanted: string,
-  featureLevel: number,
 ): boolean {
-  if (featureLevel >= 2) return declaredName === wanted;
-  return declaredName.startsWith(wanted) && /^(?:-\d+)?$/.test(declaredName.slice(wanted.length));
+  return declaredName === wanted;
 }
 
 /**

@@ -2,7 +2,6 @@ import { z } from "zod";
 import { BASE64URL, MAX_CONFIG_BYTES, SEAL_BYTES } from "../config-content.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema, nodeIdSchema } from "./ids.ts";
-import { since } from "./levels.ts";
 import { keySchema, textSchema } from "./text.ts";
 import { rangeSchema } from "./overlay/overlay.ts";
 import { storedNameSchema, nameSchema } from "./services/service.ts";
@@ -20,12 +19,9 @@ export const clusterRecordSchema = z.object({
   clusterId: z.string(),
   joinSecret: z.string(),
   /** The last replacement of the member secret. The first secret is only in the identities. */
-  renewal: since(
-    3,
-    z.object({ memberSecret: z.string(), index: countSchema, atMs: countSchema }).optional(),
-  ),
+  renewal: z.object({ memberSecret: z.string(), index: countSchema, atMs: countSchema }).optional(),
   /** The last nodes that were removed. One that was off is told so when it proves its key. */
-  removedNodes: since(3, z.array(nodeIdSchema).optional()),
+  removedNodes: z.array(nodeIdSchema).optional(),
   overlayRange: rangeSchema,
   /** The log index of the last command that was applied. */
   lastIndex: countSchema,
@@ -47,11 +43,11 @@ export const clusterRecordSchema = z.object({
   /** The log index at which the mass-failure hold was last released, or 0 if it never was. */
   holdReleasedIndex: countSchema,
   /** No log holder keeps the entries up to this index. Absent if none must go. */
-  purgedIndex: since(3, countSchema.optional()),
+  purgedIndex: countSchema.optional(),
   /** What is done about degraded nodes. Absent means `treat`. */
-  degradedPolicy: since(4, degradedPolicySchema.optional()),
+  degradedPolicy: degradedPolicySchema.optional(),
   /** Absent until a key is replaced. */
-  keys: since(3, keysSchema.optional()),
+  keys: keysSchema.optional(),
   /** The time of the last command, by the cluster clock. */
   timeMs: countSchema,
   /** The offset that converts a time of the cluster clock to the date that people see. */

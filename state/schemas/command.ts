@@ -15,7 +15,6 @@ import {
   restoredVersionSchema,
 } from "./jobs/job.ts";
 import { releaseAnswersSchema } from "./ingress/answers.ts";
-import { since } from "./levels.ts";
 import { moveFailureSchema } from "./tasks/move.ts";
 import {
   addressesSchema,
@@ -85,7 +84,7 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     rejections: countSchema,
     /** Set if the task starts while `previous` still runs. */
     isSuccessor: z.literal(true).optional(),
-    isCheck: since(2, z.literal(true).optional()),
+    isCheck: z.literal(true).optional(),
     decision: decisionOrTieSchema.optional(),
     node: nodeIdSchema.nullable(),
     ports: z.array(taskPortSchema),
@@ -123,10 +122,7 @@ export const planActionSchema = z.discriminatedUnion("kind", [
    */
   z.object({ kind: z.literal("move"), task: taskIdSchema, reason: reasonSchema.nullable() }),
   /** Records that this replacement of a moving task cannot run. */
-  since(
-    2,
-    z.object({ kind: z.literal("move-failed"), task: taskIdSchema, failure: moveFailureSchema }),
-  ),
+  z.object({ kind: z.literal("move-failed"), task: taskIdSchema, failure: moveFailureSchema }),
   /** Lets a task on trial count, unless it has restarted, and stops the task that it replaces. */
   z.object({
     kind: z.literal("promote"),
@@ -148,25 +144,17 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     service: text,
     version: countSchema,
     slots: countSchema,
-    step: z.union([
-      z.enum(["done", "pause"]),
-      since(4, z.literal("begin")),
-      rolloutFailureSchema,
-      since(4, releaseAnswersSchema),
-    ]),
+    step: z.union([z.enum(["done", "pause", "begin"]), rolloutFailureSchema, releaseAnswersSchema]),
   }),
-  since(
-    3,
-    z.object({
-      kind: z.literal("canary"),
-      job: text,
-      service: text,
-      version: countSchema,
-      canary: canarySchema,
-    }),
-  ),
+  z.object({
+    kind: z.literal("canary"),
+    job: text,
+    service: text,
+    version: countSchema,
+    canary: canarySchema,
+  }),
   /** Records that a step has failed for good, and fails the rollouts that wait for it. */
-  since(3, z.object({ kind: z.literal("step-failed"), job: text, failure: stepFailureSchema })),
+  z.object({ kind: z.literal("step-failed"), job: text, failure: stepFailureSchema }),
   /** Gives up a task whose engine has stopped answering, so that its slot gets another one. */
   z.object({ kind: z.literal("lose"), task: taskIdSchema, reason: reasonSchema }),
   /** Lets a task start, because the services that it depends on are ready. */
@@ -174,7 +162,7 @@ export const planActionSchema = z.discriminatedUnion("kind", [
   /** Removes the record of an ended task that no later decision needs. */
   z.object({ kind: z.literal("forget"), task: taskIdSchema }),
   /** Removes the job of a one-off command, if it still has this `modifiedIndex`. */
-  since(2, z.object({ kind: z.literal("expire"), job: text, jobIndex: countSchema })),
+  z.object({ kind: z.literal("expire"), job: text, jobIndex: countSchema }),
 ]);
 
 /**
@@ -190,10 +178,10 @@ export const jobPutSchema = z.object({
   origin: originSchema.nullable(),
   isNameGuessed: z.boolean(),
   /** The services to deploy. The job's other services stay as they are. */
-  only: since(3, z.array(text.max(256)).min(1).optional()),
+  only: z.array(text.max(256)).min(1).optional(),
   images: z.array(resolvedImageSchema).optional(),
   paths: foundPathsSchema,
-  compose: since(4, composeFindingsSchema.optional()),
+  compose: composeFindingsSchema.optional(),
   contents,
   stamp,
 });
@@ -242,8 +230,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     /** Where the job's data was when the backup was made. */
     volumes: z.array(volumeRecordSchema).optional(),
     /** Set if the job comes back isolated, and may do only this. */
-    isolation: since(4, isolationSchema.optional()),
-    confinement: since(4, confinementSchema.optional()),
+    isolation: isolationSchema.optional(),
+    confinement: confinementSchema.optional(),
     contents,
     stamp,
   }),
@@ -282,7 +270,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     ifNetworks: z.array(text).optional(),
     images: z.array(resolvedImageSchema).optional(),
     /** The secret with the client's login to the registry. It is stored only with the service. */
-    login: since(2, z.object({ name: put.name, data: put.data }).optional()),
+    login: z.object({ name: put.name, data: put.data }).optional(),
     paths: foundPathsSchema,
   }),
   /** Returns to the previous spec in the record of a service. */
@@ -315,7 +303,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   z.object({
     kind: z.literal("volume-forget"),
     /** If set, the volumes of this name that were found on other nodes become outdated data. */
-    ignoreFound: since(3, z.literal(true).optional()),
+    ignoreFound: z.literal(true).optional(),
     volume: text,
     slot: slotNumber.nullable(),
   }),
@@ -324,16 +312,13 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   ...dataUserCommands,
   ...cloneUserCommands,
   /** Only the manager's node sends this, because it can seal the secrets under the new name. */
-  since(
-    4,
-    z.object({
-      kind: z.literal("clone-create"),
-      plan: clonePlanSchema,
-      spec: jobSpecSchema,
-      contents,
-      stamp,
-    }),
-  ),
+  z.object({
+    kind: z.literal("clone-create"),
+    plan: clonePlanSchema,
+    spec: jobSpecSchema,
+    contents,
+    stamp,
+  }),
   ...receiverUserCommands,
   keyRotateSchema,
   ...tokenUserCommands,
@@ -364,7 +349,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
    */
   z.object({ kind: z.literal("join-secret-put"), joinSecret: text }),
   /** Replaces the member secret. The manager draws the new one, so that no client sees it. */
-  since(3, z.object({ kind: z.literal("member-secret-renew") })),
+  z.object({ kind: z.literal("member-secret-renew") }),
   /**
    * Admits a node that joins, or rejoins after losing its log. In both cases it gets a new raft id.
    * `joinSecret` is the secret that the node proved it knows. The cluster may have replaced that
@@ -376,38 +361,32 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     facts: nodeFactsSchema,
     joinSecret: text,
     /** Those of the addresses in `facts` that were guessed from the source of the connection. */
-    guessed: since(2, addressesSchema.optional()),
+    guessed: addressesSchema.optional(),
     /** The node that ran on this machine before it was reinstalled. The manager sets this. */
-    replaces: since(2, nodeIdSchema.optional()),
+    replaces: nodeIdSchema.optional(),
     /** Set if the node has proved only the secret for workers. */
-    role: since(3, z.literal("worker").optional()),
+    role: z.literal("worker").optional(),
   }),
   /** Promotes a node to a full member, or demotes it to a worker. */
-  since(
-    3,
-    z.object({
-      kind: z.literal("node-role"),
-      node: text.brand<"node">(),
-      role: roleSchema,
-      /** Also demotes a node that would stop serving visitors. */
-      force: z.boolean().optional(),
-    }),
-  ),
-  since(
-    2,
-    z.object({
-      kind: z.literal("node-rename"),
-      node: text.brand<"node">(),
-      name: nodeFactsSchema.shape.name,
-    }),
-  ),
+  z.object({
+    kind: z.literal("node-role"),
+    node: text.brand<"node">(),
+    role: roleSchema,
+    /** Also demotes a node that would stop serving visitors. */
+    force: z.boolean().optional(),
+  }),
+  z.object({
+    kind: z.literal("node-rename"),
+    node: text.brand<"node">(),
+    name: nodeFactsSchema.shape.name,
+  }),
   /** Cordons or drains a node, or ends both. `forced` also stops the tasks that cannot move. */
   z.object({
     kind: z.literal("node-availability"),
     node: text.brand<"node">(),
     availability,
     /** Also moves all data. The `version` of the outcome is then the `index` of the new moves. */
-    withData: since(3, z.literal(true).optional()),
+    withData: z.literal(true).optional(),
   }),
   labelChangeSchema.extend({ kind: z.literal("node-labels"), node: text.brand<"node">() }),
   /** Does both at once, if the node's `editIndex` is still `ifIndex`. Null changes nothing. */
@@ -418,17 +397,14 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     labels: labelChangeSchema.shape.labels,
     availability: availability.nullable(),
     title: nodeTitleSchema,
-    role: since(3, roleSchema.optional()),
+    role: roleSchema.optional(),
   }),
   /** Reboots the machines of these nodes, one after the other. */
-  since(
-    3,
-    rebootTermsSchema.extend({
-      kind: z.literal("nodes-reboot"),
-      nodes: z.array(text.brand<"node">()),
-    }),
-  ),
-  since(3, z.object({ kind: z.literal("reboot-cancel") })),
+  rebootTermsSchema.extend({
+    kind: z.literal("nodes-reboot"),
+    nodes: z.array(text.brand<"node">()),
+  }),
+  z.object({ kind: z.literal("reboot-cancel") }),
   /** Moves these tasks to emptier nodes. Tasks that have ended or may not move are skipped. */
   z.object({ kind: z.literal("rebalance"), tasks: z.array(text.brand<"task">()) }),
   /**
@@ -446,23 +422,20 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
    * longer cause a hold.
    */
   z.object({ kind: z.literal("hold-release") }),
-  since(4, z.object({ kind: z.literal("degraded-policy"), policy: degradedPolicySchema })),
+  z.object({ kind: z.literal("degraded-policy"), policy: degradedPolicySchema }),
   /** Creates the job `name`, which runs one command like a task of another job's service. */
-  since(
-    2,
-    z.object({
-      kind: z.literal("one-off-create"),
-      name: nameSchema,
-      job: text,
-      service: text,
-      wish: oneOffWishSchema,
-    }),
-  ),
-  since(2, z.object({ kind: z.literal("one-off-start"), task: text.brand<"task">() })),
+  z.object({
+    kind: z.literal("one-off-create"),
+    name: nameSchema,
+    job: text,
+    service: text,
+    wish: oneOffWishSchema,
+  }),
+  z.object({ kind: z.literal("one-off-start"), task: text.brand<"task">() }),
   /** Ends the wait of a job's canaries, or of that of one service. */
-  since(3, z.object({ kind: z.literal("job-promote"), job: text, service: text.nullable() })),
+  z.object({ kind: z.literal("job-promote"), job: text, service: text.nullable() }),
   /** Makes the next run of a service with a schedule due now. */
-  since(2, z.object({ kind: z.literal("job-trigger"), job: text, service: text })),
+  z.object({ kind: z.literal("job-trigger"), job: text, service: text }),
 ]);
 
 /**
@@ -490,7 +463,7 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     joinSecret: text,
     node: nodeIdSchema,
     /** Set if the node lacks the sealing key that the state names, and has created another. */
-    isKeyLost: since(3, z.literal(true).optional()),
+    isKeyLost: z.literal(true).optional(),
   }),
   /**
    * Raises the feature level of the cluster to one that every member supports. See
@@ -507,56 +480,44 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     /** If the node is `down`: a text for users that says what was observed. */
     reason: text,
     /** Those of `stillRunning` that are not known to work. */
-    unready: since(4, z.array(taskIdSchema).optional()),
+    unready: z.array(taskIdSchema).optional(),
     /** Set if the node returns with symptoms, so that its tasks displace no healthy ones. */
-    looksSick: since(4, z.literal(true).optional()),
+    looksSick: z.literal(true).optional(),
   }),
-  since(
-    4,
-    z.object({
-      kind: z.literal("node-degradation"),
-      node: nodeIdSchema,
-      degradation: degradationSchema,
-    }),
-  ),
+  z.object({
+    kind: z.literal("node-degradation"),
+    node: nodeIdSchema,
+    degradation: degradationSchema,
+  }),
   /** A node that is being demoted no longer holds the log. */
-  since(3, z.object({ kind: z.literal("node-demoted"), node: nodeIdSchema })),
+  z.object({ kind: z.literal("node-demoted"), node: nodeIdSchema }),
   /** These tasks may get a restart lease. The outcome's `version` is its index. */
-  since(4, z.object({ kind: z.literal("restart-lease"), tasks: z.array(taskIdSchema) })),
+  z.object({ kind: z.literal("restart-lease"), tasks: z.array(taskIdSchema) }),
   /** The restart lease of this index has surely ended. */
-  since(
-    4,
-    z.object({
-      kind: z.literal("restart-lease-end"),
-      tasks: z.array(taskIdSchema),
-      index: countSchema,
-    }),
-  ),
+  z.object({
+    kind: z.literal("restart-lease-end"),
+    tasks: z.array(taskIdSchema),
+    index: countSchema,
+  }),
   /** A node that shuts down has waited long enough for moves, and may stop its other tasks. */
-  since(3, z.object({ kind: z.literal("node-handed-over"), node: nodeIdSchema })),
-  since(
-    3,
-    z.object({
-      kind: z.literal("reboot-step"),
-      node: nodeIdSchema,
-      index: countSchema,
-      step: rebootStepSchema,
-    }),
-  ),
+  z.object({ kind: z.literal("node-handed-over"), node: nodeIdSchema }),
+  z.object({
+    kind: z.literal("reboot-step"),
+    node: nodeIdSchema,
+    index: countSchema,
+    step: rebootStepSchema,
+  }),
   /** The outcome of the deployment that began at `index`. No failure means a success. */
-  since(
-    3,
-    z.object({
-      kind: z.literal("deployment-end"),
-      job: text,
-      index: countSchema,
-      jobIndex: countSchema,
-      failure: deploymentFailureSchema.nullable(),
-    }),
-  ),
+  z.object({
+    kind: z.literal("deployment-end"),
+    job: text,
+    index: countSchema,
+    jobIndex: countSchema,
+    failure: deploymentFailureSchema.nullable(),
+  }),
   ...dataOwnCommands,
   cloneStepSchema,
-  since(4, takeOverStepSchema),
+  takeOverStepSchema,
   notifyCommandSchema,
   sealingStepSchema,
   /** The actions that the scheduler planned in one pass. */

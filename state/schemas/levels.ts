@@ -20,7 +20,7 @@ const HIGHEST: WeakMap<Schema, number> = new WeakMap();
 
 /**
  * Declares that a field or a command came with this feature level. For a new value or a looser
- * bound, add an alternative: `old.or(since(2, z.literal("new")))`. Call this last, because methods
+ * bound, add an alternative: `old.or(since(5, z.literal("new")))`. Call this last, because methods
  * such as `max` return a schema without the declaration.
  */
 export function since<S extends z.ZodType>(level: number, schema: S): S {
@@ -29,6 +29,7 @@ export function since<S extends z.ZodType>(level: number, schema: S): S {
   return declared;
 }
 
+/** A part without a declaration came with level 4 or earlier, so every node knows it. */
 export function declaredLevel(schema: Schema): number {
   return DECLARED.get(schema) ?? 1;
 }

@@ -3,7 +3,6 @@ import { dataOrderSchema, dataReportSchema, watchSchema } from "./data/order.ts"
 import { changeSchema } from "./data-of.ts";
 import { assignmentSchema, taskReportSchema } from "./tasks/task.ts";
 import { countSchema, nodeIdSchema, raftIdSchema, taskIdSchema } from "./ids.ts";
-import { since } from "./levels.ts";
 import {
   addressesSchema,
   figureSchema,
@@ -59,7 +58,7 @@ export const memberSchema = z.object({
   holdsLog: z.boolean(),
   votes: z.boolean(),
   /** Set if the node is confined to its own tasks. Absent for a full member. */
-  isWorker: since(3, z.literal(true).optional()),
+  isWorker: z.literal(true).optional(),
 });
 
 const memberDelta = z.object({
@@ -90,7 +89,7 @@ const outcome = z.discriminatedUnion("kind", [
 
 const reports = z.array(taskReportSchema);
 /** Absent while all is well. */
-const symptoms = since(4, symptomsSchema.optional());
+const symptoms = symptomsSchema.optional();
 const session = count;
 const diskPosition = z.object({ start: count, write: count });
 
@@ -100,19 +99,19 @@ export const messageSchema = z.discriminatedUnion("kind", [
     kind: z.literal("probe"),
     n: count,
     /** Set if answers on this link come late, so that the receiver measures it too. */
-    isInDoubt: since(4, z.literal(true).optional()),
+    isInDoubt: z.literal(true).optional(),
   }),
   z.object({
     kind: z.literal("probe-reply"),
     n: count,
     /** Set if the sender's start or work may have delayed the answer, or traffic fills its link. */
-    busyWith: since(4, z.enum(["start", "work", "traffic"]).optional()),
+    busyWith: z.enum(["start", "work", "traffic"]).optional(),
   }),
   /** An observer that doesn't hear its subject asks the receiver to probe it. */
   z.object({ kind: z.literal("probe-indirect"), n: count, subject: nodeRef }),
   z.object({ kind: z.literal("probe-indirect-reply"), n: count, there: z.boolean() }),
   /** The sender's process ends now and starts again at once. The message goes to log holders. */
-  since(2, z.object({ kind: z.literal("restarting") })),
+  z.object({ kind: z.literal("restarting") }),
   /** Whether the sender, a log holder, fails to dial the receiver. */
   z.object({ kind: z.literal("undialable"), undialable: z.boolean() }),
   /** All current suspicions of the sender. The message goes to every log holder. */
@@ -157,12 +156,9 @@ export const messageSchema = z.discriminatedUnion("kind", [
    */
   z.object({ kind: z.literal("session-removed"), session, left: z.boolean() }),
   /** `base`: the hash of an edition that the sender has. */
-  since(3, z.object({ kind: z.literal("edition-request"), hash: text, base: text.nullable() })),
+  z.object({ kind: z.literal("edition-request"), hash: text, base: text.nullable() }),
   /** The edition, or its difference from the base. Null: the sender does not have it. */
-  since(
-    3,
-    z.object({ kind: z.literal("edition-reply"), hash: text, members: memberDelta.nullable() }),
-  ),
+  z.object({ kind: z.literal("edition-reply"), hash: text, members: memberDelta.nullable() }),
   /** The hash of a log holder's state at a log index. The manager compares it with its own. */
   z.object({ kind: z.literal("state-mark"), index: count, hash: text }),
   /** The receiver's state at that index differs from that of the other nodes, so it must stop. */
@@ -177,15 +173,15 @@ export const messageSchema = z.discriminatedUnion("kind", [
     tasks: changeSchema(assignmentSchema, taskIdSchema).optional(),
     overlay: overlayUpdateSchema.optional(),
     /** All orders but watches. Absent if they are unchanged, or if a full update has none. */
-    data: since(3, z.array(dataOrderSchema).optional()),
+    data: z.array(dataOrderSchema).optional(),
     /** The standing orders, by their ids. A full update replaces them all. */
-    watches: since(4, changeSchema(watchSchema, text).optional()),
+    watches: changeSchema(watchSchema, text).optional(),
     /** Absent until the cluster replaces a key. */
-    keys: since(3, keyOrdersSchema.optional()),
+    keys: keyOrdersSchema.optional(),
     /** Tells the node to reboot its machine, if this is still the id of its boot. */
-    rebootOf: since(3, text.optional()),
+    rebootOf: text.optional(),
     /** Set during a shutdown, once the manager has stopped moving this node's tasks. */
-    isHandedOver: since(3, z.literal(true).optional()),
+    isHandedOver: z.literal(true).optional(),
     /** The log index that the manager has applied. */
     index: count,
     /** A node without the log learns the cluster's level only from here. */
@@ -194,13 +190,13 @@ export const messageSchema = z.discriminatedUnion("kind", [
      * The changes of the member list; null if there are none. In a full update, they are relative
      * to the list with which the session was opened, and otherwise to the last changes.
      */
-    members: memberDelta.extend({ excerpt: since(3, excerpt.optional()) }).nullable(),
+    members: memberDelta.extend({ excerpt: excerpt.optional() }).nullable(),
     /** Empty for a worker. Like the next two, it counts only in an update with `members`. */
     joinSecret: text,
     /** Only for a full member. */
-    memberSecret: since(3, text.optional()),
+    memberSecret: text.optional(),
     /** Only for a worker. */
-    memberKey: since(3, text.optional()),
+    memberKey: text.optional(),
   }),
   z.object({
     kind: z.literal("session-beat"),
@@ -211,11 +207,11 @@ export const messageSchema = z.discriminatedUnion("kind", [
     /** The number of the last update whose overlay rows are in the kernel. */
     overlaySeq: count.optional(),
     /** The latest report of each order that the worker has. Absent if there are none. */
-    data: since(3, z.array(dataReportSchema).optional()),
+    data: z.array(dataReportSchema).optional(),
     /** The number of the worker's request for a lease; null if it needs none. */
     lease: count.nullable(),
     /** Set while a node that is about to restart waits for the restart lease. */
-    isRestarting: since(4, z.literal(true).optional()),
+    isRestarting: z.literal(true).optional(),
     symptoms,
   }),
   /** Grants the request with this number. The lease lasts LEASE_MS from the time of the request. */
@@ -224,7 +220,7 @@ export const messageSchema = z.discriminatedUnion("kind", [
     session,
     lease: count,
     /** If present, the lease lasts RESTART_LEASE_MS, but only keeps these tasks running. */
-    restartTasks: since(4, z.array(taskIdSchema).optional()),
+    restartTasks: z.array(taskIdSchema).optional(),
   }),
   /** The log index that the manager has applied, the cluster clock, and its date. */
   z.object({

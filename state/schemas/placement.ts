@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { isPlain } from "../../lib/plain.ts";
 import { LABEL_KEY } from "../names.ts";
-import { since } from "./levels.ts";
 
 export const MAX_CONSTRAINTS = 100;
 export const MAX_PREFERENCES = 8;
@@ -37,7 +36,7 @@ const affinitySchema = constraintSchema.extend({
 /** The fields of a service that say where its tasks should run. */
 export const placementFields = {
   /** A node gets tasks of the service only if it meets all constraints. */
-  constraints: z.array(constraintSchema.or(since(3, roleConstraintSchema))).max(MAX_CONSTRAINTS),
+  constraints: z.array(constraintSchema.or(roleConstraintSchema)).max(MAX_CONSTRAINTS),
   /** The most tasks of the service that one node may have. Absent if there is no limit. */
   maxPerNode: z.int().min(1).optional(),
   /** Tasks spread evenly over the values of the first attribute, and within each over the next. */

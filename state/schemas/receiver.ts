@@ -2,7 +2,6 @@ import { z } from "zod";
 import { RECEIVER_KINDS } from "../names.ts";
 import { deploymentFailureSchema } from "./jobs/deployment.ts";
 import { countSchema } from "./ids.ts";
-import { since } from "./levels.ts";
 
 const text = z.string();
 const DAY_MS = 86_400_000;
@@ -63,33 +62,24 @@ export const muteMsSchema = countSchema.max(30 * DAY_MS);
 
 export const receiverUserCommands = [
   /** `receiver` null means all. `forMs` 0 ends a mute. */
-  since(
-    3,
-    z.object({ kind: z.literal("receiver-mute"), receiver: text.nullable(), forMs: muteMsSchema }),
-  ),
+  z.object({ kind: z.literal("receiver-mute"), receiver: text.nullable(), forMs: muteMsSchema }),
   /** What has come of a delivery. `id` is null for a heartbeat. */
-  since(
-    3,
-    z.object({
-      kind: z.literal("receiver-delivery"),
-      receiver: text,
-      id: text.nullable(),
-      failure: text.max(500).nullable(),
-    }),
-  ),
+  z.object({
+    kind: z.literal("receiver-delivery"),
+    receiver: text,
+    id: text.nullable(),
+    failure: text.max(500).nullable(),
+  }),
   /** A log holder has told the receiver of a problem while nobody could write to the log. */
-  since(3, z.object({ kind: z.literal("receiver-told"), receiver: text, ...headline })),
+  z.object({ kind: z.literal("receiver-told"), receiver: text, ...headline }),
 ] as const;
 
 /** Queues a notification. It has the first `deployments` of the receiver's failed ones. */
-export const notifyCommandSchema = since(
-  3,
-  z.object({
-    kind: z.literal("notify"),
-    receiver: text,
-    revision: countSchema,
-    told: z.array(toldSchema),
-    deployments: countSchema,
-    news: newsSchema,
-  }),
-);
+export const notifyCommandSchema = z.object({
+  kind: z.literal("notify"),
+  receiver: text,
+  revision: countSchema,
+  told: z.array(toldSchema),
+  deployments: countSchema,
+  news: newsSchema,
+});

@@ -2,7 +2,6 @@ import { z } from "zod";
 import { jobPutSchema, userCommandSchema } from "./command.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
-import { since } from "./levels.ts";
 import { serviceSchema } from "./services/service.ts";
 import { jobSpecSchema } from "./jobs/job.ts";
 
@@ -40,92 +39,77 @@ const queries = z.discriminatedUnion("kind", [
   /** The ports that a job would newly take on every node. */
   z.object({ kind: z.literal("new-ports"), spec: jobSpecSchema }),
   /** The full members that are up and may run this service. */
-  since(2, z.object({ kind: z.literal("eligible-nodes"), service: serviceSchema })),
+  z.object({ kind: z.literal("eligible-nodes"), service: serviceSchema }),
   /** For each service, the architectures of the nodes that may ever run it. */
-  since(2, z.object({ kind: z.literal("architectures"), spec: jobSpecSchema })),
+  z.object({ kind: z.literal("architectures"), spec: jobSpecSchema }),
   /** How the images were built that the services of this job have now. */
-  since(3, z.object({ kind: z.literal("present-builds"), spec: jobSpecSchema })),
+  z.object({ kind: z.literal("present-builds"), spec: jobSpecSchema }),
   /** The spec of a job that need not exist. No similar names are searched for. */
-  since(
-    2,
-    z.object({
-      kind: z.literal("present-spec"),
-      job: text,
-      /** Keeps only the services that matter for a change of this one. */
-      near: since(3, serviceSchema.optional()),
-    }),
-  ),
+  z.object({
+    kind: z.literal("present-spec"),
+    job: text,
+    /** Keeps only the services that matter for a change of this one. */
+    near: serviceSchema.optional(),
+  }),
   /** The log index at which a job was created, or null if there is no such job. */
-  since(3, z.object({ kind: z.literal("job-created"), job: text })),
-  since(3, z.object({ kind: z.literal("guarded-by"), secret: text })),
-  since(3, z.object({ kind: z.literal("overlapping-jobs"), domains: z.array(text) })),
+  z.object({ kind: z.literal("job-created"), job: text }),
+  z.object({ kind: z.literal("guarded-by"), secret: text }),
+  z.object({ kind: z.literal("overlapping-jobs"), domains: z.array(text) }),
   /** Which jobs mount which named volumes. */
-  since(2, z.object({ kind: z.literal("volume-users") })),
+  z.object({ kind: z.literal("volume-users") }),
   /** What follows if data is given up. `use` names the node whose volume takes its place. */
-  since(
-    3,
-    z.object({
-      kind: z.literal("volume-forget-plan"),
-      volume: text,
-      slot: count.nullable(),
-      use: text.nullable(),
-      ignoreFound: z.boolean(),
-    }),
-  ),
+  z.object({
+    kind: z.literal("volume-forget-plan"),
+    volume: text,
+    slot: count.nullable(),
+    use: text.nullable(),
+    ignoreFound: z.boolean(),
+  }),
   /** Like `volumes`, with copies, operations and kept data. `volume` may be a short name. */
-  since(3, z.object({ kind: z.literal("volume-data"), volume: text.nullable() })),
+  z.object({ kind: z.literal("volume-data"), volume: text.nullable() }),
   /** The operations of the request at this log index. */
-  since(3, z.object({ kind: z.literal("data-operations"), index: count.nullable() })),
-  since(
-    3,
-    z.object({
-      kind: z.literal("recovery-plan"),
-      volume: text,
-      slot: count,
-      from: text.nullable(),
-      generation: text.nullable(),
-    }),
-  ),
-  since(4, z.object({ kind: z.literal("snapshots"), job: text })),
+  z.object({ kind: z.literal("data-operations"), index: count.nullable() }),
+  z.object({
+    kind: z.literal("recovery-plan"),
+    volume: text,
+    slot: count,
+    from: text.nullable(),
+    generation: text.nullable(),
+  }),
+  z.object({ kind: z.literal("snapshots"), job: text }),
   /** Null if the job is no clone, and has not lately been one. */
-  since(4, z.object({ kind: z.literal("clone"), job: text })),
+  z.object({ kind: z.literal("clone"), job: text }),
   /** How each version of the job is kept from its original. Null if the job is no clone. */
-  since(4, z.object({ kind: z.literal("clone-terms"), job: text })),
+  z.object({ kind: z.literal("clone-terms"), job: text }),
   /** It has no answer, and is refused unless a token may clone the job under this name. */
-  since(4, z.object({ kind: z.literal("clone-access"), job: text, name: text })),
-  since(4, z.object({ kind: z.literal("take-over"), job: text })),
-  since(4, z.object({ kind: z.literal("compose-search"), job: text, volumes: z.array(text) })),
+  z.object({ kind: z.literal("clone-access"), job: text, name: text }),
+  z.object({ kind: z.literal("take-over"), job: text }),
+  z.object({ kind: z.literal("compose-search"), job: text, volumes: z.array(text) }),
   /** Without `snapshot`, it takes the one that goes with a rollback to the version `to`. */
-  since(
-    4,
-    z.object({
-      kind: z.literal("snapshot-plan"),
-      job: text,
-      snapshot: count.nullable(),
-      to: count.nullable(),
-      shared: z.array(text),
-    }),
-  ),
-  since(3, z.object({ kind: z.literal("conditions") })),
-  since(3, z.object({ kind: z.literal("worker-token") })),
-  since(3, z.object({ kind: z.literal("connection-key") })),
-  since(3, z.object({ kind: z.literal("receivers") })),
+  z.object({
+    kind: z.literal("snapshot-plan"),
+    job: text,
+    snapshot: count.nullable(),
+    to: count.nullable(),
+    shared: z.array(text),
+  }),
+  z.object({ kind: z.literal("conditions") }),
+  z.object({ kind: z.literal("worker-token") }),
+  z.object({ kind: z.literal("connection-key") }),
+  z.object({ kind: z.literal("receivers") }),
   /** These two have no answer. They are refused if a token may not submit, or enter the task. */
-  since(
-    3,
-    jobPutSchema.pick({ spec: true, only: true }).extend({ kind: z.literal("submission-access") }),
-  ),
-  since(3, z.object({ kind: z.literal("task-access"), task: text })),
-  since(3, z.object({ kind: z.literal("tokens") })),
+  jobPutSchema.pick({ spec: true, only: true }).extend({ kind: z.literal("submission-access") }),
+  z.object({ kind: z.literal("task-access"), task: text }),
+  z.object({ kind: z.literal("tokens") }),
   /** Whose token has a secret with this digest. It is refused unless the token is valid. */
-  since(3, z.object({ kind: z.literal("token-holder"), digest: text })),
+  z.object({ kind: z.literal("token-holder"), digest: text }),
   /** What would follow if this node died now. */
-  since(3, z.object({ kind: z.literal("what-if"), node: text })),
-  since(3, z.object({ kind: z.literal("backup-targets") })),
-  since(3, z.object({ kind: z.literal("reboots") })),
-  since(3, z.object({ kind: z.literal("reboot-plan"), nodes: z.array(text).optional() })),
+  z.object({ kind: z.literal("what-if"), node: text }),
+  z.object({ kind: z.literal("backup-targets") }),
+  z.object({ kind: z.literal("reboots") }),
+  z.object({ kind: z.literal("reboot-plan"), nodes: z.array(text).optional() }),
   /** The paths of a job about which the nodes must be asked. */
-  since(2, z.object({ kind: z.literal("path-search"), spec: jobSpecSchema })),
+  z.object({ kind: z.literal("path-search"), spec: jobSpecSchema }),
   /** A task by its id, or the newest task of a slot by the slot's name. */
   z.object({ kind: z.literal("task"), task: text }),
   /** `all` includes tasks that have ended. */
@@ -145,7 +129,7 @@ type OnePerKind<T> = T extends { kind: infer Kinds extends string }
 const query: z.ZodType<OnePerKind<z.infer<typeof queries>>> = queries;
 
 /** The id of the user's token. The manager limits the request to the token's rights. */
-const token = since(3, text.optional());
+const token = text.optional();
 
 export const requestSchema = z.discriminatedUnion("kind", [
   /** It is answered when its command is applied. */
@@ -156,14 +140,14 @@ export const requestSchema = z.discriminatedUnion("kind", [
     command: userCommandSchema,
     token,
     /** It comes from the node's admin, and not from the node itself. */
-    isByAdmin: since(3, z.literal(true).optional()),
+    isByAdmin: z.literal(true).optional(),
   }),
   /** It is linearizable unless `stale` is set. Then the asked node answers from what it knows. */
   z.object({ kind: z.literal("read"), query, stale: z.boolean(), token }),
   /** Makes a node the manager, by id or name. Null: the voter that is most up to date. */
   z.object({ kind: z.literal("transfer"), node: text.nullable(), token }),
   /** Raises the feature level to the one that all members support. It can be repeated. */
-  since(2, z.object({ kind: z.literal("finalize"), token })),
+  z.object({ kind: z.literal("finalize"), token }),
 ]);
 
 export const responseSchema = z.discriminatedUnion("kind", [

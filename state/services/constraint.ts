@@ -36,8 +36,7 @@ export function swarmRoleOf({ role }: NodeRecord): SwarmRole {
  * The roles that a new constraint can demand. Without workers, files that keep a service off
  * Swarm's managers must still run.
  */
-export function demandableRoles(featureLevel: number, hasWorkers: boolean): readonly SwarmRole[] {
-  if (featureLevel < 3) return [];
+export function demandableRoles(hasWorkers: boolean): readonly SwarmRole[] {
   return hasWorkers ? ["manager", "worker"] : ["manager"];
 }
 

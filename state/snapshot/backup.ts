@@ -1,15 +1,12 @@
 import type { ClusterState } from "../cluster.ts";
 import type { Config } from "../configs/config.ts";
-import { backupEndSchema, backupHeadSchema, clusterRecordSchema } from "../schemas/cluster.ts";
+import { backupEndSchema, backupHeadSchema } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data-of.ts";
-import { freezeRows, type FrozenSection } from "../collections/table.ts";
+import { freezeRows } from "../collections/table.ts";
 import type { FrozenState } from "../tables/tables.ts";
 import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
 import { API_CA_SECRET, isBackupName } from "../names.ts";
-import { withLevel1Tasks } from "../tables/task-sections.ts";
-import { withoutNewer } from "../schemas/levels.ts";
-import { isObject } from "../../lib/json.ts";
 
 /*
  * A backup is a text with one JSON object in each line:
@@ -21,7 +18,7 @@ import { isObject } from "../../lib/json.ts";
  */
 
 const FORMAT = 1;
-/** No restore from a file uses these tables, and an older CLI cannot read them. */
+/** No restore from a file uses these tables. */
 const LEFT_OUT: ReadonlySet<string> = new Set([
   "dataOperations",
   "keptData",
@@ -31,8 +28,8 @@ const LEFT_OUT: ReadonlySet<string> = new Set([
   "tokens",
 ]);
 
-/** What precedes each chunk in a backup for the first CLI (runtime/format-1/backup.ts). */
-export const WRAPPED_CHUNK = '{"section":"configs","rows":[],"chunk":';
+/** What precedes each chunk in a backup that a later node wrote for the CLI of data format 1. */
+const WRAPPED_CHUNK = '{"section":"configs","rows":[],"chunk":';
 
 /** The first line of a backup. */
 export type BackupHead = DataOf<typeof backupHeadSchema>;
@@ -54,7 +51,7 @@ export function* backupLines(
   about: Pick<BackupHead, "index" | "time" | "orchVersion">,
   secrets: SealedSecrets | null,
 ): Generator<string> {
-  const { renewal: _secret, removedNodes: _removed, ...cluster } = frozen.cluster;
+  const { renewal: _secret, keys: _keys, removedNodes: _removed, ...cluster } = frozen.cluster;
   const secretsSalt = secrets?.salt ?? null;
   const head: BackupHead = {
     orchBackup: FORMAT,
@@ -68,9 +65,6 @@ export function* backupLines(
   // backup could join the cluster, or read the answers that other users got.
   const sections = frozen.sections
     .filter(({ name }) => name !== "cachedOutcomes" && !LEFT_OUT.has(name))
-    .map((section) => (section.name === "clones" ? withoutProofs(section) : section))
-    // No task is restored, so its newer fields need not keep an older CLI from making backups.
-    .map((section) => (section.name === "tasks" ? withLevel1Tasks(section) : section))
     .map((section) =>
       section.name === "secrets"
         ? freezeRows(
@@ -80,16 +74,9 @@ export function* backupLines(
           )
         : section,
     );
-  const first = withoutNewer(clusterRecordSchema, cluster, 1) ?? cluster;
-  const state = { ...frozen, cluster: { ...first, joinSecret: "" }, sections };
+  const state = { ...frozen, cluster: { ...cluster, joinSecret: "" }, sections };
   // An older CLI checks the backup that it stores, and can read it unless it has a newer field.
   for (const chunk of snapshotChunks(state, 1)) yield decoder.decode(chunk);
-}
-
-/** No restore uses the records of removed clones, and an older CLI cannot read them. */
-function withoutProofs({ name, rows }: FrozenSection): FrozenSection {
-  const present = rows.filter((row) => isObject(row) && row["phase"] !== "gone");
-  return freezeRows(name, present, (row) => row);
 }
 
 /** Reads the snapshot in a backup of data format 1. Throws SnapshotError. */

@@ -51,7 +51,7 @@ export function* snapshotChunks(
 }
 
 /** Yields the chunks, and then the last chunk of their snapshot. */
-export function* withChecksum(texts: Iterable<string>): Iterable<string> {
+function* withChecksum(texts: Iterable<string>): Iterable<string> {
   const sum = new RollingHash();
   let chunks = 0;
   for (const text of texts) {
@@ -69,7 +69,7 @@ function* chunkTexts({ cluster, hash, sections }: FrozenState, format: number): 
 }
 
 /** Yields the chunks of one section, each behind the services that its rows refer to. */
-export function* sectionTexts(
+function* sectionTexts(
   { name, texts }: Pick<FrozenSection, "name" | "texts">,
   services: ServiceNumbers,
 ): Iterable<string> {

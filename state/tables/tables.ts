@@ -58,6 +58,7 @@ import { type NetworkRecord, NETWORKS } from "../overlay/networks.ts";
 import { listChange } from "../../lib/list-change.ts";
 import { byService, passServicesOn } from "../jobs/service-index.ts";
 import { type Clone, CLONES } from "../data/clones.ts";
+import { predates } from "../replay-rules.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {
@@ -305,14 +306,19 @@ export class Tables {
       job.rollouts !== undefined ||
       this.serviceRecords.hasFiles(job.name);
     const { featureLevel } = this.cluster;
-    const createdIndex = old === undefined && featureLevel >= 3 ? change.index : old?.createdIndex;
+    const createdIndex =
+      old === undefined && !predates(featureLevel, "created-index")
+        ? change.index
+        : old?.createdIndex;
     const dated = createdIndex === job.createdIndex ? job : { ...job, createdIndex };
     const confinement = job.confinement ?? old?.confinement;
     const row = confinement ? { ...dated, confinement: narrowed(job, confinement) } : dated;
-    const isPartial = old !== undefined && service !== null && featureLevel >= 3;
+    const isPartial =
+      old !== undefined && service !== null && !predates(featureLevel, "partial-hashes");
     this.jobs.put(row, isPartial ? hashedChange(old, row, service) : undefined);
     if (old !== undefined) passServicesOn(old.spec, job.spec);
-    if (featureLevel >= 2) followAddresses(this.formerAddresses, before, after);
+    if (!predates(featureLevel, "former-addresses"))
+      followAddresses(this.formerAddresses, before, after);
     const swarm = this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
     if (this.history.record(job, cause, stamp, change.by).some(hasFiles))
@@ -331,7 +337,8 @@ export class Tables {
     this.#mayHaveUnused ||= job.spec.services.some(hasFiles);
     this.#dropTimetables(job.spec, []);
     this.jobs.remove(job.name);
-    if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, job.spec, undefined);
+    if (!predates(this.cluster.featureLevel, "former-addresses"))
+      followAddresses(this.formerAddresses, job.spec, undefined);
     if (this.history.remove(job.name).some(hasFiles)) this.#mayHaveUnused = true;
     this.jobChanges.add(job.name);
     this.cluster.jobFloor = Math.max(this.cluster.jobFloor, job.version);

@@ -2,10 +2,9 @@ import { nodeId } from "../ids.ts";
 import { portCursorSchema, serviceSlotsSchema, taskRowSchema } from "../schemas/tasks/task.ts";
 import { accept, check } from "../collections/snapshot-error.ts";
 import type { ServiceNumbers, SharedParts } from "../collections/shared-parts.ts";
-import { freezeRows, type FrozenSection, type Section } from "../collections/table.ts";
+import { freezeRows, type Section } from "../collections/table.ts";
 import type { Task } from "../tasks/task.ts";
 import type { TaskTable } from "./task-table.ts";
-import { withoutNewer } from "../schemas/levels.ts";
 
 /**
  * Returns the sections with which a snapshot describes the tasks: the order of all slots, the port
@@ -62,7 +61,7 @@ function taskSection(table: TaskTable): Section {
 
 /** The fields of a task in a snapshot, except its service, which is written as a number. */
 const FIELDS = taskRowSchema.keyof().options;
-/** Release 0.1.0 expects a cell for each of its fields, and no other cell. */
+/** These fields always have a cell, because the hash of every task has included them. */
 const LEVEL_1_FIELDS = FIELDS.indexOf("containerId") + 1;
 /** In a list, JSON writes an absent value as null. */
 const OPTIONAL: ReadonlySet<string> = new Set(
@@ -75,17 +74,6 @@ const OPTIONAL: ReadonlySet<string> = new Set(
  */
 function cellsOf(task: Task, services: ServiceNumbers): readonly unknown[] {
   return [services.of(task.spec), ...withoutUnused(FIELDS.map((field) => task[field]))];
-}
-
-/** Returns the frozen tasks with only what release 0.1.0 can read. */
-export function withLevel1Tasks(section: FrozenSection): FrozenSection {
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- `taskSection` has frozen them
-  const tasks = section.rows as readonly Task[];
-  return freezeRows(section.name, tasks, ({ spec, ...row }, services) => {
-    const bare = { ...row, message: "", decision: undefined, moving: undefined };
-    const old = withoutNewer<Omit<Task, "spec">>(taskRowSchema, row, 1) ?? bare;
-    return cellsOf({ ...old, spec }, services).slice(0, LEVEL_1_FIELDS + 1);
-  });
 }
 
 /** Drops the empty cells of later levels at the end, so that a new field changes no old row. */

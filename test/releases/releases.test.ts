@@ -7,7 +7,6 @@ import { keyFrom } from "../../cli/backup/passphrase.ts";
 import { present } from "../../lib/assert.ts";
 import { DATA_FORMAT, dataFormatAt } from "../../lib/data-format.ts";
 import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
-import { backupForFirstCli } from "../../runtime/format-1/backup.ts";
 import { releaseNumber } from "../../runtime/installation.ts";
 import { open } from "../../runtime/local/sealing.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
@@ -36,8 +35,12 @@ function decoded({ chunks }: History["snapshots"][number]): ClusterState {
   return decoder.finish();
 }
 
-function backupOf(commit: string, edit = (text: string) => text): ReturnType<typeof readBackup> {
-  const lines = edit(readFileSync(releasePath(commit, "backup.jsonl"), "utf8")).trimEnd();
+function backupOf(
+  commit: string,
+  edit = (text: string) => text,
+  file = "backup.jsonl",
+): ReturnType<typeof readBackup> {
+  const lines = edit(readFileSync(releasePath(commit, file), "utf8")).trimEnd();
   return readBackup(Readable.from(lines.split("\n")), commit, () => Promise.resolve());
 }
 
@@ -114,14 +117,6 @@ describe.each(ALL.filter(({ format }) => format > 1))("like $commit, today's bui
     }
   });
 
-  test("reads as much from a backup for the first CLI as from the plain one", async () => {
-    const lines = readFileSync(releasePath(commit, "backup.jsonl"), "utf8").trimEnd().split("\n");
-    const rewritten = backupForFirstCli(Readable.from(lines));
-    const found = await readBackup(rewritten, commit, () => Promise.resolve());
-    const { head, state } = await backupOf(commit);
-    expect([found.head, chunksOf(found.state)]).toEqual([head, chunksOf(state)]);
-  });
-
   test("opens the secrets and logins of a backup with its passphrase", async () => {
     const { head, state } = await backupOf(commit);
     const key = Buffer.from(keyFrom(PASSPHRASE, head.secretsSalt ?? ""), "base64url");
@@ -133,4 +128,10 @@ describe.each(ALL.filter(({ format }) => format > 1))("like $commit, today's bui
       ...(release.format > 3 ? [receiverAddress] : []),
     ]);
   });
+});
+
+test("a backup that 7ce84b8 wrote for the CLI of data format 1 has all that its plain one has", async () => {
+  const found = await backupOf("7ce84b8", undefined, "backup-wrapped.jsonl");
+  const { head, state } = await backupOf("7ce84b8");
+  expect([found.head, chunksOf(found.state)]).toEqual([head, chunksOf(state)]);
 });

@@ -22,7 +22,7 @@ test.for(RELEASES)("all that nodes share beyond %s declares a later level", asyn
 });
 
 test("a release has recorded its shapes, and nothing declares a level that does not exist", async () => {
-  expect(RELEASES).toContain("42d1f2c");
+  expect(RELEASES).toContain("7169a39");
   expect(await sharedLines(CHECKOUT, FEATURE_LEVEL)).toEqual(await sharedLines(CHECKOUT, Infinity));
 });
 
@@ -37,16 +37,16 @@ const CHANGES: Record<string, (declare: Declare) => z.ZodType[]> = {
   bound: (declare) => [paint.extend({ coats: paint.shape.coats.or(declare(z.int().max(9))) })],
 };
 
-function linesAtLevel1(commands: z.ZodType[]): Set<string> {
-  return new Set(schemaLines("command", z.union(commands), 1));
+function linesAtLevel4(commands: z.ZodType[]): Set<string> {
+  return new Set(schemaLines("command", z.union(commands), 4));
 }
 
 test.for(Object.entries(CHANGES))("a new %s is noticed unless it has a level", ([, change]) => {
-  expect(linesAtLevel1(change((schema) => schema))).not.toEqual(linesAtLevel1([paint]));
-  expect(linesAtLevel1(change((schema) => since(2, schema)))).toEqual(linesAtLevel1([paint]));
+  expect(linesAtLevel4(change((schema) => schema))).not.toEqual(linesAtLevel4([paint]));
+  expect(linesAtLevel4(change((schema) => since(5, schema)))).toEqual(linesAtLevel4([paint]));
 });
 
 test("a new field that is required is noticed even if it has a level", () => {
-  const changed = paint.extend({ gloss: since(2, z.boolean()) });
-  expect(linesAtLevel1([changed])).not.toEqual(linesAtLevel1([paint]));
+  const changed = paint.extend({ gloss: since(5, z.boolean()) });
+  expect(linesAtLevel4([changed])).not.toEqual(linesAtLevel4([paint]));
 });

@@ -16,9 +16,9 @@ export interface Shapes {
 
 /** The schemas in state/schemas/ of commands and rows, by the feature level that brought them. */
 const STORED: Readonly<Record<number, string>> = {
-  1: `timetable snapshotHead config cachedOutcome command historyRow jobRow networkRecord nodeRecord
-    addressCursor formerAddress serviceRecordRow task serviceSlots portCursor volumeRecord`,
-  3: "dataOperation keptData backupTargetRow receiver token",
+  4: `timetable snapshotHead config cachedOutcome command historyRow jobRow networkRecord nodeRecord
+    addressCursor formerAddress serviceRecordRow task serviceSlots portCursor volumeRecord
+    dataOperation keptData backupTargetRow receiver token clone takeOver`,
 };
 
 /** The schemas of messages, by the file that exports them. */
@@ -121,7 +121,17 @@ export function schemaLines(name: string, schema: z.ZodType, level: number): rea
 function* linesOf(path: string, schema: JsonSchema | boolean): Iterable<string> {
   if (typeof schema === "boolean") return yield `${path}: ${schema}`;
   if (schema["isNewer"] === true) return;
-  const { anyOf, oneOf, properties = {}, required = [], enum: values, ...others } = schema;
+  const {
+    anyOf,
+    oneOf,
+    properties = {},
+    required = [],
+    enum: listed,
+    const: only,
+    ...others
+  } = schema;
+  // A literal accepts the same as an enum with one value.
+  const values = only === undefined ? listed : [only];
   const { items, prefixItems, additionalProperties, propertyNames, ...own } = others;
   const { description: _text, $schema: _draft, ...rules } = own;
   for (const option of anyOf ?? oneOf ?? []) yield* linesOf(`${path}${tagOf(option)}`, option);

@@ -462,8 +462,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     name: "a service goes back without the others of its image",
     needs: (run) => run.hasReleases,
     file: "state/apply/jobs/rollback-scope.ts",
-    find: "featureLevel >= 3 && hasDefaultAction(cause)",
-    replace: "featureLevel < 0",
+    find: "&& hasDefaultAction(cause);",
+    replace: "&& false;",
   },
   {
     rule: "decision 0102",

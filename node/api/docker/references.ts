@@ -20,7 +20,7 @@ import { type JobService } from "../../../state/jobs/service-index.ts";
 export function referencesOf(state: ClusterState): References {
   const builtIn = [...PREDEFINED, INGRESS];
   return {
-    roles: () => demandableRoles(state.featureLevel, [...state.nodes.values()].some(isWorker)),
+    roles: () => demandableRoles([...state.nodes.values()].some(isWorker)),
     networks: (reference) => {
       const all = [...networkEntries(state, referenceSearch(reference)), ...builtIn];
       return [...new Map(all.map((each) => [each.name, networkReference(each)])).values()];

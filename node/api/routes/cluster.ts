@@ -2,7 +2,6 @@ import { z } from "zod";
 import { CLUSTER_ROUTES, clusterSchema } from "../../../contract/cluster.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { momentMs } from "../../../lib/moment.ts";
-import { backupForFirstCli, isFirstCli } from "../../../runtime/format-1/backup.ts";
 import { SCRAPE_MS } from "../../features/metrics/cluster-metrics.ts";
 import type { FedEvent } from "../../features/streams/events.ts";
 import { seesJob } from "../own-jobs.ts";
@@ -62,13 +61,11 @@ export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
   },
   releaseHold: writes(() => ({ kind: "hold-release" })),
   setDegradedPolicy: writes(({ body }) => ({ kind: "degraded-policy", policy: body.policy })),
-  backupCluster: ({ cluster, body, rawHeaders }, { backend }) => {
+  backupCluster: ({ cluster, body }, { backend }) => {
     const waitMs = cluster.left();
     const secrets = body?.secrets ?? null;
     const lines = (signal: AbortSignal): AsyncIterable<string> =>
-      isFirstCli(rawHeaders)
-        ? backupForFirstCli(backend.backup(null, waitMs, signal))
-        : backend.backup(secrets, waitMs, signal);
+      backend.backup(secrets, waitMs, signal);
     return backupStream(lines, waitMs + BEGIN_GRACE_MS);
   },
 });

@@ -162,7 +162,7 @@ export class Dispatcher implements ManagerPart {
     const inFlight = this.#factsInFlight.get(from) ?? 0;
     // A subnet may have become free since the node last asked for one.
     const lacksSubnet = facts.overlay?.kind === "on" && record.subnet === undefined;
-    const isKnown = sameFacts(record, credited(record, facts), replica.state.featureLevel);
+    const isKnown = sameFacts(record, credited(record, facts));
     if (inFlight > 0 || lacksSubnet || !isKnown) {
       const outcome = proposals.propose({ kind: "node-facts", node: from, facts }, now, () =>
         this.#factsInFlight.set(from, (this.#factsInFlight.get(from) ?? 0) - 1),

@@ -31,7 +31,7 @@ const OTHER = {
 } as const;
 
 test.each(Object.entries(OTHER))("a different %s counts as a change", (field, value) => {
-  expect(sameFacts(FACTS, { ...FACTS, [field]: value }, 1)).toBe(false);
+  expect(sameFacts(FACTS, { ...FACTS, [field]: value })).toBe(false);
 });
 
 test("the test above covers every fact", () => {
@@ -40,15 +40,15 @@ test("the test above covers every fact", () => {
 
 test("a name that the cluster has made unique is not a change, and neither is the order of labels", () => {
   const turned = { ...FACTS, labels: { b: "2", a: "1" } };
-  expect(sameFacts(FACTS, turned, 1)).toBe(true);
-  expect(sameFacts({ ...FACTS, name: "web-2" }, FACTS, 1)).toBe(true);
-  expect(sameFacts({ ...FACTS, name: "web-x" }, FACTS, 1)).toBe(false);
-  expect(sameFacts({ ...FACTS, name: "db" }, FACTS, 1)).toBe(false);
+  expect(sameFacts(FACTS, turned)).toBe(true);
+  expect(sameFacts({ ...FACTS, name: "web-2", declaredName: "web" }, FACTS)).toBe(true);
+  expect(sameFacts({ ...FACTS, name: "web-x" }, FACTS)).toBe(false);
+  expect(sameFacts({ ...FACTS, name: "db" }, FACTS)).toBe(false);
 });
 
 test("a number that is dropped from the settings is a change, unless the cluster had added it", () => {
   const numbered = { ...FACTS, name: "web-2" };
-  expect(sameFacts(numbered, FACTS, 2)).toBe(false);
-  expect(sameFacts({ ...numbered, declaredName: "web" }, FACTS, 2)).toBe(true);
-  expect(sameFacts({ ...FACTS, name: "db", declaredName: "web-2" }, FACTS, 2)).toBe(false);
+  expect(sameFacts(numbered, FACTS)).toBe(false);
+  expect(sameFacts({ ...numbered, declaredName: "web" }, FACTS)).toBe(true);
+  expect(sameFacts({ ...FACTS, name: "db", declaredName: "web-2" }, FACTS)).toBe(false);
 });

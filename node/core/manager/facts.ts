@@ -1,11 +1,10 @@
 import { same } from "../../../state/equal.ts";
 import { isOwnName, type NodeFacts, type NodeRecord } from "../../../state/nodes/node-record.ts";
 
-/** Whether the facts that a node reports equal those in its record, at the cluster's level. */
+/** Whether the facts that a node reports equal those in its record. */
 export function sameFacts(
   record: NodeFacts & Pick<NodeRecord, "declared" | "declaredName">,
   facts: NodeFacts,
-  featureLevel: number,
 ): boolean {
   // A node whose engine does not answer does not know the engine's id and volumes.
   const engineId = facts.engineId ?? record.engineId;
@@ -19,7 +18,7 @@ export function sameFacts(
     same(facts.overlay, record.overlay) &&
     outline({ ...record, ...record.declared, name: "" }) ===
       outline({ ...facts, name: "", engineId }) &&
-    isOwnName(record, facts.name, featureLevel)
+    isOwnName(record, facts.name)
   );
 }
 

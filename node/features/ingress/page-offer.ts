@@ -13,8 +13,8 @@ export const pageOfferSchema = publishedPageSchema.extend({ key: z.string() });
 export interface PageOffer extends DataOf<typeof pageOfferSchema> {}
 
 /** Null unless the page is published. */
-export function pageDomain({ configs, featureLevel }: ClusterState): string | null {
-  return pageIn(configs.get(INGRESS_PAGE)?.data, featureLevel);
+export function pageDomain({ configs }: ClusterState): string | null {
+  return pageIn(configs.get(INGRESS_PAGE)?.data);
 }
 
 /** The domains of jobs that need a certificate, and that of the page. */

@@ -11,6 +11,8 @@ import {
   titleOf,
 } from "../../config-content.ts";
 import { CHANGED, type Outcome, refused } from "../../outcome.ts";
+import { isIngressName, isLevel3Name } from "../../names.ts";
+import { predates } from "../../replay-rules.ts";
 import { swarmServiceName } from "../../swarm/names.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import {
@@ -31,7 +33,7 @@ export function applyConfigPut(
 ): Outcome {
   const { name, data, ifVersion, labels } = command;
   const problem =
-    checkConfig(kind, name, data, tables.cluster.featureLevel) ??
+    checkConfig(kind, name, data, isOwnName(tables, kind, name)) ??
     checkVersion(tables, kind, name, ifVersion) ??
     (kind === "config" ? pageConflict(tables, name, data) : null) ??
     checkSpace(tables, kind, [{ name, data }]);
@@ -105,7 +107,7 @@ export function applyConfigRestore(
 ): Outcome {
   const { name, data, labels } = command;
   const problem =
-    checkConfig(kind, name, data, tables.cluster.featureLevel) ??
+    checkConfig(kind, name, data, isOwnName(tables, kind, name)) ??
     checkIsNew(tables, kind, name) ??
     (kind === "config" ? pageConflict(tables, name, data) : null) ??
     checkSpace(tables, kind, [{ name, data }]);
@@ -214,4 +216,12 @@ export function checkSpace(
 function unusedBytes(tables: Tables, kind: ConfigKind, name: string): number {
   const data = tables.configsOf(kind).rows.get(name)?.data;
   return data === undefined || hasUser(tables, kind, name) ? 0 : configBytes(data);
+}
+
+/** Whether orch itself keeps a config or secret under this name. */
+function isOwnName({ cluster }: Tables, kind: ConfigKind, name: string): boolean {
+  if (isIngressName(name)) return !predates(cluster.featureLevel, "ingress-names");
+  return (
+    kind === "secret" && isLevel3Name(name) && !predates(cluster.featureLevel, "reserved-secrets")
+  );
 }

@@ -9,6 +9,7 @@ import type { Task } from "../../tasks/task.ts";
 import { anonymousName, volumeKey, type VolumeRecord } from "../../tasks/volume.ts";
 import { dropCapture, keptRow } from "./kept-data.ts";
 import { newRecord } from "./volumes.ts";
+import { predates } from "../../replay-rules.ts";
 
 /*
  * A slot's anonymous volumes have a record that follows the slot. Their names contain the time at
@@ -104,7 +105,10 @@ function giveUp(tables: Tables, record: VolumeRecord, change: Change): void {
   dropCapture(tables, record, change);
   tables.removeVolume(record, change, null);
   const content = { kind: "forgotten", generation: IN_PLACE, atMs: change.timeMs } as const;
-  if (tables.cluster.featureLevel >= 4 && tables.nodes.rows.has(record.node))
+  if (
+    !predates(tables.cluster.featureLevel, "kept-anonymous-volumes") &&
+    tables.nodes.rows.has(record.node)
+  )
     for (const volume of partsOf(tables.data, [record]))
       tables.keptData.put(keptRow(tables, volume, record.node, content));
 }

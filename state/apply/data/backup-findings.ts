@@ -1,10 +1,10 @@
 import type { BackupTarget, DataOperation, DataResult } from "../../data/records.ts";
 import type { NodeId } from "../../ids.ts";
 import type { Tables } from "../../tables/tables.ts";
+import { predates } from "../../replay-rules.ts";
 
 /* Keeps a target's row in step with what uploads and downloads find in its repository. */
 
-const FINDINGS_LEVEL = 4;
 /** With so many, further uploads share the last round until the upkeep makes room. */
 const MAX_ROUNDS = 2_000;
 /** These stay without a snapshot, because a node that is cut off may still finish its upload. */
@@ -14,7 +14,8 @@ type Rounds = NonNullable<BackupTarget["rounds"]>;
 const NO_ROUNDS: Rounds = { own: [], foreign: [], accepted: [] };
 
 function rowOf(tables: Tables, { request }: DataOperation): BackupTarget | undefined {
-  if (tables.cluster.featureLevel < FINDINGS_LEVEL || !("target" in request)) return undefined;
+  if (predates(tables.cluster.featureLevel, "backup-findings") || !("target" in request))
+    return undefined;
   return tables.backupTargets.rows.get(request.target);
 }
 

@@ -8,6 +8,7 @@ import { partsOf } from "../../data/dataset.ts";
 import { foundElsewhere } from "../../data/found.ts";
 import { IN_PLACE } from "../../data/records.ts";
 import { keptRow } from "./kept-data.ts";
+import { predates } from "../../replay-rules.ts";
 
 /**
  * How long a node may take to report a volume that its engine has made for a task. A volume that
@@ -29,7 +30,7 @@ export function ignoreVolume(tables: Tables, id: NodeId, name: string, change: C
 
 /** Called when a task has ended that used the volume. A user may make a fresh copy only later. */
 export function outdateFound(tables: Tables, name: string): void {
-  if (tables.cluster.featureLevel < 3) return;
+  if (predates(tables.cluster.featureLevel, "outdated-volumes")) return;
   for (const node of foundElsewhere(tables.data, name)) {
     const { outdatedVolumes = [] } = node;
     if (!outdatedVolumes.includes(name))

@@ -14,7 +14,6 @@ import {
   type KeptData,
   keptKey,
   keyOf,
-  LASTING_INSTALL_LEVEL,
   operationsOn,
   type VolumeId,
   type VolumeParts,
@@ -26,6 +25,7 @@ import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import { STACK_LABEL } from "../../swarm/names.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { isInHome, type VolumeRecord } from "../../tasks/volume.ts";
+import { predates } from "../../replay-rules.ts";
 
 type Content = Pick<KeptData, "kind" | "generation" | "atMs"> & Partial<KeptData>;
 
@@ -112,7 +112,7 @@ export function applyDataPrune(
   }));
   // The recovery from a stalled install may need room on another node.
   const isApart = (each: DataOperation): boolean =>
-    tables.cluster.featureLevel >= LASTING_INSTALL_LEVEL &&
+    !predates(tables.cluster.featureLevel, "lasting-install") &&
     hasStalled(tables.data, each, change.timeMs) &&
     !wanted.some(({ node }) => each.targets.includes(node));
   // Only a recovery reads a snapshot.
@@ -162,7 +162,7 @@ export function applyFilesAside(
 export function noteForgotten(tables: Tables, record: VolumeRecord, change: Change): void {
   dropCapture(tables, record, change);
   if (
-    tables.cluster.featureLevel < 3 ||
+    predates(tables.cluster.featureLevel, "forgotten-data") ||
     !record.isUsed ||
     record.anonymous ||
     isUsersFolder(record)

@@ -22,7 +22,6 @@ import {
   isRescue,
   isTakeover,
   type KeptData,
-  LASTING_INSTALL_LEVEL,
   operationsOn,
   openOperations,
   takesTurn,
@@ -37,6 +36,7 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import { filledVolumeName, volumeKey, type VolumeRecord } from "../../tasks/volume.ts";
 import { setTied } from "./anonymous-volumes.ts";
 import { endOperation } from "./steps.ts";
+import { predates } from "../../replay-rules.ts";
 
 /* Turns requests into queued operations. scheduler/data/ takes them from there. */
 
@@ -117,7 +117,7 @@ export function queue(tables: Tables, operation: DataOperation, change: Change):
 
 function mustGiveWay(tables: Tables, other: DataOperation, { request }: DataOperation): boolean {
   if (other.request.kind === "snapshot") return request.kind !== "move";
-  return other.phase !== "install" || tables.cluster.featureLevel < LASTING_INSTALL_LEVEL;
+  return other.phase !== "install" || predates(tables.cluster.featureLevel, "lasting-install");
 }
 
 function scopeOf(state: DataState, request: DataRequest): Scope | Fault {
@@ -164,7 +164,7 @@ export function scopeAround(state: DataState, request: OnVolume, record: VolumeR
         ? !each.anonymous && !name.includes("{{")
         : each.name.startsWith(`${name}/`),
     ) ||
-    (state.featureLevel >= 4 &&
+    (!predates(state.featureLevel, "shared-paths") &&
       request.kind === "move" &&
       covered.some((outer) => hasFilesOf(outer, each)));
   const all = records.filter((each) => covered.includes(each) || isInside(each));

@@ -15,8 +15,6 @@ import {
   keptKey,
   keyOf,
   isUploading,
-  LASTING_INSTALL_LEVEL,
-  LINEAGE_LEVEL,
   siblingsOf,
   snapshotOf,
   takesCapture,
@@ -42,12 +40,11 @@ import { followSights, forgetInnerFolders, installedLineage } from "./lineage.ts
 import { watchedBy } from "../../data/watches.ts";
 import { gradeOf, healthOf, provenanceOf } from "../../data/provenance.ts";
 import { dropConsumed, dropCopies, recordCopies, recordSnapshot } from "./generations.ts";
+import { predates } from "../../replay-rules.ts";
 
 /** An ended operation stays for the client that follows it, and longer if it is the last one. */
 const FOLLOWED_MS = 3_600_000;
 const LAST_MS = 7 * 86_400_000;
-/** From this level on, only a node's result says what it has set aside or deleted. */
-const CONFIRMATION_LEVEL = 4;
 
 /** Stores the result of an order. Results of earlier phases, operations and owners are skipped. */
 export function applyDataResult(
@@ -71,7 +68,7 @@ export function applyDataResult(
   if (dropped !== undefined) {
     const { dropped: _dropped, ...row } = dropped;
     const stays = result.failure !== undefined && row.generation === IN_PLACE;
-    if (stays && tables.cluster.featureLevel >= CONFIRMATION_LEVEL)
+    if (stays && !predates(tables.cluster.featureLevel, "confirmed-disks"))
       tables.keptData.put({ ...row, staysOnDisk: true });
     else tables.keptData.remove(keptKey(row));
     return CHANGED;
@@ -164,7 +161,7 @@ function withCaptureTerms(
   { timeMs }: Change,
 ): DataOperation {
   const [state, { source, provenance, request, volumes }] = [tables.data, operation];
-  if (state.featureLevel < LINEAGE_LEVEL || source === null) return operation;
+  if (predates(state.featureLevel, "lineage") || source === null) return operation;
   const records = recordsOf(state, operation);
   if (operation.phase === "capture" && provenance !== undefined) {
     const [{ hasRun: _hasRun, ...origin }, after] = [provenance, healthOf(state, records, timeMs)];
@@ -263,7 +260,7 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
         parts: volume.parts,
         kind: "aside",
         generation: asideOf(operation),
-        ...(tables.cluster.featureLevel >= CONFIRMATION_LEVEL && { isUnconfirmed: true }),
+        ...(!predates(tables.cluster.featureLevel, "confirmed-disks") && { isUnconfirmed: true }),
       });
     if (!isSameNode) {
       // A missing folder may be on a disk that comes back.
@@ -283,7 +280,7 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
       ? ({ isUsed: true, isPartial: true } as const)
       : ({ isUsed: false, cause: "lost", createdAtMs: operation.createdAtMs } as const);
     const latest = tables.volumes.rows.get(keyOf(record)) ?? record;
-    const lineage = tables.cluster.featureLevel >= LINEAGE_LEVEL && {
+    const lineage = !predates(tables.cluster.featureLevel, "lineage") && {
       lineage: installedLineage(tables, latest, operation, change),
     };
     const rest = forgetLoss(tables, latest, isRescue(operation));
@@ -409,7 +406,7 @@ function leavesUnlistedCapture(
   operation: DataOperation,
   volume: VolumeParts,
 ): boolean {
-  if (state.featureLevel < LINEAGE_LEVEL || !takesCapture(operation)) return false;
+  if (predates(state.featureLevel, "unlisted-captures") || !takesCapture(operation)) return false;
   const isNeeded = operationsOn(state, [volume]).some((each) => isOpen(each) && takesCapture(each));
   return !isNeeded && state.volumes.get(keyOf(volume))?.hasCapture !== true;
 }
@@ -444,6 +441,6 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
     phase !== "final"
   )
     for (const record of records)
-      if (!record.isPartial || tables.cluster.featureLevel < LASTING_INSTALL_LEVEL)
+      if (!record.isPartial || predates(tables.cluster.featureLevel, "lasting-install"))
         setTied(tables, record, false, change);
 }

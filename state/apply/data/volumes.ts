@@ -30,6 +30,7 @@ import {
 import { ignoreVolume, outdateFound, setFoundAside } from "./found-volumes.ts";
 import { ownerOf } from "../../services/owner.ts";
 import { isJobHeld } from "../../job-snapshots/snapshots.ts";
+import { predates } from "../../replay-rules.ts";
 
 /**
  * Returns the record of data that the slot has on another node, or null if the node may run the
@@ -152,8 +153,9 @@ export function restoreData(
  */
 export function updateData(tables: Tables, task: Task, change: Change): void {
   const isLost = task.state === "lost" || task.state === "orphaned";
-  const isLevel1 = tables.cluster.featureLevel < 2;
-  const hasStarted = task.startedAtMs !== null || task.state === "running" || (isLost && isLevel1);
+  const countsAsStarted = predates(tables.cluster.featureLevel, "unstarted-lost-tasks");
+  const hasStarted =
+    task.startedAtMs !== null || task.state === "running" || (isLost && countsAsStarted);
   // A task that waits for its dependencies cannot start without the manager.
   const mayHaveStarted = isLost && task.released !== null;
   if (!hasStarted && !isTerminal(task.state)) return;

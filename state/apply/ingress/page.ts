@@ -3,6 +3,7 @@ import { pageIn, settingsIn } from "../../ingress/proxies.ts";
 import { INGRESS_PAGE, INGRESS_SETTINGS } from "../../names.ts";
 import type { JobSpec } from "../../spec.ts";
 import type { Tables } from "../../tables/tables.ts";
+import { predates } from "../../replay-rules.ts";
 
 /*
  * Keeps the tokens of the page's visitors from jobs and workers. The page has its whole domain,
@@ -11,7 +12,7 @@ import type { Tables } from "../../tables/tables.ts";
 
 /** Refuses a job with a running service on the domain of the page. */
 export function pageTaken(tables: Tables, spec: JobSpec, stopped: readonly string[]): Fault | null {
-  const domain = pageIn(tables.configs.rows.get(INGRESS_PAGE)?.data, tables.cluster.featureLevel);
+  const domain = domainOf(tables, tables.configs.rows.get(INGRESS_PAGE)?.data);
   const service = domain === null ? null : serviceOn(domain, spec, stopped);
   if (service === null) return null;
   const message = `${service} cannot have ${domain}, because orch's page is published there`;
@@ -24,7 +25,7 @@ export function pageConflict(tables: Tables, name: string, data: string): Fault 
   if (name !== INGRESS_PAGE && name !== INGRESS_SETTINGS) return null;
   const after = (config: string): string | undefined =>
     config === name ? data : tables.configs.rows.get(config)?.data;
-  const domain = pageIn(after(INGRESS_PAGE), tables.cluster.featureLevel);
+  const domain = domainOf(tables, after(INGRESS_PAGE));
   if (domain === null) return null;
   if ((settingsIn(after(INGRESS_SETTINGS) ?? "")?.workers?.length ?? 0) > 0) {
     const message =
@@ -39,6 +40,10 @@ export function pageConflict(tables: Tables, name: string, data: string): Fault 
     return fault("conflict", message, "Choose a domain that no service has.", { holder });
   }
   return null;
+}
+
+function domainOf({ cluster }: Tables, config: string | undefined): string | null {
+  return predates(cluster.featureLevel, "page-domain") ? null : pageIn(config);
 }
 
 function serviceOn(domain: string, spec: JobSpec, stopped: readonly string[]): string | null {

@@ -1,12 +1,6 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Command, CommandOf } from "../../command.ts";
-import {
-  type DataOperation,
-  type DataRequest,
-  isOpen,
-  keyOf,
-  LINEAGE_LEVEL,
-} from "../../data/records.ts";
+import { type DataOperation, type DataRequest, isOpen, keyOf } from "../../data/records.ts";
 import {
   awaitedSnapshots,
   coveredRecords,
@@ -29,6 +23,7 @@ import { sum } from "../../../lib/collections.ts";
 import { sentences } from "../../../lib/words.ts";
 import { applyJobStop } from "../jobs/jobs.ts";
 import { isStep } from "../../jobs/steps.ts";
+import { predates } from "../../replay-rules.ts";
 
 /* Where snapshots and the versions of a job meet. */
 
@@ -46,7 +41,8 @@ export function withSnapshots(
   change: Change,
   apply: () => Outcome,
 ): Outcome {
-  const hasData = tables.volumes.rows.size > 0 && tables.cluster.featureLevel >= LINEAGE_LEVEL;
+  const hasData =
+    tables.volumes.rows.size > 0 && !predates(tables.cluster.featureLevel, "job-snapshots");
   if (!hasData) return apply();
   const name = deployedJob(command) ?? "";
   const old = tables.jobs.rows.get(name);

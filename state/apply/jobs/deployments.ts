@@ -4,6 +4,7 @@ import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { noteFailedDeployment } from "../receivers.ts";
 import { isVerification } from "../../data/clones.ts";
+import { predates } from "../../replay-rules.ts";
 
 const DEPLOYING: ReadonlySet<Command["kind"]> = new Set([
   "job-put",
@@ -30,7 +31,7 @@ export function deployedJob(command: Command): string | null {
  */
 export function beginDeployment(tables: Tables, command: Command, change: Change): void {
   const name = deployedJob(command);
-  if (tables.cluster.featureLevel < 3 || name === null) return;
+  if (predates(tables.cluster.featureLevel, "deployments") || name === null) return;
   const job = tables.jobs.rows.get(name);
   // A one-off command has its exit code instead.
   if (job?.spec.services[0]?.oneOff !== undefined) return;

@@ -39,6 +39,7 @@ import { checkStandalone, checkSwarmNames, withSwarmFields } from "../swarm/name
 import { missingJob } from "../../jobs/missing-job.ts";
 import { checkSharing, settleSharing } from "../data/common-data.ts";
 import { stopTask } from "../stop-task.ts";
+import { predates } from "../../replay-rules.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -243,7 +244,8 @@ export function serviceVersions(
   const changed = new Set<string>();
   for (const service of spec.services) {
     const previous = before.get(service.name);
-    const ignored = cluster.featureLevel >= 2 && isBatch(service) && { restart: service.restart };
+    const ignored = !predates(cluster.featureLevel, "batch-restart-policy") &&
+      isBatch(service) && { restart: service.restart };
     const isSame = previous !== undefined && hasSameTasks(service, { ...previous, ...ignored });
     if (!isSame || !same(due(previous), due(service))) changed.add(service.name);
   }
@@ -373,7 +375,7 @@ export function applyJobStop(
   const slots = tables.tasks.services(job.name);
   const hasEnded = (task: Task): boolean =>
     isUnknown(task, task.node === null ? undefined : tables.nodes.rows.get(task.node));
-  const isOld = tables.cluster.featureLevel < 2;
+  const isOld = predates(tables.cluster.featureLevel, "indirect-stop-order");
   const later = new Set(names.filter((name) => mustOutlast(next, name, slots, hasEnded, isOld)));
   for (const task of tables.tasks.ofJob(job.name)) {
     if (later.has(task.service)) continue;

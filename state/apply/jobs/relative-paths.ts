@@ -14,6 +14,7 @@ import {
 } from "../../tasks/volume.ts";
 import { chosenServices } from "./only.ts";
 import { newRecord } from "../data/volumes.ts";
+import { predates } from "../../replay-rules.ts";
 
 /** A job in which each relative path is tied to the node that has its files. */
 interface SettledJob {
@@ -68,7 +69,7 @@ export function settlePaths(
     const node = other === undefined ? submitter : nearSubmitter(other);
     for (const { name } of mounts.filter((each) => each.isRelative && find(each) === undefined)) {
       // No node has such a folder yet, so the scheduler may choose one.
-      if (tables.cluster.featureLevel >= 2 && isInHome(job, name)) continue;
+      if (!predates(tables.cluster.featureLevel, "home-paths") && isInHome(job, name)) continue;
       // The user has told the cluster to forget where this path is, so the scheduler may choose a
       // node.
       if (node === undefined && old !== undefined && dataNames(old).has(name)) continue;

@@ -9,6 +9,7 @@ import type { ServiceSpec } from "../../spec.ts";
 import type { Tables } from "../../tables/tables.ts";
 import { removedFile } from "../configs/pins.ts";
 import { isComplete, presentTasks } from "./step-records.ts";
+import { predates } from "../../replay-rules.ts";
 
 /* Decides which services an automatic rollback covers. See decision 0051. */
 
@@ -34,7 +35,8 @@ export function rollbackScope(
   const { services } = job.spec;
   const scope = new Map(failed.map((each) => [each.spec.name, each]));
   const version = Math.min(...failed.map((each) => each.version));
-  const isJoint = tables.cluster.featureLevel >= 3 && hasDefaultAction(cause);
+  const isJoint =
+    !predates(tables.cluster.featureLevel, "joint-rollback") && hasDefaultAction(cause);
   const images = new Map(isJoint ? services.map((each) => [each, imageIds(job, each)]) : []);
   // A database may have converted its files, and its helpers often run its image.
   const needed = reachedFrom(job.spec, cause, (each) => each.dependsOn.map((on) => on.service));

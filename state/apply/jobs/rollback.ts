@@ -13,6 +13,7 @@ import { withoutSecondStarts } from "../tasks/one-start.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { checkSwarmNames } from "../swarm/names.ts";
 import { type Earlier, rollbackScope } from "./rollback-scope.ts";
+import { predates } from "../../replay-rules.ts";
 
 interface Incident {
   readonly failure: NonNullable<Rollout["failure"]>;
@@ -58,7 +59,7 @@ export function rollBack(
   const times = { updatedAtMs: change.timeMs, modifiedIndex: change.index };
   const next = { ...withoutSecondStarts(tables, job), ...times, version, spec, serviceVersions };
   const started = startRollouts(tables, job, next, { kind: "rollback", failure }, change);
-  const isJoint = tables.cluster.featureLevel >= 3;
+  const isJoint = !predates(tables.cluster.featureLevel, "joint-rollback");
   const part = failure.cause === "canary" ? "its canary" : `slot ${failure.slot}`;
   const what = failure.step === undefined ? part : `the step ${failure.step}`;
   const who = !isJoint

@@ -5,14 +5,11 @@ import { counts, isOutdated, openCanary, openRollout, type Rollout } from "../..
 import { isRunAgain, provesVersion, runsToEnd } from "../../jobs/old-tasks.ts";
 import { serviceSchema } from "../../schemas/services/service.ts";
 import { hasSameTasks } from "../../services/service-change.ts";
-import { ANSWERS_LEVEL } from "../../ingress/answers.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { isLive, type Task } from "../../tasks/task.ts";
 import { withClearedVersions } from "./step-records.ts";
-
-/** The feature level that has `keepsSlots`. */
-const KEPT_SLOTS_LEVEL = 4;
+import { predates } from "../../replay-rules.ts";
 
 /** What a new version of a job is for. */
 export interface Intent {
@@ -64,7 +61,7 @@ export function startRollouts(
     const isCalledOff = kind === "rollback" && open !== null;
     if (!isSame || isResumed || isCalledOff)
       keepUnchanged(tables, slots.flat(), service, job.version, change);
-    const keepsSlots = kind === "rollback" && tables.cluster.featureLevel >= KEPT_SLOTS_LEVEL;
+    const keepsSlots = kind === "rollback" && !predates(tables.cluster.featureLevel, "kept-slots");
     return {
       service: name,
       kind,
@@ -93,7 +90,7 @@ function answersOf(
   { isOfSwarm }: Intent,
   earlier: Rollout | null,
 ): Pick<Rollout, "answers"> {
-  if (routes === undefined || cluster.featureLevel < ANSWERS_LEVEL) return {};
+  if (routes === undefined || predates(cluster.featureLevel, "release-answers")) return {};
   if (isOfSwarm === true) return { answers: { old: [] } };
   const { old = [] } = earlier?.answers ?? {};
   return old.length === 0 ? {} : { answers: { old } };

@@ -2,7 +2,7 @@ import { followAnonymous } from "../data/anonymous-volumes.ts";
 import { isWorking } from "../../tasks/check-task.ts";
 import type { PlanAction } from "../../command.ts";
 import { type Job, serviceVersion } from "../../jobs/job.ts";
-import { LATE_ROLLOUT_LEVEL, missingRollout } from "../../jobs/old-tasks.ts";
+import { missingRollout } from "../../jobs/old-tasks.ts";
 import type { Reason } from "../../tasks/reason.ts";
 import {
   counts,
@@ -21,8 +21,7 @@ import { beginLateRollout } from "./late-rollout.ts";
 import { updatedFrom } from "./rollback-scope.ts";
 import { rollBack } from "./rollback.ts";
 import { holdOn } from "../../data/disruption.ts";
-
-const ENDED_WORK_LEVEL = 4;
+import { predates } from "../../replay-rules.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -62,7 +61,7 @@ export function retire(
   if (task.hasTurn === true || (task.moving === undefined && !isOutdated(job, task))) return false;
   // Work that has ended since the plan needs no move, and a turn would run it again.
   const isOver = isTerminal(task.state) && !isOutdated(job, task);
-  if (isOver && tables.cluster.featureLevel >= ENDED_WORK_LEVEL) return false;
+  if (isOver && !predates(tables.cluster.featureLevel, "ended-work")) return false;
   // A lost task may be reinstated. It would then keep its turn for ever, because nothing stops it.
   if (task.state === "lost") return false;
   if (holdOn(tables.data, task) !== null) return false;
@@ -72,7 +71,10 @@ export function retire(
     if (healthy <= promised) return false;
   }
   const { moveFailure: _earlier, ...rest } = task;
-  const isMove = tables.cluster.featureLevel >= 2 && task.moving !== undefined && isWorking(task);
+  const isMove =
+    !predates(tables.cluster.featureLevel, "move-trials") &&
+    task.moving !== undefined &&
+    isWorking(task);
   const movedFrom = task.movedFrom ?? (isMove ? task.node : null);
   const next: Task = { ...rest, hasTurn: true, ...(movedFrom !== null && { movedFrom }) };
   if (!stopTask(tables, next, whyReplaced(job, task), change)) tables.putTask(next, change, null);
@@ -82,7 +84,7 @@ export function retire(
 /** Whether the slot's task has proved its version since the plan. The next plan records that. */
 function isWayBack(tables: Tables, job: Job, slot: readonly Task[], { timeMs }: Change): boolean {
   const service = job.spec.services.find(({ name }) => name === slot[0]?.service);
-  if (tables.cluster.featureLevel < LATE_ROLLOUT_LEVEL || service === undefined) return false;
+  if (predates(tables.cluster.featureLevel, "late-rollouts") || service === undefined) return false;
   return (missingRollout(job, service, [slot], timeMs)?.fallback ?? null) !== null;
 }
 
@@ -113,9 +115,9 @@ export function advanceRollout(
   };
   if (step === "done")
     return put({ state: "done", from: null, finishedAtMs: change.timeMs }, "is complete");
-  const isLevel3 = tables.cluster.featureLevel >= 3;
+  const isJoint = !predates(tables.cluster.featureLevel, "joint-rollback");
   const ahead = updatesAhead(job, service).find(({ state }) => state === "paused");
-  if (step === "pause" && isLevel3 && ahead !== undefined && rollout.failure === null)
+  if (step === "pause" && isJoint && ahead !== undefined && rollout.failure === null)
     return put(
       { state: "paused", failure: ahead.failure },
       `is paused with that of ${ahead.service}`,
@@ -125,7 +127,9 @@ export function advanceRollout(
   if (rollout.failedSlots.includes(step.slot)) return false;
   const version = serviceVersion(job, service.name);
   const tasks =
-    isLevel3 && step.cause !== "no-room" && step.cause !== "not-beside"
+    !predates(tables.cluster.featureLevel, "failed-task") &&
+    step.cause !== "no-room" &&
+    step.cause !== "not-beside"
       ? tables.tasks.ofSlot(job.name, service.name, step.slot)
       : [];
   const task = tasks.findLast((each) => !isOutdated(job, each))?.id;

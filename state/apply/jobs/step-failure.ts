@@ -1,6 +1,5 @@
 import type { PlanAction } from "../../command.ts";
 import { hasFailedStep, type Job, serviceVersion } from "../../jobs/job.ts";
-import { LATE_ROLLOUT_LEVEL } from "../../jobs/old-tasks.ts";
 import { openRollout, type Rollout, rulesOf } from "../../jobs/rollout.ts";
 import { isCleared, reachedFrom, stepsOf } from "../../jobs/steps.ts";
 import type { ServiceSpec } from "../../spec.ts";
@@ -8,6 +7,7 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import { type Earlier, earlierOf, fromHistory, updatedFrom } from "./rollback-scope.ts";
 import { rollBack } from "./rollback.ts";
 import { withClearedVersions } from "./step-records.ts";
+import { predates } from "../../replay-rules.ts";
 
 /**
  * Records that a step has failed for good. The services that wait for it return to what serves.
@@ -50,7 +50,7 @@ function wayBack(tables: Tables, job: Job, service: ServiceSpec): Earlier | null
   if (rollout === null) return earlierOf(tables, job, service, cleared);
   if (rollout.kind !== "update" || rulesOf(service, rollout).failureAction !== "rollback")
     return null;
-  if (tables.cluster.featureLevel < LATE_ROLLOUT_LEVEL) return rollout.from;
+  if (predates(tables.cluster.featureLevel, "late-rollouts")) return rollout.from;
   // Unhealthy old tasks may recover, whereas the new version can never start.
   return rollout.from ?? fromHistory(tables, job, service, cleared);
 }

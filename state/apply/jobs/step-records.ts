@@ -6,6 +6,7 @@ import { hasSameTasks } from "../../services/service-change.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import type { Tables } from "../../tables/tables.ts";
 import type { Task } from "../../tasks/task.ts";
+import { predates } from "../../replay-rules.ts";
 
 /* What a job remembers about its steps, because their tasks are forgotten. See decision 0051. */
 
@@ -21,7 +22,7 @@ export function isComplete({ state }: Task): boolean {
 
 /** Returns `job`, which follows `old` or is the same, with up-to-date `clearedVersions`. */
 export function withClearedVersions(tables: Tables, old: Job, job: Job): Job {
-  if (tables.cluster.featureLevel < 3) return job;
+  if (predates(tables.cluster.featureLevel, "cleared-versions")) return job;
   const entries = job.spec.services.flatMap((service) => {
     const { name } = service;
     if (stepsOf(service).length === 0 || isStep(job.spec, name)) return [];

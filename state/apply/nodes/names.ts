@@ -6,6 +6,7 @@ import type { NodeRecord } from "../../nodes/node-record.ts";
 import { nodeOfVolume } from "../../indexes.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
+import { predates } from "../../replay-rules.ts";
 
 /**
  * Returns the name of a node whose settings have the name `wanted`. It keeps the name of its `old`
@@ -17,7 +18,7 @@ export function naming(
   old: NodeRecord | undefined,
   wanted: string,
 ): Pick<NodeRecord, "name" | "declaredName"> {
-  const remembers = tables.cluster.featureLevel >= 2;
+  const remembers = !predates(tables.cluster.featureLevel, "declared-names");
   if (remembers && old !== undefined && (old.declaredName ?? old.name) === wanted) {
     const { name, declaredName } = old;
     return declaredName === undefined ? { name } : { name, declaredName };

@@ -38,6 +38,7 @@ import { withoutCode } from "../../tasks/report-code.ts";
 import { withActivity } from "../../tasks/active.ts";
 import { describeBoot, shutdownFields } from "./shutdowns.ts";
 import { noSuchNode } from "../missing-node.ts";
+import { predates } from "../../replay-rules.ts";
 
 /**
  * Admits a new member, or a member that lost its log and needs a new raft id. A new member that
@@ -100,7 +101,7 @@ export function applyAdmit(
 
 /** Facts keep fields that this version does not know, so a node could fill in its own record. */
 function bareFacts(tables: Tables, facts: NodeFacts): NodeFacts {
-  if (tables.cluster.featureLevel < 2) return facts;
+  if (predates(tables.cluster.featureLevel, "bare-facts")) return facts;
   const bare = { ...facts };
   for (const key of Object.keys(nodeRecordSchema.shape))
     if (!Object.hasOwn(nodeFactsSchema.shape, key)) Reflect.deleteProperty(bare, key);
@@ -368,7 +369,9 @@ export function applyLeave(
   tables.putNode(node, change, `${message}${suffix}`);
   if (!command.force) return CHANGED;
   for (const task of tables.tasks.ofNode(node.id)) {
-    const moving = tables.cluster.featureLevel >= 4 ? removalMark(node, task) : null;
+    const moving = !predates(tables.cluster.featureLevel, "removal-marks")
+      ? removalMark(node, task)
+      : null;
     stopTask(tables, { ...task, ...(moving && { moving }) }, `its node ${message}`, change);
   }
   return CHANGED;
@@ -403,7 +406,7 @@ const REMOVED_NODES_KEPT = 500;
 /** Removes a node from the cluster. Tasks that still run on it become orphaned. */
 export function removeNode(tables: Tables, node: NodeRecord, change: Change): void {
   const { cluster } = tables;
-  if (cluster.featureLevel >= 3)
+  if (!predates(cluster.featureLevel, "removed-nodes"))
     cluster.removedNodes = [...(cluster.removedNodes ?? []), node.id].slice(-REMOVED_NODES_KEPT);
   releaseEngineId(tables, node, change);
   tables.removeNode(node, change, `${node.name} ${node.leaving ? "left" : "was removed"}`);

@@ -6,6 +6,7 @@ import { hasOpenReboot, type Reboot, type RebootingNode } from "../../nodes/rebo
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { noSuchNode } from "../missing-node.ts";
+import { predates } from "../../replay-rules.ts";
 
 const EVENTS: Readonly<Record<Reboot["phase"], string>> = {
   waiting: "waits for its turn",
@@ -21,9 +22,6 @@ const EARLIER: Readonly<Partial<Record<Reboot["phase"], Reboot["phase"]>>> = {
   booted: "rebooting",
   done: "booted",
 };
-
-/** From this feature level on, the request names the boot to end, so any later boot fulfils it. */
-const QUEUED_BOOT_LEVEL = 4;
 
 /** Queues nodes for a reboot. The outcome's `version` is the `index` of their records. */
 export function applyReboot(
@@ -48,7 +46,7 @@ export function applyReboot(
   }
   const first = { limitMs, isForced, cause: "", known: [], index: change.index };
   for (const node of nodes) {
-    const bootId = tables.cluster.featureLevel >= QUEUED_BOOT_LEVEL ? (node.bootId ?? "") : "";
+    const bootId = !predates(tables.cluster.featureLevel, "queued-boot") ? (node.bootId ?? "") : "";
     put(tables, node, { ...first, bootId, phase: "waiting" }, change);
   }
   return { kind: "done", changed: true, version: change.index };

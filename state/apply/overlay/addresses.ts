@@ -8,6 +8,7 @@ import { needsAddress } from "../../overlay/membership.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import type { Tables } from "../../tables/tables.ts";
 import { byService } from "../../jobs/service-index.ts";
+import { predates } from "../../replay-rules.ts";
 
 /*
  * Hands out the addresses of the overlay. Each pool is used round-robin, because a node without a
@@ -59,7 +60,8 @@ export function serviceAddresses(
   if (services.length === 0) return [];
   const isInUse = (address: string): boolean => tables.jobs.rows.hasAny(addressesOfJob, address);
   const leaving = tables.jobs.rows.get(job);
-  const isReplaced = leaving?.removing === true && tables.cluster.featureLevel >= 2;
+  const isReplaced =
+    leaving?.removing === true && !predates(tables.cluster.featureLevel, "former-addresses");
   const inherited = addressesOf(isReplaced ? leaving.spec : undefined);
   const taken = new Set<string>();
   const kept = services.map((name) => {

@@ -6,6 +6,7 @@ import { serviceOfStep } from "../../services/pre-start.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import { swarmServiceName } from "../../swarm/names.ts";
 import type { Tables } from "../../tables/tables.ts";
+import { predates } from "../../replay-rules.ts";
 
 /*
  * A command for one service applies the rules for a whole job to a part of it: the service, and
@@ -35,7 +36,7 @@ function collisionTerms({ job, spec }: JobService): readonly string[] {
  * or removed. Returns the job itself if all may matter, and below feature level 3.
  */
 export function partOf({ cluster }: Tables, job: Job, service: ServiceSpec): Job {
-  if (cluster.featureLevel < 3) return job;
+  if (predates(cluster.featureLevel, "job-parts")) return job;
   const rows = servicesByName(job.spec);
   const before = rows.get(service.name);
   const terms = [{ job: job.name, spec: service }, ...(before ? [before] : [])].flatMap(

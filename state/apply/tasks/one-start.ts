@@ -5,10 +5,15 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import { isTerminal, type Task } from "../../tasks/task.ts";
 import { openRuns, timetableKey } from "../../services/timetable.ts";
 import { withoutCode } from "../../tasks/report-code.ts";
+import { predates } from "../../replay-rules.ts";
 
 /** Whether the task has not ended, and no other task may do its work. False at feature level 1. */
 export function isIrreplaceable(tables: Tables, task: Task): boolean {
-  return tables.cluster.featureLevel >= 2 && mayHaveBegun(task) && !isTerminal(task.state);
+  return (
+    !predates(tables.cluster.featureLevel, "one-start") &&
+    mayHaveBegun(task) &&
+    !isTerminal(task.state)
+  );
 }
 
 /** Keeps an irreplaceable task whose node went down, so that the node can still report on it. */
@@ -28,7 +33,7 @@ export function outlastsRun(tables: Tables, task: Task): boolean {
 /** Prepares a job for a change that does not ask to start its work without retries again. */
 export function withoutSecondStarts({ cluster }: Tables, job: Job): Job {
   const once = job.spec.services.filter(startsOnce);
-  if (cluster.featureLevel < 2 || once.length === 0) return job;
+  if (predates(cluster.featureLevel, "one-start") || once.length === 0) return job;
   const kept = once.map(({ name }) => [name, job.serviceVersions[name] ?? 0] as const);
   return { ...job, retryVersions: { ...job.retryVersions, ...Object.fromEntries(kept) } };
 }

@@ -10,15 +10,14 @@ import { hasRoom, isWanted, mayRun } from "./fit.ts";
 import { dataElsewhere, mayUseData } from "../data/volumes.ts";
 import { removedFile } from "../configs/pins.ts";
 import type { Job } from "../../jobs/job.ts";
-import { isForRollout, LATE_ROLLOUT_LEVEL } from "../../jobs/old-tasks.ts";
+import { isForRollout } from "../../jobs/old-tasks.ts";
 import { counts, hasOldVersion, isOutdated } from "../../jobs/rollout.ts";
-import { FIRST_START_LEVEL, hasData } from "../../jobs/first-start.ts";
+import { hasData } from "../../jobs/first-start.ts";
 import { startsFirst } from "../../jobs/update-order.ts";
 import { isBatch } from "../../services/slots.ts";
 import { isAvoided } from "../../nodes/degradation.ts";
+import { predates } from "../../replay-rules.ts";
 
-/** From this feature level on, a returned task that is not kept may drain. */
-const DRAIN_LEVEL = 4;
 const SICK_NODE = "that node works badly, and a healthy task has taken its place";
 const NO_LEASE = "its service has become at-most-one, and the task has no lease";
 
@@ -57,7 +56,8 @@ function reinstateTask(tables: Tables, node: NodeRecord, task: Task, change: Cha
   const active = activeTaskOf(tables, task);
   // Another task of the slot may have just returned, and made the replacement the current one.
   const isBehind =
-    tables.cluster.featureLevel >= DRAIN_LEVEL && active?.currentIndex === change.index;
+    !predates(tables.cluster.featureLevel, "returned-drain") &&
+    active?.currentIndex === change.index;
   const taken: Task = {
     ...task,
     ...(isBehind && { currentIndex: change.index }),
@@ -102,7 +102,8 @@ function mustStopOnItsNode(tables: Tables, task: Task): boolean {
 function mayDrain(tables: Tables, task: Task): boolean {
   const { spec, address, desired, trial, hasVolumes } = task;
   const job = tables.jobs.rows.get(task.job);
-  if (tables.cluster.featureLevel < DRAIN_LEVEL || job === undefined || job.removing) return false;
+  if (predates(tables.cluster.featureLevel, "returned-drain") || job === undefined || job.removing)
+    return false;
   const serves = address !== null && desired === "running" && trial === undefined && !isBatch(spec);
   if (!serves || hasVolumes === true) return false;
   const active = activeTaskOf(tables, task);
@@ -164,7 +165,9 @@ function refusalReason(tables: Tables, task: Task): string | null {
   } else if (active !== undefined) {
     if (!isLater(active, task)) return `the slot's older task ${active.id} is running`;
     const hasMoved =
-      tables.cluster.featureLevel >= 2 && task.moving !== undefined && counts(active);
+      !predates(tables.cluster.featureLevel, "move-trials") &&
+      task.moving !== undefined &&
+      counts(active);
     if (hasMoved) return `it has moved, and ${active.id} runs`;
   } else if (!isNeeded && last !== undefined && last.id !== task.id && !isUnreplaced(last)) {
     return `${last.id}, which took its place, is ${last.state}`;
@@ -175,7 +178,7 @@ function refusalReason(tables: Tables, task: Task): string | null {
 function mayResumeTrial(tables: Tables, task: Task, slot: readonly Task[]): boolean {
   if (slot.at(-1)?.id === task.id) return true;
   // A task may be converting its data, so a replacement that only waits for that data gives way.
-  if (tables.cluster.featureLevel < FIRST_START_LEVEL || !hasData(task)) return false;
+  if (predates(tables.cluster.featureLevel, "first-start") || !hasData(task)) return false;
   return slot.every((other) => !isLater(other, task) || other.node === null);
 }
 
@@ -197,7 +200,8 @@ function whyUnfit(tables: Tables, task: Task): string | null {
  * until a rollout replaces it. One that does not work itself must not delay a fix.
  */
 function isStillNeeded(tables: Tables, job: Job, task: Task): boolean {
-  if (tables.cluster.featureLevel < LATE_ROLLOUT_LEVEL || !isForRollout(job, task)) return false;
+  if (predates(tables.cluster.featureLevel, "late-rollouts") || !isForRollout(job, task))
+    return false;
   if (task.startedAtMs === null || mustStopOnItsNode(tables, task)) return false;
   if (removedFile(tables, job.name, [task.spec]) !== undefined) return false;
   const slot = tables.tasks.ofSlot(task.job, task.service, task.slot);

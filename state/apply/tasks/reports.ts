@@ -16,8 +16,9 @@ import {
 } from "../../tasks/task.ts";
 import { updateData } from "../data/volumes.ts";
 import { reportCode, withoutCode } from "../../tasks/report-code.ts";
-import { FIRST_START_LEVEL, withPreparation } from "../../jobs/first-start.ts";
+import { withPreparation } from "../../jobs/first-start.ts";
 import { withActivity } from "../../tasks/active.ts";
+import { predates } from "../../replay-rules.ts";
 
 /** A task that has been well for this long is in no crash loop. */
 const LONG_RUN_MS = 600_000;
@@ -42,9 +43,12 @@ export function applyReports(
       change.timeMs,
     );
     if (isEqual(task, merged)) continue;
-    const forgives = tables.cluster.featureLevel >= 3 && hasRunLong(task, change.timeMs);
-    const marked =
-      tables.cluster.featureLevel >= FIRST_START_LEVEL ? withPreparation(merged) : merged;
+    const forgives =
+      !predates(tables.cluster.featureLevel, "forgiven-attempts") &&
+      hasRunLong(task, change.timeMs);
+    const marked = !predates(tables.cluster.featureLevel, "first-start")
+      ? withPreparation(merged)
+      : merged;
     const next = forgives ? { ...marked, forgivenAttempts: task.attempts - 1 } : marked;
     tables.putTask(next, change, eventMessage(task, next));
     if (next.spec.volumes.length > 0) updateData(tables, next, change);

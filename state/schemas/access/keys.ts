@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { countSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 
 /** The start of every value that one key has sealed. See runtime/local/sealing.ts. */
 const keyIdSchema = z.string();
@@ -31,26 +30,23 @@ export const keyOrdersSchema = z.object({
 });
 
 /** The `version` of the outcome is the generation to wait for. */
-export const keyRotateSchema = since(
-  3,
-  z.object({ kind: z.literal("key-rotate"), key: z.enum(["sealing", "admin-token"]) }),
-);
+export const keyRotateSchema = z.object({
+  kind: z.literal("key-rotate"),
+  key: z.enum(["sealing", "admin-token"]),
+});
 
-export const sealingStepSchema = since(
-  3,
-  z.object({
-    kind: z.literal("sealing-step"),
-    /** The key that seals new values after this step. */
-    id: keyIdSchema,
-    step: z.discriminatedUnion("kind", [
-      /** No node stores this entry before it has the key on its disk. */
-      z.object({ kind: z.literal("switch"), generation: countSchema, formerId: keyIdSchema }),
-      z.object({
-        kind: z.literal("reseal"),
-        /** `key` is a `configKey`. */
-        values: z.array(z.object({ key: z.string(), version: countSchema, data: z.string() })),
-      }),
-      z.object({ kind: z.literal("end") }),
-    ]),
-  }),
-);
+export const sealingStepSchema = z.object({
+  kind: z.literal("sealing-step"),
+  /** The key that seals new values after this step. */
+  id: keyIdSchema,
+  step: z.discriminatedUnion("kind", [
+    /** No node stores this entry before it has the key on its disk. */
+    z.object({ kind: z.literal("switch"), generation: countSchema, formerId: keyIdSchema }),
+    z.object({
+      kind: z.literal("reseal"),
+      /** `key` is a `configKey`. */
+      values: z.array(z.object({ key: z.string(), version: countSchema, data: z.string() })),
+    }),
+    z.object({ kind: z.literal("end") }),
+  ]),
+});

@@ -8,7 +8,6 @@ import {
   TOKEN_ROLES,
 } from "../../names.ts";
 import { countSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 
 const text = z.string();
 
@@ -40,14 +39,11 @@ export const tokenSchema = tokenRightsSchema.extend({
 });
 
 export const tokenUserCommands = [
-  since(
-    3,
-    tokenRightsSchema.extend({
-      kind: z.literal("token-create"),
-      name: tokenNameSchema,
-      digest: tokenDigestSchema,
-      lifetimeMs: lifetimeMsSchema.nullable(),
-    }),
-  ),
-  since(3, z.object({ kind: z.literal("token-revoke"), name: text })),
+  tokenRightsSchema.extend({
+    kind: z.literal("token-create"),
+    name: tokenNameSchema,
+    digest: tokenDigestSchema,
+    lifetimeMs: lifetimeMsSchema.nullable(),
+  }),
+  z.object({ kind: z.literal("token-revoke"), name: text }),
 ] as const;

@@ -2,7 +2,6 @@ import { z } from "zod";
 import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { domainSchema } from "../ingress/ingress.ts";
-import { since } from "../levels.ts";
 import { nameSchema } from "../services/service.ts";
 
 /* A job that has the data of another one, and is kept from the real world. See decision 0136. */
@@ -99,37 +98,25 @@ export const cloneSchema = clonePlanSchema.extend({
 
 export const cloneUserCommands = [
   /** Removes a clone with its data. `check` is set if that ends a verification. */
-  since(
-    4,
-    z.object({
-      kind: z.literal("clone-remove"),
-      job: text,
-      check: z.object({ index: countSchema, failure: faultSchema.nullable() }).optional(),
-    }),
-  ),
-  since(
-    4,
-    z.object({
-      kind: z.literal("clone-allow"),
-      job: text,
-      permissions: z.array(permissionSchema),
-      isAllowed: z.boolean(),
-    }),
-  ),
+  z.object({
+    kind: z.literal("clone-remove"),
+    job: text,
+    check: z.object({ index: countSchema, failure: faultSchema.nullable() }).optional(),
+  }),
+  z.object({
+    kind: z.literal("clone-allow"),
+    job: text,
+    permissions: z.array(permissionSchema),
+    isAllowed: z.boolean(),
+  }),
   /** Records a verification that could not even begin. */
-  since(
-    4,
-    z.object({ kind: z.literal("clone-fail"), plan: clonePlanSchema, failure: faultSchema }),
-  ),
+  z.object({ kind: z.literal("clone-fail"), plan: clonePlanSchema, failure: faultSchema }),
 ] as const;
 
 /** Ends `phase`. It is skipped if the clone is in another one, or must still wait. */
-export const cloneStepSchema = since(
-  4,
-  z.object({
-    kind: z.literal("clone-step"),
-    job: text,
-    index: countSchema,
-    phase: clonePhaseSchema,
-  }),
-);
+export const cloneStepSchema = z.object({
+  kind: z.literal("clone-step"),
+  job: text,
+  index: countSchema,
+  phase: clonePhaseSchema,
+});

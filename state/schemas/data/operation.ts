@@ -9,7 +9,6 @@ import {
 import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { stampSchema } from "../jobs/stamp.ts";
-import { since } from "../levels.ts";
 import { backupTargetSchema } from "../services/protection.ts";
 import { provenanceSchema } from "./lineage.ts";
 
@@ -33,26 +32,23 @@ export const dataRequestSchema = z.discriminatedUnion("kind", [
     generation: generationSchema,
     despiteOwner: z.boolean(),
     /** Set if the job also returns to the version of this snapshot. */
-    snapshot: since(4, snapshotSchema.optional()),
+    snapshot: snapshotSchema.optional(),
     /** Set if the snapshot itself may become the data, for want of room for a copy. */
-    mayConsume: since(4, z.literal(true).optional()),
+    mayConsume: z.literal(true).optional(),
   }),
   /** Captures a job's data on one node. Only `snapshot-create` and deployments ask for this. */
-  since(
-    4,
-    z.object({
-      kind: z.literal("snapshot"),
-      snapshot: snapshotSchema,
-      /** The services whose new tasks wait for it. Empty if a user has asked. */
-      awaiting: z.array(text),
-      /** Set once one of these tasks waits for nothing else. */
-      isDue: z.boolean(),
-      /** Whether the deployment fails without it. */
-      isRequired: z.boolean(),
-      /** Set for a rollback, whose user must not wait long. */
-      isUrgent: z.literal(true).optional(),
-    }),
-  ),
+  z.object({
+    kind: z.literal("snapshot"),
+    snapshot: snapshotSchema,
+    /** The services whose new tasks wait for it. Empty if a user has asked. */
+    awaiting: z.array(text),
+    /** Set once one of these tasks waits for nothing else. */
+    isDue: z.boolean(),
+    /** Whether the deployment fails without it. */
+    isRequired: z.boolean(),
+    /** Set for a rollback, whose user must not wait long. */
+    isUrgent: z.literal(true).optional(),
+  }),
   /** `others`: further volumes of the dataset that are taken from the snapshot. */
   volume.extend({
     kind: z.literal("restore"),
@@ -90,7 +86,7 @@ export const dataOperationSchema = z.object({
   index: countSchema,
   request: dataRequestSchema,
   /** Who has asked for the restore of a snapshot. The job's history gets it with the version. */
-  author: since(4, z.object({ stamp: stampSchema, by: text.optional() }).optional()),
+  author: z.object({ stamp: stampSchema, by: text.optional() }).optional(),
   isScheduled: z.boolean(),
   /** `isCovered`: the operation has data for it. If not, it starts empty on a new owner. */
   volumes: z.array(volumePartsSchema.extend({ isCovered: z.boolean() })),
@@ -107,12 +103,12 @@ export const dataOperationSchema = z.object({
   dataAtMs: countSchema,
   failure: faultSchema.nullable(),
   createdAtMs: countSchema,
-  provenance: since(4, provenanceSchema.optional()),
+  provenance: provenanceSchema.optional(),
   /** Set if it uses the second capture. */
-  isSpare: since(4, z.literal(true).optional()),
+  isSpare: z.literal(true).optional(),
   /** Set if it gives a clone its first data. */
   origins: originsSchema,
-  takesOrigins: since(4, z.literal(true).optional()),
+  takesOrigins: z.literal(true).optional(),
 });
 
 /** Data of a volume on a node, which no task uses. */
@@ -133,120 +129,93 @@ export const keptDataSchema = volumePartsSchema.extend({
   /** Set if an unfinished install may have left a mixture. */
   isPartial: z.literal(true).optional(),
   /** Set until the install that should set it aside has ended well. It may not exist. */
-  isUnconfirmed: since(4, z.literal(true).optional()),
+  isUnconfirmed: z.literal(true).optional(),
   /** Set if a move has left it, so the volume has all its writes. */
   isMoved: z.literal(true).optional(),
   /** Set if it was replaced because it had gone back to an earlier time. */
-  hasGoneBack: since(4, z.literal(true).optional()),
+  hasGoneBack: z.literal(true).optional(),
   /** Set if it was the last copy before somebody made the folder of `volume` anew. */
   remade: z.object({ volume: text, index: countSchema }).optional(),
   /** Set if the node was told to delete it, and has answered that the files are not its own. */
-  staysOnDisk: since(4, z.literal(true).optional()),
-  provenance: since(4, provenanceSchema.optional()),
+  staysOnDisk: z.literal(true).optional(),
+  provenance: provenanceSchema.optional(),
   /** Set if it is the last copy from working services. It stays until they work again. */
-  isLastGood: since(4, z.literal(true).optional()),
+  isLastGood: z.literal(true).optional(),
   /** Set if it belongs to a snapshot, which has this many `volumes`. */
-  snapshot: since(
-    4,
-    snapshotSchema.extend({ isAutomatic: z.boolean(), volumes: countSchema }).optional(),
-  ),
+  snapshot: snapshotSchema.extend({ isAutomatic: z.boolean(), volumes: countSchema }).optional(),
   /** Set if it has only the files that a restore of single files has replaced. */
-  isFiles: since(4, z.literal(true).optional()),
+  isFiles: z.literal(true).optional(),
   /** Set while the node has yet to delete it. */
   dropped: z.object({ index: countSchema, atMs: countSchema }).optional(),
 });
 
 export const dataUserCommands = [
   /** The `version` of the outcome is the `index` of the operation. */
-  since(
-    3,
-    z.object({
-      kind: z.literal("data-request"),
-      request: dataRequestSchema,
-      isScheduled: z.boolean(),
-    }),
-  ),
-  since(3, z.object({ kind: z.literal("data-cancel"), operation: text })),
+  z.object({
+    kind: z.literal("data-request"),
+    request: dataRequestSchema,
+    isScheduled: z.boolean(),
+  }),
+  z.object({ kind: z.literal("data-cancel"), operation: text }),
   /** Deletes kept data. The generation `work` is the capture on a volume's owner. */
-  since(
-    3,
-    z.object({
-      kind: z.literal("data-prune"),
-      kept: z.array(volume.extend({ node: nodeIdSchema, generation: generationSchema })),
-    }),
-  ),
+  z.object({
+    kind: z.literal("data-prune"),
+    kept: z.array(volume.extend({ node: nodeIdSchema, generation: generationSchema })),
+  }),
   /** Notes that a node is about to set single files aside. */
-  since(
-    4,
-    volume.extend({
-      kind: z.literal("files-aside"),
-      node: nodeIdSchema,
-      part: partSchema,
-      generation: generationSchema,
-      bytes: countSchema,
-    }),
-  ),
+  volume.extend({
+    kind: z.literal("files-aside"),
+    node: nodeIdSchema,
+    part: partSchema,
+    generation: generationSchema,
+    bytes: countSchema,
+  }),
   /** `sealed`: the new content of the target's secret. */
-  since(
-    3,
-    z.object({
-      kind: z.literal("backup-target-put"),
-      target: backupTargetSchema,
-      sealed: text.optional(),
-    }),
-  ),
-  since(3, z.object({ kind: z.literal("backup-target-remove"), target: text })),
-  since(4, z.object({ kind: z.literal("backup-accept"), target: text })),
+  z.object({
+    kind: z.literal("backup-target-put"),
+    target: backupTargetSchema,
+    sealed: text.optional(),
+  }),
+  z.object({ kind: z.literal("backup-target-remove"), target: text }),
+  z.object({ kind: z.literal("backup-accept"), target: text }),
   /** Backs up everything. The `version` of the outcome is the `index` of the operations. */
-  since(3, z.object({ kind: z.literal("backup-round"), target: text, isScheduled: z.boolean() })),
+  z.object({ kind: z.literal("backup-round"), target: text, isScheduled: z.boolean() }),
   /** Backs up the data of one job, by default to all targets. Its outcome is like a round's. */
-  since(4, z.object({ kind: z.literal("job-backup"), job: text, target: text.nullable() })),
+  z.object({ kind: z.literal("job-backup"), job: text, target: text.nullable() }),
   /** Goes on with the present data of a volume's services, whatever it lacks. */
-  since(4, volume.extend({ kind: z.literal("data-accept") })),
+  volume.extend({ kind: z.literal("data-accept") }),
   /** The `version` of the outcome is the id of the snapshot, and the `index` of its operations. */
-  since(4, z.object({ kind: z.literal("snapshot-create"), job: text })),
-  since(4, z.object({ kind: z.literal("snapshot-remove"), job: text, id: countSchema })),
+  z.object({ kind: z.literal("snapshot-create"), job: text }),
+  z.object({ kind: z.literal("snapshot-remove"), job: text, id: countSchema }),
   /**
    * Returns a job's data and version to those of a snapshot. `shared` names the volumes that return
    * although other jobs use them. The `version` of the outcome is the `index` of the operations.
    */
-  since(
-    4,
-    z.object({
-      kind: z.literal("snapshot-restore"),
-      job: text,
-      id: countSchema,
-      shared: z.array(text),
-      ifVersion: countSchema.nullable(),
-      stamp: stampSchema,
-    }),
-  ),
+  z.object({
+    kind: z.literal("snapshot-restore"),
+    job: text,
+    id: countSchema,
+    shared: z.array(text),
+    ifVersion: countSchema.nullable(),
+    stamp: stampSchema,
+  }),
 ] as const;
 
 export const dataOwnCommands = [
   /** Gives up the data of a replica with `recover: empty`. It is skipped unless that is due. */
-  since(
-    3,
-    z.object({ kind: z.literal("start-empty"), job: text, service: text, slot: z.int().min(1) }),
-  ),
+  z.object({ kind: z.literal("start-empty"), job: text, service: text, slot: z.int().min(1) }),
   /** Ends `phase`. It is skipped if the operation is in another one, or may not go on. */
-  since(
-    3,
-    z.object({
-      kind: z.literal("data-step"),
-      operation: text,
-      phase: phaseSchema,
-      targets: z.array(nodeIdSchema),
-      failure: faultSchema.nullable(),
-    }),
-  ),
-  since(
-    3,
-    z.object({
-      kind: z.literal("data-result"),
-      node: nodeIdSchema,
-      order: text,
-      result: dataResultSchema,
-    }),
-  ),
+  z.object({
+    kind: z.literal("data-step"),
+    operation: text,
+    phase: phaseSchema,
+    targets: z.array(nodeIdSchema),
+    failure: faultSchema.nullable(),
+  }),
+  z.object({
+    kind: z.literal("data-result"),
+    node: nodeIdSchema,
+    order: text,
+    result: dataResultSchema,
+  }),
 ] as const;

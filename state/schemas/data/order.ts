@@ -5,7 +5,6 @@ import { countSchema, nodeIdSchema } from "../ids.ts";
 import { pathSchema } from "../services/mount.ts";
 import { backupTargetSchema, findingsSchema } from "../services/protection.ts";
 import { containerFields } from "../services/service.ts";
-import { since } from "../levels.ts";
 import { expectationSchema, provenanceSchema, sightsSchema } from "./lineage.ts";
 
 /*
@@ -56,10 +55,9 @@ const beforeInstall = order.extend({
   stopping: z.array(text),
 });
 /** For each part of a clone: the part of its original, and the backup that has that. */
-export const originsSchema = since(
-  4,
-  z.array(z.object({ id: text, part: partSchema, backup: text.optional() })).optional(),
-);
+export const originsSchema = z
+  .array(z.object({ id: text, part: partSchema, backup: text.optional() }))
+  .optional();
 /** What a service needs on a node before it can start. `slot` is `JOB.SERVICE`. */
 const suppliesSchema = z
   .object(containerFields)
@@ -68,9 +66,9 @@ const suppliesSchema = z
 /** `live`: containers may write meanwhile. `stopped`: none may run, and nothing may be missed. */
 const from = z.enum(["live", "stopped", "capture"]);
 /** The order fails if the live data does not descend from this. */
-const expected = since(4, expectationSchema.optional());
+const expected = expectationSchema.optional();
 /** Set if the order uses a second capture, because a backup still reads the first. */
-const isSpare = since(4, z.literal(true).optional());
+const isSpare = z.literal(true).optional();
 
 /**
  * Lasts while the node owns the parts. No task starts with them unless they are as expected. The
@@ -102,11 +100,11 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
      * `prepare` copies what it can without a pause, and completes nothing. `keep` turns the capture
      * into the generation `operation`.
      */
-    snapshot: since(4, z.enum(["prepare", "keep"]).optional()),
+    snapshot: z.enum(["prepare", "keep"]).optional(),
     /** Set if the capture must leave so much room that it need not give way at once. */
-    isModest: since(4, z.literal(true).optional()),
+    isModest: z.literal(true).optional(),
   }),
-  since(4, watchSchema),
+  watchSchema,
   /** Lets these nodes read the parts. It has no result. */
   order.extend({ kind: z.literal("serve"), from, to: z.array(nodeIdSchema), expected, isSpare }),
   /** Reads a capture into `generation`, or the source's own data into the incoming data. */
@@ -124,10 +122,10 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     kind: z.literal("stage"),
     generation: generationSchema.nullable(),
     /** Without room for a copy, the install then puts the generation itself in place. */
-    mayConsume: since(4, z.literal(true).optional()),
+    mayConsume: z.literal(true).optional(),
     origins: originsSchema,
     /** Set if the origins' generation was made for this order, which may take it away. */
-    takesOrigins: since(4, z.literal(true).optional()),
+    takesOrigins: z.literal(true).optional(),
   }),
   /**
    * Puts the incoming data in place, and empties the places of `cleared`. What was there becomes
@@ -148,14 +146,11 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     generation: generationSchema,
   }),
   /** Stops a Compose project for a take-over, or puts it back. The node never does it twice. */
-  since(
-    4,
-    order.extend({
-      kind: z.literal("compose"),
-      action: z.enum(["stop", "resume"]),
-      ...composeWorkSchema.shape,
-    }),
-  ),
+  order.extend({
+    kind: z.literal("compose"),
+    action: z.enum(["stop", "resume"]),
+    ...composeWorkSchema.shape,
+  }),
   /** Deletes a volume of the engine. The node never does it twice. */
   order.extend({ kind: z.literal("remove"), name: text }),
   /**
@@ -167,9 +162,9 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     /** `sinceMs` changes when a volume begins anew. */
     volumes: z.array(volumePartsSchema.extend({ sinceMs: countSchema.optional() })),
     dateMs: z.int(),
-    provenance: since(4, provenanceSchema.optional()),
+    provenance: provenanceSchema.optional(),
     /** Set if it is made in addition to those of the rounds, and so must push none of them out. */
-    isExtra: since(4, z.literal(true).optional()),
+    isExtra: z.literal(true).optional(),
     /** Set if the node has fetched the capture of a worker into this generation. */
     generation: generationSchema.optional(),
   }),
@@ -185,19 +180,19 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
 export const dataResultSchema = z.object({
   /** What tells the top folder of each captured part from a new one in the same place. */
   folders: z.record(z.string(), z.string()).optional(),
-  sights: since(4, sightsSchema.optional()),
-  isCramped: since(4, z.boolean().optional()),
+  sights: sightsSchema.optional(),
+  isCramped: z.boolean().optional(),
   /** Set if the disk fills so fast that it is cramped within seconds. */
-  isFilling: since(4, z.literal(true).optional()),
+  isFilling: z.literal(true).optional(),
   /** Set if an install has put the generation itself in place. */
-  hasConsumed: since(4, z.literal(true).optional()),
+  hasConsumed: z.literal(true).optional(),
   /** Absent if the order was carried out, and all that it wrote is on the disk. */
   failure: faultSchema.optional(),
   generation: generationSchema.optional(),
   pauseMs: countSchema.optional(),
   /** The size of each part, by its id. For `install`, only the parts that were set aside. */
   bytes: z.record(text, countSchema).optional(),
-  findings: since(4, findingsSchema.optional()),
+  findings: findingsSchema.optional(),
 });
 
 export const dataProgressSchema = z.object({

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 import { dataLineageSchema } from "./lineage.ts";
 
 /**
@@ -33,53 +32,44 @@ export const volumeRecordSchema = z.object({
    * already. `relative`: the path is relative, and `orch run` was called on this node. `lost`: a
    * task was lost before it reported a start, so only the node knows whether there is data.
    */
-  cause: z
-    .enum(["found", "relative"])
-    .or(since(2, z.literal("lost")))
-    .optional(),
+  cause: z.enum(["found", "relative", "lost"]).optional(),
   /**
    * Set if these are the anonymous volumes of a slot, mounted at `targets`. Their names contain
    * `sinceMs`. `isTied`: the slot's next task must start with them, although they have no copies.
    */
-  anonymous: since(
-    3,
-    z
-      .object({
-        service: z.string(),
-        targets: z.array(z.string()),
-        sinceMs: countSchema,
-        isTied: z.boolean(),
-      })
-      .optional(),
-  ),
+  anonymous: z
+    .object({
+      service: z.string(),
+      targets: z.array(z.string()),
+      sinceMs: countSchema,
+      isTied: z.boolean(),
+    })
+    .optional(),
   /** Set from a change of owner until the node has put the data in place. */
-  isPartial: since(3, z.literal(true).optional()),
+  isPartial: z.literal(true).optional(),
   /** Set from a report that the node lacks the data, until a task or a capture finds some. */
-  isMissing: since(3, z.literal(true).optional()),
+  isMissing: z.literal(true).optional(),
   /** The `folders` of the last capture, unless an install came after it. */
-  folders: since(3, z.record(z.string(), z.string()).optional()),
+  folders: z.record(z.string(), z.string()).optional(),
   /** The size when it was last copied, and the pause of its last capture. */
-  bytes: since(3, countSchema.optional()),
-  pauseMs: since(3, countSchema.optional()),
+  bytes: countSchema.optional(),
+  pauseMs: countSchema.optional(),
   /** Set while its node keeps a capture, which may take as much room as the data. */
-  hasCapture: since(3, z.literal(true).optional()),
+  hasCapture: z.literal(true).optional(),
   /** The moment of its latest backup in each target. */
-  backups: since(3, z.array(z.object({ target: z.string(), atMs: countSchema })).optional()),
-  lineage: since(4, dataLineageSchema.optional()),
+  backups: z.array(z.object({ target: z.string(), atMs: countSchema })).optional(),
+  lineage: dataLineageSchema.optional(),
   /** The last job with this data that was removed, or that owes a snapshot, as it was then. */
-  lastJob: since(
-    4,
-    z
-      .object({
-        version: countSchema,
-        /** For a step, a digest of its whole definition. */
-        images: z.array(z.string()),
-        hasWorked: z.boolean(),
-        /** Set if the job was stopped for want of a snapshot, so that its start needs one. */
-        isSnapshotOwed: z.literal(true).optional(),
-      })
-      .optional(),
-  ),
+  lastJob: z
+    .object({
+      version: countSchema,
+      /** For a step, a digest of its whole definition. */
+      images: z.array(z.string()),
+      hasWorked: z.boolean(),
+      /** Set if the job was stopped for want of a snapshot, so that its start needs one. */
+      isSnapshotOwed: z.literal(true).optional(),
+    })
+    .optional(),
   createdAtMs: countSchema,
   modifiedIndex: countSchema,
 });

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isDomain, isWildcard } from "../../names.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 import { constraintSchema } from "../placement.ts";
 
 /* Domains and paths end up in the maps of HAProxy, so their form is checked strictly. */
@@ -28,7 +27,7 @@ export const domainSchema = z
   .refine(isDomain, "must be a domain in lower case and ASCII, such as shop.example.com");
 
 export const routeDomainSchema = domainSchema.or(
-  since(3, z.string().refine(isWildcard, "must be a wildcard such as *.example.com")),
+  z.string().refine(isWildcard, "must be a wildcard such as *.example.com"),
 );
 
 export const subnetOrAddressSchema = z.union(
@@ -73,7 +72,7 @@ export const outagePageSchema = z
 export const routeProtocolSchema = z.enum(["https", "grpc", "grpcs"]);
 
 const flag = (meaning: string): z.ZodOptional<z.ZodLiteral<true>> =>
-  since(3, z.literal(true).optional().describe(meaning));
+  z.literal(true).optional().describe(meaning);
 
 /** Requests for this domain and path go to this port of the service's tasks. */
 export const routeSchema = z.strictObject({
@@ -84,21 +83,23 @@ export const routeSchema = z.strictObject({
     .max(MAX_PATH_CHARACTERS)
     .regex(/^(?:\/|(?:\/[\w.~%@:+=-]+)+)$/, "must be a path such as /api, without a final slash"),
   port,
-  redirect: since(3, domainSchema.optional().describe("The proxy sends visitors to this domain")),
-  headers: since(3, headersSchema.optional().describe("Of responses. An empty value removes one")),
-  password: since(3, passwordSchema.optional().describe("The secret that has the logins")),
-  allow: since(3, z.array(subnetOrAddressSchema).min(1).max(MAX_SUBNETS).optional()),
+  redirect: domainSchema.optional().describe("The proxy sends visitors to this domain"),
+  headers: headersSchema.optional().describe("Of responses. An empty value removes one"),
+  password: passwordSchema.optional().describe("The secret that has the logins"),
+  allow: z.array(subnetOrAddressSchema).min(1).max(MAX_SUBNETS).optional(),
   stripsPrefix: flag("Tasks get the path without that of the route"),
   isSticky: flag("A visitor stays with one task"),
-  protocol: since(3, routeProtocolSchema.optional().describe("Absent means HTTP")),
+  protocol: routeProtocolSchema.optional().describe("Absent means HTTP"),
   hasPlainHttp: flag("The route is also served without TLS"),
-  reusesConnections: since(4, z.literal(false).optional().describe("GET and HEAD run once too")),
-  isChecked: since(4, z.literal(false).optional().describe("Its answers judge no task or release")),
-  requestsPerMinute: since(
-    4,
-    z.int().min(1).max(MAX_REQUESTS_PER_MINUTE).optional().describe("The limit of each visitor"),
-  ),
-  outagePage: since(4, outagePageSchema.optional().describe("HTML for the proxy's 502 and 503")),
+  reusesConnections: z.literal(false).optional().describe("GET and HEAD run once too"),
+  isChecked: z.literal(false).optional().describe("Its answers judge no task or release"),
+  requestsPerMinute: z
+    .int()
+    .min(1)
+    .max(MAX_REQUESTS_PER_MINUTE)
+    .optional()
+    .describe("The limit of each visitor"),
+  outagePage: outagePageSchema.optional().describe("HTML for the proxy's 502 and 503"),
 });
 
 /** How lego writes the records of ACME's DNS challenge. See decision 0112. */
@@ -139,7 +140,7 @@ const authoritySchema = z.discriminatedUnion("kind", [
       .max(64 * 1024)
       .nullable()
       .describe("In PEM: the root that the directory's own HTTPS needs, if it is a private one"),
-    dns: since(3, dnsSchema.optional()),
+    dns: dnsSchema.optional(),
   }),
   z.strictObject({ kind: z.literal("internal") }),
   z.strictObject({ kind: z.literal("none") }),
@@ -161,29 +162,23 @@ export const ingressSettingsSchema = z.strictObject({
     .max(32)
     .describe("Connections from these subnets must begin with the PROXY protocol"),
   authority: authoritySchema,
-  hasAccessLog: since(3, z.boolean().optional().describe("Absent means true")),
-  reusesConnections: since(
-    4,
-    z.boolean().optional().describe("Whether GET and HEAD share connections. Absent means false"),
-  ),
-  trustedProxies: since(
-    3,
-    z
-      .array(
-        subnetOrAddressSchema.refine((it) => !it.endsWith("/0"), "must not include every address"),
-      )
-      .max(MAX_TRUSTED_PROXIES)
-      .optional()
-      .describe("X-Forwarded-For and X-Forwarded-Proto count if a request comes from these"),
-  ),
-  workers: since(
-    3,
-    z
-      .array(nodeIdSchema)
-      .max(MAX_PROXY_WORKERS)
-      .optional()
-      .describe("The ids of the workers that run a proxy, whatever their labels are"),
-  ),
+  hasAccessLog: z.boolean().optional().describe("Absent means true"),
+  reusesConnections: z
+    .boolean()
+    .optional()
+    .describe("Whether GET and HEAD share connections. Absent means false"),
+  trustedProxies: z
+    .array(
+      subnetOrAddressSchema.refine((it) => !it.endsWith("/0"), "must not include every address"),
+    )
+    .max(MAX_TRUSTED_PROXIES)
+    .optional()
+    .describe("X-Forwarded-For and X-Forwarded-Proto count if a request comes from these"),
+  workers: z
+    .array(nodeIdSchema)
+    .max(MAX_PROXY_WORKERS)
+    .optional()
+    .describe("The ids of the workers that run a proxy, whatever their labels are"),
 });
 
 export const floatingAddressSchema = z.union([z.ipv4(), z.ipv6()], "must be an IP address");

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { deploymentSchema } from "./deployment.ts";
 import { countSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 import { undoneSchema } from "./rollout.ts";
 import { nameSchema } from "../services/service.ts";
 import { stampSchema } from "./stamp.ts";
@@ -18,15 +17,15 @@ export const versionRowSchema = z.object({
   createdAtMs: countSchema,
   stamp: stampSchema,
   /** Set if an automatic rollback has made the version. */
-  undone: since(3, undoneSchema.optional()),
+  undone: undoneSchema.optional(),
   /** Set if it has services of several versions, which nobody has submitted together. */
-  isMixed: since(3, z.literal(true).optional()),
+  isMixed: z.literal(true).optional(),
   /** The user who made it, as the cluster has checked. The stamp is only a claim. */
-  by: since(3, z.string().optional()),
+  by: z.string().optional(),
 });
 
 export const historyRowSchema = z.object({
   job: nameSchema,
   versions: z.array(versionRowSchema),
-  deployment: since(3, deploymentSchema.optional()),
+  deployment: deploymentSchema.optional(),
 });

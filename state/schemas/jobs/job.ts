@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { buildRecordSchema } from "../services/image.ts";
-import { since } from "../levels.ts";
 import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "../services/service.ts";
 import { rolloutSchema, stepFailureSchema, undoneSchema } from "./rollout.ts";
@@ -152,7 +151,7 @@ export const foundPathSchema = z.object({
   kind: z.enum(["content", "empty", "shared", "none"]),
   nodes: z.array(nodeIdSchema).max(MAX_PATH_NODES),
 });
-export const foundPathsSchema = since(2, z.array(foundPathSchema).max(MAX_FOUND_PATHS).optional());
+export const foundPathsSchema = z.array(foundPathSchema).max(MAX_FOUND_PATHS).optional();
 
 /** A job in the replicated state. */
 export const jobSchema = z.object({
@@ -179,11 +178,11 @@ export const jobSchema = z.object({
   /** The last rollout of each service that had one. */
   rollouts: z.array(rolloutSchema).optional(),
   /** See `hasFailedStep`. */
-  failedSteps: since(3, z.array(stepFailureSchema).optional()),
+  failedSteps: z.array(stepFailureSchema).optional(),
   /** For each service that awaits steps, the last version in which they had let it start. */
-  clearedVersions: since(3, z.record(serviceNameSchema, countSchema).optional()),
+  clearedVersions: z.record(serviceNameSchema, countSchema).optional(),
   /** The last automatic rollback since a file was submitted, with the `version` that it made. */
-  undone: since(3, undoneSchema.extend({ version: countSchema }).optional()),
+  undone: undoneSchema.extend({ version: countSchema }).optional(),
   /** When each service with the pull policy `refresh` last took its digest from the registry. */
   refreshed: z.array(z.object({ service: serviceNameSchema, atMs: countSchema })).optional(),
   createdAtMs: countSchema,
@@ -191,13 +190,13 @@ export const jobSchema = z.object({
   modifiedIndex: countSchema,
   foundPaths: foundPathsSchema,
   /** The last builds of each service, the oldest first. */
-  builds: since(3, z.array(buildRecordSchema).optional()),
+  builds: z.array(buildRecordSchema).optional(),
   /** Set if it is a clone that verifies the backup of this job, and so has that job's data. */
-  verifies: since(4, nameSchema.optional()),
+  verifies: nameSchema.optional(),
   /** Set if its tasks must follow no link in its home. See state/jobs/home.ts. */
-  confinement: since(4, confinementSchema.optional()),
+  confinement: confinementSchema.optional(),
   /** Tasks from before this log index belong to an earlier job with the same name. */
-  createdIndex: since(3, countSchema.optional()),
+  createdIndex: countSchema.optional(),
 });
 
 /**

@@ -2,17 +2,13 @@ import { z } from "zod";
 import { canarySchema } from "../services/canary.ts";
 import { countSchema, taskIdSchema } from "../ids.ts";
 import { releaseAnswersSchema } from "../ingress/answers.ts";
-import { since } from "../levels.ts";
 import { messageSchema } from "../tasks/reason.ts";
 import { serviceNameSchema, serviceSchema } from "../services/service.ts";
 
 /** Why a slot could not get the new version. `detail` is the message of its new task. */
 export const rolloutFailureSchema = z.object({
   slot: countSchema,
-  cause: z
-    .enum(["ended", "rejected", "deadline", "no-room"])
-    .or(since(3, z.enum(["canary", "not-beside"])))
-    .or(since(4, z.literal("answers"))),
+  cause: z.enum(["ended", "rejected", "deadline", "no-room", "canary", "not-beside", "answers"]),
   detail: messageSchema,
 });
 
@@ -42,7 +38,7 @@ export const rolloutSchema = z.object({
    */
   from: z.object({ version: countSchema, spec: serviceSchema }).nullable(),
   /** Set in a rollback: a slot that has started its version does not return to `from`. */
-  keepsSlots: since(4, z.literal(true).optional()),
+  keepsSlots: z.literal(true).optional(),
   /** The slots whose new task has failed. The rollout does not try them again. */
   failedSlots: z.array(countSchema),
   /** The latest failure. An automatic rollback begins with the failure that caused it. */
@@ -50,11 +46,11 @@ export const rolloutSchema = z.object({
     .extend({
       service: serviceNameSchema,
       version: countSchema,
-      task: since(3, taskIdSchema.optional()),
+      task: taskIdSchema.optional(),
       /** The failed step that `service` waited for. The slot and the task are then the step's. */
-      step: since(3, serviceNameSchema.optional()),
+      step: serviceNameSchema.optional(),
     })
     .nullable(),
-  canary: since(3, canarySchema.optional()),
-  answers: since(4, releaseAnswersSchema.optional()),
+  canary: canarySchema.optional(),
+  answers: releaseAnswersSchema.optional(),
 });

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { isPlain } from "../../../lib/plain.ts";
 import { MAX_FLAGS_LENGTH, MAX_SENDER_LENGTH } from "../../names.ts";
-import { since } from "../levels.ts";
 
 export const commitSchema = z.object({
   /** Git has repositories with SHA-1 and with SHA-256. */
@@ -27,13 +26,10 @@ export const flagsSchema = z
   .refine((flags) => flags.join("").length <= MAX_FLAGS_LENGTH, "must be shorter");
 
 /** What a client claims about a version of a job. It is not part of the job's spec. */
-export const stampSchema = since(
-  3,
-  z
-    .object({
-      commit: commitSchema.optional(),
-      sender: senderSchema.optional(),
-      flags: flagsSchema.optional(),
-    })
-    .optional(),
-);
+export const stampSchema = z
+  .object({
+    commit: commitSchema.optional(),
+    sender: senderSchema.optional(),
+    flags: flagsSchema.optional(),
+  })
+  .optional();

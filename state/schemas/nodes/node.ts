@@ -2,7 +2,6 @@ import { z } from "zod";
 import { isLine, LABEL_KEY, NODE_NAME, UNIQUE_NODE_NAME } from "../../names.ts";
 import { countSchema, nodeIdSchema, raftIdSchema } from "../ids.ts";
 import { deviceSchema, gpuUseSchema, MAX_DEVICES } from "../services/device.ts";
-import { since } from "../levels.ts";
 import { overlayFactsSchema, subnetSchema } from "../overlay/overlay.ts";
 import { driverSchema } from "../services/service.ts";
 import { rebootSchema } from "./reboot.ts";
@@ -79,13 +78,10 @@ export const nodeFactsSchema = z.object({
   /** The names of the engine's volumes, sorted. Absent if the node does not know them now. */
   volumes: z.array(line.max(255)).max(MAX_NODE_VOLUMES).optional(),
   /** The engine's Compose projects with containers. `folder` is the job name of their folder. */
-  composeProjects: since(
-    4,
-    z
-      .array(z.object({ name: line.max(63), folder: line.max(63), isRunning: z.boolean() }))
-      .max(MAX_COMPOSE_PROJECTS)
-      .optional(),
-  ),
+  composeProjects: z
+    .array(z.object({ name: line.max(63), folder: line.max(63), isRunning: z.boolean() }))
+    .max(MAX_COMPOSE_PROJECTS)
+    .optional(),
   /** Null if the node's disks have enough room. */
   diskPressure: diskPressureSchema.nullable(),
   /** Absent if the node has not said anything about the overlay. */
@@ -105,11 +101,11 @@ export const nodeFactsSchema = z.object({
   /** False for a node that was started with --no-worker. */
   mayWork: z.boolean(),
   /** The kernel's id of this boot. Only a node that can reboot its machine reports it. */
-  bootId: since(3, line.optional()),
+  bootId: line.optional(),
   /** Set from when the machine begins to shut down. The node's next process starts without it. */
-  isShuttingDown: since(3, z.literal(true).optional()),
+  isShuttingDown: z.literal(true).optional(),
   /** A recent kill for lack of memory. `isAtLimit`: only a control group had none left. */
-  oomKill: since(4, z.object({ program: line, cgroup: line, isAtLimit: z.boolean() }).optional()),
+  oomKill: z.object({ program: line, cgroup: line, isAtLimit: z.boolean() }).optional(),
 });
 
 /** A change of a node's labels. The value null removes a label. */
@@ -168,9 +164,9 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   /** The labels and datacenter in the node's own settings. Absent if no user has changed them. */
   declared: nodeFactsSchema.pick({ labels: true, datacenter: true }).optional(),
   /** The name in the node's own settings, if the node was renamed or got a number. */
-  declaredName: since(2, uniqueNodeNameSchema.optional()),
+  declaredName: uniqueNodeNameSchema.optional(),
   /** The addresses that were guessed at the admission. Empty without NAT, and absent if unknown. */
-  guessed: since(2, addressesSchema.optional()),
+  guessed: addressesSchema.optional(),
   /** The last change of the labels, the availability or the title. */
   edit: z.object({ index: countSchema, atMs: countSchema, title: nodeTitleSchema }).optional(),
   /** What users have set or removed. The node's own settings cannot change it. */
@@ -191,26 +187,20 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
    */
   ignoredVolumes: z.array(z.object({ name: z.string(), sinceMs: countSchema })).optional(),
   /** The engine's volumes that lay here unused while a task used their name on another node. */
-  outdatedVolumes: since(3, z.array(z.string()).optional()),
+  outdatedVolumes: z.array(z.string()).optional(),
   /** Present while `isShuttingDown` is. First tasks move away, and then the node stops the rest. */
-  shutdown: since(
-    3,
-    z.object({ phase: z.enum(["moving", "stopping"]), sinceMs: countSchema }).optional(),
-  ),
+  shutdown: z.object({ phase: z.enum(["moving", "stopping"]), sinceMs: countSchema }).optional(),
   /** The last `bootId`. It outlasts a session that began before the node knew the feature level. */
-  lastBootId: since(3, line.optional()),
+  lastBootId: line.optional(),
   /** From when replicas are spread again, because the node is back from a reboot or an illness. */
-  spreadFromMs: since(3, countSchema.optional()),
-  reboot: since(3, rebootSchema.optional()),
+  spreadFromMs: countSchema.optional(),
+  reboot: rebootSchema.optional(),
   /** Present if the node works badly, or once did. */
-  degradation: since(4, degradationSchema.optional()),
+  degradation: degradationSchema.optional(),
   /** Absent for a full member. A node is `demoting` until it has left Raft. */
-  role: since(3, z.enum(["demoting", "worker"]).optional()),
+  role: z.enum(["demoting", "worker"]).optional(),
   /** A worker's addresses when it became one. Constraints on `node.ip` believe no later ones. */
-  trustedAddresses: since(
-    3,
-    nodeFactsSchema.pick({ publishAddress: true, addresses: true }).optional(),
-  ),
+  trustedAddresses: nodeFactsSchema.pick({ publishAddress: true, addresses: true }).optional(),
   /** The node's part of the overlay. Absent if it has never carried the overlay. */
   subnet: subnetSchema.optional(),
   joinedAtMs: countSchema,

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { VOLUME_DRIVER } from "../../names.ts";
 import { countSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 import { keySchema, textSchema as text } from "../text.ts";
 
 /** The engine's option for the name of a container's network interface. */
@@ -74,7 +73,7 @@ export const newNetworkSchema = networkSchema
   .extend({
     name: engineName,
     /** The subnets that the user has asked for. No task gets an address from them. */
-    ignoredSubnets: since(2, z.array(address).max(MAX_IGNORED_SUBNETS).optional()),
+    ignoredSubnets: z.array(address).max(MAX_IGNORED_SUBNETS).optional(),
   });
 
 /** A network that a user has created. It exists even while no service joins it. */

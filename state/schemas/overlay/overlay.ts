@@ -4,7 +4,6 @@ import { isLine } from "../../names.ts";
 import { changeSchema } from "../data-of.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "../ids.ts";
 import { routeProtocolSchema, routeSchema } from "../ingress/ingress.ts";
-import { since } from "../levels.ts";
 import { portNumberSchema, protocolSchema } from "../ip.ts";
 
 /*
@@ -57,7 +56,7 @@ export const peerRowSchema = z.object({
   isDown: z.boolean(),
   unreachable: z.array(nodeIdSchema),
   /** Set for a worker: the topics that it follows besides the networks of its containers. */
-  workerTopics: since(3, z.array(z.string()).optional()),
+  workerTopics: z.array(z.string()).optional(),
 });
 
 /** A port that every node answers. */
@@ -83,7 +82,7 @@ export const serviceRowSchema = z.object({
   networks: z.array(z.object({ key: z.string(), aliases: z.array(z.string()) })),
   ports: z.array(ingressPortSchema),
   takenPorts: z.array(takenPortSchema).optional(),
-  routes: since(2, z.array(routeSchema).optional()),
+  routes: z.array(routeSchema).optional(),
 });
 
 /** A task that has an address. The row exists from its assignment until it has ended. */
@@ -109,7 +108,7 @@ export const endpointRowSchema = z.object({
   /** Whether all its networks are internal, so that it has no way out of the overlay. */
   isInternal: z.boolean(),
   /** Set if it may not even reach its own machine, or a published port. */
-  isIsolated: since(4, z.literal(true).optional()),
+  isIsolated: z.literal(true).optional(),
   /** The name of its container. Absent in a row from an older version. */
   name: z.string().optional(),
   /** Its `hostname` with the templates filled in. Null if the engine chooses it. */
@@ -121,32 +120,24 @@ export const endpointRowSchema = z.object({
   /** Its `external_links`, each as `NAME` or `NAME:ALIAS`. */
   links: z.array(z.string()).optional(),
   /** Set if its service has routes. It lists those ports that an outdated task has elsewhere. */
-  routePorts: since(
-    2,
-    z.array(z.object({ wanted: portNumberSchema, own: portNumberSchema })).optional(),
-  ),
+  routePorts: z.array(z.object({ wanted: portNumberSchema, own: portNumberSchema })).optional(),
   /** Set if it has an active check. A `passive` task is reached only by its own names. */
-  role: since(3, z.enum(["active", "passive"]).optional()),
+  role: z.enum(["active", "passive"]).optional(),
   /** Set if its node is degraded. It then gets connections only if no other task can. */
-  isAvoided: since(4, z.literal(true).optional()),
+  isAvoided: z.literal(true).optional(),
   /** Set while the proxies send it and its like this percentage of its service's requests. */
-  canary: since(
-    3,
-    z.object({ id: z.string().regex(/^[\w.-]+$/), percent: z.int().min(1).max(100) }).optional(),
-  ),
+  canary: z
+    .object({ id: z.string().regex(/^[\w.-]+$/), percent: z.int().min(1).max(100) })
+    .optional(),
   /** Set while it has the new version of an update whose answers are judged. */
-  release: since(
-    4,
-    z
-      .string()
-      .regex(/^[\w.-]+$/)
-      .optional(),
-  ),
+  release: z
+    .string()
+    .regex(/^[\w.-]+$/)
+    .optional(),
   /** The routes, by `routeKey`, for which an outdated task has another protocol. Null is HTTP. */
-  routeProtocols: since(
-    3,
-    z.array(z.object({ route: z.string(), own: routeProtocolSchema.nullable() })).optional(),
-  ),
+  routeProtocols: z
+    .array(z.object({ route: z.string(), own: routeProtocolSchema.nullable() }))
+    .optional(),
 });
 
 /** What has changed for one node. */
@@ -171,4 +162,4 @@ export const overlayUpdateSchema = z.object({
 export const addressCursorSchema = z.object({ pool: z.string(), next: countSchema });
 
 /** The address that a removed service had. */
-export const formerAddressSchema = since(2, z.object({ service: z.string(), address: ipv4Schema }));
+export const formerAddressSchema = z.object({ service: z.string(), address: ipv4Schema });

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { REGISTRY_HOST } from "../../names.ts";
 import { countSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 
 /** Matches the name of an image, such as `host:5000/team/app:1.2@sha256:…`. */
 const IMAGE =
@@ -25,7 +24,7 @@ export const imagePinSchema = z.strictObject({
   /** The id on an engine. Null if only the registry was asked. */
   id: imageDigestSchema.nullable(),
   /** A hash of its layers and settings. Unlike the id, it is the same in every image store. */
-  content: since(2, imageDigestSchema.optional()),
+  content: imageDigestSchema.optional(),
 });
 
 /** An image that an engine has. `createdMs` is the date of its build. */
@@ -56,7 +55,7 @@ export const resolvedImageSchema = z.object({
   service: z.string(),
   source: z.enum(["engine", "registry", "job"]),
   pin: imagePinSchema,
-  inputs: since(3, buildInputsSchema.optional()),
+  inputs: buildInputsSchema.optional(),
 });
 
 export const registryHostSchema = z

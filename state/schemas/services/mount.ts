@@ -3,7 +3,6 @@ import { VOLUME_DRIVER, VOLUME_NAME } from "../../names.ts";
 import { sizeMib } from "./options.ts";
 import { keySchema, textSchema as text } from "../text.ts";
 import { imageSchema } from "./image.ts";
-import { since } from "../levels.ts";
 
 /** Linux refuses longer paths. */
 const MAX_PATH = 4096;
@@ -30,7 +29,7 @@ const shared = z.boolean();
  * `share`: all replicas use the data of the first, and so run on its node. `own`: each has its own.
  * That also holds if this is absent, but then users get a warning.
  */
-const replicas = since(3, z.enum(["share", "own"]).optional());
+const replicas = z.enum(["share", "own"]).optional();
 
 /** How SELinux labels the content: `z` for several containers, `Z` for this one alone. */
 const selinux = z.enum(["z", "Z"]).optional();

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 import { mountTargetSchema } from "./mount.ts";
 
 export const MAX_COPIES = 5;
@@ -30,7 +29,7 @@ export const protectionSchema = z.strictObject({
   /** The only backup target that gets the data. True means all of them, and false none. */
   backup: z.union([z.boolean(), backupTargetNameSchema]).optional(),
   /** False keeps the data out of snapshots. `required` fails a deployment that gets none. */
-  snapshot: since(4, z.union([z.boolean(), z.literal("required")]).optional()),
+  snapshot: z.union([z.boolean(), z.literal("required")]).optional(),
 });
 
 /**
@@ -49,7 +48,7 @@ export const lineageSchema = z.object({
       cluster: z.string(),
       untilMs: countSchema,
       /** The rounds of other writers with that id, such as a clone. */
-      except: since(4, roundsSchema.optional()),
+      except: roundsSchema.optional(),
     }),
   ),
 });
@@ -61,7 +60,7 @@ export const backupTargetSchema = z.object({
   /** Null if backups are made only on request. */
   everyMs: z.int().min(MIN_EVERY_MS).nullable(),
   /** How often each job's backup is verified. Absent or null if only on request. */
-  verifyEveryMs: since(4, z.int().min(MIN_EVERY_MS).nullable().optional()),
+  verifyEveryMs: z.int().min(MIN_EVERY_MS).nullable().optional(),
   keep: z.object({
     last: z.int().min(1),
     daily: countSchema,
@@ -72,14 +71,11 @@ export const backupTargetSchema = z.object({
   /** The backup from which the cluster is being restored. Meanwhile the target gets no backups. */
   restoring: z.object({ cluster: z.string(), atMs: countSchema }).nullable().optional(),
   /** Set if the repository is on a disk of this node's own machine, and so is lost with it. */
-  onNode: since(4, nodeIdSchema.optional()),
+  onNode: nodeIdSchema.optional(),
   /** Who has made the snapshots under the cluster's id. The last of `own` is the present round. */
-  rounds: since(
-    4,
-    z.object({ own: roundsSchema, foreign: roundsSchema, accepted: roundsSchema }).optional(),
-  ),
+  rounds: z.object({ own: roundsSchema, foreign: roundsSchema, accepted: roundsSchema }).optional(),
   /** What restic has found. It stays until a check passes. */
-  damage: since(4, z.string().optional()),
+  damage: z.string().optional(),
 });
 
 /** What a node has learned about a repository during an upload. */

@@ -20,7 +20,6 @@ import {
 } from "../../names.ts";
 import { pathText } from "../data-of.ts";
 import { MAX_ROUTES, routeSchema } from "../ingress/ingress.ts";
-import { since } from "../levels.ts";
 import { networkSchema } from "../overlay/network.ts";
 import { scheduleSchema } from "./batch.ts";
 import { demandFields } from "./device.ts";
@@ -80,7 +79,7 @@ export const nameSchema = z.string().regex(NAME, NAME_RULE);
 export const serviceNameSchema = z.union(
   [
     z.string().regex(PLAIN_SERVICE_NAME).refine(isPlainServiceName),
-    since(2, z.string().regex(SERVICE_NAME).refine(isServiceName)),
+    z.string().regex(SERVICE_NAME).refine(isServiceName),
   ],
   SERVICE_NAME_RULE,
 );
@@ -89,8 +88,8 @@ export const configNameSchema = z.string().regex(CONFIG_NAME, CONFIG_NAME_RULE);
 export const storedNameSchema = z.union(
   [
     z.string().refine((name) => CONFIG_NAME.test(name) || isLoginName(name)),
-    since(2, z.string().refine(isIngressName)),
-    since(3, z.string().refine(isLevel3Name)),
+    z.string().refine(isIngressName),
+    z.string().refine(isLevel3Name),
   ],
   CONFIG_NAME_RULE,
 );
@@ -241,13 +240,13 @@ export const containerFields = {
   /** Null means that the image's own health check is used, if it has one. */
   health: healthSchema.nullable(),
   /** Set if this is a one-off command. It names the service that the command runs like. */
-  oneOff: since(2, z.strictObject({ job: nameSchema, service: serviceNameSchema }).optional()),
-  folders: since(2, z.array(folderSchema).min(1).max(MAX_VOLUMES).optional()),
+  oneOff: z.strictObject({ job: nameSchema, service: serviceNameSchema }).optional(),
+  folders: z.array(folderSchema).min(1).max(MAX_VOLUMES).optional(),
 };
 
 function portList<Item extends z.ZodType>(item: Item): z.ZodUnion<readonly z.ZodArray<Item>[]> {
   const list = z.array(item);
-  return z.union([list.max(MAX_NARROW_PORTS), since(2, list.max(MAX_PORTS))], {
+  return z.union([list.max(MAX_NARROW_PORTS), list.max(MAX_PORTS)], {
     // By itself, a union says only that the input is invalid.
     error: ({ errors }) => {
       const { path = [], message = "" } = errors?.at(-1)?.[0] ?? {};
@@ -277,7 +276,7 @@ const rolloutFields = {
   progressDeadlineMs: durationSchema.min(1).optional(),
 };
 
-export const seedsSchema = since(3, z.array(seedSchema).min(1).max(MAX_VOLUMES).optional());
+export const seedsSchema = z.array(seedSchema).min(1).max(MAX_VOLUMES).optional();
 
 const fields = z.strictObject({
   name: serviceNameSchema,
@@ -328,22 +327,19 @@ const fields = z.strictObject({
   /** The services that must have started, or ended, before this one starts. */
   dependsOn: z.array(dependencySchema).max(MAX_DEPENDENCIES),
   /** The requests that the ingress sends to the service. */
-  routes: since(2, z.array(routeSchema).min(1).max(MAX_ROUTES).optional()),
+  routes: z.array(routeSchema).min(1).max(MAX_ROUTES).optional(),
   seeds: seedsSchema,
-  protection: since(
-    3,
-    z
-      .array(protectionSchema)
-      .min(1)
-      .max(MAX_VOLUMES + 1)
-      .optional(),
-  ),
-  active: since(3, activeCheckSchema.optional()),
+  protection: z
+    .array(protectionSchema)
+    .min(1)
+    .max(MAX_VOLUMES + 1)
+    .optional(),
+  active: activeCheckSchema.optional(),
   /** `recover: empty`: a replica whose node is down for this long starts without its data. */
-  startsEmptyAfterMs: since(3, countSchema.optional()),
-  canary: since(3, canaryConfigSchema.optional()),
+  startsEmptyAfterMs: countSchema.optional(),
+  canary: canaryConfigSchema.optional(),
   /** The command that judges a restored backup. It is written like `test` in `healthSchema`. */
-  verify: since(4, activeCheckSchema.shape.test.optional()),
+  verify: activeCheckSchema.shape.test.optional(),
 });
 
 type Fields = z.infer<typeof fields>;

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { countSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 
 /** How a node won against the others. It has pairs instead of objects, because each task has it. */
 export const decisionSchema = z.object({
@@ -21,8 +20,6 @@ export const decisionSchema = z.object({
  * one node, an earlier task of its slot, that it belongs to a global service, or the other data of
  * its job.
  */
-export const tieSchema = z
-  .enum(["data", "primary", "network", "earlier", "global"])
-  .or(since(4, z.literal("together")));
+export const tieSchema = z.enum(["data", "primary", "network", "earlier", "global", "together"]);
 
 export const decisionOrTieSchema = z.union([tieSchema, decisionSchema]);

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { countSchema, taskIdSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 import { protocolSchema } from "../ip.ts";
 
 /** How many nodes this filter excludes. */
@@ -114,14 +113,11 @@ export const reasonSchema = z.discriminatedUnion("code", [
     nodeNames: z.array(z.string()),
   }),
   /** The task is pending because the volume with its data is gone from `nodeName`. */
-  since(2, z.object({ code: z.literal("data-missing"), volume: z.string(), nodeName: z.string() })),
+  z.object({ code: z.literal("data-missing"), volume: z.string(), nodeName: z.string() }),
   /** The task is pending while its data is moved, replaced or deleted. */
-  since(3, z.object({ code: z.literal("data-held"), volume: z.string(), nodeName: z.string() })),
+  z.object({ code: z.literal("data-held"), volume: z.string(), nodeName: z.string() }),
   /** The task is pending because it would start with outdated data on the only node that fits. */
-  since(
-    3,
-    z.object({ code: z.literal("data-outdated"), volume: z.string(), nodeName: z.string() }),
-  ),
+  z.object({ code: z.literal("data-outdated"), volume: z.string(), nodeName: z.string() }),
   /** The task is pending because two of its volumes are on different nodes. */
   z.object({
     code: z.literal("data-apart"),
@@ -152,10 +148,7 @@ export const reasonSchema = z.discriminatedUnion("code", [
   /** The task is replaced on another node. `mismatch`: its node no longer meets its constraints. */
   z.object({
     code: z.literal("moves"),
-    cause: z
-      .enum(["drain", "leave", "mismatch", "rebalance"])
-      .or(since(3, z.literal("shutdown")))
-      .or(since(4, z.enum(["sick", "degraded"]))),
+    cause: z.enum(["drain", "leave", "mismatch", "rebalance", "shutdown", "sick", "degraded"]),
     nodeName: z.string(),
   }),
   /** The task was told to stop without a replacement, because its node must become empty. */
@@ -173,7 +166,7 @@ export const reasonSchema = z.discriminatedUnion("code", [
   /** The task was given up because the Docker engine of its node has stopped answering. */
   z.object({ code: z.literal("engine-lost"), nodeName: z.string() }),
   /** The task with an unknown outcome was given up, because its slot or service cannot wait. */
-  since(2, z.object({ code: z.literal("node-lost"), nodeName: z.string() })),
+  z.object({ code: z.literal("node-lost"), nodeName: z.string() }),
   /** The task was told to stop because it fails on this node, and another node can run it. */
   z.object({ code: z.literal("failing"), nodeName: z.string() }),
   /** The task was told to stop because the service has changed in this `version` of the job. */

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "../ids.ts";
-import { since } from "../levels.ts";
 import { moveFailureSchema } from "./move.ts";
 import { ipv4Schema } from "../overlay/overlay.ts";
 import { claimSchema, grantSchema } from "../services/device.ts";
@@ -59,7 +58,7 @@ export const MAX_LISTENS = 64;
  * The TCP ports on which the task listened when it was last probed. Absent if none was found. Null
  * if its node cannot tell.
  */
-const listensSchema = since(2, z.array(portNumberSchema).max(MAX_LISTENS).nullable().optional());
+const listensSchema = z.array(portNumberSchema).max(MAX_LISTENS).nullable().optional();
 
 /** What a worker's message says, for programs. Read it with `reportCode`. */
 export const reportCodeSchema = z.enum([
@@ -84,15 +83,15 @@ export const reportCodeSchema = z.enum([
 ]);
 
 /** Absent if the message is empty, is the manager's, or was reported before level 3. */
-const codeSchema = since(3, z.enum([...reportCodeSchema.options, "other"]).optional());
+const codeSchema = z.enum([...reportCodeSchema.options, "other"]).optional();
 
 /**
  * Where the container has anonymous volumes, sorted. Empty if it is known to have none any more.
  */
-const anonymousSchema = since(3, z.array(z.string().max(4096)).max(100).optional());
+const anonymousSchema = z.array(z.string().max(4096)).max(100).optional();
 
 /** Set while the container runs, and its last active check has passed. */
-const isActiveSchema = since(3, z.literal(true).optional());
+const isActiveSchema = z.literal(true).optional();
 
 /** A port of a task that was placed on a node, so its host port is known. */
 export const taskPortSchema = z.object({
@@ -196,27 +195,27 @@ export const taskSchema = z.object({
   containerId: containerIdSchema,
   listens: listensSchema,
   /** Set if the task only checks its node, and never runs. See state/tasks/check-task.ts. */
-  isCheck: since(2, z.literal(true).optional()),
+  isCheck: z.literal(true).optional(),
   /** The node on which a move has stopped the slot's task. It goes when a trial has passed. */
-  movedFrom: since(2, nodeIdSchema.optional()),
-  moveFailure: since(2, moveFailureSchema.optional()),
+  movedFrom: nodeIdSchema.optional(),
+  moveFailure: moveFailureSchema.optional(),
   code: codeSchema,
   anonymous: anonymousSchema,
   /** It names the anonymous volumes. If it is absent, that of the service's record does. */
-  volumesSinceMs: since(3, countSchema.optional()),
+  volumesSinceMs: countSchema.optional(),
   /** How many attempts came before its last long run. They count as no crash loop. */
-  forgivenAttempts: since(3, countSchema.optional()),
+  forgivenAttempts: countSchema.optional(),
   isActive: isActiveSchema,
   /** When the task last stopped being active. */
-  activeUntilMs: since(3, countSchema.optional()),
+  activeUntilMs: countSchema.optional(),
   /** When its worker first reported `wasCutOff`, or when it took over unfinished data. */
-  cutOffAtMs: since(4, countSchema.optional()),
+  cutOffAtMs: countSchema.optional(),
   /** The log index of its last restart lease. Absent once that has surely ended. */
-  restartLease: since(4, countSchema.optional()),
+  restartLease: countSchema.optional(),
   /** Set from its very first start with data until any of its runs has passed a check. */
-  isPreparing: since(4, z.literal(true).optional()),
+  isPreparing: z.literal(true).optional(),
   /** Set if it depends on other services, and did not work when it was told to stop. */
-  wasFailing: since(4, z.literal(true).optional()),
+  wasFailing: z.literal(true).optional(),
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
@@ -254,7 +253,7 @@ export const taskReportSchema = z.object({
   code: codeSchema,
   isActive: isActiveSchema,
   /** Set once a first start was interrupted. See state/jobs/first-start.ts. */
-  wasCutOff: since(4, z.literal(true).optional()),
+  wasCutOff: z.literal(true).optional(),
 });
 
 /** The fields of a service from which its containers are created. */
@@ -294,12 +293,12 @@ export const containerSchema = containerPartSchema.extend({
   /** The address on which published ports listen. */
   publishAddress: z.string(),
   /** If set, `create` makes no container. It gets the image, and looks for paths and devices. */
-  isCheck: since(2, z.literal(true).optional()),
+  isCheck: z.literal(true).optional(),
   /**
    * If set, the task must follow no link in its job's home. With `isApart`, it also waits for tasks
    * that mount a folder in or around its own. See state/jobs/home.ts.
    */
-  confinement: since(4, confinementSchema.extend({ isApart: z.boolean() }).optional()),
+  confinement: confinementSchema.extend({ isApart: z.boolean() }).optional(),
 });
 
 /** One task as its worker is told to run it. */
@@ -314,18 +313,12 @@ export const assignmentSchema = z.object({
   isOrdered: z.boolean(),
   released: releasedSchema,
   /** Set if the container must never start a second time: batch work without retries. */
-  startsOnce: since(2, z.literal(true).optional()),
+  startsOnce: z.literal(true).optional(),
   /** Set if the slot had anonymous volumes, so that the worker also reports having none. */
-  hadAnonymous: since(3, z.literal(true).optional()),
+  hadAnonymous: z.literal(true).optional(),
   /** Set if the worker must report the ports on which the task listens. */
-  probe: since(
-    2,
-    z
-      .enum(["once", "often"])
-      .or(since(3, z.literal("young")))
-      .optional(),
-  ),
-  active: since(3, activeCheckSchema.optional()),
+  probe: z.enum(["once", "often", "young"]).optional(),
+  active: activeCheckSchema.optional(),
   /** Limits a first start. Absent if the service has the default. */
-  progressDeadlineMs: since(4, countSchema.optional()),
+  progressDeadlineMs: countSchema.optional(),
 });
