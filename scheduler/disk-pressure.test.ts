@@ -58,7 +58,7 @@ describe("on a node with disk pressure", () => {
       "shop",
       serviceSpec("web", { image: "nginx:2", update: { order: "stop-first", monitorMs: 0 } }),
     );
-    cluster.pass();
+    cluster.passWithChecks();
     cluster.work();
     cluster.pass();
     expect(cluster.task("shop", "web", 1).node).toBe(idOf("b"));

@@ -66,7 +66,7 @@ describe("if the engine of a node stops answering", () => {
       "shop",
       serviceSpec("web", { image: "nginx:2", update: { order: "stop-first", monitorMs: 0 } }),
     );
-    cluster.pass();
+    cluster.passWithChecks();
     expect(cluster.task("shop", "web", 1)).toMatchObject({ desired: "stopped", state: "running" });
     cluster.now += ENGINE_PATIENCE_MS;
     cluster.pass();

@@ -218,18 +218,18 @@ describe("a node's record", () => {
       const { livenessAtMs, livenessIndex } = cluster.state.nodes.get(idOf("a")) ?? {};
       return [livenessAtMs, livenessIndex];
     };
-    expect(of()).toEqual([START, 1]);
+    expect(of()).toEqual([START, 2]);
     play(cluster, "5 ready a");
-    expect(of(), "the node was already ready").toEqual([START, 1]);
+    expect(of(), "the node was already ready").toEqual([START, 2]);
     play(cluster, "10 down a");
-    expect(of()).toEqual([START + 10, 3]);
+    expect(of()).toEqual([START + 10, 4]);
     cluster.apply({ kind: "node-leave", node: idOf("a"), force: false });
     const facts = nodeFacts("a", { datacenter: "elsewhere" });
     cluster.apply({ kind: "node-facts", node: idOf("a"), facts });
-    expect(of(), "other changes have no effect").toEqual([START + 10, 3]);
+    expect(of(), "other changes have no effect").toEqual([START + 10, 4]);
     cluster.now = START + 20;
     cluster.admit("a");
-    expect(of(), "the node was admitted again").toEqual([START + 20, 6]);
+    expect(of(), "the node was admitted again").toEqual([START + 20, 7]);
   });
 });
 

@@ -176,9 +176,10 @@ test("a replica that is reinstated, or whose machine is told to reboot, does not
     for (const [id, node] of state.nodes) nodes.set(id, { ...node, ...ofNodes(id) });
     const { jobs, tasks, volumes, dataOperations, keptData, backupTargets } = state;
     const tables = { jobs, tasks, volumes, dataOperations, keptData, backupTargets, nodes };
-    const copies = { clones: state.clones, takeOvers: state.takeOvers };
+    const { clones, takeOvers, dateOffsetMs, featureLevel } = state;
+    const others = { clones, takeOvers, dateOffsetMs, featureLevel };
     const ofJob = { tasksOfJob: () => [], slotsOfJob: () => new Map([["db", slots]]) };
-    return holdOn({ ...tables, ...copies, ...ofJob, dateOffsetMs: 0, featureLevel: 3 }, task)?.slot;
+    return holdOn({ ...tables, ...others, ...ofJob }, task)?.slot;
   };
   expect(holdWith({})).toBeUndefined();
   expect(holdWith({ healthy: null, reinstatedIndex: 9 })).toBe(3);

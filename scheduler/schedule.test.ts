@@ -157,7 +157,7 @@ describe("updates", () => {
     cluster.put("j", serviceSpec("s", v2));
     let least = 3;
     for (let slot = 1; slot <= 3; slot++) {
-      cluster.pass();
+      cluster.passWithChecks();
       expect(
         cluster
           .live("j")
@@ -187,7 +187,7 @@ describe("updates", () => {
   it("stops the update if the new version fails, and continues with the next version", () => {
     const cluster = running({ replicas: 3 });
     cluster.put("j", serviceSpec("s", v2));
-    cluster.pass();
+    cluster.passWithChecks();
     cluster.report(newest(cluster), "stopped");
     cluster.pass();
     cluster.report(newest(cluster), "failed");
@@ -207,7 +207,7 @@ describe("updates", () => {
     const cluster = running({ replicas: 3 });
     cluster.report(newest(cluster, 2), "running", { healthy: false });
     cluster.put("j", serviceSpec("s", v2));
-    cluster.pass();
+    cluster.passWithChecks();
     expect(
       cluster
         .live("j")

@@ -178,10 +178,10 @@ describe("a task whose service has run before", () => {
       { web: { environment: { V: "2" }, update: { order: "stop-first", monitorMs: 0 } } },
     );
     cluster.now += 59_999;
-    cluster.pass();
+    cluster.passWithChecks();
     expect(webTask(cluster).desired).toBe("running");
     cluster.now += 1;
-    cluster.pass();
+    cluster.passWithChecks();
     expect(webTask(cluster).desired).toBe("stopped");
     // The service is down now, so its new task must not wait for another minute.
     cluster.report(webTask(cluster), "stopped");
@@ -232,9 +232,10 @@ describe("an update", () => {
 
   test("stops there if such a service fails, so the old version keeps working", () => {
     const cluster = updated();
+    const { id } = webTask(cluster);
     dbReport(cluster, "failed");
     cluster.settle();
-    expect(webTask(cluster)).toMatchObject({ version: 1, state: "running", desired: "running" });
+    expect(webTask(cluster)).toMatchObject({ id, spec: old, state: "running", desired: "running" });
   });
 
   test("of a service restarts those that depend on it with restart: true", () => {
@@ -264,8 +265,7 @@ describe("a stopped job", () => {
 
   test("a service also outlasts those that depend on it through a completed step", () => {
     const cluster = new TestCluster();
-    cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 2 });
-    cluster.admitWith("a", { featureLevel: 2 });
+    cluster.admit("a");
     const restart = { condition: "none", delayMs: 0, maxAttempts: 0, windowMs: 0 } as const;
     cluster.put(
       "j",

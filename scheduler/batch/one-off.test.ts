@@ -30,9 +30,7 @@ const DATA: readonly VolumeSpec[] = [
 class Shop extends TestCluster {
   constructor(app: Partial<ServiceSpec> = {}, ...others: ServiceSpec[]) {
     super();
-    for (const name of ["a", "b", "c"])
-      this.admitWith(name, { featureLevel: 2, overlay: OVERLAY_ON });
-    this.apply({ kind: "feature-level", level: 2 });
+    for (const name of ["a", "b", "c"]) this.admitWith(name, { overlay: OVERLAY_ON });
     const contents = [{ kind: "config", name: "settings", data: "YQ" }] as const;
     this.apply({ ...jobPut("shop", serviceSpec("app", app), ...others), contents });
     this.settle();

@@ -20,10 +20,9 @@ class Billing extends TestCluster {
   /** The name of the first task's node. */
   readonly home: string;
 
-  constructor(level: number, changes: Partial<ServiceSpec> = {}, ...others: ServiceSpec[]) {
+  constructor(changes: Partial<ServiceSpec> = {}, ...others: ServiceSpec[]) {
     super();
-    for (const name of ["a", "b", "c"]) this.admitWith(name, { featureLevel: level });
-    this.apply({ kind: "feature-level", level });
+    this.admit("a", "b", "c");
     this.service = serviceSpec("work", { type: "batch", restart: NEVER, ...changes });
     this.put("j", this.service, ...others);
     this.after(0);
@@ -40,8 +39,7 @@ class Billing extends TestCluster {
 
   reach(what: "node" | "engine", isThere: boolean): void {
     if (what === "node") return this.liveness(this.home, isThere ? "ready" : "down");
-    const { featureLevel } = this.state;
-    const facts = nodeFacts(this.home, { featureLevel, ...(!isThere && { drivers: [] }) });
+    const facts = nodeFacts(this.home, isThere ? {} : { drivers: [] });
     this.apply({ kind: "node-facts", node: idOf(this.home), facts });
   }
 
@@ -66,94 +64,92 @@ class Billing extends TestCluster {
   }
 }
 
-describe.each([1, 2])("at feature level %i", (level) => {
-  describe.each(["node", "engine"] as const)("work without retries whose %s is lost", (what) => {
-    test.each(["batch", "system-batch"] as const)("is unknown, and then failed (%s)", (type) => {
-      const cluster = new Billing(level, { type });
-      cluster.reach(what, false);
-      cluster.after(100_000);
-      expect(cluster.shown.state).toBe("unknown");
-      expect(cluster.view.services[0]).toMatchObject({ unknown: 1, failed: 0 });
-      expect(cluster.view.services[0]?.whenLost.rule).toBe("not-replaced");
-      const why = whyView(cluster.state, cluster.task("j", "work", 1)).message;
-      expect(why).toContain(`\`orch task restart ${cluster.first.id}\` runs it again`);
-      cluster.put("j", cluster.service, serviceSpec("other"));
-      cluster.after(100);
-      cluster.apply({ kind: "node-remove", node: idOf(cluster.home), force: true });
-      cluster.after(100);
-      expect([cluster.shown.state, cluster.count]).toEqual(["failed", 1]);
-    });
-
-    test.each(["task", "job"])("runs once more if a user restarts its %s", (target) => {
-      const cluster = new Billing(level);
-      cluster.reach(what, false);
-      cluster.after(100);
-      if (target === "task") cluster.apply({ kind: "task-restart", task: cluster.first.id });
-      else cluster.apply({ kind: "job-restart", job: "j", service: null, ifVersion: null });
-      cluster.after(100);
-      expect([cluster.task("j", "work", 1).state, cluster.count]).toEqual(["assigned", 2]);
-    });
-
-    test("does not keep its job from being removed", () => {
-      const cluster = new Billing(level);
-      cluster.reach(what, false);
-      cluster.apply({ kind: "job-remove", job: "j", force: true });
-      cluster.after(100);
-      expect(cluster.state.jobs.has("j")).toBe(false);
-    });
-
-    test.each(OVERLAPS)("holds up no later run with the overlap rule %s", (overlap) => {
-      const cluster = new Billing(level, { schedule: every(10, { overlap }) });
-      cluster.reach(what, false);
-      cluster.after(1);
-      expect([cluster.runs, cluster.count]).toEqual(["1 unknown", 1]);
-      cluster.after(9);
-      const next = cluster.live("j").filter(({ run }) => run === 2);
-      expect(next.map(({ state }) => state)).toEqual(["assigned"]);
-    });
-  });
-
-  test("work that waits for a dependency has not begun, so it is replaced", () => {
-    const dependsOn = [
-      { service: "db", condition: "started", isRequired: true, restarts: false },
-    ] as const;
-    const cluster = new Billing(level, { dependsOn }, serviceSpec("db"));
-    cluster.reach("node", false);
+describe.each(["node", "engine"] as const)("work without retries whose %s is lost", (what) => {
+  test.each(["batch", "system-batch"] as const)("is unknown, and then failed (%s)", (type) => {
+    const cluster = new Billing({ type });
+    cluster.reach(what, false);
+    cluster.after(100_000);
+    expect(cluster.shown.state).toBe("unknown");
+    expect(cluster.view.services[0]).toMatchObject({ unknown: 1, failed: 0 });
+    expect(cluster.view.services[0]?.whenLost.rule).toBe("not-replaced");
+    const why = whyView(cluster.state, cluster.task("j", "work", 1)).message;
+    expect(why).toContain(`\`orch task restart ${cluster.first.id}\` runs it again`);
+    cluster.put("j", cluster.service, serviceSpec("other"));
     cluster.after(100);
-    expect(cluster.count).toBe(2);
+    cluster.apply({ kind: "node-remove", node: idOf(cluster.home), force: true });
+    cluster.after(100);
+    expect([cluster.shown.state, cluster.count]).toEqual(["failed", 1]);
   });
 
-  test("a service that needs the result waits, and says why", () => {
-    const dependsOn = [
-      { service: "work", condition: "completed", isRequired: true, restarts: false },
-    ] as const;
-    const cluster = new Billing(level, {}, serviceSpec("web", { dependsOn }));
-    cluster.reach("node", false);
-    cluster.after(1000);
-    const { message } = taskView(cluster.state, cluster.task("j", "web", 1));
-    expect(message).toBe("waits for work to complete, but its outcome is unknown");
+  test.each(["task", "job"])("runs once more if a user restarts its %s", (target) => {
+    const cluster = new Billing();
+    cluster.reach(what, false);
+    cluster.after(100);
+    if (target === "task") cluster.apply({ kind: "task-restart", task: cluster.first.id });
+    else cluster.apply({ kind: "job-restart", job: "j", service: null, ifVersion: null });
+    cluster.after(100);
+    expect([cluster.task("j", "work", 1).state, cluster.count]).toEqual(["assigned", 2]);
   });
 
-  test.each(["preempted", "failed"])("work that has started and is %s stays failed", (end) => {
-    const cluster = new Billing(level, { priority: 10 });
-    cluster.report(cluster.first, "running", { startedAtMs: cluster.now });
-    // A version from before the end asks for no second start.
-    cluster.put("j", cluster.service, serviceSpec("other", { replicas: 0 }));
-    if (end === "preempted") {
-      const reservations = nodeFacts("a").resources;
-      cluster.put("urgent", serviceSpec("all", { priority: 90, replicas: 3, reservations }));
-    }
+  test("does not keep its job from being removed", () => {
+    const cluster = new Billing();
+    cluster.reach(what, false);
+    cluster.apply({ kind: "job-remove", job: "j", force: true });
+    cluster.after(100);
+    expect(cluster.state.jobs.has("j")).toBe(false);
+  });
+
+  test.each(OVERLAPS)("holds up no later run with the overlap rule %s", (overlap) => {
+    const cluster = new Billing({ schedule: every(10, { overlap }) });
+    cluster.reach(what, false);
     cluster.after(1);
-    expect(cluster.shown.desired).toBe(end === "preempted" ? "stopped" : "running");
-    cluster.report(cluster.first, end === "preempted" ? "stopped" : "failed");
-    cluster.after(100);
-    expect([cluster.view.status, cluster.count]).toEqual(["failed", 1]);
+    expect([cluster.runs, cluster.count]).toEqual(["1 unknown", 1]);
+    cluster.after(9);
+    const next = cluster.live("j").filter(({ run }) => run === 2);
+    expect(next.map(({ state }) => state)).toEqual(["assigned"]);
   });
+});
+
+test("work that waits for a dependency has not begun, so it is replaced", () => {
+  const dependsOn = [
+    { service: "db", condition: "started", isRequired: true, restarts: false },
+  ] as const;
+  const cluster = new Billing({ dependsOn }, serviceSpec("db"));
+  cluster.reach("node", false);
+  cluster.after(100);
+  expect(cluster.count).toBe(2);
+});
+
+test("a service that needs the result waits, and says why", () => {
+  const dependsOn = [
+    { service: "work", condition: "completed", isRequired: true, restarts: false },
+  ] as const;
+  const cluster = new Billing({}, serviceSpec("web", { dependsOn }));
+  cluster.reach("node", false);
+  cluster.after(1000);
+  const { message } = taskView(cluster.state, cluster.task("j", "web", 1));
+  expect(message).toBe("waits for work to complete, but its outcome is unknown");
+});
+
+test.each(["preempted", "failed"])("work that has started and is %s stays failed", (end) => {
+  const cluster = new Billing({ priority: 10 });
+  cluster.report(cluster.first, "running", { startedAtMs: cluster.now });
+  // A version from before the end asks for no second start.
+  cluster.put("j", cluster.service, serviceSpec("other", { replicas: 0 }));
+  if (end === "preempted") {
+    const reservations = nodeFacts("a").resources;
+    cluster.put("urgent", serviceSpec("all", { priority: 90, replicas: 3, reservations }));
+  }
+  cluster.after(1);
+  expect(cluster.shown.desired).toBe(end === "preempted" ? "stopped" : "running");
+  cluster.report(cluster.first, end === "preempted" ? "stopped" : "failed");
+  cluster.after(100);
+  expect([cluster.view.status, cluster.count]).toEqual(["failed", 1]);
 });
 
 describe.each(["node", "engine"] as const)("when a lost %s returns", (what) => {
   test("its result counts", () => {
-    const cluster = new Billing(2);
+    const cluster = new Billing();
     cluster.reach(what, false);
     cluster.after(1000);
     cluster.reach(what, true);
@@ -163,7 +159,7 @@ describe.each(["node", "engine"] as const)("when a lost %s returns", (what) => {
   });
 
   test.each(OVERLAPS)("its run goes on beside a later one, and completes (%s)", (overlap) => {
-    const cluster = new Billing(2, { schedule: every(10, { overlap }) });
+    const cluster = new Billing({ schedule: every(10, { overlap }) });
     cluster.reach(what, false);
     cluster.after(10);
     cluster.reach(what, true);
@@ -177,7 +173,7 @@ describe.each(["node", "engine"] as const)("when a lost %s returns", (what) => {
 });
 
 test("a user can repeat the lost run of a schedule", () => {
-  const cluster = new Billing(2, { schedule: every(10) });
+  const cluster = new Billing({ schedule: every(10) });
   cluster.reach("node", false);
   cluster.after(1);
   cluster.apply({ kind: "task-restart", task: cluster.first.id });
@@ -186,7 +182,7 @@ test("a user can repeat the lost run of a schedule", () => {
 });
 
 test("the next run of an at-most-one service waits only for the lost node's lease", () => {
-  const cluster = new Billing(2, { schedule: every(10), partition: "at-most-one" });
+  const cluster = new Billing({ schedule: every(10), partition: "at-most-one" });
   cluster.reach("node", false);
   cluster.lostSinceMs = cluster.now + 10_000;
   cluster.after(10);
@@ -196,8 +192,8 @@ test("the next run of an at-most-one service waits only for the lost node's leas
 });
 
 test("a node that joins again without its data does not get its work again", () => {
-  const cluster = new Billing(2);
-  cluster.admitWith(cluster.home, { featureLevel: 2 });
+  const cluster = new Billing();
+  cluster.admit(cluster.home);
   cluster.after(100);
   expect([cluster.shown.state, cluster.count]).toEqual(["failed", 1]);
 });
@@ -207,7 +203,7 @@ test.each(["before", "after"])(
   (when) => {
     const update = { order: "stop-first", failureAction: "rollback" } as const;
     const web = serviceSpec("web", { update });
-    const cluster = new Billing(2, {}, web);
+    const cluster = new Billing({}, web);
     const fail = (task: Task) => cluster.report(task, "failed", { exitCode: 1, attempts: 1 });
     cluster.report(cluster.task("j", "web", 1), "running");
     if (when === "after") fail(cluster.first);
@@ -229,7 +225,7 @@ test.each([
   { kind: "job-stop", job: "j", service: "web" },
   { kind: "service-remove", job: "j", service: "web", createdVersion: 1 },
 ] as const)("a $kind of another service starts no failed work again", (command) => {
-  const cluster = new Billing(2, {}, serviceSpec("web"));
+  const cluster = new Billing({}, serviceSpec("web"));
   cluster.put("j", cluster.service, serviceSpec("web", { replicas: 2 }));
   cluster.after(1);
   cluster.report(cluster.first, "failed", { exitCode: 1, attempts: 1, finishedAtMs: cluster.now });
@@ -248,7 +244,7 @@ describe("a change of the retries alone", () => {
     ["running", RETRIED, NEVER, 1],
     ["failed", NEVER, RETRIED, 2],
   ] as const)("repeats only failed work (%s, %#)", (state, before, after, count) => {
-    const cluster = new Billing(2, { restart: before });
+    const cluster = new Billing({ restart: before });
     cluster.report(cluster.first, state);
     cluster.after(100);
     cluster.put("j", { ...cluster.service, restart: after });

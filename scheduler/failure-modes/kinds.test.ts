@@ -102,7 +102,7 @@ test("a broken update of a global service is rolled back, and its mode cannot ch
   expect(cluster.put("mon", agent({ type: "service" })).kind).toBe("refused");
   cluster.put("mon", agent({ ports, image: "broken" }));
   finish(cluster, () => {
-    for (const task of cluster.live("mon"))
+    for (const task of cluster.replicas("mon"))
       if (task.spec.image === "broken") cluster.report(task, "failed", { exitCode: 1 });
   });
   expect(cluster.live("mon").map(({ spec }) => spec.image)).toEqual(Array(3).fill("nginx:1"));

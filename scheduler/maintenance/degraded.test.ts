@@ -15,7 +15,7 @@ import { ownersInOrder } from "../data/targets.ts";
 import { present } from "../../lib/assert.ts";
 
 function clusterOf(base: Partial<ServiceSpec>): RollingCluster {
-  return new RollingCluster({ replicas: 1, ...base }, { featureLevel: 4, overlay: OVERLAY_ON });
+  return new RollingCluster({ replicas: 1, ...base }, { overlay: OVERLAY_ON });
 }
 
 function degrade(cluster: RollingCluster, name: string, phase: Degradation["phase"]): void {

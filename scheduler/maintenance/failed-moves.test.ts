@@ -16,9 +16,9 @@ const HOST_PORT: Partial<ServiceSpec> = { ports: [{ container: 80, host: 80, pro
 const NO_RESTART = { ...serviceSpec("s").restart, condition: "none" } as const;
 
 /** One task on the node a. The nodes b and c have this trouble. */
-function troubled(changes: Partial<ServiceSpec>, trouble: string, level = 2): RollingCluster {
+function troubled(changes: Partial<ServiceSpec>, trouble: string): RollingCluster {
   const base = { replicas: 1, progressDeadlineMs: 20_000, ...changes };
-  const cluster = new RollingCluster(base, { featureLevel: level });
+  const cluster = new RollingCluster(base);
   expect(places(cluster)).toBe("a");
   for (const name of ["b", "c"]) cluster.troubles.set(idOf(name), trouble);
   return cluster;
@@ -75,13 +75,6 @@ describe.each([
     cluster.troubles.delete(idOf(name));
     expect(drain(cluster)).toEqual({ kind: "done" });
     expect(places(cluster)).toBe(name);
-  });
-});
-
-it("a drain fails at feature level 1 too, although the task does not return", () => {
-  expect(drain(troubled(STOP_FIRST, "missing", 1))).toMatchObject({
-    kind: "failed",
-    tasks: [{ step: "stops", message: expect.stringContaining("no such image") }],
   });
 });
 

@@ -65,11 +65,10 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
 
   it.each(["complete", "failed"] as const)("and work that is %s before its stop ends", (end) => {
     const cluster = new TestCluster();
-    cluster.admitWith("a", { featureLevel: 4 });
-    cluster.apply({ kind: "feature-level", level: 4 });
+    cluster.admit("a");
     cluster.put("j", serviceSpec("s", { restart: NO_RESTART, partition: "at-most-one" }));
     runFor(cluster, 10);
-    cluster.admitWith("b", { featureLevel: 4 });
+    cluster.admit("b");
     const task = empty(cluster).task("j", "s", 1);
     const retires = () => cluster.plan(1_000).actions.some(({ kind }) => kind === "retire");
     for (let passes = 0; passes < 20 && !retires(); passes++) runFor(cluster, 1);
@@ -199,21 +198,19 @@ it("a plan from before a drain puts no task on the node", () => {
 
 function migrating(changes: Partial<ServiceSpec>): TestCluster {
   const cluster = new TestCluster();
-  cluster.admitWith("a", { featureLevel: 4 });
-  cluster.apply({ kind: "feature-level", level: 4 });
+  cluster.admit("a");
   cluster.put("j", serviceSpec("s", { ...ONCE, ...changes }), serviceSpec("web", awaits("s")));
   runFor(cluster, 10);
-  cluster.admitWith("b", { featureLevel: 4 });
+  cluster.admit("b");
   return cluster;
 }
 
 it("a removal by force replaces a task without restarts, but none that a user has stopped", () => {
   const cluster = new TestCluster();
-  cluster.admitWith("a", { featureLevel: 4 });
-  cluster.apply({ kind: "feature-level", level: 4 });
+  cluster.admit("a");
   cluster.put("j", serviceSpec("s", { replicas: 2, restart: NO_RESTART }));
   runFor(cluster, 10);
-  cluster.admitWith("b", { featureLevel: 4 });
+  cluster.admit("b");
   cluster.apply({ kind: "task-stop", task: cluster.task("j", "s", 1).id });
   cluster.apply({ kind: "node-leave", node: idOf("a"), force: true });
   runFor(cluster, 30);
@@ -225,7 +222,7 @@ describe("a migration", () => {
     "delays a shutdown until it ends or the time is up: %j",
     (changes) => {
       const cluster = migrating(changes);
-      const facts = nodeFacts("a", { featureLevel: 4, isShuttingDown: true });
+      const facts = nodeFacts("a", { isShuttingDown: true });
       cluster.apply({ kind: "node-facts", node: idOf("a"), facts });
       runFor(cluster, 5);
       const node = () => present(cluster.state.nodes.get(idOf("a")), "the node exists");
@@ -239,7 +236,7 @@ describe("a migration", () => {
 
   it("delays neither a reboot nor a shutdown once it keeps failing", () => {
     const cluster = migrating({ ...RETRIED, volumes: [VOLUME] });
-    const facts = nodeFacts("a", { featureLevel: 4, isShuttingDown: true });
+    const facts = nodeFacts("a", { isShuttingDown: true });
     cluster.apply({ kind: "node-facts", node: idOf("a"), facts });
     const after = (isFailing: boolean) => {
       cluster.report(cluster.task("j", "s", 1), "running", { attempts: 5, isFailing });
@@ -272,7 +269,7 @@ describe("a migration", () => {
     cluster.report(task, "running", { attempts: 3, pause: "restart" });
     runFor(cluster, 5);
     cluster.report(task, "running", { attempts: 4, pause: null });
-    cluster.admitWith("c", { featureLevel: 4 });
+    cluster.admit("c");
     runFor(cluster, 30);
     const steps = cluster.state.tasksOfSlot("j", "s", 1);
     expect(steps).toMatchObject([{ id: task.id, desired: "running" }]);

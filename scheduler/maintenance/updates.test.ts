@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
+import { workOnData } from "../../test/fixtures/data-cluster.ts";
 import { places, setAvailability, VOLUME } from "../../test/fixtures/maintenance.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 
@@ -73,7 +74,9 @@ describe.each(BOUND)("a slot with %s on a drained node", (_, changes) => {
     const cluster = new RollingCluster({ replicas: 1, ...changes });
     const home = places(cluster);
     cluster.update(image);
-    cluster.pass();
+    // A service with data waits for the first copy of its snapshot.
+    while (workOnData(cluster));
+    cluster.passWithChecks();
     setAvailability(cluster, home, "draining");
     cluster.run(60);
     expect(cluster.live("j")).toMatchObject([{ state: "running", pause: null }]);

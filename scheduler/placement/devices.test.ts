@@ -73,7 +73,7 @@ test.each([FOUND, TWO])("an update never puts two tasks of a slot on one GPU (ca
   for (const image of ["old", "new"]) {
     cluster.put("j", serviceSpec("s", { image, options: { deviceRequests: [all] } }));
     for (let round = 0; round < 3; round++) {
-      cluster.pass();
+      cluster.passWithChecks();
       expect(cluster.live("j")).toHaveLength(1);
       cluster.work();
     }

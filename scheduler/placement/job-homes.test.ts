@@ -13,11 +13,9 @@ const cpu = (cpuMilli: number): Changes => ({
   reservations: { cpuMilli, memoryMib: 1, diskMib: 0 },
 });
 
-function cluster(level = 4, volumesOfC: readonly string[] = []): TestCluster {
+function cluster(volumesOfC: readonly string[] = []): TestCluster {
   const result = new TestCluster();
-  for (const name of "abc")
-    result.admitWith(name, { featureLevel: level, volumes: name === "c" ? volumesOfC : [] });
-  result.apply({ kind: "feature-level", level });
+  for (const name of "abc") result.admitWith(name, { volumes: name === "c" ? volumesOfC : [] });
   return result;
 }
 
@@ -72,14 +70,12 @@ test("members of a database cluster that are written as several services stay ap
 });
 
 test("the first service goes where the volume of a later one was found", () => {
-  expect(run(cluster(4, ["j_web"]), withData("db"), withData("web"))).toBe("cc");
+  expect(run(cluster(["j_web"]), withData("db"), withData("web"))).toBe("cc");
 });
 
-test("a job from before the upgrade stays, a new service joins it, and `orch why` says so", () => {
-  const old = cluster(3);
-  expect(run(old, withData("db"), withData("web"))).toBe("ab");
-  for (const name of "abc") old.admitWith(name, { featureLevel: 4 });
-  old.apply({ kind: "feature-level", level: 4 });
+test("a job that is spread stays so, a new service joins it, and `orch why` says so", () => {
+  const old = cluster();
+  expect(run(old, withData("db", cpu(3_000)), withData("web", cpu(3_000)))).toBe("ab");
   expect(run(old, withData("db"), withData("web"), withData("new"))).toBe("aba");
   expect(whyView(old.state, old.task("j", "new", 1)).message).toBe(
     "j.new.1 was placed on a, because the single services of a job that have data prefer one node",

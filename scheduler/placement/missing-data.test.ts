@@ -4,7 +4,7 @@ import { assignmentChange } from "../../runtime/worker/assignment.ts";
 import { present } from "../../lib/assert.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import { idOf, nodeFacts, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
-import { bind, clusterAt, onNode } from "../../test/fixtures/host-paths.ts";
+import { bind, onNode, threeNodes } from "../../test/fixtures/host-paths.ts";
 
 const DATA = { kind: "named", name: "data", target: "/data", readOnly: false } as const;
 const db = serviceSpec("db", { volumes: [{ ...DATA, driver: null, shared: false }, bind("/db")] });
@@ -18,12 +18,12 @@ function next(cluster: TestCluster): Task {
 }
 
 function listsVolumes(cluster: TestCluster, name: string, volumes: readonly string[]): void {
-  const facts = nodeFacts(name, { featureLevel: cluster.state.featureLevel, volumes });
+  const facts = nodeFacts(name, { volumes });
   cluster.apply({ kind: "node-facts", node: idOf(name), facts });
 }
 
-function loseFirstTask(level: number): TestCluster {
-  const cluster = clusterAt(level);
+function loseFirstTask(): TestCluster {
+  const cluster = threeNodes();
   cluster.put("shop", db);
   next(cluster);
   cluster.liveness("a", "down");
@@ -34,7 +34,7 @@ function loseFirstTask(level: number): TestCluster {
 
 describe("after a first task was lost before it reported a start", () => {
   test("the next one may create the volume and the folder, on the same node", () => {
-    const cluster = loseFirstTask(2);
+    const cluster = loseFirstTask();
     const task = next(cluster);
     const node = present(cluster.state.nodes.get(idOf("a")), "a is a member");
     expect(task.node).toBe(node.id);
@@ -44,7 +44,7 @@ describe("after a first task was lost before it reported a start", () => {
   });
 
   test("a rejection does not free the slot, and a start makes the volume necessary", () => {
-    const cluster = loseFirstTask(2);
+    const cluster = loseFirstTask();
     cluster.report(next(cluster), "rejected");
     expect(next(cluster).node).toBe(idOf("a"));
     cluster.report(next(cluster), "running");
@@ -52,12 +52,8 @@ describe("after a first task was lost before it reported a start", () => {
     expect(next(cluster).usedVolumes).toEqual(["shop_data"]);
   });
 
-  test("the volume is necessary at feature level 1", () => {
-    expect(next(loseFirstTask(1)).usedVolumes).toEqual(["shop_data"]);
-  });
-
   test("the slot goes elsewhere if the task still waited for another service", () => {
-    const cluster = clusterAt(2);
+    const cluster = threeNodes();
     const dependsOn = [
       { service: "setup", condition: "completed", isRequired: true, restarts: false },
     ] as const;
@@ -69,7 +65,7 @@ describe("after a first task was lost before it reported a start", () => {
 });
 
 function loseVolume(message: string): TestCluster {
-  const cluster = clusterAt(2);
+  const cluster = threeNodes();
   cluster.put("shop", db);
   cluster.settle();
   listsVolumes(cluster, "a", []);

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { FoundPath } from "../../state/jobs/host-paths.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, jobPut, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
-import { bind, clusterAt, mounting, onNode } from "../../test/fixtures/host-paths.ts";
+import { bind, mounting, onNode, threeNodes } from "../../test/fixtures/host-paths.ts";
 import { planRebalance } from "../maintenance/rebalance.ts";
 
 function found(path: string, kind: FoundPath["kind"], ...names: readonly string[]): FoundPath {
@@ -50,39 +50,39 @@ describe("a path that was found", () => {
     bind("/srv//db/"),
     { ...named, driver },
   ])("gets the task that mounts %j", (volume) => {
-    expect(run(clusterAt(2), [serviceSpec("db", { volumes: [volume] })], ON_C)).toBe("c");
+    expect(run(threeNodes(), [serviceSpec("db", { volumes: [volume] })], ON_C)).toBe("c");
   });
 
   test("gets every reader, but only one writer", () => {
-    expect(run(clusterAt(2), [{ ...viewer, replicas: 3 }], ON_C)).toBe("ccc");
-    expect(run(clusterAt(2), [{ ...db, replicas: 3 }], ON_C)).toBe("cab");
+    expect(run(threeNodes(), [{ ...viewer, replicas: 3 }], ON_C)).toBe("ccc");
+    expect(run(threeNodes(), [{ ...db, replicas: 3 }], ON_C)).toBe("cab");
   });
 
   test("gets the services that share a volume with its service", () => {
     const volume = { ...named, driver: null };
     const app = serviceSpec("app", { volumes: [volume] });
-    expect(run(clusterAt(2), [app, { ...db, volumes: [...db.volumes, volume] }], ON_C)).toBe("cc");
+    expect(run(threeNodes(), [app, { ...db, volumes: [...db.volumes, volume] }], ON_C)).toBe("cc");
   });
 
   test("gives way to a constraint, a drain and a lack of room, but not to a cordon", () => {
-    expect(run(clusterAt(2), [{ ...db, ...onNode("b") }], ON_C)).toBe("b");
+    expect(run(threeNodes(), [{ ...db, ...onNode("b") }], ON_C)).toBe("b");
     for (const [availability, node] of [
       ["draining", "a"],
       ["cordoned", "c"],
     ] as const) {
-      const cluster = clusterAt(2);
+      const cluster = threeNodes();
       cluster.apply({ kind: "node-availability", node: idOf("c"), availability });
       expect(run(cluster, [db], ON_C)).toBe(node);
     }
     const reservations = { cpuMilli: 3000, memoryMib: 64, diskMib: 0 };
-    expect(run(clusterAt(2), [{ ...viewer, reservations, replicas: 2 }], ON_C)).toBe("ca");
+    expect(run(threeNodes(), [{ ...viewer, reservations, replicas: 2 }], ON_C)).toBe("ca");
   });
 
   test.each([
     ["content", "c"],
     ["empty", "a"],
   ] as const)("with the kind %s gets the task after a rejection on %s", (kind, node) => {
-    const cluster = clusterAt(2);
+    const cluster = threeNodes();
     cluster.apply({ ...jobPut("shop", db), paths: [found("/srv/db", kind, "c")] });
     cluster.pass();
     expect(cluster.task("shop", "db", 1).node).toBe(idOf("c"));
@@ -92,7 +92,7 @@ describe("a path that was found", () => {
   });
 
   test("moves no running task, changes no version, and outlasts a submission without a search", () => {
-    const cluster = clusterAt(2);
+    const cluster = threeNodes();
     expect(run(cluster, [viewer])).toBe("a");
     expect(cluster.apply({ ...jobPut("shop", viewer), paths: [ON_C] })).toMatchObject({
       changed: false,
@@ -104,7 +104,7 @@ describe("a path that was found", () => {
   });
 
   test("counts for a single service too, whose repeated write may find something else", () => {
-    const cluster = clusterAt(2);
+    const cluster = threeNodes();
     const put = { kind: "service-put", job: "shop", service: db, ifIndex: 0 } as const;
     cluster.apply({ ...put, paths: [ON_C] }, "key");
     expect(cluster.state.cachedOutcome("key", put)).toMatchObject({ kind: "done" });
@@ -112,7 +112,7 @@ describe("a path that was found", () => {
   });
 
   test("is not left in a rebalance", () => {
-    const cluster = clusterAt(2);
+    const cluster = threeNodes();
     run(cluster, [{ ...viewer, replicas: 3 }], ON_C);
     expect(planRebalance(cluster.state, [...cluster.state.jobs.values()], cluster.now)).toEqual([]);
   });
@@ -129,17 +129,17 @@ describe("services that see each other's files", () => {
     ["a folder and its subfolders", [one, two, copier], "aaa"],
     ["a reader below a writer", [db, mounting("viewer", "/srv/db/logs:ro")], "aa"],
   ])("share a node in each order: %s", (_, services, nodes) => {
-    for (const order of orders(services)) expect(run(clusterAt(2), order)).toBe(nodes);
+    for (const order of orders(services)) expect(run(threeNodes(), order)).toBe(nodes);
   });
 
   test("share a node slot by slot", () => {
     for (const order of orders([one, copier].map((each) => ({ ...each, replicas: 2 }))))
-      expect(run(clusterAt(2), order)).toBe("abab");
+      expect(run(threeNodes(), order)).toBe("abab");
   });
 
   test("go where the folder of one of them was found", () => {
     for (const order of orders([one, two, copier]))
-      expect(run(clusterAt(2), order, found("/srv/shop/two", "content", "c"))).toBe("ccc");
+      expect(run(threeNodes(), order, found("/srv/shop/two", "content", "c"))).toBe("ccc");
   });
 
   test("join the one that runs already", () => {
@@ -147,7 +147,7 @@ describe("services that see each other's files", () => {
       [one, copier],
       [copier, one],
     ] as const) {
-      const cluster = clusterAt(2);
+      const cluster = threeNodes();
       run(cluster, [first]);
       expect(run(cluster, [first, second])).toBe("aa");
     }
@@ -155,38 +155,34 @@ describe("services that see each other's files", () => {
 
   test("all run although their constraints keep them apart", () => {
     const services = [{ ...one, ...onNode("b") }, { ...two, ...onNode("c") }, copier];
-    expect(run(clusterAt(2), services)).toMatch(/^[bc]bc$/);
+    expect(run(threeNodes(), services)).toMatch(/^[bc]bc$/);
   });
 
   test("stay together in a drain", () => {
-    const cluster = clusterAt(2);
+    const cluster = threeNodes();
     run(cluster, [one, copier]);
     cluster.apply({ kind: "node-availability", node: idOf("a"), availability: "draining" });
     expect(places(cluster)).toBe("aa");
   });
 
-  test("are spread at feature level 1, and on a network file system", () => {
-    expect(run(clusterAt(1), [viewer, db])).toBe("ba");
-    expect(run(clusterAt(2), [copier, one], found("/srv/shop", "shared"))).toBe("ab");
+  test("are spread on a network file system", () => {
+    expect(run(threeNodes(), [copier, one], found("/srv/shop", "shared"))).toBe("ab");
   });
 
   test.each(["/:ro", "/proc:ro", "/var/run/docker.sock", "/srv/shopping:ro"])(
     "do not include one that mounts %s",
     (mount) => {
-      expect(run(clusterAt(2), [mounting("agent", mount), one])).toBe("ab");
+      expect(run(threeNodes(), [mounting("agent", mount), one])).toBe("ab");
     },
   );
 });
 
-test.each([
-  [1, "ab"],
-  [2, "aa"],
-])("at level %i, an update puts replicas with a volume of their image on %s", (level, nodes) => {
-  const cluster = clusterAt(level);
+test("an update keeps replicas with a volume of their image on their node", () => {
+  const cluster = threeNodes();
   const cache = serviceSpec("cache", { replicas: 2 });
   expect(run(cluster, [{ ...cache, ...onNode("a") }])).toBe("aa");
   for (const task of cluster.live("shop")) cluster.report(task, "running", { hasVolumes: true });
-  expect(run(cluster, [cache]).split("").toSorted().join("")).toBe(nodes);
+  expect(run(cluster, [cache])).toBe("aa");
 });
 
 function update(cluster: TestCluster, next: ServiceSpec, path: FoundPath): string {
@@ -203,13 +199,13 @@ describe("an update whose old task holds a port", () => {
   test("stays with its anonymous volume although another node has its path too", () => {
     const anonymous = { kind: "anonymous", target: "/state", readOnly: false } as const;
     const service = { ...old, volumes: [...old.volumes, anonymous] };
-    const [cluster, path] = [clusterAt(2), found("/srv/db", "content", "a", "b")];
+    const [cluster, path] = [threeNodes(), found("/srv/db", "content", "a", "b")];
     expect(run(cluster, [service], path)).toBe("a");
     expect(update(cluster, service, path)).toBe("a");
   });
 
   test.each([viewer, db])("goes to a new path of $name that other nodes have", ({ volumes }) => {
-    const cluster = clusterAt(2);
+    const cluster = threeNodes();
     expect(run(cluster, [{ ...old, volumes: [] }])).toBe("a");
     const path = found("/srv/db", "content", "b", "c");
     expect(update(cluster, { ...old, volumes }, path)).toMatch(/^[bc]$/);

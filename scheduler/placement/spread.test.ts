@@ -31,7 +31,7 @@ test.each([1, 2])("an update keeps the spread and a limit of %i for each node", 
     for (let round = 0; round < 40; round++) {
       cluster.pass();
       for (const id of cluster.state.nodes.keys())
-        most = Math.max(most, cluster.state.allocated(id).tasks);
+        most = Math.max(most, cluster.replicas("j").filter(({ node }) => node === id).length);
       cluster.work();
       cluster.now += 10_000;
     }

@@ -1,12 +1,11 @@
 import { expect, test } from "vitest";
-import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 
 /** Goes from `v1` to `v2` and back. `trouble` says how the first slot fails on the way back. */
 function failRollback(replicas: number, trouble: "dies" | "refused"): RollingCluster {
   const base = { replicas, update: { order: "stop-first" } } as const;
-  const cluster = new RollingCluster(base, { featureLevel: FEATURE_LEVEL });
+  const cluster = new RollingCluster(base);
   cluster.update("v2");
   cluster.run(20);
   cluster.apply({ kind: "job-rollback", job: "j", ifVersion: null, to: null });

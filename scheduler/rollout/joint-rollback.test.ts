@@ -16,8 +16,8 @@ const DATA = {
   ],
 } as const;
 
-function deployed(base: Changes = {}, level = 3): ReleaseCluster {
-  const cluster = new ReleaseCluster(base, level);
+function deployed(base: Changes = {}): ReleaseCluster {
+  const cluster = new ReleaseCluster(base);
   cluster.deploy(1, {}, 10);
   return cluster;
 }
@@ -60,19 +60,14 @@ test("the failure names its task", () => {
   expect(failed).toMatchObject([{ id: cluster.job.rollouts?.[0]?.failure?.task }]);
 });
 
-test.each<[string, Changes, number]>([
-  [
-    "the failed service has a failure_action",
-    { web: { update: { failureAction: "rollback" } } },
-    3,
-  ],
-  ["it has a failure_action", { worker: { update: { failureAction: "pause" } } }, 3],
-  ["it has another image", { worker: APP }, 3],
-  ["it keeps data for the failed service", { worker: DATA, web: awaits("worker", "started") }, 3],
-  ["it has run to its end", { worker: ONCE }, 3],
-  ["the cluster has feature level 2", ONE_IMAGE, 2],
-])("a service stays new if %s", (_, base, level) => {
-  const cluster = deployed(base, level);
+test.each<[string, Changes]>([
+  ["the failed service has a failure_action", { web: { update: { failureAction: "rollback" } } }],
+  ["it has a failure_action", { worker: { update: { failureAction: "pause" } } }],
+  ["it has another image", { worker: APP }],
+  ["it keeps data for the failed service", { worker: DATA, web: awaits("worker", "started") }],
+  ["it has run to its end", { worker: ONCE }],
+])("a service stays new if %s", (_, base) => {
+  const cluster = deployed(base);
   cluster.deploy(2, LATE);
   expect([cluster.serving("web"), cluster.starts("worker")]).toEqual(["1 1 1", "1 2"]);
 });

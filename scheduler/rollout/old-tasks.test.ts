@@ -1,5 +1,4 @@
 import { describe, expect, test } from "vitest";
-import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isUp, type Task } from "../../state/tasks/task.ts";
 import { CanaryCluster } from "../../test/fixtures/canary-cluster.ts";
@@ -9,7 +8,6 @@ import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 
 const NODES = ["a", "b", "c"];
-const LEVEL = { featureLevel: FEATURE_LEVEL };
 const ACTIVE = { test: ["CMD", "true"], intervalMs: 500, timeoutMs: 1_000 };
 
 function web(cluster: RollingCluster): readonly Task[] {
@@ -76,7 +74,7 @@ describe.each<[string, Partial<ServiceSpec>, number]>([
         ] as const,
     ),
   )("tasks that %s serve through %s with a %s migration", (_how, image, end, last, begin) => {
-    const cluster = new RollingCluster(base, LEVEL);
+    const cluster = new RollingCluster(base);
     const serve = begin(cluster);
     release(cluster, image);
     serve();
@@ -95,7 +93,7 @@ describe.each<[string, Partial<ServiceSpec>, number]>([
 
 describe.each(["start late", "are all unhealthy"] as const)("tasks that %s", (how) => {
   test("are spared by a plan from before they served", () => {
-    const cluster = new RollingCluster({}, LEVEL);
+    const cluster = new RollingCluster();
     const serve = ABSENCES[how](cluster);
     const { ids } = cluster;
     cluster.update("dies");
@@ -108,7 +106,7 @@ describe.each(["start late", "are all unhealthy"] as const)("tasks that %s", (ho
   });
 
   test("get their version back if the migration fails before they serve", () => {
-    const cluster = new RollingCluster({}, LEVEL);
+    const cluster = new RollingCluster();
     const serve = ABSENCES[how](cluster);
     release(cluster, "v2");
     cluster.report(cluster.task("j", "migrate", 1), "failed");
@@ -120,7 +118,7 @@ describe.each(["start late", "are all unhealthy"] as const)("tasks that %s", (ho
   });
 
   test("do not delay a fix while they do not serve", () => {
-    const cluster = new RollingCluster({}, LEVEL);
+    const cluster = new RollingCluster();
     ABSENCES[how](cluster);
     cluster.update("v2");
     cluster.run(1);
@@ -132,8 +130,8 @@ test.each([
   ["v2", "v2 v2 v2"],
   ["dies", "v1 v1 v1"],
 ])("if %s has run elsewhere when old tasks return, the service has %s", (image, images) => {
-  const cluster = new RollingCluster({}, LEVEL);
-  cluster.admitWith("d", LEVEL);
+  const cluster = new RollingCluster();
+  cluster.admit("d");
   const serve = ABSENCES["return with their nodes"](cluster);
   cluster.update(image);
   cluster.run(10);
@@ -144,7 +142,7 @@ test.each([
 });
 
 test("a late rollout returns to the settings that the old tasks had last", () => {
-  const cluster = new RollingCluster({}, LEVEL);
+  const cluster = new RollingCluster();
   const labels = { later: "yes" };
   cluster.update("v1", { labels });
   setHealth(cluster, false);
@@ -173,7 +171,7 @@ describe.each(Object.entries(ABSENCES))("beside tasks that %s", (_, begin) => {
 });
 
 test("a plan from before an old task worked does not take the way back to it", () => {
-  const cluster = new RollingCluster({ replicas: 1, volumes: [VOLUME] }, LEVEL);
+  const cluster = new RollingCluster({ replicas: 1, volumes: [VOLUME] });
   const old = cluster.task("j", "web", 1);
   cluster.report(old, "running", { attempts: 2, startedAtMs: cluster.now });
   cluster.update("dies");

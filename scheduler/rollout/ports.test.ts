@@ -4,8 +4,7 @@ import { messageText } from "../../node/core/views/reason.ts";
 import { rolloutField } from "../../node/core/views/jobs/rollout.ts";
 import { assignmentChange } from "../../runtime/worker/assignment.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { serviceSpec } from "../../test/fixtures/cluster.ts";
-import { clusterAtLevel } from "../../test/fixtures/node-names.ts";
+import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { PORT_WAIT_MS } from "./ports.ts";
 import { PROGRESS_DEADLINE_MS } from "../../state/jobs/first-start.ts";
 
@@ -21,7 +20,6 @@ interface Case {
   readonly next: (ranMs: number) => number[] | null;
   readonly isPublished?: boolean;
   readonly isRouted?: boolean;
-  readonly level?: number;
   /** The ports of the old and of the new version, if they differ. */
   readonly published?: readonly [ServiceSpec["ports"], ServiceSpec["ports"]];
   /** The number of replicas in the new version. */
@@ -29,8 +27,9 @@ interface Case {
 }
 
 /** Updates two replicas. The workers probe only the tasks whose assignments ask for it. */
-function update({ order, old, next, published, level = 2, replicas = 2, ...is }: Case) {
-  const cluster = clusterAtLevel(level, "a", "b");
+function update({ order, old, next, published, replicas = 2, ...is }: Case) {
+  const cluster = new TestCluster();
+  cluster.admit("a", "b");
   const base = {
     replicas: 2,
     ports: published?.[0] ?? (is.isPublished ? [...PUBLISHED] : []),
@@ -120,9 +119,8 @@ describe.each(["start-first", "stop-first"] as const)(
       { what: "lacks only a random port", old: [80, 41_234], next: [80, 50_001] },
       { what: "runs on a node that cannot tell", old: [80], next: null },
       { what: "replaces a task whose node cannot tell", old: null, next: [] },
-      { what: "runs at feature level 1", old: [80], next: [], level: 1 },
-    ])("does not wait if it $what", ({ old, next, level = 2 }) => {
-      expect(update({ order, old, next: () => next, level }).tookS).toBe(usualS);
+    ])("does not wait if it $what", ({ old, next }) => {
+      expect(update({ order, old, next: () => next }).tookS).toBe(usualS);
     });
   },
 );

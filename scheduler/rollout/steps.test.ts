@@ -1,7 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isSuccessor, type Task } from "../../state/tasks/task.ts";
 import { TaskTable } from "../../state/tables/task-table.ts";
@@ -71,6 +70,8 @@ describe("an update", () => {
   test("does not stop a task while another one is down, even if its plan is late", () => {
     const cluster = new RollingCluster(STOP_FIRST);
     cluster.update("v2");
+    cluster.pass();
+    cluster.work();
     const { actions } = schedule(cluster.state, cluster.now, 10, cluster.passOptions);
     expect(actions).toMatchObject([{ kind: "retire" }]);
     cluster.report(cluster.task("j", "web", 3), "running", { healthy: false });
@@ -123,7 +124,7 @@ describe("a failed update", () => {
 
   test.each<[string, Changes]>([
     ["dies", STOP_FIRST],
-    ["missing", STOP_FIRST],
+    ["refused", STOP_FIRST],
     ["late", {}],
   ])("to %s with %j restarts only the first replica", (image, base) => {
     const cluster = new RollingCluster(base);
@@ -141,6 +142,7 @@ describe("a failed update", () => {
   ])("with %j, whose first task is rejected after %i s, goes on as %s", (base, seconds, kind) => {
     const cluster = new RollingCluster(base);
     cluster.update("pulling");
+    cluster.passWithChecks();
     cluster.run(seconds);
     for (const task of cluster.live("j"))
       if (task.trial !== undefined) cluster.report(task, "rejected");
@@ -204,7 +206,7 @@ describe("a failed update", () => {
     ] as const;
     const others = (image: string): ServiceSpec[] => [
       serviceSpec("front", { image, dependsOn }),
-      serviceSpec("other", { image }),
+      serviceSpec("other", { image: `other-${image}` }),
     ];
     cluster.update("v1", {}, ...others("v1"));
     cluster.run(10);
@@ -212,7 +214,7 @@ describe("a failed update", () => {
     cluster.update("dies", {}, ...others("v2"));
     cluster.run(20);
     expect(cluster.state.tasksOfSlot("j", "front", 1)).toMatchObject([{ id, desired: "running" }]);
-    expect(cluster.task("j", "other", 1).spec.image).toBe("v2");
+    expect(cluster.task("j", "other", 1).spec.image).toBe("other-v2");
   });
 });
 
@@ -270,9 +272,9 @@ function reportHealth(cluster: RollingCluster, healthy: boolean | undefined): vo
     if (task.isCheck !== true) cluster.report(task, "running", { healthy });
 }
 
-test.each([1, FEATURE_LEVEL])("at level %i, any events keep the promises of updates", (level) => {
+test("any events keep the promises of updates", () => {
   const property = fc.property(fc.array(event, { minLength: 4, maxLength: 12 }), (events) => {
-    const cluster = new RollingCluster({ progressDeadlineMs: 9_000 }, { featureLevel: level });
+    const cluster = new RollingCluster({ progressDeadlineMs: 9_000 });
     for (const { kind, image, changes, node, pick, health, seconds } of events) {
       reportHealth(cluster, health[0]);
       const task = cluster.live("j")[pick];
