@@ -12,7 +12,7 @@ const PORTS = [{ container: 80, host: 8080, protocol: "tcp" }] as const;
 
 function renamed(image: string, changes: Partial<ServiceSpec> = {}): RollingCluster {
   const base = { replicas: 1, ports: PORTS, ...changes };
-  const cluster = new RollingCluster(base, { featureLevel: 2, overlay: OVERLAY_ON });
+  const cluster = new RollingCluster(base, { overlay: OVERLAY_ON });
   cluster.put("j", serviceSpec("site", { ...base, image }));
   return cluster;
 }
