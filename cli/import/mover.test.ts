@@ -5,6 +5,7 @@ import { faultOf } from "../../lib/errors.ts";
 import { jobView } from "../../node/core/views/jobs/job.ts";
 import { userCommandSchema } from "../../state/schemas/command.ts";
 import { idOf, TestCluster } from "../../test/fixtures/cluster.ts";
+import { endOrders, takeSteps } from "../../test/fixtures/data-cluster.ts";
 import { dockerRequest } from "../../test/fixtures/docker-api.ts";
 import { entry, mount, orchNode, swarmOf } from "../../test/fixtures/swarm-sketch.ts";
 import { taskView } from "../../test/fixtures/views.ts";
@@ -107,10 +108,21 @@ class Site {
     if (this.changesLeft === 0) throw new Error("killed");
     if (method !== "GET") this.changesLeft--;
     const body = await answer();
-    if (method !== "GET") this.cluster.settle();
+    if (method !== "GET") this.#settle();
     const names = this.containers.map((each) => each.split(" ")[1]);
     this.hadTwoWriters ||= new Set(names).size < names.length;
     return parseAnswer(JSON.stringify(body ?? null));
+  }
+
+  /** A second import finds the data of the first, so its new services wait for a snapshot. */
+  #settle(): void {
+    const { cluster } = this;
+    for (let before = ""; before !== cluster.state.hash();) {
+      before = cluster.state.hash();
+      cluster.settle();
+      takeSteps(cluster);
+      endOrders(cluster, () => ({}));
+    }
   }
 
   #swarm(path: string, body: object | undefined): unknown {

@@ -107,14 +107,18 @@ async function prepare(
 }
 
 async function perform(work: Work, steps: readonly Step[]): Promise<void> {
+  // An outcome from before the previous step may be the fault of a service that had not moved yet.
+  let previousMs = work.client.dateMs;
   for (const step of steps) {
     const words = WORDS[step.kind];
     if (words !== null) work.say(`${words}: ${namesOf(step.moves)}`);
-    await performStep(work, step);
+    const startedMs = work.client.dateMs;
+    await performStep(work, step, previousMs);
+    previousMs = startedMs;
   }
 }
 
-async function performStep(work: Work, { kind, moves }: Step): Promise<void> {
+async function performStep(work: Work, { kind, moves }: Step, sinceMs: number): Promise<void> {
   const { client, limitMs, plan } = work;
   switch (kind) {
     case "adopt":
@@ -124,12 +128,12 @@ async function performStep(work: Work, { kind, moves }: Step): Promise<void> {
     case "started":
       return waitFor(
         limitMs,
-        moves.map((move) => started(client, move)),
+        moves.map((move) => started(client, move, sinceMs)),
       );
     case "healthy":
       return waitFor(
         limitMs,
-        moves.map((move) => healthy(client, move)),
+        moves.map((move) => healthy(client, move, sinceMs)),
       );
     case "discover":
       return delay(DISCOVERY_MS);

@@ -1,10 +1,9 @@
-import { Clock } from "../../conditions/condition.ts";
-import { hopelessAt } from "../../conditions/deployment.ts";
-import { unsettled } from "../../conditions/jobs.ts";
-import { taskText, verdictOf } from "../../conditions/tasks.ts";
-import { olderFacts } from "../older-nodes/facts.ts";
+import { isProblem } from "../../conditions/condition.ts";
+import { startOf } from "../../conditions/tasks.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
+import { parseIsoTime } from "../../lib/time.ts";
 import { sentences } from "../../lib/words.ts";
+import type { Condition } from "../../contract/conditions.ts";
 import type { ServiceView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isTakenOn } from "../../state/overlay/handover.ts";
@@ -44,60 +43,59 @@ async function tasksOf(client: Client, { job, service }: Watched): Promise<reado
 
 interface Standing {
   readonly view: ServiceView | undefined;
-  readonly tasks: readonly TaskView[];
-  readonly good: readonly TaskView[];
+  readonly condition: Condition | undefined;
   readonly trouble: string;
 }
 
-/** Returns a reader of a service. It throws OrchError if waiting for its tasks does not help. */
-function watch(client: Client, move: Watched): () => Promise<Standing> {
-  const startedMs = client.dateMs;
-  return async () => {
-    const job = await client.get("/v1/jobs/{name}", { name: move.job });
-    const [tasks, clock] = [await tasksOf(client, move), new Clock(client.dateMs)];
-    const good = tasks.filter((task) => verdictOf(task, clock) === "ready");
-    const [worst] = unsettled(olderFacts(job, tasks).tasks, clock);
-    const trouble = `${move.name} is not healthy in orch${worst ? `: ${taskText(worst, worst.verdict)}` : ""}`;
-    const endMs = worst ? hopelessAt(worst, false, { startedMs, calmMs: startedMs }) : Infinity;
-    if (good.length < move.needed && clock.isPast(endMs)) throw failure(trouble);
-    return {
-      view: job.services.find(({ name }) => name === move.service.name),
-      tasks,
-      good,
-      trouble,
-    };
-  };
+/**
+ * Reads what the manager says about a service. The outcome of its deployment is not enough, because
+ * that covers the whole job, and also the replicas that did not run in Swarm. Throws OrchError if
+ * the service lacks tasks, and a deployment has given up on them since the date `sinceMs`.
+ */
+async function standingOf(client: Client, move: Watched, sinceMs: number): Promise<Standing> {
+  const job = await client.get("/v1/jobs/{name}", { name: move.job });
+  const view = job.services.find(({ name }) => name === move.service.name);
+  const condition = job.conditions?.find(
+    ({ subject }) => subject.name === `${move.job}.${move.service.name}`,
+  );
+  const trouble = `${move.name} is not healthy in orch${condition ? `: ${condition.cause}` : ""}`;
+  const { finishedAt = null } = job.deployment ?? {};
+  const hasOutcome = finishedAt !== null && parseIsoTime(finishedAt) >= sinceMs;
+  const lacksTasks = (view?.healthy ?? 0) < move.needed;
+  if (hasOutcome && lacksTasks && condition && isProblem(condition)) throw failure(trouble);
+  return { view, condition, trouble };
 }
 
-export function started(client: Client, move: Move): Look {
-  const read = watch(client, move);
+export function started(client: Client, move: Move, sinceMs: number): Look {
   return async () => {
-    const { tasks, trouble } = await read();
-    const count = tasks.filter(
+    const count = (await tasksOf(client, move)).filter(
       ({ desired, startedAt }) => desired === "running" && startedAt !== null,
     ).length;
-    return count >= move.needed ? null : trouble;
+    return count >= move.needed ? null : (await standingOf(client, move, sinceMs)).trouble;
   };
 }
 
-export function healthy(client: Client, move: Watched): Look {
-  const read = watch(client, move);
-  let steady = { runs: "", sinceMs: 0, listens: false };
+export function healthy(client: Client, move: Watched, sinceMs: number): Look {
   return async () => {
     if (move.needed === 0) return null;
-    const { view, good, trouble } = await read();
-    if (view?.rollout?.kind === "rollback" && good.length === 0)
+    const { view, condition, trouble } = await standingOf(client, move, sinceMs);
+    if (view?.rollout?.kind === "rollback" && view.healthy === 0)
       throw failure(`${move.name} was rolled back: ${view.rollout.failure}`);
-    if (good.length < move.needed || view?.outdated !== 0 || view.rollout?.state === "running")
-      return trouble;
-    if (good.every((task) => task.healthy === true)) return null;
-    const runs = good.map(({ id, attempts }) => `${id} ${attempts}`).join();
-    if (runs !== steady.runs) steady = { runs, sinceMs: performance.now(), listens: false };
-    const ageMs = performance.now() - steady.sinceMs;
-    if (ageMs < STEADY_MS) return `${move.name} has not run for long enough in orch`;
-    const obstacle = steady.listens ? null : await whyUnreachable(client, move, good[0]?.id ?? "");
-    steady.listens = obstacle === null;
-    return obstacle;
+    if (view?.outdated !== 0 || view.rollout?.state === "running") return trouble;
+    // Tasks that have crashed count as healthy while they run, but the manager still doubts them.
+    const isDoubted = condition?.code === "starting" || condition?.code === "keeps-failing";
+    if (view.healthy < move.needed || (isDoubted && view.healthy >= view.desired)) return trouble;
+    const lasting = (await tasksOf(client, move)).filter(
+      (task) =>
+        task.desired === "running" &&
+        task.state === "running" &&
+        task.healthy !== false &&
+        task.pause === null &&
+        client.dateMs >= startOf(task) + (task.healthy ? 0 : STEADY_MS),
+    );
+    if (lasting.length < move.needed) return `${move.name} has not run for long enough in orch`;
+    const unchecked = lasting.find((task) => task.healthy === null);
+    return unchecked ? whyUnreachable(client, move, unchecked.id) : null;
   };
 }
 
