@@ -1,17 +1,12 @@
 import { expect, test } from "vitest";
-import { SUCCESSION_LEVEL } from "../../state/data/heir.ts";
 import { isUp } from "../../state/tasks/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf } from "../../test/fixtures/cluster.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import { members, ReplicaScene } from "../../test/fixtures/replica-scenes.ts";
 
-function started(
-  workers: string,
-  changes: Partial<ServiceSpec> = {},
-  level?: number,
-): ReplicaScene {
-  const scene = new ReplicaScene(workers, false, level);
+function started(workers: string, changes: Partial<ServiceSpec> = {}): ReplicaScene {
+  const scene = new ReplicaScene(workers);
   expect(scene.deploy(members(changes))).toBe("succeeded");
   return scene;
 }
@@ -112,7 +107,7 @@ test.each([
   ["the replica's own machine", "early", true, ["j_files"]],
   ["another machine", "once", false, []],
 ])("if %s joins %s as a new node, the replica runs there", (_, how, isSame, usedVolumes) => {
-  const scene = started("bcd", {}, how === "once" ? 3 : SUCCESSION_LEVEL);
+  const scene = started("bcd");
   const lost = scene.placeOf(3);
   const facts = { mayVote: false, overlay: OVERLAY_ON, engineId: `engine-${isSame ? lost : "e"}` };
   scene.kill(lost);

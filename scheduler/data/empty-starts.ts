@@ -5,7 +5,7 @@ import type { Dataset } from "../../state/data/dataset.ts";
 import { emptyStartOf } from "../../state/data/empty-start.ts";
 import { mayBegin, replicaOn } from "../../state/data/verdict.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { mayFindDataOf, SUCCESSION_LEVEL } from "../../state/data/heir.ts";
+import { mayFindDataOf } from "../../state/data/heir.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { misfitOn } from "./targets.ts";
 import { otherReplicas } from "../../state/data/disruption.ts";
@@ -55,12 +55,10 @@ const startsEmpty = byService(({ startsEmptyAfterMs }) =>
  */
 export function hasFreeNode(state: ClusterState, dataset: Dataset): boolean {
   const { records } = dataset;
-  // Only the manager asks this, so it can use the newest rule at any level.
-  const members = { nodes: state.nodes, featureLevel: SUCCESSION_LEVEL };
   return new NodePool(state, new Map()).drafts.some((draft) => {
     const { record: node } = draft;
     const isClean = records.every(
-      (each) => mayBegin(state, each, node.id) && !mayFindDataOf(members, node, each),
+      (each) => mayBegin(state, each, node.id) && !mayFindDataOf(state, node, each),
     );
     return isClean && !replicaOn(state, records, node.id) && misfitOn(draft, dataset) === null;
   });

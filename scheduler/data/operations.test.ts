@@ -108,7 +108,6 @@ test("a drain moves one dataset after the other, each to a node with room", () =
     serviceSpec("two", { volumes: [named("two")] }),
   );
   cluster.admitWith("0", {
-    featureLevel: 3,
     resources: { cpuMilli: 50, memoryMib: 999, diskMib: 999 },
   });
   cluster.move("0");
@@ -144,7 +143,7 @@ test("no new replica begins on outdated data until it is pruned", () => {
 
 test("a copy goes to another datacenter, and stays until another node has a newer one", () => {
   const cluster = new DataCluster(copied(1));
-  cluster.admitWith("far", { featureLevel: 3, datacenter: "dc2" });
+  cluster.admitWith("far", { datacenter: "dc2" });
   cluster.wait(10_000);
   const { id } = cluster.last;
   cluster.full.add("far");
@@ -321,7 +320,7 @@ test("a reinstalled machine inherits no order to delete what is now its live dat
   cluster.run();
   cluster.liveness("a", "down");
   cluster.apply({ kind: "data-prune", kept: [{ ...DB, node: idOf("a"), generation: IN_PLACE }] });
-  cluster.admitWith("again", { featureLevel: 3, engineId: "engine-a" });
+  cluster.admitWith("again", { engineId: "engine-a" });
   cluster.move("again");
   cluster.run();
   cluster.apply({ kind: "node-remove", node: idOf("a"), force: true });
@@ -336,9 +335,12 @@ test("a half-installed volume stays incomplete if a recovery lacks it, or if it 
   const { generation } = cluster.last;
   cluster.move("b");
   cluster.run("install");
-  cluster.recover("b", generation);
+  cluster.full.add("b");
   cluster.run();
-  expect(cluster.places).toEqual(["data-held"]);
+  cluster.full.clear();
+  expect(cluster.recover("b", generation).kind).toBe("done");
+  cluster.run();
+  expect([cluster.last.phase, cluster.places]).toEqual(["done", ["data-held"]]);
   cluster.apply({ kind: "volume-forget", volume: "j_files", slot: 1 });
   cluster.run();
   expect(cluster.places).toEqual(["data-outdated"]);
@@ -408,7 +410,7 @@ test("a recovered cluster does not go back to a copy before the owner has joined
   cluster.wait(10_000);
   cluster.apply({ kind: "cluster-recover", clusterId: "new", joinSecret: "new", node: idOf("b") });
   cluster.wait(1_000);
-  cluster.admitWith("again", { featureLevel: 3, engineId: "engine-a" });
+  cluster.admitWith("again", { engineId: "engine-a" });
   expect(cluster.state.volumes.get("j_db.1")?.nodeName).toBe("again");
 });
 
@@ -417,7 +419,7 @@ test("no replica begins on outdated data of a machine that has joined as a new n
   cluster.move("b");
   cluster.run();
   cluster.liveness("a", "down");
-  cluster.admitWith("again", { featureLevel: 3, engineId: "engine-a", volumes: ["j_db"] });
+  cluster.admitWith("again", { engineId: "engine-a", volumes: ["j_db"] });
   cluster.put("j", db({ replicas: 3 }));
   cluster.run();
   expect(cluster.places).toEqual(["b", "c", "data-outdated"]);
@@ -494,7 +496,7 @@ test.each(["a batch task", "an earlier move"])("copies go on while a move waits 
       ? serviceSpec("import", { type: "batch", volumes: [named("db")], restart })
       : serviceSpec("two", { volumes: [named("two")] });
   const cluster = new DataCluster(copied(1), other);
-  cluster.admitWith("slow", { featureLevel: 3 });
+  cluster.admit("slow");
   cluster.silent.add("slow");
   cluster.ask({ kind: "move", volume: "j_two", slot: 1, node: idOf("slow"), paths: [] });
   cluster.move("b");
@@ -723,7 +725,8 @@ test.for(["is down", "has not ended its install"])(
     cluster.now += 10_000;
     cluster.liveness("c", "down");
     cluster.recover("a", IN_PLACE, true);
-    cluster.run(trouble === "is down" ? undefined : "install");
+    if (trouble !== "is down") cluster.resultOf = ({ kind }) => (kind === "install" ? null : {});
+    cluster.run();
     if (trouble === "is down") cluster.liveness("a", "down");
     const rows = keptOf(cluster.state, { name: DB.volume, slot: 1 });
     expect(rows.slice(0, 2)).toMatchObject([{ nodeName: "c", isPartial: true }, { nodeName: "b" }]);

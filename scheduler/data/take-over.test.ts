@@ -63,7 +63,7 @@ function put(
 /** Compose has the project on b. */
 class Site extends DataScene {
   constructor() {
-    super("bc", true, 4);
+    super("bc", true);
   }
 
   get state(): DataScene["a"]["node"]["replica"]["state"] {

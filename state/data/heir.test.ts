@@ -2,12 +2,11 @@ import { expect, test } from "vitest";
 import { idOf } from "../../test/fixtures/cluster.ts";
 import { DataCluster, db } from "../../test/fixtures/data-cluster.ts";
 import { onMachine } from "../../test/fixtures/node-names.ts";
-import { FEATURE_LEVEL } from "../feature-level.ts";
 
 /** Each node that joins has the engine id of `a`. A `clone` has another address. */
 function ownerAfter(cluster: DataCluster, steps: string): string | undefined {
   for (const [verb, name = ""] of steps.split(", ").map((step) => step.split(" "))) {
-    const facts = { featureLevel: FEATURE_LEVEL, engineId: "engine-a" };
+    const facts = { engineId: "engine-a" };
     cluster.now += 1_000;
     if (verb === "down") cluster.liveness(name, "down");
     else if (verb === "rm") cluster.apply({ kind: "node-remove", node: idOf(name), force: true });
@@ -17,16 +16,15 @@ function ownerAfter(cluster: DataCluster, steps: string): string | undefined {
 }
 
 test.each([
-  ["down a, join x, rm a", "x", "x"],
-  ["join x, down a, rm a", "x", "a"],
-  ["down a, join x, down x, join y, rm a", "y", "a"],
-  ["down a, join x, down x, join y, rm x, rm a", "y", "y"],
-  ["join x, join y, down a, down x, rm a", "y", "a"],
-  ["clone x, down a, rm a", "a", "a"],
-  ["clone x, down a, down x, join y, rm a", "a", "a"],
-  ["down a, join x, clone y, rm a", "a", "a"],
-  ["join x, rm a", "a", "a"],
-])("after %s, the data belongs to %s, and at level 3 to %s", (steps, owner, released) => {
-  expect(ownerAfter(new DataCluster(db()), steps)).toBe(released);
+  ["down a, join x, rm a", "x"],
+  ["join x, down a, rm a", "x"],
+  ["down a, join x, down x, join y, rm a", "y"],
+  ["down a, join x, down x, join y, rm x, rm a", "y"],
+  ["join x, join y, down a, down x, rm a", "y"],
+  ["clone x, down a, rm a", "a"],
+  ["clone x, down a, down x, join y, rm a", "a"],
+  ["down a, join x, clone y, rm a", "a"],
+  ["join x, rm a", "a"],
+])("after %s, the data belongs to %s", (steps, owner) => {
   expect(ownerAfter(new DataCluster(db()), steps)).toBe(owner);
 });

@@ -14,7 +14,6 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 import type { Witness } from "../../../scheduler/data/empty-starts.ts";
-import { nodeOfVolume } from "../../../state/indexes.ts";
 import { clonesAtWork } from "../../../state/data/clones.ts";
 import { dueCloneSteps } from "../../../state/clones/verdict.ts";
 
@@ -35,8 +34,6 @@ export class DataOperations implements ManagerPart {
   readonly #blockedUntilMs: Map<string, Millis> = new Map();
   #busyNodes: readonly NodeId[] = [];
   #seenChanges = -1;
-  /** A new level may bring standing orders. */
-  #seenLevel = 0;
   #stepAtMs: Millis = 0;
   #dueAtMs: Millis = 0;
 
@@ -71,9 +68,6 @@ export class DataOperations implements ManagerPart {
   /** Call this after entries were applied. A service may be down, so nothing waits for a tick. */
   settle(now: Millis): void {
     const { state } = this.#context.replica;
-    if (state.featureLevel !== this.#seenLevel)
-      for (const node of state.volumes.terms(nodeOfVolume)) this.#sessions.touch(nodeId(node));
-    this.#seenLevel = state.featureLevel;
     if (state.dataChanges === this.#seenChanges) return;
     this.#seenChanges = state.dataChanges;
     const acting = openOperations(state)

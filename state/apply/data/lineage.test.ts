@@ -101,7 +101,7 @@ test("an answer counts only from the owner, and for the present watch", () => {
   expect(lineageOf(cluster)?.break).toBeUndefined();
 });
 
-test("an upgrade from level 3 begins to watch, and raises no alarm", () => {
+test("data without a lineage begins to be watched, and raises no alarm", () => {
   const cluster = new DataCluster(copied(1));
   const result = { bytes: { "j_db.1": 1 }, folders: { "j_db.1": "first" } };
   cluster.resultOf = () => result;

@@ -273,16 +273,6 @@ test.each(["precopy", "capture"] as const)(
   },
 );
 
-test("a cluster at level 3 takes no snapshot", () => {
-  const cluster = new DataCluster(v("v1"));
-  cluster.put("j", v("v2"));
-  cluster.settle();
-  expect([cluster.state.dataOperations.size, cluster.task("j", "db", 1).spec.image]).toEqual([
-    0,
-    "v2",
-  ]);
-});
-
 const PAUSES = { update: { failureAction: "pause" } } as const;
 
 function after(cluster: DiskCluster, kind: "job-stop" | "job-remove"): DiskCluster {
