@@ -3,7 +3,7 @@ import { present } from "../../../lib/assert.ts";
 import { fault } from "../../../lib/errors.ts";
 import { canaried } from "../../../test/fixtures/canary-cluster.ts";
 import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
-import { DataCluster, db, MOUNT, named } from "../../../test/fixtures/data-cluster.ts";
+import { db, MOUNT, named } from "../../../test/fixtures/data-cluster.ts";
 import { DiskCluster } from "../../../test/fixtures/disk-cluster.ts";
 import { pinnedTo } from "../../../test/fixtures/node-names.ts";
 import { NEVER } from "../../../test/fixtures/scenes.ts";
