@@ -167,6 +167,8 @@ describe("updates", () => {
       expect(cluster.pass()).toBe(0);
       cluster.report(newest(cluster, slot), "stopped");
       cluster.pass();
+      expect(cluster.plan(10).actions).toMatchObject([{ kind: "forget" }]);
+      cluster.pass();
       expect(cluster.pass()).toBe(0);
       least = Math.min(least, cluster.live("j").filter((task) => task.state === "running").length);
       cluster.report(newest(cluster, slot), "running", { healthy: false });

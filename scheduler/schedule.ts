@@ -6,7 +6,7 @@ import type { PlanAction } from "../state/command.ts";
 import { isUnknown } from "../state/tasks/engine.ts";
 import { taskId } from "../state/ids.ts";
 import { type Job, serviceVersion } from "../state/jobs/job.ts";
-import { LATE_ROLLOUT_LEVEL, missingRollout, needsRollout } from "../state/jobs/old-tasks.ts";
+import { missingRollout } from "../state/jobs/old-tasks.ts";
 import { mayHaveBegun } from "../state/tasks/one-start.ts";
 import type { Exclusion, Reason, TaskMessage } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
@@ -47,7 +47,6 @@ import { diffOf, diffsOf, goesFirst, NO_SLOTS } from "./service-diffs.ts";
 import { same } from "../state/equal.ts";
 import { expiresAt } from "./batch/expiry.ts";
 import { holdOn } from "../state/data/disruption.ts";
-import { LINEAGE_LEVEL } from "../state/data/records.ts";
 import { awaitedSnapshots, isJobHeld } from "../state/job-snapshots/snapshots.ts";
 
 export interface Schedule {
@@ -210,12 +209,7 @@ class Pass {
     if (service !== null && this.#beginsRollout(job, service)) return;
     const planned = this.#actions.length + this.#later.length;
     if (diff.wakeAtMs !== null) this.#wakeAt(diff.wakeAtMs);
-    for (const { task, reason } of diff.stops) {
-      // Below level 4, no rollout begins for an old replica that returns, and others may need it.
-      const isLate = reason.code === "outdated" && needsRollout(job, task) && !task.trial;
-      if (isLate && holdOn(this.#state, task)?.code === "unhealthy") this.#cache.lookAgainAt(0);
-      else this.#add({ kind: "stop", task: task.id, reason });
-    }
+    for (const { task, reason } of diff.stops) this.#add({ kind: "stop", task: task.id, reason });
     for (const task of diff.losses) this.#lose(task);
     if (service !== null && diff.placements.length + diff.failing.length > 0)
       this.#place(job, service, diff);
@@ -227,7 +221,6 @@ class Pass {
 
   /** Whether old tasks serve without a rollout or a way back. All other steps depend on these. */
   #beginsRollout(job: Job, service: ServiceSpec): boolean {
-    if (this.#state.featureLevel < LATE_ROLLOUT_LEVEL) return false;
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     if (missingRollout(job, service, slots.values(), this.#now) === null) return false;
     const which = { job: job.name, service: service.name, version: job.version };
@@ -293,11 +286,9 @@ class Pass {
     this.#add({ kind: "lose", task: id, reason: { code, nodeName: record?.name ?? "" } });
   }
 
-  /** Releases waiting tasks whose dependencies are now ready. */
+  /** Releases waiting tasks whose dependencies and snapshots are now ready. */
   release(job: Job, service: ServiceSpec): void {
-    // A task that has waited for a snapshot may get its node long after that is forgotten.
-    const mayWait = service.dependsOn.length > 0 || this.#state.featureLevel >= LINEAGE_LEVEL;
-    if (!mayWait || service.oneOff !== undefined || job.stopped.includes(service.name)) return;
+    if (service.oneOff !== undefined || job.stopped.includes(service.name)) return;
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const tasks = [...slots.values()].flat();
     const version = serviceVersion(job, service.name);
@@ -450,9 +441,7 @@ class Pass {
       mayUpdate:
         mayRollOut(state, job, service, this.#now) &&
         serviceAhead(state, job, service, this.#now) === null,
-      awaitsOldTasks: state.featureLevel >= LATE_ROLLOUT_LEVEL,
       isBehindPause:
-        state.featureLevel >= 3 &&
         updatesAhead(job, service).some((each) => each.state === "paused") &&
         !mayRollOut(state, job, service, this.#now),
       wait: firstWait(state, job, service),

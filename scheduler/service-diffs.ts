@@ -56,7 +56,6 @@ export function* diffsOf(
 
 /** Whether a removed service still answers a port for the service that takes it over. */
 function waitsForHeir(state: ClusterState, job: Job, slots: typeof NO_SLOTS): boolean {
-  if (state.featureLevel < 2) return false;
   const serving = [...slots.values()].flat().find(isUp);
   const heir = serving && heirOf(job, serving);
   if (heir === undefined) return false;

@@ -86,9 +86,7 @@ function isInTheWay(
 ): boolean {
   if (service.partition === "at-most-one") return true;
   if (!isLive(task)) return !hasUnknownOutcome(task, state.nodes);
-  // At feature level 1, a plan cannot add a task beside one that should run.
-  if (!goesOn || state.featureLevel < 2) return true;
-  return cannotOverlap(service) && !hasUnknownOutcome(task, state.nodes);
+  return !goesOn || (cannotOverlap(service) && !hasUnknownOutcome(task, state.nodes));
 }
 
 /** Frees a slot from a task with an unknown outcome, or from a lost run that is replaced. */

@@ -9,7 +9,7 @@ import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
 import { primariesOf } from "../../state/schemas/services/sidecar.ts";
 import { isStep, runsToItsEnd } from "../../state/jobs/steps.ts";
-import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
+import { isUp, type Task } from "../../state/tasks/task.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { isPlaced, Obstacles } from "./obstacles.ts";
@@ -24,7 +24,7 @@ import {
 } from "./rebalance.ts";
 import { isSickMove } from "../../state/tasks/maintenance.ts";
 import { needsReplacement } from "./sick.ts";
-import { type Answers, ANSWERS_LEVEL } from "../../state/ingress/answers.ts";
+import type { Answers } from "../../state/ingress/answers.ts";
 import { waitsForBoot } from "./shutdown.ts";
 import { mayFlee } from "./degraded.ts";
 
@@ -94,7 +94,7 @@ export class Moves {
     const { state, answers, now } = this.#pass;
     if (answers === null) return isSickMove(task) ? "sick" : null;
     const sick = answers.sick.get(task.id);
-    if (sick === undefined || state.featureLevel < ANSWERS_LEVEL) return null;
+    if (sick === undefined) return null;
     return needsReplacement(state, job, task, sick, now) ? "sick" : null;
   }
 
@@ -128,12 +128,7 @@ export class Moves {
 
   /** Whether the task has no other node, or its replacement has failed since it was marked. */
   #isInVain(job: Job, task: Task): boolean {
-    if (this.#pass.state.featureLevel >= 2)
-      return (task.moveFailure?.retry ?? "now") !== "now" || this.#obstacles.of(job, task) !== null;
-    const hasFailed = ({ previous, state, modifiedIndex }: Task): boolean =>
-      previous === task.id && isTerminal(state) && modifiedIndex > task.modifiedIndex;
-    const slot = this.#pass.state.tasksOfSlot(task.job, task.service, task.slot);
-    return slot.some(hasFailed) || this.#obstacles.of(job, task) !== null;
+    return (task.moveFailure?.retry ?? "now") !== "now" || this.#obstacles.of(job, task) !== null;
   }
 
   #mustStop(job: Job, task: Task, node: NodeRecord): boolean {

@@ -69,7 +69,7 @@ export class Obstacles {
 
   /** Returns the data that the task reads on its node, and that another service writes. */
   #writtenBeside(job: Job, { spec, node }: Task): string | undefined {
-    if (this.#state.featureLevel < 2 || node === null) return undefined;
+    if (node === null) return undefined;
     return overlapsOf(job, spec)
       .map(({ written }) => pathName(job.name, written))
       .find((name) => this.#data.hasData(node, name));

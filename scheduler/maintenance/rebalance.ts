@@ -124,7 +124,7 @@ function movableServices(
   return job.spec.services.flatMap((service) => {
     if (groups.has(service.name) || !mayRebalance(job.spec, service)) return [];
     if (isStep(job.spec, service.name)) return [];
-    if (state.featureLevel >= 2 && needsFiles(job, service)) return [];
+    if (needsFiles(job, service)) return [];
     const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
     const live = slots.flat().filter((task) => !isTerminal(task.state));
     const isCalm = (task: Task): boolean =>

@@ -125,8 +125,7 @@ export class DataPlaces {
    */
   missingFor(slot: number, mounts: readonly DataMount[], tasks: readonly Task[]): Reason | null {
     const last = tasks.findLast(({ node }) => node !== null);
-    if (last?.state !== "rejected" || this.#state.featureLevel < 2) return null;
-    if (reportCode(last) !== "volume-missing") return null;
+    if (last?.state !== "rejected" || reportCode(last) !== "volume-missing") return null;
     for (const { volume, node, nodeName } of mounts.flatMap(
       (each) => this.find(each, slot) ?? [],
     )) {

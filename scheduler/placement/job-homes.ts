@@ -36,8 +36,7 @@ export class JobHomes {
 
   /** Null if the service has no such company. */
   of(job: Job, service: ServiceSpec): JobHome | null {
-    if (service.volumes.length === 0 || !isSingle(service) || this.#state.featureLevel < 4)
-      return null;
+    if (service.volumes.length === 0 || !isSingle(service)) return null;
     const home = this.#homes.get(job) ?? this.#find(job);
     this.#homes.set(job, home);
     return home.services.size > 1 && home.services.has(service.name) ? home : null;

@@ -44,7 +44,7 @@ export class PathHomes {
 
   /** Null if no path of a machine matters to the service. */
   of(job: Job, service: ServiceSpec): PathHome | null {
-    const group = this.#state.featureLevel < 2 ? undefined : this.#groupsOf(job).get(service.name);
+    const group = this.#groupsOf(job).get(service.name);
     if (group === undefined) return null;
     return {
       best: (slot, possible, failed) => {

@@ -62,7 +62,6 @@ export class Placer {
       data,
       home: this.#homes.of(job, service),
       jobHome: this.#jobHomes.of(job, service),
-      keepsImageVolumes: this.#state.featureLevel >= 2,
       arrivalsOn: this.#arrivalsOn,
     };
     return new ServicePlacer(this.#pool, ties, service, this.#replicas(job, service, slots));
@@ -84,8 +83,6 @@ interface Ties {
   readonly data: ServiceData | null;
   readonly home: PathHome | null;
   readonly jobHome: JobHome | null;
-  /** Whether a slot stays on its node for a volume that only its image declares. */
-  readonly keepsImageVolumes: boolean;
   readonly arrivalsOn: ArrivalsOn;
 }
 
@@ -99,7 +96,6 @@ export class ServicePlacer {
   readonly #data: ServiceData | null;
   readonly #home: PathHome | null;
   readonly #jobHome: JobHome | null;
-  readonly #keepsImageVolumes: boolean;
   readonly #arrivalsOn: ArrivalsOn;
   readonly #service: ServiceSpec;
   /** The node of each slot of a global service. Null until it is needed. */
@@ -107,7 +103,7 @@ export class ServicePlacer {
 
   constructor(
     pool: NodePool,
-    { primaries, data, home, jobHome, keepsImageVolumes, arrivalsOn }: Ties,
+    { primaries, data, home, jobHome, arrivalsOn }: Ties,
     service: ServiceSpec,
     replicas: Replicas,
   ) {
@@ -118,7 +114,6 @@ export class ServicePlacer {
     this.#data = data;
     this.#home = home;
     this.#jobHome = jobHome;
-    this.#keepsImageVolumes = keepsImageVolumes;
     this.#arrivalsOn = arrivalsOn;
     this.#service = service;
   }
@@ -444,7 +439,7 @@ export class ServicePlacer {
 
   #hasVolumesOn(id: NodeId | null, earlier: readonly Task[]): boolean {
     if (this.#service.volumes.some(({ kind }) => kind === "anonymous")) return true;
-    return this.#keepsImageVolumes && earlier.some((task) => task.node === id && task.hasVolumes);
+    return earlier.some((task) => task.node === id && task.hasVolumes);
   }
 
   /** Returns the possible nodes that are nearest to the slot's files. Null if all are alike. */

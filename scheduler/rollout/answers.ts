@@ -2,7 +2,6 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import {
   type Answers,
-  ANSWERS_LEVEL,
   answerText,
   isFailure,
   NO_ANSWER,
@@ -69,7 +68,7 @@ const UNPROBED: Probed = { status: NO_ANSWER, forMs: 0, brokenMs: 0, isPending: 
 
 /** The running update of a service, if its answers are compared with those of the old version. */
 export function judgedUpdate(state: ClusterState, job: Job, service: ServiceSpec): Rollout | null {
-  if (service.routes === undefined || state.featureLevel < ANSWERS_LEVEL) return null;
+  if (service.routes === undefined) return null;
   const rollout = openRollout(job, service.name);
   if (rollout?.state !== "running" || rollout.kind !== "update" || rollout.from === null)
     return null;

@@ -24,7 +24,6 @@ export function stepFailure(
   now: Millis,
   wakeAt: (atMs: Millis) => void,
 ): PlanAction | null {
-  if (state.featureLevel < 3) return null;
   const { version, spec, stopped, failedSteps = [] } = job;
   const isDue = (atMs: Millis): boolean => {
     if (atMs > now) wakeAt(atMs);

@@ -71,11 +71,6 @@ export class Room {
       });
   }
 
-  /** Whether nodes check ahead, and failed moves are recorded. Both came with feature level 2. */
-  get looksAhead(): boolean {
-    return this.#state.featureLevel >= 2;
-  }
-
   nameOf(node: NodeId): string {
     return this.#state.nodes.get(node)?.name ?? node;
   }

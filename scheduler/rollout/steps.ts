@@ -62,8 +62,6 @@ export interface StepContext {
   readonly now: Millis;
   /** False while the new version waits for another service. */
   readonly mayUpdate: boolean;
-  /** Whether the feature level lets an update return to old tasks that begin to serve in it. */
-  readonly awaitsOldTasks: boolean;
   /** Whether it waits for an update that is paused, which only a user can change. */
   readonly isBehindPause: boolean;
   readonly wait: Terms["wait"];
@@ -345,7 +343,7 @@ class Replacements {
   #failsMove(failed: Task, slot: Slot, ofSidecar: RolloutFailure | null = null): boolean {
     const { room, now, add } = this.#context;
     const { current } = slot;
-    if (!room.looksAhead || current.moveFailure?.task === failed.id) return false;
+    if (current.moveFailure?.task === failed.id) return false;
     const isRejected = failed.state === "rejected" && failed.desired === "running";
     const failure = isRejected
       ? ({ slot: failed.slot, cause: "rejected", detail: failed.message } as const)
@@ -439,9 +437,8 @@ class Replacements {
 
   /** Whether the update has no better version to return to than that of this outdated task. */
   #mayBeFallback(task: Task): boolean {
-    const { job, awaitsOldTasks } = this.#context;
-    if (!awaitsOldTasks || this.#rollout?.kind !== "update") return false;
-    return this.#rollout.from === null || hasOldVersion(job, task);
+    if (this.#rollout?.kind !== "update") return false;
+    return this.#rollout.from === null || hasOldVersion(this.#context.job, task);
   }
 
   /** Whether the slot's task is worth nothing, so that it is replaced out of turn. */
@@ -581,7 +578,7 @@ class Replacements {
     const place = room.place(current, spec);
     const rejections = isRetry ? successor.rejections + 1 : 0;
     const stopFor = (node: NodeId | null): "started" | "stopped" | "full" => {
-      const needsCheck = room.looksAhead && spec.image !== null && isWorking(current);
+      const needsCheck = spec.image !== null && isWorking(current);
       if (!needsCheck || node === null || this.#isChecked(slot, node)) return stop();
       return add(room.check(current, node, rejections)) ? "started" : "full";
     };
