@@ -1,6 +1,7 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { LinkSymptom, Symptom } from "../../../state/nodes/degradation.ts";
+import { PROBE_RTT_MS } from "../timing.ts";
 import { Baseline } from "./baseline.ts";
 import { sum } from "../../../lib/collections.ts";
 import type { Segments } from "./machine-meter.ts";
@@ -44,7 +45,7 @@ interface Sample {
  */
 export class LinkMeter {
   readonly peer: NodeId;
-  #baseline: Baseline = new Baseline();
+  #baseline: Baseline = new Baseline(PROBE_RTT_MS);
   /** When each unanswered probe was sent, by its number. */
   readonly #open: Map<number, Millis> = new Map();
   #samples: Sample[] = [];
@@ -179,7 +180,7 @@ export class LinkMeter {
     this.#badSinceMs = found && (this.#badSinceMs ?? now);
     const forMs = now - (this.#badSinceMs ?? now);
     if (found?.kind === "delay" && forMs >= NEW_ROUTE_MS) {
-      [this.#baseline, this.#watchUntilMs] = [new Baseline(), 0];
+      [this.#baseline, this.#watchUntilMs] = [new Baseline(PROBE_RTT_MS), 0];
     }
     if (found !== null) return { ...found, peer, forMs };
     const isFine =

@@ -45,3 +45,16 @@ test.for([
   );
   expect(found.at(-1)?.some(({ kind }) => kind === "flush")).toBe(isSymptom);
 });
+
+test("a calm moment after a long symptom does not make the usual value a symptom", () => {
+  const meter = new MachineMeter(0);
+  let now = 0;
+  const hasSymptomAfter = (seconds: number, stealPercent: number): boolean =>
+    Array.from({ length: seconds }, () => meter.measured({ ...WELL, stealPercent }, (now += 1_000)))
+      .at(-1)
+      ?.some(({ kind }) => kind === "steal") === true;
+  expect(hasSymptomAfter(60, 45)).toBe(false);
+  expect(hasSymptomAfter(600, 80)).toBe(true);
+  expect(hasSymptomAfter(2, 5)).toBe(false);
+  expect(hasSymptomAfter(60, 45)).toBe(false);
+});
