@@ -191,6 +191,33 @@ test("the oldest versions leave with their configs", () => {
   expect(shop.rollBack(5)).toMatchObject({ fault: { hint: expect.stringContaining("6 to 55") } });
 });
 
+test("many scalings leave the earlier releases, and their own last versions", () => {
+  const shop = new Shop([web(1)], [web(2)]);
+  for (let i = 0; i < 2 * MAX_VERSIONS; i++) shop.scale({ web: 3 + (i % 3) });
+  const versions = shop.state.versionsOf("j");
+  const last = Array.from({ length: MAX_VERSIONS - 2 }, (_, i) => MAX_VERSIONS + 5 + i);
+  expect(versions.map(({ version }) => version)).toEqual([1, 2, ...last]);
+  expect(shop.rollBack(3)).toMatchObject({ fault: { hint: expect.stringContaining("some of") } });
+  expect(shop.rollBack(1)).toMatchObject({ kind: "done", changed: true });
+});
+
+test("a scaling stays if it is recent, or if a release has replaced it", () => {
+  const shop = new Shop([web(0)]);
+  shop.scale({ web: 3 });
+  for (let i = 1; i < MAX_VERSIONS - 4; i++) shop.put("j", web(i));
+  for (const count of [3, 4, 5, 6]) shop.scale({ web: count });
+  const versions = shop.state.versionsOf("j").map(({ version }) => version);
+  expect(versions).toEqual(Array.from({ length: MAX_VERSIONS }, (_, i) => 2 + i));
+});
+
+test("at level 4, which nodes of 0.4.0 share, the oldest version always leaves", () => {
+  const cluster = new TestCluster(4);
+  cluster.put("j", web(1));
+  for (let i = 0; i < MAX_VERSIONS; i++)
+    cluster.apply({ ...J, kind: "job-scale", replicas: { web: 3 + i } });
+  expect(cluster.state.versionsOf("j")[0]?.version).toBe(2);
+});
+
 test("a large history is limited, and takes room neither from other histories nor from configs", () => {
   const shop = new Shop();
   shop.put("small", web(1));

@@ -1,4 +1,5 @@
 import { type StoredFile, storedFiles } from "../configs/stored-files.ts";
+import { sum } from "../../lib/collections.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import { configKey } from "../configs/config.ts";
 import { hasSameTasks } from "../services/service-change.ts";
@@ -18,6 +19,8 @@ import { predates } from "../replay-rules.ts";
 
 /** How many versions a job keeps, with its present one. */
 export const MAX_VERSIONS = 50;
+/** So many of the newest versions stay, even if they are only scalings or restarts. */
+export const RECENT_VERSIONS = 25;
 /** The limit for the earlier versions of all jobs, because every snapshot contains them. */
 export const MAX_HISTORY_BYTES: number = 32 * 1024 * 1024;
 
@@ -195,7 +198,7 @@ export class JobHistory {
     const next = { version, services, cause, hasFailed: false, ownBytes: 0, createdAtMs };
     const origin = { ...(stamp && { stamp }), ...(by !== undefined && { by }) };
     this.#put(name, [...earlier, { ...next, ...origin, ...marksOf(job, known) }]);
-    let dropped = known.length < MAX_VERSIONS ? [] : this.#dropOldest(name);
+    let dropped = known.length < MAX_VERSIONS ? [] : this.#makeRoom(name);
     // The largest history gives way, so that one job cannot push out the versions of the others.
     while (this.#total() > MAX_HISTORY_BYTES) {
       const largest = [...this.#table.rows.values()].reduce((a, b) =>
@@ -246,6 +249,25 @@ export class JobHistory {
     return bytes;
   }
 
+  /**
+   * Drops the oldest scaling or restart, so that many of them do not push out the releases. The
+   * first and last version of a release stay, because rollouts and snapshots refer to them.
+   */
+  #makeRoom(job: string): readonly ServiceSpec[] {
+    if (this.#cluster.featureLevel < 5) return this.#dropOldest(job);
+    const versions = this.of(job);
+    for (const [at, dropped] of versions.slice(0, -RECENT_VERSIONS).entries()) {
+      const [before, after] = [versions[at - 1], versions[at + 1]];
+      if (!before || !after || !isScalingOf(before, dropped) || !isScalingOf(dropped, after))
+        continue;
+      const own = before.services.filter((each, i) => !same(each, after.services[i]));
+      const ownBytes = sum(own.map((each) => JSON.stringify(each).length));
+      this.#put(job, versions.toSpliced(at - 1, 2, { ...before, ownBytes }));
+      return dropped.services;
+    }
+    return this.#dropOldest(job);
+  }
+
   #dropOldest(job: string): readonly ServiceSpec[] {
     const [oldest, ...others] = this.of(job);
     this.#put(job, others);
@@ -271,6 +293,16 @@ export class JobHistory {
     this.#bytes ??= bytesOf([...this.#table.rows.values()].flatMap(({ versions }) => versions));
     return this.#bytes;
   }
+}
+
+/** Whether the versions differ in nothing but their replicas. */
+function isScalingOf({ services: old }: JobVersion, { services }: JobVersion): boolean {
+  return (
+    old.length === services.length &&
+    services.every(
+      (each, i) => each === old[i] || same(each, { ...old[i], replicas: each.replicas }),
+    )
+  );
 }
 
 function idOf({ kind, external, name, version }: StoredFile): string {
@@ -364,6 +396,8 @@ export function findVersion(
 ): JobVersion | Fault {
   const found = versions.find((each) => each.version === version);
   if (found !== undefined) return found;
-  const hint = `The cluster has the versions ${versions[0]?.version} to ${versions.at(-1)?.version}. \`orch job history ${job}\` lists them.`;
+  const [first = 0, last = 0] = [versions[0]?.version, versions.at(-1)?.version];
+  const which = last - first < versions.length ? "the" : "some of the";
+  const hint = `The cluster has ${which} versions ${first} to ${last}. \`orch job history ${job}\` lists them.`;
   return fault("not-found", `Job "${job}" has no version ${version}`, hint, { job, version });
 }

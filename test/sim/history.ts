@@ -3,6 +3,7 @@ import type { UserCommand } from "../../node/core/request.ts";
 import { dataOf, keyOfFile } from "../../state/apply/configs/pins.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { same } from "../../state/equal.ts";
+import { RECENT_VERSIONS } from "../../state/jobs/job-history.ts";
 import { Violation } from "./violation.ts";
 
 /** A command that makes a new version of a job without a file. */
@@ -15,13 +16,13 @@ export function jobVerb(prng: Prng, job: string): UserCommand {
   ]);
 }
 
-/** Checks that each history ends with its job, has no gaps, and has the contents of its configs. */
+/** Checks that each history ends with its job, has no recent gaps, and has the contents of its configs. */
 export function checkHistory(state: ClusterState): void {
   for (const { name, version, spec } of state.jobs.values()) {
     const versions = state.versionsOf(name).toReversed();
     if (!same(versions[0]?.services, spec.services))
       throw new Violation("history", `the history of ${name} lacks its present version`);
-    if (versions.some((each, age) => each.version !== version - age))
+    if (versions.slice(0, RECENT_VERSIONS).some((each, age) => each.version !== version - age))
       throw new Violation("history", `the history of ${name} has a gap`);
     for (const file of versions.flatMap(({ services }) => services).flatMap(({ files }) => files)) {
       const config = state.configs.get(keyOfFile(name, file));

@@ -45,8 +45,9 @@ class Files extends TestCluster {
 
   /** Pushes all earlier versions out of the job's history. */
   fillHistory(): void {
+    const services = this.state.jobs.get("shop")?.spec.services ?? [];
     for (let i = MAX_VERSIONS; i >= 0; i--)
-      this.apply({ kind: "job-scale", job: "shop", replicas: { web: 2 + i }, ifVersion: null });
+      this.put("shop", ...services.map((each) => ({ ...each, progressDeadlineMs: 60_000 + i })));
   }
 
   pinned(): readonly number[] {

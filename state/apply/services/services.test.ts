@@ -153,7 +153,7 @@ it("a rollback finds its files after the history has dropped them", () => {
   const files = [{ ...file, uid: 0, gid: 0, mode: 0 }];
   stack.apply({ ...jobPut("j", { ...a, files }, b), contents: [{ ...own, data: "AAAA" }] });
   stack.set(a);
-  for (let i = 0; i <= MAX_VERSIONS; i++) stack.set({ ...b, replicas: i });
+  for (let i = 0; i <= MAX_VERSIONS; i++) stack.set({ ...b, image: `b:${i}` });
   expect(stack.back("a").kind).toBe("done");
   expect(stack.record("a").previous).toEqual(a);
 });
