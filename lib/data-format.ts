@@ -2,10 +2,10 @@
 export const DATA_FORMAT = 6;
 
 /**
- * The format of a new or migrated folder. The folder keeps it until its node writes at feature
- * level 2, so that the node can go back to an older orch.
+ * The oldest format that this version writes. A folder keeps it until its cluster is finalized, so
+ * that the node can go back to the previous release.
  */
-export const STARTING_DATA_FORMAT = 2;
+export const STARTING_DATA_FORMAT = 5;
 
 /**
  * The format that a folder needs before its node writes at this feature level. Each level has its

@@ -16,7 +16,7 @@ import type { NodeSetup } from "./core/node-setup.ts";
 import { LOG_BOUNDS, MEMBER_BOUNDS } from "./core/timing.ts";
 import { damaged } from "./storage/errors.ts";
 import { type DataDir, KEY_FILE } from "./storage/layout.ts";
-import { openDataDir } from "./storage/data-dir.ts";
+import { earlierFormat, openDataDir } from "./storage/data-dir.ts";
 import { openDisk } from "./storage/disk.ts";
 import { nextDate } from "../compose/job/calendar.ts";
 import { engineFacts } from "./features/engine/docker.ts";
@@ -46,6 +46,8 @@ export interface RunOptions {
    * it is stopped, its API says that it has left.
    */
   readonly left: () => void;
+  /** Called if the node cannot start before other machines are upgraded too. */
+  readonly waits: () => void;
 }
 
 /** The steps that close everything that was opened. They run in reverse order. */
@@ -148,6 +150,11 @@ async function openFolder(
   options: RunOptions,
   closers: Closers,
 ): Promise<Pick<Parts, "dataDir" | "key"> & { opened: Awaited<ReturnType<typeof openDisk>> }> {
+  const format = mode.kind === "start" ? earlierFormat(settings.dataDir) : null;
+  if (format !== null) {
+    const { awaitFullStop } = await import("./host/upgrade/full-stop.ts");
+    await awaitFullStop(settings, format, options);
+  }
   const dataDir = await openDataDir(settings.dataDir, orchVersion(), options.log);
   closers.add(() => dataDir.release());
   const opened = await openDisk(dataDir);

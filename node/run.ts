@@ -161,7 +161,11 @@ async function runHere(
     ).forgetLeftCluster(settings.dataDir);
     if (aside !== null) log(`This machine has left a cluster. The log of that one is in ${aside}`);
   }
-  const node = await prepareNode(settings, mode, { log, fatal: die, left: leaving.resolve });
+  const waits = (): void => {
+    order?.report({ kind: "serving", lines: [] });
+    tellStarter();
+  };
+  const node = await prepareNode(settings, mode, { log, fatal: die, left: leaving.resolve, waits });
   // React to signals before the node starts, because other processes may ask the node to end as
   // soon as they hear from it.
   untilAsked(node, settings.ephemeral, leaving.promise);

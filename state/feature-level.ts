@@ -10,11 +10,8 @@ import type { upgradeSchema } from "./schemas/nodes/upgrade.ts";
  * one. So nodes of two versions can share a cluster. A new cluster starts at the level of its first
  * node, and only `orch cluster finalize` raises it.
  *
- * - 1: everything in release 0.1.0.
- * - 2: everything in the first release 0.2.0, commit 75d1a11.
- * - 3: everything in the second release 0.2.0, commit 7ce84b8.
- * - 4: everything in release 0.4.0, commit 7169a39.
- * - 5: everything since, up to release 0.5.0.
+ * Level 5 is release 0.5.0, and level 4 is 0.4.0. What the levels before did differently is in
+ * replay-rules.ts.
  *
  * A new command, field or value declares its level with `since` (schemas/levels.ts). A new rule of
  * `apply` asks for the level of the cluster, never for this constant, because all versions must

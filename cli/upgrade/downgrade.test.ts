@@ -16,7 +16,6 @@ const FILE: PackageFile = {
   architecture: "amd64",
   version: OWN.version,
   sourceTime: NOW,
-  isBelowLevel3: false,
   sha256: "",
   sizeBytes: 1,
 };
@@ -65,18 +64,6 @@ test.each([
   ["0.10.0+other", LATER, true],
   ["0.11.0+other", EARLIER, true],
 ])("whether a package is older than %s of %s: %s", (running, time, isOlder) => {
-  const warning = downgradeWarning([nodeWith(running, time)], FILE, { level: 4, upgrade: null });
+  const warning = downgradeWarning([nodeWith(running, time)], FILE);
   expect(warning !== null).toBe(isOlder);
-});
-
-test("a package of the first 0.2.0 is older than the second, whatever their builds are called", () => {
-  const first = { ...FILE, version: "0.2.0+75d1a11", sourceTime: null, isBelowLevel3: true };
-  const second = { ...first, version: "0.2.0+7ce84b8", isBelowLevel3: false };
-  const nodes = [nodeWith("0.2.0+src.first"), nodeWith("0.2.0+src.second", undefined, "b")];
-  const halfway = { level: 2, upgrade: { level: 3, outdated: ["a"], unheard: [] } };
-  expect(downgradeWarning(nodes, first, halfway)).toBe(
-    "Warning: This is a downgrade. The package has 0.2.0+75d1a11, which is older than the build on b (0.2.0+src.second).",
-  );
-  expect(downgradeWarning(nodes, second, halfway)).toBeNull();
-  expect(downgradeWarning(nodes.slice(0, 1), first, { level: 2, upgrade: null })).toBeNull();
 });

@@ -2,7 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { BundleFacts } from "../packages/bundle-facts.ts";
 import type { PackageFile } from "../packages/package-file.ts";
-import { type ClusterFacts, type Surveyed, UNCHANGED } from "./plan.ts";
+import { type Surveyed, UNCHANGED } from "./plan.ts";
 
 /* Finds the nodes that an upgrade would take back to an older build. */
 
@@ -27,16 +27,9 @@ export function possibleDowngrade(
 }
 
 /** The warning for a package that is known to be older than a node's build; otherwise null. */
-export function downgradeWarning(
-  surveyed: readonly Surveyed[],
-  file: PackageFile,
-  { level, upgrade }: Pick<ClusterFacts, "level" | "upgrade">,
-): string | null {
-  const newer = newerNodes(surveyed, file.version, ({ name }, sourceTime = "") => {
-    // The two releases 0.2.0 have no time, so only their feature levels give them an order.
-    const supported = upgrade?.outdated.includes(name) === false ? upgrade.level : level;
-    return sourceTime > (file.sourceTime ?? "") || (file.isBelowLevel3 && supported >= 3);
-  });
+export function downgradeWarning(surveyed: readonly Surveyed[], file: PackageFile): string | null {
+  const isLater = (_: Running, sourceTime = ""): boolean => sourceTime > (file.sourceTime ?? "");
+  const newer = newerNodes(surveyed, file.version, isLater);
   if (newer.length === 0) return null;
   return `Warning: This is a downgrade. The package has ${file.version}, which is older than the build on ${listOf(newer)}.`;
 }
@@ -48,11 +41,11 @@ function newerNodes(
   isNewerBuild: (running: Running, sourceTime: string | undefined) => boolean,
 ): readonly Running[] {
   return surveyed.flatMap(({ node, view }) => {
-    const running = { name: node.name, version: view?.running ?? node.version ?? "" };
+    const running = { name: node.name, version: view.running };
     const [theirs = "", ours = ""] = [running.version, target].map((each) => each.split("+")[0]);
     const order = theirs.localeCompare(ours, "en", { numeric: true });
     if (order < 0 || running.version === target) return [];
-    return order > 0 || isNewerBuild(running, view?.sourceTime) ? running : [];
+    return order > 0 || isNewerBuild(running, view.sourceTime) ? running : [];
   });
 }
 

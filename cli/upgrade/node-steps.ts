@@ -5,7 +5,7 @@ import {
   type UpgradeOrder,
   type UpgradePhase,
 } from "../../contract/upgrade.ts";
-import { ERRORS, fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { ERRORS, fault, OrchError } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import type { Progress } from "../output/progress.ts";
 import type { Member, Step } from "./plan.ts";
@@ -39,14 +39,8 @@ export class NodeSteps {
     this.#goal = goal;
   }
 
-  /** Null if the node is too old. */
-  async survey(node: Member): Promise<NodeUpgradeView | null> {
-    try {
-      return await this.#client.get("/v1/nodes/{id}/upgrade", { id: node.id });
-    } catch (error) {
-      if (faultOf(error).code === "too-old") return null;
-      throw error;
-    }
+  survey(node: Member): Promise<NodeUpgradeView> {
+    return this.#client.get("/v1/nodes/{id}/upgrade", { id: node.id });
   }
 
   /** Returns when the node has fetched and checked the package. */
@@ -108,7 +102,7 @@ export class NodeSteps {
       limitMs: silenceMs + PHASE_MS,
       silenceMs,
       // A new version that is broken may answer with anything, until its machine goes back.
-      isSilence: ({ code }) => ERRORS[code].retryable || code === "bug" || code === "too-old",
+      isSilence: ({ code }) => ERRORS[code].retryable || code === "bug",
       onSilence: () => this.#progress.set({ key, text: "waiting for it to answer" }),
       silenceFault: () => fault("unreachable", `Node ${key} does not answer`, hint, { node: key }),
     });

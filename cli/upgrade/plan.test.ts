@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import type { NodeUpgradeView } from "../../contract/upgrade.ts";
 import type { PackageFile } from "../packages/package-file.ts";
+import { clusterView } from "../../test/fixtures/views.ts";
+import { fullStopSteps } from "./by-hand.ts";
 import {
   lostNodes,
   type Member,
@@ -18,7 +20,6 @@ const DEB: PackageFile = {
   architecture: "amd64",
   version: NEW,
   sourceTime: null,
-  isBelowLevel3: false,
   sha256: "",
   sizeBytes: 1,
 };
@@ -28,7 +29,7 @@ const ARCHIVE: PackageFile = {
   kind: "archive",
   architecture: "arm64",
 };
-const CLUSTER = { quorum: true, version: OLD, upgrade: null, level: 2 };
+const CLUSTER = { quorum: true };
 
 function member(name: string, version = OLD): Member {
   return { id: name, name, status: "ready", version };
@@ -77,10 +78,7 @@ test("a node that cannot upgrade itself gets a command that fits its machine", (
     canBeService: false,
     optedOut: null,
   } as const;
-  const surveyed = [
-    asked("a", { architecture: "arm64", installation }),
-    { node: member("b"), view: null },
-  ];
+  const surveyed = [asked("a", { architecture: "arm64", installation })];
   const orch = "/opt/orch/bin/orch";
   expect(planUpgrade(surveyed, [DEB, ARCHIVE], NEW)).toMatchObject({
     manual: [
@@ -89,7 +87,6 @@ test("a node that cannot upgrade itself gets a command that fits its machine", (
           `tar -xf './my orch.tar.gz' -C /opt/orch --strip-components 1 && ln -sf ${orch} /usr/local/bin/orch && ${orch} node stop --for-restart --data-dir '/a b' && ${orch} node start --detach`,
         ),
       },
-      { advice: expect.stringMatching(/^Node b .* too old.*\n +apt install .\/PACKAGE.deb/) },
     ],
   });
 });
@@ -109,25 +106,30 @@ test("a node that goes down with the new version stops the upgrade", () => {
   expect(lostNodes([member("a", NEW), down], NEW)?.message).toMatch(/b went down with/);
 });
 
-test("nodes of 0.1.0 are named, whichever version the manager has", () => {
-  const nodes = [member("a", "0.1.0"), member("b"), member("c", "0.1.0")];
-  const upgrade = { level: 2, outdated: ["a", "c"], unheard: [] };
-  for (const cluster of [
-    { quorum: true, version: "0.1.0", level: 1 },
-    { ...CLUSTER, level: 1, upgrade },
-  ])
-    expect(unfitCluster(cluster, nodes, [DEB])?.message).toMatch(
-      /: a and c\..*apt install .\/orch_0.2.0_amd64.deb && \/usr\/bin\/orch node start --service/s,
-    );
-  const unfinished = { ...CLUSTER, level: 1, upgrade: { ...upgrade, outdated: [] } };
-  expect(unfitCluster(unfinished, nodes, [DEB])?.hint).toContain("orch cluster finalize");
+function stepsAt(featureLevel: number, files: PackageFile[], more = {}) {
+  return fullStopSteps({ log: { ...clusterView().log, featureLevel }, ...more }, files);
+}
+
+test.each([1, 2, 3])("a cluster at level %i gets the steps of a full stop", (level) => {
+  expect(stepsAt(level, [DEB])?.message).toMatch(
+    /No node was changed[^]*node stop[^]*apt install .\/orch_0.2.0_amd64.deb && \/usr\/bin\/orch node start --service\n +The first/,
+  );
+  expect(stepsAt(level, [])?.message).toMatch(/npm run package[^]*PACKAGE.deb[^]*PACKAGE.tar.gz/);
+});
+
+test("nodes of 0.4.0 upgrade one by one, as soon as their cluster is finalized", () => {
+  const upgrade = { level: 4, outdated: [], unheard: [] };
+  expect(stepsAt(4, [DEB])).toBeNull();
+  expect(stepsAt(3, [DEB], { upgrade })?.hint).toContain("orch cluster finalize");
+  const halfway = { upgrade: { ...upgrade, outdated: ["a"] } };
+  expect(stepsAt(3, [DEB], halfway)?.message).toContain("All nodes must stop together");
 });
 
 test("all nodes must be up, and the manager must have a quorum", () => {
   const nodes = [member("a"), { ...member("b"), status: "down" } as const];
-  expect(unfitCluster(CLUSTER, [member("a")], [DEB])).toBeNull();
-  expect(unfitCluster(CLUSTER, nodes, [DEB])?.message).toMatch(/^Node b is down/);
-  expect(unfitCluster({ ...CLUSTER, quorum: false }, [], [DEB])?.code).toBe("no-manager");
+  expect(unfitCluster(CLUSTER, [member("a")])).toBeNull();
+  expect(unfitCluster(CLUSTER, nodes)?.message).toMatch(/^Node b is down/);
+  expect(unfitCluster({ quorum: false }, [])?.code).toBe("no-manager");
 });
 
 test("the manager comes last", () => {

@@ -13,6 +13,7 @@ import { Progress } from "../output/progress.ts";
 import { ownCopy } from "../packages/own-copy.ts";
 import { type PackageFile, readPackage } from "../packages/package-file.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
+import { fullStopSteps } from "./by-hand.ts";
 import { downgradeWarning, possibleDowngrade } from "./downgrade.ts";
 import { NodeSteps } from "./node-steps.ts";
 import {
@@ -112,7 +113,7 @@ async function upgradeFrom(
   }
   const nodes = await members(client);
   refuse(leftOver(run, plan, nodes));
-  const upgrade = (await client.get("/v1/cluster")).upgrade ?? null;
+  const { upgrade = null } = await client.get("/v1/cluster");
   const changed = [...plan.underWay, ...plan.steps.map(({ node }) => node)].map(({ name }) => name);
   if (json) return printJson({ version, upgraded: changed, upgrade, warning });
   if (quiet) return print(version);
@@ -134,9 +135,9 @@ async function members(client: Client): Promise<readonly Member[]> {
 
 async function makePlan(run: Run, source: Source): Promise<{ plan: Plan; warning: string | null }> {
   const cluster = await run.client.get("/v1/cluster");
+  refuse(fullStopSteps(cluster, source.named));
   const nodes = await members(run.client);
-  const facts = { ...cluster, level: cluster.log.featureLevel };
-  refuse(unfitCluster(facts, nodes, source.named));
+  refuse(unfitCluster(cluster, nodes));
   const surveyed: Surveyed[] = [];
   await forAll(
     nodes.map((node) => ({ node })),
@@ -146,7 +147,7 @@ async function makePlan(run: Run, source: Source): Promise<{ plan: Plan; warning
   const files = await source.filesFor(surveyed, run.progress);
   const plan = planUpgrade(surveyed, files, run.version);
   if ("code" in plan) throw new OrchError(plan);
-  const warning = source.named[0] && downgradeWarning(surveyed, source.named[0], facts);
+  const warning = source.named[0] && downgradeWarning(surveyed, source.named[0]);
   if (warning) run.progress.note(warning);
   return { plan, warning: warning ?? null };
 }

@@ -565,7 +565,7 @@ export class Node {
         const update = this.#session.accept(m, this.#now);
         if (update === null) return;
         this.#memberList.hearIndex(update.index);
-        if (this.#shutdown.checkFeatureLevel(update.featureLevel, this.#setup.facts)) return;
+        if (this.#shutdown.checkManagerLevel(update.featureLevel, this.#setup.facts)) return;
         const { members } = update;
         if (members?.excerpt && (this.#mayHaveLeftovers() || this.#memberSync.wouldShrink(members)))
           return this.#demandAllMembers();

@@ -1,5 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
+import { OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { Effect } from "./effect.ts";
 import { DISK_HUNG_MS, REMOVED_NOTE_MS } from "./timing.ts";
@@ -30,6 +31,16 @@ export class Shutdown {
   checkFeatureLevel(level: number, { featureLevel, orchVersion }: NodeFacts): boolean {
     if (level <= featureLevel) return false;
     this.finish({ kind: "stop", fault: tooOldFault(level, orchVersion) });
+    return true;
+  }
+
+  /** Like `checkFeatureLevel`, for the level at which a manager works, which may also be too low. */
+  checkManagerLevel(level: number, facts: NodeFacts): boolean {
+    if (level >= OLDEST_SHARED_LEVEL) return this.checkFeatureLevel(level, facts);
+    const what = `The manager works at feature level ${level}, which orch ${facts.orchVersion} cannot share`;
+    const hint =
+      "Run `orch cluster upgrade`, which prints the steps for the other nodes. Then start this node again.";
+    this.finish({ kind: "stop", fault: fault("too-old", what, hint, { level }) });
     return true;
   }
 

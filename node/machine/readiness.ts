@@ -43,7 +43,8 @@ export async function untilReady(
     const isServing = node.isServing();
     const answer = isServing ? await askNode<LocalView>(node.dataDir, "/readyz", patienceMs) : null;
     if (answer?.ready === true) return "ready";
-    const note = answer?.manager === null ? readSearchNote(node.dataDir, node.pid) : null;
+    const isAlone = answer !== null && typeof answer.manager !== "string";
+    const note = isAlone ? readSearchNote(node.dataDir, node.pid) : null;
     if (note?.isHopeless === true) return "alone";
     if (note !== null && note.lines.join() !== shown && node.isLogShown !== true) {
       shown = note.lines.join();

@@ -1,60 +1,32 @@
 import { expect, it } from "vitest";
-import { idOf, nodeFacts } from "../../test/fixtures/cluster.ts";
-import type { Request } from "../core/request.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { sendWithinLevel } from "./level-gate.ts";
 
-const NODES = [
-  { name: "a", version: "0.1.0" },
-  { name: "b", version: "0.2.0+abc" },
-  { name: "c", version: "0.1.0" },
-];
+/** Every request is too new for this level, so the tests need no part with a declared level. */
+const TOO_LOW = 0;
 
-async function send(request: Request, knownLevel: number, status: object) {
+async function transfer(knownLevel: number, featureLevel: number) {
   const sent: string[] = [];
+  const upgrade = { level: FEATURE_LEVEL, outdated: ["a"], unheard: [] };
+  const request = { kind: "transfer", node: null } as const;
   const response = await sendWithinLevel(request, knownLevel, async (each) => {
     sent.push(each.kind === "read" ? each.query.kind : each.kind);
-    const cluster = { version: "0.1.0", log: { featureLevel: 1 }, ...status };
-    return { kind: "ok", index: 1, manager: "a", body: sent.at(-1) === "nodes" ? NODES : cluster };
+    return { kind: "ok", index: 1, manager: "a", body: { log: { featureLevel }, upgrade } };
   });
   return { sent, response };
 }
 
 it("asks nothing before a request that the known level allows", async () => {
-  expect((await send({ kind: "transfer", node: null }, 1, {})).sent).toEqual(["transfer"]);
-  expect((await send({ kind: "finalize" }, 2, {})).sent).toEqual(["finalize"]);
+  expect((await transfer(FEATURE_LEVEL, FEATURE_LEVEL)).sent).toEqual(["transfer"]);
 });
 
-it("does not send a manager of release 0.1.0 what it cannot read, and names the old nodes", async () => {
-  expect(await send({ kind: "finalize" }, 1, {})).toMatchObject({
-    sent: ["cluster", "nodes"],
-    response: { fault: { code: "too-old", details: { outdated: ["a", "c"] } } },
-  });
+it("sends a request if the manager reports a higher level than the node knew", async () => {
+  expect((await transfer(TOO_LOW, FEATURE_LEVEL)).sent).toEqual(["cluster", "transfer"]);
 });
 
-it.for([{ log: { featureLevel: 2 } }, { upgrade: { level: 2, outdated: [], unheard: [] } }])(
-  "sends finalize to a manager whose status has %j",
-  async (status) => {
-    expect((await send({ kind: "finalize" }, 1, status)).sent).toEqual(["cluster", "finalize"]);
-  },
-);
-
-const ADMISSION = {
-  kind: "node-admit",
-  node: idOf("d"),
-  facts: nodeFacts("d"),
-  joinSecret: "s",
-} as const;
-
-it.for<Request>([
-  // An older manager would ignore the role, and admit a full member.
-  { kind: "write", key: "k", command: { ...ADMISSION, role: "worker" } },
-  { kind: "write", key: "k", command: { kind: "member-secret-renew" } },
-  { kind: "read", query: { kind: "worker-token" }, stale: false },
-])("refuses workers and a new connection key below level 3 (%#)", async (request) => {
-  const status = { log: { featureLevel: 2 }, upgrade: { level: 3, outdated: ["a"], unheard: [] } };
-  expect(await send(request, 2, status)).toMatchObject({
+it("does not send the manager what it cannot read, and names the old nodes", async () => {
+  expect(await transfer(TOO_LOW, TOO_LOW)).toMatchObject({
     sent: ["cluster"],
-    response: { fault: { code: "too-old" } },
+    response: { fault: { code: "too-old", details: { outdated: ["a"] } } },
   });
-  expect((await send(request, 3, status)).response.kind).toBe("ok");
 });

@@ -14,11 +14,10 @@ afterAll(() => rmSync(scratch, { recursive: true, force: true }));
 
 const idOf = (number: number): TaskId => taskId(`1-${number}`);
 
-/** Replaces 40 of a worker's tasks one by one. Returns the formats of the segments in the end. */
-async function formatsAfter(featureLevel: number, tasks: number): Promise<readonly number[]> {
-  const path = join(scratch, `${featureLevel}-${tasks}`);
+/** Replaces 40 of a worker's tasks one by one. Returns whether the log has changes in the end. */
+async function logsChanges(tasks: number): Promise<boolean> {
+  const path = join(scratch, String(tasks));
   const worker = new Worker({ memory: null, leaseUntilMs: 0 });
-  worker.featureLevel = featureLevel;
   const upsert = Array.from({ length: tasks }, (_, i) => assignment({ task: idOf(i) }));
   worker.assign({ full: true, upsert, remove: [] }, 0);
   for (const first of [0, 20]) {
@@ -39,17 +38,9 @@ async function formatsAfter(featureLevel: number, tasks: number): Promise<readon
   const segments = readdirSync(folder)
     .filter((name) => name.endsWith(".wal"))
     .map((name) => readFileSync(join(folder, name)));
-  const formats = segments.map((bytes) => bytes.readUInt32LE(8)).filter((format) => format > 0);
-  const hasChanges = segments.some((bytes) => bytes.includes('"removed":["1-39"]'));
-  expect(hasChanges).toBe(formats.includes(2));
-  return [...new Set(formats)];
+  return segments.some((bytes) => bytes.includes('"removed":["1-39"]'));
 }
 
-test("a large worker's log has changes, in segments of format 2", async () => {
-  expect(await formatsAfter(2, 300)).toEqual([2]);
-});
-
-test("the log of a small worker, or before level 2, stays readable for 0.1.0", async () => {
-  expect(await formatsAfter(2, 40)).toEqual([1]);
-  expect(await formatsAfter(1, 300)).toEqual([1]);
+test("the log has only the changes of a large checkpoint, and a small one whole", async () => {
+  expect([await logsChanges(300), await logsChanges(40)]).toEqual([true, false]);
 });

@@ -178,6 +178,18 @@ export function requireNode(dir: string): void {
   if (!existsSync(join(path, FORMAT_FILE))) throw noNode(path);
 }
 
+/**
+ * The format of a folder whose node has not run with this version, and may not have run with the
+ * previous release. Null for any other folder. Changes nothing. Throws OrchError.
+ */
+export function earlierFormat(path: string): number | null {
+  if (!existsSync(join(path, FORMAT_FILE))) return null;
+  const format = readFormat(path);
+  // After an interrupted migration, the parts of the folder do not fit until `openDataDir` has run.
+  const isMigrating = format > 1 && existsSync(join(path, DRAFT_FOLDER));
+  return format < STARTING_DATA_FORMAT && !isMigrating ? format : null;
+}
+
 function makeFolder(path: string): void {
   mkdirSync(dirname(path), { recursive: true });
   try {

@@ -90,6 +90,7 @@ class LogDisk implements Disk {
   readonly #parts: Parts;
   #state: LogState;
   #kept: CarriedParts;
+  #hasLargeCheckpoint = false;
   /** Settles when the last write has ended. Never rejects. */
   #last: Promise<void> = Promise.resolve();
   /** Other work in progress, which `close` waits for. These promises never reject. */
@@ -103,14 +104,14 @@ class LogDisk implements Disk {
     this.#removeDead();
   }
 
-  write(write: DiskWrite, featureLevel?: number): Promise<void> {
+  write(write: DiskWrite, featureLevel: number = 0): Promise<void> {
     if (this.#closing !== null) return Promise.reject(closed());
     // Look for the snapshot now, not when this write's turn comes. It must already be durable when
     // `write` is called.
     const { dir, snapshots, failStop } = this.#parts;
     const saved = write.compaction === null ? null : snapshots.find(write.compaction.meta);
     const commit = async (): Promise<void> => {
-      if (featureLevel !== undefined) await dir.raiseFormat(dataFormatAt(featureLevel));
+      await dir.raiseFormat(dataFormatAt(featureLevel));
       await this.#commit(write, saved);
     };
     const done = this.#last.then(() => failStop.run(commit));
@@ -154,10 +155,8 @@ class LogDisk implements Disk {
     if (isEmpty(write)) return;
     const { dir, segments, snapshots } = this.#parts;
     if (write.identity?.memberKey !== undefined && this.#kept.identity?.memberKey === undefined) {
-      // Earlier records and logs have the secrets of a full member. An older orch must not open the
-      // folder, because it would take an empty secret for a real one.
+      // Earlier records and logs have the secrets of a full member.
       segments.turnNext();
-      await dir.raiseFormat(dataFormatAt(WORKER_LEVEL));
       await removeOldLogs(dir.path);
     }
     const record = recordOf(write, saved);
@@ -168,9 +167,10 @@ class LogDisk implements Disk {
     assert(typeof next !== "string", typeof next === "string" ? next : "");
     const kept = carriedAfter(this.#kept, write);
     const workerChanges = write.worker && changesBetween(this.#kept.worker, write.worker);
-    const isShort = workerChanges !== null && segments.takesChanges;
+    const isShort = workerChanges !== null && this.#hasLargeCheckpoint;
     const encoded = encodeRecord(isShort ? { ...record, worker: null, workerChanges } : record);
-    if (workerChanges !== null && encoded.bytes > LARGE_RECORD_BYTES) segments.allowChanges();
+    if (workerChanges !== null && encoded.bytes > LARGE_RECORD_BYTES)
+      this.#hasLargeCheckpoint = true;
     // If this write has all that is left of the log, no byte of an earlier entry need stay.
     const firstNew = write.entries[0]?.index ?? lastOf(next) + 1;
     if (write.compaction !== null && firstNew === next.base.index + 1) segments.turnNext();
@@ -197,9 +197,6 @@ class LogDisk implements Disk {
     return work;
   }
 }
-
-/** The feature level that brought workers. */
-const WORKER_LEVEL = 3;
 
 /** A smaller checkpoint is written whole, because that takes hardly longer than its change. */
 const LARGE_RECORD_BYTES = 64 * 1024;
@@ -231,7 +228,12 @@ export function lastIdentity(path: string): Identity | null {
   return identity;
 }
 
-function readLog(dir: DataDir): { image: DiskImage; state: LogState; tail: Tail } {
+/** Reads the whole log, and changes nothing. Throws OrchError. */
+export function readLog(dir: Pick<DataDir, "path" | "logId">): {
+  image: DiskImage;
+  state: LogState;
+  tail: Tail;
+} {
   const replay = new Replay();
   try {
     const tail = readSegments(join(dir.path, LOG_FOLDER), dir.logId, (record, segment) =>

@@ -49,9 +49,7 @@ export const SECTOR_BYTES = 512;
 /** Where a record's payload begins in its first sector. */
 export const FRAME_HEAD_BYTES = 24;
 
-/** A segment of format 2 may have changes of the worker's checkpoint, which 0.1.0 cannot read. */
-export type SegmentFormat = 1 | 2;
-
+/** Format 1 is the same, but has no changes of the worker's checkpoint. */
 const FORMAT = 2;
 const SEGMENT_MAGIC = Buffer.from("orch-wal");
 const SEGMENT_HEAD_BYTES = 52;
@@ -73,10 +71,10 @@ export function placeOf(logId: string, number: number): number {
 }
 
 /** Writes the first sector of a segment. */
-export function putSegmentHead(into: Buffer, head: SegmentHead, format: SegmentFormat = 1): void {
+export function putSegmentHead(into: Buffer, head: SegmentHead): void {
   into.fill(0, 0, SECTOR_BYTES);
   SEGMENT_MAGIC.copy(into);
-  into.writeUInt32LE(format, 8);
+  into.writeUInt32LE(FORMAT, 8);
   into.writeUInt32LE(head.chain, 12);
   into.write(head.logId, 16, LOG_ID_BYTES, "hex");
   into.writeBigUInt64LE(BigInt(head.number), 32);

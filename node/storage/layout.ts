@@ -3,7 +3,7 @@
  * damaged.
  *
  *     lock          locked by the running process; empty
- *     format.json   {"format": 2, "createdBy": "orch 0.1.0"}
+ *     format.json   {"format": 6, "createdBy": "orch 0.5.0"}
  *     identity.key  the node's private key (written by network/libp2p/identity.ts)
  *     sealing.key   the key of the cluster's secrets, if the node holds the log
  *     log.id        the random id of the log

@@ -20,7 +20,6 @@ import {
   putSegmentHead,
   sealFrame,
   SECTOR_BYTES,
-  type SegmentFormat,
 } from "./frames.ts";
 import { nameOf, type Tail } from "./read-segments.ts";
 import { encodeRecord } from "./records.ts";
@@ -104,9 +103,6 @@ export class Segments {
   /** The numbers of the existing segments, up to the current one. */
   readonly #numbers: number[];
   #removing: Promise<void> = Promise.resolve();
-  /** The format of a segment that an earlier process has begun counts as 1. */
-  #format: SegmentFormat = 1;
-  #nextFormat: SegmentFormat = 1;
   #keepsAll = false;
   #mustTurn = false;
 
@@ -141,16 +137,6 @@ export class Segments {
   /** Makes the next record begin a segment, so that all bytes before it can be removed. */
   turnNext(): void {
     this.#mustTurn = true;
-  }
-
-  /** Whether the next record may have changes of the worker's checkpoint. */
-  get takesChanges(): boolean {
-    return this.#format === 2;
-  }
-
-  /** Makes `takesChanges` true from the next segment on. */
-  allowChanges(): void {
-    this.#nextFormat = 2;
   }
 
   /**
@@ -221,7 +207,6 @@ export class Segments {
     this.#place = placeOf(this.#logId, number);
     this.#bytes = bytes;
     this.#isClosed = false;
-    this.#format = this.#nextFormat;
     this.#at = SECTOR_BYTES;
     await this.#write(0, record);
     await this.markTail();
@@ -238,7 +223,7 @@ export class Segments {
     const bytes = this.#room(end);
     if (headBytes > 0) {
       const head = { number: this.#number, chain: this.#chain, bytes: this.#bytes };
-      putSegmentHead(bytes, { logId: this.#logId, ...head }, this.#format);
+      putSegmentHead(bytes, { logId: this.#logId, ...head });
     }
     const frame = bytes.subarray(headBytes);
     record.put(frame, FRAME_HEAD_BYTES);

@@ -5,7 +5,7 @@ import { syncFolder } from "../../io/files.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { SnapshotDownload, SnapshotSum } from "../core/ports/disk.ts";
 import { damaged, unwritable } from "./errors.ts";
-import type { FailStop } from "./fail-stop.ts";
+import { FailStop } from "./fail-stop.ts";
 import { SNAPSHOT_FOLDER } from "./layout.ts";
 import { Damage, textOfMarker } from "./records.ts";
 import type { Marker } from "./records.ts";
@@ -68,6 +68,13 @@ export class SnapshotFolder {
     if (marker !== null) await folder.#verify(marker);
     await folder.#writing(() => folder.#tidy(marker));
     return folder;
+  }
+
+  /** Reads the snapshot that `marker` names, and changes nothing. Throws OrchError. */
+  static async chunksOf(dataDir: string, marker: Marker): Promise<readonly Uint8Array[]> {
+    const folder = new SnapshotFolder(dataDir, marker, new FailStop());
+    await folder.#verify(marker);
+    return Array.fromAsync(folder.read(marker.meta, 0));
   }
 
   /** Makes a snapshot durable. Throws OrchError data-unwritable, and any error of `chunks`. */

@@ -1,6 +1,7 @@
 import { present } from "../../lib/assert.ts";
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
+import { OLDEST_SHARED_LEVEL } from "../feature-level.ts";
 import { isCounted } from "../nodes/node-record.ts";
 import { withoutDeadline } from "../tasks/maintenance.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
@@ -93,7 +94,8 @@ export function applyHoldRelease(tables: Tables, change: Change): Outcome {
 
 /**
  * Raises the feature level of the cluster. This is refused while a member supports only a lower
- * level, because that member could not read the log entries that follow.
+ * level, because that member could not read the log entries that follow. An upgrade with all nodes
+ * stopped asks no member, because dead ones must not prevent it.
  */
 export function applyFeatureLevel(
   tables: Tables,
@@ -102,7 +104,8 @@ export function applyFeatureLevel(
 ): Outcome {
   if (level <= tables.cluster.featureLevel) return UNCHANGED;
   const older = [...tables.nodes.rows.values()].find((node) => node.featureLevel < level);
-  if (older !== undefined) {
+  const isFullStop = level >= 5 && tables.cluster.featureLevel < OLDEST_SHARED_LEVEL;
+  if (older !== undefined && !isFullStop) {
     const { id, name, featureLevel } = older;
     const message = `The cluster cannot rise to feature level ${level}, because node ${name} only supports level ${featureLevel}`;
     const hint = `Upgrade orch on ${name}, or remove the node.`;
@@ -110,5 +113,7 @@ export function applyFeatureLevel(
     return refused(fault("too-old", message, hint, details));
   }
   tables.putFeatureLevel(level, change, `the cluster rose to feature level ${level}`);
+  // With a snapshot from here on, no start has to replay entries by the rules of earlier levels.
+  if (level >= 5) tables.cluster.purgedIndex = change.index;
   return CHANGED;
 }

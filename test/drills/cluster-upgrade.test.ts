@@ -17,6 +17,7 @@ import { SWITCH_SCRIPT, UNPACK_SCRIPT, versionFolder } from "../../runtime/layou
 import { server } from "../fixtures/machine-image.ts";
 import type { OrchFinished } from "../fixtures/orch-process.ts";
 import { releasePackages } from "../fixtures/releases.ts";
+import { lastRelease } from "../releases/recorded.ts";
 import { NODE_SOCKET, type Server } from "../fixtures/servers/server.ts";
 import { addImage, installOverlayTools, runJob } from "../fixtures/servers/tasks.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";
@@ -34,7 +35,7 @@ import { need } from "../needs/need.ts";
  */
 
 const ARCHITECTURE = process.arch === "x64" ? "amd64" : process.arch;
-const RELEASE = "75d1a11";
+const RELEASE = lastRelease();
 const SLOW = { timeout: 600_000 };
 const PATIENCE = { timeout: 180_000, interval: 250 };
 const REQUEST_PAUSE_MS = 50;

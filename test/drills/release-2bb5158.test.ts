@@ -1,4 +1,3 @@
-import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -11,11 +10,11 @@ import { startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { taskProcesses } from "../fixtures/orch-process.ts";
 import { patient, type RealNode } from "../fixtures/real-cluster.ts";
 import { releaseFolder } from "../fixtures/releases.ts";
-import { describeOldCli, restoreFailures } from "../releases/drill-clients.ts";
+import { testFullStop } from "../releases/drill-full-stop.ts";
 import { releasePath } from "../releases/recorded.ts";
 import { ReleasedCluster } from "../releases/released-cluster.ts";
 
-// Covers: runtime/format-1/ node/storage/format-1/ contract/
+// Covers: runtime/format-1/ node/storage/format-1/ node/host/upgrade/full-stop
 
 /* This release has data format 1. Its nodes share a cluster with no later node or CLI. */
 
@@ -72,7 +71,7 @@ async function killDuringWrites(cluster: ReleasedCluster): Promise<readonly stri
   return confirmed;
 }
 
-describeOldCli("2bb5158");
+testFullStop("2bb5158");
 
 test("three voters and a worker of format 1 continue with their tasks", LONG, async () => {
   const cluster = await oldCluster({ ORCH_DRIVER: "process" });
@@ -88,8 +87,6 @@ test("three voters and a worker of format 1 continue with their tasks", LONG, as
   expect(processes).toHaveLength(4);
   const token = await first.get<{ token: string }>("/v1/nodes/token");
   await cluster.orch(["config", "set", "app", "-"], SHOP);
-  const backup = await cluster.orch(["cluster", "backup", "-"]);
-  expect(await restoreFailures(backup, await releaseFolder("2bb5158"))).toEqual({});
   // So many bytes make every voter write a snapshot.
   for (let n = 0; n < 105; n++) expect(await put(first, "large", "x".repeat(5e5))).toBe(true);
   const confirmed = await killDuringWrites(cluster);
@@ -125,12 +122,6 @@ test("three voters and a worker of format 1 continue with their tasks", LONG, as
   await vi.waitFor(async () => {
     expect(await tasksOf(first)).toContain(`${task} shop.web.1 running 2`);
   }, patient);
-
-  // The folder has feature level 1, so the second release can apply its whole log.
-  await first.end("SIGTERM");
-  const second = join(await releaseFolder("42d1f2c"), "bin/orch");
-  const recover = ["cluster", "recover", "--yes", "--data-dir", first.dataDir];
-  expect(execFileSync(second, recover).toString()).toContain("1 jobs");
 });
 
 test("a voter that still runs the old build is left out until it is upgraded", LONG, async () => {

@@ -1,6 +1,5 @@
-import { describeRelease } from "../releases/drill.ts";
+import { testFullStop } from "../releases/drill-full-stop.ts";
 
-// Covers: cli/older-nodes/ contract/ node/core/manager/upgrades node/network/level-gate
-// Covers: node/storage/ state/feature-level state/schemas/
+// Covers: node/host/upgrade/ node/core/full-stop node/storage/ state/replay-rules
 
-describeRelease("42d1f2c");
+testFullStop("42d1f2c");

@@ -1,5 +1,5 @@
-import { describeRelease } from "../releases/drill.ts";
+import { testFullStop } from "../releases/drill-full-stop.ts";
 
-// Covers: contract/ state/schemas/ state/feature-level node/storage/
+// Covers: node/host/upgrade/ node/core/full-stop node/storage/ state/replay-rules
 
-describeRelease("7ce84b8");
+testFullStop("7ce84b8");

@@ -101,13 +101,6 @@ test("the upgrade and finalize fail no visit, and restart no container", SLOW, a
   expect(await operator.sh("orch status")).toContain("All is well");
 });
 
-test("the upgraded units get more processor time than a container, without a boot", async () => {
-  for (const server of lab.servers) {
-    const unit = await server.sh("systemctl show orch -p ControlGroup -p CPUWeight");
-    expect(unit).toMatch(/^(ControlGroup=\/orch.service|CPUWeight=1025)$/m);
-  }
-});
-
 const withToken = async (name: string, args: string) =>
   one.attempt(`ORCH_TOKEN=${await laptop.sh(`cat ${name}`)} orch ${args} 2>&1`);
 

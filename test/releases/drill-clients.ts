@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { installedRelease } from "../fixtures/releases.ts";
 import { testGoingBack } from "./drill-going-back.ts";
-import { releaseOf, releases } from "./recorded.ts";
+import { lastRelease } from "./recorded.ts";
 import { CHECKOUT } from "../needs/checkout.ts";
 import { processCluster, type ReleasedCluster, withProcessCluster } from "./released-cluster.ts";
 import { recordedSurface } from "./surface-list.ts";
@@ -71,17 +71,16 @@ export function describeOldCli(commit: string): void {
 }
 
 export function testJsonFields(): void {
-  test("--json prints the fields of all releases", { timeout: TOUR_MS }, async () => {
-    const options = { cliBuild: CHECKOUT, commands: releases().flatMap(commandsOf), json: true };
+  test("--json prints the fields of the last release", { timeout: TOUR_MS }, async () => {
+    const options = { cliBuild: CHECKOUT, commands: commandsOf(lastRelease()), json: true };
     const seen = await withProcessCluster(CHECKOUT, 3, (cluster) => tour(cluster, options));
     expect(seen.failures).toEqual({});
-    const lost = releases().flatMap((each) => recordedSurface(each).lostIn(seen.fields, ["json"]));
-    expect(lost).toEqual([]);
+    expect(recordedSurface(lastRelease()).lostIn(seen.fields, ["json"])).toEqual([]);
   });
 }
 
 /** Restores the job `shop` to a new node, because a cluster skips what it has or has restored. */
-export async function restoreFailures(backup: string, cliBuild: string): Promise<Tour["failures"]> {
+async function restoreFailures(backup: string, cliBuild: string): Promise<Tour["failures"]> {
   // The second command fails unless the job is there.
   const commands = ["orch cluster restore", "orch stop"];
   const { failures } = await withProcessCluster(CHECKOUT, 1, (cluster) =>
@@ -95,7 +94,6 @@ function testDeployments(
   older: "CLI" | "nodes",
   shared: () => ReleasedCluster,
 ): void {
-  if (releaseOf(commit).level < 2) return;
   test("deployments end rightly", async () => {
     const [cluster, release] = [shared(), await installedRelease(commit)];
     const cliBuild = older === "CLI" ? release : CHECKOUT;

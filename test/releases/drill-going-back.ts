@@ -6,7 +6,7 @@ import type { RealNode } from "../fixtures/real-cluster.ts";
 import { installedRelease } from "../fixtures/releases.ts";
 import type { ReleasedCluster } from "./released-cluster.ts";
 
-/** Its assignments fill more than 64 KiB, so the worker's log gets segments of format 2. */
+/** Its assignments fill more than 64 KiB, so the worker's log gets changes of its checkpoint. */
 const LARGE = JSON.stringify({
   name: "large",
   services: {

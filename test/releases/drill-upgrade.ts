@@ -85,18 +85,17 @@ class Writes {
   }
 }
 
-/** The planted build is today's with additions. */
-export function describeUpgrade(release: string, build: "today's" | "a planted"): void {
-  describe(`from ${release} to ${build} build`, () => {
-    upgradeTests(release, build);
+/** The new version is this build with planted additions, which only its level keeps back. */
+export function describeUpgrade(release: string): void {
+  describe(`from ${release} to a planted build`, () => {
+    upgradeTests(release);
   });
 }
 
-function upgradeTests(release: string, build: string): void {
+function upgradeTests(release: string): void {
   const { level } = releaseOf(release);
-  const isPlanted = build === "a planted";
   let machines: Machines;
-  let [released, newer] = ["", "orch"];
+  let [released, newer] = ["", ""];
   let traffic: readonly [web: Traffic, db: Traffic, inside: Traffic];
   let writes: Writes;
   let containers: readonly string[];
@@ -122,11 +121,7 @@ function upgradeTests(release: string, build: string): void {
   ): Promise<void> {
     await writes.aim(machines.all.filter((other) => other !== machine));
     await machine.end("node", signal);
-    // On a busy machine, a release's process driver lists so slowly that the node loses its tasks.
-    // The node remembers the flag, so the next build gets the earlier settings back.
-    if (launcher === released) await machine.sh("cp -p orch/settings.json .");
-    else await machine.sh("[ ! -e settings.json ] || mv settings.json orch");
-    await machine.startNode(launcher === released ? "start --driver docker" : "start", launcher);
+    await machine.startNode("start", launcher);
     await expect
       .poll(() => machine.get<ClusterView>("/v1/cluster"))
       .toMatchObject({ nodesReady: 3 });
@@ -137,7 +132,6 @@ function upgradeTests(release: string, build: string): void {
 
   /** Uses the planted field and the planted command, and returns what the user sees. */
   async function usePlanted(machine: Machine): Promise<readonly string[]> {
-    if (!isPlanted) return [];
     const cheer =
       "curl -s -X POST --unix-socket $ORCH_DATA_DIR/orch.sock http://node/v1/cluster/cheer";
     const run = await machine.attempt(`${newer} run --name new - 2>&1`, JSON.stringify(WITH_MOTTO));
@@ -146,7 +140,6 @@ function upgradeTests(release: string, build: string): void {
 
   async function expectTooEarly(machine: Machine, hint: string): Promise<void> {
     expect(await machine.sh(`${newer} cluster status`)).toContain(hint);
-    if (!isPlanted) return;
     const [field, command] = await usePlanted(machine);
     expect(field).toContain(`spec.services[0].motto needs feature level ${FEATURE_LEVEL}`);
     for (const refusal of [field, command]) expect(refusal).toContain(hint);
@@ -160,7 +153,7 @@ function upgradeTests(release: string, build: string): void {
   beforeAll(async () => {
     machines = new Machines(3);
     released = join(await installedRelease(release), "bin/orch");
-    if (isPlanted) newer = plantedBuild(join(machines.client.folder, "planted"));
+    newer = plantedBuild(join(machines.client.folder, "planted"));
     await machines.start();
     await machines.form(3, released);
     await machines.at(1).sh(`${released} secret set password -`, "sesame");
@@ -226,7 +219,7 @@ function upgradeTests(release: string, build: string): void {
       await expectTooEarly(machines.at(3), "Run `orch cluster finalize`.");
       const back = await manager();
       const { log } = await back.get<LocalView>("/debug/raft");
-      expect(log.snapshotIndex > 0, "it has written a snapshot").toBe(isPlanted);
+      expect(log.snapshotIndex > 0, "it has written a snapshot").toBe(true);
       await install(back, released);
       await back.sh(`${released} cluster transfer ${back.name}`);
       await traffic[0].next(40);
@@ -245,7 +238,7 @@ function upgradeTests(release: string, build: string): void {
       const accepted = ["Job new runs", '"changed":true'].map((text) =>
         expect.stringContaining(text),
       );
-      expect(await usePlanted(machines.at(2))).toEqual(isPlanted ? accepted : []);
+      expect(await usePlanted(machines.at(2))).toEqual(accepted);
       const tasks = (): Promise<TaskView[]> =>
         machines.at(1).get("/v1/tasks?job=shop&service=web&all=true");
       const before = (await tasks()).map(({ id }) => id);
@@ -263,7 +256,7 @@ function upgradeTests(release: string, build: string): void {
       const failures = await Promise.all(traffic.map((each) => each.stop()));
       const [web, db, inside] = traffic.map(({ samples }) => samples.length);
       process.stdout.write(
-        `From ${release} to ${build} build: ${web} requests, ${db} writes to the volume, ${inside} lookups and ${writes.confirmed.length} writes to the cluster; ${failures.flat().length + writes.failed.length} failed\n`,
+        `From ${release} to a planted build: ${web} requests, ${db} writes to the volume, ${inside} lookups and ${writes.confirmed.length} writes to the cluster; ${failures.flat().length + writes.failed.length} failed\n`,
       );
       expect([...failures.flat(), ...writes.failed]).toEqual([]);
       expect(new Set(traffic[0].samples.map(({ text }) => text))).toEqual(new Set(["sesame"]));

@@ -69,16 +69,21 @@ export class ReleasedCluster {
     this.nodes.push(node);
     const token = await founder?.get<{ token: string }>("/v1/nodes/token");
     const how = founder && token ? ["join", founder.listen, "--token", token.token] : ["init"];
-    const log = openSync(node.logPath, "a");
-    const words = ["node", ...how, ...node.flags, ...flags];
-    const options = { env: this.#environment, detached: true };
-    // The node must not outlive a test that is interrupted.
-    const tied = ["--pdeathsig", "KILL", this.#program, ...words];
-    this.#children.set(node, spawn("setpriv", tied, { ...options, stdio: ["ignore", log, log] }));
-    closeSync(log);
-    await until(`${name} is ready`, async () => (await node.request("/readyz")).status === 200);
+    await this.start(node, [...how, ...flags]);
     this.#ids.add((await node.get<LocalView>("/debug/raft")).id);
     return node;
+  }
+
+  /** Runs `orch node WORDS` of the released build for this node, and waits until it is ready. */
+  async start(node: RealNode, words: readonly string[] = ["start"]): Promise<void> {
+    const log = openSync(node.logPath, "a");
+    const options = { env: this.#environment, detached: true };
+    // The node must not outlive a test that is interrupted.
+    const tied = ["--pdeathsig", "KILL", this.#program, "node", ...words, ...node.flags];
+    this.#children.set(node, spawn("setpriv", tied, { ...options, stdio: ["ignore", log, log] }));
+    closeSync(log);
+    const isReady = async (): Promise<boolean> => (await node.request("/readyz")).status === 200;
+    await until(`${node.name} is ready`, isReady);
   }
 
   async voting(count: number): Promise<void> {

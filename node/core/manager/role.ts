@@ -10,6 +10,8 @@ import type { Measured } from "../membership/gossip.ts";
 import { Manager } from "./manager.ts";
 import type { CurrentMembers, Sharing } from "./member-section.ts";
 import type { ManagerContext } from "./part.ts";
+import { Proposals } from "./proposals.ts";
+import { FEATURE_LEVEL, OLDEST_SHARED_LEVEL } from "../../../state/feature-level.ts";
 import type { CommandOf } from "../../../state/command.ts";
 
 export interface ManagerRoleContext extends ManagerContext {
@@ -28,6 +30,7 @@ export class ManagerRole {
   readonly #context: ManagerRoleContext;
   readonly #earlyRequests: EarlyRequests;
   #manager: Manager | null = null;
+  #raisedInTerm = 0;
   #keys: CurrentMembers["keys"] = { memberSecret: "", memberKey: "" };
 
   constructor(context: ManagerRoleContext) {
@@ -88,6 +91,7 @@ export class ManagerRole {
   settle(output: ReplicaOutput, now: Millis): boolean {
     const { replica, memberList, knownManager } = this.#context;
     if (replica.isManager && this.#manager === null) {
+      if (replica.state.featureLevel < OLDEST_SHARED_LEVEL) return this.#raiseLevel(now);
       this.#context.clock.manage();
       this.#manager = new Manager(this.#context, now);
       for (const request of this.#earlyRequests.take()) this.#manager.request(request, now);
@@ -107,9 +111,23 @@ export class ManagerRole {
     return this.#manager.settle(output, members, now);
   }
 
-  #sharing(): Sharing | undefined {
-    const { replica, memberList, editions, memberBounds } = this.#context;
-    if (replica.state.featureLevel < 3) return undefined;
+  /**
+   * Proposes the only entry that this version may add to the log of an earlier release. Returns
+   * whether it has just done so. Nobody manages until the entry is applied, so no decision is made
+   * at a level whose rules serve only replay.
+   */
+  #raiseLevel(now: Millis): boolean {
+    const { replica, clock } = this.#context;
+    if (this.#raisedInTerm === replica.raft.term) return false;
+    clock.manage();
+    const command = { kind: "feature-level", level: FEATURE_LEVEL } as const;
+    if (new Proposals(this.#context).propose(command, now).kind === "refused") return false;
+    this.#raisedInTerm = replica.raft.term;
+    return true;
+  }
+
+  #sharing(): Sharing {
+    const { memberList, editions, memberBounds } = this.#context;
     return {
       bounds: memberBounds,
       hash: () => memberList.hash,

@@ -3,7 +3,7 @@ import { type Machine, NodeWorld } from "../../../test/fixtures/node-world.ts";
 import type { Request, Response } from "../request.ts";
 
 function cluster(): { world: NodeWorld; machines: [Machine, Machine, Machine] } {
-  const { world, a } = NodeWorld.founded();
+  const { world, a } = NodeWorld.founded(4);
   const [b, c] = [world.join("b", a), world.join("c", a, { mayVote: false })];
   world.pass(5_000);
   return { world, machines: [a, b, c] };
@@ -27,30 +27,33 @@ function ask(machine: Machine, request: Request): Response {
 const STATUS: Request = { kind: "read", query: { kind: "cluster" }, stale: false };
 const FINALIZE: Request = { kind: "finalize" };
 
-it("only finalize raises the level, and until then no record lets an old manager raise it", () => {
+it("only finalize raises the level, and then each log holder takes a snapshot", () => {
   const { world, machines } = cluster();
-  const [a, , c] = machines;
+  const [a, b, c] = machines;
   expect(ask(c, STATUS)).toMatchObject({ body: { upgrade: null } });
-  install(2, ...machines);
+  install(5, ...machines);
   world.pass(60_000);
   expect(ask(c, STATUS)).toMatchObject({
-    body: { log: { featureLevel: 1 }, upgrade: { level: 2, outdated: [], unheard: [] } },
+    body: { log: { featureLevel: 4 }, upgrade: { level: 5, outdated: [], unheard: [] } },
   });
   const levels = (): number[] =>
     [...a.node.replica.state.nodes.values()].map((each) => each.featureLevel);
-  expect(levels()).toEqual([1, 1, 1]);
+  expect(levels()).toEqual([4, 4, 4]);
+  expect(a.node.replica.raft.snapshot).toBeNull();
   expect(ask(c, FINALIZE)).toMatchObject({ body: { changed: true } });
   world.pass(1_000);
-  expect(levels()).toEqual([2, 2, 2]);
-  expect(machines.map(({ node }) => node.featureLevel)).toEqual([2, 2, 2]);
+  for (const { node } of [a, b])
+    expect(node.replica.raft.snapshot?.index).toBe(node.replica.state.purgedIndex);
+  expect(levels()).toEqual([5, 5, 5]);
+  expect(machines.map(({ node }) => node.featureLevel)).toEqual([5, 5, 5]);
   expect(ask(c, STATUS)).toMatchObject({ body: { upgrade: null } });
   expect(ask(c, FINALIZE)).toMatchObject({ body: { changed: false } });
 });
 
 it("finalize names a node that has gone back, and that node keeps running", () => {
   const [a, b, c] = cluster().machines;
-  install(2, a, b, c);
-  install(1, c);
+  install(5, a, b, c);
+  install(4, c);
   expect(ask(b, FINALIZE)).toMatchObject({
     fault: { code: "too-old", hint: "Upgrade orch on c. Then run `orch cluster finalize`." },
   });
@@ -61,7 +64,7 @@ it.for([false, true])(
   "finalize names a node that has just stopped (to restart: %s)",
   (isRestart) => {
     const [a, b, c] = cluster().machines;
-    install(2, a, b, c);
+    install(5, a, b, c);
     if (isRestart) c.deliver({ kind: "restarting" });
     c.world.settle();
     c.isUp = false;
@@ -75,7 +78,7 @@ it.for([false, true])(
 it("two requests at once raise the level once, and facts that change meanwhile are recorded", () => {
   const { world, machines } = cluster();
   const [a, b, c] = machines;
-  install(2, a, b, c);
+  install(5, a, b, c);
   for (const machine of machines) machine.isSlow = true;
   const ids = [b, c].map((machine) => [machine, machine.request(FINALIZE)] as const);
   world.settle();

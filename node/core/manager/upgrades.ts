@@ -12,9 +12,8 @@ import { nodeFactsSchema } from "../../../state/schemas/nodes/node.ts";
 /**
  * Knows which feature level each node supports, and raises the cluster's level on request.
  *
- * Until then, the record of an upgraded node keeps the cluster's level. A manager of release 0.1.0
- * raises the level as soon as all records allow it. A node that went back to that release could
- * find its own record that high, and would lock itself out.
+ * Until then, the record of an upgraded node keeps the cluster's level, because the node may still
+ * go back to the previous release.
  */
 export class Upgrades {
   readonly #replica: ManagerContext["replica"];

@@ -72,7 +72,7 @@ export async function enter(
   // Create the key first, so that a cluster never exists without it.
   await sealingKey.create();
   const write = bootstrap(cluster, self, facts, epochMs());
-  await disk.write(write);
+  await disk.write(write, facts.featureLevel);
   const secret = new Uint8Array(Buffer.from(joinSecret, "base64url"));
   const token = formatToken({ clusterId, secret });
   const greeting = [

@@ -36,7 +36,7 @@ test("a build must be the named one, and read what the node has", () => {
 test("a node restarts only while every other log holder is up and not being upgraded", () => {
   const node = { name: "two", status: "ready" } as const;
   const calm = { node, answer: { phase: "prepared" } } as const;
-  expect(unsafeMoment([calm, { node, answer: "too-old" }])).toBeNull();
+  expect(unsafeMoment([calm])).toBeNull();
   for (const phase of BUSY_PHASES)
     expect(unsafeMoment([calm, { node, answer: { phase } }])?.code).toBe("conflict");
   expect(unsafeMoment([calm, { node, answer: "silent" }])?.code).toBe("unreachable");

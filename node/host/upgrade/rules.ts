@@ -56,7 +56,7 @@ export function unfitBuild(build: BuildFacts, needed: BuildFacts): Fault | null 
 export function unsafeMoment(
   holders: readonly {
     readonly node: Pick<NodeView, "name" | "status">;
-    readonly answer: Pick<NodeUpgradeView, "phase"> | "too-old" | "silent";
+    readonly answer: Pick<NodeUpgradeView, "phase"> | "silent";
   }[],
 ): Fault | null {
   for (const { node, answer } of holders) {

@@ -12,7 +12,7 @@ import {
   type UpgradeOrder,
   upgradeOrderSchema,
 } from "../../../contract/upgrade.ts";
-import { type Fault, fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
+import { type Fault, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { launcherFile, orchVersion, sourceTime } from "../../../runtime/installation.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { Inspector } from "../../api/backend.ts";
@@ -94,15 +94,8 @@ export class Upgrader {
   }
 
   /** Asks any node, this one included. Throws OrchError. */
-  readonly ask: Inspector["askUpgrade"] = async (node, order, leftMs) => {
-    try {
-      return await this.#asker.one(node, { kind: "upgrade", order }, AbortSignal.timeout(leftMs));
-    } catch (error) {
-      if (faultOf(error).code !== "invalid") throw error;
-      const message = `Node ${node.name} is too old to upgrade itself`;
-      throw new OrchError(fault("too-old", message, "Install the new version on its machine."));
-    }
-  };
+  readonly ask: Inspector["askUpgrade"] = (node, order, leftMs) =>
+    this.#asker.one(node, { kind: "upgrade", order }, AbortSignal.timeout(leftMs));
 
   /** The machine may have stopped while an attempt began or ended. */
   async #resume(): Promise<void> {
@@ -265,9 +258,7 @@ export class Upgrader {
       .filter((node) => node.holdsLog && node.id !== id)
       .map(async (node) => ({
         node,
-        answer: await this.ask(node, null, HOLDERS_MS).catch((error: unknown) =>
-          faultOf(error).code === "too-old" ? ("too-old" as const) : ("silent" as const),
-        ),
+        answer: await this.ask(node, null, HOLDERS_MS).catch(() => "silent" as const),
       }));
     const unsafe = unsafeMoment(await Promise.all(asked));
     if (unsafe !== null) throw new OrchError(unsafe);

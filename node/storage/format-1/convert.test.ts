@@ -36,7 +36,7 @@ function convert(
         data: Buffer.from(text),
       })),
   };
-  return convertLog(image, from?.chunks ?? []);
+  return convertLog(image, from?.chunks.map((chunk) => Buffer.from(chunk)) ?? []);
 }
 
 function textOf(state: ClusterState): string {

@@ -32,9 +32,10 @@ export interface Converted {
  * snapshot. Only Raft can decide about the others, so each keeps its index and term, and becomes a
  * patch with the effect that the old rules give it. Throws OrchError data-older.
  */
-export function convertLog(image: DiskImage, chunks: readonly string[]): Converted {
+export function convertLog(image: DiskImage, chunks: readonly Uint8Array[]): Converted {
   const { hardState, snapshot } = image;
-  const old = snapshot === null ? new OldState() : readSnapshot(chunks);
+  const texts = chunks.map((chunk) => new TextDecoder().decode(chunk));
+  const old = snapshot === null ? new OldState() : readSnapshot(texts);
   const entries = image.entries.filter(({ index }) => index > (snapshot?.index ?? 0));
   let meta = snapshot;
   for (const entry of entries.filter(({ index }) => index <= hardState.commit)) {

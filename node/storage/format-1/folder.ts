@@ -2,8 +2,8 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { replaceFile } from "../../../io/files.ts";
 import { snapshotChunks } from "../../../state/snapshot/snapshot.ts";
-import type { DiskImage } from "../../core/ports/disk.ts";
 import { openDisk } from "../disk.ts";
+import { inspectFolder } from "../inspect.ts";
 import type { DataDir } from "../layout.ts";
 import { convertLog } from "./convert.ts";
 
@@ -13,7 +13,7 @@ import { convertLog } from "./convert.ts";
  * lines about the values that it has changed. Throws OrchError, and the system's errors.
  */
 export async function convertFolder(old: DataDir, draft: DataDir): Promise<readonly string[]> {
-  const { image, chunks } = await read(old);
+  const { image, chunks } = await inspectFolder(old.path);
   const { write, state, changes } = convertLog(image, chunks);
   const { disk } = await openDisk(draft);
   try {
@@ -29,19 +29,6 @@ export async function convertFolder(old: DataDir, draft: DataDir): Promise<reado
     await addFields(file, { ports, stopGraceMs, health: null, account: null });
   }
   return changes;
-}
-
-async function read(old: DataDir): Promise<{ image: DiskImage; chunks: string[] }> {
-  const { disk, image } = await openDisk(old);
-  const chunks: string[] = [];
-  try {
-    if (image.snapshot !== null)
-      for await (const chunk of disk.readSnapshot(image.snapshot, 0))
-        chunks.push(new TextDecoder().decode(chunk));
-    return { image, chunks };
-  } finally {
-    await disk.close();
-  }
 }
 
 /** Completes the file with which a process is restarted. The older orch ignores the new fields. */

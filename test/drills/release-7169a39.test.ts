@@ -1,0 +1,12 @@
+import { describeOldCli, describeOldNodes, testJsonFields } from "../releases/drill-clients.ts";
+import { describeUpgrade } from "../releases/drill-upgrade.ts";
+
+// Covers: contract/ node/core/manager/upgrades node/network/level-gate
+// Covers: node/storage/ state/feature-level state/schemas/
+
+/* This release shares a cluster with this build, and each works with the other's CLI. */
+
+describeOldNodes("7169a39");
+describeOldCli("7169a39");
+testJsonFields();
+describeUpgrade("7169a39");
