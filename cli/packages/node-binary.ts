@@ -5,7 +5,7 @@ import { gunzipSync } from "node:zlib";
 import { outputOf } from "../../io/programs.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { launcherFile } from "../../runtime/installation.ts";
-import { type Architecture, fileInTar } from "./package-file.ts";
+import { type Architecture, filesInTar } from "./package-file.ts";
 
 /** The Node.js of servers. A test keeps these facts equal to package-lock.json. */
 export const NODE_VERSION = "24.21.0";
@@ -74,9 +74,9 @@ export async function fetchNode(architecture: Architecture, folder: string): Pro
     const hint = "Check the registry that `npm config get registry` names.";
     throw new OrchError(fault("invalid", message, hint, { architecture }));
   }
-  const tar = gunzipSync(bytes);
+  const file = await filesInTar(gunzipSync(bytes));
   const files = { program: join(folder, "node"), licence: join(folder, "LICENSE") };
-  writeFileSync(files.program, fileInTar(tar, "package/bin/node"), { mode: 0o755 });
-  writeFileSync(files.licence, fileInTar(tar, "package/LICENSE"));
+  writeFileSync(files.program, file("package/bin/node"), { mode: 0o755 });
+  writeFileSync(files.licence, file("package/LICENSE"));
   return files;
 }

@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { gunzip, zstdDecompress } from "node:zlib";
+import { extract } from "tar-stream";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { usageError } from "../errors.ts";
 
@@ -41,9 +43,10 @@ export async function readPackage(path: string): Promise<PackageFile> {
     const tar = await (kind === "deb"
       ? promisify(zstdDecompress)(dataOfDeb(bytes), LIMIT)
       : promisify(gunzip)(bytes, LIMIT));
-    const program = fileInTar(tar, "/dist/bundle/cli.mjs").toString("latin1");
+    const file = await filesInTar(tar);
+    const program = file("/dist/bundle/cli.mjs").toString("latin1");
     const [, release, build] = /"release": "([\w.-]+)",\s*"id": "([\w.]+)"/.exec(program) ?? [];
-    const architecture = MACHINES[fileInTar(tar, "/libexec/node").readUInt16LE(18)];
+    const architecture = MACHINES[file("/libexec/node").readUInt16LE(18)];
     if (release === undefined || architecture === undefined)
       throw new Error("it names no version or no known architecture");
     const sha256 = createHash("sha256").update(bytes).digest("hex");
@@ -71,14 +74,20 @@ function dataOfDeb(deb: Buffer): Buffer {
   throw new Error("it has no data.tar.zst");
 }
 
-/** A tar file has blocks of 512 bytes. A header has the name, and the size in octal digits. */
-export function fileInTar(tar: Buffer, ending: string): Buffer {
-  for (let at = 0; at + 512 <= tar.length;) {
-    const [name = ""] = tar.toString("latin1", at, at + 100).split("\0");
-    const size = Number.parseInt(tar.toString("latin1", at + 124, at + 136), 8);
-    if (!(size >= 0)) break;
-    if (name.endsWith(ending)) return tar.subarray(at + 512, at + 512 + size);
-    at += 512 + Math.ceil(size / 512) * 512;
-  }
-  throw new Error(`it has no ${ending.slice(1)}`);
+/**
+ * Unpacks a tar file in memory. The result returns the content of the first file whose name has
+ * this ending, and throws if there is none.
+ */
+export async function filesInTar(tar: Buffer): Promise<(ending: string) => Buffer> {
+  const files = new Map<string, Buffer[]>();
+  const entries = extract().on("entry", ({ name }, content, next) => {
+    const chunks: Buffer[] = [];
+    files.set(name, chunks);
+    content.on("data", (chunk: Buffer) => chunks.push(chunk)).on("end", next);
+  });
+  await pipeline([tar], entries);
+  return (ending) => {
+    for (const [name, chunks] of files) if (name.endsWith(ending)) return Buffer.concat(chunks);
+    throw new Error(`it has no ${ending.replace(/^\//, "")}`);
+  };
 }
