@@ -1,9 +1,11 @@
 import { existsSync, readdirSync, readFileSync, readSync, statSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { isatty } from "node:tty";
-import { ERRORS, type Fault, fault, messageOf } from "../lib/errors.ts";
+import { ERRORS, type Fault, fault, faultOf, messageOf, OrchError } from "../lib/errors.ts";
+import { decodeText } from "../lib/typed-text.ts";
 import { replaceProcess } from "./become-node.ts";
 import { note, printFault } from "./output/output.ts";
+import { passwordIn } from "./password.ts";
 
 const TOKEN_FLAG = /^--token(-file)?(?:=(.*))?$/s;
 const LOOK_MS = 20;
@@ -67,9 +69,9 @@ export async function hideToken(words: readonly string[]): Promise<void> {
 }
 
 async function readToken({ kind, value }: NonNullable<Split["source"]>): Promise<string> {
-  if (kind === "file") return readFileSync(value, "utf8").trim();
+  if (kind === "file") return passwordIn(decodeText(readFileSync(value)), value);
   if (value !== "-") return value;
-  if (!isatty(0)) return (await readLine()).trim();
+  if (!isatty(0)) return passwordIn(await readLine(), "-");
   const { askToken } = await import("../runtime/local/prompt.ts");
   return askToken("Token: ");
 }
@@ -91,10 +93,13 @@ function hasOtherUsers(): boolean {
 async function readLine(): Promise<string> {
   const byte = Buffer.alloc(1);
   const line: number[] = [];
+  const text = (): string => decodeText(Uint8Array.from(line));
   for (;;) {
     try {
-      if (readSync(0, byte) === 0 || byte[0] === 0x0a) return Buffer.from(line).toString();
-      line.push(byte[0] ?? 0);
+      if (readSync(0, byte) === 0) return text();
+      line.push(byte.readUInt8());
+      // In UTF-16, a line feed may end with a zero byte.
+      if ([0x0a, 0].includes(byte.readUInt8()) && text().endsWith("\n")) return text();
     } catch (error) {
       // A non-blocking pipe is still empty, for example because ssh is fetching the token.
       if (!(error instanceof Error && "code" in error && error.code === "EAGAIN")) throw error;
@@ -104,6 +109,7 @@ async function readLine(): Promise<string> {
 }
 
 function unreadable({ kind, value }: NonNullable<Split["source"]>, error: unknown): Fault {
+  if (error instanceof OrchError) return faultOf(error);
   const from = kind === "file" ? value : "stdin";
   const hint =
     "Give a file that contains only the token, or use `--token -` and send the token to stdin.";

@@ -1,29 +1,43 @@
-import { readFileSync } from "node:fs";
 import type { Credentials } from "../../contract/backups.ts";
-import { messageOf } from "../../lib/errors.ts";
+import { decodeText } from "../../lib/typed-text.ts";
 import { ask } from "../../runtime/local/prompt.ts";
 import { canAsk } from "../confirm.ts";
 import { usageError } from "../errors.ts";
+import { passwordIn, readPasswordFile } from "../password.ts";
 
 export interface CredentialFlags {
   readonly passwordFile?: string;
   readonly keysFile?: string;
 }
 
-/** With `mayBeNew`, a person types the password twice. Throws OrchError `usage`. */
+/**
+ * With `mayBeNew`, a person types the password twice. `opens` is asked only if an earlier release
+ * would have read another password from the file. Throws OrchError `usage`.
+ */
 export async function readCredentials(
   repository: string,
   { passwordFile, keysFile }: CredentialFlags,
   mayBeNew: boolean,
+  opens: (credentials: Credentials) => Promise<boolean>,
 ): Promise<Credentials> {
   const s3 = repository.startsWith("s3:") ? readKeys(keysFile) : undefined;
-  // restic trims the file too, so it opens the repository with the same one.
-  const password = (
-    passwordFile === undefined ? await askPassword(mayBeNew) : read(passwordFile)
-  ).trim();
+  const bytes =
+    passwordFile === undefined
+      ? Buffer.from(await askPassword(mayBeNew))
+      : readPasswordFile(passwordFile);
+  const [text, earlier] = [decodeText(bytes), { password: earlierPasswordIn(bytes), s3 }];
+  const differs = earlier.password !== text.trim() && !/[\0\n]/.test(earlier.password);
+  if (differs && (await opens(earlier))) return earlier;
+  // restic reads the file in the same way, so it opens the repository with the same one.
+  const password = passwordIn(text, passwordFile ?? "-");
   if (password === "" || password.includes("\n"))
     throw usageError("The password must be one line that is not empty");
   return { password, s3 };
+}
+
+/** Releases up to 0.4.0 read every file as UTF-8, with U+FFFD in place of other bytes. */
+function earlierPasswordIn(bytes: Buffer): string {
+  return bytes.toString().trim();
 }
 
 async function askPassword(mayBeNew: boolean): Promise<string> {
@@ -54,7 +68,8 @@ function readKeys(file: string | undefined): Credentials["s3"] {
 /** Reads a file of shell variables, or a credentials file of AWS with one profile. */
 function variablesIn(file: string): Readonly<Record<string, string>> {
   const values: Record<string, string> = {};
-  for (const [, word = "", value = ""] of read(file).matchAll(
+  const uncommented = decodeText(readPasswordFile(file)).replaceAll(/(?<!\S|= *)[#;].*/g, "");
+  for (const [, word = "", value = ""] of passwordIn(uncommented, file).matchAll(
     /^\s*(?:export )?(aws_\w+) *= *["']?([^\s"']*)/gimu,
   )) {
     const name = word.toUpperCase();
@@ -63,12 +78,4 @@ function variablesIn(file: string): Readonly<Record<string, string>> {
     values[name] = value;
   }
   return values;
-}
-
-function read(file: string): string {
-  try {
-    return readFileSync(file === "-" ? 0 : file, "utf8");
-  } catch (error) {
-    throw usageError(`Cannot read ${file}: ${messageOf(error)}`, "", error);
-  }
 }

@@ -12,7 +12,14 @@ import { followOperations, requireDone } from "../wait/operations.ts";
 import { type CredentialFlags, readCredentials } from "./credentials.ts";
 import { readBackup } from "./file.ts";
 import { reportItems, requireRestored, restoreItems, warnOfAddress } from "./items.ts";
-import { type ChoiceFlags, choiceOf, readTargets, resultOf, timeAndAge } from "./repository.ts";
+import {
+  type ChoiceFlags,
+  choiceOf,
+  opensRepository,
+  readTargets,
+  resultOf,
+  timeAndAge,
+} from "./repository.ts";
 import { noteTrial, requireOneKind } from "./trial.ts";
 import { isDenied } from "../../state/data/clones.ts";
 
@@ -36,7 +43,9 @@ export async function restoreFromRepository(
   await readTargets(client);
   await requireOneKind(client, flags.isolated === true);
   let choice = choiceOf(flags, client.dateMs);
-  const credentials = await readCredentials(repository, flags, false);
+  const credentials = await readCredentials(repository, flags, false, (earlier) =>
+    opensRepository(context, repository, earlier),
+  );
   const lines: string[] = [];
   const take = (step: RestorationInput["step"]): Promise<RestorationView> =>
     resultOf(

@@ -1,7 +1,10 @@
 import { randomBytes, scryptSync } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { messageOf } from "../../lib/errors.ts";
+import { orNull } from "../../lib/errors.ts";
+import { decodeText } from "../../lib/typed-text.ts";
+import { openBackup } from "../../runtime/local/sealing.ts";
+import { type Config, configKey } from "../../state/configs/config.ts";
 import { usageError } from "../errors.ts";
+import { passwordIn, readPasswordFile } from "../password.ts";
 
 /** How hard it is to guess a passphrase: 64 MiB of memory and about 0.2 s for each attempt. */
 const COST = { N: 2 ** 16, r: 8, p: 1, maxmem: 2 ** 27 };
@@ -9,15 +12,38 @@ const KEY_BYTES = 32;
 
 /** Reads the first line of a file. Throws OrchError `usage`. */
 export function readPassphrase(file: string): string {
-  let text: string;
-  try {
-    text = readFileSync(file, "utf8");
-  } catch (error) {
-    throw usageError(`Cannot read ${file}: ${messageOf(error)}`, "", error);
-  }
-  const [line = ""] = text.split(/\r?\n/);
-  if (line !== "") return line;
+  return passphraseIn(readPasswordFile(file), file);
+}
+
+function passphraseIn(bytes: Buffer, file: string): string {
+  const passphrase = passwordIn(decodeText(bytes).split(/[\r\n]/)[0] ?? "", file);
+  if (passphrase !== "") return passphrase;
   throw usageError(`${file} has no passphrase in its first line`);
+}
+
+/** Releases up to 0.4.0 read every file as UTF-8, and kept its mark, spaces and a lone CR. */
+function earlierPassphraseIn(bytes: Buffer): string {
+  return bytes.toString().split(/\r?\n/)[0] ?? "";
+}
+
+/**
+ * Returns the key that opens `secret`, which is any secret of a backup of any release. Throws
+ * OrchError `usage`, or `invalid` if the file has another passphrase.
+ */
+export function readBackupKey(
+  file: string,
+  salt: string,
+  secret: Pick<Config, "job" | "name" | "data"> | undefined,
+): string {
+  const bytes = readPasswordFile(file);
+  const checkedKey = (passphrase: string): string => {
+    const key = keyFrom(passphrase, salt);
+    if (secret !== undefined) openBackup(key, configKey(secret.job, secret.name), secret.data);
+    return key;
+  };
+  return (
+    orNull(() => checkedKey(earlierPassphraseIn(bytes))) ?? checkedKey(passphraseIn(bytes, file))
+  );
 }
 
 export function newSalt(): string {

@@ -1,10 +1,11 @@
 import type {
   BackupStep,
   BackupTargetView,
+  Credentials,
   SnapshotChoice,
   SnapshotView,
 } from "../../contract/backups.ts";
-import { type Fault, fault, OrchError } from "../../lib/errors.ts";
+import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { momentMs } from "../../lib/moment.ts";
 import { type Json, parseAnswer } from "../boundary.ts";
 import type { Client } from "../client/client.ts";
@@ -55,6 +56,20 @@ export async function resultOf<Result>(
   }
   throw new OrchError(
     fault("unreachable", "The node's answer broke off", "Run the command again."),
+  );
+}
+
+/** Whether the repository has backups with this password. The plan of a restore changes nothing. */
+export function opensRepository(
+  context: CommandContext,
+  repository: string,
+  credentials: Credentials,
+): Promise<boolean> {
+  const body = { repository, credentials, step: "plan" } as const;
+  return resultOf(context, context.client.askLines("/v1/cluster/restore", { body })).then(
+    () => true,
+    // Any other fault concerns only a restore, or stops the caller's own request too.
+    (error: unknown) => !["unauthorized", "not-found"].includes(faultOf(error).code),
   );
 }
 

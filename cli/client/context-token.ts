@@ -1,5 +1,7 @@
 import { readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { decodeText } from "../../lib/typed-text.ts";
+import { passwordIn } from "../password.ts";
 import { isApiToken } from "../../io/api-token.ts";
 import { messageOf } from "../../lib/errors.ts";
 import { usageError } from "../errors.ts";
@@ -15,7 +17,7 @@ function ownFile(name: string): string {
 export function readContextToken({ name, tokenFile }: Context): string | null {
   if (tokenFile === undefined) return null;
   try {
-    const token = readFileSync(tokenFile, "utf8").trim();
+    const token = passwordIn(decodeText(readFileSync(tokenFile)), tokenFile);
     if (isApiToken(token)) return token;
     throw new Error(`${tokenFile} has no token of \`orch token create\``);
   } catch (error) {

@@ -4,7 +4,7 @@ import { buffer as readAll } from "node:stream/consumers";
 import type { Build } from "../../compose/build/build.ts";
 import { documentData, type DocumentData } from "../../compose/document/data.ts";
 import { withEnvFiles } from "../../compose/document/dotenv.ts";
-import { readEnvText, readText, textOfStdin } from "../../compose/document/files.ts";
+import { readEnvText, readText } from "../../compose/document/files.ts";
 import { MAX_FILE_BYTES } from "../../compose/document/limits.ts";
 import { loadProject, type MainFile, type Project } from "../../compose/document/load.ts";
 import {
@@ -17,6 +17,7 @@ import { textAt, type Tree, valueAt } from "../../compose/document/tree.ts";
 import { withTravellingFiles } from "../../compose/document/travelling-files.ts";
 import { valueOf, type Variables } from "../../compose/document/variables.ts";
 import { OrchError } from "../../lib/errors.ts";
+import { decodeText } from "../../lib/typed-text.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
 import type { PlanView } from "../../contract/history.ts";
 import type { JobPutView } from "../../contract/jobs.ts";
@@ -152,7 +153,7 @@ export async function readComposeFiles(choice: ComposeChoice): Promise<ReadProje
     ...(choice.profiles.length === 0 ? {} : { COMPOSE_PROFILES: choice.profiles.join(",") }),
   };
   const main: MainFile[] = [];
-  for (const path of paths) main.push(await readMain(path, reading));
+  for (const path of paths) main.push(await readMain(path));
   const defaultName = origin === null ? "" : jobNameFrom(basename(folder));
   const file = main[0]?.name ?? "stdin";
   const source = { main, folder, defaultName, files: MACHINE_FILES, variables };
@@ -174,8 +175,11 @@ function chosenFiles(choice: ComposeChoice): readonly string[] {
   if (choice.files.length > 0) return choice.files;
   // COMPOSE_FILE can be set in the .env file of this folder. The file's other variables do not
   // matter here.
-  const ignored = { problems: new ProblemList(), warnings: new ProblemList() };
-  const variables = userVariables(choice.envFiles, process.cwd(), ignored);
+  const reading = { problems: new ProblemList(), warnings: new ProblemList() };
+  const variables = userVariables(choice.envFiles, process.cwd(), reading);
+  const problems = reading.problems.list().filter(({ path }) => path === "COMPOSE_FILE");
+  if (problems.length > 0 && process.env["COMPOSE_FILE"] === undefined)
+    throw new OrchError(invalidFault(".env", problems));
   const named = valueOf(variables, "COMPOSE_FILE") ?? "";
   if (named !== "") return named.split(valueOf(variables, "COMPOSE_PATH_SEPARATOR") || ":");
   const found = findComposeFiles(process.cwd());
@@ -192,7 +196,7 @@ function userVariables(envFiles: readonly string[], folder: string, reading: Rea
   const paths =
     envFiles.length > 0 ? envFiles.map((file) => resolve(file)) : [join(folder, ".env")];
   const texts = paths.flatMap((path) => {
-    const read = readEnvText(MACHINE_FILES, path, reading);
+    const read = readEnvText(MACHINE_FILES, path);
     if (read.kind === "text") return [{ name: nameOf(path), text: read.text }];
     // Like Docker Compose, ignore a folder with this name.
     const isFile = read.kind !== "missing" && MACHINE_FILES.read(path, 0).kind === "file";
@@ -216,9 +220,9 @@ function projectName(variables: Variables): string | null {
   return name;
 }
 
-async function readMain(file: string, reading: Reading): Promise<MainFile> {
+async function readMain(file: string): Promise<MainFile> {
   if (file === "-")
-    return { name: "stdin", path: null, text: textOfStdin(await readAll(process.stdin), reading) };
+    return { name: "stdin", path: null, text: decodeText(await readAll(process.stdin)) };
   const path = resolve(file);
   const read = readText(MACHINE_FILES, path, MAX_FILE_BYTES);
   if (read.kind === "text") return { name: nameOf(path), path, text: read.text };

@@ -50,27 +50,35 @@ test.each([
   expect(loadedWeb({ "compose.yaml": text })).toEqual({ command });
 });
 
-function withEnv(...parts: readonly Buffer[]): Folder {
-  return { "compose.yaml": web("env_file: e"), e: Buffer.concat(parts) };
+function withFile(main: string, text: string): Folder {
+  return { "compose.yaml": main, e: Buffer.from(text, "latin1") };
 }
 
 describe("Windows-1252", () => {
-  test("in a comment of an env file changes nothing", () => {
-    const folder = withEnv(Buffer.from("# Größe\r\n", "latin1"), Buffer.from("A=ü\r\n"));
-    expect(loadedWeb(folder)).toEqual({ environment: { A: "ü" } });
-    expect(loadFolder(folder).warnings).toEqual([]);
+  const [env, yaml] = [web("env_file: e"), "include: [e]"];
+
+  test.each([
+    [env, "# Größe\r\nA=1 # ü\r\nB='2' # ü"],
+    [web("env_file: {path: e, format: raw}"), "# Größe\nA=1\nB=2"],
+    [yaml, `# Größe\n${web("environment: {A: '1', B: '2'}")} # ü`],
+  ])("in a comment changes nothing for %s", (main, text) => {
+    expect(loadedWeb(withFile(main, text))).toEqual({ environment: { A: "1", B: "2" } });
+    expect(loadFolder(withFile(main, text)).warnings).toEqual([]);
   });
 
-  test("in a value is read with a warning that names the line", () => {
-    const folder = withEnv(Buffer.from("A=1\nB=\xFC\x80\n", "latin1"));
-    expect(loadedWeb(folder)).toEqual({ environment: { A: "1", B: "ü€" } });
-    expect(loadFolder(folder).warnings).toEqual([expect.stringMatching(/^e:2:1 .*Windows-1252/)]);
-  });
-
-  test("in YAML is refused with its line, and binary data is no env file", () => {
-    const folder = { "compose.yaml": "include: [b.yaml]", "b.yaml": Buffer.from(BASE, "latin1") };
-    expect(loadFolder(folder).problems).toEqual([expect.stringContaining("line 3 of the file b")]);
-    expect(loadFolder(withEnv(Buffer.from([255, 0, 1]))).problems).toHaveLength(1);
+  test.each([
+    [env, "A=1\nB=hiddenü\n", 2],
+    [env, "A=1\rB='hidden\r# ü'", 3],
+    [env, "A=1\nGröße=hidden", 2],
+    [web("label_file: e"), 'A="hiddenü"', 1],
+    [web("env_file: {path: e, format: raw}"), "\nA=hidden # ü", 2],
+    [yaml, BASE, 3],
+    [yaml, "x-a: |\n  hidden\n  # ü\n", 3],
+    [yaml, "x-a:\n  größe: hidden", 2],
+  ])("is refused for %s in %j with its line, and without the value", (main, text, line) => {
+    expect(loadFolder(withFile(main, text)).problems).toEqual([
+      expect.stringMatching(`^e:${line}:(?!.*hidden).* has bytes that are not text in UTF-8$`),
+    ]);
   });
 });
 

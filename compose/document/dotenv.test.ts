@@ -62,7 +62,8 @@ test("later files win, and the variables of the shell win over all", () => {
 });
 
 test("in a raw file, everything after the first = is the value", () => {
-  const found = parseRawEnvFile('# c\nA="x" # $HOME\n\nB= y \nHOME\nNONE\n', "x", OUTER);
+  const reading = { problems: new ProblemList(), warnings: new ProblemList() };
+  const found = parseRawEnvFile('# c\nA="x" # $HOME\n\nB= y \nHOME\nNONE\n', "x", OUTER, reading);
   expect([...found].map(([name, { value, at }]) => [name, value, at.line])).toEqual([
     ["A", '"x" # $HOME', 2],
     ["B", " y ", 4],

@@ -1,3 +1,4 @@
+import { HAS_STRAY, STRAY_HINT, strayLine } from "../../lib/typed-text.ts";
 import { interpolate } from "./interpolate.ts";
 import { MAX_EXPANDED_CHARACTERS } from "./limits.ts";
 import type { Position, Reading } from "./problem.ts";
@@ -21,7 +22,7 @@ export function parseEnvFile(
   outer: Variables,
   reading: Reading,
 ): ReadonlyMap<string, EnvSetting> {
-  return new EnvParser(text.replace(/^\uFEFF/, ""), file, outer, reading).parse();
+  return new EnvParser(text, file, outer, reading).parse();
 }
 
 export interface EnvFileText {
@@ -56,20 +57,28 @@ export function parseRawEnvFile(
   text: string,
   file: string,
   outer: Variables,
+  reading: Reading,
 ): ReadonlyMap<string, EnvSetting> {
   const settings = new Map<string, EnvSetting>();
-  for (const [index, line] of text
-    .replace(/^\uFEFF/, "")
-    .split(/\r?\n/)
-    .entries()) {
+  for (const [index, line] of text.split(/\r?\n/).entries()) {
     const content = line.trimStart();
     if (content === "" || content.startsWith("#")) continue;
+    const at = { file, line: index + 1, column: 1 };
+    if (refuseStray(content, "", at, reading)) continue;
     const split = content.indexOf("=");
     const name = split === -1 ? content : content.slice(0, split);
     const value = split === -1 ? valueOf(outer, name) : content.slice(split + 1);
-    if (value !== null) settings.set(name, { value, at: { file, line: index + 1, column: 1 } });
+    if (value !== null) settings.set(name, { value, at });
   }
   return settings;
+}
+
+/** Returns whether a text that begins at `at` has bytes that could not be decoded. */
+function refuseStray(text: string, name: string, at: Position, { problems }: Reading): boolean {
+  const line = strayLine(text);
+  if (line !== null)
+    problems.add(name, { ...at, line: at.line + line - 1 }, `this line ${HAS_STRAY}`, STRAY_HINT);
+  return line !== null;
 }
 
 /** Everything between two settings: spaces, empty lines and comments. */
@@ -130,6 +139,7 @@ class EnvParser {
         if (value === null) return this.#settings;
         this.#set(name, value, at);
       } else {
+        if (refuseStray(next, "", at, this.#reading)) return this.#settings;
         const hint = "Write KEY=value. A value with text after its quotes needs quotes around all.";
         this.#refuse(name, this.#at(), `there is ${quote(next)} in the name of a variable`, hint);
         return this.#settings;
@@ -148,7 +158,9 @@ class EnvParser {
     const quoteMark = this.#text[this.#position];
     if (quoteMark !== '"' && quoteMark !== "'") {
       const line = this.#take(PLAIN)?.[0] ?? "";
-      return this.#replaceVariables(name, (line.split(" #", 1)[0] ?? "").trimEnd(), at);
+      const plain = (line.split(" #", 1)[0] ?? "").trimEnd();
+      if (refuseStray(plain, name, at, this.#reading)) return "";
+      return this.#replaceVariables(name, plain, at);
     }
     const quoted = this.#take(QUOTED);
     if (quoted === null) {
@@ -156,6 +168,7 @@ class EnvParser {
       this.#refuse(name, this.#at(), "the quotes have no end", hint);
       return null;
     }
+    if (refuseStray(quoted[0], name, at, this.#reading)) return "";
     const [, double, single = ""] = quoted;
     if (double === undefined) return single.replaceAll("\\'", "'");
     const unescaped = double.replaceAll(

@@ -108,7 +108,7 @@ function readEnvFile(
   }
   const required = valueAt(item, "required");
   const isOptional = required?.kind === "scalar" && valueText(required) === "false";
-  const text = readEnvText(files, file.value, reading);
+  const text = readEnvText(files, file.value);
   if (text.kind === "missing" && isOptional) return none;
   if (text.kind !== "text") {
     reading.problems.add(path, file.at, text.message, text.hint);
@@ -116,7 +116,7 @@ function readEnvFile(
   }
   const format = textAt(item, "format");
   const name = files.nameOf(file.value);
-  if (format === "raw") return parseRawEnvFile(text.text, name, known);
+  if (format === "raw") return parseRawEnvFile(text.text, name, known, reading);
   if (format !== null && format !== "")
     reading.problems.add(path, item.at, `unknown format ${format}`, "Write `format: raw`.");
   return parseEnvFile(text.text, name, known, reading);

@@ -1,6 +1,5 @@
-import { decodeText } from "./encoding.ts";
+import { decodeText } from "../../lib/typed-text.ts";
 import { MAX_FILE_BYTES } from "./limits.ts";
-import type { Reading } from "./problem.ts";
 
 /** The loader's access to the machine that has the Compose files. */
 export interface Files {
@@ -54,57 +53,20 @@ export function readBytes(
   return { kind: "unreadable", message, hint: "Split it into several files." };
 }
 
-/** Reads a text file. On failure, returns a problem with the reason. */
+/** Reads a file with `decodeText`. On failure, returns a problem with the reason. */
 export function readText(
   files: Files,
   path: string,
   maxBytes: number,
 ): { readonly kind: "text"; readonly text: string } | FileProblem {
   const content = readBytes(files, path, maxBytes);
-  if (content.kind !== "file") return content;
-  const what = `the file ${files.nameOf(path)}`;
-  const decoded = decodeText(content.bytes);
-  if (decoded === null) return notText(what);
-  const [line] = decoded.guessedLines;
-  return line === undefined
-    ? { kind: "text", text: decoded.text }
-    : notText(`line ${String(line)} of ${what}`);
+  return content.kind === "file" ? { kind: "text", text: decodeText(content.bytes) } : content;
 }
 
-/** Decodes UTF-8 or UTF-16. Other bytes are replaced, because releases accept them on stdin. */
-export function textOfStdin(bytes: Uint8Array, reading: Reading): string {
-  const decoded = decodeText(bytes);
-  if (decoded?.guessedLines.length === 0) return decoded.text;
-  const at = { file: "stdin", line: decoded?.guessedLines[0] ?? 1, column: 1 };
-  reading.warnings.add("", at, "this is not UTF-8, so some characters are lost", UTF8_HINT);
-  return new TextDecoder().decode(bytes);
-}
-
-/** Like `readText`, but also accepts Windows-1252. Warns if that is more than a comment. */
-export function readEnvText(
-  files: Files,
-  path: string,
-  reading: Reading,
-): { readonly kind: "text"; readonly text: string } | FileProblem {
-  const content = readBytes(files, path, MAX_FILE_BYTES);
-  if (content.kind !== "file") return content;
-  const file = files.nameOf(path);
-  const decoded = decodeText(content.bytes);
-  if (decoded === null) return notText(`the file ${file}`);
+/** Like `readText`, but the lines of the result end with line feeds. */
+export function readEnvText(files: Files, path: string): ReturnType<typeof readText> {
+  const read = readText(files, path, MAX_FILE_BYTES);
   // In a file with line feeds, a lone carriage return is part of a value, as in Docker Compose.
-  const text = decoded.text.includes("\n") ? decoded.text : decoded.text.replaceAll("\r", "\n");
-  const lines = decoded.text.split("\n");
-  const line = decoded.guessedLines.find((each) => !COMMENT.test(lines[each - 1] ?? ""));
-  if (line !== undefined) {
-    const message = "this line is not UTF-8, so it is read as Windows-1252";
-    reading.warnings.add("", { file, line, column: 1 }, message, UTF8_HINT);
-  }
-  return { kind: "text", text };
-}
-
-const COMMENT = /^\s*#[^\r]*\r?$/;
-const UTF8_HINT = "Save it as UTF-8.";
-
-function notText(what: string): FileProblem {
-  return { kind: "unreadable", message: `${what} is not a text in UTF-8`, hint: UTF8_HINT };
+  if (read.kind !== "text" || read.text.includes("\n")) return read;
+  return { kind: "text", text: read.text.replaceAll("\r", "\n") };
 }

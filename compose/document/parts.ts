@@ -169,7 +169,7 @@ export class PartReader {
     const paths = envFiles.length === 0 ? [posix.join(folder, ".env")] : envFiles;
     const found = paths.flatMap((file) => {
       const path = typeof file === "string" ? file : file.source;
-      const text = readEnvText(this.#files, path, this.#reading);
+      const text = readEnvText(this.#files, path);
       if (text.kind === "text") return [{ name: this.#files.nameOf(path), text: text.text }];
       if (typeof file !== "string")
         this.#reading.problems.add(keyPath, file.at, text.message, text.hint);

@@ -1,6 +1,7 @@
+import { HAS_STRAY, STRAY_HINT, strayLine } from "../../lib/typed-text.ts";
 import { parseJson } from "../../lib/json.ts";
 import type { ContentSources } from "./contents.ts";
-import { readText } from "./files.ts";
+import { type FileProblem, readText } from "./files.ts";
 import { MAX_FILE_BYTES } from "./limits.ts";
 import { absolutePath, type Base } from "./paths.ts";
 import { textTree, type Tree, withEntries } from "./tree.ts";
@@ -23,13 +24,7 @@ export function withSeccomp(
     const read = readText(files, absolutePath(file, base), MAX_FILE_BYTES);
     if (read.kind === "text" && isProfile(read.text))
       return [textTree(`seccomp=${compact(read.text)}`, item.at)];
-    const { message, hint } =
-      read.kind === "text"
-        ? {
-            message: `the file ${file} is not a seccomp profile`,
-            hint: "It must contain an object in JSON.",
-          }
-        : read;
+    const { message, hint } = read.kind === "text" ? whyNoProfile(file, read.text) : read;
     reading.problems.add(`${path}.security_opt[${String(index)}]`, item.at, message, hint);
     return [];
   };
@@ -38,6 +33,13 @@ export function withSeccomp(
       ? { ...value, items: value.items.flatMap(filled) }
       : value,
   );
+}
+
+function whyNoProfile(file: string, text: string): Pick<FileProblem, "message" | "hint"> {
+  const line = strayLine(text);
+  if (line !== null) return { message: `line ${line} of ${file} ${HAS_STRAY}`, hint: STRAY_HINT };
+  const hint = "It must contain an object in JSON.";
+  return { message: `the file ${file} is not a seccomp profile`, hint };
 }
 
 function isProfile(text: string): boolean {

@@ -15,6 +15,7 @@ import {
   visit,
   type YAMLMap,
 } from "yaml";
+import { HAS_STRAY, STRAY, STRAY_HINT } from "../../lib/typed-text.ts";
 import { hasInvisible, invisibleName, misplacedIn } from "./invisible.ts";
 import {
   MAX_DEPTH,
@@ -54,6 +55,10 @@ export function parseTrees(saved: string, file: string, reading: Reading): reado
   const parsed = composeBounded(text, lines.counter);
   if (parsed.kind === "over") {
     problems.addTooLarge(positionAt(lines, parsed.offset), parsed.message);
+    return null;
+  }
+  if (parsed.strayAt !== null) {
+    problems.add("", positionAt(lines, parsed.strayAt), `this line ${HAS_STRAY}`, STRAY_HINT);
     return null;
   }
   const before = problems.size;
@@ -151,7 +156,12 @@ function positionAt({ file, counter }: Lines, offset: number): Position {
 }
 
 type Composed =
-  | { readonly kind: "documents"; readonly documents: readonly Document.Parsed[] }
+  | {
+      readonly kind: "documents";
+      readonly documents: readonly Document.Parsed[];
+      /** The offset of the first `STRAY` outside of comments. */
+      readonly strayAt: number | null;
+    }
   | { readonly kind: "over"; readonly offset: number; readonly message: string };
 
 /**
@@ -160,6 +170,7 @@ type Composed =
  */
 function composeBounded(text: string, lines: LineCounter): Composed {
   let over: string | null = null;
+  let strayAt: number | null = null;
   const parser = new Parser(lines.addNewLine);
   lines.addNewLine(0);
   function* tokens(): Generator<CST.Token, void> {
@@ -175,6 +186,8 @@ function composeBounded(text: string, lines: LineCounter): Composed {
         over = `the file has more than ${String(MAX_DIRECTIVES)} directives`;
       // A file that exceeds a limit is refused, so there is no need to parse the rest.
       if (over !== null || errors > MAX_SYNTAX_ERRORS) return;
+      if (lexeme.includes(STRAY) && !lexeme.startsWith("#"))
+        strayAt ??= parser.offset + lexeme.indexOf(STRAY);
       for (const token of parser.next(lexeme)) {
         if (token.type === "directive") directives += 1;
         if (token.type === "error") errors += 1;
@@ -193,7 +206,7 @@ function composeBounded(text: string, lines: LineCounter): Composed {
     break;
   }
   if (over !== null) return { kind: "over", offset: parser.offset, message: over };
-  return { kind: "documents", documents };
+  return { kind: "documents", documents, strayAt };
 }
 
 type Mark = NonNullable<MapEntry["mark"]>;

@@ -1,3 +1,4 @@
+import { decodeText } from "../../lib/typed-text.ts";
 import { loginWarnings, parseLogins } from "../../state/ingress/logins.ts";
 import { PROTOCOLS, type Route } from "../../state/ingress/routes.ts";
 import { problemOf } from "../../state/schemas/data-of.ts";
@@ -10,7 +11,6 @@ import {
   outagePageSchema,
   subnetOrAddressSchema,
 } from "../../state/schemas/ingress/ingress.ts";
-import { decodeText } from "../document/encoding.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
 import { requireLevel } from "./data-keys.ts";
@@ -153,11 +153,11 @@ function readPassword(
     const { external, name, data } = declared;
     // A file that could not be read has been refused already.
     const isKnown = data !== null && reading.problems.size === 0;
-    const text = isKnown ? decodeText(Buffer.from(data, "base64url"))?.text : "";
+    const text = isKnown ? decodeText(Buffer.from(data, "base64url")) : "";
     const logins = isKnown ? parseLogins(text) : [];
     if ("message" in logins)
       return refuse(reading, field, `the secret ${quote(name)} ${logins.message}`, logins.hint);
-    for (const { message, hint } of loginWarnings(text ?? ""))
+    for (const { message, hint } of loginWarnings(text))
       warn(reading, field, `the secret ${quote(name)} ${message}`, hint);
     return { external, name, version: 0 };
   }

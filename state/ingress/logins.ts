@@ -1,3 +1,5 @@
+import { HAS_STRAY, STRAY, STRAY_HINT } from "../../lib/typed-text.ts";
+
 /* Reads the secret of a route's `password`. No message quotes it. See decision 0114. */
 
 export const MAX_LOGINS = 100;
@@ -28,10 +30,11 @@ export interface BadLogins {
 const FORMS = "Write one `USER:PASSWORD` in each line, or the line of `htpasswd -nB USER`.";
 
 /** One bad line spoils all, because a user who is missing would not know why. */
-export function parseLogins(text: string | undefined): readonly Login[] | BadLogins {
-  if (text === undefined) return { message: "is not text", hint: FORMS };
+export function parseLogins(text: string): readonly Login[] | BadLogins {
   const logins: Login[] = [];
   for (const [at, line] of loginLines(text)) {
+    if (line.includes(STRAY))
+      return { message: `${HAS_STRAY} in line ${at + 1}`, hint: STRAY_HINT };
     const login = parseLine(line);
     if ("message" in login) return { ...login, message: `has ${login.message} in line ${at + 1}` };
     if (logins.some(({ user }) => user === login.user))

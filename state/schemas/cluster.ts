@@ -75,6 +75,11 @@ export const configSchema = z.object({
   isRemoved: z.literal(true).optional(),
   /** Set if it has taken the name of such a one. Earlier versions are for that update only. */
   firstVersion: countSchema.optional(),
+  /**
+   * Set if a user has put this secret at level 5 or later, so that it is never read as
+   * Windows-1252. One from a backup may be older, and the logins of a job are checked on arrival.
+   */
+  isTextStrict: since(5, z.literal(true)).optional(),
   /** The earlier versions that jobs or tasks still use, oldest first. */
   older: z.array(z.object({ version: countSchema.min(1), data })),
   createdAtMs: countSchema,

@@ -4,7 +4,13 @@ import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { counted, someInWords } from "../../../lib/words.ts";
 import { type CredentialFlags, readCredentials } from "../../backup/credentials.ts";
-import { parseSpanMs, readTargets, resultOf, timeOf } from "../../backup/repository.ts";
+import {
+  parseSpanMs,
+  opensRepository,
+  readTargets,
+  resultOf,
+  timeOf,
+} from "../../backup/repository.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
 import { usageError } from "../../errors.ts";
@@ -49,7 +55,9 @@ export async function backupAdd(
     everyMs,
     verifyEveryMs,
     keep,
-    credentials: await readCredentials(repository, flags, true),
+    credentials: await readCredentials(repository, flags, true, (earlier) =>
+      opensRepository(context, repository, earlier),
+    ),
   };
   const added = await resultOf(
     context,

@@ -1,3 +1,5 @@
+import { decodeText } from "../../../lib/typed-text.ts";
+import { passwordIn } from "../../password.ts";
 import type { ReceiverTestView, ReceiverView } from "../../../contract/receivers.ts";
 import { shortDuration } from "../../../lib/duration.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
@@ -55,7 +57,7 @@ export async function notifyAdd(
 
 async function readUrl(name: string): Promise<string> {
   if (process.stdin.isTTY) return (await ask("Address (not shown): ", "hidden")).trim();
-  return new TextDecoder().decode(await readContent("secret", name, "-")).trim();
+  return passwordIn(decodeText(await readContent("secret", name, "-")), "-");
 }
 
 function readDurationMs(text: string, leastMs: number, mostMs: number): number {

@@ -1,14 +1,12 @@
 import { createReadStream } from "node:fs";
 import { codeOf, messageOf } from "../../../lib/errors.ts";
-import { openBackup } from "../../../runtime/local/sealing.ts";
 import { isIngressName } from "../../../state/names.ts";
-import { configKey } from "../../../state/configs/config.ts";
 import { restorableData } from "../../backup/data.ts";
-import { type Backup, readBackup } from "../../backup/file.ts";
+import { readBackup } from "../../backup/file.ts";
 import { type RepositoryFlags, restoreFromRepository } from "../../backup/from-repository.ts";
 import { reportItems, requireRestored, restoreItems, warnOfAddress } from "../../backup/items.ts";
 import { lackNotes, requireStartable } from "../../backup/lacks.ts";
-import { keyFrom, readPassphrase } from "../../backup/passphrase.ts";
+import { readBackupKey } from "../../backup/passphrase.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { note } from "../../output/output.ts";
@@ -59,11 +57,12 @@ async function restoreFromFile(
     for (const line of lackNotes(backup.state)) note(line);
   }
   const { secretsSalt } = head;
+  // A wrong passphrase is refused before anything is restored, so that a dry run notices it too.
+  const [secret] = backup.state.secrets.values();
   const key =
     passphraseFile === undefined || secretsSalt === null
       ? null
-      : keyFrom(readPassphrase(passphraseFile), secretsSalt);
-  if (key !== null) checkKey(backup, key);
+      : readBackupKey(passphraseFile, secretsSalt, secret);
   if (key === null && secretsSalt !== null)
     note("Its secrets are not restored. To restore them, use --passphrase-file FILE.");
   if (passphraseFile !== undefined && secretsSalt === null)
@@ -83,12 +82,6 @@ async function restoreFromFile(
   if (!json && !quiet && tried.length > 0)
     note("The cluster creates new tasks for these jobs. Nodes and keys are not restored.");
   if (!json && !dryRun) warnOfAddress(outcomes);
-}
-
-/** Refuses a wrong passphrase before anything is restored, so that a dry run notices it too. */
-function checkKey({ state }: Backup, key: string): void {
-  const [secret] = state.secrets.values();
-  if (secret !== undefined) openBackup(key, configKey(secret.job, secret.name), secret.data);
 }
 
 async function* linesOf(file: string): AsyncGenerator<string> {

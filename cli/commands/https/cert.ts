@@ -1,4 +1,5 @@
 import { domainToASCII } from "node:url";
+import { decodeText } from "../../../lib/typed-text.ts";
 import type { CertificateView, DomainView } from "../../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { someInWords } from "../../../lib/words.ts";
@@ -71,7 +72,7 @@ async function readPem(file: string): Promise<string> {
     const hint = "Give only the certificate with those of its issuers, and its key: a few kB each.";
     throw new OrchError(fault("too-large", message, hint));
   }
-  const text = new TextDecoder().decode(content);
+  const text = decodeText(content);
   if (text.includes("-----BEGIN ")) return text;
   const hint =
     "Such a file has a line that begins with -----BEGIN. `openssl` converts other forms.";

@@ -1,3 +1,4 @@
+import { decodeText } from "../../../lib/typed-text.ts";
 import { problemText } from "../../../conditions/ingress.ts";
 import type { IngressView, PageView, ProxyView } from "../../../contract/ingress.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
@@ -120,7 +121,7 @@ const NEXT_STEPS = {
 
 /** Takes only the certificates, because all users of the cluster can read the settings. */
 async function readRoot(file: string): Promise<string> {
-  const text = new TextDecoder().decode(await readContent("config", file, file));
+  const text = decodeText(await readContent("config", file, file));
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[\w\s+/=]+-----END CERTIFICATE-----/g);
   if (blocks !== null) return `${blocks.join("\n")}\n`;
   throw usageError(`${file} has no certificate in PEM`, "Give the root of the ACME directory.");

@@ -1,3 +1,5 @@
+import { decodeText } from "../../../lib/typed-text.ts";
+import { passwordIn } from "../../password.ts";
 import type { OrchError } from "../../../lib/errors.ts";
 import { formatAge } from "../../duration.ts";
 import { ask } from "../../../runtime/local/prompt.ts";
@@ -44,9 +46,7 @@ async function loginOf(host: string, flags: LoginFlags): Promise<Login> {
   if (username === "") throw usage("The user name is missing");
   const password = isTyped
     ? await ask("Password (not shown): ", "hidden")
-    : new TextDecoder()
-        .decode(await readContent("secret", LOGIN_PREFIX + host, "-"))
-        .replace(/\r?\n$/, "");
+    : passwordIn(decodeText(await readContent("secret", LOGIN_PREFIX + host, "-")), "-");
   if (password === "") throw usage("The password is empty");
   return { kind: "password", username, password };
 }

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
-import { decodeText } from "../../../compose/document/encoding.ts";
+import { decodeText } from "../../../lib/typed-text.ts";
 import { parseLogins } from "../../../state/ingress/logins.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
@@ -93,7 +93,7 @@ function unlessTooOld(error: unknown): undefined {
 
 /** Throws OrchError `invalid` if this content of a secret would close a route. */
 export async function checkLogins(name: string, bytes: Uint8Array, cluster: Reader): Promise<void> {
-  const logins = parseLogins(decodeText(bytes)?.text);
+  const logins = parseLogins(decodeText(bytes));
   if (!("message" in logins)) return;
   const { body } = await cluster.read({ kind: "guarded-by", secret: name });
   const [route] = z.array(z.string()).parse(body);

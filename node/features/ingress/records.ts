@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import { OrchError, orNull } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
+import { decodeText } from "../../../lib/typed-text.ts";
 import type { Failover, IngressSettings } from "../../../state/ingress/routes.ts";
 import { INGRESS_FAILOVER, INGRESS_PREFIX, INGRESS_SETTINGS } from "../../../state/names.ts";
 import { failoverSchema, ingressSettingsSchema } from "../../../state/schemas/ingress/ingress.ts";
@@ -82,7 +83,7 @@ export class IngressRecords {
   /** The content of a user's secret, or null if there is none. Throws OrchError `key-missing`. */
   secretText(name: string): string | null {
     const secret = this.#local.node.replica.state.secrets.get(name);
-    return secret ? new TextDecoder().decode(this.#vault.open(name, secret.data)) : null;
+    return secret ? decodeText(this.#vault.open(name, secret.data)) : null;
   }
 
   /** All records of a kind, by their ids. */

@@ -42,7 +42,9 @@ export function applyConfigPut(
   const version = current + 1;
   const message = `version ${version} was set`;
   const keepsOld = hasUser(tables, kind, name) || isInHistory(tables, kind, name);
-  putVersion(tables, kind, { name, job: null, data, version, labels }, keepsOld, change, message);
+  const isTextStrict = kind === "secret" && tables.cluster.featureLevel >= 5;
+  const content = { name, job: null, data, version, labels, ...(isTextStrict && { isTextStrict }) };
+  putVersion(tables, kind, content, keepsOld, change, message);
   return { kind: "done", changed: true, version };
 }
 
@@ -125,7 +127,7 @@ export function applyConfigRestore(
 export function putVersion(
   tables: Tables,
   kind: ConfigKind,
-  content: Pick<Config, "name" | "job" | "version" | "data"> & {
+  content: Pick<Config, "name" | "job" | "version" | "data" | "isTextStrict"> & {
     readonly labels?: Config["labels"] | undefined;
   },
   keepsOld: boolean,
@@ -143,6 +145,7 @@ export function putVersion(
     version,
     data,
     ...(labels === undefined ? {} : { labels }),
+    ...(content.isTextStrict && { isTextStrict: true }),
     ...(firstVersion === undefined ? {} : { firstVersion }),
     older:
       old === undefined || !keepsOld

@@ -1,5 +1,6 @@
 import { fault, OrchError } from "../../../../lib/errors.ts";
 import { plain } from "../../../../lib/plain.ts";
+import { HAS_STRAY, STRAY, STRAY_HINT } from "../../../../lib/typed-text.ts";
 import type { DnsSettings } from "../../../../state/ingress/routes.ts";
 
 /* The text that goes to lego, and the text that comes from it. */
@@ -28,14 +29,16 @@ export function variablesOf(text: string, help: string, dns: DnsSettings): Varia
   const hint = `Write NAME=VALUE on each line. For ${dns.provider}, the names are ${known.join(", ")}.`;
   const entries = text.split("\n").flatMap((line, index) => {
     if (/^\s*(?:#|$)/.test(line)) return [];
+    const where = `Line ${index + 1} of the secret "${dns.secret}"`;
+    if (line.includes(STRAY))
+      throw new OrchError(fault("invalid", `${where} ${HAS_STRAY}`, STRAY_HINT));
     const [, name = "", value = ""] = /^(?:export\s+)?(\w+)=([^\0]*)$/.exec(line.trim()) ?? [];
     const isOwn = name.startsWith(prefix) && !NAMES_A_FILE.test(name);
     if (isOwn || [...known, ...GENERAL].includes(name)) return [[name, unquoted(value)] as const];
     const what = NAMES_A_FILE.test(name)
       ? "names a file, but must have the value itself"
       : `sets no variable of the DNS provider ${dns.provider}`;
-    const message = `Line ${index + 1} of the secret "${dns.secret}" ${what}`;
-    throw new OrchError(fault("invalid", message, hint));
+    throw new OrchError(fault("invalid", `${where} ${what}`, hint));
   });
   return Object.fromEntries(entries);
 }

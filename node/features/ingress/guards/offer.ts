@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { decodeText } from "../../../../compose/document/encoding.ts";
 import { faultOf } from "../../../../lib/errors.ts";
 import { dataOf } from "../../../../state/apply/configs/pins.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
@@ -20,6 +19,7 @@ import { isGuarded, type Route } from "../../../../state/ingress/routes.ts";
 import type { DataOf } from "../../../../state/schemas/data-of.ts";
 import { routeSchema } from "../../../../state/schemas/ingress/ingress.ts";
 import { configKey } from "../../../../state/configs/config.ts";
+import { storedLogins } from "./stored-logins.ts";
 
 const idSchema = z.string().regex(/^[0-9a-f]{16}$/);
 
@@ -109,10 +109,11 @@ function readSecret(
   // `orch secret set` must lock a user out at once, and no rollback may let that user in again.
   const version = password.external ? (secret?.version ?? 0) : password.version;
   const data = secret === undefined ? null : dataOf(secret, version);
-  if (data === null) return { message: "does not exist", hint: "Set it, and run the job again." };
+  if (secret === undefined || data === null)
+    return { message: "does not exist", hint: "Set it, and run the job again." };
   let logins: ReturnType<typeof parseLogins>;
   try {
-    logins = parseLogins(decodeText(open(key, data))?.text);
+    logins = parseLogins(storedLogins(open(key, data), secret));
   } catch (error) {
     const { message, hint } = faultOf(error);
     return { message: `cannot be read: ${message}`, hint };
