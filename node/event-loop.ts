@@ -426,8 +426,7 @@ export class NodeLoop implements LocalNode, Inbox {
       isWanted: () => !this.#stopped && this.node.worker.wants(task),
       supply: this.#supplies?.supply,
     };
-    const mayDowngrade = step.kind === "create" && this.node.featureLevel < 3;
-    this.#steps.perform(mayDowngrade ? { ...step, mayDowngrade } : step, pulling, (outcome) =>
+    this.#steps.perform(step, pulling, (outcome) =>
       this.deliver({ kind: "step-done", task, step: step.kind, outcome }),
     );
   }

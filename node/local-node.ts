@@ -34,9 +34,7 @@ export async function readJob(
 ): Promise<{ readonly spec: JobSpec } | undefined> {
   if (local.node.holdsLog) return local.node.replica.state.jobs.get(job);
   const query: Query =
-    near !== undefined && local.node.featureLevel >= 3
-      ? { kind: "present-spec", job, near }
-      : { kind: "job-spec", job };
+    near !== undefined ? { kind: "present-spec", job, near } : { kind: "job-spec", job };
   const response = await local.request({ kind: "read", query, stale: false }, timeoutMs);
   if (response.kind !== "ok") return undefined;
   const { spec } = z.object({ spec: jobPartSchema.optional() }).parse(response.body);

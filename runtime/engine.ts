@@ -34,8 +34,6 @@ export type EngineStep =
       readonly pulling?: PullContext;
       /** The event loop adds this if the container has an address in the overlay. */
       readonly attachment?: Attachment | undefined;
-      /** Set below feature level 3. A release finds the environments of hooks only in labels. */
-      readonly mayDowngrade?: true;
     }
   /**
    * Starts the container. It may have run and exited before. With `isOnce`, such a container stays

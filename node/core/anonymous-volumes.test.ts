@@ -2,9 +2,10 @@ import { expect, test } from "vitest";
 import { jobSchema } from "../../contract/jobs.ts";
 import { present } from "../../lib/assert.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
-import { type Machine, NodeWorld } from "../../test/fixtures/node-world.ts";
-import { Scene } from "../../test/fixtures/scenes.ts";
+import { serviceSpec } from "../../test/fixtures/cluster.ts";
+import { DataScene } from "../../test/fixtures/data-scenes.ts";
+import type { Machine } from "../../test/fixtures/node-world.ts";
+import type { Scene } from "../../test/fixtures/scenes.ts";
 
 const NAME = "j.redis:anonymous";
 const COPIES = { protection: [{ target: null, copies: 1 }] };
@@ -31,7 +32,7 @@ function begin(changes: Partial<ServiceSpec> = {}): {
   home: Machine;
   other: Machine;
 } {
-  const scene = new Scene("bc");
+  const scene = new DataScene();
   expect(scene.deploy(redis(changes))).toBe("succeeded");
   const workers = [...scene.world.machines.values()].filter((each) => each !== scene.a);
   const find = (count: number): Machine =>
@@ -184,24 +185,4 @@ test("the first deploy ends with a warning, and the answer to it restarts nothin
   );
   expect(warnings(scene)).toEqual(["no-recovery"]);
   expect(scene.tasks).toHaveLength(1);
-});
-
-test("a running task gets its record when the upgrade of its cluster is finalized", () => {
-  const { world, a } = NodeWorld.founded(2);
-  const b = world.join("b", a, { mayVote: false });
-  a.write(jobPut("j", redis()), "put");
-  world.pass(10_000);
-  const { state } = a.node.replica;
-  expect(state.tasksOfJob("j").map((task) => [task.state, task.anonymous])).toEqual([
-    ["running", undefined],
-  ]);
-  for (const machine of [a, b]) {
-    machine.facts = { ...machine.facts, featureLevel: 3 };
-    machine.start();
-    machine.runEngine();
-  }
-  world.pass(15_000);
-  a.request({ kind: "finalize" });
-  world.pass(5_000);
-  expect([...a.node.replica.state.volumes.values()]).toMatchObject([{ name: NAME, node: b.id }]);
 });

@@ -119,7 +119,7 @@ describe("the nodes that may send", () => {
 
 describe("a confined worker", () => {
   it("may only speak for itself, however long the receiver is without a manager", () => {
-    const { world, a } = NodeWorld.founded(3);
+    const { world, a } = NodeWorld.founded();
     const [receiver, worker] = [world.join("b", a), world.join("c", a)];
     a.write({ kind: "node-role", node: worker.id, role: "worker" }, "demote");
     world.until(

@@ -33,14 +33,14 @@ function finish(scene: Scene, { id }: Task): void {
   }
 }
 
-function importing(scene = new Scene("", false, 4), changes: Partial<ServiceSpec> = {}): Scene {
+function importing(scene = new Scene(), changes: Partial<ServiceSpec> = {}): Scene {
   scene.write(jobPut("j", db("fail", changes)));
   scene.world.pass(20_000);
   return scene;
 }
 
-test.for([3, 4])("a deployment at level %i waits for an import, and says why", (level) => {
-  const scene = importing(new Scene("", false, level));
+test("a deployment waits for an import, and says why", () => {
+  const scene = importing();
   const starting = scene.conditions().find(({ code }) => code === "starting");
   expect(starting?.cause).toContain("it fails in memory");
   finish(scene, live(scene));
@@ -66,7 +66,7 @@ test("a longer deadline reaches the import that is under way", () => {
 });
 
 function converting(replicas = 1): Scene {
-  const [scene, keys] = [new Scene("b", false, 4), { replicas, update: { parallelism: 2 } }];
+  const [scene, keys] = [new Scene("b"), { replicas, update: { parallelism: 2 } }];
   expect(scene.deploy(db("pass", keys))).toBe("succeeded");
   return importing(scene, keys);
 }
@@ -113,7 +113,7 @@ test("a user's rollback does not wait", () => {
 });
 
 test("a reboot waits for an import", () => {
-  const scene = new Scene("", false, 4);
+  const scene = new Scene();
   const power = new Power(importing(scene));
   scene.write({ kind: "nodes-reboot", nodes: [idOf("a")], limitMs: 60_000, isForced: true });
   scene.world.pass(5_000);
@@ -128,7 +128,7 @@ function preparing(
   partition: ServiceSpec["partition"],
   progressDeadlineMs = 600_000,
 ): Scene {
-  const [scene, keys] = [new Scene("b", false, 4), { partition, progressDeadlineMs }];
+  const [scene, keys] = [new Scene("b"), { partition, progressDeadlineMs }];
   scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
   if (isUpdate) scene.deploy(db("pass", keys));
   return importing(scene, keys);
@@ -216,7 +216,7 @@ test("an update waits for the node of its first trial, but not for a removed one
 });
 
 test("the warning follows a shared volume to another node, and ends with that task", () => {
-  const [scene, keys] = [new Scene("b", false, 4), { volumes: [{ ...VOLUME, shared: true }] }];
+  const [scene, keys] = [new Scene("b"), { volumes: [{ ...VOLUME, shared: true }] }];
   const power = new Power(scene);
   const setA = (availability: "active" | "cordoned") =>
     scene.write({ kind: "node-availability", node: idOf("a"), availability });
@@ -270,7 +270,7 @@ describe("a new task that fails by itself and then runs", () => {
     ["without a health check", { health: null }, ["start-repeated"]],
     ["but only with data", { volumes: [] }, []],
   ] as const)("is named for an hour, %s", ([, keys, named]) => {
-    const scene = new Scene("", false, 4);
+    const scene = new Scene();
     const codes = () => scene.conditions().flatMap(({ task, code }) => (task ? code : []));
     scene.write(jobPut("j", db("pass", keys)));
     crash(scene);
@@ -306,7 +306,7 @@ describe.for(["at-least-one", "at-most-one"] as const)("after a cut-off %s impor
     ["drops another volume", [VOLUME, LOGS], [VOLUME], ["start-cut-off"]],
     ["mounts the volume elsewhere", [VOLUME], [{ ...VOLUME, target: "/db" }], ["start-cut-off"]],
   ] as const)("a deployment that %s is judged by its data", ([, before, after, problems]) => {
-    const scene = new Scene("b", false, 4);
+    const scene = new Scene("b");
     scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
     const power = new Power(
       importing(scene, { partition, volumes: before, progressDeadlineMs: 600_000 }),
@@ -323,7 +323,7 @@ describe.for(["at-least-one", "at-most-one"] as const)("after a cut-off %s impor
 
 /** Two replicas with their own data, on `b` and `c`. */
 function replicated(isUpdate: boolean, changes: Partial<ServiceSpec> = {}): Scene {
-  const scene = new Scene("bc", false, 4);
+  const scene = new Scene("bc");
   const keys = { replicas: 2, progressDeadlineMs: 600_000, ...changes };
   scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
   if (isUpdate) scene.deploy(db("pass", keys));

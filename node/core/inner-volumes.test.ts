@@ -24,19 +24,15 @@ test.each<[string, readonly Setting[], Partial<Setting>]>([
   });
 });
 
-test("an image's volume inside a mount gets its copies once the upgrade is finalized", () => {
+test("an image's volume inside a mount gets the mount's copies", () => {
   const service = db({ protection: [COPIES] });
   const cluster = new DataCluster(service);
   const { state } = cluster;
   cluster.report(cluster.task("j", "db", 1), "running", { anonymous: ["/db/data"] });
-  const copied = (): readonly string[] => cluster.last.volumes.map(({ name }) => name);
-  const warned = (): unknown =>
-    dataWarnings(state, { name: "j", services: [service] }).dataWarnings;
   cluster.wait(3_600_000);
-  expect([copied(), warned()]).toMatchObject([["j_db"], [{ code: "anonymous-data" }]]);
+  expect(cluster.last.volumes.map(({ name }) => name)).toEqual(["j.db:anonymous", "j_db"]);
+  expect(dataWarnings(state, { name: "j", services: [service] })).toEqual({});
   const clock = new Clock(cluster.now + state.dateOffsetMs);
   const job = present(state.jobs.get("j"), "the job runs");
   expect(volumeDrafts(volumeFacts(state, job, cluster.now, clock), clock)).toEqual([]);
-  cluster.wait(60_000);
-  expect([copied(), warned()]).toEqual([["j.db:anonymous", "j_db"], undefined]);
 });

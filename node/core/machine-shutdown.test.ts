@@ -4,7 +4,6 @@ import { HANDOVER_MS } from "../../state/tasks/maintenance.ts";
 import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { database } from "../../test/fixtures/data-scenes.ts";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
-import { NodeWorld } from "../../test/fixtures/node-world.ts";
 import { Power } from "../../test/fixtures/reboot-scenes.ts";
 import { members, ReplicaScene } from "../../test/fixtures/replica-scenes.ts";
 import { NEVER, Scene } from "../../test/fixtures/scenes.ts";
@@ -141,19 +140,6 @@ test("a single machine stops its tasks at once, and starts the same ones after i
   scene.world.pass(30_000);
   expect(containersOn(power, "a")).toEqual(["web", "web"]);
   expect(scene.tasks.map(({ moving }) => moving)).toEqual([undefined, undefined]);
-});
-
-test("below feature level 3, a manager keeps its new facts out of the log, and stops its tasks", () => {
-  const { world, a } = NodeWorld.founded(2);
-  a.deliver({ kind: "new-facts", facts: { bootId: "first" } });
-  a.write(jobPut("j", serviceSpec("web")), "put");
-  const states = () => Array.from(a.machine.containers.values(), ({ status }) => status.state);
-  world.until("the task runs", () => states().includes("running"));
-  a.deliver({ kind: "new-facts", facts: { isShuttingDown: true } });
-  world.pass(1_000);
-  expect([a.node.hasStoppedTasks, states()]).toEqual([true, ["exited"]]);
-  const record = a.node.replica.state.nodes.get(a.id);
-  expect([record?.bootId, record?.shutdown]).toEqual([undefined, undefined]);
 });
 
 const RECOVER = { copies: 1, recover: { afterMs: 10_000, maxAgeMs: 3_600_000 } };

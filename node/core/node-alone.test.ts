@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { jobPut, serviceSpec, USAGE } from "../../test/fixtures/cluster.ts";
 import { type Machine, NodeWorld } from "../../test/fixtures/node-world.ts";
 import type { Query } from "./request.ts";
@@ -114,19 +115,19 @@ it("shows the status of a node as unknown if it has no connection to it and does
 
 it("a node without the log ends with the reason if it is too old for its cluster", () => {
   const world = new NodeWorld();
-  const a = world.init("a", { featureLevel: 2 });
+  const a = world.init("a");
   world.until("a manager", () => a.node.isManager);
-  const b = world.join("b", a, { featureLevel: 2, mayVote: false });
+  const b = world.join("b", a, { mayVote: false });
   world.until("a session", () => b.node.manager === a.id);
   world.pass(1_000);
   expect(b.others.filter(({ kind }) => kind === "stop")).toEqual([]);
   // The operator installs an older version of orch.
-  b.facts = { ...b.facts, featureLevel: 1 };
+  b.facts = { ...b.facts, featureLevel: FEATURE_LEVEL - 1 };
   b.start();
   b.runEngine();
   world.pass(2_000);
   expect(b.others.filter(({ kind }) => kind === "stop")).toMatchObject([
-    { fault: { code: "too-old", details: { level: 2 } } },
+    { fault: { code: "too-old", details: { level: FEATURE_LEVEL } } },
   ]);
 });
 

@@ -130,6 +130,7 @@ describe("a single node", () => {
     world.pass(3000);
     const before = [...a.machine.containers.values()].map(({ run }) => run);
     const hash = a.node.replica.state.hash();
+    const events = a.node.eventsSince(0);
     a.start();
     a.runEngine();
     world.settle();
@@ -138,7 +139,8 @@ describe("a single node", () => {
     world.pass(3000);
     expect([...a.machine.containers.values()].map(({ run }) => run)).toEqual(before);
     expect(a.node.replica.state.hash()).toBe(hash);
-    expect(a.node.eventsSince(0).filter(({ type }) => type === "job")).toHaveLength(1);
+    expect(events).toContainEqual(expect.objectContaining({ type: "job" }));
+    expect(a.node.eventsSince(0)).toEqual(events);
   });
 
   it("gossips digests with rising counts", () => {

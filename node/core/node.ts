@@ -165,7 +165,6 @@ export class Node {
     const context = {
       subjects: () => this.#memberList.neighbours.subjects,
       isLost: (peer: NodeId) => this.#detector.lost.has(peer),
-      featureLevel: () => this.featureLevel,
       send: (to: NodeId, message: NodeMessage) => this.#sendMeasured(to, message),
     };
     return new Vitals(context, this.#now);
@@ -249,7 +248,7 @@ export class Node {
     return this.#leader() ?? this.#session.manager;
   }
 
-  /** The cluster's feature level is at least this. */
+  /** The level of what this node may send. It is never below `OLDEST_SHARED_LEVEL`. */
   get featureLevel(): number {
     return Math.max(this.#replica.state.featureLevel, this.#session.featureLevel);
   }
@@ -431,9 +430,8 @@ export class Node {
     this.#memberSync.tick(this.#session.manager !== null, this.#now);
     this.#fetchMembers();
     this.#audit.tick(this.holdsLog ? this.manager : null, this.#now);
-    const silentMs = this.featureLevel < 3 ? null : this.#session.silentMs(this.#now);
     if (this.#setup.facts.isShuttingDown === true)
-      this.#machine.tick(this.#worker, silentMs, this.#now);
+      this.#machine.tick(this.#worker, this.#session.silentMs(this.#now), this.#now);
     this.#shutdown.tick(this.#worker.isIdle, this.#replica.diskHungMs, this.#now);
   }
 
@@ -529,7 +527,7 @@ export class Node {
         this.#audit.heard(from, message, this.manager);
         return;
       case "edition-request": {
-        const reply = this.featureLevel < 3 ? null : this.#editions.reply(from, message, this.#now);
+        const reply = this.#editions.reply(from, message, this.#now);
         if (reply !== null) this.#send(from, reply);
         return;
       }
@@ -579,7 +577,6 @@ export class Node {
         );
         this.#machine.ordered(update, this.#setup.facts.bootId, this.#now);
         const { full, tasks } = update;
-        this.#worker.featureLevel = update.featureLevel;
         if (tasks !== undefined)
           this.#workerOutputs.perform(this.#worker.assign({ full, ...tasks }, this.#now));
         return;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { encodeChange, type ConfChangeSingle } from "../../consensus/membership.ts";
 import type { Entry } from "../../consensus/message.ts";
 import { Raft } from "../../consensus/raft.ts";
@@ -22,7 +23,7 @@ class Log {
       kind: "cluster-init",
       clusterId: "old",
       joinSecret: "old-secret",
-      featureLevel: 1,
+      featureLevel: FEATURE_LEVEL,
     });
     for (const name of ["a", "b", "c"]) {
       this.command({

@@ -16,8 +16,8 @@ interface Cast {
   readonly worker: Machine;
 }
 
-function cast(featureLevel = 1): Cast {
-  const { world, a: manager } = NodeWorld.founded(featureLevel);
+function cast(): Cast {
+  const { world, a: manager } = NodeWorld.founded();
   const voter = world.join("b", manager);
   world.join("c", manager);
   world.until("three voters", () => manager.node.local().voters.length === 3);
@@ -41,13 +41,13 @@ function isMember(manager: Machine, { id }: Machine): boolean {
   return manager.node.replica.state.nodes.has(id);
 }
 
-it.each([1, 2, 3, 4])("a removal by force replaces tasks without restarts at level %i", (level) => {
-  const { world, manager, voter } = cast(level);
+it("a removal by force replaces tasks without restarts", () => {
+  const { world, manager, voter } = cast();
   const restart = { ...serviceSpec("s").restart, condition: "none" } as const;
   manager.write(jobPut("j", serviceSpec("s", { replicas: 5, restart })), "job");
   world.pass(5_000);
   const { state } = manager.node.replica;
-  expect([state.featureLevel, state.tasksOfNode(voter.id).length]).toEqual([level, 1]);
+  expect(state.tasksOfNode(voter.id)).toHaveLength(1);
   manager.write({ kind: "node-remove", node: voter.id, force: true }, "rm");
   world.pass(SOON_MS);
   expect(isMember(manager, voter)).toBe(false);

@@ -1,6 +1,5 @@
 import { Session } from "node:inspector/promises";
 import { afterAll, expect, it } from "vitest";
-import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { Request } from "./request.ts";
 
 /*
@@ -22,9 +21,9 @@ await session.post("Profiler.startPreciseCoverage", { callCount: true, detailed:
 const { NodeWorld } = await import("../../test/fixtures/node-world.ts");
 
 const world = new NodeWorld();
-const a = world.init("a", { featureLevel: FEATURE_LEVEL });
+const a = world.init("a");
 world.until("a manager", () => a.node.isManager);
-for (const name of ["b", "c"]) world.join(name, a, { featureLevel: FEATURE_LEVEL });
+for (const name of ["b", "c"]) world.join(name, a);
 world.until("three voters", () => a.node.replica.membership.voters.length === 3);
 world.pass(2_000);
 let lastId = 0;

@@ -78,7 +78,7 @@ test("a recovery refuses a worker's disk, and ends a demotion that has only begu
   expect(surveyRecovery(scene.machine("b").image, new ClusterState())).toMatchObject({
     message: expect.stringContaining("is a worker"),
   });
-  const cluster = clusterAt(3);
+  const cluster = clusterAt();
   const node = idOf("a");
   cluster.apply({ kind: "node-role", node, role: "worker" });
   expect(cluster.state.nodes.get(node)?.role).toBe("demoting");

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { LEASE_MS } from "../../state/nodes/lease.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
@@ -63,7 +64,7 @@ class Worker {
   accept(session: number, seq: number, full: boolean): AssignmentUpdate | null {
     const set: AssignmentUpdate = {
       kind: "session-update",
-      featureLevel: 1,
+      featureLevel: FEATURE_LEVEL,
       session,
       seq,
       full,

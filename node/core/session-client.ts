@@ -1,10 +1,11 @@
-import { type DataOrder, type DataReport, LINEAGE_LEVEL } from "../../state/data/records.ts";
+import type { DataOrder, DataReport } from "../../state/data/records.ts";
 import type { Watch } from "../../state/data/watches.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
-import { LEASE_MS, RESTART_LEASE_LEVEL, RESTART_LEASE_MS } from "../../state/nodes/lease.ts";
+import { LEASE_MS, RESTART_LEASE_MS } from "../../state/nodes/lease.ts";
 import { same } from "../../state/equal.ts";
+import { OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { newerPart } from "../../state/schemas/levels.ts";
 import { nodeFactsSchema } from "../../state/schemas/nodes/node.ts";
@@ -58,7 +59,7 @@ const OPENING = 0;
 export class SessionClient {
   readonly #context: SessionClientContext;
   #facts: NodeFacts;
-  #featureLevel = 1;
+  #featureLevel: number = OLDEST_SHARED_LEVEL;
   #keyOrders: KeyOrders | null = null;
   #session = 0;
   #state: "closed" | "opening" | "open" = "closed";
@@ -104,7 +105,7 @@ export class SessionClient {
     return this.#state === "open" ? this.#manager : null;
   }
 
-  /** The cluster's feature level, as far as a manager has told. */
+  /** The cluster's feature level as a manager has told it. Until then, the lowest that works. */
   get featureLevel(): number {
     return this.#featureLevel;
   }
@@ -200,7 +201,8 @@ export class SessionClient {
 
   /** A node without leased tasks asks too, because the leases of others may need its vote. */
   askRestartLease(): void {
-    this.#awaitsRestartLease = this.#featureLevel >= RESTART_LEASE_LEVEL;
+    // A process that has never heard from a manager would only delay its restart.
+    this.#awaitsRestartLease = this.#heardAtMs !== 0;
     if (this.#awaitsRestartLease) this.#beatAtMs = 0;
   }
 
@@ -311,15 +313,11 @@ export class SessionClient {
     this.#beatAtMs = 0;
     // The manager ignores reports about lost tasks, and may have reinstated them only now.
     for (const report of update.full ? this.#context.reports() : [])
-      if (report.isActive || (update.featureLevel >= 3 && report.healthy !== null))
-        this.#unsent.set(report.task, report);
+      if (report.isActive || report.healthy !== null) this.#unsent.set(report.task, report);
     if (update.featureLevel > this.#featureLevel) {
       // The next tick opens another session, with the facts that the lower level has left out.
       if (newerPart(nodeFactsSchema, this.#facts, this.#featureLevel) !== null)
         this.#state = "closed";
-      // Messages of the lower level have left out the anonymous volumes.
-      for (const report of this.#context.reports())
-        if (report.anonymous !== undefined) this.#unsent.set(report.task, report);
       this.#featureLevel = update.featureLevel;
     }
     return update;
@@ -362,9 +360,7 @@ export class SessionClient {
     full,
   }: Pick<AssignmentUpdate, "data" | "watches" | "full">): readonly Effect[] {
     // Until it hears otherwise, a new process keeps the watches of the last one.
-    const isNews =
-      this.#orders.length + this.#watches.size > 0 ||
-      (!this.#knowsOrders && this.#featureLevel >= LINEAGE_LEVEL);
+    const isNews = this.#orders.length + this.#watches.size > 0 || !this.#knowsOrders;
     if ((data ?? watches) === undefined && (!full || !isNews)) return [];
     this.#knowsOrders = true;
     this.#orders = data ?? (full ? [] : this.#orders);

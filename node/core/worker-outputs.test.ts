@@ -45,9 +45,9 @@ test("a new session reports no end that the worker could forget", () => {
   expect(task()?.state).toBe("stopped");
 });
 
-/** A worker at level 2 whose disk hangs from the moment at which it has created a container. */
+/** A worker whose disk hangs from the moment at which it has created a container. */
 function createdOnHungDisk(changes: Partial<ServiceSpec>) {
-  const { world, a: manager } = NodeWorld.founded(2);
+  const { world, a: manager } = NodeWorld.founded();
   const worker = world.join("b", manager, { mayVote: false });
   world.pass(1_000);
   worker.isSlow = true;

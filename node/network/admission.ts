@@ -85,11 +85,7 @@ export async function admit(
   const facts = { ...said, addresses: addresses.slice(0, MAX_ADDRESSES) };
   const proved = Buffer.from(joinSecret).toString("base64url");
   const plain = { kind: "node-admit", node: joiner, facts, joinSecret: proved } as const;
-  const command = {
-    ...plain,
-    ...(node.featureLevel >= 2 && { guessed }),
-    ...(role === "worker" && { role }),
-  };
+  const command = { ...plain, guessed, ...(role === "worker" && { role }) };
   const response = await request({ kind: "write", key: `join-${attempt}`, command }, ADMIT_MS);
   if (response.kind === "refused") throw new OrchError(response.fault);
   const members = node.memberList.members.filter(({ id }) => id !== joiner);

@@ -8,7 +8,7 @@ function receive(...messages: object[]): { read: unknown[]; sent: unknown[]; lin
   const [sent, lines]: [unknown[], string[]] = [[], []];
   const messenger = new Messenger({
     send: (to, frame) => sent.push([to, decodeMessage(frame)]),
-    featureLevel: () => 1,
+    featureLevel: () => FEATURE_LEVEL,
     self: "Node a (orch 0.2.0)",
     log: (line) => lines.push(line),
   });

@@ -376,14 +376,14 @@ export class DockerDriver implements Driver {
 
   async #make(
     spec: ContainerSpec & { readonly image: string },
-    { sources, attachment, mayDowngrade }: EngineStep & { kind: "create" },
+    { sources, attachment }: EngineStep & { kind: "create" },
     name: string,
   ): Promise<void> {
     await requirePlatform(this.#client, this.images, spec);
     const query = { name, ...platformOf(spec) };
     const joined = await withContainerIds(this.#client, this.#options, spec);
     const whole = await withImageVolumes(this.#client, { ...joined, image: spec.image });
-    const options = createOptions(whole, this.#options, sources, mayDowngrade);
+    const options = createOptions(whole, this.#options, sources);
     await this.#hooks.prepare(spec, options.Labels);
     const finish = await this.#settings.finisher(spec, attachment);
     const id = await this.#checks.create(options, (body) =>

@@ -352,19 +352,6 @@ test("hooks run in order, and pre_stop also after a restart of the node", async 
   await again.driver.close();
 });
 
-test("a container of a release has the environments of its hooks in its labels", async () => {
-  const preStop = [{ command: ["sh", "-c", "echo $A >/proc/1/fd/1"], environment: { A: "old" } }];
-  const web = serving("shop.web", { options: { networkMode: "none", preStop } });
-  await one.does({ kind: "create", spec: web, mayDowngrade: true });
-  await one.does({ kind: "start", task: web.task });
-  rmSync(join(folder, "node-one/runtime/hooks", `${web.task}.json`));
-  const again = benchOf("node-one");
-  await again.statuses();
-  await again.does({ kind: "stop", task: web.task, graceMs: 5_000 });
-  expect((await again.firstLine(web.task)).text).toBe("old");
-  await again.driver.close();
-});
-
 test("a failed post_start ends the container, and hooks that hang do not prevent a stop", async () => {
   const postStart = [{ command: ["sh", "-c", "echo no way; exit 3"] }];
   const failing = serving("shop.a", { options: { networkMode: "none", postStart } });

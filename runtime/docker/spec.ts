@@ -70,19 +70,21 @@ export function otherContainer({ Labels, State }: ListedContainer, self: Owner):
   };
 }
 
+/** The environments of hooks stay out of the labels, which `docker ps` shows. */
+function hookLabel(hooks: readonly Hook[] = []): string {
+  return JSON.stringify(hooks.map(({ environment: _hidden, ...rest }) => rest));
+}
+
 /**
  * Returns the options with which the Engine API creates the container of a task. `sources`: where
- * the machine has each of the spec's files. `mayDowngrade`: see `EngineStep`.
+ * the machine has each of the spec's files.
  */
 export function createOptions(
   spec: ContainerSpec & { readonly image: string },
   owner: Owner,
   sources: readonly string[] = [],
-  mayDowngrade: boolean = false,
 ): ContainerCreateOptions {
   const { entrypoint, command, workingDir } = spec;
-  const hookLabel = (hooks: readonly Hook[] = []): string =>
-    JSON.stringify(mayDowngrade ? hooks : hooks.map(({ environment: _hidden, ...rest }) => rest));
   const options: ContainerCreateOptions = {
     Image: spec.image,
     Env: Object.entries(spec.environment).map(([key, value]) => `${key}=${value}`),

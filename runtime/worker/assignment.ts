@@ -18,7 +18,6 @@ import { confinementOf } from "../../state/jobs/home.ts";
 import { ownerOf } from "../../state/services/owner.ts";
 import { settingOf } from "../../state/data/protection.ts";
 import { isOutdated } from "../../state/jobs/rollout.ts";
-import { FIRST_START_LEVEL } from "../../state/jobs/first-start.ts";
 
 /**
  * Whether the worker needs the assignment of this task. It also needs those of ended tasks, because
@@ -124,7 +123,6 @@ function usedAnonymous(
 
 /** A service can get another deadline without new tasks. */
 function deadlineOf(task: Task, state: Known): Pick<Assignment, "progressDeadlineMs"> {
-  if (state.featureLevel < FIRST_START_LEVEL) return {};
   const job = state.jobs.get(task.job);
   const isCurrent = job !== undefined && !isOutdated(job, task);
   const service = isCurrent
@@ -136,14 +134,14 @@ function deadlineOf(task: Task, state: Known): Pick<Assignment, "progressDeadlin
 
 /** A task on trial is probed until it has passed, and the task that it replaces once. */
 function probeOf(task: Task, state: Known): Pick<Assignment, "probe"> {
-  if (state.featureLevel < 2 || isTerminal(task.state) || task.isCheck) return {};
+  if (isTerminal(task.state) || task.isCheck) return {};
   if (task.trial !== undefined) return { probe: "often" };
   const hasSuccessor =
     task.currentIndex !== undefined &&
     state.tasksOfSlot(task.job, task.service, task.slot).some(isSuccessor);
   if (task.hasTurn === true || hasSuccessor) return { probe: "once" };
   // A deployment waits until a new replica has opened the published ports of the others.
-  return state.featureLevel >= 3 && task.ports.length > 0 ? { probe: "young" } : {};
+  return task.ports.length > 0 ? { probe: "young" } : {};
 }
 
 /** A process cannot use the name server, so it finds `db` through DB_HOST and DB_PORT. */

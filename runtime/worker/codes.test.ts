@@ -35,7 +35,7 @@ const CAUSES: Record<
 };
 
 describe.each(Object.entries(CAUSES))("the code %s", (code, cause) => {
-  test("is reported, and follows from the message alone before level 3", () => {
+  test("is reported, and follows from the message alone in old records", () => {
     const bench = new WorkerBench();
     cause(bench);
     expect(reportCode({ ...bench.report, message: "other words" })).toBe(code);
@@ -57,17 +57,13 @@ test("a program's output that looks like an old message gets no code", () => {
   expect([bench.report.message, reportCode(bench.report)]).toEqual(["pulls 3 feeds", null]);
 });
 
-test.each([
-  [2, undefined],
-  [3, "restarted"],
-])("at level %i the disk has the code %s, and a new process knows the failure", (level, saved) => {
+test("the disk has the code, and a new process knows the failure", () => {
   const bench = new WorkerBench();
-  bench.worker.featureLevel = level;
   CAUSES.restarted(bench);
-  expect(bench.memory?.reports.map(({ code }) => code)).toEqual([saved]);
+  expect(bench.memory?.reports.map(({ code }) => code)).toEqual(["restarted"]);
   const { message, startedAtMs } = bench.report;
   expect(reportCode(bench.reborn().report)).toBeNull();
   bench.list(status("running", { startedAtMs, health: "healthy" }));
   expect(bench.report).toMatchObject({ code: "restarted", message });
-  expect(bench.memory?.reports.map(({ code }) => code)).toEqual([saved]);
+  expect(bench.memory?.reports.map(({ code }) => code)).toEqual(["restarted"]);
 });

@@ -94,16 +94,11 @@ test("the end of a lease does not wait, and warns", () => {
   expect(bench.ended("stop").report.message).toContain("may be incomplete");
 });
 
-function atLevel4(bench: WorkerBench): WorkerBench {
-  bench.worker.featureLevel = 4;
-  return bench;
-}
-
 test.for<[string, (bench: WorkerBench) => WorkerBench]>([
   ["returns after the stop", (bench) => bench.after(10_000).exits(137).ended("stop")],
   ["returns during the stop", (bench) => bench.after(10_000).granted(10_000).ended("stop")],
   [
-    "ends before a new process knows the feature level",
+    "ends before a new process has heard of the manager",
     (bench) => bench.reborn().list(status("running", FAILS)).ended("stop"),
   ],
   [
@@ -111,9 +106,9 @@ test.for<[string, (bench: WorkerBench) => WorkerBench]>([
     (bench) => bench.reborn().list(status("exited", { startedAtMs: T0, exitCode: 137 })),
   ],
 ])("the manager learns of a cut-off start if the lease %s", ([, lapse]) => {
-  const bench = atLevel4(new WorkerBench()).granted(10_000);
+  const bench = new WorkerBench().granted(10_000);
   bench.running({ ...WITH_DATA, leased: true }).seen("running", FAILS);
-  expect(atLevel4(lapse(bench)).granted(10_000).report.wasCutOff).toBe(true);
+  expect(lapse(bench).granted(10_000).report.wasCutOff).toBe(true);
 });
 
 const ENDED = { startedAtMs: T0, exitCode: 137 } as const;
@@ -133,21 +128,11 @@ describe.each<[string, (bench: WorkerBench) => WorkerBench]>([
 ])("a run that ends by %s", (_, end) => {
   test.for(["starting", "unhealthy"] as const)("is cut off while it is %s", (health) => {
     const bench = begun();
-    atLevel4(bench).seen("running", { ...FAILS, health });
-    bench.worker.featureLevel = 0;
+    bench.seen("running", { ...FAILS, health });
     end(bench).after(60_000);
     // The next run may pass before the node has heard of the manager.
     bench.seen("running", { ...PASSES, startedAtMs: bench.now });
-    expect(bench.report.wasCutOff).toBeUndefined();
-    expect(atLevel4(bench).after(1).report.wasCutOff).toBe(true);
-  });
-
-  test("warns only in its message at level 3, and not again at level 4", () => {
-    const bench = begun();
-    bench.worker.featureLevel = 3;
-    end(bench.seen("running", FAILS)).worker.featureLevel = 3;
-    expect(bench.after(1).report.message).toContain("may be incomplete");
-    expect(atLevel4(bench).after(1).report.wasCutOff).toBeUndefined();
+    expect(bench.report.wasCutOff).toBe(true);
   });
 
   test("is not cut off after a passed check, or without data", () => {
@@ -155,17 +140,16 @@ describe.each<[string, (bench: WorkerBench) => WorkerBench]>([
       begun().seen("running", PASSES),
       new WorkerBench().running().seen("running", FAILS),
     ];
-    for (const bench of benches)
-      expect(atLevel4(end(bench)).after(1).report.wasCutOff).toBeUndefined();
+    for (const bench of benches) expect(end(bench).after(1).report.wasCutOff).toBeUndefined();
   });
 });
 
 test("a program that ends by itself, as when its database is not up yet, is not cut off", () => {
-  expect(atLevel4(begun()).seen("running", FAILS).exits(1).report.wasCutOff).toBeUndefined();
+  expect(begun().seen("running", FAILS).exits(1).report.wasCutOff).toBeUndefined();
 });
 
 test("an import is cut off although earlier runs have ended by themselves", () => {
-  const bench = atLevel4(begun());
+  const bench = begun();
   const start = () => bench.seen("running", { health: "starting", startedAtMs: bench.now });
   start().exits(1).restarted();
   start().seen("exited", { startedAtMs: bench.now, isInterrupted: true });
@@ -173,7 +157,7 @@ test("an import is cut off although earlier runs have ended by themselves", () =
 });
 
 test("two restarts of the engine in a row raise no doubt about data that has worked", () => {
-  const bench = atLevel4(begun()).seen("running", PASSES).after(60_000).exits(137).restarted();
+  const bench = begun().seen("running", PASSES).after(60_000).exits(137).restarted();
   bench.seen("running", { health: "starting", startedAtMs: bench.now });
   bench.seen("exited", { startedAtMs: bench.now, isInterrupted: true });
   expect(bench.report.wasCutOff).toBeUndefined();

@@ -1,7 +1,7 @@
 import { spanInWords } from "../../lib/data-words.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { writesData } from "../../state/jobs/update-order.ts";
-import { FIRST_START_LEVEL, KILL_EXIT_CODES, patienceMs } from "../../state/jobs/first-start.ts";
+import { KILL_EXIT_CODES, patienceMs } from "../../state/jobs/first-start.ts";
 import { fail } from "./health.ts";
 import type { EndedAttempt } from "./restart.ts";
 import { goalOf, updateReport, withWarning, type WorkerTask } from "./task.ts";
@@ -61,10 +61,8 @@ function wasKilled({ isInterrupted, isUnobserved, code, exitCode }: EndedAttempt
 }
 
 /** Tells the manager of a stop that it has not ordered. The task may run again by now. */
-export function reportCutOff(task: WorkerTask, featureLevel: number): void {
-  // A new process learns the level from the manager.
-  if (featureLevel === 0) return;
-  if (task.owesCutOff && featureLevel >= FIRST_START_LEVEL) updateReport(task, { wasCutOff: true });
+export function reportCutOff(task: WorkerTask): void {
+  if (task.owesCutOff) updateReport(task, { wasCutOff: true });
   task.owesCutOff = false;
 }
 

@@ -466,5 +466,5 @@ test("after any sequence of faults, states only move forward and everything that
 
 /** Each process begins with a whole checkpoint, and goes on with changes. */
 function newWorker(memory: WorkerCheckpoint | null): Worker {
-  return Object.assign(new Worker({ memory, leaseUntilMs: 0 }), { featureLevel: 3 });
+  return new Worker({ memory, leaseUntilMs: 0 });
 }

@@ -164,7 +164,7 @@ export interface WorkerTask {
   slowStart: { readonly output: string; readonly sinceMs: Millis } | null;
   /** Whether the last stop has interrupted a first start. */
   isCutOff: boolean;
-  /** Whether the report still lacks `wasCutOff`, which must wait for the feature level. */
+  /** Whether the report still lacks `wasCutOff`, which follows the report of the stop. */
   owesCutOff: boolean;
   /** Whether this process has seen each earlier run end before a passed check. */
   hasNeverPassed: boolean;
@@ -320,7 +320,7 @@ function firstReport(id: TaskId): TaskReport {
   };
 }
 
-/** Before feature level 3, the disk has no codes. */
+/** A checkpoint of a release before 0.2.0+7ce84b8 has no codes. */
 function withCode(report: TaskReport, assignment: Assignment | null): TaskReport {
   if (report.message === "") return report;
   return { ...report, code: reportCode({ ...assignment?.container, ...report }) ?? "other" };

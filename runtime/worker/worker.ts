@@ -89,9 +89,6 @@ export class Worker {
   readonly #unsaved = new Set<TaskId>();
   /** The last checkpoint, and how many more changes may follow before the next whole one. */
   #saved: { readonly checkpoint: WorkerCheckpoint; readonly changesLeft: number } | null = null;
-  /** As the manager last said. Before level 2, a disk must get whole checkpoints. */
-  featureLevel = 0;
-  readonly #hasLoadedCodes: boolean;
   readonly #lease: WorkerLease;
 
   /**
@@ -107,7 +104,6 @@ export class Worker {
     for (const { task, untilMs } of options.restartLeases ?? [])
       this.#lease.extend([task], untilMs);
     const reports = new Map(options.memory?.reports.map((report) => [report.task, report]));
-    this.#hasLoadedCodes = [...reports.values()].some(({ code }) => code !== undefined);
     for (const assignment of options.memory?.assignments ?? []) {
       const remembered = reports.get(assignment.task) ?? null;
       this.#add(newTask(assignment.task, assignment, remembered));
@@ -416,7 +412,7 @@ export class Worker {
     let wakeAtMs = this.#lease.endsAtMs(active);
     for (const task of this.#listed ? active : []) {
       wakeAtMs = earlier(wakeAtMs, judgeStart(task, now));
-      reportCutOff(task, this.featureLevel);
+      reportCutOff(task);
       if ((probeAtMs(task) ?? Infinity) <= now) steps.push(beginProbe(task, now));
       steps.push(...beginTest(task, now));
       wakeAtMs = earlier(earlier(wakeAtMs, probeAtMs(task)), testAtMs(task, now));
@@ -486,14 +482,12 @@ export class Worker {
     const ending = this.#activeTasks()
       .filter(({ leased, assignment }) => leased && assignment === null)
       .map(({ id, graceMs }) => ({ task: id, graceMs }));
-    const saved = this.featureLevel >= 2 && this.#saved?.changesLeft !== 0 ? this.#saved : null;
+    const saved = this.#saved?.changesLeft === 0 ? null : this.#saved;
     const tasks = saved === null ? [...this.#tasks.values()] : this.#tasks.inOrder(this.#unsaved);
     const assignments = tasks.flatMap(({ assignment }) => assignment ?? []);
     const reports = tasks.flatMap(({ assignment, report }) => (assignment === null ? [] : report));
     const removed = [...this.#unsaved].filter((id) => !this.#tasks.get(id)?.assignment);
-    // An older orch must be able to read the disk until the upgrade is finalized.
-    const savesCodes = this.featureLevel >= 3 || this.#hasLoadedCodes;
-    const part = { assignments, reports: savesCodes ? reports : reports.map(withoutCode), ending };
+    const part = { assignments, reports, ending };
     this.#unsaved.clear();
     this.#saved =
       saved === null

@@ -10,7 +10,6 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 import { mayStillServe } from "../../../state/jobs/job.ts";
-import { LATE_ROLLOUT_LEVEL } from "../../../state/jobs/old-tasks.ts";
 import type { Degradations } from "./degradations.ts";
 
 /** Decides which nodes are down and which are ready again. */
@@ -122,7 +121,7 @@ export class NodeLiveness implements ManagerPart {
     if (this.#inFlight.has(node)) return;
     const { state } = this.#context.replica;
     const unready = stillRunning.filter((id) => this.#sessions.isUnready(node, id, state));
-    const health = state.featureLevel >= LATE_ROLLOUT_LEVEL && unready.length > 0 && { unready };
+    const health = unready.length > 0 && { unready };
     const isSick = stillRunning.length > 0 && this.#degradations.looksSick(node, now);
     const doubt = isSick && ({ looksSick: true } as const);
     const outcome = this.#proposals.propose(

@@ -6,7 +6,7 @@ import { SESSION_BEAT_MS } from "../timing.ts";
 
 /** A worker that gets a new task after each `gapMs`, and misses the first `lost` updates. */
 function busyWorker(gapMs: number, lost: number) {
-  const { world, a: manager } = NodeWorld.founded(2);
+  const { world, a: manager } = NodeWorld.founded();
   const worker = world.join("b", manager, { mayVote: false });
   world.pass(3_000);
   const updates: { full: boolean }[] = [];

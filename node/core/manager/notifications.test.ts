@@ -17,8 +17,8 @@ const web = serviceSpec("web", { replicas: 3 });
 
 /** Whole nodes with the receiver `ops`. */
 class Heard extends DataScene {
-  constructor(workers = "bc", mayVote = false, level?: number) {
-    super(workers, mayVote, level);
+  constructor(workers = "bc", mayVote = false) {
+    super(workers, mayVote);
     this.add("ops");
   }
 
@@ -309,7 +309,7 @@ test("whatever dies and returns, a receiver's picture ends as the truth, with no
 
 test("a recovery that has lost writes sends their span and their place", () => {
   const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
-  const scene = new Heard("bc", false, 4);
+  const scene = new Heard();
   scene.startOnB(database({ copies: 1, recover }, { partition: "at-most-one" })).lose("b");
   const problems = scene.take(4 * MINUTE_MS).flatMap((each) => each.problems);
   expect(problems.filter(({ code }) => code === "writes-lost")).toMatchObject([

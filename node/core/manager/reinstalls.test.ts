@@ -17,12 +17,12 @@ interface Three {
 }
 
 /** Three voters. `a` manages, and `c` runs a task that may run nowhere else. */
-function three(featureLevel = 2): Three {
+function three(): Three {
   const world = new NodeWorld();
-  const a = world.init("a", { ...onMachine(1), featureLevel });
+  const a = world.init("a", onMachine(1));
   world.until("a manager", () => a.node.isManager);
-  world.join("b", a, { ...onMachine(2), featureLevel });
-  const c = world.join("c", a, { ...onMachine(3), featureLevel });
+  world.join("b", a, onMachine(2));
+  const c = world.join("c", a, onMachine(3));
   a.write(jobPut("shop", serviceSpec("web", pinnedTo("c"))), "job");
   world.until("three voters", () => a.node.replica.membership.voters.length === 3);
   world.until("the task runs", () => c.machine.containers.size === 1);
@@ -93,12 +93,6 @@ describe("a machine that joins with the name and address of a member", () => {
     expect(ask(cluster)).toBe("c-2");
   });
 
-  it("gets a number in a cluster that is not finalized", () => {
-    const cluster = three(1);
-    stop(cluster);
-    expect(ask(cluster, UNMARKED)).toBe("c-2");
-  });
-
   it("gets a number if nobody has said which of its addresses were guessed", () => {
     const cluster = three();
     stop(cluster);
@@ -121,7 +115,7 @@ it("a replaced node that returns with its disk ends as a removed one", () => {
 });
 
 it("a machine that joins as a worker takes the place of no node, not even of a worker", () => {
-  const cluster = three(3);
+  const cluster = three();
   cluster.a.write({ kind: "node-role", node: cluster.c.id, role: "worker" }, "demote");
   cluster.world.until("a worker", () => cluster.c.node.isWorker);
   stop(cluster);
@@ -129,7 +123,6 @@ it("a machine that joins as a worker takes the place of no node, not even of a w
   expect(
     ask(cluster, {
       ...UNMARKED,
-      facts: { ...FACTS, featureLevel: 3 },
       guessed: [],
       role: "worker",
       joinSecret,

@@ -6,8 +6,8 @@ import { Scene } from "../../../test/fixtures/scenes.ts";
 import { OVERLAY_ON } from "../../../test/fixtures/overlay-facts.ts";
 
 /** The only voter is `a`. An `at-most-one` task runs on `b`, and may be replaced on `a`. */
-function leased(level = 4): { scene: Scene; a: Machine; b: Machine } {
-  const scene = new Scene("b", false, level);
+function leased(): { scene: Scene; a: Machine; b: Machine } {
+  const scene = new Scene("b");
   scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
   expect(scene.deploy(serviceSpec("db", { partition: "at-most-one" }))).toBe("succeeded");
   scene.write({ kind: "node-availability", node: idOf("a"), availability: "active" });
@@ -71,11 +71,4 @@ test("a long lease ends on a node that is cut off", () => {
   expect(b.node.worker.running()).toBe(1);
   scene.world.pass(2_000);
   expect(b.node.worker.running()).toBe(0);
-});
-
-test("no lease is longer while an older node could become the manager", () => {
-  const { scene, b } = leased(3);
-  announce(b);
-  scene.world.pass(2_000);
-  expect(leaseEndMs(b)).toBeLessThanOrEqual(scene.world.now + 10_000);
 });

@@ -13,7 +13,6 @@ import { isWorker } from "../../../state/nodes/role.ts";
 import type { Outcome } from "../../../state/outcome.ts";
 import { commandSchema } from "../../../state/schemas/command.ts";
 import { newerPart } from "../../../state/schemas/levels.ts";
-import { removalMark } from "../../../state/tasks/maintenance.ts";
 import { mayWorkerSend, WORKER_REFUSAL } from "../access/forwarded.ts";
 import { answered, type ForwardedRequest, tryAgain } from "../message.ts";
 import {
@@ -143,20 +142,8 @@ export class UserRequests implements ManagerPart {
       const refusal = refuseRemoval(state.nodes.get(node), force);
       const leave = { kind: "node-leave", node, force: true } as const;
       if (refusal !== null) return this.#answer(from, id, { kind: "refused", fault: refusal });
-      if (state.featureLevel < 4) this.#markForRemoval(node, now);
       this.#propose({ from, id }, command, leave, now, { ...keyed, key: null, since: null });
     }
-  }
-
-  /** From level 4 on, the leave sets these marks itself, also for tasks that are being placed. */
-  #markForRemoval(id: NodeId, now: Millis): void {
-    const { state } = this.#context.replica;
-    const node = state.nodes.get(id);
-    const actions = state.tasksOfNode(id).flatMap((task) => {
-      const reason = node && removalMark(node, task);
-      return reason ? ({ kind: "move", task: task.id, reason } as const) : [];
-    });
-    if (actions.length > 0) this.#parts.proposals.propose({ kind: "plan", actions }, now, () => {});
   }
 
   /**
@@ -273,7 +260,7 @@ function withAuthor(
   state: ClusterState,
 ): RequestKey {
   if (token !== undefined) return { key, since, token };
-  if (isByAdmin !== true || state.featureLevel < 3) return { key, since };
+  if (isByAdmin !== true) return { key, since };
   return { key, since, adminOn: state.nodes.get(from)?.name ?? from };
 }
 
@@ -315,10 +302,10 @@ function admissionFor(
   liveness: Pick<NodeLiveness, "settle">,
   now: Millis,
 ): Admit | null {
-  if (state.featureLevel < 2 || state.nodes.has(plain.node)) return plain;
+  if (state.nodes.has(plain.node)) return plain;
   // A worker could claim the machine of another node, and so get its labels and its tasks.
   if (plain.role === "worker") return plain;
-  // A member that has just started may not know the feature level, and then marks no guesses.
+  // A member of release 0.4.0 that has just started marks no guesses.
   if (plain.guessed === undefined) return plain;
   const predecessor = findPredecessor(state.nodes, plain.facts, plain.guessed);
   if (predecessor === undefined) return plain;

@@ -8,6 +8,7 @@ import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isUp } from "../../../state/tasks/task.ts";
 import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { DataScene } from "../../../test/fixtures/data-scenes.ts";
 import { awaits } from "../../../test/fixtures/release-cluster.ts";
 import { NEVER, Scene } from "../../../test/fixtures/scenes.ts";
 import { domainView } from "../../../test/fixtures/views.ts";
@@ -278,7 +279,7 @@ test("a failed optional step is only a warning", () => {
 });
 
 test.each(["rollback", "pause"])("neither a %s nor its advice downgrades a database", (action) => {
-  const scene = new Scene();
+  const scene = new DataScene("");
   const update = action === "pause" && { update: { failureAction: "pause" as const } };
   scene.deploy(db("pg:16"), web({ image: "pg:16", ...update }));
   scene.deploy(db("pg:17"), web({ image: "pg:17", ...update, ...CRASH }));
@@ -291,16 +292,16 @@ test.each(["rollback", "pause"])("neither a %s nor its advice downgrades a datab
 
 test.each([
   ["pg:16", ["rollback", "j"]],
-  ["pg:17", undefined],
+  ["pg:17", ["rollback", "j", "--with-data"]],
 ])("after pg:16, a release with %s that does not answer gets the advice %j", (image, remedy) => {
-  const scene = new Scene();
+  const scene = new DataScene("");
   deployRouted(scene, "v1", "pg:16", true);
   expect(deployRouted(scene, "v2", image, false)).toBe("not-served");
   expect(scene.conditions().map((each) => each.remedy?.arguments)).toEqual([remedy]);
 });
 
 test("a version that was only slow is a good one again after a success", () => {
-  const scene = new Scene();
+  const scene = new DataScene("");
   deployRouted(scene, "v1", "pg:16", true);
   deployRouted(scene, "v2", "pg:17", false);
   expect(deployRouted(scene, "v2", "pg:17", true)).toBe("succeeded");
@@ -311,7 +312,7 @@ test("a version that was only slow is a good one again after a success", () => {
 });
 
 test("a database that awaits a step of another image does not go back with its helper", () => {
-  const scene = new Scene();
+  const scene = new DataScene("");
   const deploy = (image: string, changes = {}) =>
     scene.deploy(
       step("exit 0"),

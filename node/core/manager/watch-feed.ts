@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../../state/cluster.ts";
-import { keyOf, LINEAGE_LEVEL } from "../../../state/data/records.ts";
+import { keyOf } from "../../../state/data/records.ts";
 import { type Watch, watchOf } from "../../../state/data/watches.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { jobOfVolume, nodeOfVolume } from "../../../state/indexes.ts";
@@ -43,7 +43,6 @@ export class SentWatches {
 
   /** Returns what the node does not have yet, and counts it as sent. Null if there is nothing. */
   take(node: NodeId, state: ClusterState): NonNullable<AssignmentUpdate["watches"]> | null {
-    if (state.featureLevel < LINEAGE_LEVEL) return null;
     const keys = this.#changed ?? state.volumes.where(nodeOfVolume, node).map(keyOf);
     this.#changed = new Set();
     const [upsert, remove]: [Watch[], string[]] = [[], []];

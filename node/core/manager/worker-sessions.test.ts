@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { FEATURE_LEVEL } from "../../../state/feature-level.ts";
 import { present } from "../../../lib/assert.ts";
 import { taskId } from "../../../state/ids.ts";
 import type { NodeId } from "../../../state/ids.ts";
@@ -53,7 +54,7 @@ class Bench {
       kind: "cluster-init",
       clusterId: "c1",
       joinSecret: "secret",
-      featureLevel: 1,
+      featureLevel: FEATURE_LEVEL,
     });
     this.cluster.admit("a");
     this.cluster.put("web", serviceSpec("front"));

@@ -1,4 +1,4 @@
-import { type DataReport, LINEAGE_LEVEL } from "../../../state/data/records.ts";
+import type { DataReport } from "../../../state/data/records.ts";
 import { backoffMs } from "../../../lib/backoff.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { Usage } from "../../../runtime/engine.ts";
@@ -409,7 +409,7 @@ export class SessionTable {
 
   #touchWatches(state: ClusterState): void {
     this.#watchedIndex = state.lastIndex;
-    for (const [node, key] of state.featureLevel < LINEAGE_LEVEL ? [] : changedWatches(state)) {
+    for (const [node, key] of changedWatches(state)) {
       this.#sessions.get(node)?.watches.touch(key);
       this.touch(node);
     }
@@ -548,14 +548,14 @@ export class SessionTable {
 function takeKey(
   session: WorkerSession,
   node: NodeRecord,
-  { featureLevel, renewal }: ClusterState,
+  { renewal }: ClusterState,
   { keys: { memberSecret, memberKey } }: CurrentMembers,
 ): Pick<AssignmentUpdate, "memberSecret" | "memberKey"> {
   if (renewal !== undefined && session.keyUpdate?.index !== renewal.index)
     session.keyUpdate = { index: renewal.index, seq: session.seq };
   session.promotionSeq = isWorker(node) ? Infinity : Math.min(session.promotionSeq, session.seq);
   if (isWorker(node)) return { memberKey };
-  return featureLevel < 3 || memberSecret === "" ? {} : { memberSecret };
+  return memberSecret === "" ? {} : { memberSecret };
 }
 
 /** Whether the manager waits for an acknowledgement, and has not yet decided to begin anew. */

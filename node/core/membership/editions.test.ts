@@ -17,9 +17,8 @@ class Crowd {
   /** A node without the log. */
   readonly node: Machine;
 
-  constructor(size: number, { featureLevel = 3, longSections = 0 } = {}) {
+  constructor(size: number, { longSections = 0 } = {}) {
     const { world } = this;
-    world.featureLevel = featureLevel;
     world.memberBounds = { sentMax: 8, longSections };
     const manager = (this.manager = world.init("a"));
     world.until("a manager", () => manager.node.isManager);
@@ -89,12 +88,6 @@ describe("many nodes that start at once", () => {
     expect(Number(large?.joining) / Number(small?.joining)).toBeLessThan(1.6);
     expect(Number(large?.restarting) / Number(small?.restarting)).toBeLessThan(1.6);
   }, 120_000);
-
-  it("get the list from the manager while the cluster may have older nodes", () => {
-    const crowd = new Crowd(20, { featureLevel: 2 });
-    expect(JSON.stringify(crowd.sent("session-update"))).not.toContain("excerpt");
-    expect(crowd.sent("edition-request")).toEqual([]);
-  });
 });
 
 describe("a single node that starts", () => {

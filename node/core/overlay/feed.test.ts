@@ -258,10 +258,8 @@ test.each<readonly [string, () => Command]>([
 });
 
 /** The node of a task returns after the service has got `next`. The node `b` is slow. */
-function returned(first: Partial<ServiceSpec>, next: Partial<ServiceSpec>, level = 4) {
+function returned(first: Partial<ServiceSpec>, next: Partial<ServiceSpec>) {
   const { cluster, sessions, task } = running({ ports: PORTS, ...first });
-  for (const name of "abc") cluster.admitWith(name, { featureLevel: level });
-  cluster.apply({ kind: "feature-level", level });
   cluster.liveness("a", "down");
   cluster.put("j", on("c", "web", { ports: PORTS, ...first, ...next }));
   for (let round = 0; round < 4; round++) {
@@ -299,11 +297,6 @@ test.for<Partial<ServiceSpec>>([{ partition: "at-most-one" }, { update: { order:
     expect([others.length, sessions.rows(A).endpoints.has(task)]).toEqual([1, false]);
   },
 );
-
-test("at feature level 3, a returned task stays lost, as older nodes expect", () => {
-  const { cluster, task } = returned({}, { image: "nginx:2" }, 3);
-  expect(cluster.state.tasks.get(task)?.state).toBe("lost");
-});
 
 test("a stop waits for a slow node, but for at most 10 s", () => {
   const { cluster, sessions, task } = running({ ports: PORTS });
@@ -485,6 +478,7 @@ test("a successor gets connections after its trial, and only then does the old t
   expect(cluster.live("j")).toMatchObject([{ state: "running" }, { state: "running" }]);
   expect(targets()).toEqual([task]);
   sessions.slow.add(B);
+  for (const each of cluster.live("j")) cluster.report(each, "running", { listens: [80] });
   cluster.now += 5_000;
   cluster.pass();
   expect(targets()).toEqual([cluster.live("j")[1]?.id]);

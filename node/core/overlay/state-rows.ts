@@ -119,7 +119,7 @@ export function endpointRow(
   const texts = { options: withHostname(task), environment: {}, volumes: [], usedVolumes: [] };
   const owner = cluster.jobs.get(job);
   const service = owner?.spec.services.find(({ name }) => name === task.service);
-  const mayHaveHeir = owner !== undefined && service === undefined && cluster.featureLevel >= 2;
+  const mayHaveHeir = owner !== undefined && service === undefined;
   const heir = mayHaveHeir ? heirOf(owner, task) : undefined;
   const taken = (takenPorts(service ?? {}) ?? []).map(({ host, container, protocol }) => ({
     host,

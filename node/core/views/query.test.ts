@@ -1,6 +1,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isoTime } from "../../../lib/time.ts";
+import { FEATURE_LEVEL } from "../../../state/feature-level.ts";
 import type { Partition } from "../../../state/spec.ts";
 import type { Task } from "../../../state/tasks/task.ts";
 import {
@@ -36,7 +37,7 @@ const CONTEXT: QueryContext = {
     entries: 9,
     snapshotIndex: 0,
     snapshotAt: null,
-    featureLevel: 1,
+    featureLevel: FEATURE_LEVEL,
     voters: ["c"],
     transferee: null,
     followers: [],
@@ -57,7 +58,12 @@ function ask(cluster: TestCluster, query: Asked): unknown {
  */
 function busy(): TestCluster {
   const cluster = new TestCluster();
-  cluster.apply({ kind: "cluster-init", clusterId: "c1", joinSecret: "secret", featureLevel: 1 });
+  cluster.apply({
+    kind: "cluster-init",
+    clusterId: "c1",
+    joinSecret: "secret",
+    featureLevel: FEATURE_LEVEL,
+  });
   cluster.admit("c", "b", "a");
   const port = { container: 80, host: 8080, protocol: "tcp" } as const;
   cluster.put("web", serviceSpec("front", { replicas: 3, ports: [port] }));
@@ -444,7 +450,7 @@ describe("configs", () => {
     sizeBytes: 2,
     createdAt: "1970-01-01T00:16:40.000Z",
     updatedAt: "1970-01-01T00:16:42.000Z",
-    modifiedIndex: 3,
+    modifiedIndex: 4,
   };
 
   it("are listed by name without their content", () => {
@@ -481,7 +487,7 @@ describe("times and events", () => {
     cluster.admit("a");
     expect(cluster.events.map((event) => eventView(event, cluster.state))).toEqual([
       {
-        index: 1,
+        index: 2,
         nth: 1,
         time: "1970-01-01T00:16:40.000Z",
         type: "node",

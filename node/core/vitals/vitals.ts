@@ -1,7 +1,7 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { Usage } from "../../../runtime/engine.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { DEGRADATION_LEVEL, type Symptom } from "../../../state/nodes/degradation.ts";
+import type { Symptom } from "../../../state/nodes/degradation.ts";
 import type { NodeMessage } from "../message.ts";
 import { Baseline } from "./baseline.ts";
 import { LinkMeter } from "./link-meter.ts";
@@ -24,7 +24,6 @@ const START_MS = 8_000;
 interface Context {
   readonly subjects: () => readonly NodeId[];
   readonly isLost: (peer: NodeId) => boolean;
-  readonly featureLevel: () => number;
   readonly send: (to: NodeId, message: NodeMessage) => void;
 }
 
@@ -118,7 +117,6 @@ export class Vitals {
 
   measured(sample: MachineSample, usage: Usage | null, now: Millis): void {
     const own = this.#machine.measured(sample, now);
-    if (this.#context.featureLevel() < DEGRADATION_LEVEL) return;
     const links = this.#context.subjects().map((id) => this.#links.get(id) ?? new LinkMeter(id));
     this.#links = new Map(links.map((link) => [link.peer, link]));
     this.#noteTraffic((usage?.networkRxBytesPerS ?? 0) + (usage?.networkTxBytesPerS ?? 0), now);

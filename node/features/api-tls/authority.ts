@@ -5,7 +5,6 @@ import { API_NAME } from "../../../contract/api-tunnel.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { API_CA_SECRET } from "../../../state/names.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { askManager, noManager } from "../../ask-manager.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
@@ -27,15 +26,12 @@ type Application = z.infer<typeof applicationSchema>;
 
 /** Asks a log holder for the CA's certificate, and for one that it has signed. */
 export const API_CA = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("api-ca"),
-      /** Whether to create the CA if there is none. Only the manager does this. */
-      creates: z.boolean(),
-      application: applicationSchema.nullable(),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("api-ca"),
+    /** Whether to create the CA if there is none. Only the manager does this. */
+    creates: z.boolean(),
+    application: applicationSchema.nullable(),
+  }),
   /** Certificates in PEM. Both are null if there is no CA. */
   answer: z.object({ root: z.string().nullable(), leaf: z.string().nullable() }),
 } as const;
@@ -66,7 +62,6 @@ export class ApiAuthority {
 
   /** The CA's certificate. Creates the CA if there is none. */
   async root(leftMs: number = ASK_MS): Promise<ApiCaView> {
-    this.requireLevel();
     const signal = AbortSignal.timeout(leftMs);
     const asked = { kind: "api-ca", creates: true, application: null } as const;
     const { root } = await askManager(this.#local, (to) => this.#ask.one(to, asked, signal), {
@@ -87,7 +82,6 @@ export class ApiAuthority {
    * node for this.
    */
   async certificates(application: Application | null): Promise<Answer> {
-    this.requireLevel();
     const asked = { kind: "api-ca", creates: false, application } as const;
     const { holdsLog, manager, memberList } = this.#local.node;
     if (holdsLog && this.#stored() !== null) return this.#answer(asked);

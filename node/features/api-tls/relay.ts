@@ -2,7 +2,6 @@ import { type Duplex, duplexPair, Readable } from "node:stream";
 import { z } from "zod";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Network } from "../../core/ports/network.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
@@ -10,7 +9,7 @@ import type { Call, OpenPeerChannel } from "../../network/peers/request.ts";
 
 /** A channel with the bytes of one TLS connection to the API. */
 export const API_CHANNEL = {
-  schema: since(3, z.object({ kind: z.literal("api-channel"), node: z.string().nullable() })),
+  schema: z.object({ kind: z.literal("api-channel"), node: z.string().nullable() }),
 } as const;
 
 /** A channel reads its input only after a first message. */

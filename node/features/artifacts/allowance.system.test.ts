@@ -45,7 +45,7 @@ async function holder(world: NodeWorld, machine: Machine) {
 
 /** The worker `b` runs the image `own`, and the manager `a` runs `other`. */
 function cluster() {
-  const { world, a } = NodeWorld.founded(3);
+  const { world, a } = NodeWorld.founded();
   const [b, c] = [world.join("b", a, { drivers: ["docker"] }), world.join("c", a)];
   a.write({ kind: "node-role", node: b.id, role: "worker" }, "demote");
   for (const [name, value] of Object.entries({ own: "b", other: "a" })) {

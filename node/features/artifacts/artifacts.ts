@@ -9,10 +9,8 @@ import {
   manifestSchema,
 } from "../../../contract/artifacts.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
-import { tooEarlyFault } from "../../../state/feature-level.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { isSameName } from "../../../state/services/image.ts";
 import type { Network } from "../../core/ports/network.ts";
 import type { LocalNode } from "../../local-node.ts";
@@ -38,14 +36,11 @@ export const REPORT_MS = 250;
 
 /** Null as `only` asks for all manifests. */
 export const HOLDINGS = {
-  schema: since(
-    2,
-    z.object({
-      kind: z.literal("holdings"),
-      only: z.object({ keys: z.array(z.string()), names: z.array(z.string()) }).nullable(),
-      blobs: z.array(hashSchema),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("holdings"),
+    only: z.object({ keys: z.array(z.string()), names: z.array(z.string()) }).nullable(),
+    blobs: z.array(hashSchema),
+  }),
   answer: holdingsSchema.extend({ mayHold: z.boolean() }),
 } as const;
 type HoldingsQuestion = Omit<z.infer<typeof HOLDINGS.schema>, "kind">;
@@ -53,10 +48,11 @@ type Holdings = DataOf<typeof HOLDINGS.answer>;
 
 /** The answer ends when the node has the artifact on its disk. */
 export const TAKE = {
-  schema: since(
-    2,
-    z.object({ kind: z.literal("take"), manifest: manifestSchema, sources: z.array(z.string()) }),
-  ),
+  schema: z.object({
+    kind: z.literal("take"),
+    manifest: manifestSchema,
+    sources: z.array(z.string()),
+  }),
   answer: z.object({ doneBytes: z.number(), totalBytes: z.number() }),
   relayed: null,
 } as const;
@@ -121,21 +117,9 @@ export class Artifacts {
     return () => sweeps.stop();
   }
 
-  /** False while the cluster may have nodes that know no artifacts. */
-  get areKnown(): boolean {
-    return this.#parts.local.node.featureLevel >= 2;
-  }
-
   /** The cluster's date, which is the same on all nodes. */
   get dateMs(): number {
     return this.#parts.local.node.dateMs;
-  }
-
-  /** Throws OrchError `too-old` unless `areKnown`. */
-  requireLevel(): void {
-    const { featureLevel } = this.#parts.local.node;
-    if (!this.areKnown)
-      throw new OrchError(tooEarlyFault({ place: "", level: 2 }, featureLevel, null));
   }
 
   /**
@@ -183,9 +167,8 @@ export class Artifacts {
 
   /** Has the likely holders fetch what an upload has brought so far. Never throws. */
   forward(upload: string, hash: string): void {
-    const { local, peers } = this.#parts;
-    const others = this.holders.slice(0, COPIES).filter((id) => id !== peers.self);
-    if (local.node.featureLevel >= 4) this.#forwarding.offer(upload, hash, others);
+    const others = this.holders.slice(0, COPIES).filter((id) => id !== this.#parts.peers.self);
+    this.#forwarding.offer(upload, hash, others);
   }
 
   /** Makes a node hold the artifact, and yields how far it is. Throws OrchError. */

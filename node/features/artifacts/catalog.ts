@@ -6,14 +6,13 @@ import {
 } from "../../../contract/artifacts.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { someInWords } from "../../../lib/words.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Asker } from "../../network/peers/request.ts";
 import { imageViews, isCalled } from "./image-list.ts";
 import type { Keeper, KeeperParts } from "./keeper.ts";
 
 /** A question to the manager. Null as `remove` only lists the images, as `kept`. */
 export const CATALOG = {
-  schema: since(2, z.object({ kind: z.literal("catalog"), remove: z.string().nullable() })),
+  schema: z.object({ kind: z.literal("catalog"), remove: z.string().nullable() }),
   answer: imageRemovalSchema,
 } as const;
 

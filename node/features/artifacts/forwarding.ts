@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { hashSchema } from "../../../contract/artifacts.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
 import type { Room } from "./room.ts";
@@ -15,15 +14,12 @@ const FOLLOW_MS = 60_000;
 
 /** Says that the sender has so many bytes of a blob. The answer ends when the holder has them. */
 export const BLOB_ARRIVES = {
-  schema: since(
-    4,
-    z.object({
-      kind: z.literal("blob-arrives"),
-      upload: z.uuid(),
-      hash: hashSchema,
-      bytes: z.int().min(0),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("blob-arrives"),
+    upload: z.uuid(),
+    hash: hashSchema,
+    bytes: z.int().min(0),
+  }),
 } as const;
 
 /**

@@ -57,7 +57,6 @@ export class Inventory {
 
   /** Puts a question to the manager. Throws OrchError. */
   askManager<Asked, Answer>(asker: Asker<Asked, Answer>, asked: Asked): Promise<Answer> {
-    this.#artifacts.requireLevel();
     const signal = AbortSignal.timeout(MANAGER_MS);
     return askManager(this.#local, (manager) => asker.one(manager, asked, signal), { signal });
   }

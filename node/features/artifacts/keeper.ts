@@ -3,7 +3,6 @@ import { architectureOf } from "../../../lib/architecture.ts";
 import { backoffMs } from "../../../lib/backoff.ts";
 import { messageOf } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { noManager } from "../../ask-manager.ts";
 import type { Asker } from "../../network/peers/request.ts";
@@ -24,10 +23,11 @@ const RETRY_MS = { first: 30_000, last: 6 * 3_600_000 } as const;
 
 /** A question to the manager. See `Keeper.provide`. */
 export const PROVIDE = {
-  schema: since(
-    2,
-    z.object({ kind: z.literal("provide"), key: z.string(), architecture: z.string().nullable() }),
-  ),
+  schema: z.object({
+    kind: z.literal("provide"),
+    key: z.string(),
+    architecture: z.string().nullable(),
+  }),
   answer: z.object({ isComing: z.boolean(), message: z.string() }),
 } as const;
 type Wanted = z.infer<typeof PROVIDE.schema>;
@@ -108,8 +108,8 @@ export class Keeper {
   }
 
   async #pass(): Promise<number> {
-    const { local, artifacts, inventory } = this.#parts;
-    if (local.node.isManager && artifacts.areKnown) {
+    const { local, inventory } = this.#parts;
+    if (local.node.isManager) {
       // Only the loss of the manager's role is expected here, and the next manager goes on.
       await this.#plan().catch(() => (this.#planned = null));
     } else {

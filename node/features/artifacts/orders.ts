@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { imagePinSchema, imageSchema } from "../../../state/schemas/services/image.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Imaged } from "../../../state/services/image.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { within } from "../../../io/waits.ts";
@@ -16,18 +15,15 @@ const ORDER_MS = 3_600_000;
 
 /** The answer is empty, and ends when the order is carried out. */
 export const ORDER = {
-  schema: since(
-    2,
-    z.discriminatedUnion("kind", [
-      z.object({
-        kind: z.literal("capture"),
-        image: imageSchema,
-        imagePin: imagePinSchema.optional(),
-        options: z.object({ platform: z.string().optional() }),
-      }),
-      z.object({ kind: z.literal("drop"), id: z.string(), addedAtMs: z.number() }),
-    ]),
-  ),
+  schema: z.discriminatedUnion("kind", [
+    z.object({
+      kind: z.literal("capture"),
+      image: imageSchema,
+      imagePin: imagePinSchema.optional(),
+      options: z.object({ platform: z.string().optional() }),
+    }),
+    z.object({ kind: z.literal("drop"), id: z.string(), addedAtMs: z.number() }),
+  ]),
   answer: z.never(),
   relayed: null,
 } as const;

@@ -5,7 +5,6 @@ import { type BlobView, hashSchema, MAX_PIECE_BYTES } from "../../../contract/ar
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { Pace } from "../../../lib/pace.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
 import type { Allowance } from "./allowance.ts";
@@ -26,18 +25,15 @@ const SMALL_BYTES = 256 << 10;
 
 /** With `isSuspect`, the node sends nothing. It checks its copy, and deletes a damaged one. */
 export const BLOB = {
-  schema: since(
-    2,
-    z.object({
-      kind: z.literal("blob"),
-      hash: hashSchema,
-      offset: z.int().min(0),
-      bytes: z.int().min(1).max(MAX_PIECE_BYTES),
-      isSuspect: z.boolean(),
-      /** Asks for what this upload has brought so far. */
-      upload: since(4, z.uuid().optional()),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("blob"),
+    hash: hashSchema,
+    offset: z.int().min(0),
+    bytes: z.int().min(1).max(MAX_PIECE_BYTES),
+    isSuspect: z.boolean(),
+    /** Asks for what this upload has brought so far. */
+    upload: z.uuid().optional(),
+  }),
 } as const;
 type BlobRequest = z.infer<typeof BLOB.schema>;
 

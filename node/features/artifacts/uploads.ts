@@ -47,7 +47,6 @@ export class Uploads {
     asked: Record<"keys" | "blobs", string[]>,
     scope: string | null,
   ): Promise<HoldingsView> {
-    this.#artifacts.requireLevel();
     // A client knows the key of its image either from its engine or from its job.
     const keys = asked.keys.flatMap((key) => (scope === null ? key : [key, scopedKey(scope, key)]));
     const { held, blobs } = await this.#artifacts.find({ ...asked, keys });
@@ -64,7 +63,6 @@ export class Uploads {
     scope: string | null,
   ): Promise<number> {
     const { store, room } = this.#artifacts;
-    this.#artifacts.requireLevel();
     const part = uploadPart(upload, hash);
     // A client sends two pieces at once, and the second may overtake the first.
     const waitMs = store.partBytes(part) > 0 ? OVERTAKEN_MS : 0;
@@ -79,7 +77,6 @@ export class Uploads {
 
   /** Yields how far each copy is, until enough of them are stored. */
   async *put(sent: ArtifactDraft, scope: string | null = null): AsyncIterable<StoringView> {
-    this.#artifacts.requireLevel();
     const draft = scope === null ? sent : scopedDraft(scope, sent);
     if (scope !== null) this.#quota.take(scope, 0, performance.now());
     const copies = new Map<NodeId, CopyView>();

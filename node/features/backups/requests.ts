@@ -7,7 +7,6 @@ import {
   volumeChoiceSchema,
 } from "../../../contract/backups.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { backupTargetNameSchema } from "../../../state/schemas/services/protection.ts";
 import { cloneInputSchema } from "../../../contract/clones.ts";
 import { stampSchema } from "../../../state/schemas/jobs/stamp.ts";
@@ -29,38 +28,35 @@ const taskSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("snapshots"), name: backupTargetNameSchema }),
   z.object({ kind: z.literal("volume"), name: z.string(), input: volumeChoiceSchema }),
   z.object({ kind: z.literal("cluster"), input: restorationInputSchema }),
-  since(4, cloneTaskSchema),
+  cloneTaskSchema,
 ]);
 export type BackupTask = DataOf<typeof taskSchema>;
 
 /** What a user asks of a repository. The manager answers, because it has state and secrets. */
 export const BACKUP_TASK = {
-  schema: since(3, z.object({ kind: z.literal("backup-task"), task: taskSchema })),
+  schema: z.object({ kind: z.literal("backup-task"), task: taskSchema }),
   answer: stepSchema(z.unknown()),
   relayed: null,
 } as const;
 
 /** The manager answers only a node that has an order for the target. */
 export const BACKUP_CREDENTIALS = {
-  schema: since(3, z.object({ kind: z.literal("backup-credentials"), target: z.string() })),
+  schema: z.object({ kind: z.literal("backup-credentials"), target: z.string() }),
   answer: credentialsSchema,
   relayed: null,
 } as const;
 
 /** Fails unless the node could use the repository. A path must have the file `marker`. */
 export const BACKUP_PROBE = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("backup-probe"),
-      repository: z.string(),
-      marker: z.string().regex(/^[\w-]+$/),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("backup-probe"),
+    repository: z.string(),
+    marker: z.string().regex(/^[\w-]+$/),
+  }),
   answer: z.object({
-    resticVersion: since(4, z.string().nullable().optional()),
+    resticVersion: z.string().nullable().optional(),
     /** Whether the repository is on a disk of the node's machine. */
-    isLocal: since(4, z.boolean().optional()),
+    isLocal: z.boolean().optional(),
   }),
 } as const;
 export type Probed = DataOf<typeof BACKUP_PROBE.answer>;

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { FEATURE_LEVEL } from "../../../state/feature-level.ts";
 import type { SnapshotChoice, VolumePlanView } from "../../../contract/backups.ts";
 import { present } from "../../../lib/assert.ts";
 import { dueRequests } from "../../../scheduler/data/due.ts";
@@ -26,14 +27,19 @@ const SNAPSHOT: Snapshot = {
 
 function founded(): TestCluster {
   const cluster = new TestCluster();
-  cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 3 });
+  cluster.apply({
+    kind: "cluster-init",
+    clusterId: "c",
+    joinSecret: "s",
+    featureLevel: FEATURE_LEVEL,
+  });
   cluster.apply({ kind: "backup-target-put", target: TARGET, sealed: "A".repeat(80) });
   return cluster;
 }
 
 function shopOn(node: string, ...more: readonly VolumeSpec[]): TestCluster {
   const cluster = founded();
-  cluster.admitWith(node, { engineId: node, featureLevel: 3 });
+  cluster.admitWith(node, { engineId: node });
   const mounts = ["db", "log", "tmp"].map(
     (name) =>
       ({
@@ -94,7 +100,7 @@ test.each([
   [[], null],
 ])("a machine with the old engine id and the volumes %j inherits from %s", (names, engineId) => {
   const cluster = founded();
-  cluster.admitWith("b", { engineId: "a", volumes: names, featureLevel: 3 });
+  cluster.admitWith("b", { engineId: "a", volumes: names });
   expect(savedRecords(cluster.state, shopOn("a").state, [])[0]).toMatchObject({ engineId });
 });
 

@@ -10,7 +10,6 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import type { BackupTarget, OrderOf } from "../../../state/data/records.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { BACKUP_PREFIX } from "../../../state/names.ts";
-import { withoutNewer } from "../../../state/schemas/levels.ts";
 import { backupTargetSchema } from "../../../state/schemas/services/protection.ts";
 import { isPath, normalRepository } from "./address.ts";
 import { folderOf, presentState, storedCredentials, type TaskContext, write } from "./context.ts";
@@ -109,11 +108,9 @@ export async function storeTarget(
     BACKUP_PREFIX + target.name,
     Buffer.from(JSON.stringify(credentials)),
   );
-  const { featureLevel } = await presentState(context);
-  const whole = backupTargetSchema.parse(target);
   await write(context, {
     kind: "backup-target-put",
-    target: withoutNewer<Target>(backupTargetSchema, whole, featureLevel) ?? whole,
+    target: backupTargetSchema.parse(target),
     sealed,
   });
 }

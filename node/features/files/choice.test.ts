@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { FEATURE_LEVEL } from "../../../state/feature-level.ts";
 import type { FilesInput } from "../../../contract/volume-files.ts";
 import { present } from "../../../lib/assert.ts";
 import { keptOf } from "../../../state/data/kept.ts";
@@ -17,8 +18,13 @@ const SOURCE = { kind: "backup", id: "", at: null, target: "far" } as const;
 
 function shop(): TestCluster {
   const cluster = new TestCluster();
-  cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 4 });
-  cluster.admitWith("a", { engineId: "a", featureLevel: 4 });
+  cluster.apply({
+    kind: "cluster-init",
+    clusterId: "c",
+    joinSecret: "s",
+    featureLevel: FEATURE_LEVEL,
+  });
+  cluster.admitWith("a", { engineId: "a" });
   const db = { kind: "named", name: "db", readOnly: false, shared: false, driver: null } as const;
   const volumes: readonly VolumeSpec[] = [
     { ...db, target: "/data/" },
@@ -121,7 +127,7 @@ test("no files are written to a job that is giving its data to a new name", () =
 
 test("files are written only on the volume's node, and not during a move", () => {
   const cluster = shop();
-  cluster.admitWith("b", { engineId: "b", featureLevel: 4 });
+  cluster.admitWith("b", { engineId: "b" });
   const record = present(cluster.state.volumes.values().next().value, "it has a volume");
   const check = (node: string) => (): void =>
     requireInPlace(cluster.state, record, { node: idOf(node), source: SOURCE });

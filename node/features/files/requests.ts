@@ -4,7 +4,6 @@ import { type FilesStep, filesSchema } from "../../../contract/volume-files.ts";
 import { encodeOutput } from "../../../lib/channel.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { generationSchema, partSchema } from "../../../state/schemas/data/order.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { savedPartSchema } from "../backups/snapshots.ts";
 
 const text = z.string();
@@ -12,10 +11,7 @@ const node = text.nullable();
 
 /** A user's request, on its way to the manager. */
 export const VOLUME_FILES = {
-  schema: since(
-    4,
-    z.object({ kind: z.literal("volume-files"), node, volume: text, input: filesSchema }),
-  ),
+  schema: z.object({ kind: z.literal("volume-files"), node, volume: text, input: filesSchema }),
 } as const;
 
 const orderSchema = z.object({
@@ -49,15 +45,12 @@ export interface FilesOrder extends DataOf<typeof orderSchema> {}
 
 /** The manager's order to the node that does the work. */
 export const FILES_ORDER = {
-  schema: since(
-    4,
-    z.object({
-      kind: z.literal("files-order"),
-      node,
-      order: orderSchema,
-      credentials: credentialsSchema.nullable(),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("files-order"),
+    node,
+    order: orderSchema,
+    credentials: credentialsSchema.nullable(),
+  }),
 } as const;
 
 export const EXIT: Uint8Array = encodeOutput({ kind: "exit", code: 0 });

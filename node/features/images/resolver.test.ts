@@ -108,7 +108,7 @@ test.each([
       nodes: [],
     });
     const resolver = new ImageResolver({
-      local: NodeWorld.founded(2).a,
+      local: NodeWorld.founded().a,
       job: () => Promise.resolve(undefined),
       network: { isConnected: () => false },
       engines: {
@@ -135,7 +135,7 @@ test.each([
 test.each([false, true])("silent holders (%s) may have a pushed image", async (isDoubtful) => {
   const images = { local: async () => null, pinned: async () => null };
   const resolver = new ImageResolver({
-    local: NodeWorld.founded(2).a,
+    local: NodeWorld.founded().a,
     job: () => Promise.resolve(undefined),
     network: { isConnected: () => false },
     engines: { images: { ...UNUSED, ...images, remote: async () => hash("9") } },
@@ -151,7 +151,7 @@ test.each([false, true])("silent holders (%s) may have a pushed image", async (i
 test("the holders are asked once about each tag, and never about a digest", async () => {
   const asked: unknown[] = [];
   const resolver = new ImageResolver({
-    local: NodeWorld.founded(2).a,
+    local: NodeWorld.founded().a,
     job: () => Promise.resolve(undefined),
     network: { isConnected: () => false },
     engines: {},
@@ -171,7 +171,7 @@ test("for one service, the engine is asked once, while the holders answer", asyn
   const asked: string[] = [];
   const local = async () => (asked.push("engine"), BUILT);
   const resolver = new ImageResolver({
-    local: NodeWorld.founded(2).a,
+    local: NodeWorld.founded().a,
     job: () => Promise.resolve(undefined),
     network: { isConnected: () => false },
     engines: { images: { ...UNUSED, local, pinned: unused, remote: unused } },
@@ -201,7 +201,7 @@ test.each([
     const manifest = { ...about, blobs: [], origin, createdMs: 2, addedAtMs: 1 };
     const images = { ...UNUSED, local: async () => null, pinned: async () => null };
     const resolver = new ImageResolver({
-      local: NodeWorld.founded(2).a,
+      local: NodeWorld.founded().a,
       job: () => Promise.resolve(undefined),
       network: { isConnected: () => false },
       engines: { images: { ...images, remote: () => Promise.reject(new Error("denied")) } },

@@ -20,7 +20,6 @@ import {
 import type { Job } from "../../../state/jobs/job.ts";
 import { imageDigestSchema } from "../../../state/schemas/services/image.ts";
 import { imageSchema } from "../../../state/schemas/services/image.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import type { Artifacts } from "../artifacts/artifacts.ts";
 import type { Node } from "../../core/node.ts";
@@ -65,7 +64,7 @@ const DIGEST = {
   schema: z.object({
     kind: z.literal("image-digest"),
     image: imageSchema,
-    isAnonymous: since(3, z.literal(true).optional()),
+    isAnonymous: z.literal(true).optional(),
   }),
   answer: answerSchema,
   relayed: null,
@@ -109,7 +108,7 @@ interface Round {
 
 export interface ResolverParts {
   readonly local: {
-    readonly node: Pick<Node, "featureLevel" | "holdsLog" | "memberList" | "replica" | "timeMs">;
+    readonly node: Pick<Node, "holdsLog" | "memberList" | "replica" | "timeMs">;
   };
   /** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
   readonly job: (
@@ -347,15 +346,14 @@ export class ImageResolver {
   }
 
   #pinOf({ digest, id, content }: ImagePin): ImagePin {
-    const hasContent = content !== undefined && this.#parts.local.node.featureLevel >= 2;
-    return { digest, id, ...(hasContent && { content }) };
+    return { digest, id, ...(content !== undefined && { content }) };
   }
 
-  /** Returns nothing if this node is alone, or if others may not know the question. */
+  /** Returns nothing if this node is alone. */
   async #survey(service: Tagged, pin: ImagePin | null, round: Round): Promise<readonly Copies[]> {
-    const { featureLevel, memberList } = this.#parts.local.node;
+    const { memberList } = this.#parts.local.node;
     const limitMs = Math.min(SURVEY_MS, msUntil(round.endMs));
-    if (featureLevel < 2 || memberList.others("all").length === 0 || limitMs === 0) return [];
+    if (memberList.others("all").length === 0 || limitMs === 0) return [];
     return this.#parts.survey(service, pin, limitMs, round.surveys);
   }
 
@@ -364,7 +362,7 @@ export class ImageResolver {
     // A digest needs no choice, and `docker stack deploy` usually adds one to every image.
     const tags = services.flatMap(({ image }) => image ?? []);
     const names = [...new Set(tags)].filter((image) => parseImage(image).digest === null);
-    if (this.#parts.local.node.featureLevel < 2 || names.length === 0) return [];
+    if (names.length === 0) return [];
     const { held, isDoubtful } = await this.#parts.artifacts.find(
       { names },
       Math.ceil(Math.min(PUSHED_MS, leftMs / 8)),

@@ -7,7 +7,7 @@ import { ImageResolver } from "./resolver.ts";
 import { imageSurvey } from "./survey.ts";
 
 test("a request asks each node once about each image, however many services use it", async () => {
-  const { world, a } = NodeWorld.founded(3);
+  const { world, a } = NodeWorld.founded();
   const others = [world.join("b", a), world.join("c", a)];
   world.pass(30_000);
   const local = new MemoryNode(world, a);

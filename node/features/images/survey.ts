@@ -3,7 +3,6 @@ import type { ImageSource } from "../../../runtime/engine.ts";
 import type { Engines } from "../../../runtime/engines.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { imagePinSchema, localImageSchema } from "../../../state/schemas/services/image.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { imageSchema } from "../../../state/schemas/services/image.ts";
 import type { ImagePin } from "../../../state/services/image.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
@@ -17,15 +16,12 @@ import type { Copies } from "./choice.ts";
 const LOCATE_MS = 5_000;
 
 export const IMAGE = {
-  schema: since(
-    2,
-    z.object({
-      kind: z.literal("image"),
-      image: imageSchema,
-      platform: z.string().nullable(),
-      pin: imagePinSchema.nullable(),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("image"),
+    image: imageSchema,
+    platform: z.string().nullable(),
+    pin: imagePinSchema.nullable(),
+  }),
   answer: z.object({ tagged: localImageSchema.nullable(), pinned: localImageSchema.nullable() }),
 } as const;
 type ImageQuestion = z.infer<typeof IMAGE.schema>;

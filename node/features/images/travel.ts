@@ -30,7 +30,6 @@ type Provide = (
 /** Returns the function with which a driver gets images from the holders. */
 export function imageSupply(artifacts: Artifacts, provide: Provide): ImageSupply {
   return async ({ spec, key, loader, mayWait, report, signal }) => {
-    if (!artifacts.areKnown) return "";
     const architecture = architectureOf(spec.options.platform, process.arch);
     for (let isLast = !mayWait, message = "", round = 1; ; round++) {
       const { held, isDoubtful } = await artifacts.find({ keys: [key] });

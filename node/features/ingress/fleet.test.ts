@@ -71,8 +71,7 @@ test("a node is told once of each plan", async () => {
 test("equal settings make a failed proxy try again at once", async () => {
   const answers = { a: FAILS, b: FAILS };
   const { fleet, tell, cluster } = fleetOf(answers);
-  for (const name of ["a", "b"]) cluster.admitWith(name, { featureLevel: 2 });
-  cluster.apply({ kind: "feature-level", level: 2 });
+  cluster.admit("a", "b");
   await tell();
   cluster.apply({ kind: "config-put", name: INGRESS_SETTINGS, data: "e30", ifVersion: null });
   expect(fleet.whyUnready("a.test")).not.toBeNull();

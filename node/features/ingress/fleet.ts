@@ -9,7 +9,6 @@ import type { NodeId } from "../../../state/ids.ts";
 import type { SickTask } from "../../../state/ingress/answers.ts";
 import type { Tally } from "../../../state/jobs/canary.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Asker } from "../../network/peers/request.ts";
 import { floatingOf, type Offer, type Offers, whyUnhealthy } from "./plan.ts";
 import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
@@ -32,7 +31,7 @@ const REPORT_AGE_MS = 20;
 
 /** Asks a node about its proxy. With `hasNews`, it first fetches its plan and carries it out. */
 export const PROXY = {
-  schema: since(2, z.object({ kind: z.literal("proxy"), hasNews: z.boolean() })),
+  schema: z.object({ kind: z.literal("proxy"), hasNews: z.boolean() }),
   answer: proxyReportSchema,
 } as const;
 

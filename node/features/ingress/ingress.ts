@@ -16,7 +16,6 @@ import { type IngressSettings } from "../../../state/ingress/routes.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { INGRESS_PREFIX } from "../../../state/names.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import type { Peers } from "../../network/peers/peers.ts";
@@ -72,14 +71,11 @@ const HOOK_MS = 20_000;
 
 /** A question to the manager. The answer has the shape of the API's route. */
 export const INGRESS = {
-  schema: since(
-    2,
-    z.object({
-      kind: z.literal("ingress"),
-      about: z.enum(["status", "domains", "certificates", "root", "renew"]),
-      domain: z.string(),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("ingress"),
+    about: z.enum(["status", "domains", "certificates", "root", "renew"]),
+    domain: z.string(),
+  }),
   answer: z.object({ body: z.unknown() }),
 } as const;
 type Asked = z.infer<typeof INGRESS.schema>;
@@ -163,7 +159,7 @@ export class Ingress {
     });
     this.#failover = new FailoverManager(local, records);
     this.checkAddress = addressCheck(peers);
-    this.#fetcher = new PlanFetcher(local, source, this.#proxy, () => this.#floating.follow());
+    this.#fetcher = new PlanFetcher(source, this.#proxy, () => this.#floating.follow());
     const whyUnready = (domain: string): string | null => this.#fleet.whyUnready(domain);
     const lego = new Lego({
       dataDir: settings.dataDir,
@@ -289,7 +285,6 @@ export class Ingress {
     domain = "",
   ): Promise<Body> {
     const signal = AbortSignal.timeout(timeoutMs);
-    await this.requireLevel(timeoutMs);
     const asked = { kind: "ingress", about, domain } as const;
     const ask = (manager: NamedNode): Promise<{ body: unknown }> =>
       this.#askManager.one(manager, asked, signal);

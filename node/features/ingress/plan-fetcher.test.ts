@@ -10,7 +10,6 @@ function fetcherWith(version: string | null) {
   const world = { hasManager: false, supplied: [] as Supply[] };
   const report = { version, problem: null, refused: [] };
   const fetcher = new PlanFetcher(
-    { node: { featureLevel: 2 } },
     {
       fresh: () => (world.hasManager ? Promise.resolve(FRESH) : Promise.reject(new Error("none"))),
       any: () => Promise.resolve(OLD),

@@ -1,5 +1,4 @@
 import { backoffMs } from "../../../lib/backoff.ts";
-import type { Node } from "../../core/node.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import type { PlanSource, Supply } from "./plan-source.ts";
 import type { Proxy, ProxyReport } from "./proxy.ts";
@@ -7,14 +6,10 @@ import { withStandIns } from "./stand-in.ts";
 
 /** The wait after a failure doubles. The manager tells a node that it has seen come back. */
 const RETRY_MS = { first: 250, last: 8_000 } as const;
-const LEVEL_MS = 2_000;
 const IDLE_MS = 3_600_000;
-
-type Local = { readonly node: Pick<Node, "featureLevel"> };
 
 /** Brings this node's plan to its proxy: after the node's start, and when the manager has news. */
 export class PlanFetcher {
-  readonly #local: Local;
   readonly #source: Pick<PlanSource, "fresh" | "any">;
   readonly #proxy: Pick<Proxy, "supply" | "report">;
   readonly #onPlan: () => Promise<void>;
@@ -22,17 +17,14 @@ export class PlanFetcher {
   readonly #fetches: Repeated = new Repeated(() => this.#fetch());
   #supply: Supply | null = null;
   #failure: unknown = null;
-  #isTold = false;
   #retryMs: number = RETRY_MS.first;
 
   constructor(
-    local: Local,
     source: Pick<PlanSource, "fresh" | "any">,
     proxy: Pick<Proxy, "supply" | "report">,
     onPlan: () => Promise<void> = () => Promise.resolve(),
   ) {
     this.#onPlan = onPlan;
-    this.#local = local;
     this.#source = source;
     this.#proxy = proxy;
   }
@@ -44,15 +36,12 @@ export class PlanFetcher {
 
   /** Resolves when the proxy has carried out the present plan. Throws OrchError. */
   async renew(): Promise<ProxyReport> {
-    this.#isTold = true;
     await this.#fetches.now();
     if (this.#failure !== null) throw this.#failure;
     return this.#proxy.report();
   }
 
   async #fetch(): Promise<number> {
-    // Below this level no node knows the request.
-    if (this.#local.node.featureLevel < 2 && !this.#isTold) return LEVEL_MS;
     try {
       await this.#take(await this.#source.fresh(this.#supply?.pairs ?? new Map()));
       this.#failure = null;

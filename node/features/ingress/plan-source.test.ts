@@ -16,7 +16,7 @@ import { IngressRecords } from "./records.ts";
 const { signal } = new AbortController();
 
 test("only a node that is to run a proxy gets a plan and keys", async () => {
-  const { world, a } = NodeWorld.founded(2);
+  const { world, a } = NodeWorld.founded();
   const [b, c] = [world.join("b", a), world.join("c", a)];
   const local = new MemoryNode(world, a);
   const [peers, records] = [peersOf(a.id, local), new IngressRecords(local, memoryVault())];

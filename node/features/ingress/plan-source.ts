@@ -2,7 +2,6 @@ import { z } from "zod";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Read } from "../../network/peers/request.ts";
@@ -16,14 +15,11 @@ const KEYS_PER_REQUEST = 200;
 
 /** A node asks a log holder for its plan, or for the keys of some certificates in it. */
 export const PLAN = {
-  schema: since(
-    2,
-    z.object({
-      kind: z.literal("proxy-plan"),
-      isFresh: z.boolean(),
-      digests: z.array(z.string()).max(KEYS_PER_REQUEST).nullable(),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("proxy-plan"),
+    isFresh: z.boolean(),
+    digests: z.array(z.string()).max(KEYS_PER_REQUEST).nullable(),
+  }),
   answer: z.object({
     plan: planSchema.nullable(),
     pairs: z.array(z.tuple([z.string(), keyPairSchema])),

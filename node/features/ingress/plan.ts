@@ -12,7 +12,6 @@ import {
   ingressSettingsSchema,
   routeDomainSchema,
 } from "../../../state/schemas/ingress/ingress.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { certificateChooser, thumbprintOf } from "./certificates/choice.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { type GuardOffer, guardOffer, guardsSchema } from "./guards/offer.ts";
@@ -40,16 +39,16 @@ export const planSchema = z.object({
   /** Each domain, with the digest of its certificate. */
   domains: z.array(z.tuple([routeDomainSchema, digestSchema.nullable()])),
   /** The domains that need a stand-in until an ACME authority has issued their certificate. */
-  awaited: since(3, z.array(routeDomainSchema).optional()),
+  awaited: z.array(routeDomainSchema).optional(),
   /** The floating address. With a hook, a provider routes it, so nobody announces it. */
-  address: since(3, floatingAddressSchema.optional()),
-  hasHook: since(3, z.literal(true).optional()),
+  address: floatingAddressSchema.optional(),
+  hasHook: z.literal(true).optional(),
   /** Another healthy node could take the address. */
-  hasHeir: since(3, z.literal(true).optional()),
+  hasHeir: z.literal(true).optional(),
   /** The node is degraded, and a healthy one runs a proxy. */
-  isDegraded: since(4, z.literal(true).optional()),
-  guards: since(3, guardsSchema.optional()),
-  page: since(4, pageOfferSchema.optional()),
+  isDegraded: z.literal(true).optional(),
+  guards: guardsSchema.optional(),
+  page: pageOfferSchema.optional(),
 });
 export interface Plan extends DataOf<typeof planSchema> {}
 
@@ -119,7 +118,7 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
     domains.set(domain, pair === undefined ? null : digestOf(pair));
     if (pair !== undefined) pairs.set(digestOf(pair), pair);
   }
-  const isOrdered = records.settings()?.authority.kind === "acme" && state.featureLevel >= 3;
+  const isOrdered = records.settings()?.authority.kind === "acme";
   const awaited = (isOrdered ? certifiedDomains(state) : []).filter(
     (domain) =>
       domains.get(domain) === null && !isWildcard(domain) && !dnsFor(records.settings(), domain),

@@ -9,7 +9,6 @@ import type { Route } from "../../../state/ingress/routes.ts";
 import { sickTaskSchema } from "../../../state/schemas/ingress/answers.ts";
 import { talliesSchema } from "../../../state/schemas/services/canary.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import { pollUntil, within } from "../../../io/waits.ts";
@@ -84,13 +83,13 @@ export const proxyReportSchema = z.object({
   shortage: problemSchema.optional(),
   /** The digests of the certificates that HAProxy refuses, each with its reason. */
   refused: z.array(z.tuple([z.string(), z.string()])),
-  floating: since(3, floatingSchema.optional()),
-  errors: since(3, z.array(recentErrorsSchema).optional()),
+  floating: floatingSchema.optional(),
+  errors: z.array(recentErrorsSchema).optional(),
   /** Absent if no HAProxy runs. */
-  applied: since(3, appliedSchema.optional()),
-  tallies: since(3, talliesSchema.optional()),
-  sick: since(4, z.array(sickTaskSchema).optional()),
-  page: since(4, pageReportSchema.optional()),
+  applied: appliedSchema.optional(),
+  tallies: talliesSchema.optional(),
+  sick: z.array(sickTaskSchema).optional(),
+  page: pageReportSchema.optional(),
 });
 export interface ProxyReport extends DataOf<typeof proxyReportSchema> {}
 

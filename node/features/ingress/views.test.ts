@@ -115,7 +115,6 @@ test("a redirect fails once another job's change has made it loop", () => {
   const cluster = overlayShop();
   const www = { domain: "www.x.test", path: "/", port: 80 };
   const wildcard = { ...www, domain: "*.x.test", redirect: www.domain };
-  cluster.apply({ kind: "feature-level", level: 3 });
   cluster.put("www", serviceSpec("web", { routes: [www] }));
   cluster.put("rest", serviceSpec("web", { routes: [wildcard] }));
   const view = () => firstView(cluster.state, fleet({ offers: [] }));

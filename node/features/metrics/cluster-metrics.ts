@@ -3,7 +3,6 @@ import { conditionSchema } from "../../../contract/conditions.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import type { VolumeDataView } from "../../../contract/volume-data.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Ingress } from "../ingress/ingress.ts";
 import { type Surveyed, surveyIngress } from "../ingress/survey.ts";
 import type { LocalNode } from "../../local-node.ts";
@@ -23,13 +22,13 @@ const conditionsSchema = z.array(conditionSchema.extend({ code: z.string() }));
 
 /** Asks the manager for one row for each service. Any other node answers null. */
 export const CENSUS = {
-  schema: since(2, z.object({ kind: z.literal("census") })),
+  schema: z.object({ kind: z.literal("census") }),
   answer: z.array(serviceFiguresSchema).nullable(),
 } as const;
 
 /**
  * Returns the metrics of the cluster, as the manager knows them now. Throws OrchError
- * `no-manager` or `unreachable` after `timeoutMs`, and `too-old` below feature level 2.
+ * `no-manager` or `unreachable` after `timeoutMs`.
  */
 export type ClusterMetrics = (timeoutMs: number) => Promise<string>;
 
@@ -54,10 +53,6 @@ export function clusterMetrics(
     const read = { kind: "read", query: { kind: "nodes" }, stale: false } as const;
     const response = await local.request(read, timeoutMs);
     if (response.kind === "refused") throw new OrchError(response.fault);
-    if (local.node.featureLevel < 2) {
-      const message = "The metrics of the cluster need feature level 2";
-      throw new OrchError(fault("too-old", message, "Finish the upgrade of all nodes first."));
-    }
     const nodes = z.array(nodeSchema).parse(response.body);
     const manager = nodes.find((node) => node.manager);
     const readData = async (): Promise<VolumeDataView | undefined> => {
@@ -67,19 +62,17 @@ export function clusterMetrics(
       return answer.kind === "ok" ? withSizes(answer.body) : undefined;
     };
     const [data, found, services, survey] = await Promise.all([
-      local.node.featureLevel < 3 ? undefined : readData(),
-      local.node.featureLevel < 3
-        ? null
-        : local.request({ ...read, query: { kind: "conditions" } }, timeoutMs),
+      readData(),
+      local.request({ ...read, query: { kind: "conditions" } }, timeoutMs),
       manager ? ask.one(manager, { kind: "census" }, signal) : null,
       // If the ingress hangs, there must be time left to send the rest.
       surveyIngress(ingress, Math.max(1, Math.floor(0.8 * (endMs - performance.now())))),
     ]);
     if (services === null)
       throw new OrchError(fault("no-manager", "The manager has just changed", "Try again."));
-    if (found?.kind === "refused") throw new OrchError(found.fault);
+    if (found.kind === "refused") throw new OrchError(found.fault);
     const proxies = survey.proxies.flatMap(({ node: id, name, version }) =>
-      version === null || local.node.featureLevel < 3 ? [] : { id, name },
+      version === null ? [] : { id, name },
     );
     const countsMs = Math.max(1, Math.floor(Math.min(COUNTS_MS, (endMs - performance.now()) / 2)));
     const counts = await ingress.askCounts.all(proxies, { kind: "route-counts" }, countsMs);
@@ -87,7 +80,7 @@ export function clusterMetrics(
       services,
       nodes,
       survey,
-      conditionsSchema.parse(found?.body ?? []),
+      conditionsSchema.parse(found.body),
       data,
       counts,
     );

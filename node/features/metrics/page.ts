@@ -3,7 +3,6 @@ import { z } from "zod";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import { taskIdSchema } from "../../../state/schemas/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { ownerOf } from "../../../state/services/owner.ts";
 import { isCurrent } from "../../../state/supplies.ts";
 import { askManager, noManager } from "../../ask-manager.ts";
@@ -16,7 +15,7 @@ const LABEL = "orch.metrics";
 
 /** A worker may not read the cluster, so the manager makes the page for its task. */
 export const TASK_METRICS = {
-  schema: since(3, z.object({ kind: z.literal("task-metrics"), task: taskIdSchema })),
+  schema: z.object({ kind: z.literal("task-metrics"), task: taskIdSchema }),
 } as const;
 
 /** Serves the metrics of the cluster to the tasks of a service that has asked for them. */

@@ -7,7 +7,6 @@ import { parseJson } from "../../../lib/json.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { RECEIVER_PREFIX } from "../../../state/names.ts";
 import type { Notification } from "../../../state/receivers.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Asker } from "../../network/peers/request.ts";
@@ -21,16 +20,13 @@ const TEST_SHARE = { receiver: 0.7, nodes: 0.8 } as const;
 
 /** Asks a log holder to send a test message, or only to connect. The answer is the failure. */
 export const RECEIVER_TEST = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("receiver-test"),
-      /** The name of a receiver, or an address that is not stored yet. */
-      receiver: z.union([z.string(), addressSchema]),
-      sends: z.boolean(),
-      limitMs: z.int().min(1).max(LONGEST_TEST_MS),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("receiver-test"),
+    /** The name of a receiver, or an address that is not stored yet. */
+    receiver: z.union([z.string(), addressSchema]),
+    sends: z.boolean(),
+    limitMs: z.int().min(1).max(LONGEST_TEST_MS),
+  }),
   answer: z.object({ reason: z.string().nullable() }),
 } as const;
 type Test = z.infer<typeof RECEIVER_TEST.schema>;

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { nodeId } from "../../../state/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { NamedNode } from "../../network/peers/request.ts";
@@ -25,14 +24,11 @@ import {
 } from "./task-logs.ts";
 
 export const OUTPUT_EXTENT = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("output-extent"),
-      scope: scopeSchema,
-      range: z.object({ since: momentSchema, until: momentSchema }),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("output-extent"),
+    scope: scopeSchema,
+    range: z.object({ since: momentSchema, until: momentSchema }),
+  }),
   answer: z.object({
     slots: z.array(z.string()).readonly(),
     beginsAtMs: z.number().nullable(),
@@ -44,14 +40,11 @@ export const OUTPUT_EXTENT = {
 const ofTask = { task: z.string(), slot: z.string() };
 
 export const OUTPUT_SEARCH = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("output-search"),
-      scope: scopeSchema,
-      search: logOptionsSchema.extend({ until: momentSchema, grep: z.string().nullable() }),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("output-search"),
+    scope: scopeSchema,
+    search: logOptionsSchema.extend({ until: momentSchema, grep: z.string().nullable() }),
+  }),
   answer: z.object({
     lines: z.array(logLineSchema.extend(ofTask)).readonly(),
     missing: z.array(z.object({ ...ofTask, why: z.string() })).readonly(),

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { Repeated } from "../../../io/repeated.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { OutputSaver } from "./saver.ts";
@@ -12,7 +11,7 @@ const RETRY_MS = 10_000;
 
 /** Makes a node ask the manager whether a job still exists, or with null, whether each job does. */
 export const OUTPUT_CHECK = {
-  schema: since(3, z.object({ kind: z.literal("output-check"), job: z.string().nullable() })),
+  schema: z.object({ kind: z.literal("output-check"), job: z.string().nullable() }),
   answer: z.null(),
 } as const;
 
@@ -45,7 +44,7 @@ export function removalNotices(
   });
   return () => {
     const unwatch = local.watch((events) => {
-      if (!local.node.isManager || local.node.featureLevel < 3) return;
+      if (!local.node.isManager) return;
       for (const { type, job, node, from, to } of events) {
         if (type === "node" && from === "down" && node !== null) add(node, null);
         if (type === "job" && to === "removed")

@@ -30,7 +30,7 @@ test("a removal waits for an engine that fails, and in the end keeps what was re
       },
     },
     local: {
-      node: { featureLevel: 3, worker: { isListed: false, assignments: [], unfinished: [] } },
+      node: { worker: { isListed: false, assignments: [], unfinished: [] } },
       request: () => Promise.resolve({ kind: "ok", index: 9, manager: null, body: {} }),
     },
     log: () => undefined,

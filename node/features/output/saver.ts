@@ -30,7 +30,6 @@ interface SaverParts {
   readonly engines: OutputEngines;
   readonly local: Pick<LocalNode, "request"> & {
     readonly node: {
-      readonly featureLevel: number;
       readonly worker: Pick<Worker, "isListed" | "assignments" | "unfinished">;
     };
   };
@@ -87,7 +86,7 @@ export class OutputSaver {
       (faultOf(error).code === "engine-unavailable" && attempts < MAX_ATTEMPTS);
     let origin: LogOrigin | null = null;
     try {
-      origin = this.#isOn ? await engines.logOrigin(task) : null;
+      origin = await engines.logOrigin(task);
       if (origin !== null && !this.#seen.has(task)) {
         await this.#checkOnce(partsOfSlot(origin.slot).job);
         await this.#save(task, origin, (error) => !mayRetry(error));
@@ -109,11 +108,6 @@ export class OutputSaver {
       this.#upkeep.runWithin(CHECK_AFTER_MS);
     }
     return null;
-  }
-
-  /** Below this level, output could not be told from that of a later job with the same name. */
-  get #isOn(): boolean {
-    return this.#parts.local.node.featureLevel >= 3;
   }
 
   /** All containers of a job that are removed together share one question to the manager. */
@@ -158,7 +152,7 @@ export class OutputSaver {
       await archive.trim();
     }
     for (const job of this.#doubted) if (!(await this.#forgetIfRemoved(job))) break;
-    if (local.node.worker.isListed && this.#isOn) await this.#saveEnded();
+    if (local.node.worker.isListed) await this.#saveEnded();
     return this.#doubted.size > 0 || !local.node.worker.isListed ? RETRY_MS : HOUR_MS;
   }
 
@@ -188,8 +182,7 @@ export class OutputSaver {
     const known = [...this.#parts.engines.tasks, ...(await archive.tasksOf(job))];
     const nextIndex = known.reduce((most, task) => Math.max(most, indexOfTask(task)), 0) + 1;
     this.#doubted.delete(job);
-    // Older managers know only the query `job`, which a worker may not send.
-    const query = { kind: local.node.featureLevel >= 3 ? "job-created" : "job", job } as const;
+    const query = { kind: "job-created", job } as const;
     const response = await local.request({ kind: "read", query, stale: false }, READ_MS);
     if (response.kind === "refused" && response.fault.code !== "not-found") {
       this.#doubted.add(job);

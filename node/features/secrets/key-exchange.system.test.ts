@@ -23,7 +23,7 @@ async function exchangeOf(node: ReturnType<NodeWorld["join"]>["node"]) {
 test.each(['"formerId"', '{"formerId"', '{"command":{"kind":"formerId"}}'])(
   "the entry %s of a worker is left to the core, which refuses it",
   async (text) => {
-    const { world, a } = NodeWorld.founded(3);
+    const { world, a } = NodeWorld.founded();
     const b = world.join("b", a);
     a.write({ kind: "node-role", node: b.id, role: "worker" }, "demote");
     world.pass(30_000);
@@ -42,7 +42,7 @@ test.each(['"formerId"', '{"formerId"', '{"command":{"kind":"formerId"}}'])(
 );
 
 test("a follower passes on no key until it knows who was removed before it", async () => {
-  const { world, a } = NodeWorld.founded(3);
+  const { world, a } = NodeWorld.founded();
   const b = world.join("b", a);
   world.pass(30_000);
   const [leader, follower] = [await exchangeOf(a.node), await exchangeOf(b.node)];

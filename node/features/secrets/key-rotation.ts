@@ -14,7 +14,6 @@ import {
 } from "../../../state/keys.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { countSchema } from "../../../state/schemas/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Node } from "../../core/node.ts";
 import type { Inbox } from "../../local-node.ts";
 import { oldLogWithKey } from "../../storage/old-logs.ts";
@@ -38,10 +37,7 @@ export interface HeldKey extends DataOf<typeof heldSchema> {}
 
 /** Asks a node how far it is with replacing a key. */
 export const HELD_KEY = {
-  schema: since(
-    3,
-    z.object({ kind: z.literal("held-key"), key: z.enum(["sealing", "admin-token"]) }),
-  ),
+  schema: z.object({ kind: z.literal("held-key"), key: z.enum(["sealing", "admin-token"]) }),
   answer: heldSchema,
 } as const;
 export type KeyName = DataOf<typeof HELD_KEY.schema>["key"];

@@ -98,7 +98,7 @@ test("a worker gets a secret and a login only while its task should run", async 
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const key = new SealingKey(folder);
   await key.create();
-  const { world, a } = NodeWorld.founded(3);
+  const { world, a } = NodeWorld.founded();
   const b = world.join("b", a, { drivers: ["docker"] });
   const vault = new Vault(key, () => undefined);
   vault.begin(peersOf(a.id, new MemoryNode(world, a)), a.node);

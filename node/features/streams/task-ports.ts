@@ -1,7 +1,6 @@
 import { z } from "zod";
 import type { Engines } from "../../../runtime/engines.ts";
 import { taskId } from "../../../state/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { ListenerView } from "../../../contract/overlay.ts";
 import type { TaskView } from "../../../contract/tasks.ts";
 import type { Peers } from "../../network/peers/peers.ts";
@@ -12,10 +11,7 @@ const PROBE_MS = 2_000;
 
 /** The answer has the ports of each task, or null for a task of another node. */
 export const PROBE = {
-  schema: since(
-    2,
-    z.object({ kind: z.literal("probe"), tasks: z.array(z.string()).max(MAX_PROBED) }),
-  ),
+  schema: z.object({ kind: z.literal("probe"), tasks: z.array(z.string()).max(MAX_PROBED) }),
   answer: z.array(z.array(z.int()).nullable()),
 } as const;
 

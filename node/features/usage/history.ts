@@ -11,7 +11,6 @@ import {
 import { mapParallel } from "../../../io/parallel.ts";
 import { keysOf } from "../../../lib/collections.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Member } from "../../core/message.ts";
 import { FULL_MESH_NODES } from "../../core/timing.ts";
 import { unknownNode } from "../../core/views/answer.ts";
@@ -57,7 +56,7 @@ type Answer = z.infer<typeof partSchema>;
 
 /** Asks a node for its part of the history. */
 export const USAGE = {
-  schema: since(3, askedSchema),
+  schema: askedSchema,
   answer: partSchema,
 } as const;
 

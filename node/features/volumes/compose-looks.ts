@@ -2,7 +2,6 @@ import { z } from "zod";
 import type { Engines } from "../../../runtime/engines.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { composeProjectSchema } from "../../../state/schemas/data/take-over.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { nameSchema } from "../../../state/schemas/services/service.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { NamedNode } from "../../network/peers/request.ts";
@@ -12,7 +11,7 @@ import { PathLooks } from "./path-looks.ts";
 const SURVEY_MS = 5_000;
 
 export const COMPOSE_PROJECT = {
-  schema: since(4, z.object({ kind: z.literal("compose-project"), name: nameSchema })),
+  schema: z.object({ kind: z.literal("compose-project"), name: nameSchema }),
   answer: composeProjectSchema,
 } as const;
 

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import type { EngineVolume } from "../../../runtime/engine.ts";
 import type { Engines } from "../../../runtime/engines.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { NamedNode } from "../../network/peers/request.ts";
 
@@ -10,7 +9,7 @@ const SURVEY_MS = 8_000;
 
 /** The answer is null if the node has no Docker engine. */
 export const VOLUME_LIST = {
-  schema: since(2, z.object({ kind: z.literal("volume-list") })),
+  schema: z.object({ kind: z.literal("volume-list") }),
   answer: z
     .array(
       z.object({ name: z.string(), stack: z.string().nullable(), device: z.string().nullable() }),
@@ -20,7 +19,7 @@ export const VOLUME_LIST = {
 } as const;
 
 export const VOLUME_REMOVAL = {
-  schema: since(2, z.object({ kind: z.literal("volume-remove"), name: z.string().max(255) })),
+  schema: z.object({ kind: z.literal("volume-remove"), name: z.string().max(255) }),
   answer: z.literal(true),
 } as const;
 

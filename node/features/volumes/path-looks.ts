@@ -2,7 +2,6 @@ import { stat } from "node:fs/promises";
 import { z } from "zod";
 import { isMissing, isNetworkPath } from "../../../runtime/data/paths.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/jobs/job.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { pathSchema } from "../../../state/schemas/services/mount.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { NamedNode } from "../../network/peers/request.ts";
@@ -21,10 +20,7 @@ const lookSchema = z.object({
 export type PathLook = Readonly<z.infer<typeof lookSchema>>;
 
 export const PATHS = {
-  schema: since(
-    2,
-    z.object({ kind: z.literal("paths"), paths: z.array(pathSchema).max(MAX_FOUND_PATHS) }),
-  ),
+  schema: z.object({ kind: z.literal("paths"), paths: z.array(pathSchema).max(MAX_FOUND_PATHS) }),
   answer: z.array(lookSchema),
 } as const;
 

@@ -5,7 +5,6 @@ import { sum } from "../../../lib/collections.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";
 import { keyOf, type Part } from "../../../state/data/records.ts";
 import { partSchema } from "../../../state/schemas/data/order.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { type ForecastSnapshot, snapshotForecast } from "./snapshot-forecast.ts";
 
@@ -19,10 +18,7 @@ const MAX_KNOWN = 10_000;
 
 /** The answer has the bytes of the parts that the node could measure, by their ids. */
 export const VOLUME_SIZES = {
-  schema: since(
-    3,
-    z.object({ kind: z.literal("volume-sizes"), parts: z.array(partSchema).readonly() }),
-  ),
+  schema: z.object({ kind: z.literal("volume-sizes"), parts: z.array(partSchema).readonly() }),
   answer: z.record(z.string(), z.int().min(0)),
 } as const;
 

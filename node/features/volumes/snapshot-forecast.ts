@@ -7,7 +7,6 @@ import { faultOf } from "../../../lib/errors.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";
 import type { Part } from "../../../state/data/records.ts";
 import { partSchema } from "../../../state/schemas/data/order.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 
 const ASK_MS = 3_000;
@@ -16,7 +15,7 @@ const ASK_MS = 3_000;
 const needSchema = z.object({ parts: z.array(partSchema).readonly(), spareBytes: z.number() });
 
 export const SNAPSHOT_ROOM = {
-  schema: since(4, needSchema.extend({ kind: z.literal("snapshot-room") })),
+  schema: needSchema.extend({ kind: z.literal("snapshot-room") }),
   answer: z.object({ failure: faultSchema.nullable(), isMeasured: z.boolean() }),
 } as const;
 

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { OrchError } from "../../../lib/errors.ts";
 import { nodeId } from "../../../state/ids.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import type { DoctorView, Finding } from "../../../contract/doctor.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
@@ -29,7 +28,7 @@ const STATUS_MS = 1_000;
 const INGRESS_MS = 10_000;
 
 export const CHECKUP = {
-  schema: since(2, z.object({ kind: z.literal("checkup"), peers: z.array(z.string()).max(16) })),
+  schema: z.object({ kind: z.literal("checkup"), peers: z.array(z.string()).max(16) }),
   answer: checkupSchema,
 } as const;
 

@@ -2,17 +2,17 @@ import { z } from "zod";
 import { programSchema } from "../../../contract/programs.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { PROGRAM_NAMES } from "../../../lib/programs.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Inspector } from "../../api/backend.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { beginInstallation, programState } from "./installation.ts";
 
 /** It names no package and no command. */
 export const PROGRAM = {
-  schema: since(
-    3,
-    z.object({ kind: z.literal("program"), program: z.enum(PROGRAM_NAMES), install: z.boolean() }),
-  ),
+  schema: z.object({
+    kind: z.literal("program"),
+    program: z.enum(PROGRAM_NAMES),
+    install: z.boolean(),
+  }),
   answer: programSchema,
 } as const;
 

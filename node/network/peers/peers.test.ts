@@ -22,7 +22,7 @@ function star(): Record<"a" | "b" | "c", Peers> & {
   sent: string[];
   demote: (node: NodeId) => void;
 } {
-  const { world, a } = NodeWorld.founded(3);
+  const { world, a } = NodeWorld.founded();
   const machines = [a, world.join("b", a), world.join("c", a)];
   world.pass(30_000);
   const sent: string[] = [];

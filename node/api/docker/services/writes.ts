@@ -63,7 +63,7 @@ const CREATION: Question<Draft> = {
   answer: ({ state }, _, body) => {
     const scene = sceneOf(state);
     const { job, service, warnings: remarks } = readSpec(scene.references, body, null);
-    const warnings = [...remarks, ...splitTexts(job, service, state.featureLevel)];
+    const warnings = [...remarks, ...splitTexts(job, service)];
     const name = swarmServiceName(job, service);
     requireOwnPorts(scene, service, null);
     if (
@@ -107,10 +107,8 @@ const UPDATE: Question<Draft> = {
       asked.forceUpdate === old.spec.forceUpdate;
     const staysStopped = needsForce || (apparent !== old.spec && asked.replicas === 0);
     const reminder = `${old.name} stays stopped. \`docker service update --force ${old.name}\` starts it.`;
-    const known = splitTexts(job, old.spec, state.featureLevel);
-    const splits = splitTexts(job, asked, state.featureLevel).filter(
-      (each) => !known.includes(each),
-    );
+    const known = splitTexts(job, old.spec);
+    const splits = splitTexts(job, asked).filter((each) => !known.includes(each));
     const warnings = [...remarks, ...splits, ...(needsForce ? [reminder] : [])];
     const service = staysStopped ? { ...asked, replicas: old.spec.replicas } : asked;
     if (!staysStopped) requireOwnPorts(scene, service, old);
@@ -120,8 +118,8 @@ const UPDATE: Question<Draft> = {
   },
 };
 
-function splitTexts(job: string, service: ServiceSpec, featureLevel: number): readonly string[] {
-  const warnings = splitWarnings({ name: job, services: [service] }, service, featureLevel);
+function splitTexts(job: string, service: ServiceSpec): readonly string[] {
+  const warnings = splitWarnings({ name: job, services: [service] }, service);
   return warnings.map(({ message, hint }) => `${message}. ${hint}`);
 }
 

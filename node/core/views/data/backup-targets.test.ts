@@ -13,8 +13,8 @@ const TARGET = { name: "far", repository: "/far", everyMs: null, keep: KEEP };
 const DAMAGE = fault("conflict", "Damaged", "", { damage: "A pack is missing" });
 const SAVED = { isLocal: false, isSaved: true } as const;
 
-function sceneAt(level: number): DataScene {
-  const scene = new DataScene("b", false, level).startOnB(database());
+function withTarget(): DataScene {
+  const scene = new DataScene("b").startOnB(database());
   scene.write({ kind: "backup-target-put", target: TARGET });
   return scene;
 }
@@ -36,7 +36,7 @@ function listing(...rounds: readonly string[]): DataResult {
 }
 
 test("a round is in the log before its upload, so one without a result raises no alarm", () => {
-  const scene = sceneAt(4);
+  const scene = withTarget();
   scene.reports.set("upload", {});
   scene.write({ kind: "backup-round", target: "far", isScheduled: true });
   scene.world.pass(5_000);
@@ -51,7 +51,7 @@ test("a round is in the log before its upload, so one without a result raises no
 });
 
 test("old rounds stay in the row only while they have snapshots", () => {
-  const scene = sceneAt(4);
+  const scene = withTarget();
   for (let count = 0; count < 35; count++) backUp(scene, { failure: FULL });
   const [first = "", second] = rowOf(scene).rounds?.own ?? [];
   backUp(scene, listing(first));
@@ -61,7 +61,7 @@ test("old rounds stay in the row only while they have snapshots", () => {
 });
 
 test("another writer is a problem until it is accepted, and again if it goes on", () => {
-  const scene = sceneAt(4);
+  const scene = withTarget();
   expect(backUp(scene, listing("x"))).toEqual(["backup-foreign"]);
   expect(backUp(scene, { failure: FULL })).toEqual(["backup-foreign"]);
   scene.write({ kind: "backup-accept", target: "far" });
@@ -72,7 +72,7 @@ test("another writer is a problem until it is accepted, and again if it goes on"
 });
 
 test("damage lasts until a check passes, and other failures are none", () => {
-  const scene = sceneAt(4);
+  const scene = withTarget();
   expect(backUp(scene, { failure: FULL })).toEqual([]);
   scene.reports.set("download", { result: { failure: DAMAGE } });
   const from = { target: "far", snapshot: "s", dateMs: 0, others: [], node: null };
@@ -88,14 +88,14 @@ test.each([
   [false, "failed"],
   [true, "done"],
 ])("damage fails a round unless it is scheduled (%s)", (isScheduled, phase) => {
-  const scene = sceneAt(4);
+  const scene = withTarget();
   const codes = backUp(scene, { findings: SAVED, failure: DAMAGE }, isScheduled);
   const last = [...scene.a.node.replica.state.dataOperations.values()].at(-1);
   expect([codes, last?.phase]).toEqual([["backup-damaged"], phase]);
 });
 
 test("the node whose disk has the repository is known, whatever the other nodes see", () => {
-  const scene = sceneAt(4);
+  const scene = withTarget();
   const found = (isLocal: boolean) => {
     backUp(scene, { findings: { isLocal } });
     return rowOf(scene).onNode;
@@ -109,15 +109,8 @@ test("the node whose disk has the repository is known, whatever the other nodes 
   expect(rowOf(scene).onNode).toBe(idOf("b"));
 });
 
-test("before feature level 4, the row gets no new field", () => {
-  const scene = sceneAt(3);
-  const before = Object.keys(rowOf(scene));
-  backUp(scene, { findings: { isLocal: true, rounds: ["x"] }, failure: DAMAGE });
-  expect(Object.keys(rowOf(scene))).toEqual(before);
-});
-
 test("a folder is in the backup if another job on its node has it saved", () => {
-  const scene = sceneAt(4);
+  const scene = withTarget();
   const volumes = [{ kind: "bind", source: "/srv/media", target: "/m", ...MOUNT }] as const;
   const uncoveredWith = (job: string, backup: boolean) => {
     const protection = [{ target: "/m", backup }];

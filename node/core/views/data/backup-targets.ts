@@ -29,10 +29,8 @@ export function listBackupTargets(state: ClusterState): readonly BackupTargetVie
       })),
       ...(onNode !== undefined && { onNode: placeOf(state, onNode).nodeName }),
       ...(damage !== undefined && { damage }),
-      ...(state.featureLevel >= 4 && {
-        verifyEveryMs: row.verifyEveryMs ?? null,
-        proofs: proofsOf(state, name),
-      }),
+      verifyEveryMs: row.verifyEveryMs ?? null,
+      proofs: proofsOf(state, name),
       hasForeign: Boolean(rounds?.foreign.length),
     };
   });

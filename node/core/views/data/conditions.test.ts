@@ -49,7 +49,7 @@ test.each([
     scene.world.pass(70_000);
     expect(scene.places).toHaveLength(running);
     scene.revive("b");
-    expect(find(scene, "data-returned")?.severity).toBe(running ? "info" : undefined);
+    expect(find(scene, "writes-lost")?.severity).toBe(running ? "warning" : undefined);
   },
 );
 
@@ -92,10 +92,16 @@ test("an unfinished restore is the cause of late backups, and no backup is advis
   expect(scene.conditions()).toMatchObject([late, late]);
 });
 
-test("a copy that waits for a long upload becomes late, and says so", () => {
+test("a long upload holds up no copy, but one that waits for a backup's capture says so", () => {
   const scene = new DataScene().startOnB(database({ copies: 1, everyMs: 20_000 }));
   scene.reports.set("upload", {});
   scene.write({ kind: "backup-target-put", target: { ...TARGET, everyMs: 86_400_000 } });
+  scene.world.pass(110_000);
+  expect(find(scene, "copy-late")).toBeUndefined();
+  scene.reports.clear();
+  scene.world.pass(5_000);
+  scene.reports.set("capture", {});
+  scene.write({ kind: "backup-target-put", target: { ...TARGET, everyMs: 60_000 } });
   scene.world.pass(110_000);
   expect(find(scene, "copy-late")).toMatchObject({
     cause: expect.stringContaining("waits for the backup to far"),

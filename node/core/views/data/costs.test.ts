@@ -13,8 +13,7 @@ import { volumeData } from "./volume-data.ts";
 /** Counts the visits of each piece of work while a node with so many replicas is drained. */
 async function visitsOf(kind: string, replicas: number): Promise<ReadonlyMap<string, number>> {
   const cluster = new TestCluster();
-  cluster.admitWith("a", { featureLevel: 3 });
-  cluster.apply({ kind: "feature-level", level: 3 });
+  cluster.admit("a");
   const reservations = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
   cluster.put(
     "j",
@@ -23,7 +22,7 @@ async function visitsOf(kind: string, replicas: number): Promise<ReadonlyMap<str
   cluster.settle();
   for (const task of kind === "named" ? [] : cluster.live("j"))
     cluster.report(task, "running", { anonymous: ["/data"] });
-  cluster.admitWith("b", { featureLevel: 3 });
+  cluster.admit("b");
   cluster.apply({
     kind: "node-availability",
     node: idOf("a"),

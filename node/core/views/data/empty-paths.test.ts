@@ -30,7 +30,7 @@ function update(scene: DataScene, service: ServiceSpec): readonly string[] {
 }
 
 function begin(service: ServiceSpec): DataScene {
-  const scene = new DataScene("", false, 4);
+  const scene = new DataScene("");
   expect(update(scene, service)).toEqual([]);
   return scene;
 }

@@ -40,9 +40,9 @@ interface Parted {
   readonly remedy: string;
 }
 
-/** `job` is the state's own, or a planned one. Older nodes would refuse a plan with this code. */
+/** `job` is the state's own, or a planned one. */
 export function emptyPathWarnings(state: ClusterState, job: Job): readonly DataWarning[] {
-  const versions = state.featureLevel < 4 ? [] : state.versionsOf(job.name);
+  const versions = state.versionsOf(job.name);
   const before = versions.findLast(({ version }) => version < job.version)?.services ?? [];
   const earlier = new Map(before.map((each) => [each.name, each]));
   const atMs = versions.find(({ version }) => version === job.version)?.createdAtMs ?? Infinity;

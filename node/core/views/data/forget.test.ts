@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { present } from "../../../../lib/assert.ts";
 import { serviceSpec, type TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { database, DataScene } from "../../../../test/fixtures/data-scenes.ts";
@@ -9,8 +9,8 @@ import { taskView } from "../tasks/task.ts";
 
 const MOUNT = { kind: "named", name: "up", target: "/up", driver: null, shared: false } as const;
 
-function shop(level: number, replicas: number, readOnly = false): TestCluster {
-  const cluster = clusterAt(level);
+function shop(replicas: number, readOnly = false): TestCluster {
+  const cluster = clusterAt();
   cluster.put("shop", serviceSpec("web", { replicas, volumes: [{ ...MOUNT, readOnly }] }));
   cluster.settle();
   return cluster;
@@ -34,32 +34,30 @@ function lose(cluster: TestCluster, slot: number, how: string): void {
   cluster.settle();
 }
 
-describe.each([2, 3])("at level %i", (level) => {
-  test.each([
-    [1, "down"],
-    [2, "down"],
-    [2, "removed"],
-  ])("the advice frees slot %i, whose node is %s, and spares the other", (slot, how) => {
-    const cluster = shop(level, 2);
-    const healthy = cluster.task("shop", "web", 3 - slot);
-    lose(cluster, slot, how);
-    const waiting = cluster.task("shop", "web", slot);
-    const advice = forgetArguments(cluster.state, waiting) ?? [];
-    const command = `\`orch ${advice.join(" ")}\``;
-    expect(taskView(cluster.state, waiting).message).toContain(command);
-    for (const wrong of [null, healthy.slot]) {
-      expect(forget(cluster, wrong)).toContain(command);
-      expect(forget(cluster, wrong)).not.toContain("orch stop");
-    }
-    expect(forget(cluster, Number(advice.at(-1)))).toBeNull();
-    expect(cluster.task("shop", "web", slot).state).toBe("running");
-    expect(cluster.task("shop", "web", healthy.slot)).toEqual(healthy);
-    expect(forgetArguments(cluster.state, healthy)).toBeNull();
-  });
+test.each([
+  [1, "down"],
+  [2, "down"],
+  [2, "removed"],
+])("the advice frees slot %i, whose node is %s, and spares the other", (slot, how) => {
+  const cluster = shop(2);
+  const healthy = cluster.task("shop", "web", 3 - slot);
+  lose(cluster, slot, how);
+  const waiting = cluster.task("shop", "web", slot);
+  const advice = forgetArguments(cluster.state, waiting) ?? [];
+  const command = `\`orch ${advice.join(" ")}\``;
+  expect(taskView(cluster.state, waiting).message).toContain(command);
+  for (const wrong of [null, healthy.slot]) {
+    expect(forget(cluster, wrong)).toContain(command);
+    expect(forget(cluster, wrong)).not.toContain("orch stop");
+  }
+  expect(forget(cluster, Number(advice.at(-1)))).toBeNull();
+  expect(cluster.task("shop", "web", slot).state).toBe("running");
+  expect(cluster.task("shop", "web", healthy.slot)).toEqual(healthy);
+  expect(forgetArguments(cluster.state, healthy)).toBeNull();
 });
 
 test("the advice also frees replicas that read the same data", () => {
-  const cluster = shop(3, 2, true);
+  const cluster = shop(2, true);
   lose(cluster, 2, "down");
   const advice = forgetArguments(cluster.state, cluster.task("shop", "web", 2));
   expect(forget(cluster, Number(advice?.at(-1)))).toBeNull();
@@ -67,12 +65,12 @@ test("the advice also frees replicas that read the same data", () => {
 });
 
 test("a stop is advised only for data that the user has singled out, and with the start", () => {
-  expect(forget(shop(3, 2), null)).not.toContain("orch stop");
-  expect(forget(shop(3, 1), null)).toMatch(/`orch stop shop.web`.*`orch start shop.web`/);
+  expect(forget(shop(2), null)).not.toContain("orch stop");
+  expect(forget(shop(1), null)).toMatch(/`orch stop shop.web`.*`orch start shop.web`/);
 });
 
 test("a message about an earlier owner does not advise giving up the present data", () => {
-  const cluster = shop(3, 1);
+  const cluster = shop(1);
   lose(cluster, 1, "down");
   const waiting = cluster.task("shop", "web", 1);
   const message = { code: "data-elsewhere", volume: "shop_up", exclusion: null } as const;

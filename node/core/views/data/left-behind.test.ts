@@ -14,7 +14,7 @@ function running(
   hasVolumes: boolean,
   ...others: ServiceSpec[]
 ): TestCluster {
-  const cluster = clusterAt(2);
+  const cluster = clusterAt();
   const paths = [{ path: "/srv/site", kind: "content", nodes: [NODE] }] as const;
   cluster.apply({ ...jobPut("shop", serviceSpec("cache", changes), ...others), paths });
   cluster.settle();

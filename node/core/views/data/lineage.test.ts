@@ -4,12 +4,10 @@ import { db, MOUNT, named } from "../../../../test/fixtures/data-cluster.ts";
 import { idOf, jobPut } from "../../../../test/fixtures/cluster.ts";
 import { database, DataScene, FULL } from "../../../../test/fixtures/data-scenes.ts";
 import { DiskCluster, watchOn } from "../../../../test/fixtures/disk-cluster.ts";
-import { tokenCreate } from "../../../../test/fixtures/tokens.ts";
 import { deploymentSnapshot } from "./snapshots.ts";
 import { dataWarnings } from "./warnings.ts";
 
 const VOLUME = { volume: "j_files", slot: 1 };
-const sceneAt = (level = 4) => new DataScene("bc", false, level);
 const find = (scene: DataScene, code: string) =>
   scene.conditions().find((each) => each.code === code);
 const remedyOf = (scene: DataScene, code: string) => find(scene, code)?.remedy?.arguments.join(" ");
@@ -41,7 +39,7 @@ test.each([
 ] as const)(
   "data with %s that is seen as %j is %s until it is accepted",
   (protection, sight, code, remedy) => {
-    const scene = sceneAt();
+    const scene = new DataScene();
     PROTECTIONS[protection](scene);
     scene.world.pass(10_000);
     expect(scene.problems).toEqual([]);
@@ -56,7 +54,9 @@ test.each([
 
 test("an automatic recovery warns of lost writes, and says where they are", () => {
   const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
-  const scene = sceneAt().startOnB(database({ copies: 1, recover }, { partition: "at-most-one" }));
+  const scene = new DataScene().startOnB(
+    database({ copies: 1, recover }, { partition: "at-most-one" }),
+  );
   scene.lose("b");
   scene.world.pass(70_000);
   expect(find(scene, "writes-lost")?.cause).toMatch(/only on b.*if that node returns/);
@@ -73,7 +73,7 @@ function recoveredTogether(): DataScene {
     partition: "at-most-one",
     volumes: [named("more"), named("up")],
   });
-  const scene = sceneAt().startOnB(database(setting, { partition: "at-most-one" }), web);
+  const scene = new DataScene().startOnB(database(setting, { partition: "at-most-one" }), web);
   scene.world.pass(10_000);
   scene.lose("b");
   scene.world.pass(80_000);
@@ -96,7 +96,7 @@ test("the way back to lost writes has a command for each dataset", () => {
 });
 
 test("a rollback that is under way does not offer to accept what runs", () => {
-  const scene = sceneAt().startOnB(database());
+  const scene = new DataScene().startOnB(database());
   scene.write({
     ...jobPut("j", database(undefined, { command: ["exit", "1"] })),
     caller: idOf("b"),
@@ -113,7 +113,7 @@ test("a rollback that is under way does not offer to accept what runs", () => {
 test.each([true, false])(
   "a failed rollback advises --with-data if it has a snapshot: %s",
   (has) => {
-    const scene = sceneAt().startOnB(database());
+    const scene = new DataScene().startOnB(database());
     if (!has) scene.reports.set("capture", { result: { failure: FULL } });
     scene.commands.set("db", "exit 1");
     scene.write({ ...jobPut("j", database(undefined, { image: "v2" })), caller: idOf("b") });
@@ -135,7 +135,7 @@ test.each<[string, object[], boolean]>([
   ["a command after an undone image", [GOOD_V2, {}, BAD], false],
   ["a command after a failed image", [BAD_V2, BAD], false],
 ])("only a snapshot of the failed update is advised: %s", (_, updates, isAdvised) => {
-  const scene = sceneAt().startOnB(database());
+  const scene = new DataScene().startOnB(database());
   for (const update of updates) {
     const isBack = Object.keys(update).length === 0;
     if (isBack) scene.write({ kind: "job-rollback", job: "j", to: null, ifVersion: null });
@@ -146,7 +146,7 @@ test.each<[string, object[], boolean]>([
 });
 
 test("nor is an old snapshot advised if an undone release comes again and gets none", () => {
-  const scene = sceneAt().startOnB(database());
+  const scene = new DataScene().startOnB(database());
   const release = { ...jobPut("j", database(undefined, GOOD_V2)), caller: idOf("b") };
   for (const command of [
     release,
@@ -163,9 +163,8 @@ test("nor is an old snapshot advised if an undone release comes again and gets n
   expect(remedyOf(scene, "update-paused")).toBeUndefined();
 });
 
-test("a node has the present watches of its own data, from level 4 on", () => {
-  expect(sceneAt(3).startOnB(database()).machine("b").watches.size).toBe(0);
-  const scene = sceneAt().startOnB(database());
+test("a node has the present watches of its own data", () => {
+  const scene = new DataScene().startOnB(database());
   const expectWatches = (owner: string): void => {
     for (const name of "abc")
       expect([...scene.machine(name).watches.values()]).toEqual(
@@ -184,23 +183,6 @@ test("a node has the present watches of its own data, from level 4 on", () => {
   scene.world.until("it is gone", () => scene.a.node.replica.state.jobs.size === 0);
   scene.world.pass(1_000);
   expectWatches("");
-});
-
-test("a cluster at level 3 refuses the new commands and the new grant", () => {
-  const scene = sceneAt(3).startOnB(database());
-  const commands = [
-    { kind: "data-accept", ...VOLUME },
-    { kind: "snapshot-create", job: "j" },
-    { kind: "snapshot-remove", job: "j", id: 1 },
-    { kind: "snapshot-restore", job: "j", id: 1, shared: [], ifVersion: null },
-  ] as const;
-  for (const command of commands) {
-    const id = scene.a.write(command, command.kind);
-    scene.world.settle();
-    expect(scene.a.answer(id)).toMatchObject({ fault: { code: "too-old" } });
-  }
-  const token = tokenCreate("ci", { role: "deploy", jobs: ["j"], grants: ["snapshots"] });
-  expect(() => scene.write(token)).toThrow("is not a grant");
 });
 
 test("a job says which data its snapshot leaves out, and warns of a mount point", () => {
@@ -253,7 +235,7 @@ test("a disk that fills fast loses its idle capture, and keeps its snapshots", (
 });
 
 test("data that had gone back in time is not called newer after a recovery", () => {
-  const scene = sceneAt().startOnB(database({ copies: 1 }));
+  const scene = new DataScene().startOnB(database({ copies: 1 }));
   scene.world.pass(10_000);
   scene.see({ mark: 0 });
   const copy = [...scene.a.node.replica.state.keptData.values()].find(

@@ -32,7 +32,7 @@ const PASSING: Rescue = { text: "", remedy: null, isPassing: true };
 
 /** Returns advice for the end of a pending task's message, or null. It is cheap. */
 export function rescueHint(state: ClusterState, task: Task): string | null {
-  const record = state.featureLevel < 3 ? undefined : awaitedRecord(state, task);
+  const record = awaitedRecord(state, task);
   if (record === undefined) return null;
   const words = volumeWords(state, record).join(" ");
   if (isAvailable(state, record)) return `\`orch volume move ${words} NODE\` moves the data`;

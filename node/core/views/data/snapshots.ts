@@ -10,11 +10,9 @@ import {
   isOpen,
   type KeptData,
   keyOf,
-  LINEAGE_LEVEL,
   siblingsOf,
   snapshotOperations,
 } from "../../../../state/data/records.ts";
-import { tooEarlyFault } from "../../../../state/feature-level.ts";
 import { isReplicated } from "../../../../state/data/replicas.ts";
 import {
   findSnapshot,
@@ -69,10 +67,6 @@ function volumeOf(state: ClusterState, row: KeptData): JobSnapshotView["volumes"
 export function restorePlan(state: ClusterState, asked: Asked): QueryResult {
   const job = state.jobs.get(asked.job);
   if (job === undefined) return noSuchJob(state, asked.job);
-  if (state.featureLevel < LINEAGE_LEVEL) {
-    const part = { place: "", level: LINEAGE_LEVEL };
-    return { kind: "refused", fault: tooEarlyFault(part, state.featureLevel, null) };
-  }
   const snapshot = choose(state, job, asked);
   if ("code" in snapshot) return { kind: "refused", fault: snapshot };
   const shared = asked.shared.map((name) => fullNameOf(state, name) ?? name);

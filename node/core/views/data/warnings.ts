@@ -40,7 +40,7 @@ export function dataWarnings(
     ...(version === undefined ? [] : emptyPathWarnings(state, version)),
     ...(version === undefined ? [] : mountPointWarnings(state, version)),
     ...(version === undefined ? [] : requirementWarnings(state, version)),
-    ...job.services.flatMap((service) => splitWarnings(job, service, state.featureLevel)),
+    ...job.services.flatMap((service) => splitWarnings(job, service)),
     ...job.services.flatMap((service) => anonymousWarning(state, job, service) ?? []),
     ...settingWarnings(state, job),
   ];
@@ -82,14 +82,9 @@ function* requirementWarnings(state: ClusterState, job: Job): Iterable<DataWarni
   }
 }
 
-export function splitWarnings(
-  job: JobSpec,
-  service: ServiceSpec,
-  featureLevel: number,
-): readonly DataWarning[] {
+export function splitWarnings(job: JobSpec, service: ServiceSpec): readonly DataWarning[] {
   const mounts = splitUnasked(job.name, service);
   if (mounts.length === 0 || groupsOf(job).get(service.name)?.isOnOneNode === true) return [];
-  const later = featureLevel < 3 ? " Both need feature level 3." : "";
   return mounts.map((mount) => {
     const [what, where] =
       mount.kind === "named" ? [`volume ${mount.name}`, "volume"] : [mount.source, "mount"];
@@ -97,7 +92,7 @@ export function splitWarnings(
       code: "replicas-apart",
       service: service.name,
       message: `on several nodes, each replica of ${service.name} has its own ${what}, and does not see the files of the others`,
-      hint: `In a Compose file for \`orch run\`, give the ${where} \`x-orch: {replicas: share}\` to keep the replicas together on one node, or \`x-orch: {replicas: own}\` if that is what you want.${later}`,
+      hint: `In a Compose file for \`orch run\`, give the ${where} \`x-orch: {replicas: share}\` to keep the replicas together on one node, or \`x-orch: {replicas: own}\` if that is what you want.`,
     };
   });
 }
@@ -116,13 +111,7 @@ function anonymousWarning(
   service: ServiceSpec,
 ): DataWarning | null {
   const { name, type, replicas, partition } = service;
-  if (
-    state.featureLevel < 3 ||
-    type !== "service" ||
-    replicas === 0 ||
-    serviceOfStep(name) !== name
-  )
-    return null;
+  if (type !== "service" || replicas === 0 || serviceOfStep(name) !== name) return null;
   const targets = anonymousOf(state, job.name, service);
   if (targets.length === 0) return null;
   const settings = targets.flatMap(

@@ -46,7 +46,7 @@ function placementView(state: ClusterState, task: Task): WhyView {
   const slot = slotName(task.job, task.service, task.slot);
   const view = { task: task.id, slot, nodeName, considered: null, excluded: [], scores: [] };
   const placed = `${slot} was placed on ${nodeName}`;
-  if (decision === "data" && state.featureLevel >= 3)
+  if (decision === "data")
     return { ...view, message: `${placed}, because ${TIES.data}; \`orch volume move\` moves both` };
   if (typeof decision === "string")
     return { ...view, message: `${placed}, because ${TIES[decision]}` };

@@ -5,7 +5,6 @@ import type { DnsSettings } from "../../../../state/ingress/routes.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import { isWorker } from "../../../../state/nodes/role.ts";
 import { dnsSchema } from "../../../../state/schemas/ingress/ingress.ts";
-import { since } from "../../../../state/schemas/levels.ts";
 import { askManager } from "../../../ask-manager.ts";
 import type { LocalNode } from "../../../local-node.ts";
 import type { Peers } from "../../../network/peers/peers.ts";
@@ -17,19 +16,16 @@ const VERSION_MS = 5_000;
 
 /** Asks the manager, which can open the secret, whether lego accepts these settings. */
 export const DNS_CHECK = {
-  schema: since(3, z.object({ kind: z.literal("dns-check"), dns: dnsSchema })),
+  schema: z.object({ kind: z.literal("dns-check"), dns: dnsSchema }),
   answer: z.object({}),
 } as const;
 
 /** The manager asks a node for the version of its lego, and may have it try settings. */
 export const LEGO_CHECK = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("lego-check"),
-      trial: z.object({ dns: dnsSchema, text: z.string() }).nullable(),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("lego-check"),
+    trial: z.object({ dns: dnsSchema, text: z.string() }).nullable(),
+  }),
   answer: z.object({ version: z.string() }),
 } as const;
 

@@ -3,7 +3,6 @@ import { fault, OrchError } from "../../../../lib/errors.ts";
 import { blockOf, ipv4Number } from "../../../../lib/ip-range.ts";
 import type { DataOf } from "../../../../state/schemas/data-of.ts";
 import { floatingAddressSchema } from "../../../../state/schemas/ingress/ingress.ts";
-import { since } from "../../../../state/schemas/levels.ts";
 import type { Peers } from "../../../network/peers/peers.ts";
 import type { NamedNode } from "../../../network/peers/request.ts";
 import { deviceOf, findNeighbour, hasAddress, routesTo } from "./network.ts";
@@ -13,14 +12,11 @@ import { deviceOf, findNeighbour, hasAddress, routesTo } from "./network.ts";
 const ASK_MS = 8_000;
 
 export const ADDRESS_CHECK = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("address-check"),
-      address: floatingAddressSchema,
-      isHeld: z.boolean(),
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("address-check"),
+    address: floatingAddressSchema,
+    isHeld: z.boolean(),
+  }),
   answer: z.object({
     /** What the address is to the node. */
     role: z.enum(["own", "gateway", "subnet", "near", "far"]),

@@ -18,7 +18,7 @@ const LOCKED = { ...OPEN, password: PASSWORD };
 
 class Site extends RollingCluster {
   constructor(route: Route) {
-    super({ routes: [route] }, { overlay: OVERLAY_ON, featureLevel: 3 });
+    super({ routes: [route] }, { overlay: OVERLAY_ON });
     this.run(20);
   }
 

@@ -1,4 +1,3 @@
-import type { LocalNode } from "../../../local-node.ts";
 import type { Peers } from "../../../network/peers/peers.ts";
 import type { Overlay } from "../../overlay/overlay.ts";
 import type { TaskPorts } from "../../streams/task-ports.ts";
@@ -14,7 +13,6 @@ const ASK_MS = 2_000;
 const STATUS_MS = 30_000;
 
 interface Parts {
-  readonly loop: Pick<LocalNode, "node">;
   readonly peers: Peers;
   readonly overlay: Pick<Overlay, "directory" | "facts">;
   readonly listenersOf: TaskPorts;
@@ -22,10 +20,10 @@ interface Parts {
 
 /**
  * Returns a function that has a task probed by its own node, so that no firewall between nodes
- * matters. If that node is too old or silent, this one probes through the overlay.
+ * matters. If that node is silent, this one probes through the overlay.
  */
 export function probeAsker(parts: Parts): (probe: Probe) => Promise<ProbeResult> {
-  const { loop, peers, overlay, listenersOf } = parts;
+  const { peers, overlay, listenersOf } = parts;
   const portsOf = async ({ task, node }: Probe): Promise<readonly number[]> => {
     const asked = { id: task, service: "", node, nodeName: null, image: "", ports: [] };
     return (await listenersOf([asked], ASK_MS))[0]?.ports ?? [];
@@ -35,19 +33,13 @@ export function probeAsker(parts: Parts): (probe: Probe) => Promise<ProbeResult>
     nowMs: () => performance.now(),
     exists: ({ task }) => overlay.directory.endpoints.has(task),
     request: async (probe, limitMs) => {
-      const [row, isOn] = [
-        overlay.directory.endpoints.get(probe.task),
-        overlay.facts.kind === "on",
-      ];
-      if (isOn && row !== undefined) return probeHttp(row.address, probe.route, limitMs);
-      if (isOn || loop.node.featureLevel >= 3) return "silent";
-      // A manager without the overlay can learn from older nodes only whether the port is open.
-      return (await portsOf(probe)).includes(probe.route.port) ? "answered" : "refused";
+      const row = overlay.directory.endpoints.get(probe.task);
+      if (overlay.facts.kind !== "on" || row === undefined) return "silent";
+      return probeHttp(row.address, probe.route, limitMs);
     },
   });
   const ask = peers.question<Probe, ProbeResult>(ROUTE_PROBE, (probe) => prober.check(probe));
   return (probe) => {
-    if (loop.node.featureLevel < 3) return prober.check(probe);
     const node = { id: probe.node, name: probe.node };
     return ask.one(node, probe, AbortSignal.timeout(ASK_MS)).catch(() => prober.check(probe));
   };

@@ -4,7 +4,6 @@ import { protocolOf, PROTOCOLS } from "../../../../state/ingress/routes.ts";
 import type { DataOf } from "../../../../state/schemas/data-of.ts";
 import { nodeIdSchema, taskIdSchema } from "../../../../state/schemas/ids.ts";
 import { routeSchema } from "../../../../state/schemas/ingress/ingress.ts";
-import { since } from "../../../../state/schemas/levels.ts";
 import { OUTCOMES, type ProbeOutcome } from "./request.ts";
 
 /** How long a program may show no sign of life, and how long a wrong one. */
@@ -15,16 +14,13 @@ const ANSWER_MS = 500;
 
 /** Asks a node whether a task answers the requests of a route. */
 export const ROUTE_PROBE = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("route-probe"),
-      task: taskIdSchema,
-      node: nodeIdSchema,
-      attempt: z.int(),
-      route: routeSchema,
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("route-probe"),
+    task: taskIdSchema,
+    node: nodeIdSchema,
+    attempt: z.int(),
+    route: routeSchema,
+  }),
   answer: z.object({
     outcome: z.enum(OUTCOMES),
     /** On which a task listens that has refused the connection. */
@@ -32,7 +28,7 @@ export const ROUTE_PROBE = {
     /** Whether its grace period is over. */
     isFailing: z.boolean(),
     /** Present if the answer was a server's error. */
-    status: since(4, z.int().min(500).max(999).optional()),
+    status: z.int().min(500).max(999).optional(),
   }),
 } as const;
 export interface Probe extends DataOf<typeof ROUTE_PROBE.schema> {}

@@ -14,7 +14,6 @@ import { PROTOCOLS, type Route, routeName } from "../../../../state/ingress/rout
 import type { Tallies } from "../../../../state/jobs/canary.ts";
 import { taskIdSchema } from "../../../../state/schemas/ids.ts";
 import { routeSchema } from "../../../../state/schemas/ingress/ingress.ts";
-import { since } from "../../../../state/schemas/levels.ts";
 import { isUp, type Task } from "../../../../state/tasks/task.ts";
 
 const RETRY_MS = { first: 250, last: 2_000 } as const;
@@ -32,10 +31,7 @@ const UNASKED = {
 
 /** Asks a node what one of its tasks answers now. The status is null if it cannot tell. */
 export const ROUTE_STATUS = {
-  schema: since(
-    4,
-    z.object({ kind: z.literal("route-status"), task: taskIdSchema, route: routeSchema }),
-  ),
+  schema: z.object({ kind: z.literal("route-status"), task: taskIdSchema, route: routeSchema }),
   answer: z.object({
     status: z.int().min(0).max(999).nullable(),
     expects: z.enum(PROTOCOLS).optional(),

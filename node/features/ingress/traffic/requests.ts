@@ -1,10 +1,9 @@
 import { z } from "zod";
 import { loggedRequestSchema, routeCountsSchema } from "../../../../contract/requests.ts";
-import { since } from "../../../../state/schemas/levels.ts";
 
 /** Asks a node what its proxy has counted. */
 export const COUNTS = {
-  schema: since(3, z.object({ kind: z.literal("route-counts") })),
+  schema: z.object({ kind: z.literal("route-counts") }),
   answer: z.array(routeCountsSchema),
 } as const;
 
@@ -27,7 +26,7 @@ const filterSchema = z.object({
   until: moment,
   grep: z.string().nullable(),
   tail: z.number().nullable(),
-  scope: since(4, scopeSchema.optional()),
+  scope: scopeSchema.optional(),
 });
 export type RequestFilter = z.infer<typeof filterSchema>;
 
@@ -43,7 +42,7 @@ export type LogPiece = z.infer<typeof pieceSchema>;
 
 /** Reads the access log of a node. */
 export const ACCESS_LOG = {
-  schema: since(3, z.object({ kind: z.literal("access-log"), filter: filterSchema })),
+  schema: z.object({ kind: z.literal("access-log"), filter: filterSchema }),
   answer: pieceSchema,
   relayed: (): string => "The access log",
 } as const;

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { generationSchema } from "../../../../state/schemas/data/order.ts";
 import { countSchema } from "../../../../state/schemas/ids.ts";
-import { since } from "../../../../state/schemas/levels.ts";
 import { abilitiesSchema } from "./request.ts";
 
 /** The first byte of each message from the source. The last message has the answer, as JSON. */
@@ -17,7 +16,7 @@ export const planSchema = z.object({
   kind: z.enum(["folder", "file"]),
   bytes: countSchema,
   abilities: abilitiesSchema,
-  hasSelinux: since(4, z.boolean().optional()),
+  hasSelinux: z.boolean().optional(),
   /** What a later plan may give as `since`. */
   mark: generationSchema,
   /** What the passes of these names will send. Null if any file may have changed. */

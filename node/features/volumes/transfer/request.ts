@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { generationSchema } from "../../../../state/schemas/data/order.ts";
-import { since } from "../../../../state/schemas/levels.ts";
 
 /** What an rsync can do beyond version 3.1.3. A pass uses what both ends can. */
 export const abilitiesSchema = z.object({
@@ -26,16 +25,13 @@ const stepSchema = z.discriminatedUnion("kind", [
 
 /** Opens a channel to a part of a `serve` order. It names no path and no option. */
 export const DATA = {
-  schema: since(
-    3,
-    z.object({
-      kind: z.literal("data"),
-      node: z.string().nullable(),
-      order: z.string(),
-      part: z.string(),
-      step: stepSchema,
-    }),
-  ),
+  schema: z.object({
+    kind: z.literal("data"),
+    node: z.string().nullable(),
+    order: z.string(),
+    part: z.string(),
+    step: stepSchema,
+  }),
 } as const;
 
 export type DataCall = z.infer<typeof DATA.schema>;
