@@ -310,7 +310,7 @@ function idOf({ kind, external, name, version }: StoredFile): string {
 }
 
 function bytesOf(versions: readonly JobVersion[]): number {
-  return versions.reduce((sum, { ownBytes }) => sum + ownBytes, 0);
+  return sum(versions.map(({ ownBytes }) => ownBytes));
 }
 
 /** What an automatic rollback means for the job's new version. A scaled mixture stays one. */
