@@ -42,7 +42,6 @@ import {
   type LOG_BOUNDS,
   MAX_ENTRY_BYTES,
   QUIET_TICKS,
-  SNAPSHOT_BYTES,
   TICK_MS,
 } from "./timing.ts";
 import { isAvoided } from "../../state/nodes/degradation.ts";
@@ -526,8 +525,6 @@ export class Replica {
       return { index, term, outcome: null, events: [], forgottenOn: [] };
     }
     const envelope = decodeEnvelope(entry.data);
-    // A patch makes a snapshot due: see decision 0060.
-    if (envelope.patch) this.#policy.applied(SNAPSHOT_BYTES);
     const applied = this.#state.apply(index, envelope);
     this.raft.applied(entry);
     return { index, term, ...applied };
