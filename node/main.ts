@@ -2,7 +2,6 @@ import { existsSync } from "node:fs";
 import { isatty } from "node:tty";
 import { Command, CommanderError, Option } from "commander";
 import { type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
-import { OLD_SETTINGS } from "../lib/old-names.ts";
 import { plain } from "../lib/plain.ts";
 import { refuseWrongWords } from "../lib/strict-help.ts";
 import { suggest } from "../lib/suggest.ts";
@@ -32,11 +31,6 @@ function withSettings(command: Command): Command {
     if (many)
       option.argParser((word: string, before: string[] | undefined) => [...(before ?? []), word]);
     command.addOption(option);
-  }
-  for (const [flag, old] of Object.entries(OLD_SETTINGS)) {
-    const key = new Option(`--${flag}`).attributeName();
-    command.addOption(new Option(`--${old} <VALUE>`).hideHelp());
-    command.on(`option:${old}`, (word) => command.setOptionValueWithSource(key, word, "cli"));
   }
   return command
     .option("--config <FILE>", "YAML file with settings of the same names (also ORCH_CONFIG)")

@@ -13,7 +13,6 @@ import { buildFeatures } from "./build-features.ts";
 import { DOCKER } from "./api/docker/server/peers.ts";
 import { DockerSockets } from "./api/docker/server/sockets.ts";
 import { type NodeSettings, SETTINGS_FILE } from "./machine/settings/settings.ts";
-import { protectInherited } from "./host/systemd/protection.ts";
 import { followOomKills } from "./machine/oom-kills.ts";
 import { followDisks } from "./features/engine/disks.ts";
 import { Peers } from "./network/peers/peers.ts";
@@ -200,12 +199,9 @@ async function start(
 }
 
 /** Starts what only the node under orch's unit does. Returns a function that ends it. */
-function followMachine({ loop, dataDir, identity, log }: Parts): () => void {
+function followMachine({ loop }: Parts): () => void {
   loop.deliver({ kind: "new-facts", facts: { bootId: bootId() } });
   void exemptFromNeedrestart();
-  void protectInherited(dataDir.path, identity.node).catch((error: unknown) =>
-    log(`The unit does not get its own share of the machine: ${messageOf(error)}`),
-  );
   return followOomKills((oomKill) => loop.deliver({ kind: "new-facts", facts: { oomKill } }));
 }
 

@@ -121,7 +121,6 @@ const Shape = z.object({
   $ref: z.string().optional(),
   const: z.unknown().optional(),
   description: z.string().optional(),
-  deprecated: z.boolean().optional(),
   get items() {
     return Shape.optional();
   },
@@ -154,10 +153,9 @@ function apiDocument(): z.infer<typeof Document> {
   return Document.parse(openapiDocument(ROUTES, ""));
 }
 
-/** The names of the fields in all alternatives of a shape, without those that are deprecated. */
+/** The names of the fields in all alternatives of a shape. */
 function fieldsOf({ properties = {}, anyOf = [], oneOf = [] }: Shape): string[] {
-  const own = Object.keys(properties).filter((name) => properties[name]?.deprecated !== true);
-  return [...new Set([...own, ...[...anyOf, ...oneOf].flatMap(fieldsOf)])];
+  return [...new Set([...Object.keys(properties), ...[...anyOf, ...oneOf].flatMap(fieldsOf)])];
 }
 
 function nameOf({ $ref, items }: Shape): string | undefined {

@@ -115,10 +115,7 @@ function withSettings(command: Command): Command {
     )
     .option("--access-log", "keep a log of requests for `orch domain logs` (default)")
     .option("--no-access-log", "keep no such log; the metrics still count the requests")
-    .option(
-      "--reuse-connections",
-      "let GET and HEAD share connections to tasks (default for a new ingress)",
-    )
+    .option("--reuse-connections", "let GET and HEAD share connections to tasks (default)")
     .option(
       "--no-reuse-connections",
       "give each request a new connection, so that no GET is repeated",

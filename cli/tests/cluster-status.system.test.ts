@@ -199,7 +199,7 @@ test("cluster status shows a mass-failure hold, and cluster release the number o
   const idle = "There was no mass-failure hold.\n";
   expect(await run("cluster", "release")).toEqual({ code: 0, stdout: "", stderr: idle });
   const json = await run("cluster", "release", "--json");
-  expect(JSON.parse(json.stdout)).toEqual({ changed: false, massFailureHold: null, brake: null });
+  expect(JSON.parse(json.stdout)).toEqual({ changed: false, massFailureHold: null });
   expect((await run("cluster", "status")).stdout).not.toContain("Hold");
   const writes = seen.filter(({ method }) => method === "POST");
   expect(new Set(writes.map(({ headers }) => headers["idempotency-key"])).size).toBe(3);

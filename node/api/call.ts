@@ -6,11 +6,10 @@ import {
   HEADERS,
   inputFault,
 } from "../../contract/input.ts";
-import { type RouteDefinition, shapeOf } from "../../contract/route.ts";
+import type { RouteDefinition } from "../../contract/route.ts";
 import type { TokenHolder } from "../../contract/tokens.ts";
 import { keysOf } from "../../lib/collections.ts";
 import { type ErrorCode, fault, OrchError } from "../../lib/errors.ts";
-import { withOldFields } from "../../lib/old-names.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";
 import { boundMessage } from "../../state/schemas/data-of.ts";
 import type { Query, UserCommand } from "../core/request.ts";
@@ -166,7 +165,7 @@ export function handlersOf<Table extends Record<keyof Table, RouteDefinition>>(
 export function reads<C extends Call>(query: (call: C) => Query): Handler<C> {
   return async (call) => {
     const { body, headers } = await call.cluster.read(query(call));
-    return json(withOldFields(shapeOf(call.route.answer), body), headers);
+    return json(body, headers);
   };
 }
 

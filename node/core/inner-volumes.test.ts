@@ -18,7 +18,7 @@ test.each<[string, readonly Setting[], Partial<Setting>]>([
   ["/db2", [COPIES], {}],
 ])("an anonymous volume at %s with %j has %j", (target, protection, setting) => {
   const service = db({ protection, volumes: [named("db"), named("db/cache")] });
-  expect({ ...settingOf({ service, mount: undefined, target }, 4), target }).toEqual({
+  expect({ ...settingOf({ service, mount: undefined, target }), target }).toEqual({
     target,
     ...setting,
   });

@@ -10,20 +10,14 @@ export type Daemon = "agent" | "relay" | "watchdog";
 export type Command = readonly [program: string, ...words: string[]];
 
 const BUILD_FLAG = "--build=";
-const MEMORY_FLAG = "--max-semi-space-size=";
 const STALL_MS = 15_000;
 const LOOK_MS = 20;
 
 /** The command that runs a daemon of this build. */
 export function commandOf(daemon: Daemon, words: readonly string[]): Command {
   // This keeps V8's memory small, because a daemon waits most of the time.
-  const memory = `${MEMORY_FLAG}${daemon === "agent" ? 2 : 1}`;
+  const memory = `--max-semi-space-size=${daemon === "agent" ? 2 : 1}`;
   return [process.execPath, memory, programFile(daemon), BUILD_FLAG + buildId(), ...words];
-}
-
-/** Whether this is the command of a daemon, of whichever build. */
-export function isDaemon([, memory = "", , build = ""]: readonly string[]): boolean {
-  return memory.startsWith(MEMORY_FLAG) && build.startsWith(BUILD_FLAG);
 }
 
 /** In a daemon: the build for which it was started. Its files may be gone by now. */

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { messageOf } from "../../lib/errors.ts";
 import { buildId } from "../installation.ts";
 import { type Answer, HANDOVER_SOCKET, readMessage, type Wish } from "./handover.ts";
-import { type Command, commandOf, type Daemon } from "./launch.ts";
+import { commandOf, type Daemon } from "./launch.ts";
 
 const RETRY_MS = 60_000;
 const MAX_PATH_BYTES = 100;
@@ -14,8 +14,6 @@ interface Parts {
   readonly daemon: Daemon;
   readonly folder: string;
   readonly words: readonly string[];
-  /** Replaces a daemon that knows no handover. Returns null, or why it must stay for now. */
-  readonly displace: (command: Command) => Promise<string | null>;
 }
 
 /** Has the daemon that a node has adopted replaced, if it is of another build. */
@@ -39,21 +37,18 @@ export class Renewal {
   }
 
   async #renew(): Promise<string | null> {
-    const { daemon, folder, words, displace } = this.#parts;
-    const replaced = `of another build has handed over to one of ${buildId()}`;
+    const { daemon, folder, words } = this.#parts;
     try {
       const wish: Wish = { build: buildId(), command: commandOf(daemon, words) };
       const socket = await dial(folder, HANDOVER_SOCKET);
-      if (socket === null) {
-        const reason = await displace(wish.command);
-        if (reason === null) return replaced;
-        this.#dueAtMs = 0;
-        return `of an older build goes on ${reason}`;
-      }
+      // The daemon has just ended, or is a relay of release 0.1.0, which ends with its last task.
+      if (socket === null) return null;
       socket.unref().write(`${JSON.stringify(wish)}\n`);
       const answer = await readMessage<Answer>(socket);
       if (answer.kind === "failed") throw new Error(answer.reason);
-      return answer.kind === "replaced" ? replaced : null;
+      return answer.kind === "replaced"
+        ? `of another build has handed over to one of ${buildId()}`
+        : null;
     } catch (error) {
       this.#dueAtMs = performance.now() + RETRY_MS;
       return `may be of another build. The node will try again to renew it: ${messageOf(error)}`;

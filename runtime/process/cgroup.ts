@@ -13,11 +13,6 @@ import type { ContainerSpec } from "../engine.ts";
  */
 
 const ROOT = "/sys/fs/cgroup";
-/**
- * The CPU weight of an upgraded unit that is still in system.slice. A container has 100. The odd
- * number tells it from a weight that a user has chosen.
- */
-export const RAISED_WEIGHT = 1025;
 const PERIOD_US = 100_000;
 /** A kernel that does not count swap lacks these files. */
 const SWAP_FILES: ReadonlySet<string> = new Set(["memory.swap.max", "memory.memsw.limit_in_bytes"]);
@@ -72,13 +67,7 @@ export function limitTask(
 
 /** Whether the node's unit has a share of the machine, which even tasks without limits leave. */
 function hasOwnShare(): boolean {
-  const groups = readFileText("/proc/self/cgroup") ?? "";
-  if (/:\/orch\.service$/m.test(groups)) return true;
-  const old = "/system.slice/orch.service";
-  // Under cgroup v1, systemd turns a weight of 100 into 1024 shares.
-  const shares = Number(readFileText(`${ROOT}/cpu${old}/cpu.shares`));
-  const weight = Number(readFileText(`${ROOT}${old}/cpu.weight`) ?? (shares * 100) / 1024);
-  return groups.includes(old) && weight === RAISED_WEIGHT;
+  return /:\/orch\.service$/m.test(readFileText("/proc/self/cgroup") ?? "");
 }
 
 /** Whether the kernel has killed a process of the task for lack of memory. */

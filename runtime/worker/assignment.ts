@@ -27,10 +27,7 @@ function concernsWorker(task: Task): boolean {
   return task.state !== "lost" && task.state !== "orphaned" && task.state !== "rejected";
 }
 
-type Known = Pick<
-  ClusterState,
-  "volumes" | "jobs" | "serviceRecord" | "tasksOfSlot" | "featureLevel"
->;
+type Known = Pick<ClusterState, "volumes" | "jobs" | "serviceRecord" | "tasksOfSlot">;
 
 /** Builds the assignment of a task, including the ORCH_* variables that its program can read. */
 function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
@@ -108,7 +105,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
 /** Without this, the next copy or backup of an empty volume would replace the good ones. */
 function usedAnonymous(
   task: Task,
-  { volumes, jobs, featureLevel }: Known,
+  { volumes, jobs }: Known,
 ): Pick<Assignment["container"], "usedAnonymous"> {
   if ((task.volumesSinceMs ?? task.anonymous) === undefined || task.isCheck) return {};
   const record = volumes.get(volumeKey(anonymousName(task.job, task.service), task.slot));
@@ -116,7 +113,7 @@ function usedAnonymous(
   if (!service || !record?.anonymous || !record.isUsed || record.node !== task.node) return {};
   const { targets } = record.anonymous;
   const hasCopies = targets.some(
-    (target) => settingOf({ service, mount: undefined, target }, featureLevel)?.copies,
+    (target) => settingOf({ service, mount: undefined, target })?.copies,
   );
   return hasCopies || record.backups?.[0] ? { usedAnonymous: targets } : {};
 }

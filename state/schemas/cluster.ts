@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { since } from "./levels.ts";
 import { BASE64URL, MAX_CONFIG_BYTES, SEAL_BYTES } from "../config-content.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema, nodeIdSchema } from "./ids.ts";

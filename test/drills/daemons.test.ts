@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 import type { Machine } from "../fixtures/machine.ts";
 import { on, server } from "../fixtures/machine-image.ts";
 import type { Container } from "../fixtures/machines.ts";
@@ -96,7 +96,7 @@ async function runTools(): Promise<void> {
 }
 
 beforeAll(async () => {
-  [released] = await Promise.all([releaseFolder("42d1f2c"), machines.start()]);
+  [released] = await Promise.all([releaseFolder("7169a39"), machines.start()]);
   await start(one, released, "init");
   const { token } = await one.get<{ token: string }>("/v1/nodes/token");
   await start(two, released, `join ${one.host}:7400 --token ${token}`);
@@ -106,42 +106,8 @@ beforeAll(async () => {
   await runTools();
 }, 300_000);
 
-test("the agent of 42d1f2c finishes its connections and is replaced, and its relay stays", async () => {
+test("all three daemons hand over to a newer build, and back to the release", async () => {
   const first = await build("first");
-  const lasting = two.spawn("busybox nc 127.0.0.1 8080", 120);
-  lasting.stdin.write("GET / HTTP/1.0\r\n");
-  // httpd ends a request after a minute of silence, and a restart on a busy machine takes longer.
-  const keepAlive = setInterval(() => lasting.stdin.write("X-Wait: 1\r\n"), 5_000);
-  onTestFinished(() => clearInterval(keepAlive));
-  const answer = text(lasting.stdout);
-  await changeTo(first, async () => {
-    await expect.poll(() => two.log("node"), PATIENCE).toContain("until its open connections");
-    clearInterval(keepAlive);
-    lasting.stdin.end("\r\n");
-    expect(await answer).toContain("shop.web on m1");
-    await expect.poll(() => two.log("node"), PATIENCE).toContain("has handed over");
-    await expect.poll(daemons, PATIENCE).toEqual([first, released, first]);
-  });
-  expect(await two.sh("nft list tables")).not.toContain("gate");
-});
-
-test("42d1f2c adopts the daemons of a later build whose files are gone", async () => {
-  const before = await daemons();
-  await changeTo(released, async () => {
-    await two.sh("rm -r first");
-    await one.put("more", { services: { web: server(two, { ports: ["8081:80"] }) } });
-    await expect.poll(() => two.fetch("localhost:8081").catch(String), PATIENCE).toContain("more");
-    await one.sh(`${released}/bin/orch stop more`);
-    await expect.poll(() => two.sh("docker ps -q | wc -l"), PATIENCE).toBe("1");
-  });
-  expect(await daemons()).toEqual(before);
-});
-
-test("all three daemons hand over to a newer build", async () => {
-  const [second, third] = [await build("second"), await build("third")];
-  await changeTo(second, () => expect.poll(daemons, PATIENCE).toEqual([second, released, second]));
-  await one.sh(`${released}/bin/orch job rm --force shop`);
-  await expect.poll(daemons, PATIENCE).toEqual([second, "", second]);
-  await runTools();
-  await changeTo(third, () => expect.poll(daemons, PATIENCE).toEqual([third, third, third]));
+  for (const folder of [first, released])
+    await changeTo(folder, () => expect.poll(daemons, PATIENCE).toEqual([folder, folder, folder]));
 });

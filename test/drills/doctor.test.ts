@@ -4,7 +4,6 @@ import { present } from "../../lib/assert.ts";
 import type { DoctorView, FindingView } from "../../contract/doctor.ts";
 import { reportLines } from "../../runtime/local/doctor-report.ts";
 import type { Machine } from "../fixtures/machine.ts";
-import { releaseFolder } from "../fixtures/releases.ts";
 import { within } from "../fixtures/switch.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 
@@ -211,18 +210,4 @@ describe("in a cluster", () => {
     ]);
     await Promise.all([three.sh(stopped.fix ?? "false"), mend(hanging)]);
   });
-});
-
-test("a node of release 0.1.0 is a note, from its own machine and from another node", async () => {
-  const { client } = machines;
-  const old = join(await releaseFolder("42d1f2c"), "bin/orch");
-  const flags = "--driver process --no-overlay --detach";
-  await client.sh(`${old} node init ${flags}
-    ORCH_JOIN_TOKEN=$(${old} node token) orch node join ${client.host} ${flags} --name new \\
-      --data-dir new --listen 0.0.0.0:7500 --api 127.0.0.1:7501 --port-range 100-200`);
-  const older = { node: "m0", severity: "note", message: expect.stringContaining("older release") };
-  for (const view of [await doctor(client), await doctor(client, "orch doctor --data-dir new")]) {
-    expect(view.findings).toContainEqual(expect.objectContaining(older));
-    expect(view.ok).toBe(true);
-  }
 });

@@ -1,14 +1,12 @@
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import type { Figure, UsageHistoryView } from "../../contract/usage.ts";
 import { on, server } from "../fixtures/machine-image.ts";
-import { releaseFolder } from "../fixtures/releases.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 import { need } from "../needs/need.ts";
-import { ReleasedCluster } from "../releases/released-cluster.ts";
 
 // Covers: node/features/usage/
 
-/* The usage history with Docker and HAProxy, and beside nodes that keep none. */
+/* The usage history with Docker and HAProxy. */
 
 const machines = testMachines(2);
 const [one, two, client] = [machines.at(1), machines.at(2), machines.client];
@@ -59,20 +57,3 @@ test(
     expect(peak(load, "cpuMilli")).toBeGreaterThan(0);
   },
 );
-
-test("a new log holder keeps the load of released nodes", { timeout: 400_000 }, async () => {
-  const cluster = new ReleasedCluster(await releaseFolder("75d1a11"));
-  onTestFinished(() => cluster.remove());
-  for (let n = 0; n < 3; n++) await cluster.add("--driver", "process");
-  await cluster.voting(3);
-  const upgraded = cluster.node(3);
-  await cluster.end("SIGTERM", [upgraded]);
-  await upgraded.restart();
-  const read = (query: string): Promise<UsageHistoryView> => upgraded.get(`/v1/usage?${query}`);
-  await expect.poll(async () => peak(await read("of=cluster"), "nodes"), LONG).toBe(3);
-  expect(peak(await read("of=node&name=n1"), "memoryMib")).toBeGreaterThan(0);
-  expect((await read("of=job&name=shop")).lacks).toEqual([
-    { node: "n1", reason: "too-old" },
-    { node: "n2", reason: "too-old" },
-  ]);
-});

@@ -1,5 +1,4 @@
 import { OrchError } from "../../../lib/errors.ts";
-import { withOldFields } from "../../../lib/old-names.ts";
 import type {
   ClusterView,
   FollowerView,
@@ -149,7 +148,7 @@ export async function clusterDegraded(
 export async function clusterRelease({ client, json, quiet }: CommandContext): Promise<void> {
   const { massFailureHold } = await client.get("/v1/cluster");
   const { changed } = await client.write("POST /v1/cluster/release", {});
-  if (json) return printJson(withOldFields("Cluster", { changed, massFailureHold }));
+  if (json) return printJson({ changed, massFailureHold });
   if (quiet) return print(String(massFailureHold?.held ?? 0));
   if (massFailureHold === null) return note("There was no mass-failure hold.");
   note(

@@ -244,7 +244,8 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   if (loadBalancers.length > 0) print(`PROXY protocol:  from ${loadBalancers.join(", ")}`);
   if (trustedProxies.length > 0) print(`Trusted proxies: ${trustedProxies.join(", ")}`);
   print(`Access log:      ${settings.hasAccessLog === false ? "off" : "on (`orch domain logs`)"}`);
-  const reuse = settings.reusesConnections ? "for GET and HEAD" : "off (see --reuse-connections)";
+  const reuse =
+    settings.reusesConnections === false ? "off (see --reuse-connections)" : "for GET and HEAD";
   print(`Reuse:           ${reuse}`);
   const port = httpPort === 80 ? "" : `:${httpPort}`;
   print(`Health address:  http://NODE${port}/.well-known/orch/health`);

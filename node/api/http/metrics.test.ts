@@ -26,7 +26,6 @@ test("the text has the figures of the node, of the API and of the process", asyn
   expect(text).toContain("\norch_raft_leader 1\n");
   expect(text).toContain("\norch_raft_messages_sent_total 12\n");
   expect(text).toContain("\norch_inputs_total 7\n");
-  expect(text).toContain("\norch_events_total 7\n");
   expect(text).toContain(`\norch_raft_log_entries ${local.log.entries}\n`);
   expect(text).toContain('\norch_disk_write_seconds_bucket{le="0.004"} 2\n');
   expect(text).toContain('\norch_disk_write_seconds_bucket{le="+Inf"} 3\n');

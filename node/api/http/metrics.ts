@@ -1,5 +1,4 @@
 import type { HistogramView } from "../../../lib/histogram.ts";
-import { OLD_METRICS } from "../../../lib/old-names.ts";
 import type { LocalView } from "../../../contract/local.ts";
 
 /** Counters of the API since the node started. */
@@ -53,7 +52,6 @@ export async function metricsText(
   ];
   // Two counters can get the same name, because `snakeCase` replaces characters. The first is kept.
   const metrics = all
-    .flatMap(withOldName)
     .filter(({ values }) => values.every(({ value }) => Number.isFinite(value)))
     .map(({ values, ...metric }) => ({
       ...metric,
@@ -64,12 +62,6 @@ export async function metricsText(
   const { AggregatorRegistry } = await import("@prometheus-io/client");
   const text = await AggregatorRegistry.aggregate([metrics]).metrics();
   return text.replaceAll("\n\n", "\n");
-}
-
-function withOldName(metric: Metric): readonly Metric[] {
-  const name = OLD_METRICS[metric.name];
-  if (name === undefined) return [metric];
-  return [metric, { ...metric, name, help: `The old name of ${metric.name}.` }];
 }
 
 function histogram(name: string, { buckets, count, sumMs }: HistogramView): Metric {

@@ -2,9 +2,8 @@ import { z } from "zod";
 import { SHAPES } from "../../../contract/common.ts";
 import { HEADERS, NO_BODY } from "../../../contract/input.ts";
 import { type Answer, shapeOf } from "../../../contract/route.ts";
-import { assert, unreachable } from "../../../lib/assert.ts";
+import { unreachable } from "../../../lib/assert.ts";
 import { type ErrorCode, ERRORS } from "../../../lib/errors.ts";
-import { OLD_FIELDS } from "../../../lib/old-names.ts";
 import type { Route } from "../call.ts";
 
 /** Builds the OpenAPI 3.1 document from the table of routes and their schemas. */
@@ -178,22 +177,9 @@ function componentSchemas(): Json {
     io: "output",
     override: ({ jsonSchema: schema }) => tidy(schema, "output"),
   });
-  for (const [id, schema] of Object.entries(schemas)) addOldFields(schema, OLD_FIELDS[id] ?? {});
   return Object.fromEntries(
     Object.entries(schemas).map(([id, { $id: _id, $schema: _schema, ...rest }]) => [id, rest]),
   );
-}
-
-function addOldFields(
-  { properties = {}, required }: z.core.JSONSchema.BaseSchema,
-  oldNames: Readonly<Record<string, string>>,
-): void {
-  for (const [name, old] of Object.entries(oldNames)) {
-    const field = properties[name];
-    assert(typeof field === "object", `the field ${name} exists`);
-    properties[old] = { ...field, deprecated: true, description: `The old name of ${name}` };
-    required?.push(old);
-  }
 }
 
 /** The JSON schema of a part of a request. */

@@ -10,9 +10,8 @@ import { present } from "../../../lib/assert.ts";
 import { canaried } from "../../../test/fixtures/canary-cluster.ts";
 import { snapshotsOf } from "../../../state/job-snapshots/snapshots.ts";
 import { database, DataScene } from "../../../test/fixtures/data-scenes.ts";
-import { withOldFields } from "../../../lib/old-names.ts";
 import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../../lib/errors.ts";
-import { type Answer, shapeOf } from "../../../contract/route.ts";
+import type { Answer } from "../../../contract/route.ts";
 import { idOf, jobPut, jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { ADMIN_TOKEN, ApiServer } from "../../../test/fixtures/api-server.ts";
 import { ingressView } from "../../../test/fixtures/views.ts";
@@ -394,7 +393,7 @@ function declared(answer: Answer, reply: Reply): unknown {
   if (answer.kind !== "one" && answer.kind !== "list" && answer.kind !== "lines")
     return said(answer, reply);
   const schema = answer.kind === "one" ? answer.schema : z.array(answer.schema);
-  return withOldFields(shapeOf(answer), schema.parse(said(answer, reply)));
+  return schema.parse(said(answer, reply));
 }
 
 function said(answer: Answer, reply: Reply): unknown {

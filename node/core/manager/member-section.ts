@@ -16,7 +16,7 @@ export interface CurrentMembers {
   readonly index: number;
   /** What goes with the list: the member secret for full members, and its key for workers. */
   readonly keys: { readonly memberSecret: string; readonly memberKey: string };
-  /** Absent below feature level 3, where nodes cannot fetch the list from each other. */
+  /** Without it, every worker gets the whole list from the manager. */
   readonly sharing?: Sharing | undefined;
 }
 

@@ -109,8 +109,11 @@ test.for(VERSIONS)(
     await setRows(rowsOf({ reusesConnections: false }, A));
     expect(await isShared()).toBe(false);
     await setRows(rowsOf({}, A));
-    await supply({ reusesConnections: undefined });
+    await supply({ reusesConnections: false });
     expect(await isShared()).toBe(false);
+    // The settings of an ingress from before release 0.4.0 lack the field.
+    await supply({ reusesConnections: undefined });
+    expect(await isShared()).toBe(true);
   },
 );
 

@@ -308,7 +308,7 @@ test("a guard outlasts its service's row, and a restart of the node without a ma
   await expected();
 });
 
-test("the HAProxy of an older release closes a domain with a guard, until it is replaced", async () => {
+test("the HAProxy of an older release runs until there is a plan, and is then replaced", async () => {
   const released: { Proxy: typeof Proxy } = await import(
     join(await releaseFolder("75d1a11"), "node/ingress/proxy.ts")
   );
@@ -317,11 +317,10 @@ test("the HAProxy of an older release closes a domain with a guard, until it is 
   await expect.poll(async () => (await proxy.supply(supplyOf(pairs))).problem, LONG).toBeNull();
   await proxy.close(false);
   proxy = new Proxy(parts);
-  const routes = [{}, ADMIN, { domain: "www.shop.test" }];
+  const pid = await pidOf();
+  const routes = [{}, ADMIN];
   await setRows(routes);
-  expect([await status("/admin"), await status("/Admin")]).toEqual([503, 503]);
-  expect(await curlVia(HOST, `https://www.shop.test:${HTTPS}/`)).toBe("/ 200");
-  expect(await proxy.report()).toMatchObject({ problem: null, applied: [] });
+  expect(await pidOf()).toBe(pid);
   await setPlan(routes);
   expect([await status("/admin"), await status("/")]).toEqual([401, 200]);
 });

@@ -188,7 +188,7 @@ test.for(Object.keys(DEATHS).flatMap((name) => [`/${name}`, `/${name}?early`]))(
 );
 
 test("so does a GET, if the ingress reuses no connection", async () => {
-  await supply(proxy, { reusesConnections: undefined });
+  await supply(proxy, { reusesConnections: false });
   expect(await misled("/closes", /^(200 200 )?502$/, "-X", "GET")).toEqual([]);
 });
 
@@ -343,40 +343,34 @@ test("a request that has reached the inner hop just before a reload is served", 
   expect([late.statusCode, await text(late)]).toEqual([200, "fine"]);
 });
 
-test.for([
-  ["75d1a11", "node/ingress/proxy.ts"],
-  ["7ce84b8", "node/features/ingress/proxy.ts"],
-] as const)(
-  "no request fails when the configuration of %s is replaced, or comes back",
-  async ([commit, file]) => {
-    const released: { Proxy: typeof Proxy } = await import(join(await releaseFolder(commit), file));
-    const change = async (next: Proxy): Promise<void> => {
-      const [post, { pid }] = [await keptConnection(), await new Admin(folder).info()];
-      // This request begins before the change, and reaches its task after it.
-      const headers = { host: "shop.test", expect: "100-continue", "content-length": 1 };
-      const slow = request({ createConnection: () => connectTls(TLS), method: "POST", headers });
-      await once(slow, "continue");
-      const changed = new AbortController();
-      const load = VERSIONS.map(async (version) => {
-        const seen = new Set<string>();
-        do seen.add(await statuses(["/", "/", "/"], version, "-d", "a=1"));
-        while (!changed.signal.aborted);
-        return [...seen];
-      });
-      await proxy.close(false);
-      proxy = next;
-      await supply(proxy).finally(() => changed.abort());
-      expect((await new Admin(folder).info()).pid).not.toBe(pid);
-      expect(await post("/")).toBe(200);
-      const [late] = await once(slow.end("a"), "response");
-      expect([late.statusCode, await text(late)]).toEqual([200, "fine"]);
-      expect(await Promise.all(load)).toEqual([["200 200 200"], ["200 200 200"]]);
-    };
-    await change(new released.Proxy(parts));
-    await change(new Proxy(parts));
-    expect(await statuses(["/closes"], "--http2")).toBe("502");
-  },
-);
+test("no request fails when the configuration of the last release is replaced, or comes back", async () => {
+  const file = join(await releaseFolder("7169a39"), "node/features/ingress/proxy.ts");
+  const released: { Proxy: typeof Proxy } = await import(file);
+  const change = async (next: Proxy): Promise<void> => {
+    const post = await keptConnection();
+    // This request begins before the change, and reaches its task after it.
+    const headers = { host: "shop.test", expect: "100-continue", "content-length": 1 };
+    const slow = request({ createConnection: () => connectTls(TLS), method: "POST", headers });
+    await once(slow, "continue");
+    const changed = new AbortController();
+    const load = VERSIONS.map(async (version) => {
+      const seen = new Set<string>();
+      do seen.add(await statuses(["/", "/", "/"], version, "-d", "a=1"));
+      while (!changed.signal.aborted);
+      return [...seen];
+    });
+    await proxy.close(false);
+    proxy = next;
+    await supply(proxy).finally(() => changed.abort());
+    expect(await post("/")).toBe(200);
+    const [late] = await once(slow.end("a"), "response");
+    expect([late.statusCode, await text(late)]).toEqual([200, "fine"]);
+    expect(await Promise.all(load)).toEqual([["200 200 200"], ["200 200 200"]]);
+  };
+  await change(new released.Proxy(parts));
+  await change(new Proxy(parts));
+  expect(await statuses(["/closes"], "--http2")).toBe("502");
+});
 
 test("a request arrives once, and gets a 504, if its task stays silent", async () => {
   // The same configuration, with a timeout that a test can wait for.

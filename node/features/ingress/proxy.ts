@@ -19,7 +19,6 @@ import { Admin, type Counted, type Running } from "./haproxy/admin.ts";
 import type { ProxySetup } from "./haproxy/setup.ts";
 import {
   mapCommands,
-  type MapName,
   type Maps,
   NO_CERTIFICATE,
   routesOf,
@@ -105,7 +104,6 @@ export interface ProxyParts {
 
 interface Adopted extends Running {
   readonly unwatch: () => void;
-  readonly missingMaps: readonly MapName[];
   /** What the process has now. */
   maps: Maps;
 }
@@ -345,8 +343,6 @@ export class Proxy {
     const rows = this.#rows;
     if (rows === null) return this.#change(adopted, { ...adopted.maps, ...more });
     const { maps, pools } = (rows.routing ??= this.#routing(plan));
-    if (adopted.missingMaps.includes("pools"))
-      return this.#change(adopted, { ...adopted.maps, ...maps, ...more });
     const count = Number(adopted.maps.node.get("backends"));
     if (rows.layout?.backends !== adopted.maps.pools)
       rows.layout = {
@@ -376,8 +372,7 @@ export class Proxy {
   }
 
   async #change(adopted: Adopted, maps: Maps): Promise<void> {
-    const unchanged = Object.fromEntries(adopted.missingMaps.map((name) => [name, maps[name]]));
-    await this.#admin.perform(mapCommands({ ...adopted.maps, ...unchanged }, maps));
+    await this.#admin.perform(mapCommands(adopted.maps, maps));
     adopted.maps = maps;
   }
 
@@ -399,10 +394,6 @@ export class Proxy {
     const running = this.#process === null ? null : this.#count(await this.#admin.counted());
     if (!this.#isReloadDue && running?.mark === this.#mark && !(await isOutdated(running.pid)))
       return this.#note(null);
-    // Only the rows can tell the new process what the maps of an older one mean.
-    const isOlder =
-      this.#process?.missingMaps.includes("pools") && this.#process.maps.routes.size > 0;
-    if (isOlder && this.#parts.overlay.directory.range === null) return;
     this.#isReloadDue = false;
     this.#startedMs = performance.now();
     const problem = await this.#start(plan, setup, running !== null);
@@ -447,7 +438,7 @@ export class Proxy {
     maps: Routing["maps"] & Pick<Maps, "pools">;
     weights: Content["weights"];
   } {
-    const old = this.#process?.missingMaps.includes("pools") === false ? this.#process.maps : null;
+    const old = this.#process?.maps ?? null;
     if (this.#rows === null && old !== null) return { maps: old, weights: this.#pools.weights };
     const { maps, pools } = this.#routing(plan);
     const backends = backendsOf(pools.keys(), old?.pools ?? new Map(), new Map(), this.#backends);
@@ -526,8 +517,13 @@ export class Proxy {
     makeOwnFolder(folder);
     try {
       await retireOthers(folder);
+      if (!(await this.#admin.hasAllMaps())) {
+        // It goes on serving until a plan can start its successor.
+        if (this.plan === undefined) return;
+        throw new Error("HAProxy has the configuration of an older release");
+      }
       const running = this.#count(await this.#admin.counted());
-      const [maps, missingMaps] = [await this.#admin.maps(), await this.#admin.missingMaps()];
+      const maps = await this.#admin.maps();
       for (const key of maps.node.keys())
         if (key.startsWith(HEADER_KEY)) this.#headerNames.add(key.slice(HEADER_KEY.length));
       this.#backends = Math.max(this.#backends, Number(maps.node.get("backends") ?? 0));
@@ -539,7 +535,7 @@ export class Proxy {
         this.#forget();
         void this.#rounds.now();
       });
-      this.#process = { ...running, maps, missingMaps, unwatch };
+      this.#process = { ...running, maps, unwatch };
     } catch (error) {
       if (this.#problem === null) log(`${messageOf(error)}, so the node starts it anew`);
       await endHaproxy(folder, "kill");

@@ -30,7 +30,6 @@ export async function surveyIngress(ingress: Surveyed, timeoutMs: number): Promi
     proxies: proxies.filter(({ state }) => state !== "off"),
     routes: domains?.filter(({ state }) => state !== "stopped") ?? [],
     page: status?.page,
-    // Below feature level 2 there is no ingress.
-    fault: faults.find(({ code }) => code !== "too-old") ?? null,
+    fault: faults[0] ?? null,
   };
 }

@@ -10,7 +10,7 @@ import {
 } from "../../../contract/usage.ts";
 import { mapParallel } from "../../../io/parallel.ts";
 import { keysOf } from "../../../lib/collections.ts";
-import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Member } from "../../core/message.ts";
 import { FULL_MESH_NODES } from "../../core/timing.ts";
 import { unknownNode } from "../../core/views/answer.ts";
@@ -103,9 +103,8 @@ export function usageHistory(
         const part = await ask.one(node, { kind: "usage", of, name, span, isLive }, signal);
         merger.add(part);
         if (part.isCut) lacks.push({ node: node.name, reason: "limit" });
-      } catch (error) {
-        const reason = faultOf(error).code === "invalid" ? "too-old" : "unreachable";
-        lacks.push({ node: node.name, reason });
+      } catch {
+        lacks.push({ node: node.name, reason: "unreachable" });
       }
     });
     const names = new Map<string, string>(members.map((node) => [node.id, node.name]));

@@ -9,7 +9,8 @@ import { engineObstacle } from "../../features/overlay/requirements.ts";
 import { thisFamily } from "../../features/programs/versions.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import { installCommand, serviceCommand } from "./distribution.ts";
-import { note, problem, shellWord, type Subject } from "./finding.ts";
+import { shellLine } from "../../../lib/shell.ts";
+import { note, problem, type Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
 
 /** Asks the engine as a node does. Null if a node with these settings uses none. Never rejects. */
@@ -47,7 +48,7 @@ export async function checkDockerModule(engine: EnginePresence | null): Promise<
 function whyAway(reason: string): Finding {
   const message = `No Docker engine answers: ${reason}`;
   if (reason.includes("EACCES")) {
-    const fix = `usermod -aG docker ${shellWord(userInfo().username)}`;
+    const fix = `usermod -aG docker ${shellLine([userInfo().username])}`;
     return problem("engine", message, fix, "Then log in again. Or run orch as root.");
   }
   const host = process.env["DOCKER_HOST"] ?? "";

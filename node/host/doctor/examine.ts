@@ -9,7 +9,7 @@ import { isService } from "../systemd/systemd.ts";
 import { ROOT_DATA_DIR } from "../systemd/unit.ts";
 import { type NodeSettings, SETTINGS_FILE } from "../../machine/settings/settings.ts";
 import { runningPid } from "../stop.ts";
-import { doctorView, note, problem, type Subject } from "./finding.ts";
+import { doctorView, problem, type Subject } from "./finding.ts";
 import { nodeCommand } from "./host.ts";
 
 /** A node that needs longer for the simplest answer hangs. */
@@ -25,15 +25,11 @@ export async function examine(settings: NodeSettings, timeoutMs: number): Promis
   const { dataDir, name } = settings;
   const isAlive = (await askNode(dataDir, "/healthz", Math.min(ALIVE_MS, timeoutMs))) !== null;
   const answer = isAlive
-    ? await askNode<{ code: string }>(
-        dataDir,
-        `/v1/doctor?timeout=${timeoutMs}`,
-        timeoutMs + GRACE_MS,
-      )
+    ? await askNode(dataDir, `/v1/doctor?timeout=${timeoutMs}`, timeoutMs + GRACE_MS)
     : null;
   const view = doctorSchema.safeParse(answer).data;
   if (view !== undefined) return view;
-  const unchecked = answer?.code === "not-found" ? oldNode : isAlive ? slowNode : silentNode;
+  const unchecked = isAlive ? slowNode : silentNode;
   // A service runs in the background anyway.
   const detach = (await isService(dataDir).catch(() => false)) ? "" : " --detach";
   const [node, found] = unchecked(settings, detach);
@@ -52,12 +48,6 @@ export async function examine(settings: NodeSettings, timeoutMs: number): Promis
     [name],
     [...found, ...findings].map((each) => ({ node: name, ...each })),
   );
-}
-
-function oldNode(settings: NodeSettings, detach: string): [Subject["node"], Finding[]] {
-  const message = "The node runs an older release, so the other nodes were not checked";
-  const fix = `${nodeCommand("stop", settings)} && ${nodeCommand(`start${detach}`, settings)}`;
-  return ["runs", [note("node", message, fix, "This upgrades it: see docs/guides/upgrade.md.")]];
 }
 
 function slowNode(): [Subject["node"], Finding[]] {

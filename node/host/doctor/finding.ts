@@ -40,8 +40,3 @@ export function doctorView(
   const notes = found.filter(({ severity }) => severity === "note");
   return { ok: problems.length === 0, scope, checked, findings: [...problems, ...notes] };
 }
-
-/** Writes a text as one word of a shell command. */
-export function shellWord(text: string): string {
-  return /^[\w/.:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
-}

@@ -14,7 +14,8 @@ import { firewalldRules, withoutZone } from "../../features/overlay/firewall/fir
 import { tunnelPort } from "../../features/overlay/requirements.ts";
 import { kernelNames, NAME_SERVER_PORT, PROBE_PORT } from "../../features/overlay/site.ts";
 import { hostsOf } from "../../features/overlay/tunnel/paths.ts";
-import { note, type OpenPort, problem, shellWord, type Subject } from "./finding.ts";
+import { shellLine } from "../../../lib/shell.ts";
+import { note, type OpenPort, problem, type Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
 import {
   type Drop,
@@ -189,7 +190,7 @@ function opening(
     .flatMap((name) => /^(?:filter_)?IN_(?!policy_)(.+)_allow$/.exec(name)?.[1] ?? [])
     .at(-1);
   if (table?.name === "firewalld" || zone !== undefined) {
-    const add = `firewall-cmd${zone === undefined ? "" : ` --zone=${shellWord(zone)}`} ${firewalld}`;
+    const add = `firewall-cmd${zone === undefined ? "" : ` --zone=${shellLine([zone])}`} ${firewalld}`;
     return { firewall: "firewalld", fix: `${add} && ${add} --permanent`, hint: "" };
   }
   if (visited.includes("ufw-user-input") && (chain === null || chain.startsWith("ufw-"))) {
@@ -201,7 +202,7 @@ function opening(
     const fix = `iptables -I INPUT ${iptables} -j ACCEPT`;
     return { firewall: "iptables", fix, hint: "To keep this after a reboot, use `iptables-save`." };
   }
-  const place = [table.family, table.name, input].map(shellWord).join(" ");
+  const place = shellLine([table.family, table.name, input]);
   return {
     firewall: `nftables (table ${table.name})`,
     fix: `nft insert rule ${place} ${nft} accept`,
@@ -242,7 +243,7 @@ function dropsOverlay({ table, text }: Listing, tag: string): Finding | null {
   const fixes = packets.flatMap(([side, packet]) => {
     const drop = findDrop(nftTable(text, packet), "surely");
     if (drop === null) return [];
-    const place = [table.family, table.name, drop.input].map(shellWord).join(" ");
+    const place = shellLine([table.family, table.name, drop.input]);
     return `nft insert rule ${place} ${side} '"orch*"' accept`;
   });
   if (fixes.length === 0) return null;

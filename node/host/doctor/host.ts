@@ -11,7 +11,8 @@ import { isRoot } from "../../machine/settings/flags.ts";
 import { hasSystemd, isUnderAnyUnit, unitOf } from "../systemd/systemd.ts";
 import { ROOT_DATA_DIR } from "../systemd/unit.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
-import { note, problem, shellWord, type Subject } from "./finding.ts";
+import { shellLine } from "../../../lib/shell.ts";
+import { note, problem, type Subject } from "./finding.ts";
 
 /* Checks the disks, the date, and what starts at boot. */
 
@@ -23,7 +24,7 @@ const DAY_MS = 86_400_000;
 /** The command `orch node WORDS` for this machine's node. */
 export function nodeCommand(words: string, { dataDir }: NodeSettings): string {
   const folder = resolve(dataDir);
-  return `orch node ${words}${folder === ROOT_DATA_DIR ? "" : ` --data-dir ${shellWord(folder)}`}`;
+  return `orch node ${words}${folder === ROOT_DATA_DIR ? "" : ` --data-dir ${shellLine([folder])}`}`;
 }
 
 export async function checkDataDisk({ settings }: Subject): Promise<Finding[]> {
@@ -33,7 +34,7 @@ export async function checkDataDisk({ settings }: Subject): Promise<Finding[]> {
   if (full.length > 0) return full;
   const failure = await tryWriting(folder).then(() => null, messageOf);
   if (failure !== null && !/^(?:ENOTSUP|EOPNOTSUPP|EISDIR)/.test(failure)) {
-    const remount = `mount -o remount,rw "$(findmnt -no TARGET -T ${shellWord(folder)})"`;
+    const remount = `mount -o remount,rw "$(findmnt -no TARGET -T ${shellLine([folder])})"`;
     const hint = "`dmesg` shows the errors of a disk. --data-dir chooses another folder.";
     const fix = failure.startsWith("EROFS") ? remount : null;
     return [problem("disk", `The data folder cannot be written: ${failure}`, fix, hint)];
@@ -77,7 +78,7 @@ async function checkRoom(
   const isInodes = pressure.lacks === "inodes";
   const free = isInodes ? `${ffree} inodes` : `${Math.floor((bavail * bsize) / 2 ** 20)} MiB`;
   const message = `The disk of ${folder} has only ${free} free, so new tasks avoid the node`;
-  const top = `"$(findmnt -no TARGET -T ${shellWord(folder)})"`;
+  const top = `"$(findmnt -no TARGET -T ${shellLine([folder])})"`;
   const largest = `du -xh${isInodes ? " --inodes" : ""} -d 3 ${top} | sort -h | tail`;
   if (disk === "data")
     return [

@@ -55,8 +55,7 @@ export class NodeDoctor {
     this.#overlay = overlay;
     this.#ingress = ingress;
     const ask = peers.question(CHECKUP, (asked) => this.#answer(asked.peers));
-    this.#ask = (node, others, old, signal) =>
-      ask.one(node, { kind: "checkup", peers: others }, signal, old);
+    this.#ask = (node, others, signal) => ask.one(node, { kind: "checkup", peers: others }, signal);
   }
 
   /** What `orch doctor` reports. */
@@ -80,7 +79,7 @@ export class NodeDoctor {
 
   async #checkCluster(leftMs: number): Promise<DoctorView> {
     const endMs = performance.now() + leftMs;
-    const { id, name } = this.#local.node.local();
+    const { name } = this.#local.node.local();
     const read = (stale: boolean): ReturnType<LocalNode["request"]> =>
       this.#local.request(
         { kind: "read", query: { kind: "nodes" }, stale },
@@ -93,7 +92,7 @@ export class NodeDoctor {
     const members = nodes.filter(({ status }) => status !== "left");
     const restMs = Math.max(1, Math.floor(endMs - performance.now()));
     const [visits, survey] = await Promise.all([
-      visitAll(members, id, this.#ask, restMs),
+      visitAll(members, this.#ask, restMs),
       fresh.kind === "ok" ? surveyIngress(this.#ingress, Math.min(INGRESS_MS, restMs)) : null,
     ]);
     const ofIngress = survey === null ? [] : judgeIngress(survey);

@@ -19,7 +19,8 @@ import { PACKAGES, routeInRange, tunnelPort } from "../../features/overlay/requi
 import { isRoot } from "../../machine/settings/flags.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import { installCommand } from "./distribution.ts";
-import { note, problem, shellWord, type Subject } from "./finding.ts";
+import { shellLine } from "../../../lib/shell.ts";
+import { note, problem, type Subject } from "./finding.ts";
 
 /* Tries what the overlay needs from the machine: programs, parts of the kernel, and addresses. */
 
@@ -148,6 +149,6 @@ function overlapping({ subnet, device }: Route, range: string): Finding {
     const hint = `Give ${device} another address, or create the cluster with another --overlay-range.`;
     return problem("range", message, null, hint);
   }
-  const fix = `ip route flush table all exact ${shellWord(subnet)}`;
+  const fix = `ip route flush table all exact ${shellLine([subnet])}`;
   return problem("range", message, fix, "Also remove it where it is configured, such as in a VPN.");
 }

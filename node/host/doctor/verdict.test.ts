@@ -39,8 +39,7 @@ function visit(
 ): Promise<Visit[]> {
   return visitAll(
     all,
-    "n0",
-    async ({ id }, peers, _old, signal) => {
+    async ({ id }, peers, signal) => {
       const told = own(id);
       if (told === null) await once(signal, "abort").then(() => signal.throwIfAborted());
       const paths = peers.map((node) => ({ node, ...GOOD, ...path(id, node) }));
@@ -83,21 +82,6 @@ test("nodes that hang end with the time limit, and the report stays short", asyn
     "  Run:  orch doctor --timeout 5m",
     "Note on n0, n1, n2, n3, n4 and 95 more (kernel): Slow",
     "Checked 1 node: 1 problem.",
-  ]);
-});
-
-test("a node of the older release is not asked, but its record counts", async () => {
-  const old = { version: "0.1.0", engineLostAt: "2026-01-01T00:00:00Z" };
-  const asked: string[] = [];
-  const visits = await visit(
-    nodes(2, (id) => (id === "n1" ? old : {})),
-    () => ({}),
-    (id) => (asked.push(id), {}),
-  );
-  expect(asked).toEqual(["n0"]);
-  expect(judgeCluster(visits)).toMatchObject([
-    { node: "n1", check: "engine", severity: "problem" },
-    { node: "n1", check: "node", severity: "note" },
   ]);
 });
 

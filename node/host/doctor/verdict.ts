@@ -3,7 +3,8 @@ import type { Finding, FindingView } from "../../../contract/doctor.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 import { hostOf } from "../../features/overlay/tunnel/paths.ts";
 import type { Checkup, Path } from "./checkup.ts";
-import { note, problem, shellWord } from "./finding.ts";
+import { shellLine } from "../../../lib/shell.ts";
+import { note, problem } from "./finding.ts";
 import type { Visit } from "./visits.ts";
 import { describePressure } from "../../../state/nodes/node-record.ts";
 
@@ -71,10 +72,6 @@ function judgeNode(visit: Visit, inbound: readonly Tried[]): Finding[] {
     findings.push(
       problem("node", "The time was up before the node had answered", "orch doctor --timeout 5m"),
     );
-  if (outcome.kind === "old") {
-    const message = "The node runs an older release, which cannot check its own machine";
-    findings.push(note("node", message, null, "Upgrade it: see docs/guides/upgrade.md."));
-  }
   return findings;
 }
 
@@ -191,9 +188,9 @@ function judgeSizes(tried: readonly Tried[]): FindingView[] {
     const mtu = Math.min(...paths.map((path) => path.narrow?.mtu ?? Infinity));
     const message = `Large packets vanish on the path to ${othersOf(end, paths)}, so connections hang. ${mtu} bytes pass`;
     // The answer of that node, with the name of its interface, may have vanished too.
-    const lookup = `"$(ip -o address show to ${shellWord(hostOf(paths[0]?.address ?? ""))} | cut -d' ' -f2)"`;
+    const lookup = `"$(ip -o address show to ${shellLine([hostOf(paths[0]?.address ?? "")])} | cut -d' ' -f2)"`;
     const device = devices.get(end);
-    const fix = `ip link set dev ${device === undefined ? lookup : shellWord(device)} mtu ${mtu}`;
+    const fix = `ip link set dev ${device === undefined ? lookup : shellLine([device])} mtu ${mtu}`;
     return on(
       end,
       problem("mtu", message, fix, "Also set this MTU in the machine's network settings."),

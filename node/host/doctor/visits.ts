@@ -12,11 +12,10 @@ const PARALLEL_NODES = 64;
 /** Longer than the checks of a node may take. */
 const NODE_MS = 12_000;
 
-/** Asks a node for its checkup. No `old` node passes the question on. */
+/** Asks a node for its checkup. */
 export type AskForCheckup = (
   node: NodeView,
   peers: string[],
-  old: ReadonlySet<string>,
   signal: AbortSignal,
 ) => Promise<Checkup>;
 
@@ -29,42 +28,33 @@ export type Outcome =
       readonly receivedMs: number;
     }
   | { readonly kind: "silent"; readonly reason: string }
-  /** `old`: its release does not know the question. `late`: the time was up first. */
-  | { readonly kind: "old" | "late" };
+  /** The time was up first. */
+  | { readonly kind: "late" };
 
 export interface Visit {
   readonly node: NodeView;
   readonly outcome: Outcome;
 }
 
-/** Returns a visit for each node, in their order. `self` is the id of the asking node. */
+/** Returns a visit for each node, in their order. */
 export async function visitAll(
   nodes: readonly NodeView[],
-  self: string,
   ask: AskForCheckup,
   leftMs: number,
 ): Promise<Visit[]> {
   const endMs = performance.now() + leftMs;
-  const old = new Set(
-    nodes
-      .filter(({ id, version }) => id !== self && version?.startsWith("0.1."))
-      .map(({ id }) => id),
-  );
   const visit = async (node: NodeView, at: number): Promise<Outcome> => {
     const limitMs = Math.min(NODE_MS, Math.floor(endMs - performance.now()));
-    if (old.has(node.id)) return { kind: "old" };
     if (limitMs <= 0) return { kind: "late" };
     const peers = peersOf(at, nodes.length).flatMap((other) => nodes[other]?.id ?? []);
     const [signal, sentMs] = [AbortSignal.timeout(limitMs), Date.now()];
     try {
-      const checkup = await ask(node, peers, old, signal);
+      const checkup = await ask(node, peers, signal);
       return { kind: "answered", checkup, sentMs, receivedMs: Date.now() };
     } catch (error) {
-      const { code, message } = faultOf(error);
-      if (code === "invalid") return { kind: "old" };
       return signal.aborted && limitMs < NODE_MS && node.status === "ready"
         ? { kind: "late" }
-        : { kind: "silent", reason: message };
+        : { kind: "silent", reason: faultOf(error).message };
     }
   };
   // Nodes that probably do not answer must not use up the time of the others.

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { programSchema } from "../../../contract/programs.ts";
-import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { PROGRAM_NAMES } from "../../../lib/programs.ts";
 import type { Inspector } from "../../api/backend.ts";
 import type { Peers } from "../../network/peers/peers.ts";
@@ -21,14 +20,6 @@ export function nodePrograms(peers: Peers): Inspector["askProgram"] {
     if (install) await beginInstallation(program);
     return programState(program);
   });
-  return async (node, asked, leftMs) => {
-    try {
-      return await asker.one(node, { kind: "program", ...asked }, AbortSignal.timeout(leftMs));
-    } catch (error) {
-      if (faultOf(error).code !== "invalid") throw error;
-      const message = `Node ${node.name} is too old to install ${asked.program}`;
-      const hint = "Run `orch cluster upgrade`, or install the program on its machine.";
-      throw new OrchError(fault("too-old", message, hint));
-    }
-  };
+  return (node, asked, leftMs) =>
+    asker.one(node, { kind: "program", ...asked }, AbortSignal.timeout(leftMs));
 }

@@ -1,14 +1,7 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { ErrorCode } from "../../../lib/errors.ts";
-import {
-  environmentText,
-  exitUnderUnit,
-  pathsOf,
-  unitText,
-  variablesOf,
-  withOwnShare,
-} from "./unit.ts";
+import { environmentText, exitUnderUnit, pathsOf, unitText, variablesOf } from "./unit.ts";
 
 const USUAL = { launcher: "/usr/bin/orch", dataDir: "/var/lib/orch" };
 
@@ -62,12 +55,4 @@ test("the unit can be enabled, starts after Docker and the network, and has a ho
     "OOMPolicy=continue",
   ])
     expect(text.split("\n")).toContain(line);
-});
-
-test("an older unit gets the node's share of the machine, unless a person has chosen one", () => {
-  const older = unitText(USUAL).replace(/(?<=TasksMax=infinity\n)(.+\n)+/, "");
-  expect(older).not.toContain("Slice=");
-  expect(withOwnShare(older)).toBe(unitText(USUAL));
-  for (const text of [unitText(USUAL), `${older}CPUWeight=50\n`, "[Service]\nTasksMax=9\n"])
-    expect(withOwnShare(text)).toBe(text);
 });

@@ -28,19 +28,6 @@ export function exitUnderUnit(code: ErrorCode): number {
   return LASTING.has(code) ? LASTING_EXIT : ERRORS[code].exit;
 }
 
-/** See decision 0130. */
-const OWN_SHARE = `# Outside system.slice, the node keeps its share however many containers are busy.
-Slice=-.slice
-CPUWeight=100
-MemoryLow=256M
-`;
-
-/** Adds the node's share of the machine to a unit that an older release wrote. */
-export function withOwnShare(text: string): string {
-  if (!isOwnUnit(text) || /^(Slice|CPUWeight|MemoryLow)=/m.test(text)) return text;
-  return text.replace(/^TasksMax=.*\n/m, (line) => line + OWN_SHARE);
-}
-
 export interface UnitPaths {
   /** The absolute path of the command `orch`. */
   readonly launcher: string;
@@ -83,7 +70,11 @@ RestartPreventExitStatus=${ERRORS.usage.exit} ${ERRORS.removed.exit} ${LASTING_E
 KillMode=process
 OOMPolicy=continue
 TasksMax=infinity
-${OWN_SHARE}
+# Outside system.slice, the node keeps its share however many containers are busy.
+Slice=-.slice
+CPUWeight=100
+MemoryLow=256M
+
 [Install]
 WantedBy=multi-user.target
 `;

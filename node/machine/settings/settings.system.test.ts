@@ -127,22 +127,20 @@ describe("a node that ran before", () => {
   });
 });
 
-describe("the old name of a setting", () => {
-  it("works as a variable and in the file, and is stored under the new name", () => {
-    expect(read("", {}, { ORCH_BRAKE: "70" }).massFailurePercent).toBe(70);
-    const { massFailurePercent, explicit } = read("brake: 60");
-    expect(massFailurePercent).toBe(60);
-    expect(explicit).toEqual({ name: ["n1"], "mass-failure-percent": ["60"] });
-  });
-
-  it("works in the settings that an earlier version stored", () => {
+describe("the setting `brake` of release 0.1.0", () => {
+  it("is read from files, and stored under its new name", () => {
     writeFileSync(join(folder, SETTINGS_FILE), JSON.stringify({ name: ["n1"], brake: ["80"] }));
-    expect(readSettings({ "data-dir": [folder] }, {}, null, true).massFailurePercent).toBe(80);
+    const { massFailurePercent, explicit } = readSettings({ "data-dir": [folder] }, {}, null, true);
+    expect([massFailurePercent, explicit]).toEqual([
+      80,
+      { name: ["n1"], "mass-failure-percent": ["80"] },
+    ]);
+    expect(read("brake: 60").massFailurePercent).toBe(60);
+    expect(read("brake: 60\nmass-failure-percent: 65").massFailurePercent).toBe(65);
   });
 
-  it("has the rank of its place, and loses to the new name only in the same place", () => {
-    const both = "brake: 60\nmass-failure-percent: 65";
-    expect(read(both).massFailurePercent).toBe(65);
-    expect(read(both, {}, { ORCH_BRAKE: "70" }).massFailurePercent).toBe(70);
+  it("is refused as a variable, unless the node has that value anyway", () => {
+    expect(() => read("", {}, { ORCH_BRAKE: "70" })).toThrow("ORCH_BRAKE is 70");
+    expect(read("mass-failure-percent: 70", {}, { ORCH_BRAKE: "70" }).massFailurePercent).toBe(70);
   });
 });

@@ -169,15 +169,15 @@ describe("the settings for the next start", () => {
 
 describe("--advertise", () => {
   it.each([
-    ["192.0.2.1", "192.0.2.1:7400", "/ip4/192.0.2.1/tcp/7400"],
-    ["192.0.2.1:5", "192.0.2.1:5", "/ip4/192.0.2.1/tcp/5"],
-    ["2001:db8::1", "[2001:db8::1]:7400", "/ip6/2001:db8::1/tcp/7400"],
-    ["[2001:db8::1]", "[2001:db8::1]:7400", "/ip6/2001:db8::1/tcp/7400"],
-    ["[2001:db8::1]:5", "[2001:db8::1]:5", "/ip6/2001:db8::1/tcp/5"],
-    ["1a.example.org", "1a.example.org:7400", "/dns/1a.example.org/tcp/7400"],
-  ])("%s is stored as %s, which older releases can read", (word, stored, address) => {
+    ["192.0.2.1", "/ip4/192.0.2.1/tcp/7400"],
+    ["192.0.2.1:5", "/ip4/192.0.2.1/tcp/5"],
+    ["2001:db8::1", "/ip6/2001:db8::1/tcp/7400"],
+    ["[2001:db8::1]", "/ip6/2001:db8::1/tcp/7400"],
+    ["[2001:db8::1]:5", "/ip6/2001:db8::1/tcp/5"],
+    ["1a.example.org", "/dns/1a.example.org/tcp/7400"],
+  ])("%s is stored as it is, and means %s", (word, address) => {
     for (const settings of [read({ advertise: [word] }), read({}, { ORCH_ADVERTISE: word })])
-      expect(settings).toMatchObject({ advertise: [address], explicit: { advertise: [stored] } });
+      expect(settings).toMatchObject({ advertise: [address], explicit: { advertise: [word] } });
   });
 
   it.each(["", " "])("names the blank value '%s' as it was typed", (word) => {

@@ -9,7 +9,6 @@ import { type DeviceSettings, readDeviceSettings } from "./devices.ts";
 import { apiAddress, multiaddrOf, usableAdvertise, withPort } from "./addresses.ts";
 import { type ApiTlsSettings, apiTlsSettings, checkCertificateFiles } from "./api-tls.ts";
 import { messageOf } from "../../../lib/errors.ts";
-import { withNewSettings } from "../../../lib/old-names.ts";
 import { isLine, LABEL_KEY, MAX_LINE, NODE_NAME } from "../../../state/names.ts";
 import { DATA_DIR, type Flag, isRoot, type Setting, SETTINGS, usage } from "./flags.ts";
 
@@ -106,9 +105,8 @@ export function readSettings(
   isRestart: boolean,
 ): NodeSettings {
   const fromFile = file === null ? {} : readFile(file);
-  const variables = withNewSettings(env, variableOf);
   const said = ({ flag, many }: Setting): readonly string[] | undefined => {
-    const variable = variables[variableOf(flag)] ?? "";
+    const variable = env[variableOf(flag)] ?? "";
     const words = many ? variable.split(",") : [variable];
     return flags[flag] ?? (variable === "" ? fromFile[flag] : words);
   };
@@ -131,9 +129,7 @@ export function readSettings(
   const typed = [flags["api-tls-cert"], flags["api-tls-key"]].flatMap((words) => words ?? []);
   if (typed.some((word) => word !== "none"))
     checkCertificateFiles(settings.apiTls, explicit["api-tls"] !== undefined);
-  // The release 42d1f2c must be able to read the stored value, and it needs a port.
-  if (explicit["advertise"] !== undefined)
-    explicit["advertise"] = explicit["advertise"].map((word) => withPort(word, settings.listen));
+  refuseBrake(env["ORCH_BRAKE"] ?? "", settings);
   return { ...settings, explicit, corrections };
 }
 
@@ -224,20 +220,33 @@ function readFile(file: string): Readonly<Record<string, readonly string[]>> {
     throw usage("config", `${file} is not a map of settings`, "Write lines such as `name: web-1`.");
   }
   return Object.fromEntries(
-    Object.entries(withNewSettings<unknown>({ ...content })).map(
-      ([key, value]: [string, unknown]) => {
-        if (!SETTINGS.some(({ flag }) => flag === key)) {
-          const known = SETTINGS.map(({ flag }) => flag).join(", ");
-          throw usage("config", `${file}: unknown setting "${key}"`, `The settings are ${known}.`);
-        }
-        const words: unknown[] = Array.isArray(value) ? value : [value];
-        if (words.some((word) => typeof word === "object")) {
-          throw usage("config", `${file}: "${key}" must be a text, a number or a list of them`, "");
-        }
-        return [key, words.map(String)];
-      },
-    ),
+    Object.entries(withoutBrake({ ...content })).map(([key, value]: [string, unknown]) => {
+      if (!SETTINGS.some(({ flag }) => flag === key)) {
+        const known = SETTINGS.map(({ flag }) => flag).join(", ");
+        throw usage("config", `${file}: unknown setting "${key}"`, `The settings are ${known}.`);
+      }
+      const words: unknown[] = Array.isArray(value) ? value : [value];
+      if (words.some((word) => typeof word === "object")) {
+        throw usage("config", `${file}: "${key}" must be a text, a number or a list of them`, "");
+      }
+      return [key, words.map(String)];
+    }),
   );
+}
+
+/** Release 0.1.0 called the setting `mass-failure-percent` `brake`, and stored it by that name. */
+function withoutBrake({ brake, ...rest }: Readonly<Record<string, unknown>>): object {
+  return brake === undefined ? rest : { "mass-failure-percent": brake, ...rest };
+}
+
+/** An old unit may still set the variable. That is harmless while the stored value equals it. */
+function refuseBrake(
+  word: string,
+  { massFailurePercent: percent }: Pick<NodeSettings, "massFailurePercent">,
+): void {
+  if (word === "" || Number(word) === percent) return;
+  const message = `ORCH_BRAKE is ${word}, but that variable no longer counts, and the value is ${percent}`;
+  throw usage("mass-failure-percent", message, "Rename it to ORCH_MASS_FAILURE_PERCENT.");
 }
 
 function label(word: string): [string, string] {

@@ -32,7 +32,7 @@ export class BulkConnections {
     this.#counters = counters;
   }
 
-  /** Returns a link for a request. Null if the peer is older, or a bulk connection has failed. */
+  /** Returns a link for a request. Null if a bulk connection has failed. */
   async take(connection: Connection, signal: AbortSignal): Promise<FrameLink | null> {
     const idle = this.#idle.get(connection) ?? new Map<FrameLink, NodeJS.Timeout>();
     this.#idle.set(connection, idle);

@@ -114,16 +114,13 @@ export class Peers {
       return this.#send(this.#paths.relayTo(node), passed, call.signal);
     };
     this.#register(kindsOf(schema), answering, questionKey);
-    const one: Asker<Asked, Answer>["one"] = async ({ id, name }, asked, signal, unfit) => {
+    const one: Asker<Asked, Answer>["one"] = async ({ id, name }, asked, signal) => {
       const hint = "`orch node ls` shows whether it is up.";
       const message = `Node ${name} did not answer in time`;
       const late = (): Error => new OrchError(fault("unreachable", message, hint, { node: id }));
       if (signal.aborted) throw late();
-      const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<Answer> => {
-        // After this error, the next relay is tried.
-        if (unfit?.has(peer) === true) throw late();
-        return this.#values(nodeId(id), send(peer, asked, onward, signal), answer);
-      };
+      const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<Answer> =>
+        this.#values(nodeId(id), send(peer, asked, onward, signal), answer);
       const ask = async (): Promise<Answer> => {
         if (id === this.self) return answer.parse(await handle(asked, { from: this.self, signal }));
         // Only a stream that was read to its end can carry the next question.

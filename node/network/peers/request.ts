@@ -55,16 +55,8 @@ export const namedNodesSchema = z.array(z.object({ id: z.string(), name: z.strin
 
 /** Puts a question to any node, this one included. */
 export interface Asker<Asked, Answer> {
-  /**
-   * Throws OrchError `unreachable` if `signal` aborts before the answer. No node in `unfit` gets
-   * the question, not even to pass it on.
-   */
-  one(
-    node: NamedNode,
-    asked: Asked,
-    signal: AbortSignal,
-    unfit?: ReadonlySet<string>,
-  ): Promise<Answer>;
+  /** Throws OrchError `unreachable` if `signal` aborts before the answer. */
+  one(node: NamedNode, asked: Asked, signal: AbortSignal): Promise<Answer>;
   /** Returns the valid answers that arrive in time, by the id of the node. Never throws. */
   all(
     nodes: readonly NamedNode[],

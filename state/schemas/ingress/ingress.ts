@@ -166,7 +166,7 @@ export const ingressSettingsSchema = z.strictObject({
   reusesConnections: z
     .boolean()
     .optional()
-    .describe("Whether GET and HEAD share connections. Absent means false"),
+    .describe("Whether GET and HEAD share connections. Absent means true"),
   trustedProxies: z
     .array(
       subnetOrAddressSchema.refine((it) => !it.endsWith("/0"), "must not include every address"),

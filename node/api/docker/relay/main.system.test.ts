@@ -35,9 +35,7 @@ test("a relay hands its socket to another build, but not to one that cannot star
   const renew = async (build: string): Promise<string | undefined> => {
     vi.mocked(buildId).mockReturnValue(build);
     const lines: string[] = [];
-    new Renewal({ daemon: "relay", folder, words: [folder], displace: async () => "" }).tend(
-      (line) => lines.push(line),
-    );
+    new Renewal({ daemon: "relay", folder, words: [folder] }).tend((line) => lines.push(line));
     while (lines.length === 0) expect(await text(connect(mounted).end("new"))).toBe("new");
     return lines[0];
   };

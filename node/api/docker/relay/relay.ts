@@ -41,8 +41,6 @@ export class SocketRelay {
       daemon: "relay",
       folder: this.#folder,
       words: [this.#folder],
-      // It only copies bytes, and to end it would restart its tasks.
-      displace: () => Promise.resolve("until no task uses it"),
     });
   }
 

@@ -72,7 +72,7 @@ function* requirementWarnings(state: ClusterState, job: Job): Iterable<DataWarni
   );
   for (const use of uses.filter((each) => each.mount.kind !== "tmpfs" && isOfReplicas(each))) {
     const sharing = uses.filter((each) => each === use || (use.name && each.name === use.name));
-    if (sharing.some((each) => settingOf(each, state.featureLevel)?.snapshot === "required"))
+    if (sharing.some((each) => settingOf(each)?.snapshot === "required"))
       yield {
         code: "no-snapshot",
         service: use.service.name,
@@ -115,7 +115,7 @@ function anonymousWarning(
   const targets = anonymousOf(state, job.name, service);
   if (targets.length === 0) return null;
   const settings = targets.flatMap(
-    (target) => settingOf({ service, mount: undefined, target }, state.featureLevel) ?? [],
+    (target) => settingOf({ service, mount: undefined, target }) ?? [],
   );
   const copied = settings.filter(({ copies = 0 }) => copies > 0);
   const group = groupsOf(job).get(name);

@@ -125,8 +125,7 @@ export class DataAtStake {
         return { code: "writes-lost", cause, data, ...about };
       }
       // `copies: 0` says that an anonymous volume may be lost.
-      if (record.anonymous && uses.every((use) => settingOf(use, state.featureLevel)?.copies === 0))
-        return [];
+      if (record.anonymous && uses.every((use) => settingOf(use)?.copies === 0)) return [];
       const cause = sentences(this.#whyUnsaved(record), disposalOf(state, record, uses));
       const prevention = this.#forReplica(record) ?? this.#forCopy(record, uses);
       return { code: "data-lost", cause, data, prevention, ...about };
@@ -372,9 +371,7 @@ function recoveryEdits(
     const own = protectionOf(state, [record]);
     const isEnough = own.copies > 0 && all.copies >= copies;
     // The shortest `max_age` counts, so each one that is too short must go.
-    const short = uses.filter(
-      (use) => (settingOf(use, state.featureLevel)?.recover?.maxAgeMs ?? Infinity) <= oldestMs,
-    );
+    const short = uses.filter((use) => (settingOf(use)?.recover?.maxAgeMs ?? Infinity) <= oldestMs);
     const best = own.recover && isEnough ? undefined : bestOf(uses);
     const keys = { copies: Math.max(copies, own.copies), recover };
     for (const use of new Set([...short, ...(best ? [best] : [])])) edits.push(dataEdit(use, keys));

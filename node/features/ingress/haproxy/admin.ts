@@ -71,10 +71,9 @@ export class Admin {
     };
   }
 
-  /** A HAProxy that an older orch has started lacks some maps. */
-  async missingMaps(): Promise<readonly MapName[]> {
+  async hasAllMaps(): Promise<boolean> {
     const listed = await this.#ask("show map");
-    return MAP_NAMES.filter((name) => !listed.includes(`(${name}.map)`));
+    return MAP_NAMES.every((name) => listed.includes(`(${name}.map)`));
   }
 
   async stats(): Promise<ReadonlyMap<string, ServerStats>> {

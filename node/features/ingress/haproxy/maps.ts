@@ -120,7 +120,6 @@ export function routingOf(
         targets.set(...entry);
     }
   }
-  for (const entry of [...pools].flatMap((each) => numberedEntries(...each))) targets.set(...entry);
   return { maps: { names, targets, headers, subnets, guards, routes }, pools };
 }
 
@@ -183,11 +182,4 @@ function words(...texts: readonly string[]): string {
     "the schemas let only plain words into a map",
   );
   return texts.join(" ");
-}
-
-/** An earlier release needs these entries of `targets`, during an upgrade and on the way back. */
-function numberedEntries(pool: string, { weights }: Pool): readonly (readonly [string, string])[] {
-  const servers = [...weights].flatMap(([name, weight]) => (weight > 0 ? name : []));
-  const entries = servers.map((name, at) => [`${pool}/${at}`, name] as const);
-  return [...entries, [pool, String(servers.length)]];
 }

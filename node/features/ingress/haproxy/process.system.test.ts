@@ -22,9 +22,8 @@ const { curlVia, HTTPS, NO_LOG, selfSigned, supplyOf } =
   await import("../../../../test/fixtures/proxy.ts");
 const { Proxy } = await import("../proxy.ts");
 const { Admin } = await import("./admin.ts");
-const { endHaproxy, isOutdated, setupOf } = await import("./process.ts");
+const { endHaproxy, isOutdated } = await import("./process.ts");
 
-const CHECKOUT = join(import.meta.dirname, "../../../..");
 const [HOST, WEB, PORT] = [ownHost(), ownHost(), 18_000];
 const SUPPLY = supplyOf({ "shop.test": selfSigned("shop.test") });
 const folder = join(scratch, "proxy");
@@ -101,24 +100,4 @@ test("a HAProxy whose OpenSSL was replaced is reloaded once, and no request fail
   });
   expect(answers).toEqual(["served"]);
   expect(await isOutdated((await running()).pid)).toBe(false);
-});
-
-test("the HAProxy of release 7ce84b8 is taken over, and no request fails", async () => {
-  const setup = JSON.stringify(setupOf(present(SUPPLY.plan, "it has one").settings, HOST));
-  const code = `const { configText } = await import("./node/features/ingress/haproxy/config.ts");
-    console.log(configText(${setup}, "released"));`;
-  await sh(`git -C ${CHECKOUT} archive 7ce84b8 -- . :^test :^docs | tar -x
-    ln -s ${CHECKOUT}/node_modules .; ${process.execPath} -e '${code}' >released.cfg`);
-  install(`cp ${scratch}/released.cfg ${folder}/haproxy.cfg; ${OWN}`);
-  await proxy.supply(SUPPLY);
-  await proxy.close(false);
-  expect((await running()).mark).toBe("released");
-  install(OWN);
-  const answers = await answersDuring(async () => {
-    await startNode();
-    expect((await proxy.supply(SUPPLY)).problem).toBeNull();
-  });
-  expect(answers).toEqual(["served"]);
-  expect((await running()).mark).not.toBe("released");
-  expect(await visit()).toBe("shop 200");
 });

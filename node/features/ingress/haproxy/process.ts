@@ -54,7 +54,7 @@ export function setupOf(settings: IngressSettings, publish: string): ProxySetup 
     loadBalancers,
     trustedProxies: settings.trustedProxies ?? [],
     hasAccessLog: settings.hasAccessLog !== false,
-    reusesConnections: settings.reusesConnections === true,
+    reusesConnections: settings.reusesConnections !== false,
     backends: BACKENDS_PER_BLOCK,
     addresses: ["0.0.0.0", "::"].includes(publish) ? all : [publish],
     userId: process.getuid?.() === 0 ? NOBODY : null,

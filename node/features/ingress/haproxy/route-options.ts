@@ -5,8 +5,7 @@ import { plainPath } from "./spellings.ts";
 /*
  * A route's options are in its entry of the map `routes`, so a request never sees the pool without
  * them. The entry of a route without options is only its pool. That of any other route has fields,
- * such as `,sticky,plain_http,|10.192.0.7:80|…`. An older HAProxy takes all of it for a pool that
- * has no task, and so it closes a route whose options it does not know.
+ * such as `,sticky,plain_http,|10.192.0.7:80|…`.
  */
 
 /**

@@ -1,17 +1,14 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { handOver } from "../../../../runtime/daemon/handover.ts";
-import type { Command } from "../../../../runtime/daemon/launch.ts";
 import { Renewal } from "../../../../runtime/daemon/renewal.ts";
 import { same } from "../../../../state/equal.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import type { Changed, Directory, Replaced } from "../../../../state/overlay/directory.ts";
 import type { EngineDns } from "../resolv-conf.ts";
 import type { Site } from "../site.ts";
-import { hasLastingConnection } from "./displace.ts";
 import { Link } from "./link.ts";
 import { adoptAgent, type Connection, killAgents, startAgent, wordsOf } from "./process.ts";
-import { type Inheritance, type PortReport, type Rows, SOCKET_NAME } from "./protocol.ts";
+import { type PortReport, type Rows, SOCKET_NAME } from "./protocol.ts";
 
 interface AgentParts {
   readonly site: Site;
@@ -32,8 +29,6 @@ export class Agent {
   readonly #parts: AgentParts;
   readonly #renewal: Renewal;
   readonly #stopping: AbortController = new AbortController();
-  /** While one agent displaces another, neither can take rows. */
-  #displacing: Promise<unknown> = Promise.resolve();
   #link: Link | null = null;
   #silent: readonly NodeId[] = [];
   #engineDns: EngineDns | undefined;
@@ -48,7 +43,6 @@ export class Agent {
       daemon: "agent",
       folder: parts.site.folder,
       words: wordsOf(parts.site),
-      displace: (command) => this.#displace(command),
     });
   }
 
@@ -77,7 +71,6 @@ export class Agent {
     const hasNoRows = changed?.services.length === 0 && changed.endpoints.length === 0;
     const isSame = same(before, this.#silent) && this.#sentDns === this.#engineDns;
     if (hasNoRows && isSame && this.#link?.isOpen === true) return;
-    await this.#displacing;
     if (await this.#sendRows(changed)) return;
     const isFirst = this.#link === null;
     if ((await this.#connect()) === "started" && !isFirst)
@@ -112,7 +105,6 @@ export class Agent {
 
   async #connect(): Promise<"adopted" | "started"> {
     const { site } = this.#parts;
-    await this.#displacing;
     // The agent that is adopted first may retire at that moment.
     for (let tries = 0; tries < 2 && this.#link?.hasHung !== true; tries += 1) {
       const running = await adoptAgent(site);
@@ -120,20 +112,6 @@ export class Agent {
     }
     if (await this.#use(await startAgent(site, this.#stopping.signal))) return "started";
     throw new Error(`the new agent does not answer. See ${site.folder}/agent.log`);
-  }
-
-  async #displace(command: Command): Promise<string | null> {
-    const link = this.#link;
-    if (link === null || (await hasLastingConnection(link.pid)))
-      return "until its open connections have ended";
-    const done: Promise<void> = handOver(command, (): Inheritance | null => {
-      this.#displacing = done.catch(() => undefined);
-      // Without an inheritance the successor ends, which is right if the agent or the node has.
-      if (!link.isOpen) return null;
-      return { rows: this.#rows(null), displaced: { pid: link.pid, ports: [...this.#held] } };
-    });
-    await done;
-    return null;
   }
 
   async #use(connection: Connection): Promise<boolean> {

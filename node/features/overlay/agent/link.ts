@@ -8,8 +8,8 @@ const STALL_MS = 5_000;
 
 /** One connection of a node to its agent. It closes by itself if the agent hangs. */
 export class Link {
-  readonly pid: number;
   hasHung = false;
+  readonly #pid: number;
   readonly #socket: Socket;
   readonly #waiting: ((reply: Reply | null) => void)[] = [];
 
@@ -18,7 +18,7 @@ export class Link {
     onPorts: (report: PortReport) => void,
     onClose: () => void,
   ) {
-    this.pid = pid;
+    this.#pid = pid;
     this.#socket = socket;
     receive(socket, (line) => {
       const message: Reply | PortReport = JSON.parse(line);
@@ -38,7 +38,7 @@ export class Link {
   /** Returns null if the agent has ended or hangs. */
   async ask(request: Request): Promise<Reply | null> {
     if (!this.isOpen) return null;
-    const unwatch = watchProgress(this.pid, STALL_MS, () => {
+    const unwatch = watchProgress(this.#pid, STALL_MS, () => {
       this.hasHung = true;
       this.close();
     });

@@ -8,7 +8,6 @@ import { nodeAddress } from "../../../../state/overlay/addresses.ts";
 import { type Changed, Directory } from "../../../../state/overlay/directory.ts";
 import { Names } from "../../../../state/overlay/names.ts";
 import type { Site } from "../site.ts";
-import { displace, relieve } from "./displace.ts";
 import { NameServer } from "./name-server.ts";
 import {
   type Inheritance,
@@ -98,16 +97,10 @@ function socketInode(): number | undefined {
 }
 
 async function open(inheritance: Inheritance | null): Promise<void> {
-  const { rows = null, displaced, withdraws } = inheritance ?? {};
-  const changed = rows === null ? null : learn(rows);
-  const takeSockets = async (): Promise<void> => {
-    const { error } = changed === null ? {} : await follow(changed, true);
-    if (error !== undefined) throw new Error(error);
-    await listen({ path: SOCKET_NAME }, accept);
-  };
-  if (displaced !== undefined) await displace(site, displaced, nameServer, takeSockets);
-  else if (rows === null || withdraws === true) await takeSockets();
-  else await relieve(site, nameServer, takeSockets);
+  const rows = inheritance?.rows ?? null;
+  const { error } = rows === null ? {} : await follow(learn(rows), true);
+  if (error !== undefined) throw new Error(error);
+  await listen({ path: SOCKET_NAME }, accept);
 }
 
 function state(): Inheritance {

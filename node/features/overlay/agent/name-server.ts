@@ -21,7 +21,7 @@ import {
 
 const TTL_SECONDS = 1;
 /** The resolver of the C library gives up after 5 s. */
-export const FORWARD_MS = 4_000;
+const FORWARD_MS = 4_000;
 /** A name without a dot is most likely a service that does not exist. */
 const SHORT_NAME_MS = 500;
 const IDLE_MS = 10_000;
@@ -67,7 +67,7 @@ export class NameServer {
     const own = nodeAddress(this.#site.subnet);
     const udp = await listenUdp(own, NAME_SERVER_PORT);
     try {
-      this.answerOn(udp);
+      this.#answerOn(udp);
       await listenTcp(own, NAME_SERVER_PORT, (socket) => void this.#serve(socket));
     } catch (error) {
       udp.close();
@@ -76,7 +76,7 @@ export class NameServer {
     this.#udp = udp;
   }
 
-  answerOn(udp: UdpSocket): void {
+  #answerOn(udp: UdpSocket): void {
     udp.setRecvBufferSize(RECEIVE_BUFFER_BYTES);
     udp.on("message", (bytes, { address, port }) => {
       this.#queue.add(this.#accountOf(address), () => {
@@ -90,16 +90,11 @@ export class NameServer {
     });
   }
 
-  /** Waits for a moment at which all lookups over UDP are answered. */
-  quiet(): Promise<void> {
-    return untilQuiet(() => this.#unanswered === 0 && this.#queue.isIdle, 2 * FORWARD_MS);
-  }
-
   /** Leaves the lookups over UDP to the agent's successor. */
   async retire(): Promise<void> {
     if (this.#udp === null) return;
     withdraw(this.#udp);
-    await this.quiet();
+    await untilQuiet(() => this.#unanswered === 0 && this.#queue.isIdle, 2 * FORWARD_MS);
     this.#udp.close();
   }
 

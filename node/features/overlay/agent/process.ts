@@ -1,5 +1,6 @@
 import type { Socket } from "node:net";
 import { messageOf } from "../../../../lib/errors.ts";
+import { HANDOVER_SOCKET } from "../../../../runtime/daemon/handover.ts";
 import { startDaemon } from "../../../../runtime/daemon/launch.ts";
 import { findProcesses, killProcess } from "../../../../runtime/daemon/processes.ts";
 import { dial } from "../../../../runtime/daemon/renewal.ts";
@@ -40,8 +41,14 @@ export function wordsOf(site: Site): readonly string[] {
   return [MARK, site.folder, PROTOCOL, JSON.stringify(site, Object.keys(site).toSorted())];
 }
 
-/** Connects to the running agent, of whichever build. Null if none has this protocol and site. */
+/**
+ * Connects to the running agent, of whichever build. Null if none has this protocol and site, or if
+ * it cannot hand over to this build.
+ */
 export async function adoptAgent(site: Site): Promise<Connection | null> {
+  const handover = await dial(site.folder, HANDOVER_SOCKET);
+  if (handover === null) return null;
+  handover.destroy();
   const socket = await dial(site.folder, SOCKET_NAME);
   if (socket === null) return null;
   // During a handover there are two.

@@ -10,10 +10,7 @@ import type { EngineDns } from "../resolv-conf.ts";
  * that is more than an optional field needs a new PROTOCOL.
  */
 
-/**
- * A node kills an agent with another protocol. The release 42d1f2c expects this hash of its own
- * agent's code, so it adopts the agents of later builds too.
- */
+/** A node kills an agent with another protocol. */
 export const PROTOCOL = "26407f9a067a";
 export const SOCKET_NAME = "agent.sock";
 
@@ -26,17 +23,10 @@ export interface Rows {
   readonly engineDns?: EngineDns | undefined;
 }
 
-/** A running agent that knows no handover, and the ports that it holds. */
-export interface Displaced {
-  readonly pid: number;
-  readonly ports: readonly string[];
-}
-
 /** What an agent gets when it takes over from another. */
 export interface Inheritance {
   readonly rows: Rows | null;
-  readonly displaced?: Displaced;
-  /** Set by an agent that loses no lookup when it retires. */
+  /** Tells a successor of release 0.4.0 that this agent loses no lookup when it retires. */
   readonly withdraws?: true;
 }
 

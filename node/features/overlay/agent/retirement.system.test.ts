@@ -1,17 +1,12 @@
 import { Socket } from "node:dgram";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import dns from "dns-packet";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { outputOf } from "../../../../io/programs.ts";
 import { nodeId } from "../../../../state/ids.ts";
 import { nodeAddress } from "../../../../state/overlay/addresses.ts";
 import { Directory } from "../../../../state/overlay/directory.ts";
 import { Names } from "../../../../state/overlay/names.ts";
 import { ownHost } from "../../../../test/fixtures/loopback.ts";
-import { need } from "../../../../test/needs/need.ts";
 import { NAME_SERVER_PORT } from "../site.ts";
 import { NameServer } from "./name-server.ts";
 import { relayUdp } from "./relay.ts";
@@ -73,13 +68,4 @@ test("a published UDP port that retires loses no packet", async () => {
     old.close();
   });
   await expect.poll(answers).toBe(2 * CLIENTS);
-});
-
-test("an agent leaves no lookup to a predecessor that may close its socket unread", async () => {
-  need("nat", "nft");
-  const folder = mkdtempSync(join(tmpdir(), "orch-agent-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const program = join(import.meta.dirname, "../../../../test/fixtures/deaf-agent.ts");
-  const lost = await outputOf("unshare", ["--net", process.execPath, program, folder]);
-  expect(JSON.parse(lost)).toEqual({ during: 0, after: 0, isClean: true });
 });

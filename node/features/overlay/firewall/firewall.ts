@@ -13,7 +13,6 @@ import { Detours, removeDetours } from "./detours.ts";
 import { type Element, elementCommands } from "./element-store.ts";
 import { Elements, type Local } from "./elements.ts";
 import { Firewalld, removeFromFirewalld } from "./firewalld.ts";
-import { removeGate } from "./gate.ts";
 import { dropForwarded, Iptables, removeFromIptables } from "./iptables.ts";
 import { removeNudges } from "./nudge.ts";
 import { createTables, deleteTables, renewTables } from "./rules.ts";
@@ -228,7 +227,6 @@ export async function removeFirewall(tag: string): Promise<void> {
   await removeDetours(tag);
   await removeFromIptables(tag);
   await removeFromFirewalld(tag);
-  await removeGate(tag);
   await removeNudges(tag);
   await nft([], deleteTables(tag));
 }

@@ -124,7 +124,7 @@ test("a path with a round trip of 0.8 s makes nobody silent", () => {
   }
 });
 
-test("a machine whose node has ended, or is too old for beats, is probed and not silent", () => {
+test("a machine whose node has ended is probed and not silent", () => {
   const pair = new Pair(40).pass(15_000);
   pair.b.hasNoNode = true;
   for (let ms = 0; ms < 3_000; ms += TICK_MS)

@@ -15,7 +15,7 @@ const GREETING_BYTES = 1_024;
 /** The headers of IPv4 and UDP. */
 const HEADER_BYTES = 28;
 const RECEIPT_BYTES = 2;
-/** A beat is one byte, its place in this list. Older nodes ignore a packet of that size. */
+/** A beat is one byte, its place in this list. */
 const BEATS: readonly Beat[] = ["fine", "doubt"];
 /** WireGuard pads a packet to a multiple of this, so the sizes in between gain nothing. */
 const STEP_BYTES = 16;
