@@ -25,7 +25,7 @@ import { dueEmptyStarts, type Witness } from "./empty-starts.ts";
 import { byService } from "../../state/jobs/service-index.ts";
 import { dueDeletions } from "./room.ts";
 import { isAtWork } from "../../state/data/clones.ts";
-import { dueCloneSteps } from "../../state/clones/verdict.ts";
+import { dueCloneSteps } from "./steps.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;

@@ -2,6 +2,8 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { CommandOf } from "../../state/command.ts";
+import { cloneVerdict } from "../../state/clones/verdict.ts";
+import { type Clone, clonesAtWork } from "../../state/data/clones.ts";
 import { datasetOf } from "../../state/data/dataset.ts";
 import { recordsOf } from "../../state/data/orders.ts";
 import { protectionOf } from "../../state/data/protection.ts";
@@ -13,8 +15,11 @@ import {
   repositoryOf,
   snapshotOf,
 } from "../../state/data/records.ts";
+import type { Verdict } from "../../state/data/step.ts";
+import { openTakeOvers } from "../../state/data/take-overs.ts";
 import { folderOn, isReady, replicaOn, verdictOn } from "../../state/data/verdict.ts";
 import type { NodeId } from "../../state/ids.ts";
+import { phaseAfter, takeOverVerdict } from "../../state/take-over/verdict.ts";
 import type { Exclusion } from "../../state/tasks/reason.ts";
 import type { VolumeRecord } from "../../state/tasks/volume.ts";
 import { NodePool } from "../placement/node-pool.ts";
@@ -47,9 +52,36 @@ export interface StepContext {
   readonly describe: (exclusion: Exclusion) => string;
 }
 
-export type Step =
-  | CommandOf<"data-step">
-  | { readonly kind: "wait"; readonly reason: string | null };
+type Step = CommandOf<"data-step"> | Extract<Verdict, { kind: "wait" }>;
+
+/** Yields the steps that are due, the most urgent first: during a take-over, a site may be down. */
+export function* dueSteps(
+  context: StepContext,
+): Iterable<CommandOf<"take-over-step" | "data-step" | "clone-step">> {
+  const { state, now } = context;
+  for (const takeOver of openTakeOvers(state)) {
+    const verdict = takeOverVerdict(state, takeOver, now);
+    if (verdict.kind === "wait") continue;
+    const failure = verdict.kind === "fail" ? verdict.failure : null;
+    const to = phaseAfter(state, takeOver, failure);
+    yield { kind: "take-over-step", job: takeOver.job, from: takeOver.phase, to, failure };
+  }
+  for (const operation of openOperations(state)) {
+    const step = nextStep(context, operation);
+    if (step.kind !== "wait") yield step;
+  }
+  yield* dueCloneSteps(state, clonesAtWork(state), now);
+}
+
+export function* dueCloneSteps(
+  state: ClusterState,
+  clones: Iterable<Clone>,
+  now: Millis,
+): Iterable<CommandOf<"clone-step">> {
+  for (const clone of clones)
+    if (cloneVerdict(state, clone, now).kind !== "wait")
+      yield { kind: "clone-step", job: clone.name, index: clone.index, phase: clone.phase };
+}
 
 /** Returns the next step of an open operation. The same arguments always give the same step. */
 export function nextStep(context: StepContext, operation: DataOperation): Step {

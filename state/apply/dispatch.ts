@@ -75,7 +75,7 @@ import { applyRestartLease, applyRestartLeaseEnd } from "./tasks/restart-leases.
 import { applyDataAccept } from "./data/acceptance.ts";
 import { applyJobBackup } from "./data/job-backup.ts";
 import { applySnapshotCreate } from "./data/snapshot-requests.ts";
-import { applySnapshotStep, withSnapshots } from "./job-snapshots/deployments.ts";
+import { applyDataStep, withSnapshots } from "./job-snapshots/deployments.ts";
 import { applySnapshotRemove, applySnapshotRestore } from "./job-snapshots/restore.ts";
 import { applyDegradation, applyDegradedPolicy } from "./nodes/degradation.ts";
 import { withIsolation } from "./clones/guard.ts";
@@ -231,7 +231,7 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "files-aside":
       return applyFilesAside(tables, command, change);
     case "data-step":
-      return applySnapshotStep(tables, command, change);
+      return applyDataStep(tables, command, change);
     case "data-result":
       return applyDataResult(tables, command, change);
     case "data-accept":

@@ -1,16 +1,16 @@
-import { type Fault, fault } from "../../lib/errors.ts";
+import { fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { nodeOfDropped } from "../data/kept.ts";
 import { type DataState, indexOfOperation, isOpen, snapshotOperations } from "../data/records.ts";
-import { awayFault, DROP_MS, isReady } from "../data/verdict.ts";
+import { fail, goIf, type Verdict, WAIT } from "../data/step.ts";
+import { awayFault, DROP_MS, fails, isReady } from "../data/verdict.ts";
 import { type NodeId, nodeId } from "../ids.ts";
 import { jobOfVolume } from "../indexes.ts";
 import { isTerminal } from "../tasks/task.ts";
 import { type Clone, supersedes } from "../data/clones.ts";
-import type { CommandOf } from "../command.ts";
 import { commandsOf } from "./overlaps.ts";
 
-/* Decides whether a clone may leave its phase. `apply` asks again, as it does for operations. */
+/* Decides whether a clone may leave its phase. */
 
 /** The check gives up long before this, unless no manager lasts until its end. */
 const CHECK_MS = 3_600_000;
@@ -19,19 +19,7 @@ const RESTART_MS = 60_000;
 /** How long a client can still read how a clone has ended. */
 const FOLLOWED_MS = 3_600_000;
 
-type CloneVerdict = "go" | "wait" | Fault;
-
-export function* dueCloneSteps(
-  state: DataState,
-  clones: Iterable<Clone>,
-  now: Millis,
-): Iterable<CommandOf<"clone-step">> {
-  for (const clone of clones)
-    if (cloneVerdict(state, clone, now) !== "wait")
-      yield { kind: "clone-step", job: clone.name, index: clone.index, phase: clone.phase };
-}
-
-export function cloneVerdict(state: DataState, clone: Clone, now: Millis): CloneVerdict {
+export function cloneVerdict(state: DataState, clone: Clone, now: Millis): Verdict {
   const { name, of, phase, phaseAtMs } = clone;
   if (phase === "done" || phase === "gone") return goIf(isObsolete(state, clone, now));
   const isOverdue = now > phaseAtMs + DROP_MS;
@@ -40,7 +28,7 @@ export function cloneVerdict(state: DataState, clone: Clone, now: Millis): Clone
     return goIf(isOverdue || (!state.jobs.has(name) && !isDeleting(state, name)));
   const obstacle = obstacleOf(state, clone, now);
   if (obstacle !== null) return obstacle;
-  if (phase === "check") return now > phaseAtMs + CHECK_MS ? failed("It took an hour") : "wait";
+  if (phase === "check") return now > phaseAtMs + CHECK_MS ? failed("It took an hour") : WAIT;
   if (phase === "queued") {
     if (isOverdue) return failed(`Older data of ${name} or a snapshot of ${of} is in the way`);
     const isBusy = clone.source.kind === "now" && snapshotOperations(state, of).some(isOpen);
@@ -49,19 +37,16 @@ export function cloneVerdict(state: DataState, clone: Clone, now: Millis): Clone
   }
   const operations = state.dataOperations.where(indexOfOperation, String(clone.phaseIndex));
   const ended = operations.find((each) => !isOpen(each) && each.phase !== "done");
-  if (ended !== undefined) return ended.failure ?? failed("The copy of the data was cancelled");
+  if (ended !== undefined)
+    return ended.failure ? fail(ended.failure) : failed("The copy of the data was cancelled");
   return goIf(!operations.some(isOpen));
 }
 
-function goIf(isDue: boolean): CloneVerdict {
-  return isDue ? "go" : "wait";
+function failed(message: string): Verdict {
+  return fails(message, "Try again.");
 }
 
-function failed(message: string): Fault {
-  return fault("conflict", message, "Try again.");
-}
-
-function obstacleOf(state: DataState, clone: Clone, now: Millis): Fault | null {
+function obstacleOf(state: DataState, clone: Clone, now: Millis): Verdict | null {
   const { name, of, purpose, data, phase } = clone;
   const [job, original] = [state.jobs.get(name), state.jobs.get(of)];
   if (job?.removing !== false) return failed(`Job ${name} was removed`);
@@ -71,12 +56,14 @@ function obstacleOf(state: DataState, clone: Clone, now: Millis): Fault | null {
   const mayReturn = (node: NodeId): boolean =>
     phase === "check" && now < (state.nodes.get(node)?.livenessAtMs ?? -Infinity) + RESTART_MS;
   const away = data.find(({ node }) => !isReady(state, node) && !mayReturn(node));
-  if (away !== undefined) return awayFault(state, away.node);
+  if (away !== undefined) return fail(awayFault(state, away.node));
   const cramped = (phase === "check" ? state.volumes.where(jobOfVolume, name) : []).find(
     ({ lineage, node }) => lineage?.isCramped ?? state.nodes.get(node)?.diskPressure,
   );
   if (cramped === undefined) return null;
-  return fault("too-large", `The disk of ${cramped.nodeName} is almost full`, "Free some space.");
+  return fail(
+    fault("too-large", `The disk of ${cramped.nodeName} is almost full`, "Free some space."),
+  );
 }
 
 /** A task on a node that is down stops when the node returns. */

@@ -2,6 +2,7 @@ import type { Rows } from "../collections/indexed-map.ts";
 import type { takeOverSchema } from "../schemas/data/take-over.ts";
 import { plainRows, type TableDescriptor } from "../collections/table.ts";
 import type { NodeId, TaskId } from "../ids.ts";
+import type { Deployment } from "../jobs/job-history.ts";
 import type { Job } from "../jobs/job.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import {
@@ -50,6 +51,7 @@ export interface DataState {
   readonly takeOvers: Rows<string, TakeOver>;
   readonly dateOffsetMs: number;
   readonly featureLevel: number;
+  deploymentOf(job: string): Deployment | undefined;
   tasksOfJob(job: string): readonly Task[];
   slotsOfJob(job: string): ReadonlyMap<string, ReadonlyMap<number, readonly Task[]>>;
 }

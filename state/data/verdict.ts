@@ -32,14 +32,12 @@ import {
 } from "./records.ts";
 import { holdOn, holdText } from "./disruption.ts";
 import { isReplicated } from "./replicas.ts";
+import { fail, GO, type Verdict, WAIT } from "./step.ts";
 import { breakFault } from "./lineage.ts";
 import { spanInWords } from "../../lib/data-words.ts";
 import { predates } from "../replay-rules.ts";
 
-/*
- * Decides whether an operation may leave its phase. `apply` asks again, because the state may have
- * changed since the manager did. The owner changes with the step into `install`.
- */
+/* Decides whether an operation may leave its phase. The owner changes on entering `install`. */
 
 const PHASES: Readonly<Record<DataRequest["kind"], readonly Phase[]>> = {
   move: ["precopy", "stop", "final", "install"],
@@ -64,15 +62,6 @@ const INSTALL_MS = 30_000;
  * a service may be down.
  */
 export const SNAPSHOT_MS = { preparation: 300_000, capture: 30_000 } as const;
-
-export type Verdict =
-  | { readonly kind: "go" }
-  /** `reason` completes "It waits for". It is null if nodes are at work. */
-  | { readonly kind: "wait"; readonly reason: string | null }
-  | { readonly kind: "fail"; readonly failure: Fault };
-
-const GO: Verdict = { kind: "go" };
-const WORKING: Verdict = { kind: "wait", reason: null };
 
 /** A backup has a target if its data is on a worker. That full member uploads it. */
 const BACKUP_OF_WORKER: readonly Phase[] = ["capture", "send", "upload"];
@@ -155,13 +144,13 @@ function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis
       return { kind: "wait", reason: `${node.name}, which is down` };
   }
   const failure = obstacleOf(state, operation) ?? results[0]?.failure;
-  if (failure) return { kind: "fail", failure };
+  if (failure) return fail(failure);
   if (request.kind === "snapshot" && !state.jobs.has(request.snapshot.job))
     return fails("The job was removed", "");
   if (isStandingBy(operation)) return { kind: "wait", reason: "the deployment" };
   const isWorking = awaited(operation).length > 0;
   if (!isWorking && phase === "capture") return GO;
-  const wait = isWorking ? WORKING : waitForTurn(state, operation, now);
+  const wait = isWorking ? WAIT : waitForTurn(state, operation, now);
   if (wait?.kind !== "wait") return wait ?? waitForStops(state, operation, now) ?? GO;
   if (request.kind !== "snapshot" || request.awaiting.length === 0 || request.isRequired)
     return wait;
@@ -190,24 +179,24 @@ function ownVerdict(state: DataState, operation: DataOperation, now: Millis): Ve
   // These may have happened at any time, so only the node's word or its removal ends them.
   if (phase === "install" || phase === "remove") {
     const [removed] = open.filter((node) => !state.nodes.has(node));
-    if (removed !== undefined) return { kind: "fail", failure: awayFault(state, removed) };
-    if (open.length > 0) return WORKING;
+    if (removed !== undefined) return fail(awayFault(state, removed));
+    if (open.length > 0) return WAIT;
   } else if (phase === "send" && operation.request.kind === "copy") {
     // Copies that have arrived count, whatever happens to the other nodes.
     const isServed = operation.source !== null && isReady(state, operation.source);
-    return isServed && open.some((node) => isReady(state, node)) ? WORKING : GO;
+    return isServed && open.some((node) => isReady(state, node)) ? WAIT : GO;
   } else {
     const failure = obstacleOf(state, operation);
-    if (failure !== null) return { kind: "fail", failure };
+    if (failure !== null) return fail(failure);
   }
   const failure = results.find((each) => each.failure !== undefined)?.failure;
-  if (failure !== undefined) return { kind: "fail", failure };
+  if (failure !== undefined) return fail(failure);
   if (phase === "final" && now > operation.phaseAtMs + FINAL_MS)
     return fails(
       `The last changes were not sent within ${FINAL_MS / 60_000} minutes`,
       "Try again when less is written.",
     );
-  if (open.length > 0) return WORKING;
+  if (open.length > 0) return WAIT;
   return (
     (phase === "queued" ? waitForTurn(state, operation, now) : null) ??
     waitForTasks(state, operation, now) ??
@@ -215,8 +204,8 @@ function ownVerdict(state: DataState, operation: DataOperation, now: Millis): Ve
   );
 }
 
-function fails(message: string, hint: string): Verdict {
-  return { kind: "fail", failure: fault("conflict", message, hint) };
+export function fails(message: string, hint: string): Verdict {
+  return fail(fault("conflict", message, hint));
 }
 
 export function awayFault(state: DataState, node: NodeId): Fault {

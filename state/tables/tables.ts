@@ -180,6 +180,7 @@ export class Tables {
       takeOvers: this.takeOvers.rows,
       dateOffsetMs: this.cluster.dateOffsetMs,
       featureLevel: this.cluster.featureLevel,
+      deploymentOf: (job) => this.history.rows.get(job)?.deployment,
       tasksOfJob: (job) => this.tasks.ofJob(job),
       slotsOfJob: (job) => this.tasks.services(job),
     };

@@ -8,7 +8,7 @@ import type { OrchFinished } from "../fixtures/orch-process.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 import { newestDockerCliFolder } from "../needs/newer.ts";
 
-// Covers: state/apply/take-over/ state/data/take-overs scheduler/data/take-over cli/wait/take-over
+// Covers: state/apply/take-over/ state/data/take-overs state/take-over/ cli/wait/take-over
 // Covers: runtime/data/take-over runtime/docker/compose-project node/api/submit/compose-search
 // Covers: state/take-over/
 

@@ -1,8 +1,7 @@
 import type { Millis } from "../../../lib/millis.ts";
-import { nextTakeOverStep } from "../../../scheduler/data/take-over.ts";
 import { openTakeOvers } from "../../../state/data/take-overs.ts";
 import { dueRequests } from "../../../scheduler/data/due.ts";
-import { nextStep } from "../../../scheduler/data/steps.ts";
+import { dueSteps } from "../../../scheduler/data/steps.ts";
 import type { Command } from "../../../state/command.ts";
 import { nodeOfDropped } from "../../../state/data/kept.ts";
 import { ordersOf } from "../../../state/data/orders.ts";
@@ -14,8 +13,6 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 import type { Witness } from "../../../scheduler/data/empty-starts.ts";
-import { clonesAtWork } from "../../../state/data/clones.ts";
-import { dueCloneSteps } from "../../../state/clones/verdict.ts";
 
 /** How often deadlines are checked. Schedules are checked less often the more data there is. */
 const LOOK_MS = 1_000;
@@ -24,7 +21,8 @@ const LOOK_MS_PER_VOLUME = 10;
 const REFUSED_MS = 60_000;
 
 /**
- * Proposes the steps of operations on data, the results of their orders, and scheduled requests.
+ * Proposes the steps of operations on data, clones and take-overs, the results of their orders, and
+ * scheduled requests.
  */
 export class DataOperations implements ManagerPart {
   readonly #context: ManagerContext;
@@ -97,16 +95,7 @@ export class DataOperations implements ManagerPart {
       clock,
       self,
     } = this.#context;
-    const context = { state, now: clock.at(now), manager: self, describe: causeOf };
-    for (const takeOver of openTakeOvers(state)) {
-      const step = nextTakeOverStep(state, takeOver, context.now);
-      if (step !== null) return this.#propose("step", step, now);
-    }
-    for (const operation of openOperations(state)) {
-      const step = nextStep(context, operation);
-      if (step.kind !== "wait") return this.#propose("step", step, now);
-    }
-    const [step] = dueCloneSteps(state, clonesAtWork(state), context.now);
+    const [step] = dueSteps({ state, now: clock.at(now), manager: self, describe: causeOf });
     if (step !== undefined) this.#propose("step", step, now);
   }
 

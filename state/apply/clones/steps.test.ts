@@ -267,11 +267,11 @@ test("the file of a renamed job does not start the old data, until its user goes
   scene.begin({ purpose: "rename" }).reach();
   const run = () => scene.write(jobPut("j", ...site()));
   expect(run).toThrow("renamed to k");
-  expect(cloneVerdict(scene.state, scene.clone(), scene.state.timeMs + 1e9)).toBe("wait");
+  expect(cloneVerdict(scene.state, scene.clone(), scene.state.timeMs + 1e9).kind).toBe("wait");
   scene.write({ kind: "job-stop", job: "k", service: null });
   scene.write({ kind: "job-start", job: "j", service: null });
   expect(run).not.toThrow();
-  expect(cloneVerdict(scene.state, scene.clone(), scene.state.timeMs + 1e9)).toBe("go");
+  expect(cloneVerdict(scene.state, scene.clone(), scene.state.timeMs + 1e9).kind).toBe("go");
 });
 
 test("a trial keeps its spec, and does not start what would escape", () => {

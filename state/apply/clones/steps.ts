@@ -2,11 +2,12 @@ import { type Fault, fault } from "../../../lib/errors.ts";
 import { type Clone, isAtWork } from "../../data/clones.ts";
 import { cloneVerdict } from "../../clones/verdict.ts";
 import type { CommandOf } from "../../command.ts";
-import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
+import { type Outcome, UNCHANGED } from "../../outcome.ts";
 import { blank, type Change, type Tables } from "../../tables/tables.ts";
 import { checkAgain } from "../jobs/deployments.ts";
 import { applyJobStop, startJob } from "../jobs/jobs.ts";
 import { applyJobRemove } from "../jobs/removal.ts";
+import { takeStep } from "../step.ts";
 import { captureOriginal, deleteData, endFilling, fillClone } from "./data.ts";
 import { commandsOf } from "../../clones/overlaps.ts";
 
@@ -30,11 +31,11 @@ export function applyCloneStep(
 ): Outcome {
   const clone = tables.clones.rows.get(job);
   if (clone?.index !== index || clone.phase !== phase) return UNCHANGED;
-  const verdict = cloneVerdict(tables.data, clone, change.timeMs);
-  if (verdict === "wait") return UNCHANGED;
-  const failure = verdict === "go" ? advance(tables, clone, change) : verdict;
-  if (failure !== null) beginRemoval(tables, clone, failure, change);
-  return CHANGED;
+  return takeStep({
+    verdict: () => cloneVerdict(tables.data, clone, change.timeMs),
+    advance: () => advance(tables, clone, change),
+    fail: (failure) => beginRemoval(tables, clone, failure, change),
+  });
 }
 
 function advance(tables: Tables, clone: Clone, change: Change): Fault | null {

@@ -24,7 +24,7 @@ import {
   type VolumeParts,
   WORK,
 } from "../../data/records.ts";
-import { nextPhase, obstacleOf, tasksOf, verdictOn } from "../../data/verdict.ts";
+import { nextPhase, obstacleOf, tasksOf } from "../../data/verdict.ts";
 import { asideOf } from "../../ids.ts";
 import { isEmptying } from "../../nodes/node-record.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
@@ -97,23 +97,6 @@ export function endReaders(tables: Tables, record: VolumeRecord, change: Change)
       ["capture", "send", "upload"].includes(operation.phase)
     )
       endOperation(tables, operation, "cancelled", change);
-}
-
-export function applyDataStep(
-  tables: Tables,
-  step: CommandOf<"data-step">,
-  change: Change,
-): Outcome {
-  const stored = tables.dataOperations.rows.get(step.operation);
-  if (stored?.phase !== step.phase || !isOpen(stored)) return UNCHANGED;
-  if (step.failure !== null) {
-    endOperation(tables, stored, step.failure, change);
-    return CHANGED;
-  }
-  const operation = stored.phase === "queued" ? { ...stored, targets: step.targets } : stored;
-  if (verdictOn(tables.data, operation, change.timeMs).kind !== "go") return UNCHANGED;
-  advanceAll(tables, operation, change);
-  return CHANGED;
 }
 
 /** Enters the next phase. The nodes of a snapshot do so in one log entry. */

@@ -10,11 +10,12 @@ import {
 } from "../../job-snapshots/snapshots.ts";
 import { areWorking } from "../../data/provenance.ts";
 import { verdictOn } from "../../data/verdict.ts";
-import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
+import { type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { drop } from "../data/kept-data.ts";
 import { beginSnapshot, heldBackTask, identitiesOf, makeDue } from "../data/snapshot-requests.ts";
-import { advanceAll, applyDataStep, endOperation } from "../data/steps.ts";
+import { advanceAll, endOperation } from "../data/steps.ts";
+import { takeStep } from "../step.ts";
 import { deployedJob, endDeployment } from "../jobs/deployments.ts";
 import { returnTo } from "../jobs/verbs.ts";
 import { stopTask } from "../stop-task.ts";
@@ -107,26 +108,28 @@ function followRequired(tables: Tables, id: string, change: Change): void {
 }
 
 /** Applies the step of an operation, with what it means for the job of a snapshot. */
-export function applySnapshotStep(
+export function applyDataStep(
   tables: Tables,
   step: CommandOf<"data-step">,
   change: Change,
 ): Outcome {
-  const operation = tables.dataOperations.rows.get(step.operation);
-  if (operation?.phase !== step.phase) return applyDataStep(tables, step, change);
-  const { request, phase } = operation;
-  if (request.kind === "recover" && request.snapshot && phase === "stop" && !step.failure) {
-    const isDue = verdictOn(tables.data, operation, change.timeMs).kind === "go";
-    const failure = isDue ? switchVersion(tables, request.snapshot, operation, change) : null;
-    if (failure !== null) endOperation(tables, operation, failure, change);
-    // The new version may have other datasets, so the verdict must not be asked again.
-    else if (isDue) advanceAll(tables, operation, change);
-    return isDue ? CHANGED : UNCHANGED;
-  }
-  if (request.kind !== "snapshot") return applyDataStep(tables, step, change);
-  if (step.failure?.code === "too-large" && makesRoom(tables, operation, request, change))
-    return CHANGED;
-  return applyDataStep(tables, step, change);
+  const stored = tables.dataOperations.rows.get(step.operation);
+  if (stored?.phase !== step.phase || !isOpen(stored)) return UNCHANGED;
+  const { request, phase } = stored;
+  const operation = phase === "queued" ? { ...stored, targets: step.targets } : stored;
+  const restored = request.kind === "recover" && phase === "stop" ? request.snapshot : undefined;
+  return takeStep({
+    failure: step.failure,
+    verdict: () => verdictOn(tables.data, operation, change.timeMs),
+    advance: () =>
+      (restored && switchVersion(tables, restored, operation, change)) ??
+      advanceAll(tables, operation, change),
+    fail: (failure) => {
+      const lacksRoom = request.kind === "snapshot" && failure.code === "too-large";
+      if (!lacksRoom || !makesRoom(tables, stored, request, change))
+        endOperation(tables, stored, failure, change);
+    },
+  });
 }
 
 type Request = Extract<DataRequest, { kind: "snapshot" }>;

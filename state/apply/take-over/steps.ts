@@ -3,10 +3,12 @@ import { sentences } from "../../../lib/words.ts";
 import type { Command, CommandOf } from "../../command.ts";
 import { recordsOf } from "../../data/orders.ts";
 import { isOpen, type TakeOver } from "../../data/records.ts";
+import { GO } from "../../data/step.ts";
 import { composeOrderId, openTakeOver, openTakeOvers } from "../../data/take-overs.ts";
 import { jobOfVolume } from "../../indexes.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import { blank, type Change, type Tables } from "../../tables/tables.ts";
+import { takeOverVerdict } from "../../take-over/verdict.ts";
 import { dropCapture } from "../data/kept-data.ts";
 import { volumesOf } from "../data/requests.ts";
 import { makeDue } from "../data/snapshot-requests.ts";
@@ -14,6 +16,7 @@ import { endOperation } from "../data/steps.ts";
 import { deployedJob } from "../jobs/deployments.ts";
 import { applyJobStop } from "../jobs/jobs.ts";
 import { applyJobRemove } from "../jobs/removal.ts";
+import { takeStep } from "../step.ts";
 
 /** Returns the outcome of a command that concerns an open take-over. Null for all others. */
 export function applyToTakeOver(tables: Tables, command: Command, change: Change): Outcome | null {
@@ -53,8 +56,12 @@ export function applyTakeOverStep(
   const open = openTakeOver(tables.data, job);
   if (open?.phase !== from) return UNCHANGED;
   const unresumed = to === "failed" && failure !== null && { resumeFailure: failure.cause };
-  enter(tables, { ...open, phase: to, failure: open.failure ?? failure, ...unresumed }, change);
-  return CHANGED;
+  const next = { ...open, phase: to, failure: open.failure ?? failure, ...unresumed };
+  const move = (): void => enter(tables, next, change);
+  // Release 0.4.0 takes the step unchecked. A preview skips the phases in which a node must answer.
+  const isChecked = tables.cluster.featureLevel >= 5 && !(from === "prepare" && to === "start");
+  const verdict = () => (isChecked ? takeOverVerdict(tables.data, open, change.timeMs) : GO);
+  return takeStep({ failure, verdict, advance: move, fail: move });
 }
 
 function enter(tables: Tables, takeOver: TakeOver, change: Change): void {

@@ -52,6 +52,7 @@ export const composeFindingsSchema = z.object({
   projects: z.array(composeProjectSchema.extend({ node: nodeIdSchema })),
 });
 
+/** In the order in which they follow each other. A failure leads to `undo`. */
 export const takeOverPhaseSchema = z.enum([
   "prepare",
   "stop",

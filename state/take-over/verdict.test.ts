@@ -1,19 +1,19 @@
 import { expect, test } from "vitest";
 import { assert, present } from "../../lib/assert.ts";
-import { refuseSubmission } from "../../state/access/deploy.ts";
+import { refuseSubmission } from "../access/deploy.ts";
 import { fault } from "../../lib/errors.ts";
-import { fatesOf, pairsOf, type Project } from "../../state/take-over/match.ts";
-import type { CommandOf } from "../../state/command.ts";
-import { snapshotsOf } from "../../state/job-snapshots/snapshots.ts";
-import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, isUp } from "../../state/tasks/task.ts";
+import { fatesOf, pairsOf, type Project } from "./match.ts";
+import type { CommandOf } from "../command.ts";
+import { snapshotsOf } from "../job-snapshots/snapshots.ts";
+import type { ServiceSpec } from "../spec.ts";
+import { isTerminal, isUp } from "../tasks/task.ts";
 import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { MOUNT, named } from "../../test/fixtures/data-cluster.ts";
 import { DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
 import { NEVER } from "../../test/fixtures/scenes.ts";
 import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { takeOverView } from "../../node/core/views/data/take-over.ts";
-import { nextTakeOverStep } from "./take-over.ts";
+import { takeOverVerdict } from "./verdict.ts";
 
 type Container = Project["containers"][number];
 
@@ -62,8 +62,8 @@ function put(
 
 /** Compose has the project on b. */
 class Site extends DataScene {
-  constructor() {
-    super("bc", true);
+  constructor(level?: number) {
+    super("bc", true, level);
   }
 
   get state(): DataScene["a"]["node"]["replica"]["state"] {
@@ -216,6 +216,26 @@ test.each([0, 1])("a task that exits with %i after its deployment brings Compose
   expect(site.reach("done", "failed")).toBe("failed");
 });
 
+test.each([
+  [5, "start"],
+  // A node of release 0.4.0 applies the same entries.
+  [4, "done"],
+])(
+  "at level %i, the last step leaves a stopped job's take-over in the phase %s",
+  (level, phase) => {
+    const site = new Site(level);
+    site.write(put(true));
+    site.reach("start");
+    const state = site.state.copy();
+    for (const command of [
+      { kind: "job-stop", job: "j", service: null },
+      { kind: "take-over-step", job: "j", from: "start", to: "done", failure: null },
+    ] as const)
+      state.apply(state.lastIndex + 1, { command, timeMs: state.timeMs, key: null, since: null });
+    expect(state.takeOvers.get("j")?.phase).toBe(phase);
+  },
+);
+
 test("in a chain of volumes_from, an anonymous volume goes to its owner alone", () => {
   const services = [
     serviceSpec("a", { options: { volumesFrom: ["b"] } }),
@@ -235,7 +255,7 @@ test("Compose waits for a task on another node, which may write to shared storag
   site.reach("start");
   site.world.until("both run", () => site.tasks.filter(isUp).length === 2);
   const takeOver = { ...present(site.state.takeOvers.get("j"), "it is open"), node: idOf("a") };
-  expect(nextTakeOverStep(site.state, { ...takeOver, phase: "undo" }, 0)).toBeNull();
+  expect(takeOverVerdict(site.state, { ...takeOver, phase: "undo" }, 0).kind).toBe("wait");
 });
 
 test("the conditions show the phase, and later a project that Compose has started again", () => {
