@@ -11,6 +11,7 @@ import {
 import { ClusterState, decodeEnvelope, encodeEnvelope, MAX_KEYS } from "./cluster.ts";
 import type { Envelope } from "./command.ts";
 import { type TaskId, taskId } from "./ids.ts";
+import { FEATURE_LEVEL } from "./feature-level.ts";
 
 function code(outcome: ReturnType<TestCluster["apply"]>): string {
   return outcome.kind === "refused"
@@ -33,16 +34,16 @@ describe("cluster and nodes", () => {
     expect(cluster.state.clusterId).toBe("");
     expect(
       code(
-        cluster.apply({ kind: "cluster-init", clusterId: "c1", joinSecret: "s", featureLevel: 1 }),
+        cluster.apply({ kind: "cluster-init", clusterId: "c1", joinSecret: "s", featureLevel: 5 }),
       ),
     ).toBe("done true null");
     expect(
       code(
-        cluster.apply({ kind: "cluster-init", clusterId: "c2", joinSecret: "t", featureLevel: 2 }),
+        cluster.apply({ kind: "cluster-init", clusterId: "c2", joinSecret: "t", featureLevel: 6 }),
       ),
     ).toBe("already-initialized");
     const { clusterId, joinSecret, featureLevel, membersIndex } = cluster.state;
-    expect([clusterId, joinSecret, featureLevel, membersIndex]).toEqual(["c1", "s", 1, 1]);
+    expect([clusterId, joinSecret, featureLevel, membersIndex]).toEqual(["c1", "s", 5, 2]);
   });
 
   it("gives each admission a new raft id and retires the old one", () => {
@@ -62,7 +63,7 @@ describe("cluster and nodes", () => {
       kind: "cluster-init",
       clusterId: "c1",
       joinSecret: "s",
-      featureLevel: 1,
+      featureLevel: FEATURE_LEVEL,
     } as const;
     cluster.apply(init);
     cluster.admit("a");
@@ -70,7 +71,7 @@ describe("cluster and nodes", () => {
       "done true null",
     );
     const { clusterId, joinSecret, membersIndex } = cluster.state;
-    expect([clusterId, joinSecret, membersIndex]).toEqual(["c1", "t", 3]);
+    expect([clusterId, joinSecret, membersIndex]).toEqual(["c1", "t", 4]);
     expect(cluster.events.at(-1)).toMatchObject({
       type: "cluster",
       message: "the join token was replaced",
@@ -106,13 +107,13 @@ describe("cluster and nodes", () => {
     const cluster = new TestCluster();
     cluster.admit("a");
     cluster.apply({ kind: "node-facts", node: idOf("a"), facts: nodeFacts("a") });
-    expect(cluster.state.membersIndex).toBe(1);
+    expect(cluster.state.membersIndex).toBe(2);
     cluster.apply({
       kind: "node-facts",
       node: idOf("a"),
       facts: nodeFacts("a", { addresses: [] }),
     });
-    expect(cluster.state.membersIndex).toBe(3);
+    expect(cluster.state.membersIndex).toBe(4);
     expect(
       code(cluster.apply({ kind: "node-facts", node: idOf("q"), facts: nodeFacts("q") })),
     ).toBe("not-found");
@@ -354,7 +355,7 @@ describe("plans", () => {
     const cluster = new TestCluster();
     cluster.put("j", serviceSpec("s", { replicas: 2 }));
     cluster.pass();
-    expect([...cluster.state.tasks.keys()]).toEqual(["2-0", "2-1"]);
+    expect([...cluster.state.tasks.keys()]).toEqual(["3-0", "3-1"]);
   });
 
   it("lists the tasks of a node in the order of their creation, whenever they were placed", () => {
@@ -418,11 +419,11 @@ describe("keys", () => {
     const version = state.configs.get("c")?.version;
     const again = (key: string, since: number): unknown =>
       state.apply(state.lastIndex + 1, { command: put, timeMs: 1, key, since }).outcome;
-    // The state has forgotten the outcomes up to entry 2. This request is older, so it may have
+    // The state has forgotten the outcomes up to entry 3. This request is older, so it may have
     // been applied already.
-    expect(again("k1", 1)).toMatchObject({ kind: "refused", fault: { code: "unknown" } });
+    expect(again("k1", 2)).toMatchObject({ kind: "refused", fault: { code: "unknown" } });
     expect(state.configs.get("c")?.version).toBe(version);
-    expect(again("new", 2)).toMatchObject({ kind: "done" });
+    expect(again("new", 3)).toMatchObject({ kind: "done" });
   });
 });
 

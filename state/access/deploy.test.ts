@@ -6,6 +6,7 @@ import { tokenCreate, withToken } from "../../test/fixtures/tokens.ts";
 import type { Command, CommandOf } from "../command.ts";
 import { taskId } from "../ids.ts";
 import { refuseEntering } from "./deploy.ts";
+import { FEATURE_LEVEL } from "../feature-level.ts";
 
 const WISH = {
   entrypoint: null,
@@ -33,8 +34,13 @@ class Pipeline extends TestCluster {
 
   constructor(grants: readonly string[] = [], jobs: readonly string[] = ["shop"]) {
     super();
-    this.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 3 });
-    this.admitWith("a", { featureLevel: 3 });
+    this.apply({
+      kind: "cluster-init",
+      clusterId: "c",
+      joinSecret: "s",
+      featureLevel: FEATURE_LEVEL,
+    });
+    this.admit("a");
     this.#token = tokenCreate("ci", { role: "deploy", jobs, grants });
     this.apply(this.#token);
   }

@@ -131,7 +131,6 @@ test.each(["rollback", "pause", "continue"] as const)(
 
 test("an automatic rollback and a start have the commit of the code that runs, not its sender", () => {
   const shop = new Shop();
-  shop.apply({ kind: "feature-level", level: 3 });
   const commits = ["a", "b", "c"].map((digit) => ({ hash: digit.repeat(40), isDirty: false }));
   const broken = web(3, { update: { failureAction: "rollback" } });
   for (const [at, services] of [[web(1)], [web(1), db], [broken, db]].entries()) {

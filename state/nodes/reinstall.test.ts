@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { idOf, nodeFacts, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import { setAvailability } from "../../test/fixtures/maintenance.ts";
-import { clusterAtLevel, onMachine, pinnedTo, VOLUME } from "../../test/fixtures/node-names.ts";
+import { clusterOf, onMachine, pinnedTo, VOLUME } from "../../test/fixtures/node-names.ts";
 import type { NodeFacts, NodeRecord } from "./node-record.ts";
 import { findPredecessor } from "./reinstall.ts";
 
@@ -15,7 +15,7 @@ function n3(changes: Partial<NodeFacts> = {}): NodeFacts {
 }
 
 function withOld(changes: Partial<NodeFacts> = {}): TestCluster {
-  const cluster = clusterAtLevel(2, "n1");
+  const cluster = clusterOf("n1");
   cluster.apply({ kind: "node-admit", node: OLD, facts: n3(changes), joinSecret: "" });
   return cluster;
 }
@@ -35,7 +35,7 @@ describe("the predecessor of a joining node", () => {
     ["another name", { name: "n" }, undefined],
   ])("with %s", (_what, changes, expected) => {
     const cluster = withOld({ addresses: ["/ip4/203.0.113.3/tcp/7400", BRIDGE, ADDRESS] });
-    cluster.admitWith("n2", { featureLevel: 2, addresses: [BRIDGE] });
+    cluster.admitWith("n2", { addresses: [BRIDGE] });
     expect(findPredecessor(cluster.state.nodes, n3(changes))?.id).toBe(expected);
   });
 
@@ -185,7 +185,7 @@ it.each(["ready", "down"] as const)(
   (liveness) => {
     const addresses = [ADDRESS, "/ip4/203.0.113.9/tcp/7400"];
     const cluster = withOld({ addresses: [ADDRESS] });
-    cluster.admitWith("b", { featureLevel: 2, name: "n3", addresses });
+    cluster.admitWith("b", { name: "n3", addresses });
     cluster.liveness("b", "down");
     cluster.liveness("old", liveness);
     expect(findPredecessor(cluster.state.nodes, n3({ addresses }))?.id).toBe(idOf("b"));
@@ -210,7 +210,7 @@ describe("a machine behind NAT", () => {
     { what: "another router that forwards nothing", had: [inner], was: [far], same: false },
     { what: "a namesake in the cluster's own network", had: [inner], was: [], same: false },
   ])("$what: $same", ({ had, was, guessed = [outer], same }) => {
-    const cluster = clusterAtLevel(2, "n1");
+    const cluster = clusterOf("n1");
     const facts = n3({ addresses: [...had, ...(was ?? [])] });
     const guesses = was === undefined ? {} : { guessed: was };
     cluster.apply({ kind: "node-admit", node: OLD, facts, joinSecret: "", ...guesses });
@@ -224,7 +224,7 @@ describe("a machine behind NAT", () => {
     ["a neighbour", next, undefined],
   ])("is %s if a ready node has its other address too", (_what, address, expected) => {
     const cluster = withOld({ addresses: [BRIDGE, inner, outer] });
-    cluster.admitWith("n2", { featureLevel: 2, addresses: [BRIDGE, inner] });
+    cluster.admitWith("n2", { addresses: [BRIDGE, inner] });
     const joining = n3({ addresses: [BRIDGE, address, outer] });
     expect(findPredecessor(cluster.state.nodes, joining, [outer])?.id).toBe(expected);
   });

@@ -3,15 +3,16 @@ import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import { SnapshotDecoder, snapshotChunks } from "../snapshot/snapshot.ts";
 import { addressesOf, MAX_FORMER_ADDRESSES } from "./address-records.ts";
+import { FEATURE_LEVEL } from "../feature-level.ts";
 
 const [WEB, DB] = [serviceSpec("web"), serviceSpec("db")];
 
 /** The default range has room for 510 services. */
-function clusterAt(featureLevel: number, overlayRange = "10.9.0.0/20"): TestCluster {
+function clusterIn(overlayRange = "10.9.0.0/20"): TestCluster {
   const cluster = new TestCluster();
   const identity = { clusterId: "c", joinSecret: "s" };
-  cluster.apply({ kind: "cluster-init", ...identity, featureLevel, overlayRange });
-  cluster.admitWith("a", { overlay: OVERLAY_ON, featureLevel });
+  cluster.apply({ kind: "cluster-init", ...identity, featureLevel: FEATURE_LEVEL, overlayRange });
+  cluster.admitWith("a", { overlay: OVERLAY_ON });
   return cluster;
 }
 
@@ -38,7 +39,7 @@ test.for<readonly [string, (cluster: TestCluster) => unknown]>([
   ["its job is removed", (cluster) => remove(cluster, "j")],
   ["it is left out of the file", (cluster) => cluster.put("j", serviceSpec("other"))],
 ])("a service gets its address back after %s", ([, removal]) => {
-  const cluster = clusterAt(2);
+  const cluster = clusterIn();
   cluster.put("j", WEB, DB);
   const before = addresses(cluster, "j");
   removal(cluster);
@@ -51,7 +52,7 @@ test.for<readonly [string, (cluster: TestCluster) => unknown]>([
 });
 
 test("a stack that is deployed again while its tasks still stop keeps its addresses", () => {
-  const cluster = clusterAt(2);
+  const cluster = clusterIn();
   cluster.put("j", WEB, DB);
   cluster.settle();
   const before = addresses(cluster, "j");
@@ -64,7 +65,7 @@ test("a stack that is deployed again while its tasks still stop keeps its addres
 });
 
 test("a remembered address is given away last, and never twice", () => {
-  const cluster = clusterAt(2);
+  const cluster = clusterIn();
   cluster.put("j", WEB);
   remove(cluster, "j");
   putMany(cluster, "gone", 509);
@@ -76,16 +77,13 @@ test("a remembered address is given away last, and never twice", () => {
   expect(new Set(all).size).toBe(510);
 });
 
-test.for([
-  [1, 0],
-  [2, MAX_FORMER_ADDRESSES],
-] as const)("at feature level %i, the last %i addresses are remembered", ([level, count]) => {
-  const cluster = clusterAt(level, "10.192.0.0/11");
+test("only the last addresses are remembered", () => {
+  const cluster = clusterIn("10.192.0.0/11");
   for (const job of ["a", "b", "c"]) {
     putMany(cluster, job, 700);
     remove(cluster, job);
   }
   const rows = remembered(cluster);
-  expect(rows).toHaveLength(count);
+  expect(rows).toHaveLength(MAX_FORMER_ADDRESSES);
   expect(rows).not.toContainEqual(expect.objectContaining({ service: "a.s0" }));
 });

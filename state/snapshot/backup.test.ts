@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { nodeFacts, idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { backupLines, BackupReader } from "./backup.ts";
 import { SnapshotError } from "../collections/snapshot-error.ts";
+import { FEATURE_LEVEL } from "../feature-level.ts";
 
 const ABOUT = { index: 7, time: "2026-01-31T12:00:00.000Z", orchVersion: "0.1.0" };
 
@@ -13,7 +14,7 @@ function busy(): TestCluster {
     kind: "cluster-init",
     clusterId: "c1",
     joinSecret: "hush-hush",
-    featureLevel: 1,
+    featureLevel: FEATURE_LEVEL,
   });
   cluster.apply({ kind: "node-admit", joinSecret: "", node: idOf("a"), facts: nodeFacts("a") });
   cluster.put("shop", serviceSpec("web", { replicas: 3 }));

@@ -95,7 +95,7 @@ function facesOf(state: ClusterState): readonly unknown[] {
 function busy(): TestCluster {
   const cluster = new TestCluster();
   cluster.apply(
-    { kind: "cluster-init", clusterId: "c1", joinSecret: "s", featureLevel: 1 },
+    { kind: "cluster-init", clusterId: "c1", joinSecret: "s", featureLevel: FEATURE_LEVEL },
     "init",
   );
   cluster.admit("b", "a", "c");
@@ -122,7 +122,7 @@ describe("a snapshot", () => {
         const cluster = new TestCluster();
         const plans: (readonly PlanAction[])[] = [];
         cluster.apply(
-          { kind: "cluster-init", clusterId: "c1", joinSecret: "s", featureLevel: 1 },
+          { kind: "cluster-init", clusterId: "c1", joinSecret: "s", featureLevel: FEATURE_LEVEL },
           "init",
         );
         cluster.admit("a", "b");
@@ -217,7 +217,7 @@ describe("a snapshot", () => {
     const stop = { kind: "task-stop", task: taskId("9-9") } as const;
     for (let i = 0; i < MAX_KEYS; i++) cluster.apply(stop, `k${i}`);
     const restored = read(write(cluster.state));
-    restored.apply(MAX_KEYS + 1, { command: stop, timeMs: 1, key: "new", since: null });
+    restored.apply(restored.lastIndex + 1, { command: stop, timeMs: 1, key: "new", since: null });
     expect(restored.cachedOutcome("k0", stop)).toBeUndefined();
     expect(restored.cachedOutcome("k1", stop)).toEqual(cluster.state.cachedOutcome("k1", stop));
     expect(restored.cachedOutcome("k1", { ...stop, task: taskId("8-8") })).toMatchObject({

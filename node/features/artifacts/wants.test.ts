@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Manifest } from "../../../contract/artifacts.ts";
 import { jobPut, serviceSpec, type TestCluster } from "../../../test/fixtures/cluster.ts";
-import { clusterAtLevel } from "../../../test/fixtures/node-names.ts";
+import { clusterOf } from "../../../test/fixtures/node-names.ts";
 import { spareOf, wantsOf } from "./wants.ts";
 
 const key = (digit: number): string => `sha256:${String(digit).repeat(64)}`;
@@ -22,7 +22,7 @@ function deploy(cluster: TestCluster, builds: Record<string, number>): void {
 }
 
 function history(): TestCluster {
-  const cluster = clusterAtLevel(2, "a");
+  const cluster = clusterOf("a");
   deploy(cluster, { web: 1, api: 5, db: 9 });
   for (const web of [2, 3, 4]) deploy(cluster, { web, api: 6, db: 9 });
   return cluster;

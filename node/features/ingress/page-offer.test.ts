@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { API_CA_SECRET, INGRESS_PAGE } from "../../../state/names.ts";
-import { clusterAtLevel } from "../../../test/fixtures/node-names.ts";
+import { clusterOf } from "../../../test/fixtures/node-names.ts";
 import { SEALED } from "../../../test/fixtures/secrets.ts";
 import { certifiedDomains, pageOffer } from "./page-offer.ts";
 
@@ -8,7 +8,7 @@ const data = Buffer.from('{"domain":"orch.test"}').toString("base64url");
 const PUBLISH = { kind: "config-put", name: INGRESS_PAGE, data, ifVersion: null } as const;
 
 test("the page needs a certificate, and the key of its logins depends on the cluster's secret", () => {
-  const cluster = clusterAtLevel(4, "n");
+  const cluster = clusterOf("n");
   const keyWith = (secret: string): string | undefined =>
     pageOffer(cluster.state, { open: () => Buffer.from(secret) })?.key;
   expect([keyWith("a"), certifiedDomains(cluster.state)]).toEqual([undefined, []]);

@@ -9,6 +9,7 @@ import type { Outcome } from "../../outcome.ts";
 import { backupLines } from "../../snapshot/backup.ts";
 import { SnapshotDecoder, snapshotChunks } from "../../snapshot/snapshot.ts";
 import type { ServiceFile } from "../../spec.ts";
+import { FEATURE_LEVEL } from "../../feature-level.ts";
 
 const KEY_CHANGES = { kind: "refused", fault: { details: { isKeyChanging: true } } };
 const FILE: ServiceFile = {
@@ -34,8 +35,13 @@ class Rotating extends TestCluster {
 
   constructor() {
     super();
-    this.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 3 });
-    for (const name of ["a", "b"]) this.admitWith(name, { featureLevel: 3 });
+    this.apply({
+      kind: "cluster-init",
+      clusterId: "c",
+      joinSecret: "s",
+      featureLevel: FEATURE_LEVEL,
+    });
+    for (const name of ["a", "b"]) this.admit(name);
   }
 
   get generation(): number {
@@ -223,7 +229,7 @@ test("only the nodes that were members at the request must replace their admin t
   expect(keyOrders(cluster.state.keys, 0)).toBeUndefined();
   cluster.apply({ kind: "key-rotate", key: "admin-token" });
   cluster.now += 1;
-  cluster.admitWith("c", { featureLevel: 3 });
+  cluster.admit("c");
   const nodes = [...cluster.state.nodes.values()];
   const orders = nodes.map(({ joinedAtMs }) => keyOrders(cluster.state.keys, joinedAtMs));
   expect(orders.map((each) => each?.isNewcomer)).toEqual([false, false, true]);

@@ -5,13 +5,19 @@ import { tokenCreate, withToken } from "../../../test/fixtures/tokens.ts";
 import { backupLines } from "../../snapshot/backup.ts";
 import { SnapshotDecoder, snapshotChunks } from "../../snapshot/snapshot.ts";
 import { fitsPattern, MAX_TOKENS } from "../../tokens.ts";
+import { FEATURE_LEVEL } from "../../feature-level.ts";
 
 const DONE = { kind: "done", changed: true };
 const SHOP = jobPut("shop", serviceSpec("web"));
 
 function founded(): TestCluster {
   const cluster = new TestCluster();
-  cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 3 });
+  cluster.apply({
+    kind: "cluster-init",
+    clusterId: "c",
+    joinSecret: "s",
+    featureLevel: FEATURE_LEVEL,
+  });
   return cluster;
 }
 

@@ -47,7 +47,7 @@ describe("a config", () => {
       older: [],
       createdAtMs: 1_000_000,
       updatedAtMs: 1_000_005,
-      modifiedIndex: 2,
+      modifiedIndex: 3,
     });
     expect(cluster.events.map(({ type, config, message }) => [type, config, message])).toEqual([
       ["config", "app", "version 1 was set"],
@@ -179,7 +179,7 @@ describe("a config is refused", () => {
   it("if there are too many configs", () => {
     const cluster = new Configs();
     for (let i = 0; i < MAX_CONFIGS; i++) {
-      cluster.state.apply(i + 1, {
+      cluster.state.apply(cluster.state.lastIndex + 1, {
         command: { kind: "config-put", name: `c${i}`, data: "", ifVersion: null },
         timeMs: 1,
         key: null,

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { jobPut, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { MAX_VERSIONS } from "../../jobs/job-history.ts";
 import type { JobContent, ServiceFile, ServiceSpec } from "../../spec.ts";
+import { FEATURE_LEVEL } from "../../feature-level.ts";
 
 const file = (changes: Partial<ServiceFile> = {}): ServiceFile => ({
   kind: "config",
@@ -23,7 +24,12 @@ const web = (...files: readonly ServiceFile[]): ServiceSpec =>
 class Files extends TestCluster {
   constructor() {
     super();
-    this.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 1 });
+    this.apply({
+      kind: "cluster-init",
+      clusterId: "c",
+      joinSecret: "s",
+      featureLevel: FEATURE_LEVEL,
+    });
     this.admit("a", "b");
   }
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { Route } from "../../ingress/routes.ts";
 import { present } from "../../../lib/assert.ts";
 import { jobPut, jobSpec, serviceSpec, type TestCluster } from "../../../test/fixtures/cluster.ts";
-import { clusterAtLevel } from "../../../test/fixtures/node-names.ts";
+import { clusterOf } from "../../../test/fixtures/node-names.ts";
 import { OVERLAY_ON } from "../../../test/fixtures/overlay-facts.ts";
 import type { Command } from "../../command.ts";
 import { routeName, routesOfJob } from "../../ingress/routes.ts";
@@ -23,7 +23,7 @@ function routesOf({ state }: TestCluster, job: string): readonly string[] | unde
 }
 
 test("a route belongs to one running service, and a stop frees it", () => {
-  const cluster = clusterAtLevel(2, "n");
+  const cluster = clusterOf("n");
   cluster.put("old", routed("web", "a"));
   expect(cluster.put("new", routed("web", "b", "a"))).toMatchObject({
     fault: {
@@ -41,7 +41,7 @@ test("a route belongs to one running service, and a stop frees it", () => {
 });
 
 test("a change of routes restarts nothing, not even a service that depends on it", () => {
-  const cluster = clusterAtLevel(2, "n");
+  const cluster = clusterOf("n");
   const wait = { service: "web", condition: "started", isRequired: true, restarts: true } as const;
   const other = serviceSpec("other", { dependsOn: [wait] });
   const ids = [[], ["a"], ["b", "c/api"], []].map((addresses) => {
@@ -56,7 +56,7 @@ test.each([
   { isTaken: false, routes: ["a"] },
   { isTaken: true, routes: ["b"] },
 ])("a failed update is rolled back (its old route is taken: $isTaken)", ({ isTaken, routes }) => {
-  const cluster = clusterAtLevel(2, "n");
+  const cluster = clusterOf("n");
   cluster.put("j", routed("web", "a"));
   cluster.settle();
   cluster.put("j", { ...routed("web", "b"), image: "broken" });
@@ -72,7 +72,7 @@ test.each([
 });
 
 test("redirects that would form a loop are refused, also across jobs", () => {
-  const cluster = clusterAtLevel(3, "n");
+  const cluster = clusterOf("n");
   const put = (job: string, domain: string, path: string, redirect: string) =>
     cluster.put(job, serviceSpec("web", { routes: [{ domain, path, port: 80, redirect }] }));
   expect(put("one", "a", "/x", "b").kind).toBe("done");
@@ -98,11 +98,11 @@ test.each<[string, ...Partial<Route>[]]>([
   ["done", V1, { ...ADMIN, redirect: "b" }],
 ])("a stripped prefix must not lead around a guard: %s for %j and %j", (kind, ...parts) => {
   const routes = parts.map((part) => ({ domain: "a", path: "/", port: 80, ...part }));
-  expect(clusterAtLevel(3, "n").put("j", serviceSpec("web", { routes })).kind).toBe(kind);
+  expect(clusterOf("n").put("j", serviceSpec("web", { routes })).kind).toBe(kind);
 });
 
 test("a one-off command does not get the routes of its service", () => {
-  const cluster = clusterAtLevel(2, "n");
+  const cluster = clusterOf("n");
   cluster.put("j", routed("web", "a"));
   const wish = {
     entrypoint: null,
@@ -129,8 +129,8 @@ test("no order of commands gives one route to two running services", () => {
   const steps = fc.array(anyStep, { minLength: 20, maxLength: 40 });
   fc.assert(
     fc.property(fc.boolean(), steps, (hasOverlay, all) => {
-      const cluster = clusterAtLevel(2);
-      cluster.admitWith("n", { featureLevel: 2, ...(hasOverlay && { overlay: OVERLAY_ON }) });
+      const cluster = clusterOf();
+      cluster.admitWith("n", { ...(hasOverlay && { overlay: OVERLAY_ON }) });
       for (const { verb, job, name, first, second } of all) {
         const services = [routed("web", ...first), routed("api", ...second)];
         const ifIndex = cluster.state.serviceRecord(job, name)?.modifiedIndex ?? 0;

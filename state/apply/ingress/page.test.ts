@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { idOf, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { ENABLE_INGRESS, ROUTE } from "../../../test/fixtures/ingress.ts";
-import { clusterAtLevel } from "../../../test/fixtures/node-names.ts";
+import { clusterOf } from "../../../test/fixtures/node-names.ts";
 import type { CommandOf } from "../../command.ts";
 import { settingsIn } from "../../ingress/proxies.ts";
 import { INGRESS_PAGE, INGRESS_SETTINGS } from "../../names.ts";
@@ -21,7 +21,7 @@ const UNPUBLISH = { kind: "config-remove", name: INGRESS_PAGE, ifVersion: null }
 const CONFLICT = { fault: { code: "conflict" } };
 
 test("no service gets any path of the page's domain, until the page has gone", () => {
-  const cluster = clusterAtLevel(4, "n");
+  const cluster = clusterOf("n");
   cluster.apply(PUBLISH);
   expect(cluster.put("j", at("orch.site.test", "/api"))).toMatchObject(CONFLICT);
   expect(cluster.put("all", at("*.site.test")).kind).toBe("done");
@@ -30,7 +30,7 @@ test("no service gets any path of the page's domain, until the page has gone", (
 });
 
 test("the page gets the domain of a service only while that is stopped, also from a backup", () => {
-  const cluster = clusterAtLevel(4, "n");
+  const cluster = clusterOf("n");
   const restore = {
     kind: "config-restore",
     name: INGRESS_PAGE,
@@ -46,7 +46,7 @@ test("the page gets the domain of a service only while that is stopped, also fro
 });
 
 test("the page and a worker as a proxy exclude each other", () => {
-  const cluster = clusterAtLevel(4, "n");
+  const cluster = clusterOf("n");
   const settings = { ...settingsIn(ENABLE_INGRESS.data), workers: [idOf("n")] };
   cluster.apply(put(INGRESS_SETTINGS, settings));
   expect(cluster.apply(PUBLISH)).toMatchObject(CONFLICT);
@@ -55,8 +55,8 @@ test("the page and a worker as a proxy exclude each other", () => {
   expect(cluster.apply(put(INGRESS_SETTINGS, settings))).toMatchObject(CONFLICT);
 });
 
-test("below level 4 the config means nothing, as to the nodes of earlier releases", () => {
-  const cluster = clusterAtLevel(3, "n");
+test("in an entry from below level 4, the config reserves no domain", () => {
+  const cluster = new TestCluster(3);
   const outcomes = [cluster.apply(PUBLISH), cluster.put("j", at("orch.site.test"))];
   expect(outcomes.map(({ kind }) => kind)).toEqual(["done", "done"]);
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { jobPut, jobSpec, serviceSpec, type TestCluster } from "../../../test/fixtures/cluster.ts";
-import { clusterAtLevel } from "../../../test/fixtures/node-names.ts";
+import { clusterOf } from "../../../test/fixtures/node-names.ts";
 import type { Outcome } from "../../outcome.ts";
 import { presentBuilds } from "./build-records.ts";
 
@@ -28,7 +28,7 @@ function known(cluster: TestCluster): readonly string[] {
 }
 
 test("other inputs of the same image make no version, and other services keep their records", () => {
-  const cluster = clusterAtLevel(3);
+  const cluster = clusterOf();
   deploy(cluster, "db", 1, 1);
   deploy(cluster, "web", 2, 2);
   expect(deploy(cluster, "web", 2, 3)).toMatchObject({ changed: false });
@@ -36,7 +36,7 @@ test("other inputs of the same image make no version, and other services keep th
 });
 
 test("a record counts only while the service has its image, also after a rollback", () => {
-  const cluster = clusterAtLevel(3);
+  const cluster = clusterOf();
   deploy(cluster, "db", 1, 1);
   deploy(cluster, "db", 2);
   expect(known(cluster)).toEqual([]);
@@ -45,7 +45,7 @@ test("a record counts only while the service has its image, also after a rollbac
 });
 
 test("the records are limited, and leave with their service", () => {
-  const cluster = clusterAtLevel(3);
+  const cluster = clusterOf();
   for (let image = 1; image < 9; image++) deploy(cluster, "db", image, image);
   expect(cluster.state.jobs.get("j")?.builds).toHaveLength(4);
   cluster.apply(jobPut("j", serviceSpec("web", { image: "web" })));

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { jobPut, jobSpec, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
-import { clusterAtLevel } from "../../../test/fixtures/node-names.ts";
+import { clusterOf } from "../../../test/fixtures/node-names.ts";
 import { OVERLAY_ON } from "../../../test/fixtures/overlay-facts.ts";
 import type { ImagePin, ResolvedImage } from "../../services/image.ts";
 import type { Outcome } from "../../outcome.ts";
@@ -129,7 +129,7 @@ test.each([
   ["a missing image that was not sent", NO_IMAGE, { ...SENT, id: A.digest }, false],
   ["another reason", { message: "The port is taken" }, SENT, false],
 ])("a slot that is empty for %s, and a new version of the job", (_, why, pin, changed) => {
-  const cluster = clusterAtLevel(2, "a");
+  const cluster = clusterOf("a");
   const submit = (): Outcome =>
     cluster.apply({
       ...jobPut("j", serviceSpec("s", { image: "app:1" })),
@@ -144,7 +144,7 @@ test.each([
 });
 
 test("that new version does not start failed work without retries again", () => {
-  const cluster = clusterAtLevel(2, "a");
+  const cluster = clusterOf("a");
   const restart = { condition: "none", delayMs: 0, maxAttempts: null, windowMs: 5000 } as const;
   const work = serviceSpec("work", { type: "batch", restart });
   const submit = (): Outcome =>

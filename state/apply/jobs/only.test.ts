@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { jobPut, serviceSpec, type TestCluster } from "../../../test/fixtures/cluster.ts";
-import { clusterAtLevel } from "../../../test/fixtures/node-names.ts";
+import { clusterOf } from "../../../test/fixtures/node-names.ts";
 import { OVERLAY_ON } from "../../../test/fixtures/overlay-facts.ts";
 import type { Job } from "../../jobs/job.ts";
 import type { ServiceSpec } from "../../spec.ts";
@@ -18,7 +18,7 @@ function on(name: string, host: number): ServiceSpec {
 }
 
 function deployed(): { readonly cluster: TestCluster; readonly job: () => Job | undefined } {
-  const cluster = clusterAtLevel(3);
+  const cluster = clusterOf();
   cluster.apply(jobPut("j", service("db", 1), service("web", 1, "db"), service("old", 1)));
   return { cluster, job: () => cluster.state.jobs.get("j") };
 }
@@ -49,7 +49,7 @@ test("a service whose dependency the job lacks is refused", () => {
 });
 
 test("a chosen service cannot take the port of a service that stays", () => {
-  const cluster = clusterAtLevel(3);
+  const cluster = clusterOf();
   cluster.admitWith("worker", { overlay: OVERLAY_ON });
   cluster.apply(jobPut("j", on("api", 80), on("web", 81)));
   const swapped = jobPut("j", on("api", 81), on("web", 80));
@@ -58,7 +58,7 @@ test("a chosen service cannot take the port of a service that stays", () => {
 });
 
 test("a changed config is deployed to all services that use it, or to none", () => {
-  const cluster = clusterAtLevel(3);
+  const cluster = clusterOf();
   const conf = { kind: "config", name: "conf" } as const;
   const mount = { isFolder: false, target: "/c", uid: 0, gid: 0, mode: 0 };
   const files = [{ ...conf, ...mount, external: false, version: 0 }];
@@ -95,7 +95,7 @@ test("a service brings its steps of pre_start, and loses those that the file has
 test.each(["none", "on-failure"] as const)(
   "work that has failed with restart %s does not run again when another service is deployed",
   (condition) => {
-    const cluster = clusterAtLevel(3);
+    const cluster = clusterOf();
     cluster.admit("worker");
     const restart = { ...service("bill", 1).restart, condition, maxAttempts: 1 };
     const bill = serviceSpec("bill", { type: "batch", restart });

@@ -25,13 +25,11 @@ function web(volumes = "./data:/d", more = ""): string {
 }
 
 class Shop extends TestCluster {
-  constructor(featureLevel = 1) {
+  constructor() {
     super();
-    if (featureLevel > 1) this.apply({ kind: "feature-level", level: featureLevel });
     // The machines were copied from one image, so their engines have the same id.
     for (const name of ["a", "b", "c"])
       this.admitWith(name, {
-        featureLevel,
         engineId: "copied",
         addresses: [`/dns/${name}/tcp/7400`],
       });
@@ -96,19 +94,18 @@ test.each([
 });
 
 test("a path in the job's home needs no submitter, and keeps the node that the scheduler chose", () => {
-  const shop = new Shop(2);
+  const shop = new Shop();
   const home = "/var/lib/orch-data/shop";
   const onB = "scale: 2, deploy: {placement: {constraints: [node.hostname == b]}}";
   shop.from(null, read(web("./data:/d", onB), home));
   expect(shop.nodes()).toBe("bb");
   shop.from("a", read(web("./data:/d, ./more:/m", "scale: 3"), home));
   expect(shop.nodes()).toBe("bbb");
-  const fresh = new Shop(2);
+  const fresh = new Shop();
   fresh.from(null, read(web("./data:/d", "scale: 3"), home));
   expect(fresh.nodes()).toMatch(/^(.)\1\1$/);
   const conflict = { fault: { code: "conflict" } };
-  expect(new Shop(2).from(null, read(web(), `${home}ping`))).toMatchObject(conflict);
-  expect(new Shop(1).from(null, read(web(), home))).toMatchObject(conflict);
+  expect(new Shop().from(null, read(web(), `${home}ping`))).toMatchObject(conflict);
 });
 
 test("the folder is created only at the first start, and not after the project has moved", () => {
@@ -157,7 +154,7 @@ test("a request that is repeated through another node has its first outcome", ()
 });
 
 test("a service that is deployed alone does not get the folder of one that stays", () => {
-  const shop = new Shop(3);
+  const shop = new Shop();
   const home = "/var/lib/orch-data/shop";
   shop.from(null, read(web(), `${home}/a`));
   const { services } = read("added: {image: a, volumes: [./data:/d]}", `${home}/b`);
@@ -169,7 +166,7 @@ test("a service that is deployed alone does not get the folder of one that stays
 });
 
 test("a service that is deployed alone from another node shares the folder of one that stays", () => {
-  const shop = new Shop(3);
+  const shop = new Shop();
   shop.from("a", read(web()));
   const { services } = read(`${web()}, added: {image: a, volumes: [./data:/d]}`, "/elsewhere");
   shop.apply({ ...jobPut("shop", ...services), caller: idOf("b"), only: ["added"] });

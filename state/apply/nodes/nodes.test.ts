@@ -8,6 +8,7 @@ import { SnapshotDecoder, snapshotChunks } from "../../snapshot/snapshot.ts";
 import { Tables } from "../../tables/tables.ts";
 import type { Task } from "../../tasks/task.ts";
 import { refuseRemoval } from "./nodes.ts";
+import { FEATURE_LEVEL } from "../../feature-level.ts";
 
 /** Returns the state as another node restores it from a snapshot. */
 function restored(state: ClusterState): ClusterState {
@@ -29,7 +30,7 @@ function running(): TestCluster {
     kind: "cluster-init",
     clusterId: "c1",
     joinSecret: "s1",
-    featureLevel: 1,
+    featureLevel: FEATURE_LEVEL,
   });
   cluster.admit("a", "b");
   cluster.put("j", serviceSpec("s", { replicas: 4 }));
@@ -162,10 +163,10 @@ describe("a stale admission request", () => {
     const { state } = cluster;
     const admit = (index: number, since: number): string =>
       code(state.apply(index, { command, timeMs: 0, key: `k${index}`, since }).outcome);
-    expect(admit(2, 0), "the node asked before index 1").toBe("conflict");
-    expect(state.nodes.get(idOf("a"))).toMatchObject({ raftId: 1, admittedIndex: 1 });
-    expect(admit(3, 1), "the node asks again because it has lost its log").toBe("done true null");
-    expect(state.nodes.get(idOf("a"))).toMatchObject({ raftId: 2, admittedIndex: 3 });
+    expect(admit(3, 1), "the node asked before index 2").toBe("conflict");
+    expect(state.nodes.get(idOf("a"))).toMatchObject({ raftId: 1, admittedIndex: 2 });
+    expect(admit(4, 2), "the node asks again because it has lost its log").toBe("done true null");
+    expect(state.nodes.get(idOf("a"))).toMatchObject({ raftId: 2, admittedIndex: 4 });
     expect(state.isRetired(1)).toBe(true);
   });
 });
@@ -296,64 +297,64 @@ describe("the number of failures of a node", () => {
 
 describe("the feature level", () => {
   it("starts with the level of the founder, and only rises", () => {
-    const cluster = new TestCluster();
+    const cluster = new TestCluster(0);
     expect(cluster.state.featureLevel).toBe(0);
-    cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 2 });
-    cluster.admitWith("a", { featureLevel: 4 });
-    expect([rise(cluster, 1), rise(cluster, 2)]).toEqual(["done false null", "done false null"]);
+    cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 5 });
+    cluster.admitWith("a", { featureLevel: 7 });
+    expect([rise(cluster, 4), rise(cluster, 5)]).toEqual(["done false null", "done false null"]);
     const hash = cluster.state.hash();
-    expect(rise(cluster, 4)).toBe("done true null");
+    expect(rise(cluster, 7)).toBe("done true null");
     expect(cluster.state.hash()).not.toBe(hash);
-    expect(cluster.state.featureLevel).toBe(4);
+    expect(cluster.state.featureLevel).toBe(7);
     expect(cluster.events.at(-1)).toMatchObject({
       type: "cluster",
-      message: "the cluster rose to feature level 4",
+      message: "the cluster rose to feature level 7",
     });
   });
 
   it("does not rise above the level of any member", () => {
-    const cluster = new TestCluster();
-    cluster.admitWith("a", { featureLevel: 2 });
-    cluster.admitWith("b", { featureLevel: 1 });
-    const refused = cluster.apply({ kind: "feature-level", level: 2 });
+    const cluster = new TestCluster(4);
+    cluster.admitWith("a", { featureLevel: 5 });
+    cluster.admitWith("b", { featureLevel: 4 });
+    const refused = cluster.apply({ kind: "feature-level", level: 5 });
     expect(refused).toMatchObject({ fault: { code: "too-old", details: { node: idOf("b") } } });
     cluster.apply({
       kind: "node-facts",
       node: idOf("b"),
-      facts: nodeFacts("b", { featureLevel: 2 }),
+      facts: nodeFacts("b", { featureLevel: 5 }),
     });
-    expect(rise(cluster, 2)).toBe("done true null");
+    expect(rise(cluster, 5)).toBe("done true null");
   });
 
   it("refuses facts with a lower level, because they come from an earlier process", () => {
-    const cluster = new TestCluster();
-    cluster.admitWith("a", { featureLevel: 2 });
-    rise(cluster, 2);
-    const facts = nodeFacts("a", { featureLevel: 1 });
+    const cluster = new TestCluster(4);
+    cluster.admitWith("a", { featureLevel: 5 });
+    rise(cluster, 5);
+    const facts = nodeFacts("a", { featureLevel: 4 });
     expect(cluster.apply({ kind: "node-facts", node: idOf("a"), facts })).toMatchObject({
       fault: { code: "too-old" },
     });
-    expect(cluster.state.nodes.get(idOf("a"))?.featureLevel).toBe(2);
+    expect(cluster.state.nodes.get(idOf("a"))?.featureLevel).toBe(5);
   });
 
   it("keeps out nodes with a lower level, even former members", () => {
-    const cluster = new TestCluster();
-    cluster.admitWith("a", { featureLevel: 2 });
-    rise(cluster, 2);
+    const cluster = new TestCluster(4);
+    cluster.admitWith("a", { featureLevel: 5 });
+    rise(cluster, 5);
     const before = cluster.state.nodes.get(idOf("a"));
     for (const name of ["a", "b"]) {
-      const facts = nodeFacts(name, { featureLevel: 1 });
+      const facts = nodeFacts(name, { featureLevel: 4 });
       expect(
         cluster.apply({ kind: "node-admit", joinSecret: "", node: idOf(name), facts }),
       ).toMatchObject({
         fault: {
           code: "too-old",
-          message: `Node ${name} runs orch 0.1.0, which supports feature level 1, but the cluster is at level 2`,
+          message: `Node ${name} runs orch ${facts.orchVersion}, which supports feature level 4, but the cluster is at level 5`,
         },
       });
     }
     expect([...cluster.state.nodes.values()]).toEqual([before]);
-    cluster.admitWith("b", { featureLevel: 3 });
+    cluster.admitWith("b", { featureLevel: 6 });
     expect(cluster.state.nodes.get(idOf("b"))?.raftId).toBe(2);
   });
 });
@@ -387,7 +388,7 @@ describe("the name of a node", () => {
                     facts: nodeFacts(name),
                     joinSecret: "",
                   } as const);
-          state.apply(at + 1, { command, timeMs: at, key: null, since: null, joinSecret: "" });
+          state.apply(at + 2, { command, timeMs: at, key: null, since: null, joinSecret: "" });
           const nodes = [...state.nodes.values()];
           expect(nodes.map((each) => state.findNode(each.name)?.id)).toEqual(
             nodes.map((each) => each.id),
@@ -439,7 +440,11 @@ describe("a recovered cluster", () => {
     expect(code(cluster.apply({ ...recover, node: idOf("b") }))).toBe("done true null");
     const { state } = cluster;
     expect(state.hash()).not.toBe(hash);
-    expect([state.clusterId, state.joinSecret, state.featureLevel]).toEqual(["c2", "s2", 1]);
+    expect([state.clusterId, state.joinSecret, state.featureLevel]).toEqual([
+      "c2",
+      "s2",
+      FEATURE_LEVEL,
+    ]);
     expect(state.membersIndex).toBe(cluster.log.length);
     expect([...state.nodes.values()]).toMatchObject([{ name: "b", raftId: 2, leaving: false }]);
     expect([1, 2, 3].map((id) => state.isRetired(id))).toEqual([true, false, true]);

@@ -8,6 +8,7 @@ import {
 } from "../../../test/fixtures/cluster.ts";
 import { OVERLAY_OFF, OVERLAY_ON } from "../../../test/fixtures/overlay-facts.ts";
 import type { PortSpec, ServiceSpec } from "../../spec.ts";
+import { FEATURE_LEVEL } from "../../feature-level.ts";
 
 /** Its range has room for 7 nodes and 510 services. */
 function smallCluster(...names: readonly string[]): TestCluster {
@@ -17,7 +18,7 @@ function smallCluster(...names: readonly string[]): TestCluster {
     kind: "cluster-init",
     clusterId: "c",
     joinSecret: "s",
-    featureLevel: 1,
+    featureLevel: FEATURE_LEVEL,
     overlayRange,
   });
   for (const name of names) cluster.admitWith(name, { overlay: OVERLAY_ON });

@@ -49,7 +49,7 @@ test("a network comes and goes only without services, and its services have its 
 test("a late removal spares a new network of the same name", () => {
   const cluster = new TestCluster();
   const create = { kind: "network-create", network: { name: "back" } } as const;
-  const remove = { kind: "network-remove", name: "back", createdIndex: 1 } as const;
+  const remove = { kind: "network-remove", name: "back", createdIndex: 2 } as const;
   const outcomes = [create, remove, create, remove].map((command) => cluster.apply(command).kind);
   expect(outcomes).toEqual(["done", "done", "done", "refused"]);
 });

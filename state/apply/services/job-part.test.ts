@@ -5,14 +5,13 @@ import { OVERLAY_ON } from "../../../test/fixtures/overlay-facts.ts";
 import { serviceCommandOf, serviceStep } from "../../../test/fixtures/service-commands.ts";
 import type { ClusterState } from "../../cluster.ts";
 import { SnapshotDecoder, snapshotChunks } from "../../snapshot/snapshot.ts";
+import { FEATURE_LEVEL } from "../../feature-level.ts";
 
 const steps = fc.array(serviceStep, { minLength: 25, maxLength: 60 });
 
-function clusterAt(level: number): TestCluster {
-  const cluster = new TestCluster();
-  cluster.admitWith("n", { overlay: OVERLAY_ON, featureLevel: 3 });
-  cluster.apply({ kind: "feature-level", level });
-  expect(cluster.state.featureLevel).toBe(level);
+function clusterAt(level = FEATURE_LEVEL): TestCluster {
+  const cluster = new TestCluster(level);
+  cluster.admitWith("n", { overlay: OVERLAY_ON });
   cluster.apply({ kind: "config-put", name: "page", data: "AAAA", ifVersion: null });
   return cluster;
 }
@@ -45,10 +44,10 @@ test("the rules give the same result on a part of a job as on the whole", () => 
   );
 });
 
-test.for([2, 3])("at level %i, a snapshot before any command changes no hash", (level) => {
+test("a snapshot before any command changes no hash", () => {
   fc.assert(
     fc.property(steps, (all) => {
-      const cluster = clusterAt(level);
+      const cluster = clusterAt();
       for (const step of all) {
         const [other, known] = [restored(cluster.state), cluster.log.length];
         cluster.apply(serviceCommandOf(step, cluster.state));
@@ -65,7 +64,7 @@ test.for([2, 3])("at level %i, a snapshot before any command changes no hash", (
 
 test("the hash covers the service that has changed", () => {
   const hashes = ["one", "two"].map((image) => {
-    const cluster = clusterAt(3);
+    const cluster = clusterAt();
     cluster.put("j", serviceSpec("a"), serviceSpec("b"));
     cluster.apply({
       kind: "service-put",
