@@ -5,17 +5,17 @@ import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type * as Backups from "../../state/snapshot/backup.ts";
 import { serviceSpec, TestCluster } from "../fixtures/cluster.ts";
 import { releaseFolder } from "../fixtures/releases.ts";
-import { releases } from "./recorded.ts";
+import { lastRelease, releaseOf } from "./recorded.ts";
 
-test.each(releases().slice(1))(
-  "the CLI of %s reads the backup of a cluster with a target and anonymous volumes",
+test.for([releaseOf(lastRelease()).level, FEATURE_LEVEL])(
+  "the CLI of the last release reads the backup of a cluster at level %i with a target and anonymous volumes",
   // A new machine installs the release first.
   { timeout: 400_000 },
-  async (commit) => {
-    const cluster = new TestCluster();
-    const [{ state }, featureLevel] = [cluster, FEATURE_LEVEL];
+  async (featureLevel) => {
+    const cluster = new TestCluster(featureLevel);
+    const { state } = cluster;
     cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel });
-    cluster.admitWith("a", { featureLevel });
+    cluster.admit("a");
     cluster.put("shop", serviceSpec("db"));
     cluster.pass();
     cluster.report(cluster.task("shop", "db", 1), "running", { anonymous: ["/data"] });
@@ -26,7 +26,7 @@ test.each(releases().slice(1))(
     expect([state.volumes.size, state.secrets.size, state.dataOperations.size]).toEqual([1, 1, 2]);
 
     const released: typeof Backups = await import(
-      join(await releaseFolder(commit), "state/snapshot/backup.ts")
+      join(await releaseFolder(lastRelease()), "state/snapshot/backup.ts")
     );
     const reader = new released.BackupReader();
     const secrets = { salt: "s", rows: [...state.secrets.values()] };

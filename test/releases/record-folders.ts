@@ -4,6 +4,7 @@ import { createServer } from "node:http";
 import { basename, join } from "node:path";
 import type { TaskView } from "../../contract/tasks.ts";
 import { startPrivateEngine } from "../fixtures/docker-engine.ts";
+import { need } from "../needs/need.ts";
 import { PASSPHRASE, SECRET } from "./recorded.ts";
 import { ReleasedCluster, until } from "./released-cluster.ts";
 
@@ -28,6 +29,20 @@ services:
 `;
 }
 
+const BLOG = `
+name: blog
+volumes: {posts: {}}
+secrets: {logins: {external: true}}
+services:
+  web:
+    image: "shop:1"
+    pull_policy: never
+    command: [sh, -c, "echo hello > /posts/first; exec sleep 3600"]
+    stop_grace_period: 0s
+    volumes: ["posts:/posts"]
+    x-orch: {domain: [{name: blog.test/admin, port: 80, password: logins}]}
+`;
+
 /** Leaves out the sockets, the files of running tasks, and images, which have others' programs. */
 function isStored(path: string): boolean {
   return !/\.sock$|^(runtime|artifacts)$/.test(basename(path));
@@ -46,6 +61,7 @@ async function fill(cluster: ReleasedCluster, format: number): Promise<void> {
     const tasks = await cluster.node(1).get<TaskView[]>("/v1/tasks");
     return tasks.length === 5 && tasks.every(({ state }) => state === "running");
   });
+  if (format > 4) await fillLevel4(cluster);
   // This write makes the followers store the reports before it.
   await cluster.orch(["config", "set", "motd", "-"], "hello again");
 }
@@ -75,6 +91,17 @@ async function fillLevel3(cluster: ReleasedCluster): Promise<void> {
   for (const line of lines) await cluster.orch(line.split(" "));
 }
 
+async function fillLevel4(cluster: ReleasedCluster): Promise<void> {
+  await cluster.orch(["secret", "set", "logins", "-"], `anna:${SECRET}`);
+  await cluster.orch(["run", "-", "--timeout", "60s"], BLOG);
+  const lines = [
+    "snapshot create blog",
+    "job rename blog journal --yes",
+    "cluster degraded report",
+  ];
+  for (const line of lines) await cluster.orch(line.split(" "));
+}
+
 /**
  * Writes the folders `one/n1` and `three/n1` to `three/n4` into `into`, and a backup to `backup`.
  * The fourth node is a worker without a log.
@@ -85,6 +112,7 @@ export async function recordFolders(
   into: string,
   backup: string,
 ): Promise<void> {
+  need("rsync");
   for (const [name, voters] of Object.entries({ one: 1, three: 3 })) {
     const engine = await startPrivateEngine();
     const cluster = new ReleasedCluster(build, { DOCKER_HOST: engine.host });

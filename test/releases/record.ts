@@ -15,13 +15,23 @@ import { recordSurface } from "./surface.ts";
 
 const FOLDERS = ["one/n1", "three/n1", "three/n2", "three/n3", "three/n4"];
 const RANDOM_HISTORIES = 12;
-/** Features of level 3 that random actions do not reach. */
+/** Features that random actions do not reach. */
 const SIMULATED: readonly Partial<SimOptions>[] = [
   { seed: 1, nodes: 4, movesData: true },
   { seed: 2, nodes: 4, movesData: true, hasData: true },
   { seed: 3, nodes: 4, hasReplicas: true, hasOverlay: true },
   { seed: 4, nodes: 3, hasCanary: true, hasOverlay: true, hasReleases: true, hasOrder: true },
   { seed: 5, nodes: 5, hasWorkers: true, hasOperator: true, shutdownEveryMs: 4_000 },
+  { seed: 6, nodes: 4, spoilsData: true },
+  { seed: 7, nodes: 5, hasVitals: true, hasOverlay: true },
+  {
+    seed: 8,
+    nodes: 3,
+    judgesRelease: true,
+    hasOverlay: true,
+    hasOnce: true,
+    announcesRestart: true,
+  },
 ];
 
 const [, , commit = ""] = process.argv;

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { present } from "../../lib/assert.ts";
@@ -22,6 +22,7 @@ export const RELEASES: readonly Release[] = [
   { commit: "42d1f2c", version: "0.1.0", level: 1, format: 2 },
   { commit: "75d1a11", version: "0.2.0", level: 2, format: 3 },
   { commit: "7ce84b8", version: "0.2.0", level: 3, format: 4 },
+  { commit: "7169a39", version: "0.4.0", level: 4, format: 5 },
 ];
 
 export const PASSPHRASE = "the passphrase of the backup";
@@ -90,6 +91,15 @@ export function releaseOf(commit: string): Release {
 
 export function recorded(commit: string): Recorded {
   return JSON.parse(gunzipSync(readFileSync(releasePath(commit, "data.json.gz"))).toString());
+}
+
+/**
+ * More logs, which reach what random actions and real nodes do not. Each comes from the test or the
+ * simulation that `source` names. Its hashes and snapshots are those that this release computed.
+ */
+export function chosenLogs(commit: string): readonly (History & { readonly source: string })[] {
+  const path = releasePath(commit, "logs.json.gz");
+  return existsSync(path) ? JSON.parse(gunzipSync(readFileSync(path)).toString()) : [];
 }
 
 /** Unpacks the data folders of a release into an existing folder. */

@@ -159,7 +159,8 @@ export class ReleasedCode {
     // A run does not return its log, so take it from the checker that replays it.
     const replays = mock.method(LogHistory.prototype, "committed").mock;
     const run = { seed: 1, nodes: 3, safetyMs: 15_000, requestEveryMs: 500, ...options };
-    new SimWorld({ ...CALM, ...run, featureLevel: await this.featureLevel() }, null).run();
+    const featureLevel = await this.featureLevel();
+    new SimWorld({ ...CALM, ...run, featureLevel, newestLevel: featureLevel }, null).run();
     const log = replays.calls[0]?.this;
     replays.restore();
     assert(log instanceof LogHistory, "every run replays its log");

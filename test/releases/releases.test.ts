@@ -13,6 +13,7 @@ import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { ClusterState, decodeEnvelope } from "../../state/cluster.ts";
 import { SnapshotDecoder, snapshotChunks } from "../../state/snapshot/snapshot.ts";
 import {
+  chosenLogs,
   type History,
   PASSPHRASE,
   recorded,
@@ -23,7 +24,10 @@ import {
   SECRET,
 } from "./recorded.ts";
 
-const ALL = releases().map((commit) => ({ commit, ...recorded(commit) }));
+const ALL = releases().map((commit) => {
+  const { histories, ...rest } = recorded(commit);
+  return { commit, ...rest, histories: [...histories, ...chosenLogs(commit)] };
+});
 
 function chunksOf(state: ClusterState): string[] {
   return [...snapshotChunks(state.freeze())].map((chunk) => Buffer.from(chunk).toString());
@@ -126,6 +130,7 @@ describe.each(ALL.filter(({ format }) => format > 1))("like $commit, today's bui
       SECRET,
       expect.stringContaining(SECRET),
       ...(release.format > 3 ? [receiverAddress] : []),
+      ...(release.format > 4 ? [`anna:${SECRET}`] : []),
     ]);
   });
 });

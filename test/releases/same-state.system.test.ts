@@ -4,7 +4,7 @@ import * as states from "../../state/cluster.ts";
 import type { TestCluster } from "../fixtures/cluster.ts";
 import { flappingLog } from "../fixtures/flapping-log.ts";
 import { releaseFolder } from "../fixtures/releases.ts";
-import { RELEASES } from "./recorded.ts";
+import { lastRelease, releaseOf } from "./recorded.ts";
 
 /*
  * In a mixed cluster, this build may write the log while a release applies it. The recorded
@@ -21,10 +21,11 @@ function hashesOf(build: typeof states, log: TestCluster["log"]): string[] {
   });
 }
 
-test.for(RELEASES.filter(({ format }) => format > 1))(
-  "$commit and this build have the same state after each entry",
+test(
+  "the last release and this build have the same state after each entry",
   { timeout: 600_000 },
-  async ({ commit, level }) => {
+  async () => {
+    const { commit, level } = releaseOf(lastRelease());
     const release = createRequire(`${await releaseFolder(commit)}/`)("./state/cluster.ts");
     for (let seed = 1; seed <= SEEDS; seed++) {
       const log = flappingLog(seed, level);

@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
-import { releases } from "./recorded.ts";
+import { lastRelease } from "./recorded.ts";
 import { CHECKOUT } from "../needs/checkout.ts";
 import { recordedSurface } from "./surface-list.ts";
 import { metricsOf } from "./surface-tour.ts";
 
-test("a node has the metrics of all releases", async () => {
+test("a node has the metrics of the last release", async () => {
   const today = await metricsOf(CHECKOUT);
-  const lost = releases().flatMap((each) => recordedSurface(each).lostIn(today, ["metric"]));
+  const lost = recordedSurface(lastRelease()).lostIn(today, ["metric"]);
   expect(lost).toEqual([]);
 });

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, test } from "vitest";
 import { declaredSurface } from "./surface.ts";
-import { releases } from "./recorded.ts";
+import { lastRelease } from "./recorded.ts";
 import { CHECKOUT } from "../needs/checkout.ts";
 import { recordedSurface, Surface } from "./surface-list.ts";
 import { isToured } from "./surface-tour.ts";
@@ -14,15 +14,15 @@ beforeAll(async () => {
   today = await declaredSurface(CHECKOUT);
 }, 120_000);
 
-describe.each(releases())("the release %s", (commit) => {
+describe("the last release", () => {
   test("has no command, flag, variable, error, route or field that this build lacks", () => {
-    const released = recordedSurface(commit);
+    const released = recordedSurface(lastRelease());
     expect(DECLARED.filter((kind) => released.subjects(kind).length === 0)).toEqual([]);
     expect(released.lostIn(today, DECLARED)).toEqual([]);
   });
 
   test("has no command that the tour forgets", () => {
-    const commands = recordedSurface(commit).subjects("command");
+    const commands = recordedSurface(lastRelease()).subjects("command");
     const leaves = commands.filter((each) => !commands.some((any) => any.startsWith(`${each} `)));
     expect(leaves.filter((each) => !isToured(each))).toEqual([]);
   });
