@@ -17,7 +17,7 @@ export async function startLarge(nodes: number, tasks: number): Promise<ApiServe
   const db = { image: "db:1", volumes: ["data:/data"] };
   const compose = JSON.stringify({ services: { web, db }, volumes: { data: {} } });
   for (let n = 1; n <= tasks / JOB_TASKS; n++) {
-    const { spec } = submissionOf(`team-${n}`, { compose }, { featureLevel: 2 });
+    const { spec } = submissionOf(`team-${n}`, { compose });
     a.write(jobPut(spec.name, ...spec.services), `put-${n}`);
     world.settle();
   }

@@ -3,7 +3,7 @@ import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { DEFAULTS } from "../document/limits.ts";
 import type { Reading } from "../document/problem.ts";
-import { readDurationMs, requireLevel } from "./data-keys.ts";
+import { readDurationMs } from "./data-keys.ts";
 import { below } from "./demand.ts";
 import { readTest } from "./health.ts";
 import { type Field, isNothing, readSection, refuse, warn } from "./reading.ts";
@@ -13,15 +13,9 @@ const HINT =
   "Write a command that succeeds only in the active replica, such as `active: curl -fs -m 3 localhost:8008/primary`.";
 
 /** Adds `x-orch.active`: a command, or a map with `test`. `entry` is the service in the file. */
-export function withActive(
-  reading: Reading,
-  entry: Field,
-  service: ServiceSpec,
-  featureLevel: number,
-): ServiceSpec {
+export function withActive(reading: Reading, entry: Field, service: ServiceSpec): ServiceSpec {
   const field = below(entry, "x-orch", "active");
   if (field === null) return service;
-  requireLevel(reading, field, featureLevel);
   const fields =
     field.tree.kind === "map" ? readSection(reading, field, ACTIVE) : new Map([["test", field]]);
   const durationMs = (key: string): number | null => {
@@ -42,15 +36,9 @@ export function withActive(
 }
 
 /** Adds `x-orch.verify`, the command that judges a restored backup. */
-export function withVerify(
-  reading: Reading,
-  entry: Field,
-  service: ServiceSpec,
-  featureLevel: number,
-): ServiceSpec {
+export function withVerify(reading: Reading, entry: Field, service: ServiceSpec): ServiceSpec {
   const field = below(entry, "x-orch", "verify");
   if (field === null) return service;
-  requireLevel(reading, field, featureLevel, 4);
   const hint = "Write a command that fails if the data is wrong, such as `verify: test -s app.db`.";
   const verify = readCommand(reading, field, field, ["the check of a backup", hint]);
   if (isBatch(service))

@@ -3,7 +3,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote, valueAt } from "../document/tree.ts";
 import { mustBeSingle, usualOrder } from "../../state/jobs/update-order.ts";
-import { readDurationMs, requireLevel } from "./data-keys.ts";
+import { readDurationMs } from "./data-keys.ts";
 import { below } from "./demand.ts";
 import {
   asksForNothing,
@@ -26,7 +26,6 @@ export function withCanaries(
   reading: Reading,
   services: readonly ServiceSpec[],
   fields: readonly Field[],
-  featureLevel: number,
 ): readonly ServiceSpec[] {
   return services.map((service, i) => {
     const extension = fields[i] && below(fields[i], "x-orch");
@@ -43,7 +42,6 @@ export function withCanaries(
       );
       return service;
     }
-    requireLevel(reading, field, featureLevel);
     // A route that was refused would look like a missing one.
     const obstacle = reading.problems.size > 0 ? null : obstacleOf(service, services);
     if (obstacle !== null) refuse(reading, field, ...obstacle);

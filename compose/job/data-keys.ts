@@ -103,23 +103,6 @@ function readEmptyAfterMs(reading: Reading, field: Field): number {
   return (after && readDurationMs(reading, after, 0, YEAR_MS)) ?? DEFAULT_AFTER_MS;
 }
 
-/** Refuses a key if the cluster is below the feature level with which it came. */
-export function requireLevel(
-  reading: Reading,
-  field: Field,
-  featureLevel: number,
-  needed = 3,
-): void {
-  if (featureLevel >= needed) return;
-  const message = `this key needs feature level ${needed}, but the cluster is at level ${featureLevel}`;
-  refuse(
-    reading,
-    field,
-    message,
-    "Upgrade orch on all nodes, and then run `orch cluster finalize`.",
-  );
-}
-
 function textOf({ tree }: Field): string {
   return tree.kind === "scalar" ? String(tree.value) : "";
 }

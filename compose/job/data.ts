@@ -4,7 +4,7 @@ import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { anonymousTargets, dataMounts, writtenData } from "../../state/tasks/volume.ts";
 import { ProblemList, type Reading } from "../document/problem.ts";
 import { emptyTree, textAt } from "../document/tree.ts";
-import { type DataKeys, NO_KEYS, overridden, readDataKeys, requireLevel } from "./data-keys.ts";
+import { type DataKeys, NO_KEYS, overridden, readDataKeys } from "./data-keys.ts";
 import { type DataUse, labelOf } from "./data-use.ts";
 import { below } from "./demand.ts";
 import { type Field, readSection, refuse, warn } from "./reading.ts";
@@ -15,7 +15,6 @@ import { DATA } from "./sections.ts";
 export interface DataScope {
   readonly job: string;
   readonly root: Field;
-  readonly featureLevel: number;
 }
 
 /**
@@ -24,23 +23,22 @@ export interface DataScope {
  */
 export function withData(
   outer: Reading,
-  scope: DataScope,
+  { job, root }: DataScope,
   services: readonly ServiceSpec[],
   fields: readonly Field[],
 ): readonly ServiceSpec[] {
-  const { job, root } = scope;
   const reading = { problems: new ProblemList(), warnings: new ProblemList() };
-  const ofJob = refusingEmpty(reading, readWide(reading, scope, root, NO_KEYS));
+  const ofJob = refusingEmpty(reading, readWide(reading, root, NO_KEYS));
   const top = below(root, "volumes")?.tree;
   const ofVolumes = new Map(
     [...(top?.kind === "map" ? top.entries.keys() : [])].map((name) => [
       name,
-      refusingEmpty(reading, readKeys(reading, scope, below(root, "volumes", name, "x-orch"))),
+      refusingEmpty(reading, readDataKeys(reading, below(root, "volumes", name, "x-orch"))),
     ]),
   );
   const read = services.map((service, i) => {
     const field = fields[i] ?? root;
-    const wide = readWide(reading, scope, field, ofJob);
+    const wide = readWide(reading, field, ofJob);
     const uses = service.volumes.map((mount): DataUse => {
       const item = itemOf(field, mount);
       const ofVolume = (mount.kind === "named" && ofVolumes.get(mount.name)) || NO_KEYS;
@@ -49,7 +47,7 @@ export function withData(
         ofVolume,
         refusingEmpty(
           reading,
-          readKeys(reading, scope, mount.kind === "tmpfs" ? null : below(item, "x-orch")),
+          readDataKeys(reading, mount.kind === "tmpfs" ? null : below(item, "x-orch")),
         ),
       );
       const obstacle = obstacleOf(job, service, mount);
@@ -127,21 +125,12 @@ function withoutCopies({ setting: { backup } }: DataKeys, field: Field): DataKey
   return { setting: { copies: 0, ...(backup !== undefined && { backup }) }, fields };
 }
 
-function readKeys(reading: Reading, { featureLevel }: DataScope, section: Field | null): DataKeys {
-  const keys = readDataKeys(reading, section);
-  const [first = (keys.replicas ?? keys.empty)?.field] = keys.fields.values();
-  const snapshot = keys.fields.get("snapshot");
-  if (snapshot !== undefined) requireLevel(reading, snapshot, featureLevel, 4);
-  else if (first !== undefined) requireLevel(reading, first, featureLevel);
-  return keys;
-}
-
 /** Reads `x-orch.data` of a file or a service. */
-function readWide(reading: Reading, scope: DataScope, owner: Field, outer: DataKeys): DataKeys {
+function readWide(reading: Reading, owner: Field, outer: DataKeys): DataKeys {
   const section = below(owner, "x-orch", "data");
   if (section === null) return outer;
   readSection(reading, section, DATA);
-  const own = readKeys(reading, scope, section);
+  const own = readDataKeys(reading, section);
   const keys = overridden(own.empty ? withoutCopies(outer, own.empty.field) : outer, own);
   requireCopies(reading, keys);
   return keys;

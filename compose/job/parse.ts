@@ -1,14 +1,8 @@
 import { demandableRoles } from "../../state/services/constraint.ts";
-import {
-  isPlainServiceName,
-  isServiceName,
-  jobNameFrom,
-  SERVICE_NAME_RULE,
-} from "../../state/names.ts";
+import { isServiceName, jobNameFrom, SERVICE_NAME_RULE } from "../../state/names.ts";
 import { problemOf } from "../../state/schemas/data-of.ts";
 import { MAX_SERVICES } from "../../state/schemas/jobs/job.ts";
-import { MAX_NARROW_PORTS, serviceSchema } from "../../state/schemas/services/service.ts";
-import { isBatch } from "../../state/services/slots.ts";
+import { serviceSchema } from "../../state/schemas/services/service.ts";
 import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { NO_FILES } from "../document/files.ts";
 import { loadDocument } from "../document/load.ts";
@@ -50,8 +44,6 @@ export interface DocumentOptions {
   readonly file: string;
   /** The job's name if the file has none. It is converted to a valid name first. */
   readonly defaultName: string;
-  /** The cluster's feature level. Without it, the file has its newest meaning. */
-  readonly featureLevel?: number | undefined;
   readonly hasWorkers?: boolean | undefined;
 }
 
@@ -113,18 +105,14 @@ export function parseDocument(
     moveRules: readMoveRules(reading, root),
     partition: readPartition(reading, ofJob?.get("partition")),
     standing: readStanding(reading, root),
-    // Until an upgrade is finalized, old and new nodes must make the same job of a file.
-    obeysRestart: (type) => (options.featureLevel ?? Infinity) >= (isBatch({ type }) ? 2 : 3),
   };
   const name = readJobName(reading, root, fields.get("name"), options.defaultName);
   const services = fields.get("services");
   if (services === undefined && !isNothing(root) && root.tree.kind === "map") {
     refuse(reading, root, "the file has no services", "Add `services:` with at least one service.");
   }
-  const data = { job: name, root, featureLevel: options.featureLevel ?? Infinity };
+  const data = { job: name, root };
   const specs = services === undefined ? [] : readServices(reading, services, scope, data);
-  if (services !== undefined && options.featureLevel === 1)
-    refuseTooEarly(reading, services, specs);
   const outcome = finish(reading, { name, services: specs }, fields.has("name"));
   return outcome.kind === "invalid"
     ? outcome
@@ -160,7 +148,7 @@ function readServices(
     const message = problemOfName(name, taken);
     if (message !== null) reading.problems.add(service.path, keyAt, message, NAME_HINT);
     const spec = [withActive, withVerify].reduce(
-      (read, withCheck) => withCheck(reading, service, read, data.featureLevel),
+      (read, withCheck) => withCheck(reading, service, read),
       readService(reading, name, service, scope),
     );
     return {
@@ -174,11 +162,13 @@ function readServices(
   noteStackRestarts(reading, linked, fields);
   noteSlotNames(reading, field, specs);
   noteIdleOrders(reading, linked, fields);
-  const routed = withRoutes(reading, withData(reading, data, linked, fields), fields, {
-    secrets: scope.files.secret,
-    featureLevel: data.featureLevel,
-  });
-  const judged = withCanaries(reading, routed, fields, data.featureLevel);
+  const routed = withRoutes(
+    reading,
+    withData(reading, data, linked, fields),
+    fields,
+    scope.files.secret,
+  );
+  const judged = withCanaries(reading, routed, fields);
   const services = withPreStart(reading, settleDependencies(reading, judged, fields), fields);
   // The functions that read the fields find common mistakes and say how to correct them. The
   // schema is the last check, so that no other part of orch refuses what was accepted here.
@@ -188,18 +178,6 @@ function readServices(
       refuse(reading, keyOf(reading, field, service.name) ?? field, problem, "");
   }
   return services;
-}
-
-/** Refuses what nodes of feature level 1 could not store. */
-function refuseTooEarly(reading: Reading, field: Field, services: readonly ServiceSpec[]): void {
-  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-  for (const { name, ports } of services) {
-    const isWide = ports.length > MAX_NARROW_PORTS;
-    if (!isWide && (isPlainServiceName(name) || !isServiceName(name))) continue;
-    const what = isWide ? `more than ${MAX_NARROW_PORTS} ports need` : `the name ${name} needs`;
-    const message = `${what} feature level 2, but the cluster is at level 1`;
-    refuse(reading, keyOf(reading, field, name) ?? field, message, hint);
-  }
 }
 
 /** Warns about a service whose name is also that of a replica of another service. */

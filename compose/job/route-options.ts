@@ -13,7 +13,6 @@ import {
 } from "../../state/schemas/ingress/ingress.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
-import { requireLevel } from "./data-keys.ts";
 import type { TopFiles } from "./files.ts";
 import {
   asksForNothing,
@@ -38,12 +37,6 @@ import {
   writtenText,
 } from "./reading.ts";
 import { parseAddress } from "./route-address.ts";
-import { NEWER_ROUTE_OPTIONS, ROUTE_OPTIONS } from "./sections.ts";
-
-export interface RouteScope {
-  readonly secrets: TopFiles["secret"];
-  readonly featureLevel: number;
-}
 
 type Options = Omit<Route, "domain" | "path" | "port">;
 
@@ -54,7 +47,7 @@ export function readRouteOptions(
   reading: Reading,
   fields: Fields,
   { domain, path }: Pick<Route, "domain" | "path">,
-  scope: RouteScope,
+  secrets: TopFiles["secret"],
 ): Options {
   const read = readerOf(reading, fields);
   const needed = <T>(key: string, reader: (field: Field) => T | null): T | null => {
@@ -68,7 +61,7 @@ export function readRouteOptions(
   const redirect = needed("redirect", (field) =>
     readParsed(reading, field, (text) => parseTarget(text, domain)),
   );
-  const password = needed("password", (field) => readPassword(reading, field, scope.secrets));
+  const password = needed("password", (field) => readPassword(reading, field, secrets));
   const allow = needed("allow", (field) => readSubnets(reading, field));
   const headers = read("headers", readHeaders);
   const protocol = read("protocol", (_, field) => readChoice(reading, field, PROTOCOLS));
@@ -82,27 +75,22 @@ export function readRouteOptions(
     ...(protocol !== null && protocol !== "http" && { protocol }),
     ...(read("plain_http", readBoolean) === true && { hasPlainHttp: true }),
   };
-  const [first] = ROUTE_OPTIONS.flatMap((key) => fields.get(key) ?? []);
-  if (first && Object.keys(options).length > 0) requireLevel(reading, first, scope.featureLevel);
   refuseUseless(reading, fields, path, options);
-  return { ...options, ...readNewerOptions(reading, fields, scope) };
+  return { ...options, ...readTrafficOptions(reading, fields) };
 }
 
-function readNewerOptions(reading: Reading, fields: Fields, scope: RouteScope): Options {
+function readTrafficOptions(reading: Reading, fields: Fields): Options {
   const read = readerOf(reading, fields);
   const requestsPerMinute = read("requests_per_minute", (_, field) =>
     readInteger(reading, field, { min: 1, max: MAX_REQUESTS_PER_MINUTE }),
   );
   const outagePage = read("outage_page", readOutagePage);
-  const options: Options = {
+  return {
     ...(read("reuse_connections", readBoolean) === false && { reusesConnections: false }),
     ...(read("check", readBoolean) === false && { isChecked: false }),
     ...(requestsPerMinute !== null && { requestsPerMinute }),
     ...(outagePage !== null && { outagePage }),
   };
-  const [first] = NEWER_ROUTE_OPTIONS.flatMap((key) => fields.get(key) ?? []);
-  if (first && Object.keys(options).length > 0) requireLevel(reading, first, scope.featureLevel, 4);
-  return options;
 }
 
 function readOutagePage(reading: Reading, field: Field): string | null {
@@ -145,7 +133,7 @@ function parseTarget(text: string, source: string): Parsed<string> {
 function readPassword(
   reading: Reading,
   field: Field,
-  secrets: RouteScope["secrets"],
+  secrets: TopFiles["secret"],
 ): Route["password"] | null {
   const { tree } = field;
   const declared = tree.kind === "scalar" ? secrets.get(writtenText(tree)) : undefined;

@@ -17,8 +17,9 @@ import {
   warn,
 } from "./reading.ts";
 import { parseAddress, parsePath } from "./route-address.ts";
-import { readRouteOptions, type RouteScope } from "./route-options.ts";
+import { readRouteOptions } from "./route-options.ts";
 import { ROUTE } from "./sections.ts";
+import type { TopFiles } from "./files.ts";
 
 const USUAL_PORT = 80;
 
@@ -30,7 +31,7 @@ export function withRoutes(
   reading: Reading,
   services: readonly ServiceSpec[],
   fields: readonly Field[],
-  scope: RouteScope,
+  secrets: TopFiles["secret"],
 ): readonly ServiceSpec[] {
   const holders = new Map<string, string>();
   return services.map((service, i) => {
@@ -47,7 +48,7 @@ export function withRoutes(
       return service;
     }
     const routes = items.flatMap((item) => {
-      const route = readRoute(reading, item, service, scope);
+      const route = readRoute(reading, item, service, secrets);
       if (route === null) return [];
       if (isGuarded(route)) notePublished(reading, item, route, service);
       const holder = holders.get(routeKey(route));
@@ -84,7 +85,7 @@ function readRoute(
   reading: Reading,
   item: Field,
   service: ServiceSpec,
-  scope: RouteScope,
+  secrets: TopFiles["secret"],
 ): Route | null {
   const isLong = item.tree.kind === "map";
   const before = reading.problems.size;
@@ -101,7 +102,7 @@ function readRoute(
   if (path !== null && address.path !== "/")
     return refuse(reading, item, "both name and path have a path", "Remove one of the two.");
   const route = { domain: address.domain, path: path ?? address.path };
-  const options = readRouteOptions(reading, fields, route, scope);
+  const options = readRouteOptions(reading, fields, route, secrets);
   const [first = String(USUAL_PORT), ...others] = portsOf(service);
   if (given !== null || options.redirect || (others.length === 0 && !first.includes("-")))
     return { ...route, port: given ?? Number.parseInt(first, 10), ...options };

@@ -292,16 +292,12 @@ export const FILE: SectionKeys = {
   refused: {},
 };
 
-export const ROUTE_OPTIONS: readonly string[] =
-  "redirect headers password allow strip_prefix sticky protocol plain_http".split(" ");
-
-/** These need feature level 4. */
-export const NEWER_ROUTE_OPTIONS: readonly string[] =
-  "check reuse_connections requests_per_minute outage_page".split(" ");
-
 /** An entry of `x-orch.domain`, in the long form. */
 export const ROUTE: SectionKeys = {
-  supported: ["name", "path", "port", ...ROUTE_OPTIONS, ...NEWER_ROUTE_OPTIONS],
+  supported: [
+    ..."name path port redirect headers password allow strip_prefix sticky protocol".split(" "),
+    ..."plain_http check reuse_connections requests_per_minute outage_page".split(" "),
+  ],
   refused: {},
 };
 

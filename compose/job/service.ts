@@ -51,8 +51,6 @@ export interface JobScope {
   readonly moveRules: MoveRules;
   readonly partition: Partition | null;
   readonly standing: Standing;
-  /** Whether `restart: no` counts beside `deploy` for a service of this type. */
-  readonly obeysRestart: (type: ServiceSpec["type"]) => boolean;
 }
 
 const KEYS: SectionKeys = {
@@ -108,7 +106,7 @@ export function readService(
     limits: deploy.limits,
     ...deploy.rollouts,
     ...orch.optional,
-    restart: chooseRestart(reading, fields, deploy.restart, scope.obeysRestart(type)),
+    restart: chooseRestart(reading, fields, deploy.restart),
     ...readPlacement(reading, field, scope.datacenters),
     stopGraceMs:
       at("stop_grace_period", (value) => readParsed(reading, value, parseComposeDurationMs)) ??
@@ -242,19 +240,9 @@ function chooseRestart(
   reading: Reading,
   fields: Fields,
   policy: ServiceSpec["restart"] | null,
-  obeysRestart: boolean,
 ): ServiceSpec["restart"] {
   const field = fields.get("restart");
-  const hasDeploy = fields.has("deploy");
   const restart = field === undefined ? null : readRestart(reading, field);
-  const isIgnored = hasDeploy && !obeysRestart && restart?.condition === "none";
-  if (field !== undefined && policy === null && isIgnored) {
-    const message = "beside deploy, restart: no has no effect at this cluster's feature level";
-    const hint =
-      "Write `restart_policy: {condition: none}` under deploy, or finish the upgrade with `orch cluster finalize`.";
-    warn(reading, field, message, hint);
-    return DEFAULT_RESTART;
-  }
   if (policy !== null && field !== undefined) {
     warn(
       reading,
@@ -263,7 +251,7 @@ function chooseRestart(
       "Remove one of the two.",
     );
   }
-  const usual = hasDeploy
+  const usual = fields.has("deploy")
     ? DEFAULT_RESTART
     : { ...DEFAULT_RESTART, condition: "on-failure" as const };
   return policy ?? restart ?? usual;

@@ -33,8 +33,6 @@ export const NETWORK_FILE_SYSTEMS: ReadonlySet<string> = new Set(
   "nfs nfs4 cifs smb3 smbfs ceph glusterfs fuse.glusterfs fuse.sshfs lustre beegfs".split(" "),
 );
 
-const TRAVEL_HINT = "Remove it. A large folder also needs feature level 2.";
-
 /** Reads the volumes at the top of the file. */
 export function readTopVolumes(reading: Reading, field: Field): ReadonlyMap<string, TopVolume> {
   const volumes = new Map<string, TopVolume>();
@@ -127,7 +125,7 @@ export function readOrch(
   // The client has obeyed `travel` already. A mount that travels does not arrive here.
   const travel = keys?.get("travel");
   if (travel !== undefined && readBoolean(reading, travel) === true)
-    refuse(reading, travel, "only a read-only mount of a relative path can travel", TRAVEL_HINT);
+    refuse(reading, travel, "only a read-only mount of a relative path can travel", "Remove it.");
   const copy = keys?.get("copy");
   if (copy !== undefined && !refusesCount(reading, copy, "must be tracked or all"))
     readChoice(reading, copy, ["tracked", "all"]);

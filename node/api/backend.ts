@@ -77,7 +77,7 @@ export interface Backend {
   readonly images: Pick<Catalog, "list" | "remove">;
   readonly courier: Pick<Courier, "test">;
   readonly apiTls?: Pick<ApiTls, "address">;
-  readonly apiAuthority: Pick<ApiAuthority, "fingerprint" | "root" | "requireLevel">;
+  readonly apiAuthority: Pick<ApiAuthority, "fingerprint" | "root">;
   readonly inspector: Inspector;
   readonly clusterMetrics: ClusterMetrics;
   readonly ingress: Omit<Ingress, "start" | "beforeStop" | "untilHookHasRun" | "proxySettings">;

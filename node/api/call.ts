@@ -109,7 +109,7 @@ export interface Call<P = unknown, Q = unknown, B = unknown> {
   readonly key: string;
   readonly ifVersion: number | null;
   readonly lastEventId: EventPosition | null;
-  /** The part of a command that has the client's stamp. Empty below feature level 3. */
+  /** The part of a command that has the client's stamp. */
   readonly stamped: { readonly stamp?: Stamp };
   readonly cluster: Cluster;
 }
@@ -204,7 +204,7 @@ function withHandler<D extends RouteDefinition>(
       const stale = common.consistency === "stale";
       const cluster = clusterOf(context.backend, timeoutMs, stale, token);
       const parts = { route, params, query, body, bytes, ...headers };
-      const stamped = stamp !== null && context.backend.featureLevel >= 3 ? { stamp } : {};
+      const stamped = stamp === null ? {} : { stamp };
       return handler({ ...parts, stamped, cluster }, context);
     },
   };
@@ -280,7 +280,7 @@ export function clusterOf(
   token: TokenHolder | null = null,
 ): Cluster {
   const caller = token && { token: token.id };
-  const author = caller ?? (backend.featureLevel >= 3 && ({ isByAdmin: true } as const));
+  const author = caller ?? ({ isByAdmin: true } as const);
   const deadlineMs = performance.now() + timeoutMs;
   const left = (): number => Math.max(1, Math.ceil(deadlineMs - performance.now()));
   const ask = async (

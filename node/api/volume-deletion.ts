@@ -12,8 +12,8 @@ type Gone = Omit<CommandOf<"volume-gone">, "kind">;
 const WAIT_MS = { first: 20, last: 500, all: 600_000 } as const;
 
 /**
- * Deletes a volume with its records and copies, from feature level 3 on. No task gets the volume
- * meanwhile, and the deletion goes on if this node dies. Throws OrchError.
+ * Deletes a volume with its records and copies. No task gets the volume meanwhile, and the
+ * deletion goes on if this node dies. Throws OrchError.
  */
 export async function deleteThroughLog(
   cluster: Pick<Cluster, "write" | "read" | "left">,
@@ -48,7 +48,7 @@ export async function deleteThroughLog(
 }
 
 /**
- * Deletes volumes for either API, and then their records, because tasks would wait for the data.
+ * Has the engine delete volumes, and then their records, because tasks would wait for the data.
  * Throws OrchError `conflict` if a job mounts one, even a stopped job. `remove` returns the records
  * of the volumes that are gone now or were gone before, so a retry after a crash ends the work.
  */

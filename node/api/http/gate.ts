@@ -5,7 +5,7 @@ import { isApiToken, parseApiToken } from "../../../io/api-token.ts";
 import { within } from "../../../io/waits.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import { siteFault } from "../../../state/access/grants.ts";
-import { hasRole, limitFault, roleFault, UNKNOWN_TOKEN } from "../../../state/tokens.ts";
+import { hasRole, limitFault, roleFault } from "../../../state/tokens.ts";
 import { WORKER_REFUSAL } from "../../core/access/forwarded.ts";
 import { ROUTE_RULES } from "../../core/access/routes.ts";
 import type { Backend } from "../backend.ts";
@@ -98,7 +98,7 @@ export class Gate {
     const response = await within(asked, waitMs);
     if (response?.kind === "ok") return tokenHolderSchema.parse(response.body);
     if (response === null || response.fault.code === "no-manager") throw new OrchError(UNCHECKED);
-    throw new OrchError(response.fault.code === "too-old" ? UNKNOWN_TOKEN : response.fault);
+    throw new OrchError(response.fault);
   }
 }
 

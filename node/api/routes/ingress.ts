@@ -38,21 +38,13 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
     const body = query.replace === true ? given : await withNewerSettings(given, cluster);
     if (body.httpPort === body.httpsPort)
       throw new OrchError(fault("invalid", "HTTP and HTTPS cannot have the same port", ""));
-    await backend.ingress.requireLevel(cluster.left());
-    if (body.hasAccessLog !== undefined)
-      await backend.ingress.requireLevel(cluster.left(), 3, "Turning off the access log");
-    if (body.trustedProxies !== undefined)
-      await backend.ingress.requireLevel(cluster.left(), 3, "A trusted proxy");
-    if (body.workers !== undefined)
-      await backend.ingress.requireLevel(cluster.left(), 3, "A worker as a proxy");
     await checkDns(body, cluster, backend.ingress);
     await checkAuthority(body, cluster);
-    return store(cluster, INGRESS_SETTINGS, await withReuse(body, cluster, backend.ingress), key);
+    return store(cluster, INGRESS_SETTINGS, await withReuse(body, cluster), key);
   },
   putFailover: async ({ cluster, body, key }, { backend }) =>
     store(cluster, INGRESS_FAILOVER, await checkedFailover(body, cluster, backend.ingress), key),
   putPage: async ({ cluster, body: { domain }, key }, { backend }) => {
-    await backend.ingress.requireLevel(cluster.left(), 4, "A published page");
     const { settings, page } = await backend.ingress.status(cluster.left());
     if (domain !== null && settings?.isEnabled !== true) {
       const message = "The page needs the ingress, which is not enabled";
@@ -81,9 +73,8 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
   },
   listCertificates: async ({ cluster }, { backend }) =>
     json(await backend.ingress.certificates(cluster.left())),
-  addCertificate: async ({ cluster, body, key }, { backend }) => {
+  addCertificate: async ({ cluster, body, key }) => {
     const own = checkOwn(body, Date.now());
-    await backend.ingress.requireLevel(cluster.left());
     const name = recordName(OWN, own.name);
     const data = await cluster.seal(name, Buffer.from(JSON.stringify(own.pair)));
     const done = await cluster.write({ kind: "secret-put", name, data, ifVersion: null }, key);

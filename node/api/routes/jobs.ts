@@ -32,7 +32,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
       { ...done.headers, "idempotency-key": key },
     );
   },
-  adviseOnImages: async (call, { backend }) => json(await adviseOnImages(call, backend)),
+  adviseOnImages: async (call) => json(await adviseOnImages(call)),
   stopJob: writes(({ params, body }) => ({
     kind: "job-stop",
     job: params.name,

@@ -5,7 +5,6 @@ import { fault, OrchError } from "../../../lib/errors.ts";
 import { type Moment, momentMs } from "../../../lib/moment.ts";
 import type { Extent, Found } from "../../features/output/local-output.ts";
 import type { Scope } from "../../features/output/scope.ts";
-import type { Backend } from "../backend.ts";
 import { type Cluster, handlersOf, json } from "../call.ts";
 import { isLimited } from "../own-jobs.ts";
 import { outputStream } from "./streams.ts";
@@ -19,7 +18,7 @@ type ScopeQuery = Partial<Record<"job" | "service" | "slot" | "task", string | u
 export const OUTPUT_HANDLERS = handlersOf(OUTPUT_ROUTES, {
   listOutput: async ({ cluster, query }, { backend }) => {
     const { body, headers } = await cluster.read({ kind: "nodes" });
-    const scope = await scopeOf(cluster, backend, query);
+    const scope = await scopeOf(cluster, query);
     const nodes = z
       .array(nodeSchema)
       .parse(body)
@@ -35,7 +34,7 @@ export const OUTPUT_HANDLERS = handlersOf(OUTPUT_ROUTES, {
   },
   searchOutput: async ({ cluster, params, query }, { backend }) => {
     const { body, headers } = await cluster.read({ kind: "node", node: params.id });
-    const scope = await scopeOf(cluster, backend, query);
+    const scope = await scopeOf(cluster, query);
     const { follow = false, tail = null, since = null, until = null, grep = null } = query;
     if (follow && scope.task === null)
       throw new OrchError(fault("invalid", "Only one task can be followed", "Give `task`."));
@@ -51,12 +50,8 @@ export const OUTPUT_HANDLERS = handlersOf(OUTPUT_ROUTES, {
   },
 });
 
-async function scopeOf(cluster: Cluster, backend: Backend, query: ScopeQuery): Promise<Scope> {
+async function scopeOf(cluster: Cluster, query: ScopeQuery): Promise<Scope> {
   const { job = null, service = null, slot = null, task = null } = query;
-  if (backend.featureLevel < 3) {
-    const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-    throw new OrchError(fault("too-old", "Searching the output needs feature level 3", hint));
-  }
   if (job === null && task === null)
     throw new OrchError(fault("invalid", "The query names no output", "Give `job` or `task`."));
   // The manager refuses a foreign task. One that it has forgotten can be found only with its job.

@@ -24,11 +24,9 @@ export const OVERLAY_HANDLERS = handlersOf(OVERLAY_ROUTES, {
     );
     return json(check, read.headers);
   },
-  listListeners: async ({ cluster, params: { name: job }, query }, { backend }) => {
+  listListeners: async ({ cluster, params: { name: job }, query }) => {
     const read = { kind: "tasks", job, service: null, node: null, all: false } as const;
     const { body, headers } = await cluster.read(read);
-    // At level 1, a node may not know the question.
-    if (backend.featureLevel < 2) return json([], headers);
     const tasks = z
       .array(taskSchema)
       .parse(body)

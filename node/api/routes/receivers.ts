@@ -10,11 +10,12 @@ export const RECEIVER_HANDLERS = handlersOf(RECEIVER_ROUTES, {
   listReceivers: reads(() => ({ kind: "receivers" })),
   putReceiver: async ({ cluster, params, body, key }, { backend }) => {
     const { address, settings } = readReceiver(body);
-    const nodes = await nodesAtLevel3(cluster);
     const test =
       body.skipsTest === true
         ? null
-        : await backend.courier.test(address, nodes, cluster.left()).catch(notStored);
+        : await backend.courier
+            .test(address, await readNodes(cluster), cluster.left())
+            .catch(notStored);
     const name = RECEIVER_PREFIX + params.name;
     const data = await cluster.seal(name, Buffer.from(JSON.stringify(address)));
     const labels = { [SETTINGS_LABEL]: JSON.stringify(settings) };
@@ -23,12 +24,13 @@ export const RECEIVER_HANDLERS = handlersOf(RECEIVER_ROUTES, {
     const headers = { ...done.headers, "idempotency-key": key };
     return json({ ...writeSchema.parse(done.body), test }, headers);
   },
-  deleteReceiver: writes(async ({ cluster, params }) => {
-    await cluster.read({ kind: "receivers" });
-    return { kind: "secret-remove", name: RECEIVER_PREFIX + params.name, ifVersion: null };
-  }),
+  deleteReceiver: writes(({ params }) => ({
+    kind: "secret-remove",
+    name: RECEIVER_PREFIX + params.name,
+    ifVersion: null,
+  })),
   testReceiver: async ({ cluster, params }, { backend }) =>
-    json(await backend.courier.test(params.name, await nodesAtLevel3(cluster), cluster.left())),
+    json(await backend.courier.test(params.name, await readNodes(cluster), cluster.left())),
   muteReceivers: writes(({ body: { receiver = null, forMs } }) => ({
     kind: "receiver-mute",
     receiver,
@@ -36,9 +38,7 @@ export const RECEIVER_HANDLERS = handlersOf(RECEIVER_ROUTES, {
   })),
 });
 
-/** The first read is refused if the cluster is too old. */
-async function nodesAtLevel3(cluster: Cluster): Promise<unknown> {
-  await cluster.read({ kind: "receivers" });
+async function readNodes(cluster: Cluster): Promise<unknown> {
   return (await cluster.read({ kind: "nodes" })).body;
 }
 

@@ -9,7 +9,6 @@ import { jsonStream } from "./streams.ts";
 
 export const REQUEST_HANDLERS = handlersOf(REQUEST_ROUTES, {
   listRequests: async ({ cluster, query }, { backend: { ingress } }) => {
-    await ingress.requireLevel(cluster.left(), 3, "The access log");
     const { proxies } =
       query.consistency === "stale"
         ? await everyNode(cluster)

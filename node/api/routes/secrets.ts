@@ -7,8 +7,8 @@ import { removable } from "./reserved.ts";
 export const SECRET_HANDLERS = handlersOf(SECRET_ROUTES, {
   listSecrets: reads(() => ({ kind: "secrets" })),
   getSecret: reads(({ params: { name } }) => ({ kind: "secret", secret: name })),
-  putSecret: async ({ cluster, params: { name }, bytes, ifVersion, key }, { backend }) => {
-    if (backend.featureLevel >= 3) await checkLogins(name, bytes, cluster);
+  putSecret: async ({ cluster, params: { name }, bytes, ifVersion, key }) => {
+    await checkLogins(name, bytes, cluster);
     const data = await cluster.seal(name, bytes);
     const done = await cluster.write({ kind: "secret-put", name, data, ifVersion }, key);
     return json(done.body, { ...done.headers, "idempotency-key": key });

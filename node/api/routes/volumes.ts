@@ -3,11 +3,11 @@ import { outlookSchema, VOLUME_ROUTES, volumeSchema } from "../../../contract/vo
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { nodeId } from "../../../state/ids.ts";
 import { type NamedNode, namedNodesSchema } from "../../network/peers/request.ts";
-import { engineNameOf, type Findings, surveyOf } from "../../features/volumes/survey.ts";
+import { type Findings, surveyOf } from "../../features/volumes/survey.ts";
 import { type Cluster, handlersOf, json, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { obstacleOf } from "../../../contract/volume-obstacle.ts";
-import { deleteThroughLog, deleteVolumes } from "../volume-deletion.ts";
+import { deleteThroughLog } from "../volume-deletion.ts";
 import { userCommandSchema } from "../../../state/schemas/command.ts";
 
 const forgetPlanSchema = z.object({ command: userCommandSchema, outlook: outlookSchema });
@@ -15,13 +15,10 @@ const forgetPlanSchema = z.object({ command: userCommandSchema, outlook: outlook
 export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
   listVolumes: reads(() => ({ kind: "volumes", volume: null })),
   getVolume: reads(({ params: { name } }) => ({ kind: "volumes", volume: name })),
-  forgetVolume: async ({ cluster, params: { name: volume }, body, key }, { backend }) => {
+  forgetVolume: async ({ cluster, params: { name: volume }, body, key }) => {
     const { slot = null, use = null, ignoreFound = false } = body ?? {};
     const query = { kind: "volume-forget-plan", volume, slot, use, ignoreFound } as const;
-    const { command } =
-      backend.featureLevel < 3 && use === null && !ignoreFound
-        ? { command: { kind: "volume-forget", volume, slot } as const }
-        : forgetPlanSchema.parse((await cluster.read(query)).body);
+    const { command } = forgetPlanSchema.parse((await cluster.read(query)).body);
     const done = await cluster.write(command, key);
     return json(done.body, { ...done.headers, "idempotency-key": key });
   },
@@ -39,30 +36,19 @@ export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
     const { body, headers } = await cluster.read({ kind: "nodes" });
     return json(surveyOf(await findingsOn(cluster, namedNodesSchema.parse(body))), headers);
   },
-  removeVolume: async ({ cluster, params: { id, name }, key }, { backend }) => {
+  removeVolume: async ({ cluster, params: { id, name }, key }) => {
     const { body, headers } = await cluster.read({ kind: "node", node: id });
     const node = namedNodesSchema.element.parse(body);
-    const findings = await findingsOn(cluster, [node]);
-    const { volumes, silent } = surveyOf(findings);
+    const { volumes, silent } = surveyOf(await findingsOn(cluster, [node]));
     if (silent.length > 0) {
       const message = `The engine of node ${node.name} did not answer`;
       throw new OrchError(fault("unreachable", message, "`orch node ls` shows whether it is up."));
     }
     const volume = volumes.find((each) => each.name === name);
     if (volume === undefined) return json({ version: null, changed: false }, headers);
-    const external = volume.job === null ? obstacleOf(volume) : null;
-    if (external !== null) throw new OrchError(external);
-    await deleteVolumes(cluster, [volume], async () => {
-      if (backend.featureLevel >= 3) {
-        await deleteThroughLog(cluster, nodeId(node.id), name, key);
-        return { gone: [] };
-      }
-      await cluster.inspector.volumes.remove(node, name, cluster.left());
-      const gone = findings.records
-        .filter((record) => record.node === node.id && engineNameOf(record) === name)
-        .map((record) => ({ volume: record.name, slot: record.slot, node: nodeId(node.id) }));
-      return { gone };
-    });
+    const obstacle = obstacleOf(volume);
+    if (obstacle !== null) throw new OrchError(obstacle);
+    await deleteThroughLog(cluster, nodeId(node.id), name, key);
     return json({ version: null, changed: true }, { ...headers, "idempotency-key": key });
   },
   adoptVolume: writes(async ({ cluster, params, body }) => ({

@@ -10,7 +10,7 @@ import {
   WHAT_IF_ROUTES,
   type WhatIfView,
 } from "../../../contract/what-if.ts";
-import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { faultOf } from "../../../lib/errors.ts";
 import { keyOf } from "../../../state/data/records.ts";
 import type { JobSpec } from "../../../state/spec.ts";
 import { type Cluster, handlersOf, json } from "../call.ts";
@@ -23,10 +23,6 @@ export const WHAT_IF_HANDLERS = handlersOf(WHAT_IF_ROUTES, {
   getWhatIf: async ({ cluster, query }, { backend }) => {
     const reserveMs = cluster.left() * RESERVE;
     const { body, headers } = await cluster.read({ kind: "nodes" });
-    if (backend.featureLevel < 3) {
-      const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-      throw new OrchError(fault("too-old", "--what-if needs feature level 3", hint));
-    }
     const ingress = await backend.ingress.status(cluster.left());
     const up = z
       .array(nodeSchema)

@@ -8,7 +8,6 @@ import { fault, OrchError } from "../../../lib/errors.ts";
 import { someInWords } from "../../../lib/words.ts";
 import { pairsOf } from "../../../state/take-over/match.ts";
 import type { CommandOf } from "../../../state/command.ts";
-import { TAKE_OVER_LEVEL } from "../../../state/data/take-overs.ts";
 import { nodeIdSchema } from "../../../state/schemas/ids.ts";
 import { roleFault } from "../../../state/tokens.ts";
 import type { Cluster } from "../call.ts";
@@ -48,17 +47,11 @@ export interface ComposeSearch {
 const NOTHING: ComposeSearch = { found: {}, warnings: [], pinned: [], ports: [] };
 
 /** Throws OrchError if the job would leave Compose's data behind, or cannot take it over. */
-export async function searchCompose(
-  put: Put,
-  wish: Wish,
-  cluster: Asked,
-  featureLevel: number,
-): Promise<ComposeSearch> {
+export async function searchCompose(put: Put, wish: Wish, cluster: Asked): Promise<ComposeSearch> {
   const { spec } = put;
-  if (wish.takeOver) requireWish(put, wish, cluster, featureLevel);
+  if (wish.takeOver) requireWish(put, wish, cluster);
   const hasContainers = spec.services.some(({ image }) => image !== null);
-  if (!wish.takeOver && (wish.ignoreCompose || !hasContainers || featureLevel < TAKE_OVER_LEVEL))
-    return NOTHING;
+  if (!wish.takeOver && (wish.ignoreCompose || !hasContainers)) return NOTHING;
   const query = { kind: "compose-search", job: spec.name, volumes: [...dataNames(spec)] } as const;
   const nodes = nodesSchema.parse((await cluster.read(query)).body);
   if (nodes === null)
@@ -108,14 +101,9 @@ export async function searchCompose(
   return { found, ports, warnings: [...warningsOf(put, named, silent), ...others], pinned: [] };
 }
 
-function requireWish(put: Put, wish: Wish, { token }: Asked, featureLevel: number): void {
+function requireWish(put: Put, wish: Wish, { token }: Asked): void {
   if (token !== null && token.role !== "admin")
     throw new OrchError(roleFault(token, "take a Compose project over"));
-  if (featureLevel < TAKE_OVER_LEVEL) {
-    const message = `A take-over needs feature level ${TAKE_OVER_LEVEL}, but the cluster is at level ${featureLevel}`;
-    const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-    throw new OrchError(fault("too-old", message, hint));
-  }
   if (wish.ignoreCompose || put.only !== undefined) {
     const hint = "Leave out --only and --ignore-compose.";
     throw new OrchError(fault("invalid", "A take-over is always of the whole project", hint));

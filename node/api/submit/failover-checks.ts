@@ -34,7 +34,6 @@ export async function checkedFailover(
   cluster: Pick<Cluster, "read" | "left">,
   ingress: Backend["ingress"],
 ): Promise<Failover> {
-  await ingress.requireLevel(cluster.left(), 3, "A floating address or a hook");
   if (hook !== null) {
     const { body } = await cluster.read({ kind: "job-spec", job: hook.job });
     if (!jobSchema.parse(body).spec.services.some(({ name }) => name === hook.service)) {

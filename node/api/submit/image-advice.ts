@@ -1,6 +1,5 @@
 import { z } from "zod";
 import type { ImageAdvice, imageQuestionSchema } from "../../../contract/image-advice.ts";
-import { fault, OrchError } from "../../../lib/errors.ts";
 import { chosenServices } from "../../../state/apply/jobs/only.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { buildRecordSchema } from "../../../state/schemas/services/image.ts";
@@ -8,7 +7,6 @@ import { isChosen } from "../../../state/services/chosen.ts";
 import type { BuildRecord } from "../../../state/services/image.ts";
 import type { JobSpec } from "../../../state/spec.ts";
 import { withoutPolicy } from "../../features/images/advice.ts";
-import type { Backend } from "../backend.ts";
 import type { Call, Cluster } from "../call.ts";
 import { onlyOf } from "./only.ts";
 import { submissionOf } from "./submission.ts";
@@ -18,18 +16,14 @@ const architecturesSchema = z.array(z.array(z.string()));
 const buildsSchema = z.array(buildRecordSchema);
 
 /** Reads the job as a submission would, so that a wrong file is refused before a long build. */
-export async function adviseOnImages(
-  {
-    cluster,
-    params,
-    body,
-  }: Call<{ readonly name: string }, unknown, DataOf<typeof imageQuestionSchema>>,
-  { featureLevel }: Pick<Backend, "featureLevel">,
-): Promise<readonly ImageAdvice[]> {
-  requireTravel(featureLevel);
-  const { spec } = submissionOf(params.name === "-" ? null : params.name, body.job, {
-    featureLevel,
-  });
+export async function adviseOnImages({
+  cluster,
+  params,
+  body,
+}: Call<{ readonly name: string }, unknown, DataOf<typeof imageQuestionSchema>>): Promise<
+  readonly ImageAdvice[]
+> {
+  const { spec } = submissionOf(params.name === "-" ? null : params.name, body.job);
   const only = onlyOf(spec, body.job);
   const confined = await TokenImages.admit(cluster, spec, only);
   const answer = await cluster.read({ kind: "architectures", spec });
@@ -37,14 +31,13 @@ export async function adviseOnImages(
     .parse(answer.body)
     .filter((_, index) => isChosen(only, spec.services[index]?.name ?? ""));
   const chosen = chosenServices(spec, only);
-  const builds = featureLevel >= 3 ? await readBuilds(cluster, chosen) : null;
+  const builds = await readBuilds(cluster, chosen);
   const advice = await cluster.registries.advise(
     chosen,
     { ...body, architectures },
     cluster.left(),
     confined?.mustBePublic,
   );
-  if (builds === null) return advice;
   return advice.map((each) => ({ ...each, presentBuild: builds.get(each.service) ?? null }));
 }
 
@@ -55,12 +48,4 @@ async function readBuilds(
   const spec = { ...job, services: job.services.map(withoutPolicy) };
   const answer = await cluster.read({ kind: "present-builds", spec });
   return new Map(buildsSchema.parse(answer.body).map((each) => [each.service, each]));
-}
-
-/** Throws OrchError `too-old` unless the cluster can take images from a client. */
-export function requireTravel(featureLevel: number): void {
-  if (featureLevel >= 2) return;
-  const message = "Images from a client need feature level 2, but the cluster is at level 1";
-  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-  throw new OrchError(fault("too-old", message, hint));
 }

@@ -41,16 +41,15 @@ export async function checkAuthority(
 export async function checkDns(
   { authority }: IngressSettings,
   cluster: Reader & Pick<Cluster, "left">,
-  ingress: Pick<Backend["ingress"], "requireLevel" | "checkDns">,
+  ingress: Pick<Backend["ingress"], "checkDns">,
 ): Promise<void> {
   if (authority.kind !== "acme" || authority.dns === undefined) return;
-  await ingress.requireLevel(cluster.left(), 3, "The DNS challenge");
   const old = (await presentSettings(cluster))?.authority;
   if (old?.kind === "acme" && same(old.dns, authority.dns)) return;
   await ingress.checkDns(authority.dns, cluster.left());
 }
 
-/** A released client would drop the settings that it does not know. */
+/** Keeps the optional settings that the request does not mention. */
 export async function withNewerSettings(
   given: IngressSettings,
   cluster: Reader,
@@ -72,23 +71,10 @@ export async function withNewerSettings(
 }
 
 /** A new ingress reuses connections. One that exists keeps its rule until a user names another. */
-export async function withReuse(
-  given: IngressSettings,
-  cluster: Reader & Pick<Cluster, "left">,
-  ingress: Pick<Backend["ingress"], "requireLevel">,
-): Promise<IngressSettings> {
-  const requireLevel = (): Promise<void> =>
-    ingress.requireLevel(cluster.left(), 4, "The choice to reuse connections");
-  if (given.reusesConnections !== undefined) return requireLevel().then(() => given);
-  const old = await presentSettings(cluster);
-  const reusesConnections = old
-    ? old.reusesConnections
-    : await requireLevel().then(() => true, unlessTooOld);
+export async function withReuse(given: IngressSettings, cluster: Reader): Promise<IngressSettings> {
+  if (given.reusesConnections !== undefined) return given;
+  const { reusesConnections } = (await presentSettings(cluster)) ?? { reusesConnections: true };
   return { ...given, ...(reusesConnections !== undefined && { reusesConnections }) };
-}
-
-function unlessTooOld(error: unknown): undefined {
-  if (faultOf(error).code !== "too-old") throw error;
 }
 
 /** Throws OrchError `invalid` if this content of a secret would close a route. */

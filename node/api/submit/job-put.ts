@@ -9,7 +9,6 @@ import type { JobContent, JobSpec } from "../../../state/spec.ts";
 import type { Backend } from "../backend.ts";
 import type { Call, Cluster } from "../call.ts";
 import { withChosenImages } from "./chosen-images.ts";
-import { requireTravel } from "./image-advice.ts";
 import { onlyOf } from "./only.ts";
 import { outageWarnings } from "./outage-warnings.ts";
 import { submissionOf } from "./submission.ts";
@@ -24,11 +23,10 @@ export async function prepareJobPut(
   backend: Backend,
 ): Promise<Admitted> {
   const name = params.name === "-" ? null : params.name;
-  const facts = { featureLevel: backend.featureLevel, hasWorkers: backend.hasWorkers?.() };
+  const facts = { hasWorkers: backend.hasWorkers?.() };
   const { warnings, contents: plain, ...given } = submissionOf(name, body, facts);
-  const read = { ...given, spec: await isolated(given.spec, cluster, backend) };
+  const read = { ...given, spec: await isolated(given.spec, cluster) };
   const chosen = body.images ?? [];
-  if (chosen.length > 0) requireTravel(backend.featureLevel);
   const only = onlyOf(read.spec, body);
   const confined = await TokenImages.admit(cluster, read.spec, only);
   const choices = confined?.confine(read.spec, chosen) ?? chosen;
@@ -41,7 +39,7 @@ export async function prepareJobPut(
   };
   const from = submitterOf(spec, body, backend);
   const put = { kind: "job-put", ...read, spec, ...brought, ...from, ifVersion } as const;
-  const compose = await searchCompose(put, body, cluster, backend.featureLevel);
+  const compose = await searchCompose(put, body, cluster);
   const tagged = unresolved.services.filter((each) => !compose.pinned.includes(each.name));
   const open = chosenServices({ ...unresolved, services: tagged }, only);
   const admitted = await admitJob({ ...put, ...compose.found }, cluster, {
@@ -57,8 +55,7 @@ export async function prepareJobPut(
 }
 
 /** The state separates a clone too, but the checks before that must not see its ports. */
-async function isolated(spec: JobSpec, cluster: Cluster, backend: Backend): Promise<JobSpec> {
-  if (backend.featureLevel < 4) return spec;
+async function isolated(spec: JobSpec, cluster: Cluster): Promise<JobSpec> {
   const { body } = await cluster.read({ kind: "clone-terms", job: spec.name });
   const terms = isolationSchema.nullable().parse(body);
   return terms === null ? spec : separated(spec, { name: spec.name, ...terms });

@@ -87,7 +87,7 @@ export async function searchPaths(
 async function readSearch(spec: JobSpec, cluster: Asked): Promise<Search> {
   const none = { nodes: [], paths: [] };
   if (spec.services.every((service) => searchedMounts(service).length === 0)) return none;
-  // A cluster at feature level 1 refuses the query. The write reports any other fault again.
+  // The write reports a fault of this query again.
   const reply = await cluster.read({ kind: "path-search", spec }).catch(() => null);
   return reply === null ? none : searchSchema.parse(reply.body);
 }

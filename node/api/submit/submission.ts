@@ -47,7 +47,7 @@ interface SubmittedJob {
 export function submissionOf(
   name: string | null,
   submission: JobSubmission | null,
-  { featureLevel, hasWorkers }: Pick<DocumentOptions, "featureLevel" | "hasWorkers"> = {},
+  { hasWorkers }: Pick<DocumentOptions, "hasWorkers"> = {},
 ): SubmittedJob {
   const { spec, file } = submission ?? {};
   const origin = submission?.origin ?? null;
@@ -60,12 +60,7 @@ export function submissionOf(
   const fileName = file ?? "compose.yaml";
   // The name in the URL takes precedence over the default name in the body.
   const defaultName = name ?? submission?.defaultName ?? "";
-  const outcome = parsed(submission ?? {}, {
-    file: fileName,
-    defaultName,
-    featureLevel,
-    hasWorkers,
-  });
+  const outcome = parsed(submission ?? {}, { file: fileName, defaultName, hasWorkers });
   if (outcome.kind === "invalid") throw new OrchError(invalidFault(fileName, outcome.problems));
   return {
     spec: { ...outcome.spec, name: name ?? outcome.spec.name },

@@ -27,7 +27,7 @@ export async function wildcardWarnings(
   const added = claimsOf(services).filter((it) => !old.some(({ domain }) => domain === it.domain));
   if (added.length === 0) return [];
   const domains = added.map(({ domain }) => domain);
-  // A cluster below feature level 3 refuses the question, and has no wildcards.
+  // A missing warning must not fail the deployment.
   const near = await cluster.read({ kind: "overlapping-jobs", domains }).catch(() => null);
   const others = jobsSchema
     .parse(near?.body ?? [])

@@ -14,7 +14,6 @@ import { type SessionParts, TlsSessions } from "./sessions.ts";
 const KEEPALIVE_MS = 30_000;
 const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   unauthorized: 401,
-  "too-old": 401,
   overloaded: 429,
 };
 const OPENED = "HTTP/1.1 200 OK\r\n\r\n";

@@ -37,8 +37,8 @@ const recordSchema = z.object({
   engineName: z.string(),
   /** Whether a service that was not removed mounts the volume. */
   hasService: z.boolean(),
-  /** The jobs of these services. An older manager leaves them out. */
-  usedBy: z.array(z.string()).optional(),
+  /** The jobs of these services. */
+  usedBy: z.array(z.string()),
 });
 
 /** Stands for all names that are known only when their templates are filled in. */
@@ -85,12 +85,9 @@ async function remove(
   for (;;) {
     const records = await call.ask(RECORDS, self);
     const meant = records.filter(({ engineName }) => names.includes(engineName));
-    const uses = meant.map(({ engineName: name, usedBy = [] }) => ({ name, nodeName, usedBy }));
+    const uses = meant.map(({ engineName: name, usedBy }) => ({ name, nodeName, usedBy }));
     const { answer } = await deleteVolumes(call.cluster, uses, async () => {
-      const ours =
-        call.backend.featureLevel >= 3 && call.request.id !== ""
-          ? await removeRecorded(call, meant)
-          : null;
+      const ours = call.request.id !== "" ? await removeRecorded(call, meant) : null;
       if (ours !== null) return { answer: ours, gone: [] };
       const said = await call.engine();
       const gone = said === null ? [] : goneAfter(said);

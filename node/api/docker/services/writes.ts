@@ -9,7 +9,7 @@ import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmServiceId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import type { UserCommand } from "../../../core/request.ts";
-import type { Cluster, ClusterReply } from "../../call.ts";
+import type { Cluster } from "../../call.ts";
 import { serviceEntries, type ServiceEntry, servicesIn } from "../catalog.ts";
 import {
   type DockerCall,
@@ -197,8 +197,7 @@ async function submit(
 }
 
 /** Spares the checks of one service the other services of its job, which may be a thousand. */
-function readingNear({ cluster, backend }: DockerCall, near: ServiceSpec): Cluster {
-  if (backend.featureLevel < 3) return cluster;
+function readingNear({ cluster }: DockerCall, near: ServiceSpec): Cluster {
   const read: Cluster["read"] = (query) =>
     cluster.read(
       query.kind === "present-spec" || query.kind === "job-spec"
@@ -216,7 +215,7 @@ async function write(
   input: unknown = call.body,
 ): Promise<number> {
   try {
-    const { body } = await writeWithLogin(call, command);
+    const { body } = await call.cluster.write(command, crypto.randomUUID());
     return writtenSchema.parse(body).version;
   } catch (error) {
     // If another client was faster, the question now throws the refusal in Swarm's words.
@@ -224,20 +223,6 @@ async function write(
       await call.ask(question, input);
     throw error;
   }
-}
-
-/** Before feature level 2 a login needs a command of its own, which follows the service's. */
-async function writeWithLogin(
-  { cluster, backend }: DockerCall,
-  command: UserCommand,
-): Promise<ClusterReply> {
-  if (command.kind !== "service-put" || backend.featureLevel >= 2)
-    return cluster.write(command, crypto.randomUUID());
-  const { login, ...put } = command;
-  const done = await cluster.write(put, crypto.randomUUID());
-  if (login !== undefined)
-    await cluster.write({ kind: "secret-put", ...login, ifVersion: null }, crypto.randomUUID());
-  return done;
 }
 
 function createdNetworks({ state }: Scene, job: string, service: ServiceSpec): readonly string[] {
