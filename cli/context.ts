@@ -49,6 +49,17 @@ export async function withContext(
   }
 }
 
+/** Like `withContext`, for the steps of an upgrade, which also work with the oldest clusters. */
+export function withAnyRelease(
+  command: Command,
+  body: (context: CommandContext) => Promise<void>,
+): Promise<void> {
+  return withContext(command, (context) => {
+    context.client.acceptsAnyRelease = true;
+    return body(context);
+  });
+}
+
 /**
  * Replaces this process with the node's program, which gets `words`. Throws OrchError `usage` if
  * the user means another machine. `name` is the command as the user knows it.

@@ -9,7 +9,7 @@ import { usageError } from "./errors.ts";
 import { deleteKept } from "./kept-data.ts";
 import { orchWith, ownCommand } from "./output/command-line.ts";
 import { note } from "./output/output.ts";
-import { findData, readData } from "./volume-data.ts";
+import { readData } from "./volume-data.ts";
 import { silentFault } from "./volume-deletion.ts";
 
 /*
@@ -63,11 +63,7 @@ async function requireDeletable(
   chosen: readonly EngineVolumeView[],
 ): Promise<void> {
   const { folder } = await client.get("/v1/volumes/{name}/forget", { name });
-  if (folder === undefined) {
-    const message = `The cluster is too old to delete the folder ${name}`;
-    throw new OrchError(fault("too-old", message, "Upgrade it with `orch cluster upgrade`."));
-  }
-  if (!folder.isInHome) throw notInHome(name);
+  if (!folder?.isInHome) throw notInHome(name);
   const obstacle = useObstacle({ name, nodeName, usedBy: folder.usedBy });
   if (obstacle !== null) throw new OrchError(obstacle);
   const others = folder.nested.filter((other) => !chosen.some((each) => each.name === other));
@@ -94,11 +90,11 @@ export async function deleteFolders(
     await client.write("POST /v1/volumes/{name}/forget", { name, body: { slot: null } });
   const kept = (await readData(client)).kept.filter(isChosen).filter(goesWithFolder);
   const pruned = await deleteKept(context, kept);
-  for (const { name, nodeName } of records.filter(({ isUsed }) => isUsed === false))
+  for (const { name, nodeName } of records.filter(({ isUsed }) => !isUsed))
     note(`Forgot ${name}. No task is known to have used it, so any files on ${nodeName} stay.`);
   const left = [
     ...pruned.filter(({ staysOnDisk, nodeStatus }) => staysOnDisk && nodeStatus !== "removed"),
-    ...((await findData(client))?.volumes.filter(isChosen) ?? []),
+    ...(await readData(client)).volumes.filter(isChosen),
   ].map(({ name, nodeName }) => `${name} on ${nodeName}`);
   if (left.length === 0) return;
   const hint = "It may be behind a link, or in use again. Look at it on that node.";

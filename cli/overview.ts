@@ -5,8 +5,7 @@ import type { JobView } from "../contract/jobs.ts";
 import type { NodeView } from "../contract/nodes.ts";
 import type { Badge } from "../contract/page.ts";
 import { counted } from "../lib/words.ts";
-import { MANAGER_MS } from "./client/client.ts";
-import { ifOlder, olderConditions, type Reader } from "./older-nodes/facts.ts";
+import { type Client, MANAGER_MS } from "./client/client.ts";
 
 /** What `orch status` and the first screen of the page show. */
 export interface Overview {
@@ -22,20 +21,18 @@ export const LIST_MS = 15_000;
 
 /** Asks the manager, or a node's own copy of the log, or only its gossip. Throws OrchError. */
 export async function readOverview(
-  client: Reader,
+  client: Pick<Client, "get">,
   source: "manager" | "log" | "gossip",
   waitMs: number = MANAGER_MS,
 ): Promise<Overview> {
   const consistency = source === "manager" ? undefined : "stale";
   const cluster =
     source === "gossip" ? null : await client.get("/v1/cluster", { consistency }, waitMs);
-  const [nodes, jobs, served] = await Promise.all([
+  const [nodes, jobs, conditions] = await Promise.all([
     client.get("/v1/nodes", { consistency }, LIST_MS),
     cluster === null ? [] : client.get("/v1/jobs", { consistency }, LIST_MS),
-    client.get("/v1/conditions", { consistency }, LIST_MS).catch(ifOlder),
+    client.get("/v1/conditions", { consistency }, LIST_MS),
   ]);
-  const conditions =
-    served ?? (await olderConditions(client, cluster, { nodes, jobs }, consistency));
   return { cluster, nodes, jobs, conditions };
 }
 

@@ -4,34 +4,20 @@ import type {
   VolumeDataView,
   VolumeDetails,
 } from "../contract/volume-data.ts";
-import { fault, faultOf, OrchError } from "../lib/errors.ts";
+import { fault, OrchError } from "../lib/errors.ts";
 import { listInWords } from "../lib/words.ts";
 import type { Client } from "./client/client.ts";
 import { usageError } from "./errors.ts";
 
 type Reader = Pick<Client, "get">;
 
-/** Reads all that is known about one volume, or about all. Null if the cluster is too old. */
-export async function findData(
+/** Reads all that is known about one volume, or about all. */
+export function readData(
   client: Reader,
   volume?: string,
   measure: boolean = false,
-): Promise<VolumeDataView | null> {
-  try {
-    return await client.get("/v1/volume-data", { volume, measure });
-  } catch (error) {
-    const { code, details } = faultOf(error);
-    if (code === "too-old" || (code === "not-found" && !("volume" in details))) return null;
-    throw error;
-  }
-}
-
-/** Like `findData`, but throws OrchError `too-old`. */
-export async function readData(client: Reader, volume?: string): Promise<VolumeDataView> {
-  const data = await findData(client, volume);
-  if (data !== null) return data;
-  const message = "The cluster is too old to move, copy or recover data";
-  throw new OrchError(fault("too-old", message, "Upgrade it with `orch cluster upgrade`."));
+): Promise<VolumeDataView> {
+  return client.get("/v1/volume-data", { volume, measure });
 }
 
 /** Returns the records that a name or a short name and --slot mean. There is at least one. */
@@ -100,8 +86,6 @@ export function noteworthy({ volumes, kept }: VolumeDataView): {
 }
 
 /** Returns the data that a drain with data would take from the node. */
-export function dataOn(data: VolumeDataView | null, node: string): readonly VolumeDetails[] {
-  return (
-    data?.volumes.filter((each) => each.node === node && each.isUsed && !each.isAbandoned) ?? []
-  );
+export function dataOn(data: VolumeDataView, node: string): readonly VolumeDetails[] {
+  return data.volumes.filter((each) => each.node === node && each.isUsed && !each.isAbandoned);
 }

@@ -6,7 +6,7 @@ import type { Client } from "./client/client.ts";
 import { confirms, requireTerminal } from "./confirm.ts";
 import type { CommandContext } from "./context.ts";
 import { deleteKept, keptLine } from "./kept-data.ts";
-import { findData } from "./volume-data.ts";
+import { readData } from "./volume-data.ts";
 import { note, print, printJson } from "./output/output.ts";
 
 /**
@@ -39,7 +39,7 @@ async function keptWith(
   client: Client,
   volumes: readonly EngineVolumeView[],
 ): Promise<readonly KeptView[]> {
-  const kept = volumes.length === 0 ? [] : ((await findData(client))?.kept ?? []);
+  const kept = volumes.length === 0 ? [] : (await readData(client)).kept;
   return kept.filter(
     (row) =>
       (row.kind === "copy" || row.kind === "aside" || row.name.endsWith(":anonymous")) &&
@@ -61,7 +61,7 @@ async function deleteOrphans(
   kept: readonly KeptView[],
   failed: readonly EngineVolumeView[],
 ): Promise<void> {
-  const records = kept.length === 0 ? [] : ((await findData(context.client))?.volumes ?? []);
+  const records = kept.length === 0 ? [] : (await readData(context.client)).volumes;
   const isNeeded = (row: KeptView): boolean =>
     failed.some((each) => isDataOf(each, row)) ||
     records.some(({ name, slot }) => name === row.name && slot === row.slot);

@@ -24,7 +24,7 @@ export function lossHeadline({ nodes, isSafe }: WhatIfView): Badge {
 }
 
 /** Each finding appears once, under all nodes that have it. The worst group comes first. */
-export function lossGroups({ nodes, snippets = [] }: WhatIfView, orch: Orch): readonly LossGroup[] {
+export function lossGroups({ nodes, snippets }: WhatIfView, orch: Orch): readonly LossGroup[] {
   const joined = new Set(snippets.map(({ job }) => job));
   const all = nodes.flatMap(({ name, findings }) => findings.map((finding) => ({ name, finding })));
   const distinct = [...Map.groupBy(all, ({ finding }) => JSON.stringify(finding)).values()]

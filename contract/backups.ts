@@ -95,9 +95,9 @@ const targetSchema = shape("BackupTarget", {
   uncovered: uncovered.describe("Data that this target does not get"),
   onNode: text.optional().describe("The node on whose own disk the repository is"),
   damage: text.optional().describe("Why its backups cannot be trusted"),
-  verifyEveryMs: count.nullable().optional().describe("How often each job is verified"),
-  proofs: z.array(proofSchema).optional().describe("One for each job with data, from level 4 on"),
-  hasForeign: z.boolean().optional().describe("Another writer has used the cluster's id"),
+  verifyEveryMs: count.nullable().describe("How often each job is verified"),
+  proofs: z.array(proofSchema).describe("One for each job with data"),
+  hasForeign: z.boolean().describe("Another writer has used the cluster's id"),
 });
 export interface BackupTargetView extends DataOf<typeof targetSchema> {}
 
@@ -147,7 +147,6 @@ const volumePlanSchema = dataPlanSchema.extend({
   foreign: snapshotSchema.optional().describe("The newest one of another writer with this id"),
   left: z
     .array(shown.extend({ command: z.array(text).nullable() }))
-    .optional()
     .describe("The services' other data, with the arguments of `orch` that would restore it too"),
   irreplaceable: z
     .array(shown)

@@ -92,9 +92,7 @@ export const clusterSchema = shape("Cluster", {
   version: z.string(),
   upgrade: upgradeSchema
     .nullish()
-    .describe(
-      "Present while an upgrade is not finalized; absent in a stale answer, and if the manager runs release 0.1.0",
-    ),
+    .describe("Present while an upgrade is not finalized; absent in a stale answer"),
 });
 export interface ClusterView extends DataOf<typeof clusterSchema> {}
 

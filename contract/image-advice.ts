@@ -45,7 +45,6 @@ export const imageAdviceSchema = shape("ImageAdvice", {
   remark: z.string().describe("What the user should know about this choice"),
   presentBuild: buildRecordSchema
     .nullable()
-    .optional()
-    .describe("The build that the service has now, if it is known; absent below feature level 3"),
+    .describe("The build that the service has now, if it is known"),
 });
 export interface ImageAdvice extends DataOf<typeof imageAdviceSchema> {}

@@ -50,7 +50,7 @@ export type IngressCode = (typeof INGRESS_CODES)[number];
 
 const problem = z
   .object({
-    code: z.enum(INGRESS_CODES).optional().describe("Older nodes send none"),
+    code: z.enum(INGRESS_CODES),
     message: z.string(),
     hint: z.string().describe("What to do next"),
     remedy: z

@@ -150,8 +150,11 @@ export const jobSchema = shape("Job", {
     .extend({ denied: z.array(permissionSchema) })
     .exactOptional()
     .describe("Set if the job is a clone, or the trial of a restore"),
-  deployment: deploymentSchema.exactOptional().describe("The last one since feature level 3"),
-  conditions: z.array(conditionSchema).exactOptional().describe("Older managers send none"),
+  deployment: deploymentSchema.exactOptional().describe("The last one, if it is recorded"),
+  conditions: z
+    .array(conditionSchema)
+    .exactOptional()
+    .describe("What is wrong with it, or under way"),
   dataWarnings: dataWarningsSchema,
   snapshot: z
     .object({
@@ -164,7 +167,7 @@ export const jobSchema = shape("Job", {
   createdAt: time,
   createdIndex: count
     .exactOptional()
-    .describe("The log entry that created it, since feature level 3"),
+    .describe("The log entry that created it, if that is recorded"),
   updatedAt: time,
 });
 export interface JobView extends DataOf<typeof jobSchema> {}

@@ -37,9 +37,9 @@ export const localSchema = shape("Local", {
   voters: z.array(count),
   learners: z.array(count),
   log: logSchema,
-  containers: count
-    .optional()
-    .describe("How many containers run on this node, including those that it has yet to remove"),
+  containers: count.describe(
+    "How many containers run on this node, including those that it has yet to remove",
+  ),
   stateHash: z.string(),
   ready: z.boolean(),
   version: z.string(),

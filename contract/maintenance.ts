@@ -43,12 +43,11 @@ export const drainSchema = shape("Drain", {
         ...conditionSchema.pick({ summary: true, cause: true, remedy: true }).shape,
       }),
     )
-    .exactOptional()
-    .describe("The volumes that lack copies without this node. Older managers send no list"),
+    .describe("The volumes that lack copies without this node"),
 });
 export interface DrainView extends DataOf<typeof drainSchema> {}
 export type DrainTaskView = DrainView["tasks"][number];
-export type MissingCopyView = NonNullable<DrainView["missingCopies"]>[number];
+export type MissingCopyView = DrainView["missingCopies"][number];
 export type LeftBehindView = NonNullable<DrainView["leftBehind"]>[number];
 
 export const rebalanceSchema = shape("Rebalance", {
@@ -95,7 +94,6 @@ export const rebootPlanSchema = shape("RebootPlan", {
   delay: z.string().nullable().describe("Why its turn would not begin now"),
   runs: z
     .array(z.string())
-    .optional()
     .describe("The batch services at work there. Its turn waits `limitMs` for them at most"),
   pauses: z
     .array(z.object({ service: z.string(), reason: z.string() }))

@@ -6,8 +6,8 @@ import { volumeSchema } from "../state/schemas/services/mount.ts";
 import { MAX_VOLUMES, nameSchema, serviceSchema } from "../state/schemas/services/service.ts";
 
 /**
- * The spec of a job as a client sends it. The first release accepted a spec without the fields
- * below, so they have defaults. The result is a whole spec.
+ * The spec of a job as a client sends it. The fields below may be left out.
+ * The result is a whole spec.
  */
 
 const [named, anonymous, bind, ...otherVolumes] = volumeSchema.options;
@@ -80,9 +80,7 @@ export const submissionSchema = z
           service: z.string().max(255),
           pin: imagePinSchema,
           architectures: serviceSchema.shape.architectures,
-          inputs: buildInputsSchema
-            .optional()
-            .describe("What the image was built from; needs feature level 3"),
+          inputs: buildInputsSchema.optional().describe("What the image was built from"),
         }),
       )
       .max(MAX_SERVICES)
@@ -97,7 +95,7 @@ export const submissionSchema = z
     takeOver: z
       .strictObject({ node: z.string().max(255).nullish().describe("The node with the project") })
       .nullish()
-      .describe("Replaces the Compose project of this name by the new job; needs feature level 4"),
+      .describe("Replaces the Compose project of this name by the new job"),
     ignoreCompose: z
       .boolean()
       .nullish()

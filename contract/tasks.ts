@@ -55,7 +55,6 @@ export const taskSchema = shape("Task", {
     .describe("What the message says, for programs; null if it does not come from the scheduler"),
   code: reportCodeSchema
     .nullable()
-    .optional()
     .describe("What the task's node reports, for programs; null if that has no code"),
   previous: z.string().nullable().describe("The previous task of the slot"),
   version: count,

@@ -28,7 +28,7 @@ export interface ApiTokenView extends DataOf<typeof tokenViewSchema> {}
 const createdSchema = shape("ApiTokenCreated", {
   ...writeSchema.shape,
   fingerprint: text.describe("Of the API's CA. The token's text has it beside the secret"),
-  hasTls: z.boolean().optional().describe("Whether the answering node runs with --api-tls"),
+  hasTls: z.boolean().describe("Whether the answering node runs with --api-tls"),
 });
 
 const callerSchema = shape("Caller", {

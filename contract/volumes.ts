@@ -15,14 +15,8 @@ export const volumeSchema = shape("Volume", {
   nodeStatus: z
     .enum(["ready", "down", "leaving", "removed"])
     .describe("removed: the node is no longer a member"),
-  isMissing: z
-    .boolean()
-    .optional()
-    .describe("The node's engine no longer has the volume; absent in release 0.1.0"),
-  isUsed: z
-    .boolean()
-    .optional()
-    .describe("A task has started with the data; absent in nodes before feature level 3"),
+  isMissing: z.boolean().describe("The node's engine no longer has the volume"),
+  isUsed: z.boolean().describe("A task has started with the data"),
   tasks: z.array(z.string()).describe("The tasks that use the data and have not ended"),
   createdAt: time,
 });
@@ -57,7 +51,7 @@ export const outlookSchema = shape("ForgetOutlook", {
   foundOn: z.array(z.string()).describe("The nodes whose volume of this name attracts the service"),
   staysOn: z.array(z.string()).describe("The nodes on which the service would get old data again"),
   copiesOn: z.array(z.string()).describe("The nodes that keep a copy of the forgotten data"),
-  folder: folderUseSchema.exactOptional().describe("For a path; absent before feature level 4"),
+  folder: folderUseSchema.exactOptional().describe("Only for a path"),
 });
 export interface ForgetOutlook extends DataOf<typeof outlookSchema> {}
 

@@ -82,8 +82,7 @@ const whatIfSchema = shape("WhatIf", {
   unjudged: z.array(z.string()).describe("The names of the nodes for which no time was left"),
   snippets: z
     .array(snippetSchema)
-    .exactOptional()
-    .describe("Absent in older nodes. A job whose mounts change needs a token that may deploy"),
+    .describe("A job whose mounts change needs a token that may deploy"),
 });
 export interface WhatIfView extends DataOf<typeof whatIfSchema> {}
 

@@ -102,7 +102,7 @@ async function tokensFor(
   return { token, safeToken: isSafe ? token : (await ask(true)).token };
 }
 
-/** Older clusters have no ingress. A machine can join without the answer, so no failure counts. */
+/** A machine can join without the answer, so no failure counts. */
 function ingressOf(answer: Promise<IngressView>): Promise<IngressView | null> {
   return answer.catch(() => null);
 }

@@ -12,14 +12,7 @@ import { followOperations, requireDone } from "../wait/operations.ts";
 import { type CredentialFlags, readCredentials } from "./credentials.ts";
 import { readBackup } from "./file.ts";
 import { reportItems, requireRestored, restoreItems, warnOfAddress } from "./items.ts";
-import {
-  type ChoiceFlags,
-  choiceOf,
-  opensRepository,
-  readTargets,
-  resultOf,
-  timeAndAge,
-} from "./repository.ts";
+import { type ChoiceFlags, choiceOf, opensRepository, resultOf, timeAndAge } from "./repository.ts";
 import { noteTrial, requireOneKind } from "./trial.ts";
 import { isDenied } from "../../state/data/clones.ts";
 
@@ -40,7 +33,6 @@ export async function restoreFromRepository(
 ): Promise<void> {
   const [{ client, json, quiet }, isDry] = [context, flags.dryRun === true];
   const [tell, list] = json || quiet ? [] : [note, print];
-  await readTargets(client);
   await requireOneKind(client, flags.isolated === true);
   let choice = choiceOf(flags, client.dateMs);
   const credentials = await readCredentials(repository, flags, false, (earlier) =>
@@ -100,7 +92,7 @@ export async function restoreFromRepository(
 
 /** The repository belongs to the real cluster, so the trial forgets it. */
 async function endTrial({ client, json, quiet }: CommandContext): Promise<void> {
-  for (const { name, isRestoring } of await readTargets(client))
+  for (const { name, isRestoring } of await client.get("/v1/backup-targets"))
     if (isRestoring) await client.remove("/v1/backup-targets/{name}", { name });
   if (!json && !quiet) await noteTrial(client);
 }

@@ -1,5 +1,5 @@
 import { MAX_BLOBS } from "../../contract/artifacts.ts";
-import { fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { imageKeyOf, isPulled } from "../../state/services/image.ts";
@@ -57,13 +57,7 @@ export function lackNotes(state: ClusterState): readonly string[] {
 async function unheld(client: Client, named: Named): Promise<readonly string[]> {
   if (named.size === 0) return [];
   const asked = { keys: [...named.keys()].slice(0, MAX_BLOBS), blobs: [] };
-  const { manifests } = await client
-    .ask("/v1/artifacts/find", { body: asked })
-    .catch((error: unknown) => {
-      // An older cluster holds no artifacts.
-      if (!["not-found", "too-old"].includes(faultOf(error).code)) throw error;
-      return { manifests: [] };
-    });
+  const { manifests } = await client.ask("/v1/artifacts/find", { body: asked });
   return asked.keys.flatMap((key) =>
     manifests.some((each) => each.key === key) ? [] : (named.get(key) ?? []),
   );
@@ -74,10 +68,8 @@ export async function requireStartable(
   { client, json, quiet, timeoutMs }: CommandContext,
   saved: ClusterState,
 ): Promise<void> {
-  const volumes = saved.volumes.size === 0 ? [] : await client.find("/v1/volumes", {});
-  const gone = (volumes ?? []).filter(
-    ({ nodeStatus, isMissing }) => nodeStatus === "removed" || isMissing,
-  );
+  const volumes = saved.volumes.size === 0 ? [] : await client.get("/v1/volumes");
+  const gone = volumes.filter(({ nodeStatus, isMissing }) => nodeStatus === "removed" || isMissing);
   const lines: string[] = [];
   for (const { name, spec: old } of saved.jobs.values()) {
     if (gone.length + imagesOf(old).size + foldersOf(old).size === 0) continue;

@@ -1,6 +1,5 @@
 import type {
   BackupStep,
-  BackupTargetView,
   Credentials,
   SnapshotChoice,
   SnapshotView,
@@ -8,7 +7,6 @@ import type {
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { momentMs } from "../../lib/moment.ts";
 import { type Json, parseAnswer } from "../boundary.ts";
-import type { Client } from "../client/client.ts";
 import { parseFault } from "../client/faults.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge, parseFlagDurationMs } from "../duration.ts";
@@ -22,16 +20,6 @@ export interface ChoiceFlags {
   readonly at?: string;
   readonly cluster?: string;
   readonly snapshot?: string;
-}
-
-/** Throws OrchError `too-old` if the cluster cannot have targets. */
-export async function readTargets(client: Client): Promise<readonly BackupTargetView[]> {
-  const targets = await client.find("/v1/backup-targets", {});
-  if (targets !== null) return targets;
-  const message = "The cluster is too old for backups in a repository";
-  throw new OrchError(
-    fault("too-old", message, "Run `orch cluster upgrade`, and then `orch cluster finalize`."),
-  );
 }
 
 /** Shows what the manager does, and returns its result. `file` gets the lines of a backup file. */

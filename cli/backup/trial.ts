@@ -42,9 +42,6 @@ export async function requireOneKind(client: Client, isTrial: boolean): Promise<
     const hint = "Repeat the command with --isolated, or use a new cluster.";
     throw new OrchError(fault("conflict", "This cluster has the trial of a restore", hint));
   }
-  const { featureLevel } = (await client.get("/v1/cluster")).log;
-  if (featureLevel < 4)
-    throw new OrchError(fault("too-old", "--isolated needs feature level 4", "Use a new cluster."));
   const real = jobs.filter((job) => !job.isolation && !job.oneOff);
   if (real.length === 0) return;
   const message = `This cluster runs ${listInWords(real.map(({ name }) => name))}, so it is none for a trial`;

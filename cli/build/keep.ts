@@ -45,7 +45,6 @@ export async function compareBuilds(
   all: Comparison["wanted"],
   { builds, advice, isForced, progress }: Options,
 ): Promise<Comparison | null> {
-  if (advice.every(({ presentBuild }) => presentBuild === undefined)) return null;
   const machine = await machineFor(builds);
   if (machine === null) return null;
   const rebuilt = new Map<string, readonly OwnImage[]>();

@@ -3,7 +3,6 @@ import type { ImageAdvice, ImageOffer } from "../../contract/image-advice.ts";
 import type { JobSubmission } from "../../contract/submission.ts";
 import { architectureOf, platformFor } from "../../lib/architecture.ts";
 import { present } from "../../lib/assert.ts";
-import { fault, OrchError } from "../../lib/errors.ts";
 import { type ImagePin, isPublished } from "../../state/services/image.ts";
 import type { Client } from "../client/client.ts";
 import { Progress } from "../output/progress.ts";
@@ -55,7 +54,6 @@ export async function prepareImages(
     const { offers, own } = await withVariants(client, job, await offersOf(job, options, progress));
     if (offers.length === 0 && !pull) return {};
     const advice = await askAdvice(client, job, offers, pull);
-    if (advice === null) return withOldCluster(job, options, progress);
     const { builds } = job;
     const all = wantedBuilds(builds, advice);
     const how = { builds, advice, isForced: pull || options.build === true, progress };
@@ -147,7 +145,7 @@ async function withVariants(client: Client, job: JobRequest, plain: Offers): Pro
   if (indexes.length === 0) return plain;
   // The advice for a build names the platforms, and needs no engine or registry.
   const questions = indexes.map((offer) => ({ ...offer, build: "always" as const, local: null }));
-  const advice = (await askAdvice(client, job, questions, false)) ?? [];
+  const advice = await askAdvice(client, job, questions, false);
   const offers: ImageOffer[] = [];
   for (const offer of plain.offers) {
     const needs = advice.find(({ service }) => service === offer.service);
@@ -178,42 +176,13 @@ function whenToBuild({ mayPull }: Build, { build }: ImageFlags): ImageOffer["bui
   return mayPull && build === undefined ? "if-missing" : "always";
 }
 
-/** Returns null if the cluster or the node is too old to take images. */
-export async function askAdvice(
+export function askAdvice(
   client: Client,
   { request: { name, body: job } }: JobRequest,
   offers: readonly ImageOffer[],
   pull: boolean,
-): Promise<readonly ImageAdvice[] | null> {
-  try {
-    return await client.ask("/v1/jobs/{name}/images", { name, body: { job, offers, pull } });
-  } catch (error) {
-    // An older node does not have the route.
-    if (error instanceof OrchError && ["too-old", "not-found"].includes(error.fault.code))
-      return null;
-    throw error;
-  }
-}
-
-/** Before feature level 2, nodes find all images themselves, so each service must name one. */
-function withOldCluster(
-  { builds }: JobRequest,
-  flags: ImageFlags,
-  progress: Progress,
-): Record<string, never> {
-  const needy = builds.find(({ isNamed }) => !isNamed || flags.build === true);
-  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-  if (needy !== undefined || flags.pull === true) {
-    const what = needy === undefined ? "--pull" : `The build of ${needy.service}`;
-    throw new OrchError(
-      fault("too-old", `${what} needs feature level 2, which the cluster does not have`, hint),
-    );
-  }
-  for (const { service, image } of flags.build === false ? [] : builds)
-    progress.note(
-      `Warning: ${service} is not built before feature level 2, so the nodes must have or pull ${image} (${hint})`,
-    );
-  return {};
+): Promise<readonly ImageAdvice[]> {
+  return client.ask("/v1/jobs/{name}/images", { name, body: { job, offers, pull } });
 }
 
 /** The platforms of each build. Several services may share its image. */

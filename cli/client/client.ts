@@ -21,6 +21,9 @@ import {
 } from "./faults.ts";
 import { urlOf } from "./url.ts";
 import type { AnswerOf, InputOf, PathOf, PlainPath } from "../../contract/calls.ts";
+import type { LocalView } from "../../contract/local.ts";
+import { VERSION_HEADER } from "../../contract/version.ts";
+import { releaseFault } from "./release-check.ts";
 
 export interface ClientOptions {
   /**
@@ -89,6 +92,8 @@ const CONNECT_ERRORS = new Set([
  */
 export const MANAGER_MS = 3_000;
 
+/** Every release answers this, for any token, and without a manager. */
+const LOCAL_PATH = "/debug/raft";
 const CONNECT_TIMEOUT_MS = 3_000;
 /** If the body of a normal answer pauses for this long, the connection counts as broken. */
 const BODY_TIMEOUT_MS = 10_000;
@@ -114,6 +119,10 @@ export class Client {
   readonly #options: ClientOptions;
   /** If set, reads are answered from what the node knows itself, and need no manager. */
   readsStale = false;
+  /** If set, the client also talks to clusters that are too old for most commands. */
+  acceptsAnyRelease = false;
+  /** What the nodes without `VERSION_HEADER` have said about themselves. */
+  readonly #described = new Map<Endpoint, LocalView>();
   readonly #pools = new Map<Endpoint, RequestPool>();
   readonly #tunnels: Tunnels;
   /** The endpoint that answered last comes first. */
@@ -392,10 +401,11 @@ export class Client {
     // Each node gets only a part of the time, so that a node that hangs leaves time for the others.
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
     const shareMs = this.#endpoints.length > 1 ? Math.min(leftMs, timeoutMs / 3) : leftMs;
+    const isStale = this.readsStale && call.method === "GET" && call.path !== LOCAL_PATH;
     try {
       const response = await this.#pool(endpoint).request({
         method: call.method,
-        path: this.readsStale && call.method === "GET" ? stalePath(call.path) : call.path,
+        path: isStale ? stalePath(call.path) : call.path,
         headers: {
           ...call.headers,
           "orch-timeout": String(nodeTimeoutMs(shareMs)),
@@ -405,6 +415,8 @@ export class Client {
         headersTimeout: Math.max(1, Math.ceil(shareMs)),
         bodyTimeout: call.silenceMs ?? BODY_TIMEOUT_MS,
       });
+      const tooOld = await this.#checkRelease(endpoint, call, response);
+      if (tooOld !== null) return { kind: "refused", fault: tooOld };
       if (response.statusCode < 300) return { kind: "answered", response };
       const refusal = parseFault(response.statusCode, await response.body.text(), endpoint);
       // Like a node that has left, a worker cannot speak for the cluster, but another node may.
@@ -428,6 +440,23 @@ export class Client {
       const unreachable = this.#tunnels.threw(error) || CONNECT_ERRORS.has(code ?? "");
       return { kind: unreachable ? "unreachable" : "lost", reason: reasonOf(error) };
     }
+  }
+
+  /** Nodes before 0.5.0 do not name their version in an answer, so each of those is asked once. */
+  async #checkRelease(
+    endpoint: Endpoint,
+    call: Call,
+    response: Dispatcher.ResponseData,
+  ): Promise<Fault | null> {
+    if (this.acceptsAnyRelease || VERSION_HEADER in response.headers || call.path === LOCAL_PATH)
+      return null;
+    if (!this.#described.has(endpoint)) {
+      const asked = await this.#attempt(endpoint, bareCall("GET", LOCAL_PATH, {}), MANAGER_MS);
+      if (asked.kind !== "answered") return null;
+      this.#described.set(endpoint, parseAnswer(await asked.response.body.text()));
+    }
+    const local = this.#described.get(endpoint);
+    return local ? releaseFault(local, isWrite(call) && response.statusCode < 300) : null;
   }
 
   #promote(endpoint: Endpoint): void {

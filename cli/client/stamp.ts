@@ -17,7 +17,7 @@ function userName(): string {
   return orNull(() => userInfo().username) ?? String(process.getuid?.() ?? "");
 }
 
-/** A stamp travels in headers, because older nodes refuse a body with an unknown field. */
+/** The headers that carry a stamp. */
 export function stampHeaders({
   commit,
   sender = "",

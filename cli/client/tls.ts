@@ -159,7 +159,7 @@ function failed({ host, origin }: Endpoint, error: unknown): OrchError {
   const reason = code.startsWith("ERR_SSL") ? "it does not speak TLS 1.3" : reasonOf(error);
   const hint = origin.startsWith("https:")
     ? "Use the --api-tls port of a node that is no worker, in a cluster that has tokens. After many failed attempts, a node refuses your address for some seconds."
-    : "The node may be too old for tokens. For the port of --api-tls, begin the address with https://.";
+    : "For the port of --api-tls, begin the address with https://.";
   const message = `There is no TLS connection to ${host}: ${reason}`;
   return new OrchError(fault("unreachable", message, hint, { host }));
 }

@@ -13,8 +13,6 @@ export interface Situation {
   readonly folder: string;
   /** Whether this machine is that of the node that answers. */
   readonly isNode: boolean;
-  /** Whether new data can begin with files of this machine. That needs feature level 3. */
-  readonly hasSeeds: boolean;
   /** The services that the job has now. */
   readonly services: readonly (Pick<ServiceSpec, "name" | "volumes" | "folders" | "seeds"> & {
     readonly files: readonly { readonly target: string }[];
@@ -24,7 +22,6 @@ export interface Situation {
   /** The paths whose first content the cluster has lost before a task could use it. */
   readonly lost: readonly string[];
   readonly list: (path: string) => Listing;
-  readonly isFile: (path: string) => boolean;
   /** The key of `EMPTY_FOLDER`. */
   readonly emptyKey: string;
 }
@@ -83,11 +80,7 @@ function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situat
   if (isHere) return { kind: "here", reason: listing?.reason ?? null };
   const source = known ?? homeOf(mount, situation);
   const isNew = known === undefined && !recorded.includes(pathName(job, source));
-  if (!isNew || situation.hasSeeds || !situation.isFile(mount.path))
-    return { kind: "away", source, isNew };
-  const message = `${mount.written} is a file that counts as data, and the nodes do not have it`;
-  const hint = `If no service writes to it, mount it with \`:ro\`, and it travels. Otherwise finish the upgrade to feature level 3, or ${ABSOLUTE}.`;
-  return { kind: "refused", message, hint };
+  return { kind: "away", source, isNew };
 }
 
 /** A checkout that lacks a generated folder must not empty it for a service that runs. */

@@ -61,7 +61,7 @@ export function awayNotes(
   if ((!hasFiles(path) && start?.state !== "changed") || (start && start.path !== source))
     return [place, ...older];
   const command = copyCommand(access, { from: `${path}/`, node, to: `${source}/` });
-  const copy = `  From feature level 3 on, a new folder gets those that git tracks. To copy them: ${command}`;
+  const copy = `  To copy them: ${command}`;
   const travel =
     stays === "writable"
       ? "  If no service writes there, mount it with `:ro`, and it travels with the job."

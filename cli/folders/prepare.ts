@@ -1,4 +1,3 @@
-import { statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { type DocumentData, documentData, readDocumentData } from "../../compose/document/data.ts";
 import { invalidFault, type Problem } from "../../compose/document/problem.ts";
@@ -11,7 +10,7 @@ import {
 } from "../../compose/document/relative-mounts.ts";
 import { stayingFileWarnings } from "../../compose/document/staying-files.ts";
 import { textAt, type Tree } from "../../compose/document/tree.ts";
-import { faultOf, OrchError } from "../../lib/errors.ts";
+import { OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
 import { isChosen } from "../../state/services/chosen.ts";
@@ -74,9 +73,7 @@ export async function prepareFolders<S extends Submission>(
   if (problems.length > 0) throw new OrchError(invalidFault(submission.file, problems));
   const away = awayOf(fates);
   const { startsOf } = await import("./seeds.ts");
-  const starts = situation.hasSeeds
-    ? await startsOf(awayOf(all), situation, submission.file, isDeployed)
-    : [];
+  const starts = await startsOf(awayOf(all), situation, submission.file, isDeployed);
   const progress = new Progress({ json: false, quiet });
   const places = await placesOf(sends ? client : null, fates, starts, progress).finally(() =>
     progress.close(),
@@ -118,17 +115,17 @@ function awayOf(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Aw
   return fates.flatMap(([mount, fate]): Away[] => (fate.kind === "away" ? [[mount, fate]] : []));
 }
 
-/** Returns null below feature level 2, where each such path stays on the submitter. */
+/** Returns null if the job has no name, which the node then refuses. */
 async function survey(
   client: Client,
   { name, defaultName, origin, file }: Submission,
   document: Tree,
 ): Promise<Situation | null> {
   const job = name ?? jobNameFrom(textAt(document, "name") ?? defaultName);
-  const machine = await client.get("/v1/machine").catch(unlessMissing);
-  if (machine === null || machine.featureLevel < 2 || job === "") return null;
-  const [present, records] = await Promise.all([
-    client.get("/v1/jobs/{name}/spec", { name: job }).catch(unlessMissing),
+  if (job === "") return null;
+  const [machine, present, records] = await Promise.all([
+    client.get("/v1/machine"),
+    client.find("/v1/jobs/{name}/spec", { name: job }),
     client.get("/v1/volumes"),
   ]);
   const { keyOf } = await import("./send.ts");
@@ -140,7 +137,6 @@ async function survey(
     job,
     folder: origin === null ? process.cwd() : dirname(resolve(file)),
     isNode: machine.bootId === bootId(),
-    hasSeeds: machine.featureLevel >= 3,
     services,
     recorded,
     lost: await lostPaths(client, { job, services }, records),
@@ -149,7 +145,6 @@ async function survey(
       listings.set(path, listing);
       return listing;
     },
-    isFile: (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true,
     emptyKey: await keyOf("", EMPTY_FOLDER),
   };
 }
@@ -162,9 +157,7 @@ async function takenOver(
 ): Promise<Situation["services"]> {
   const { isInHome, pathName } = await import("../../state/tasks/volume.ts");
   if (!recorded.some((name) => name.startsWith(`${job}:`) && !isInHome(job, name))) return [];
-  const answer = await client.get("/v1/jobs/{name}/take-over", { name: job }).catch((error) => {
-    return faultOf(error).code === "too-old" ? null : unlessMissing(error);
-  });
+  const answer = await client.find("/v1/jobs/{name}/take-over", { name: job });
   const folders = (answer?.takeOver?.folders ?? []).filter(({ source }) =>
     recorded.includes(pathName(job, source)),
   );
@@ -173,11 +166,6 @@ async function takenOver(
     files: [],
     volumes: [{ kind: "bind", ...folder, readOnly: false, shared: false }],
   }));
-}
-
-function unlessMissing(error: unknown): null {
-  if (faultOf(error).code === "not-found") return null;
-  throw error;
 }
 
 async function placesOf(

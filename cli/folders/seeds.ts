@@ -113,9 +113,7 @@ export async function lostPaths(
   records: readonly VolumeView[],
 ): Promise<readonly string[]> {
   const isUnused = ({ path }: Seed): boolean =>
-    records.every(
-      ({ name, isUsed }) => isUsed === false || !isSeeded(name, { path: pathName(job, path) }),
-    );
+    records.every(({ name, isUsed }) => !isUsed || !isSeeded(name, { path: pathName(job, path) }));
   const due = services.flatMap(({ seeds = [] }) => seeds).filter(isUnused);
   const lost: string[] = [];
   for (const [key, seeds] of Map.groupBy(due, ({ content }) => content))

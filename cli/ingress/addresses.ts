@@ -1,6 +1,5 @@
 import type { DomainView, PageView } from "../../contract/ingress.ts";
 import type { Client } from "../client/client.ts";
-import { ifOlder } from "../older-nodes/facts.ts";
 
 /** What the ingress serves. A route has all the fields of the published page. */
 export type Address = DomainView | PageView;
@@ -9,7 +8,7 @@ export type Address = DomainView | PageView;
 export async function readAddresses(client: Pick<Client, "get">): Promise<readonly Address[]> {
   const [routes, ingress] = await Promise.all([
     client.get("/v1/domains"),
-    client.get("/v1/ingress").catch(ifOlder),
+    client.get("/v1/ingress"),
   ]);
-  return ingress?.page ? [...routes, ingress.page] : routes;
+  return ingress.page ? [...routes, ingress.page] : routes;
 }

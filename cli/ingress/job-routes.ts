@@ -6,11 +6,7 @@ import type { CommandContext } from "../context.ts";
 import { commandsOf } from "../output/command-line.ts";
 import { note, print } from "../output/output.ts";
 import { noteProxies } from "./proxy-note.ts";
-import { awaitedRoutes, isUnserved } from "../older-nodes/route-wait.ts";
 import { routeProblems } from "./views.ts";
-import { follow } from "../wait/follow.ts";
-
-const DEFAULT_WAIT_MS = 60_000;
 
 type Context = Omit<CommandContext, "timeoutMs">;
 
@@ -26,17 +22,15 @@ export async function showRoutes(context: Context, job: string): Promise<void> {
 
 /**
  * Prints the routes of a job whose tasks run. Throws OrchError `cannot-place` if its deployment has
- * failed at one. Older nodes do not wait for routes, so this does it for them.
+ * failed at one.
  */
 export async function requireRoutes(context: CommandContext, job: JobView): Promise<void> {
-  const { client, json, quiet, timeoutMs } = context;
+  const { client, json, quiet } = context;
   const unserved = (all: readonly DomainView[]): readonly DomainView[] =>
-    wantedRoutes({ job, tasks: [], routes: routesOf(job.name, all) }).filter(isUnserved);
-  const awaited = awaitedRoutes();
-  const read = (): Promise<readonly DomainView[]> => client.get("/v1/domains");
-  const all = await follow(context, read, { limitMs: timeoutMs ?? DEFAULT_WAIT_MS }, (it) =>
-    job.deployment ? [] : awaited(unserved(it), performance.now()),
-  ).catch((error: unknown) => {
+    wantedRoutes({ job, tasks: [], routes: routesOf(job.name, all) }).filter(
+      ({ state }) => state === "waiting" || state === "failing",
+    );
+  const all = await client.get("/v1/domains").catch((error: unknown) => {
     const cause = faultOf(error);
     const message = `Job ${job.name} runs, but the state of its domains is not known: ${cause.message}`;
     throw new OrchError({ ...cause, message }, error);

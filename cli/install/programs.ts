@@ -26,9 +26,8 @@ const FIRST_ANSWER_MS = 5_000;
 
 /**
  * Installs the program on those of the nodes that lack it, if `isAllowed` or if the user agrees.
- * Returns the names of the nodes that are known to lack it still. Nodes that are too old or do not
- * answer are left out. Throws OrchError if an installation fails, or would have to replace a
- * program that is too old.
+ * Returns the names of the nodes that are known to lack it still. Nodes that do not answer are left
+ * out. Throws OrchError if an installation fails, or would replace a program that is too old.
  */
 export async function provideProgram(
   context: Context,
@@ -45,10 +44,8 @@ export async function provideProgram(
         progress.note(`Warning: ${node.name}: ${view.obstacle.message}. ${view.obstacle.hint}`);
       return [];
     } catch (error) {
-      const { code, message } = faultOf(error);
-      // An older node does not know the route.
-      const why = code === "not-found" ? "orch is too old for that" : message;
-      if (isAllowed) progress.note(`Nothing is installed on ${node.name}: ${why}.`);
+      if (isAllowed)
+        progress.note(`Nothing is installed on ${node.name}: ${faultOf(error).message}.`);
       return [];
     }
   });

@@ -1,7 +1,6 @@
 import type { NodeOutputView } from "../../contract/output.ts";
 import { inBatches } from "../../io/batches.ts";
 import { mergeByTime } from "../../io/merge.ts";
-import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { ResumePoint } from "../../runtime/output/resume-point.ts";
 import type { Client } from "../client/client.ts";
@@ -51,28 +50,16 @@ export class OutputSearch {
     this.#beganMs = beganMs;
   }
 
-  /**
-   * Asks all nodes what they have. Returns null if the cluster is too old to search, unless the
-   * selection cannot do without that. Throws OrchError `not-found` if there is no such target.
-   */
-  static async begin(
-    client: Client,
-    text: string,
-    selection: Selection,
-  ): Promise<OutputSearch | null> {
+  /** Asks all nodes what they have. Throws OrchError `not-found` if there is no such target. */
+  static async begin(client: Client, text: string, selection: Selection): Promise<OutputSearch> {
     const beganMs = performance.now();
     const { node, ...scope } = await scopeOf(client, await findTarget(client, text));
-    const { since, until, grep } = laterSelection(selection, performance.now() - beganMs);
-    const all = await client
-      .get("/v1/output", { ...scope, ...(node && { node }), ...queryOf({ since, until }) })
-      .catch((error: unknown) => {
-        // The job was found just now, so `not-found` means that the node lacks the route.
-        if (!["too-old", "not-found"].includes(faultOf(error).code)) throw error;
-        if (until === null && grep === null) return null;
-        const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-        throw new OrchError(fault("too-old", "--until and --grep need feature level 3", hint));
-      });
-    if (all === null) return null;
+    const { since, until } = laterSelection(selection, performance.now() - beganMs);
+    const all = await client.get("/v1/output", {
+      ...scope,
+      ...(node && { node }),
+      ...queryOf({ since, until }),
+    });
     // A task runs on only one node, so the others need not answer.
     const owners = all.filter(({ slots }) => scope.task !== undefined && slots.length > 0);
     const nodes = owners.length > 0 ? owners : all;

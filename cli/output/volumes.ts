@@ -1,27 +1,23 @@
 import type { KeptView, OperationView, VolumeDetails } from "../../contract/volume-data.ts";
-import type { VolumeView } from "../../contract/volumes.ts";
 import { formatAge } from "../duration.ts";
 import { printTable } from "./output.ts";
 import { bytes } from "./stats-table.ts";
-
-/** An older cluster tells no details. */
-type Volume = VolumeView & Partial<VolumeDetails>;
 
 function age(at: string | null, nowMs: number, otherwise: string = "-"): string {
   return at === null ? otherwise : formatAge(nowMs - Date.parse(at));
 }
 
-function size(count: number | null = null): string {
+function size(count: number | null): string {
   return count === null ? "-" : bytes(count);
 }
 
 /** A column of details is left out if no volume has any. */
-export function printVolumes(volumes: readonly Volume[], nowMs: number): void {
-  const details = Object.entries<(volume: Volume) => string>({
+export function printVolumes(volumes: readonly VolumeDetails[], nowMs: number): void {
+  const details = Object.entries<(volume: VolumeDetails) => string>({
     SIZE: (volume) => size(volume.bytes),
     COPIES: (volume) => copiesText(volume, nowMs),
-    PAUSE: ({ pauseMs = null }) => (pauseMs === null ? "-" : `${pauseMs}ms`),
-    BACKUPS: ({ backups = [] }) =>
+    PAUSE: ({ pauseMs }) => (pauseMs === null ? "-" : `${pauseMs}ms`),
+    BACKUPS: ({ backups }) =>
       backups.map(({ target, at }) => `${target} ${age(at, nowMs, "never")}`).join(", ") || "-",
   }).filter(([, cell]) => volumes.some((each) => cell(each) !== "-"));
   printTable(
@@ -40,12 +36,12 @@ export function printVolumes(volumes: readonly Volume[], nowMs: number): void {
   );
 }
 
-function statusOf(volume: Volume | undefined): string {
+function statusOf(volume: VolumeDetails | undefined): string {
   if (volume?.isPartial === true) return "incomplete";
   return volume?.isMissing === true ? "missing" : (volume?.nodeStatus ?? "");
 }
 
-function copiesText({ copies = [], wantedCopies = 0 }: Volume, nowMs: number): string {
+function copiesText({ copies, wantedCopies }: VolumeDetails, nowMs: number): string {
   const texts = copies.map(
     ({ nodeName, nodeStatus, at }) =>
       `${nodeName} ${age(at, nowMs)}${nodeStatus === "down" ? " (down)" : ""}`,

@@ -1,6 +1,6 @@
 import { Argument, type Command } from "commander";
 import type { RestoreFlags } from "../commands/cluster/restore.ts";
-import { handToNode, withContext } from "../context.ts";
+import { handToNode, withAnyRelease, withContext } from "../context.ts";
 import type { ImportFlags } from "../import/swarm.ts";
 import type { UpgradeFlags } from "../upgrade/upgrade.ts";
 import { addCredentials, addSnapshotChoice } from "./backup.ts";
@@ -16,7 +16,7 @@ export function addCluster(program: Command): void {
     .description("show the manager, the voters and the quorum")
     .action(async (_flags: unknown, command: Command) => {
       const { clusterStatus } = await import("../commands/cluster/cluster.ts");
-      await withContext(command, clusterStatus);
+      await withAnyRelease(command, clusterStatus);
     });
   cluster
     .command("transfer")
@@ -68,14 +68,14 @@ function addUpgrades(cluster: Command): void {
     )
     .action(async (files: string[], flags: UpgradeFlags, command: Command) => {
       const { clusterUpgrade } = await import("../upgrade/upgrade.ts");
-      await withContext(command, (context) => clusterUpgrade(context, files, flags));
+      await withAnyRelease(command, (context) => clusterUpgrade(context, files, flags));
     });
   cluster
     .command("finalize")
     .description("end an upgrade: allow the new features, and give up the way back")
     .action(async (_flags: unknown, command: Command) => {
       const { clusterFinalize } = await import("../commands/cluster/cluster.ts");
-      await withContext(command, clusterFinalize);
+      await withAnyRelease(command, clusterFinalize);
     });
 }
 
@@ -88,7 +88,7 @@ function addRecovery(cluster: Command): void {
     .action(async (file: string, flags: { passphraseFile?: string }, command: Command) => {
       const { clusterBackup } = await import("../commands/cluster/backup.ts");
       const passphrase = flags.passphraseFile ?? null;
-      await withContext(command, (context) => clusterBackup(context, file, passphrase));
+      await withAnyRelease(command, (context) => clusterBackup(context, file, passphrase));
     });
   const restore = cluster
     .command("restore")

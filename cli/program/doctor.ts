@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { fault, OrchError } from "../../lib/errors.ts";
 import { flagsOf, handToNode, timeoutOf, withContext } from "../context.ts";
 import { usageError } from "../errors.ts";
 
@@ -32,9 +31,6 @@ async function askCluster(command: Command, by: string): Promise<void> {
   }
   const { printReport } = await import("../../runtime/local/doctor-report.ts");
   await withContext(command, async (context) => {
-    const view = await context.client.find("/v1/doctor", {});
-    if (view !== null) return printReport(view, context);
-    const hint = "Name a node that is upgraded, or run `orch doctor` on the machine itself.";
-    throw new OrchError(fault("not-found", "That node's release has no `orch doctor`", hint));
+    return printReport(await context.client.get("/v1/doctor"), context);
   });
 }

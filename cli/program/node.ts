@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { AddFlags } from "../commands/cluster/node-add.ts";
-import { collect, flagsOf, handToNode, withContext } from "../context.ts";
+import { collect, flagsOf, handToNode, withAnyRelease, withContext } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { addMaintenance } from "./maintenance.ts";
 
@@ -40,7 +40,7 @@ export function addNode(program: Command): void {
     .option("-w, --watch", "keep the list up to date until Ctrl-C")
     .action(async (flags: { watch?: boolean }, command: Command) => {
       const { nodeLs, watchNodes } = await import("../commands/cluster/node.ts");
-      await withContext(command, flags.watch === true ? watchNodes : nodeLs);
+      await withAnyRelease(command, flags.watch === true ? watchNodes : nodeLs);
     });
   node
     .command("inspect")

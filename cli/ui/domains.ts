@@ -3,7 +3,6 @@ import type { DomainView, ProxyView } from "../../contract/ingress.ts";
 import type { Badge, RouteRow, Tone, View } from "../../contract/page.ts";
 import { routeName } from "../../state/ingress/routes.ts";
 import { worstFirst } from "./badges.ts";
-import { lacksIngress } from "./ingress-watch.ts";
 import type { IngressSeen } from "./snapshot.ts";
 import type { Orch } from "../output/command-line.ts";
 
@@ -28,9 +27,7 @@ export function domainsView({ status, domains, fault }: IngressSeen, orch: Orch)
     routes: domains && routeRows(domains),
     proxies: proxies ?? null,
     enable: status?.settings?.isEnabled === true ? null : orch("ingress", "enable"),
-    fault: lacksIngress(fault)
-      ? "Domains need a newer release on all nodes, and a finalized upgrade."
-      : fault && sentences("This view may be out of date", fault.message, fault.hint),
+    fault: fault && sentences("This view may be out of date", fault.message, fault.hint),
   };
 }
 

@@ -39,10 +39,10 @@ export class IngressWatch {
   }
 
   /** Begins the reads that are due. `host` has just given this snapshot of the manager. */
-  refresh({ cluster, jobs }: Snapshot, host: string): void {
+  refresh({ jobs }: Snapshot, host: string): void {
     const isEnabled = this.#status.value?.settings?.isEnabled === true;
     const { config, secret } = this.#events;
-    const basis = [host, cluster?.version, Boolean(cluster?.upgrade), config];
+    const basis = [host, config];
     const routed = new Set(this.#domains.value?.map(({ job }) => job));
     const ofJobs = jobs
       .filter(({ oneOff }) => oneOff === undefined)
@@ -54,11 +54,6 @@ export class IngressWatch {
     this.#status.refresh(JSON.stringify(basis), isEnabled);
     this.#domains.refresh(JSON.stringify([basis, secret, ofJobs]), isEnabled);
   }
-}
-
-/** Whether the fault says that the node or its cluster is too old to have an ingress. */
-export function lacksIngress(fault: Fault | null): boolean {
-  return fault?.code === "not-found" || fault?.code === "too-old";
 }
 
 /** The last answer to one read. It stays if a later read fails. */
@@ -101,7 +96,7 @@ class Reading<Value> {
       const fault = faultOf(error);
       // The banner already says that there is no manager.
       if (fault.code !== "no-manager") this.fault = fault;
-      if (!lacksIngress(fault)) this.#last.basis = null;
+      this.#last.basis = null;
     }
     this.#restMs = Math.min(POLL_MS, Math.max(REST_MS, 3 * (this.#nowMs() - this.#last.atMs)));
     this.#isBusy = false;

@@ -111,10 +111,6 @@ export class LogFeed {
   async #search(signal: AbortSignal): Promise<void> {
     const selection = { ...this.#selection, tail: MAX_BATCH_LINES + 1 };
     const search = await OutputSearch.begin(this.#client, this.#target, selection);
-    if (search === null) {
-      this.#remarks = ["Below feature level 3, only the current tasks are read."];
-      return;
-    }
     const progress = new Progress();
     const all = async function* all(): AsyncGenerator<TaskLine> {
       for await (const lines of search.lines(signal, progress)) yield* lines;

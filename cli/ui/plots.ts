@@ -16,7 +16,6 @@ const LOSSES = {
 
 const REASONS: Readonly<Record<Lack["reason"], readonly [one: string, many: string]>> = {
   unreachable: ["does not answer", "do not answer"],
-  "too-old": ["runs a release that keeps no history", "run a release that keeps no history"],
   limit: [
     "has more series than fit into the history",
     "have more series than fit into the history",
@@ -46,12 +45,8 @@ export function notesOf(lacks: readonly Lack[], of: keyof typeof LOSSES): readon
   );
 }
 
-export function failedSet({ code, message, hint, details }: Fault): PlotSet {
-  const lacksRoute = code === "not-found" && details["node"] === undefined;
-  const note = lacksRoute
-    ? "The node that answers keeps no history, because its release is too old. Run `orch upgrade`."
-    : sentences("The history cannot be read", message, hint);
-  return { groups: [], notes: [note] };
+export function failedSet({ message, hint }: Fault): PlotSet {
+  return { groups: [], notes: [sentences("The history cannot be read", message, hint)] };
 }
 
 /** `recent` has one step. */

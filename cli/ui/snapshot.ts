@@ -1,7 +1,7 @@
 import type { DomainView, IngressView } from "../../contract/ingress.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { type Fault, faultOf } from "../../lib/errors.ts";
-import type { Reader } from "../older-nodes/facts.ts";
+import type { Client } from "../client/client.ts";
 import { LIST_MS, type Overview, readOverview } from "../overview.ts";
 
 /** The cluster as `orch ui` has last read it. */
@@ -36,7 +36,7 @@ const MAX_SINGLE_JOBS = 8;
  * jobs, and of jobs that look different from `before`. Throws OrchError.
  */
 export async function readSnapshot(
-  client: Reader,
+  client: Pick<Client, "get">,
   before: Snapshot,
   changed: ReadonlySet<string> | "all",
 ): Promise<Snapshot> {
@@ -65,7 +65,7 @@ export async function readSnapshot(
 }
 
 /** Reads what a node knows without a manager. Throws OrchError if none answers. */
-export async function readStale(client: Reader, holdsLog: boolean): Promise<Snapshot> {
+export async function readStale(client: Pick<Client, "get">, holdsLog: boolean): Promise<Snapshot> {
   const overview = await readOverview(client, holdsLog ? "log" : "gossip");
   const names = overview.jobs.map(({ name }) => name);
   return { ...EMPTY, ...overview, tasks: await readTasks(client, names, "stale") };
@@ -73,7 +73,7 @@ export async function readStale(client: Reader, holdsLog: boolean): Promise<Snap
 
 /** The result has an entry for each of the jobs. */
 async function readTasks(
-  client: Reader,
+  client: Pick<Client, "get">,
   jobs: readonly string[],
   consistency?: "stale",
 ): Promise<Snapshot["tasks"]> {

@@ -105,9 +105,13 @@ export class Views {
       this.#images = { atMs: performance.now(), list };
     }
     const data = await this.#read("/v1/volume-data", { measure: true });
-    const volumes = data?.volumes ?? (await this.#read("/v1/volumes", {}));
     const images = this.#watcher.link.kind === "live" ? await this.#images.list : null;
-    return { kind: "storage", volumes, images, ...(data && noteworthy(data)) };
+    return {
+      kind: "storage",
+      volumes: data?.volumes ?? null,
+      images,
+      ...(data && noteworthy(data)),
+    };
   }
 
   async #job({ name, reveals }: Extract<Subject, { kind: "job" }>): Promise<View> {

@@ -37,7 +37,7 @@ export class WhatIfWatch {
         at: new Date(this.#client.dateMs).toISOString(),
         headline: lossHeadline(answer),
         groups: lossGroups(answer, this.#orch),
-        snippets: answer.snippets ?? [],
+        snippets: answer.snippets,
         notes: [harmlessText(answer), unjudgedText(answer)].flatMap((each) => each ?? []),
       };
     } catch (error) {

@@ -12,14 +12,14 @@ const EVERY_MS = 1_000;
  * hours, so the end of the time is no error.
  */
 export async function waitForCopies(context: CommandContext, view: DrainView): Promise<DrainView> {
-  if (!view.missingCopies?.some(({ isComing }) => isComing)) return view;
+  if (!view.missingCopies.some(({ isComing }) => isComing)) return view;
   const goesOn = `${view.name} is empty, and the copies go on. \`orch volume ls\` shows them.`;
-  const { availability, missingCopies = [] } = await follow(
+  const { availability, missingCopies } = await follow(
     context,
     () => context.client.get("/v1/nodes/{id}/drain", { id: view.node }),
     { goesOn, limitMs: context.timeoutMs ?? WAIT_MS, everyMs: EVERY_MS },
     (seen) =>
-      (seen.missingCopies ?? []).flatMap((each) =>
+      seen.missingCopies.flatMap((each) =>
         each.isComing ? { key: volumesInWords([each]), text: each.cause } : [],
       ),
   );

@@ -5,7 +5,7 @@ import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isoTime } from "../../lib/time.ts";
 import type { Client } from "../client/client.ts";
-import { olderFacts } from "../older-nodes/facts.ts";
+import { factsOf } from "./job-facts.ts";
 import { ChangeWatch } from "./change-watch.ts";
 import { failedError, lastLines, lateError, type Seen } from "./job-errors.ts";
 import { JobProgress } from "./job-progress.ts";
@@ -141,7 +141,7 @@ function standingOf(
     return { job, tasks, conditions, judgement, isRecorded: true, validMs: Infinity };
   }
   const probed = tasks.map((task) => ({ ...task, closedPort: ports.closedPort(task) }));
-  const [facts, clock] = [olderFacts(job, probed), new Clock(nowMs)];
+  const [facts, clock] = [factsOf(job, probed), new Clock(nowMs)];
   const found = { judgement: judge(facts, asked, clock), conditions: jobConditions(facts, clock) };
   return { job, tasks, ...found, isRecorded: false, validMs: clock.wakeAtMs - nowMs };
 }
@@ -168,7 +168,7 @@ export function onlySlot(
   const services = job.services
     .filter(({ name }) => name === earlier[0]?.service)
     .map(({ rollout: _rollout, ...service }) =>
-      Object.assign(service, counts, { desired: 1, outdated: 0 }),
+      Object.assign(service, counts, { desired: 1, outdated: 0, runsOnce: true } as const),
     );
   return [{ ...job, status: "running", services }, tasks];
 }

@@ -1,11 +1,9 @@
 import { isProblem } from "../../conditions/condition.ts";
-import { takeoverOf } from "../../conditions/services-back.ts";
 import type { Condition } from "../../contract/conditions.ts";
 import type { OperationView } from "../../contract/volume-data.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { olderOutcome } from "../older-nodes/outcome.ts";
 import { adviceText } from "../output/advice.ts";
 import { note } from "../output/output.ts";
 import { followWork } from "./follow.ts";
@@ -61,14 +59,7 @@ async function readOutcomes(
 ): Promise<readonly OperationView[]> {
   const indexes = new Set(operations.map(({ index }) => index));
   const all = await Promise.all(Array.from(indexes, (index) => readOperations(context, [index])));
-  const own = all.flat().filter(({ id }) => operations.some((each) => each.id === id));
-  return Promise.all(
-    own.map(async (operation) => {
-      const takeover = operation.outcome ? null : takeoverOf(operation);
-      if (takeover === null) return operation;
-      return Object.assign(operation, { outcome: await olderOutcome(context.client, takeover) });
-    }),
-  );
+  return all.flat().filter(({ id }) => operations.some((each) => each.id === id));
 }
 
 async function notRunning(client: Client, condition: Condition): Promise<Fault> {

@@ -24,8 +24,8 @@ export function Storage({ volumes, images, operations = [], kept = [] }: ViewOf<
             Replica: ({ slot }) => String(slot),
             Node: ({ nodeName }) => <NodeLink name={nodeName} />,
             Status: ({ isMissing, nodeStatus, tasks }) =>
-              isMissing === true || nodeStatus !== "ready" ? (
-                <Badge tone="bad" text={isMissing === true ? "missing" : `node ${nodeStatus}`} />
+              isMissing || nodeStatus !== "ready" ? (
+                <Badge tone="bad" text={isMissing ? "missing" : `node ${nodeStatus}`} />
               ) : (
                 <Badge
                   tone={tasks.length > 0 ? "good" : "idle"}

@@ -4,13 +4,7 @@ import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { counted, someInWords } from "../../../lib/words.ts";
 import { type CredentialFlags, readCredentials } from "../../backup/credentials.ts";
-import {
-  parseSpanMs,
-  opensRepository,
-  readTargets,
-  resultOf,
-  timeOf,
-} from "../../backup/repository.ts";
+import { parseSpanMs, opensRepository, resultOf, timeOf } from "../../backup/repository.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
 import { usageError } from "../../errors.ts";
@@ -49,7 +43,6 @@ export async function backupAdd(
     weekly: readCount("weekly", flags.keepWeekly, 0),
     monthly: readCount("monthly", flags.keepMonthly, 0),
   };
-  await readTargets(client);
   const body = {
     repository,
     everyMs,
@@ -63,7 +56,7 @@ export async function backupAdd(
     context,
     client.askLines("/v1/backup-targets/{name}", { name, body }),
   );
-  const target = (await readTargets(client)).find((each) => each.name === name);
+  const target = (await client.get("/v1/backup-targets")).find((each) => each.name === name);
   if (json) return printJson({ ...target, ...added });
   if (quiet || target === undefined) return print(name);
   const when = target.everyMs === null ? "only with `orch backup run`" : `every ${everyOf(target)}`;
@@ -123,7 +116,7 @@ function noteGaps(target: BackupTargetView): void {
 
 /** `orch backup ls` */
 export async function backupLs({ client, json, quiet }: CommandContext): Promise<void> {
-  const targets = await readTargets(client);
+  const targets = await client.get("/v1/backup-targets");
   if (json) return printJson(targets);
   if (quiet) return targets.forEach(({ name }) => print(name));
   if (targets.length === 0) return note(`${NO_TARGET.message}. ${NO_TARGET.hint}`);
@@ -143,7 +136,7 @@ export async function backupLs({ client, json, quiet }: CommandContext): Promise
     ];
   });
   printTable(["NAME", "EVERY", "STATE SAVED", "VOLUMES SAVED", "OLDEST", "REPOSITORY"], rows);
-  const proofs = targets.flatMap(({ name, verifyEveryMs = null, proofs: all = [] }) =>
+  const proofs = targets.flatMap(({ name, verifyEveryMs, proofs: all }) =>
     all.map(({ job, provenAt, tookMs, omitted, failure }) => [
       job,
       name,
@@ -165,7 +158,6 @@ export async function backupLs({ client, json, quiet }: CommandContext): Promise
 /** `orch backup ls NAME` */
 export async function snapshotLs(context: CommandContext, name: string): Promise<void> {
   const { client, json, quiet } = context;
-  await readTargets(client);
   const lines = await client.lines(
     "/v1/backup-targets/{name}/snapshots",
     { name },
@@ -195,7 +187,9 @@ export async function backupRun(
   chosen: string | undefined,
 ): Promise<void> {
   const { client, json, quiet } = context;
-  const targets = (await readTargets(client)).filter(({ name }) => name === (chosen ?? name));
+  const targets = (await client.get("/v1/backup-targets")).filter(
+    ({ name }) => name === (chosen ?? name),
+  );
   const names = chosen === undefined ? targets.map(({ name }) => name) : [chosen];
   if (names.length === 0) throw new OrchError(NO_TARGET);
   const indexes: number[] = [];
@@ -206,7 +200,7 @@ export async function backupRun(
   const operations = await followOperations(context, ...indexes);
   const saved = new Set(operations.map(({ subject }) => subject));
   for (const { subject, phase } of operations) if (phase !== "done") saved.delete(subject);
-  const after = (await readTargets(client)).filter(({ name }) => names.includes(name));
+  const after = (await client.get("/v1/backup-targets")).filter(({ name }) => names.includes(name));
   // A new backup may rely on the damaged files.
   const isSound = after.every(({ damage }) => damage === undefined);
   if (json) printJson(operations);
@@ -235,10 +229,6 @@ export async function backupAccept(
   { client, json, quiet }: CommandContext,
   name: string,
 ): Promise<void> {
-  if ((await readTargets(client)).some(({ hasForeign }) => hasForeign === undefined)) {
-    const message = "The cluster is too old to tell its own backups from those of a clone";
-    throw new OrchError(fault("too-old", message, "Run `orch cluster upgrade`."));
-  }
   const written = await client.write("POST /v1/backup-targets/{name}/accept", { name });
   if (json) return printJson(written);
   if (quiet) return print(name);
@@ -254,7 +244,6 @@ export async function backupRm(
   { client, json, quiet }: CommandContext,
   name: string,
 ): Promise<void> {
-  await readTargets(client);
   const written = await client.remove("/v1/backup-targets/{name}", { name });
   if (json) return printJson(written);
   if (quiet) return print(name);

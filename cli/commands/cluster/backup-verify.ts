@@ -1,6 +1,6 @@
 import type { CloneView } from "../../../contract/clones.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { readTargets, resultOf } from "../../backup/repository.ts";
+import { resultOf } from "../../backup/repository.ts";
 import { poll } from "../../client/poll.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
@@ -49,16 +49,14 @@ async function wanted(
   chosen: string | undefined,
   jobs: readonly string[] | undefined,
 ): Promise<readonly { readonly target: string; readonly job: string }[]> {
-  const targets = (await readTargets(client)).filter(({ name }) => name === (chosen ?? name));
+  const targets = (await client.get("/v1/backup-targets")).filter(
+    ({ name }) => name === (chosen ?? name),
+  );
   const hint = "`orch backup ls` shows the targets, and what each leaves out.";
   const missing = (message: string): OrchError => new OrchError(fault("not-found", message, hint));
   if (targets.length === 0)
     throw missing(`There is no backup target${chosen ? ` "${chosen}"` : ""}`);
-  if (targets.some(({ proofs }) => proofs === undefined)) {
-    const next = "Run `orch cluster upgrade`, and then `orch cluster finalize`.";
-    throw new OrchError(fault("too-old", "The cluster is too old to verify a backup", next));
-  }
-  const all = targets.flatMap(({ name: target, proofs = [] }) =>
+  const all = targets.flatMap(({ name: target, proofs }) =>
     proofs.flatMap(({ job }) => (jobs?.includes(job) === false ? [] : { target, job })),
   );
   const lacking = jobs?.find((name) => !all.some(({ job }) => job === name));

@@ -6,11 +6,7 @@ import type {
   MassFailureHoldView,
 } from "../../../contract/cluster.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
-import {
-  nextSteps,
-  unfinishedFault,
-  upgradeUnderOldManager,
-} from "../../../state/feature-level.ts";
+import { nextSteps } from "../../../state/feature-level.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
 import { MANAGER_MS } from "../../client/client.ts";
@@ -46,7 +42,7 @@ export async function clusterStatus(context: CommandContext): Promise<void> {
     ...followerRows(cluster.log),
     ["Level", `feature level ${cluster.log.featureLevel}`],
     ["Version", versionsText(nodes) ?? cluster.version],
-    ...upgradeRows(cluster, nodes),
+    ...upgradeRows(cluster),
   ];
   for (const [label, ...value] of rows) {
     print((label === "" ? "" : `${label}:`).padEnd(10), ...value);
@@ -76,11 +72,9 @@ function versionsText(nodes: readonly NodeView[]): string | null {
     .join(", ");
 }
 
-function upgradeRows({ upgrade, version }: ClusterView, nodes: readonly NodeView[]): Row[] {
-  const isUnreported = upgrade === undefined && nodes.some((node) => node.version !== version);
-  const pending = isUnreported ? upgradeUnderOldManager(version, nodes) : (upgrade ?? null);
-  if (pending === null) return [];
-  const text = `not finalized, so the features of level ${pending.level} are off. ${nextSteps(pending)}`;
+function upgradeRows({ upgrade }: ClusterView): Row[] {
+  if (!upgrade) return [];
+  const text = `not finalized, so the features of level ${upgrade.level} are off. ${nextSteps(upgrade)}`;
   return [["Upgrade", paint("yellow", text)]];
 }
 
@@ -158,16 +152,7 @@ export async function clusterRelease({ client, json, quiet }: CommandContext): P
 
 /** `orch cluster finalize` */
 export async function clusterFinalize({ client, json, quiet }: CommandContext): Promise<void> {
-  const { changed } = await client
-    .write("POST /v1/cluster/finalize", {})
-    .catch(async (error: unknown) => {
-      // A node of release 0.1.0 does not know the route.
-      if (!(error instanceof OrchError) || error.fault.code !== "not-found") throw error;
-      const { upgrade, version, log } = await client.get("/v1/cluster");
-      const nodes = await client.get("/v1/nodes");
-      const pending = upgrade ?? upgradeUnderOldManager(version, nodes);
-      throw new OrchError(unfinishedFault(pending, log.featureLevel));
-    });
+  const { changed } = await client.write("POST /v1/cluster/finalize", {});
   const { featureLevel } = (await client.get("/v1/cluster")).log;
   if (json) return printJson({ changed, featureLevel });
   if (quiet) return print(String(featureLevel));

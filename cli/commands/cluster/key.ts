@@ -2,7 +2,6 @@ import { randomUUID } from "node:crypto";
 import type { KeyRotationView } from "../../../contract/keys.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords, someInWords } from "../../../lib/words.ts";
-import { tooEarlyFault } from "../../../state/feature-level.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, printJson } from "../../output/output.ts";
@@ -81,14 +80,10 @@ const ROTATIONS: Readonly<Record<KeyName, Rotation>> = {
 
 /** `orch key rotate [KEY…]` */
 export async function keyRotate(context: CommandContext, names: readonly KeyName[]): Promise<void> {
-  const { client, json, quiet } = context;
+  const { json, quiet } = context;
   const chosen = ORDER.filter((name) =>
     names.length === 0 ? name !== "api-ca" : names.includes(name),
   );
-  // Refuse before the first key, so that the command does not end halfway.
-  const { log, upgrade = null } = await client.get("/v1/cluster");
-  if (log.featureLevel < 3 && chosen.some((name) => name !== "join-token"))
-    throw new OrchError(tooEarlyFault({ level: 3, place: "" }, log.featureLevel, upgrade));
   const results = [];
   for (const [at, key] of chosen.entries()) {
     const { title, next, onReturn } = ROTATIONS[key];

@@ -7,11 +7,10 @@ import { noteLeftBehind } from "../../output/left-behind.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { taskCount, waitForMoves } from "../../wait/moves.ts";
 import { volumesInWords } from "../../../lib/data-words.ts";
-import { dataOn, findData, readData } from "../../volume-data.ts";
+import { dataOn, readData } from "../../volume-data.ts";
 import { followOperations, requireDone } from "../../wait/operations.ts";
 import { waitForServices } from "../../wait/services-back.ts";
 import { tellPlaces } from "../volumes/operations.ts";
-import type { VolumeDataView } from "../../../contract/volume-data.ts";
 
 export interface DrainFlags {
   readonly force?: true;
@@ -27,8 +26,6 @@ export async function nodeDrain(
 ): Promise<void> {
   const { client, json, quiet } = context;
   const { force = false, withData } = flags;
-  // An older node would only say that it does not know the field.
-  if (withData) await readData(client);
   const before = await client.get("/v1/nodes/{id}/drain", { id: wanted });
   const { node, name } = before;
   const written = await client.write("POST /v1/nodes/{id}/drain", {
@@ -54,9 +51,8 @@ export async function nodeDrain(
   const mayWait = !force && drainVerdict(moved).kind === "done";
   const view = mayWait ? await waitForCopies(context, moved) : moved;
   const verdict = drainVerdict(view);
-  const data = await findData(client);
-  if (data !== null && verdict.kind !== "cancelled") noteCopies(data, view);
-  const staying = dataOn(data, node).filter(({ isTied }) => isTied);
+  if (verdict.kind !== "cancelled") noteCopies(view);
+  const staying = dataOn(await readData(client), node).filter(({ isTied }) => isTied);
   if (staying.length > 0 && verdict.kind !== "cancelled") {
     const message = `The data of ${volumesInWords(staying)} stays on ${name}`;
     const hint = `\`orch node drain ${name} --with-data\` moves it.`;
@@ -75,25 +71,10 @@ export async function nodeDrain(
 }
 
 /** Missing copies fail no drain, because the node may only be away for a while. */
-function noteCopies(data: VolumeDataView, view: DrainView): void {
-  const { name, missingCopies } = view;
-  if (missingCopies === undefined) return noteOlderCopies(data, view);
+function noteCopies({ name, missingCopies }: DrainView): void {
   for (const line of copyWarnings(missingCopies)) note(line);
   if (missingCopies.length > 0)
     note(`Before you remove ${name}, repeat \`orch node drain ${name}\` until it names no volume.`);
-}
-
-/** An older manager does not say whether new copies are coming. */
-function noteOlderCopies({ volumes }: VolumeDataView, { node, name }: DrainView): void {
-  const held = volumes.filter(({ copies }) => copies.some((each) => each.node === node));
-  const last = held.filter(({ copies }) => copies.every((each) => each.node === node));
-  const others = held.filter((each) => !last.includes(each));
-  if (last.length > 0) note(`Warning: ${name} still has the last copy of ${volumesInWords(last)}.`);
-  if (others.length > 0) note(`Warning: ${name} still has a copy of ${volumesInWords(others)}.`);
-  if (held.length > 0)
-    note(
-      "Before you remove it, wait until `orch volume ls` shows the copies on other nodes. Without a setting for copies, run `orch volume copy NAME`.",
-    );
 }
 
 /** Follows the moves of the request `index`, and those that were under way before it. */

@@ -15,7 +15,7 @@ import { note, print, printJson } from "../../output/output.ts";
 import { Progress } from "../../output/progress.ts";
 import { taskCount } from "../../wait/moves.ts";
 import { volumesInWords } from "../../../lib/data-words.ts";
-import { dataOn, findData } from "../../volume-data.ts";
+import { dataOn, readData } from "../../volume-data.ts";
 import { onWorker } from "../../client/on-worker.ts";
 import { dropMachine } from "../../client/drop-machine.ts";
 
@@ -62,7 +62,7 @@ export async function nodeLeave(
   if (asks && !(await mayLeaveData(client, node).catch(onWorker(() => mayStopTasks(client, node)))))
     return note("Nothing was changed.");
   const data = await dataNotes(client, node).catch(onWorker(() => [DATA_STAYS]));
-  const members = (await client.find("/v1/nodes", {}).catch(onWorker(() => []))) ?? [];
+  const members = await client.get("/v1/nodes").catch(onWorker(() => []));
   const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
   const before = await findDrain(client, node);
   const written = await client.write("POST /v1/nodes/{id}/leave", { id: node.id });
@@ -109,11 +109,10 @@ async function mayStopTasks(client: Client, node: NodeView): Promise<boolean> {
 /** Asks if the node has data that could still move, or if a volume would be without a copy. */
 async function mayLeaveData(client: Client, node: NodeView): Promise<boolean> {
   const { id, name } = node;
-  const own = dataOn(await findData(client), id).filter(
+  const own = dataOn(await readData(client), id).filter(
     ({ nodeStatus, startsEmpty }) => nodeStatus === "ready" && !startsEmpty,
   );
-  const bare =
-    (await findDrain(client, node))?.missingCopies?.filter(({ copies }) => !copies) ?? [];
+  const bare = (await findDrain(client, node))?.missingCopies.filter(({ copies }) => !copies) ?? [];
   for (const line of copyWarnings(bare)) note(line);
   if (own.length === 0) return bare.length === 0 || confirms("Leave without a new copy?");
   note(`The data of ${volumesInWords(own)} would stay on ${name}, out of reach of its services.`);
@@ -145,11 +144,10 @@ export async function nodeRm(context: CommandContext, name: string, force: boole
  */
 async function dataNotes(client: Client, member: NodeView): Promise<readonly string[]> {
   const { id, name, status } = member;
-  const data = await findData(client);
+  const data = await readData(client);
   const volumes = await client.get("/v1/volumes");
   const names = new Set(volumes.filter(({ node }) => node === id).map((volume) => volume.name));
-  const replicas =
-    data?.volumes.filter(({ node, startsEmpty }) => node === id && startsEmpty) ?? [];
+  const replicas = data.volumes.filter(({ node, startsEmpty }) => node === id && startsEmpty);
   for (const replica of replicas) names.delete(replica.name);
   const own = dataOn(data, id).filter(({ isTied, startsEmpty }) => isTied && !startsEmpty);
   const copied = own.filter(({ copies }) => copies.length > 0);
@@ -158,7 +156,7 @@ async function dataNotes(client: Client, member: NodeView): Promise<readonly str
     data?.volumes.filter(
       ({ copies }) => copies.length > 0 && copies.every(({ node }) => node === id),
     ) ?? [];
-  const short = (await findDrain(client, member))?.missingCopies?.filter(
+  const short = (await findDrain(client, member))?.missingCopies.filter(
     (each) => !exposed.some((other) => other.name === each.name && other.slot === each.slot),
   );
   return [

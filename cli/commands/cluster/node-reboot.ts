@@ -48,7 +48,7 @@ export async function nodeReboot(
   const pauses = plan.flatMap(({ name, pauses: own }) =>
     own.map(({ service, reason }) => `${service} pauses while ${name} reboots: ${reason}`),
   );
-  const waits = plan.flatMap(({ name, runs = [] }) =>
+  const waits = plan.flatMap(({ name, runs }) =>
     runs.map(
       (service) =>
         `${name} waits up to ${flags.healthTimeout} (--health-timeout) for ${service} to finish, and then interrupts it`,
@@ -73,11 +73,7 @@ async function planOf(
 ): Promise<readonly RebootPlanView[]> {
   const nodes = await Promise.all(names.map((name) => client.get("/v1/nodes/{id}", { id: name })));
   const ids = nodes.map(({ id }) => id).join();
-  const plan = await client.find("/v1/reboots/plan", { nodes: ids || undefined });
-  if (plan === null) {
-    const message = "The node that answers is too old to reboot machines";
-    throw new OrchError(fault("too-old", message, "Run `orch cluster upgrade` first."));
-  }
+  const plan = await client.get("/v1/reboots/plan", { nodes: ids || undefined });
   return plan.filter(({ turn }) => turn !== null).toSorted((a, b) => (a.turn ?? 0) - (b.turn ?? 0));
 }
 

@@ -2,10 +2,8 @@ import { decodeText } from "../../../lib/typed-text.ts";
 import { passwordIn } from "../../password.ts";
 import type { ReceiverTestView, ReceiverView } from "../../../contract/receivers.ts";
 import { shortDuration } from "../../../lib/duration.ts";
-import { fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { ask } from "../../../runtime/local/prompt.ts";
-import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge, parseFlagDurationMs } from "../../duration.ts";
 import { usageError } from "../../errors.ts";
@@ -34,14 +32,14 @@ export async function notifyAdd(
     throw usageError("A heartbeat takes --every, and the other kinds take --after", "");
   const delay = after ?? every;
   const delayMs = delay === undefined ? undefined : readDurationMs(delay, 1_000, DAY_MS);
-  const isKnown = (await readReceivers(client)).some((each) => each.name === name);
+  const isKnown = (await client.get("/v1/receivers")).some((each) => each.name === name);
   const url = given === "-" ? await readUrl(name) : given;
   const body = { url, kind, to: to?.flatMap((each) => each.split(",")), from, delayMs };
   const written = await client.write("PUT /v1/receivers/{name}", {
     name,
     body: { ...body, skipsTest: !test },
   });
-  const receiver = (await readReceivers(client)).find((each) => each.name === name);
+  const receiver = (await client.get("/v1/receivers")).find((each) => each.name === name);
   if (json) return printJson({ ...receiver, test: written.test });
   if (quiet || receiver === undefined) return print(name);
   if (written.test !== null) noteTest(name, written.test);
@@ -73,16 +71,9 @@ function noteTest(name: string, { sender, unasked }: ReceiverTestView): void {
     note(`Warning: no answer from ${listInWords(unasked)}, which may not reach it.`);
 }
 
-async function readReceivers(client: Client): Promise<readonly ReceiverView[]> {
-  const receivers = await client.find("/v1/receivers", {});
-  if (receivers !== null) return receivers;
-  const hint = "Run `orch cluster upgrade`, and then `orch cluster finalize`.";
-  throw new OrchError(fault("too-old", "The cluster is too old for notifications", hint));
-}
-
 /** `orch notify ls` */
 export async function notifyLs({ client, json, quiet }: CommandContext): Promise<void> {
-  const receivers = await readReceivers(client);
+  const receivers = await client.get("/v1/receivers");
   if (json) return printJson(receivers);
   if (quiet) return receivers.forEach(({ name }) => print(name));
   if (receivers.length === 0)
@@ -112,7 +103,6 @@ export async function notifyTest(
   { client, json, quiet }: CommandContext,
   name: string,
 ): Promise<void> {
-  await readReceivers(client);
   const test = await client.write("POST /v1/receivers/{name}/test", { name });
   if (json) return printJson(test);
   if (quiet) return print(name);
@@ -124,7 +114,6 @@ export async function notifyRm(
   { client, json, quiet }: CommandContext,
   name: string,
 ): Promise<void> {
-  await readReceivers(client);
   const written = await client.remove("/v1/receivers/{name}", { name });
   if (json) return printJson(written);
   if (quiet) return print(name);
@@ -138,7 +127,6 @@ export async function notifyMute(
   receiver: string | undefined,
 ): Promise<void> {
   const forMs = readDurationMs(duration, 0, 30 * DAY_MS);
-  await readReceivers(client);
   const written = await client.write("POST /v1/mute", { body: { receiver, forMs } });
   if (json) return printJson(written);
   if (quiet) return;

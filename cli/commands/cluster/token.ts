@@ -2,7 +2,7 @@ import { createHash, randomBytes } from "node:crypto";
 import type { ApiTokenView } from "../../../contract/tokens.ts";
 import { formatApiToken } from "../../../io/api-token.ts";
 import { shortDuration } from "../../../lib/duration.ts";
-import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { faultOf, OrchError } from "../../../lib/errors.ts";
 import {
   JOB_PATTERN,
   JOB_PATTERN_RULE,
@@ -10,7 +10,6 @@ import {
   NAME,
   NAME_RULE,
 } from "../../../state/names.ts";
-import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge, parseFlagDurationMs } from "../../duration.ts";
 import { usageError } from "../../errors.ts";
@@ -35,7 +34,6 @@ export async function tokenCreate(
   if (grants.includes(""))
     throw usageError('Invalid --allow ""', "Give a grant, such as domain=shop.example.com.");
   const lifetimeMs = expires === undefined ? null : readLifetimeMs(expires);
-  await readTokens(client);
   const secret = randomBytes(32);
   const digest = createHash("sha256").update(secret).digest("hex");
   const { fingerprint, hasTls } = await client
@@ -52,7 +50,7 @@ export async function tokenCreate(
   if (quiet) return;
   note("This is the only time that the token is shown. A client takes it from ORCH_TOKEN.");
   if (lifetimeMs === null) note(`It is valid until \`orch token revoke ${name}\`.`);
-  if (hasTls === false)
+  if (!hasTls)
     note(
       "The node that answered has no --api-tls. A client without ssh needs a node that has it: run `orch node start --api-tls 0.0.0.0:7443` on one.",
     );
@@ -67,16 +65,9 @@ function readLifetimeMs(text: string): number {
   throw usageError(`Invalid --expires "${text}"`, hint);
 }
 
-async function readTokens(client: Client): Promise<readonly ApiTokenView[]> {
-  const tokens = await client.find("/v1/tokens", {});
-  if (tokens !== null) return tokens;
-  const hint = "Run `orch cluster upgrade`, and then `orch cluster finalize`.";
-  throw new OrchError(fault("too-old", "The cluster is too old for tokens", hint));
-}
-
 /** `orch token ls` */
 export async function tokenLs({ client, json, quiet }: CommandContext): Promise<void> {
-  const tokens = await readTokens(client);
+  const tokens = await client.get("/v1/tokens");
   if (json) return printJson(tokens);
   if (quiet) return tokens.forEach(({ name, status }) => status === "active" && print(name));
   if (tokens.length === 0) return note("There is no token. Make one with `orch token create`.");
@@ -106,7 +97,7 @@ export async function tokenRevoke(
   { client, json, quiet }: CommandContext,
   name: string,
 ): Promise<void> {
-  const made = (await readTokens(client)).filter(
+  const made = (await client.get("/v1/tokens")).filter(
     (each) => each.createdBy === `token ${name}` && each.status === "active" && each.name !== name,
   );
   const written = await client.remove("/v1/tokens/{name}", { name });

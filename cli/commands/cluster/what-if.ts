@@ -50,7 +50,7 @@ export async function whatIf(
   for (const line of notes) print(line);
   const shown = groups.flatMap(({ findings }) => findings).slice(0, most);
   const jobs = new Set(shown.flatMap(({ prevention }) => prevention?.snippets ?? []));
-  view.snippets?.filter(({ job }) => jobs.has(job)).forEach(printSnippet);
+  view.snippets.filter(({ job }) => jobs.has(job)).forEach(printSnippet);
 }
 
 /** The file is not indented, so that it is valid as it stands. */

@@ -49,8 +49,7 @@ export async function ingressEnable(context: CommandContext, given: EnableFlags)
   const settings = enabledSettings(old.settings, flags, root);
   const failover = failoverOf(old.failover, flags);
   if (failover !== null) await client.write("PUT /v1/ingress/failover", { body: failover });
-  const replace = mustReplace(old.settings, settings);
-  await client.write("PUT /v1/ingress", { replace, body: settings });
+  await client.write("PUT /v1/ingress", { replace: true, body: settings });
   // Equal settings count as new, so a failed proxy is `starting` until it has tried again.
   let view = await waitWhile(context, ["starting"], "applies the settings");
   if (view.failover && namesOf(view, ["serving"]) !== "") view = await waitForFailover(context);
@@ -58,7 +57,7 @@ export async function ingressEnable(context: CommandContext, given: EnableFlags)
   else if (!quiet) printProxies(view);
   const hasStopped = namesOf(old, ["serving"]) !== "" && namesOf(view, ["serving"]) === "";
   if (hasStopped && old.settings !== null && !same(old.settings, settings))
-    throw await putBack(context, replace, old.settings, lacking);
+    throw await putBack(context, old.settings, lacking);
   requireServing(view, settings, lacking);
   requireFailover(view);
   if (json || quiet) return;
@@ -75,26 +74,13 @@ export async function ingressEnable(context: CommandContext, given: EnableFlags)
   for (const line of NEXT_STEPS[settings.authority.kind]) note(line);
 }
 
-/** Older nodes refuse the query, but they have no optional settings either. */
-function mustReplace(...all: readonly (IngressSettings | null)[]): true | undefined {
-  const hasOptional = all.some(
-    (each) =>
-      (each?.hasAccessLog ??
-        each?.trustedProxies ??
-        each?.workers ??
-        (each?.authority.kind === "acme" ? each.authority.dns : undefined)) !== undefined,
-  );
-  return hasOptional || undefined;
-}
-
 /** Returns to the settings that served, and returns the error that says so. */
 async function putBack(
   context: CommandContext,
-  replace: true | undefined,
   settings: IngressSettings,
   lacking: readonly string[],
 ): Promise<OrchError> {
-  await context.client.write("PUT /v1/ingress", { replace, body: settings });
+  await context.client.write("PUT /v1/ingress", { replace: true, body: settings });
   const view = await waitWhile(context, ["starting"], "returns to the earlier settings");
   const serving = namesOf(view, ["serving"]);
   const message = "No proxy served with the new settings, so the earlier ones were put back";

@@ -7,7 +7,6 @@ import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { noteProxies } from "../../ingress/proxy-note.ts";
 import { namesOf } from "../../ingress/views.ts";
-import { ifOlder } from "../../older-nodes/facts.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { follow } from "../../wait/follow.ts";
 
@@ -51,11 +50,8 @@ export async function unpublishPage(context: CommandContext): Promise<void> {
   note(written.changed ? "The page is no longer published." : "The page was not published.");
 }
 
-async function putPage({ client }: CommandContext, domain: string | null): Promise<WriteView> {
-  const written = await client.write("PUT /v1/ingress/page", { body: { domain } }).catch(ifOlder);
-  if (written !== null) return written;
-  const hint = "Upgrade all nodes, and run `orch cluster finalize`.";
-  throw new OrchError(fault("too-old", "A published page needs feature level 4", hint));
+function putPage({ client }: CommandContext, domain: string | null): Promise<WriteView> {
+  return client.write("PUT /v1/ingress/page", { body: { domain } });
 }
 
 function waitWhile(context: CommandContext, state: PageView["state"]): Promise<IngressView> {

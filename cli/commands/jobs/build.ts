@@ -100,10 +100,10 @@ async function platformsFor(
     (error: unknown) => {
       if (!(error instanceof OrchError)) throw error;
       progress.note(`Building without knowing the platforms of the nodes. ${error.message}`);
-      return null;
+      return [];
     },
   );
-  const advised = wantedBuilds(builds, advice ?? []);
+  const advised = wantedBuilds(builds, advice);
   return new Map(
     builds.map((each) => [
       each.service,

@@ -7,7 +7,7 @@ import { orchWith, ownCommand } from "../../output/command-line.ts";
 import { note } from "../../output/output.ts";
 import { readProject, requireOwnJob } from "../../project.ts";
 import { parseTarget } from "../../target.ts";
-import { findData } from "../../volume-data.ts";
+import { readData } from "../../volume-data.ts";
 import { confirmsDeletion, deleteVolumes } from "../../volume-deletion.ts";
 import { jobRm, removeJobs } from "./job-rm.ts";
 import { confirmsStop } from "./stop.ts";
@@ -61,8 +61,8 @@ export async function down(
     for (const line of [...jobs.map((each) => `Job ${each} was removed.`), ...kept]) note(line);
   if (isTold) await noteFolders(client, name);
   await deleteVolumes(context, doomed, silent);
-  const rest = isTold ? (await findData(client))?.kept : [];
-  if (rest?.some((row) => row.job === name && !row.isWanted && !row.isBeingDeleted))
+  const rest = isTold ? (await readData(client)).kept : [];
+  if (rest.some((row) => row.job === name && !row.isWanted && !row.isBeingDeleted))
     note("The cluster keeps copies of other data of this job. `orch volume prune` deletes them.");
 }
 
@@ -81,11 +81,11 @@ export async function declaredExternal(job: string): Promise<readonly string[]> 
 }
 
 async function noteFolders(client: Client, job: string): Promise<void> {
-  const [records, data] = [await client.get("/v1/volumes"), await findData(client)];
+  const [records, data] = [await client.get("/v1/volumes"), await readData(client)];
   for (const { name, nodeName } of records.filter((each) => each.name.startsWith(`${job}:`))) {
     const place = `${name.slice(job.length + 1)} on ${nodeName}`;
     // Once the job is gone, only a folder in its home has a short name.
-    const short = data?.volumes.find((each) => each.name === name)?.shortName ?? name;
+    const short = data.volumes.find((each) => each.name === name)?.shortName ?? name;
     const command = orchWith(ownCommand())("volume", "rm", short);
     note(
       short === name

@@ -171,7 +171,6 @@ export async function downClone(
   return true;
 }
 
-async function findClone({ client }: CommandContext, name: string): Promise<CloneView | null> {
-  const { featureLevel } = (await client.get("/v1/cluster")).log;
-  return featureLevel < 4 ? null : client.find("/v1/jobs/{name}/clone", { name });
+function findClone({ client }: CommandContext, name: string): Promise<CloneView | null> {
+  return client.find("/v1/jobs/{name}/clone", { name });
 }

@@ -1,5 +1,4 @@
 import { isProblem } from "../../../conditions/condition.ts";
-import { olderJobConditions } from "../../older-nodes/facts.ts";
 import { showConditions } from "../../output/conditions.ts";
 import type { JobView, ServiceView } from "../../../contract/jobs.ts";
 import { listInWords } from "../../../lib/words.ts";
@@ -49,7 +48,7 @@ export async function jobStatus(
   noteIsolation(job, print);
   print("");
   printServices(job);
-  showConditions(job.conditions ?? (await olderJobConditions(client, job)), nowMs, print);
+  showConditions(job.conditions ?? [], nowMs, print);
   printSchedules(job, nowMs);
   if (job.services.some(({ routes, desired }) => routes !== undefined && desired > 0)) {
     print("");

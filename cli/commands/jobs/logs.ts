@@ -78,12 +78,7 @@ export async function logs(context: CommandContext, text: string, flags: LogFlag
     );
   }
   if (search !== null) return;
-  const { tasks } = isSearch ? await tasksOf(client, target) : current;
-  await printTasks(client, tasks, selection, printer);
-  if (isSearch)
-    note(
-      "Below feature level 3, --since reads only the current tasks. `orch ps -a` lists the others.",
-    );
+  await printTasks(client, current.tasks, selection, printer);
 }
 
 async function printSearch(

@@ -1,7 +1,7 @@
 import { isProblem } from "../../../conditions/condition.ts";
 import type { DataWarning, JobPutView } from "../../../contract/jobs.ts";
 import { showConditions } from "../../output/conditions.ts";
-import { fault, OrchError } from "../../../lib/errors.ts";
+import { OrchError } from "../../../lib/errors.ts";
 import type { ImageFlags } from "../../build/prepare.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
@@ -165,12 +165,7 @@ export async function chosenSubmission(
 ): Promise<ComposeSubmission> {
   const compose = composeWish(flags);
   const submission = { ...(await submissionOf(client, words, flags)), compose };
-  if (flags.only === undefined) return submission;
-  const { featureLevel } = (await client.get("/v1/cluster")).log;
-  if (featureLevel >= 3) return { ...submission, only: flags.only };
-  const message = `--only needs feature level 3, but the cluster is at level ${featureLevel}`;
-  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-  throw new OrchError(fault("too-old", message, hint));
+  return flags.only === undefined ? submission : { ...submission, only: flags.only };
 }
 
 function composeWish(flags: RunFlags): NonNullable<ComposeSubmission["compose"]> {

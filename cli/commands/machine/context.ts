@@ -140,6 +140,8 @@ function endpointsOf(addresses: readonly string[], token: string | null): readon
 
 async function clusterOf(endpoint: Endpoint, timeoutMs: number): Promise<string> {
   const client = new Client({ endpoints: [endpoint], timeoutMs, onConnected: () => undefined });
+  // The upgrade of an old cluster may need a context.
+  client.acceptsAnyRelease = true;
   try {
     return (await client.get("/healthz")).cluster;
   } finally {

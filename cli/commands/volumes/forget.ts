@@ -22,30 +22,24 @@ export async function volumeForget(
   if (use !== undefined && ignoreFound)
     throw usageError("--use does not work with --ignore-found", "Choose one of them.");
   const slot = readSlot(flags.slot);
-  // An older cluster cannot answer this. The write reports all other failures.
-  const ahead = await client
-    .get("/v1/volumes/{name}/forget", { name, slot: slot ?? undefined })
-    .catch(() => undefined);
-  const outlook = ahead && ignoreFound ? { ...ahead, foundOn: [] } : ahead;
+  const ahead =
+    use === undefined
+      ? await client.get("/v1/volumes/{name}/forget", { name, slot: slot ?? undefined })
+      : null;
   const written = await client.write("POST /v1/volumes/{name}/forget", {
     name,
     body: { slot, use, ignoreFound },
   });
   if (json) return printJson(written);
   if (quiet) return print(name);
-  if (use !== undefined) return note(`The volume ${name} is now the one on ${use}.`);
+  if (ahead === null) return note(`The volume ${name} is now the one on ${use}.`);
+  const outlook = ignoreFound ? { ...ahead, foundOn: [] } : ahead;
   for (const line of forgetLines(name, slot, outlook)) note(line);
 }
 
-/** Says with which data the service starts. A cluster before feature level 3 has no `outlook`. */
-function* forgetLines(
-  name: string,
-  slot: number | null,
-  outlook: ForgetOutlook | undefined,
-): Iterable<string> {
+/** Says with which data the service starts.  */
+function* forgetLines(name: string, slot: number | null, outlook: ForgetOutlook): Iterable<string> {
   const done = `The volume ${name} was forgotten. ${slot === null ? "Its service" : `Replica ${slot}`}`;
-  if (outlook === undefined)
-    return yield `${done} starts empty, unless a node has data of this name, which may be old. \`orch volume ls\` then shows its node.`;
   const { foundOn, staysOn, copiesOn } = outlook;
   if (foundOn.length > 1)
     yield `${done} uses one of the volumes of this name that were found on ${someInWords(foundOn)}. \`orch ps\` says if you must choose.`;

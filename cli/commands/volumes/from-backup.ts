@@ -4,13 +4,7 @@ import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { shellLine } from "../../../lib/shell.ts";
 import { listInWords } from "../../../lib/words.ts";
-import {
-  type ChoiceFlags,
-  choiceOf,
-  readTargets,
-  resultOf,
-  timeAndAge,
-} from "../../backup/repository.ts";
+import { type ChoiceFlags, choiceOf, resultOf, timeAndAge } from "../../backup/repository.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { note } from "../../output/output.ts";
@@ -103,7 +97,7 @@ async function requireReplaceable(
 ): Promise<void> {
   if (irreplaceable === undefined) return;
   const { repository = "REPOSITORY" } =
-    (await readTargets(client)).find(({ name }) => name === target) ?? {};
+    (await client.get("/v1/backup-targets")).find(({ name }) => name === target) ?? {};
   const restic = shellLine(["restic", "-r", repository, "restore", snapshot.id.slice(0, 8)]);
   const message = `No restore can replace ${volumesInWords(irreplaceable)} on ${nodeName}, because it is a mount point or on a network share`;
   const hint = `Get the files with \`${restic} --target FOLDER\`. Then stop the job, and copy them into place. Or choose another node with --node.`;

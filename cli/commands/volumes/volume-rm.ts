@@ -6,7 +6,7 @@ import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { deleteFolders, findFolders, isFolderName } from "../../folder-deletion.ts";
 import { note } from "../../output/output.ts";
-import { findData } from "../../volume-data.ts";
+import { readData } from "../../volume-data.ts";
 import { confirmsDeletion, deleteVolumes, silentFault } from "../../volume-deletion.ts";
 
 export interface VolumeRmFlags {
@@ -29,7 +29,7 @@ export async function volumeRm(
   // The engines of other nodes do not matter for a folder.
   const isOnlyFolders = names.every(isFolderName) && flags.anonymous !== true;
   const survey = isOnlyFolders ? { ...found, silent: [] } : found;
-  const kept = (await findData(context.client))?.kept ?? [];
+  const { kept } = await readData(context.client);
   const gone = kept.find(
     ({ name, isBeingDeleted }) =>
       names.includes(name) &&

@@ -2,18 +2,17 @@ import type { VolumeDataView, VolumeDetails } from "../../../contract/volume-dat
 import type { CommandContext } from "../../context.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { printKept, printOperations, printVolumes } from "../../output/volumes.ts";
-import { findData, noteworthy, readData } from "../../volume-data.ts";
+import { noteworthy, readData } from "../../volume-data.ts";
 
 /** `orch volume ls` */
 export async function volumeLs({ client, json, quiet }: CommandContext): Promise<void> {
-  const data = await findData(client, undefined, json || !quiet);
+  const data = await readData(client, undefined, json || !quiet);
   // Scripts get the rows of /v1/volumes, and may pass their names to other commands.
-  const listed = data && withKept(data).filter(({ isTied }) => isTied || !(json || quiet));
-  const volumes = listed ?? (await client.get("/v1/volumes"));
+  const volumes = withKept(data).filter(({ isTied }) => isTied || !(json || quiet));
   if (json) return printJson(volumes);
   if (quiet) return printNames(volumes);
   printVolumes(volumes, client.dateMs);
-  const { operations = [], kept = [] } = data ? noteworthy(data) : {};
+  const { operations, kept } = noteworthy(data);
   if (operations.length > 0) {
     print("");
     printOperations(operations, client.dateMs);
@@ -43,8 +42,8 @@ function withKept({ volumes, kept }: VolumeDataView): readonly VolumeDetails[] {
 
 /** `orch volume inspect NAME` */
 export async function volumeInspect({ client }: CommandContext, name: string): Promise<void> {
-  const data = await findData(client, name, true);
+  const data = await readData(client, name, true);
   printJson(
-    data?.volumes.length ? withKept(data) : await client.get("/v1/volumes/{name}", { name }),
+    data.volumes.length > 0 ? withKept(data) : await client.get("/v1/volumes/{name}", { name }),
   );
 }

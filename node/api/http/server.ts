@@ -26,6 +26,7 @@ import { TlsEntrances } from "../tls/entrances.ts";
 import { answerChannel, isWebSocket } from "./websocket.ts";
 import type { AdminToken } from "../../features/secrets/admin-token.ts";
 import { routeUpgrades } from "../../../io/upgrades.ts";
+import { VERSION_HEADER } from "../../../contract/version.ts";
 
 /** The HTTP server of a node. It has the same routes on its socket, loopback and TLS. */
 
@@ -92,6 +93,7 @@ interface Load {
 
 /** The state that the socket and loopback share. Callers over TLS have loads of their own. */
 interface Shared {
+  readonly version: string;
   readonly context: RouteContext;
   readonly counters: ApiCounters;
   readonly closing: AbortController;
@@ -128,6 +130,7 @@ export async function startApi(options: ApiOptions): Promise<Api> {
   const check = (sent?: string): Fault | null =>
     tokenCheck(adminToken.value, file, socketPath)(sent);
   const shared: Shared = {
+    version: orchVersion,
     context: {
       backend,
       get document() {
@@ -212,6 +215,7 @@ function buildServer(
     reply.headers({ "cache-control": "no-store", "x-content-type-options": "nosniff" });
     const { replaced } = shared.adminToken;
     const bearer = await shared.gate.admit(listener, routeOf(request), request.headers);
+    reply.header(VERSION_HEADER, shared.version);
     if (bearer !== null)
       shared.bearers.set(request, { ...bearer, refused: watchToken(bearer, reply.raw) });
     else if (listener === "loopback") shared.ends.set(request, replaced);

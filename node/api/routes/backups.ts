@@ -39,7 +39,7 @@ export const BACKUP_HANDLERS = handlersOf(BACKUP_ROUTES, {
 
 function asks<C extends Call>(task: (call: C) => BackupTask): Handler<C> {
   return async (call, { backend }) => {
-    // This waits for a manager, and is refused if the cluster is too old.
+    // This waits for a manager.
     await call.cluster.read({ kind: "backup-targets" });
     return jsonStream((signal) => backend.askRepository(task(call), signal), call.cluster.left());
   };
