@@ -16,7 +16,6 @@ function fates(volumes: string, changes: Partial<Situation>): string {
     job: "shop",
     folder: "/shop",
     isNode: false,
-    hasSeeds: true,
     services: [],
     recorded: [],
     lost: [],
@@ -25,7 +24,6 @@ function fates(volumes: string, changes: Partial<Situation>): string {
         ? { kind: "obstacle", reason: "no", ...(path.endsWith("gone") && { isMissing: true }) }
         : { kind: "entries", entries: [] },
     emptyKey: "empty",
-    isFile: (path) => path.endsWith("file"),
     ...changes,
   });
   return [...found.values()].map((fate) => ("source" in fate ? fate.source : fate.kind)).join(" ");
@@ -84,10 +82,6 @@ test("a missing folder never replaces the files that a job has", () => {
     "refused",
   );
   expect(fates("./gone:/d:ro", copied("empty"))).toBe("empty");
-});
-
-test("below feature level 3, a writable file is refused", () => {
-  expect(fates("./file:/d", { hasSeeds: false })).toBe("refused");
 });
 
 test("a writable path travels when the user adds :ro", () => {

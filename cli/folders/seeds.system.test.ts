@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -46,12 +46,10 @@ async function run(
     job: "shop",
     folder,
     isNode: false,
-    hasSeeds: true,
     services: seeds ? [{ name: "web", volumes: [], files: [], seeds }] : [],
     recorded: before ? [`shop:${PATH}`] : [],
     lost: [],
     list: listEntries,
-    isFile: (path) => statSync(path).isFile(),
     emptyKey: "",
   };
   const away = [...fatesOf(mounts, situation)].flatMap(([mount, fate]): Away[] =>

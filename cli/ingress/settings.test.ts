@@ -93,7 +93,7 @@ test.each<[EnableFlags, string]>([
   expect(() => enabledSettings(FIRST, flags, null)).toThrow(words);
 });
 
-test("trusted proxies stay until `none`, which leaves no field for an older node to refuse", () => {
+test("trusted proxies stay until `none`, which removes their field", () => {
   const old = enabledSettings(null, { ownCerts: true, trustedProxy: ["10.0.0.1"] }, null);
   expect(enabledSettings(old, {}, null).trustedProxies).toEqual(["10.0.0.1"]);
   expect(enabledSettings(old, { trustedProxy: ["none"] }, null)).not.toHaveProperty(

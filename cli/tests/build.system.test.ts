@@ -14,9 +14,8 @@ interface Shop {
   readonly web: () => ServiceSpec | undefined;
 }
 
-async function shop(featureLevel: number): Promise<Shop> {
-  const server = await ApiServer.start(null, featureLevel);
-  server.backend.featureLevel = featureLevel;
+async function shop(): Promise<Shop> {
+  const server = await ApiServer.start();
   const folder = mkdtempSync(join(tmpdir(), "orch-build-"));
   onTestFinished(async () => {
     await server.stop();
@@ -41,16 +40,8 @@ function saying(text: string, code: number): object {
   return { code, stderr: expect.stringContaining(text) };
 }
 
-test("at feature level 1, a service with an image runs as before, and a build is refused", async () => {
-  const { run, web } = await shop(1);
-  expect(await run("build: .")).toMatchObject(saying("needs feature level 2", 1));
-  const named = await run("build: ., image: a, pull_policy: build");
-  expect(named).toMatchObject(saying("the nodes must have or pull a", 0));
-  expect(web()).toMatchObject({ image: "a", pull: { kind: "never" } });
-});
-
 test("without an engine, only a service that names an image can run", async () => {
-  const { run, web } = await shop(2);
+  const { run, web } = await shop();
   expect(await run("build: .")).toMatchObject(saying("Cannot build web", 1));
   expect(await run("build: .", "--no-build")).toMatchObject(saying("has not been built", 1));
   expect(web()).toBeUndefined();
@@ -58,7 +49,7 @@ test("without an engine, only a service that names an image can run", async () =
 });
 
 test("each submission gets the pin that it carries, whatever its tag stands for", async () => {
-  const { server, web } = await shop(2);
+  const { server, web } = await shop();
   const put = async (service: string, key: string): Promise<number> => {
     const images = [
       { service, pin: { digest: null, id: key, content: key }, architectures: ["x64"] },

@@ -12,7 +12,6 @@ let server: ApiServer;
 
 beforeEach(async () => {
   server = await ApiServer.start(null, 3);
-  server.backend.featureLevel = 3;
   for (const name of "bc") server.world.join(name, server.machine, { mayVote: false });
   server.world.pass(3_000);
 });

@@ -1,6 +1,5 @@
 import { expect, onTestFinished, test } from "vitest";
 import { nodeLossSchema } from "../../contract/what-if.ts";
-import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { VolumeSpec } from "../../state/spec.ts";
 import { dataHome } from "../../state/tasks/volume.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
@@ -17,11 +16,8 @@ function folder(name: string, home = dataHome("j")): VolumeSpec {
 
 /** The job j has the folders on b. `dropped` lists what the nodes were told to delete. */
 async function serve(copies: number, ...volumes: readonly VolumeSpec[]) {
-  const scene = new DataScene("bc", false, FEATURE_LEVEL).startOnB(
-    database({ copies }, { volumes }),
-  );
+  const scene = new DataScene("bc").startOnB(database({ copies }, { volumes }));
   const server = await ApiServer.of(scene.world, scene.a);
-  server.backend.featureLevel = FEATURE_LEVEL;
   const dropped = new Set<string>();
   for (const machine of scene.world.machines.values()) {
     const deliver = machine.deliver.bind(machine);

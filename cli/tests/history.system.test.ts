@@ -12,9 +12,8 @@ import { commitOf, trackedFiles } from "../git.ts";
 
 need("git");
 
-async function cluster(featureLevel: number) {
-  const server = await ApiServer.start(null, featureLevel);
-  server.backend.featureLevel = featureLevel;
+async function cluster() {
+  const server = await ApiServer.start();
   onTestFinished(() => server.stop());
   const ORCH_HOST = `unix://${server.api.addresses.socketPath}`;
   const as = async (user: string, ...words: string[]): Promise<string> => {
@@ -50,7 +49,7 @@ function project() {
 const stamp = (user: string, of: object) => ({ sender: `${user}@${hostname()}`, commit: of });
 
 test("each version has the commit of its code and its own sender, also after a restore", async () => {
-  const { as, versions } = await cluster(3);
+  const { as, versions } = await cluster();
   const { root, write, commit, run } = project();
   const first = { hash: commit(1), isDirty: false };
   await as("ann", ...run);
@@ -68,19 +67,9 @@ test("each version has the commit of its code and its own sender, also after a r
 
   const backup = join(root, "backup");
   await as("", "cluster", "backup", backup);
-  const next = await cluster(3);
+  const next = await cluster();
   await next.as("fay", "cluster", "restore", backup);
   expect(await next.versions()).toMatchObject([last]);
-});
-
-test("a cluster at level 2 takes the deploy, and records neither commit nor sender", async () => {
-  const { as, versions } = await cluster(2);
-  const { commit, run } = project();
-  commit(1);
-  await as("ann", ...run);
-  await as("ann", "restart", "shop", "--no-wait");
-  const none = [undefined, undefined];
-  expect((await versions()).map((each) => [each.commit, each.sender])).toEqual([none, none]);
 });
 
 const ASKERS = Object.entries({ commitOf, trackedFiles });
@@ -110,7 +99,7 @@ test("there is no commit before the first one, and new files count unless git ig
 });
 
 test("the history tells apart the images that one name has stood for", async () => {
-  const { server, as } = await cluster(3);
+  const { server, as } = await cluster();
   for (const digit of ["1", "2"]) {
     const content = `sha256:${digit.repeat(64)}`;
     const { statusCode, body } = await server.pool.request({

@@ -11,8 +11,8 @@ const servers: ApiServer[] = [];
 
 afterEach(() => Promise.all(servers.splice(0).map((server) => server.stop())));
 
-async function start(featureLevel: number): Promise<ApiServer> {
-  const server = await ApiServer.start(null, featureLevel);
+async function start(): Promise<ApiServer> {
+  const server = await ApiServer.start();
   servers.push(server);
   return server;
 }
@@ -22,7 +22,7 @@ function run({ api }: ApiServer, ...words: readonly string[]): Promise<OrchFinis
 }
 
 test("the records of the ingress are hidden and safe, and a backup brings them back", async () => {
-  const [old, fresh] = [await start(2), await start(2)];
+  const [old, fresh] = [await start(), await start()];
   const long = `ingress:own:*.${"a".repeat(62).concat(".").repeat(3)}${"b".repeat(59)}`;
   const names = [`${long}.de`, `${long}.fr`];
   const commands = [
@@ -58,11 +58,9 @@ test("the records of the ingress are hidden and safe, and a backup brings them b
   expect([...fresh.machine.node.replica.state.secrets.keys()].toSorted()).toEqual(names);
 });
 
-test("a domain needs feature level 2, and a plan shows it", async () => {
+test("a plan shows a domain", async () => {
   const job = ["--image", "web", "--domain", "Shop.example.com", "--domain-port", "8000"];
-  const refused = await run(await start(1), "run", "--json", ...job);
-  expect(JSON.parse(refused.stderr)).toMatchObject({ code: "too-old" });
-  const server = await start(2);
+  const server = await start();
   await run(server, "run", "-d", "--image", "web");
   expect(await run(server, "plan", "--name", "web", ...job)).toEqual({
     code: 2,
@@ -72,7 +70,7 @@ test("a domain needs feature level 2, and a plan shows it", async () => {
 });
 
 test("a dry run of a restore fails for a stopped job only if it differs", async () => {
-  const server = await start(2);
+  const server = await start();
   const file = join(server.folder, "backup");
   const dryRunAfter = async (domain: string): Promise<OrchFinished> => {
     await run(server, "run", "-d", "--name", "web", "--image", "web", "--domain", domain);
@@ -85,8 +83,7 @@ test("a dry run of a restore fails for a stopped job only if it differs", async 
 });
 
 test("a secret that would close a route is refused, and the old logins stay", async () => {
-  const server = await start(3);
-  server.backend.featureLevel = 3;
+  const server = await start();
   const [file, logins] = [join(server.folder, "compose.yaml"), join(server.folder, "logins")];
   const setTo = (text: string): Promise<OrchFinished> => {
     writeFileSync(logins, text);
@@ -104,8 +101,7 @@ test("a secret that would close a route is refused, and the old logins stay", as
 });
 
 test("a backup brings back the logins of routes", async () => {
-  const [old, fresh] = [await start(3), await start(3)];
-  for (const { backend } of [old, fresh]) backend.featureLevel = 3;
+  const [old, fresh] = [await start(), await start()];
   const write = (name: string, text: string): string => {
     writeFileSync(join(old.folder, name), text);
     return join(old.folder, name);
@@ -134,17 +130,8 @@ test("a backup brings back the logins of routes", async () => {
   expect([opened, offer?.unusable]).toEqual([["anna:second", "ben:b"], []]);
 });
 
-test("a trusted proxy needs feature level 3", async () => {
-  const words = ["ingress", "enable", "--json", "--internal-ca", "--trusted-proxy", "10.0.0.0/8"];
-  const { stderr } = await run(await start(2), ...words);
-  expect(JSON.parse(stderr)).toMatchObject({
-    code: "too-old",
-    message: expect.stringContaining("trusted proxy"),
-  });
-});
-
 test("a restore ends with a warning that it has left out the floating address", async () => {
-  const [old, fresh] = [await start(2), await start(2)];
+  const [old, fresh] = [await start(), await start()];
   const put = { kind: "config-put", name: "ingress:failover", data: "e30" } as const;
   const command = { ...put, ifVersion: null };
   await old.backend.request({ kind: "write", key: "k", command }, 5_000);

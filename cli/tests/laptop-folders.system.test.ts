@@ -24,7 +24,6 @@ interface Laptop {
 
 async function laptop(services: string): Promise<Laptop> {
   const server = await ApiServer.start(null, 3);
-  server.backend.featureLevel = 3;
   const folder = mkdtempSync(join(tmpdir(), "orch-laptop-"));
   onTestFinished(async () => {
     await server.stop();

@@ -10,9 +10,8 @@ interface Shop {
   readonly services: () => readonly string[] | undefined;
 }
 
-async function shop(featureLevel: number): Promise<Shop> {
-  const server = await ApiServer.start(null, featureLevel);
-  server.backend.featureLevel = featureLevel;
+async function shop(): Promise<Shop> {
+  const server = await ApiServer.start();
   const folder = mkdtempSync(join(tmpdir(), "orch-only-"));
   onTestFinished(async () => {
     await server.stop();
@@ -33,16 +32,15 @@ async function shop(featureLevel: number): Promise<Shop> {
   };
 }
 
-test("a one-off command names a service's profile as the cause, and --only needs level 3", async () => {
-  const { cli } = await shop(2);
+test("a one-off command names a service's profile as the cause", async () => {
+  const { cli } = await shop();
   for (const name of ["seed", "shop.seed"])
     expect((await cli("task", "run", name)).stderr).toMatch(/profile is not active.*--only seed/su);
   expect((await cli("task", "run", "other.seed")).stderr).not.toContain("--only");
-  expect((await cli("run", "--only", "app")).stderr).toContain("needs feature level 3");
 });
 
 test("--only builds and deploys no other service, and refuses unknown names", async () => {
-  const { cli, services } = await shop(3);
+  const { cli, services } = await shop();
   expect((await cli("run", "--only", "ap")).stderr).toContain("You can deploy app and db");
   expect(await cli("plan", "--only", "app")).toMatchObject({ code: 2 });
   expect(await cli("run", "-d", "--only", "app")).toMatchObject({ code: 0 });

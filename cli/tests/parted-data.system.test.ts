@@ -10,7 +10,6 @@ let server: ApiServer;
 
 beforeEach(async () => {
   server = await ApiServer.start(null, 4);
-  server.backend.featureLevel = 4;
 });
 
 afterEach(() => server.stop());

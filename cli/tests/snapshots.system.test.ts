@@ -7,10 +7,9 @@ import { database, DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
 import { named } from "../../test/fixtures/data-cluster.ts";
 import { pinnedTo } from "../../test/fixtures/node-names.ts";
 
-async function serve(level = 4) {
-  const scene = new DataScene("bc", false, level).startOnB(database({ copies: 1 }));
+async function serve() {
+  const scene = new DataScene("bc").startOnB(database({ copies: 1 }));
   const server = await ApiServer.of(scene.world, scene.a);
-  server.backend.featureLevel = level;
   const ticks = setInterval(() => server.pass(300), 50);
   onTestFinished(() => {
     clearInterval(ticks);
@@ -105,12 +104,6 @@ test("older data is accepted once", async () => {
   expect(await run("volume accept j_files")).toContain("Nothing was deleted");
   expect(await run("volume accept j_files")).toContain("Nothing is wrong");
   await expect.poll(() => scene.places).toBe("b");
-});
-
-test("a cluster at level 3 says that it is too old", async () => {
-  const { run } = await serve(3);
-  for (const line of ["snapshot create j", "rollback j --with-data", "volume accept j_files"])
-    expect(await run(line, 1)).toContain("feature level");
 });
 
 test("a move names the snapshots that stay behind", async () => {

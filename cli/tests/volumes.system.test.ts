@@ -5,7 +5,6 @@ import { expect, onTestFinished, test } from "vitest";
 import { encodeOutput } from "../../lib/channel.ts";
 import { encodeStep, EXIT } from "../../node/features/files/requests.ts";
 import { keyOf } from "../../state/data/records.ts";
-import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { finished, ORCH, orch, sendJson, startOrch, TestApi } from "../../test/fixtures/api.ts";
 import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
@@ -30,7 +29,6 @@ const SOON = { timeout: 30_000 };
 
 async function serve(scene: DataScene, name = "a") {
   const server = await ApiServer.of(scene.world, scene.machine(name));
-  server.backend.featureLevel = 3;
   const ticks = setInterval(() => server.pass(300), 50);
   const stop = () => {
     clearInterval(ticks);
@@ -75,17 +73,11 @@ test("a move names all that goes along, and its old data stays until it is prune
   expect(scene.a.node.replica.state.keptData.size).toBe(0);
 });
 
-test("single files are refused below feature level 4", async () => {
-  const { run } = await serve(new DataScene().startOnB(database()));
-  expect(await run("backup files j_files", 1)).toMatch(/need feature level 4.*finalize/s);
-});
-
 test("a user without root's rights can download a read-only folder", async () => {
   need("namespaces");
   const { server, ORCH_HOST } = await serve(new DataScene().startOnB(database()));
   const script = "mkdir -p data/in; echo a >data/in/a; chmod -R a-w data; tar -cf a.tar data";
   shell(server.folder, `${script}; chmod -R u+w data`);
-  server.backend.featureLevel = 4;
   async function* openFiles(): AsyncIterable<Uint8Array> {
     yield encodeOutput({ kind: "started", hasTerminal: false, file: null });
     yield encodeStep({ source: { kind: "replaced", id: "replaced", at: null, target: null } });
@@ -176,7 +168,7 @@ test("the only copy is named before it is pruned, and when its node goes", async
 });
 
 test("a prune says so if a node is down, or leaves the files alone", async () => {
-  const scene = new DataScene("bc", false, FEATURE_LEVEL).startOnB(database());
+  const scene = new DataScene("bc").startOnB(database());
   scene.move("c");
   const { run } = await serve(scene);
   scene.lose("b", "c");
@@ -227,7 +219,7 @@ test.each(["orch", "docker"])(
         "DELETE /volumes/j_files",
         null,
         {
-          backend: { featureLevel: 3, request: (...asked) => backend.request(...asked) },
+          backend: { request: (...asked) => backend.request(...asked) },
           engine: (method) => ({ status: method === "GET" ? 200 : 500, body: [] }),
         },
       );
@@ -386,35 +378,16 @@ test("the node with the last copy leaves only after a question", async () => {
 });
 
 /** Lets the server answer like a release that lacks this field. */
-function omitField({ backend }: ApiServer, field: string): void {
-  const request = backend.request.bind(backend);
-  backend.request = async (...asked) =>
-    JSON.parse(JSON.stringify(await request(...asked)), (key, value: unknown) =>
-      key === field ? undefined : value,
-    );
-}
 
-test.each(["this", "an older"])(
-  "with a manager of %s release, a database is back only if it outlasts `monitor`",
-  async (release) => {
-    // Virtual time runs many times faster than that of the command.
-    const watched = { ...NEVER, update: { monitorMs: 30_000 } };
-    const scene = new DataScene().startOnB(database({ copies: 1 }, watched));
-    const { run, server } = await serve(scene);
-    if (release !== "this") omitField(server, "outcome");
-    expect(await run("volume recover j_files --from a -y")).toContain("Running again: j.db");
-    scene.world.keepsDelays = true;
-    scene.commands.set("db", "exit 7 after 25000");
-    const said = await run("volume move j_files c", 1);
-    expect(said).toMatch(/The data is in place, but j.db is down.*failed on c.*7.*orch logs/s);
-    expect(said).not.toContain("Running again");
-  },
-);
-
-test("with an older manager, a drain names the last copy at once", async () => {
-  const scene = new DataScene().startOnB(database({ copies: 1 }));
-  const { run, server } = await serve(scene);
-  omitField(server, "missingCopies");
-  scene.reports.set("fetch", {});
-  expect(await run("node drain a")).toMatch(/the last copy of j_files.*wait until/s);
+test("a database is back only if it outlasts `monitor`", async () => {
+  // Virtual time runs many times faster than that of the command.
+  const watched = { ...NEVER, update: { monitorMs: 30_000 } };
+  const scene = new DataScene().startOnB(database({ copies: 1 }, watched));
+  const { run } = await serve(scene);
+  expect(await run("volume recover j_files --from a -y")).toContain("Running again: j.db");
+  scene.world.keepsDelays = true;
+  scene.commands.set("db", "exit 7 after 25000");
+  const said = await run("volume move j_files c", 1);
+  expect(said).toMatch(/The data is in place, but j.db is down.*failed on c.*7.*orch logs/s);
+  expect(said).not.toContain("Running again");
 });

@@ -17,7 +17,6 @@ volumes: {db: {}}`;
 
 async function serve(scene: LossScene) {
   const server = await ApiServer.of(scene.world, scene.manager);
-  server.backend.featureLevel = 3;
   onTestFinished(() => server.stop());
   const ORCH_HOST = `unix://${server.api.addresses.socketPath}`;
   return { server, run: (...words: string[]) => orch(["status", ...words], { ORCH_HOST }) };
@@ -78,9 +77,9 @@ Its price:
   );
 });
 
-test("an unknown node, a dead node and an older cluster are errors", async () => {
+test("an unknown node and a dead node are errors", async () => {
   const scene = new LossScene({ nodes: { one: {}, two: {}, four: { mayVote: false } }, files: {} });
-  const { run, server } = await serve(scene);
+  const { run } = await serve(scene);
   const error = async (node: string): Promise<string> => {
     const { code, stderr } = await run("--what-if", node);
     return `${code} ${stderr}`;
@@ -89,8 +88,6 @@ test("an unknown node, a dead node and an older cluster are errors", async () =>
   scene.lose("four");
   expect(await error("four")).toMatch(/^1 .*four is down already/);
   expect((await run("--what-if")).stdout).toBe("If a, one or two dies, nothing stops.\n");
-  server.backend.featureLevel = 2;
-  expect(await error("one")).toMatch(/^1 .*needs feature level 3.*orch cluster finalize/s);
 });
 
 test("on real nodes, what it predicts comes true", async () => {

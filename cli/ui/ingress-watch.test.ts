@@ -38,12 +38,8 @@ function event(type: string, config: string): EventView {
   return parseAnswer<EventView>(JSON.stringify({ type, config }));
 }
 
-test.each([
-  ["was never enabled", NEVER_ENABLED],
-  ["is not in the node's release", new OrchError(fault("not-found", "", ""))],
-  ["waits for the end of an upgrade", new OrchError(fault("too-old", "", ""))],
-])("an ingress that %s is read again only after a change", async (_, answers) => {
-  const { watch, at } = watching(answers);
+test("an ingress that was never enabled is read again only after a change", async () => {
+  const { watch, at } = watching(NEVER_ENABLED);
   expect(await at(0)).toEqual(BOTH);
   watch.note(event("config", "other"));
   expect(await at(3_600, jobView({}, { healthy: 0 }))).toEqual([]);

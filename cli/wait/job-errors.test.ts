@@ -79,10 +79,7 @@ test("an update says that it waits for Traefik when nothing else is left", () =>
 });
 
 test("the output of a failed update stands below its own version, if the rollback fails too", () => {
-  const cluster = new RollingCluster(
-    { replicas: 1, update: { order: "stop-first" } },
-    { featureLevel: 4 },
-  );
+  const cluster = new RollingCluster({ replicas: 1, update: { order: "stop-first" } });
   cluster.update("dies");
   for (const node of cluster.state.nodes.keys()) cluster.troubles.set(node, "dies");
   let failure = judgementOf(cluster, 2);

@@ -9,7 +9,7 @@ import { jobConditions } from "../../conditions/jobs.ts";
 import { machineConditions } from "../../conditions/machines.ts";
 import { orchWith } from "../output/command-line.ts";
 import { findingOf } from "../ui/badges.ts";
-import { olderFacts } from "./facts.ts";
+import { factsOf } from "./job-facts.ts";
 
 const NOT_YET = "its health check has not passed yet";
 const FAILURE = "version 1 failed, because the new task of web.1 has ended";
@@ -28,7 +28,7 @@ interface Scene {
 function findings({ nodes = [{}], web = {}, job = {}, task = {}, quorum = true }: Scene): string[] {
   const all = nodes.map((over, n) => nodeView({ id: `id${n}`, name: `n${n}`, ...over }));
   const cluster = { ...clusterView(), quorum, voters: all.map(({ id }) => id) };
-  const facts = olderFacts(jobView(job, web), [taskView(task)]);
+  const facts = factsOf(jobView(job, web), [taskView(task)]);
   return worstFirst([
     ...machineConditions(cluster, all),
     ...jobConditions(facts, new Clock(NOW_MS)),
@@ -125,7 +125,7 @@ test.each<[Scene, string]>([
     `bad: hello.web is down | ${LOGS} | orch restart hello.web`,
   ],
   [
-    { web: { running: 0, complete: 1, ended: 1 }, task: { state: "complete" } },
+    { web: { running: 0, complete: 1, ended: 1, runsOnce: true }, task: { state: "complete" } },
     `idle: hello.web has ended | ${LOGS} | orch restart hello.web`,
   ],
   [
@@ -137,7 +137,7 @@ test.each<[Scene, string]>([
     `bad: hello.web is down | ${TASK_LOGS}`,
   ],
   [
-    { web: { type: "system", running: 0, desired: 0, message: "no ready node matches it" } },
+    { web: { type: "system", running: 0, desired: 0, lacksNodes: true } },
     "warn: hello.web runs on no node | orch node ls",
   ],
   [
@@ -165,11 +165,11 @@ test.each<[Scene, string]>([
     `warn: The last run of hello.web has failed | ${LOGS} | orch job trigger hello.web`,
   ],
   [
-    { web: rollout({ state: "paused", failure: FAILURE }) },
+    { web: rollout({ state: "paused", failure: FAILURE, failedTask: "c-1" }) },
     `bad: The update of hello.web has failed, and is paused | ${TASK_LOGS} | orch rollback hello`,
   ],
   [
-    { web: rollout({ kind: "rollback", state: "done", failure: FAILURE }) },
+    { web: rollout({ kind: "rollback", state: "done", failure: FAILURE, failedTask: "c-1" }) },
     `warn: The update of job hello has failed, and was rolled back | ${TASK_LOGS}`,
   ],
   [

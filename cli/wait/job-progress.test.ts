@@ -5,14 +5,14 @@ import { tasksOfBatchRuns } from "../output/batch.ts";
 import { Clock } from "../../conditions/condition.ts";
 import { judge } from "../../conditions/deployment.ts";
 import { newestOfSlots } from "../boundary.ts";
-import { olderFacts } from "../older-nodes/facts.ts";
+import { factsOf } from "./job-facts.ts";
 import { changeLines } from "./job-progress.ts";
 import { onlySlot } from "./job.ts";
 
-/** What a command concludes from the lists of an older node, a minute after its start. */
-function assess(...lists: Parameters<typeof olderFacts>) {
+/** What a command concludes about a job without a recorded deployment, a minute after its start. */
+function assess(...lists: Parameters<typeof factsOf>) {
   const asked = { firstVersion: 1, startedAt: "2026-01-31T12:00:00.000Z" };
-  const found = judge(olderFacts(...lists), asked, new Clock(Date.parse(asked.startedAt) + 60_000));
+  const found = judge(factsOf(...lists), asked, new Clock(Date.parse(asked.startedAt) + 60_000));
   if (typeof found === "string") return { kind: found === "succeeded" ? "running" : "waiting" };
   return {
     kind: "failed",

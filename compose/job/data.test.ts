@@ -6,7 +6,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { parseText, problemsOf, warningsOf } from "../../test/fixtures/compose.ts";
 import { loadFolder } from "../../test/fixtures/document.ts";
 import { withTravellingFiles } from "../document/travelling-files.ts";
-import { parseCompose, parseDocument, type ParseOutcome } from "./parse.ts";
+import { parseDocument, type ParseOutcome } from "./parse.ts";
 
 const OPTIONS = { file: "compose.yaml", defaultName: "j", environment: {} };
 const ONE = "x-orch: {partition: at-most-one}";
@@ -93,12 +93,6 @@ test.each([
   ],
 ])("bad keys get one error with their line: %#", (text, error) => {
   expect(problemsOf(text)).toEqual([expect.stringMatching(error)]);
-});
-
-test("a cluster that is too old refuses the key at its line", () => {
-  expect(parseCompose(file("replicas: own"), { ...OPTIONS, featureLevel: 2 })).toMatchObject({
-    problems: [{ line: 3, message: expect.stringContaining("feature level 3") }],
-  });
 });
 
 test.each([

@@ -2,7 +2,6 @@ import { expect, test } from "vitest";
 import { parseText, warningsOf, webFile } from "../../test/fixtures/compose.ts";
 import { loadFolder } from "../../test/fixtures/document.ts";
 import { BCRYPT } from "../../test/fixtures/guards.ts";
-import { parseCompose } from "./parse.ts";
 
 function file(keys: string, logins = "anna:hidden", more = ""): string {
   const content = JSON.stringify(logins).replaceAll("$", () => "$$");
@@ -112,13 +111,6 @@ test("the file of a secret that only a route uses is read", () => {
   const text = file("password: logins").replace(/content: ".*"/, "file: logins.txt");
   expect(loadFolder({ "compose.yaml": text, "logins.txt": "a:b" }).data).toMatchObject({
     secrets: { logins: { content: "a:b" } },
-  });
-});
-
-test("an option needs feature level 3", () => {
-  const options = { file: "compose.yaml", defaultName: "j", environment: {}, featureLevel: 2 };
-  expect(parseCompose(file("allow: 10.0.0.1"), options)).toMatchObject({
-    problems: [{ message: expect.stringContaining("feature level 3") }],
   });
 });
 

@@ -2,7 +2,6 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { routeName } from "../../state/ingress/routes.ts";
 import { routeSchema } from "../../state/schemas/ingress/ingress.ts";
-import { newerPart } from "../../state/schemas/levels.ts";
 import { parseText, problemsOf, webFile, webOf } from "../../test/fixtures/compose.ts";
 import { parseAddress } from "./route-address.ts";
 
@@ -148,6 +147,4 @@ test("an accepted address fits the schema, and means the same when it is read ag
 
 test("a wildcard is written like any other domain", () => {
   expect(routesOf("'*.Bücher.example./api'")).toEqual(["*.xn--bcher-kva.example/api 80"]);
-  const [route] = webOf(body("'*.a.example'")).routes ?? [];
-  expect(newerPart(routeSchema, route, 2)).toEqual({ level: 3, place: "domain" });
 });

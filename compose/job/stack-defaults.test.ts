@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { parseText, warningsOf } from "../../test/fixtures/compose.ts";
-import { parseCompose } from "./parse.ts";
 
 const STACKED = "page: {image: a, deploy: {replicas: 2}}";
 
@@ -34,11 +33,6 @@ test.each([
   const file = `services: {once: {image: a, restart: "no", deploy: ${deploy}}}`;
   expect(parseText(file)).toMatchObject(restarting("none"));
   expect(warningsOf(file)).toEqual(warnings);
-  const options = { file: "compose.yaml", defaultName: "a", environment: {}, featureLevel: 2 };
-  expect(parseCompose(file, options)).toMatchObject({
-    ...restarting("any"),
-    warnings: [{ message: expect.stringContaining("has no effect") }],
-  });
 });
 
 test("limits without restart keep a service restarting, and one warning names them all", () => {

@@ -105,7 +105,7 @@ export class Bench {
     };
     for (const [at, sample] of samples.entries()) {
       this.#emptyLog();
-      await this.#sendDocker(line, sample, { request, featureLevel: this.state.featureLevel });
+      await this.#sendDocker(line, sample, { request });
       for (const entry of this.#machine.image.entries) bytes += entry.data?.length ?? 0;
       if ((at + 1) % REQUESTS_PER_TICK === 0) this.#world.pass(TICK_MS);
     }

@@ -11,7 +11,7 @@ import { ProcessCluster } from "../fixtures/process-cluster.ts";
 import { patient } from "../fixtures/real-cluster.ts";
 import { releaseFolder } from "../fixtures/releases.ts";
 import { CHECKOUT } from "../needs/checkout.ts";
-import { need } from "../needs/need.ts";
+import { lastRelease } from "../releases/recorded.ts";
 
 // Covers: node/features/ingress/certificates/
 
@@ -70,7 +70,7 @@ test("managers of the release and of today share the account, and finish each ot
   const launcher = join(pebble.folder, "orch");
   const use = (build: string): void =>
     writeFileSync(launcher, `#!/bin/sh\nexec '${build}/bin/orch' "$@"\n`, { mode: 0o755 });
-  use(await releaseFolder("75d1a11"));
+  use(await releaseFolder(lastRelease()));
   const options = { nodes: 3, flags: [], parent: null, places, docker: null, launcher };
   const cluster = await ProcessCluster.start(options);
   onTestFinished(async () => {
@@ -86,9 +86,6 @@ test("managers of the release and of today share the account, and finish each ot
   await today.ready(patient.timeout);
   const authority = ["--acme-url", Pebble.DIRECTORY, "--acme-root", pebble.rootFile];
   await command(today, "ingress", "enable", "--agree-tos", ...authority);
-  const dns = ["--dns", "rfc2136", "--dns-secret", "dns"];
-  need("lego");
-  await expect(command(today, "ingress", "enable", ...dns)).rejects.toThrow("feature level 3");
 
   let domains = 0;
   for (const managers of [

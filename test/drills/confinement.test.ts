@@ -10,6 +10,7 @@ import { testLab } from "../fixtures/servers/test-lab.ts";
 import { Operator } from "../fixtures/shop/operator.ts";
 import { DOMAIN, isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 import { Traffic } from "../fixtures/traffic.ts";
+import { lastRelease } from "../releases/recorded.ts";
 
 // Covers: cli/commands/cluster/key cli/commands/cluster/node-role cli/commands/cluster/token
 // Covers: node/api/routes/keys node/api/routes/tokens node/api/tls/ node/core/access/
@@ -49,9 +50,9 @@ function markedFiles(): Promise<string> {
   return three.sh(`grep -rlD skip ${MARK} /var/lib/orch || true`);
 }
 
-test("three nodes of 75d1a11 serve a job", LONG, async () => {
+test("three nodes of the last release serve a job", LONG, async () => {
   const packages = await releasePackages(
-    "75d1a11",
+    lastRelease(),
     process.arch === "x64" ? "amd64" : process.arch,
   );
   const install = async (machine: typeof one) => {

@@ -9,6 +9,7 @@ import { releaseFolder } from "../fixtures/releases.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 import { Traffic } from "../fixtures/traffic.ts";
 import { need } from "../needs/need.ts";
+import { lastRelease } from "../releases/recorded.ts";
 
 // Covers: node/features/ingress/traffic/ node/storage/lines/ cli/ingress/requests
 // Covers: conditions/server-errors
@@ -66,12 +67,12 @@ async function metric(name: string): Promise<number> {
 beforeAll(async () => {
   need("haproxy", "openssl");
   await machines.start(`add ${process.execPath}; rm .${process.execPath}`);
-  await machines.form(3, `${await releaseFolder("75d1a11")}/bin/orch`);
+  await machines.form(3, `${await releaseFolder(lastRelease())}/bin/orch`);
   await one.sh("orch ingress enable --internal-ca");
   await deploy(1);
 });
 
-test("no request fails in the upgrade from 75d1a11, and the log waits for its end", async () => {
+test("no request fails in the upgrade from the last release, and all proxies log", async () => {
   const targets = machines.all.flatMap(({ host }) =>
     ["https", "h2"].map((kind) => `${kind}://${BUSY}@${host}/`),
   );
@@ -82,11 +83,7 @@ test("no request fails in the upgrade from 75d1a11, and the log waits for its en
     for (const machine of machines.all) {
       await machine.end("node", "USR2");
       await machine.startNode("start");
-      await expect.poll(() => machine.log("node"), LONG).toContain("HAProxy was reloaded");
       await traffic.next(2 * targets.length);
-      if (machine !== one) continue;
-      for (const words of ["domain logs", "ingress enable --no-access-log"])
-        expect((await one.attempt(`orch ${words}`)).stderr).toContain("needs feature level 3");
       expect(await one.sh("orch domain ls")).toContain("serving");
     }
   } finally {

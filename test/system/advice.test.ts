@@ -207,13 +207,6 @@ const CAUSES: Record<
 
 /** These remedies are meant to move one task. Its successor must run. */
 const MOVES_A_TASK = new Set(["node-degraded", "replicas-together"]);
-const AT_LEVEL_4 = new Set([
-  "node-degraded",
-  "data-older",
-  "writes-lost",
-  "backup-damaged",
-  "backup-foreign",
-]);
 
 test("the manual has every code, and each of its remedies has a test", () => {
   const manual = read("docs/reference/conditions.md");
@@ -224,10 +217,8 @@ test("the manual has every code, and each of its remedies has a test", () => {
 test.each(Object.entries(CAUSES))(
   "the remedy of %s ends it, and harms no task",
   async (code, cause) => {
-    const level = AT_LEVEL_4.has(code) ? 4 : 3;
-    const scene = new DataScene("bcde", false, level);
+    const scene = new DataScene("bcde");
     const server = await ApiServer.of(scene.world, scene.a);
-    server.backend.featureLevel = level;
     const ticks = setInterval(() => server.pass(100), 50);
     onTestFinished(() => {
       clearInterval(ticks);

@@ -55,12 +55,12 @@ test("a route without a rule is only for admins", async () => {
   expect(await admit("socket", "", "new")).toBe("admin");
 });
 
-test.each([
-  ["no-manager", "no-manager"],
-  ["too-old", "unauthorized"],
-] as const)("if the check of a token fails with %s, it is refused", async (code, refusal) => {
-  const { admit } = gateOf(() => ({ kind: "refused", fault: fault(code, "No answer", "") }));
-  expect(await admit("socket", `Bearer ${TOKEN}`)).toBe(refusal);
+test("a token is refused if no manager can check it", async () => {
+  const { admit } = gateOf(() => ({
+    kind: "refused",
+    fault: fault("no-manager", "No answer", ""),
+  }));
+  expect(await admit("socket", `Bearer ${TOKEN}`)).toBe("no-manager");
 });
 
 test("a worker asks nobody about a token", async () => {

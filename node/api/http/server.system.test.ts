@@ -228,8 +228,7 @@ test("every answer matches its schema in the document", async () => {
   await call("DELETE", "/v1/nodes/d?force=true");
   const rest = ROUTES.filter(
     (route) =>
-      !(route.id in { ...LEVEL_3_EXAMPLES, ...LEVEL_4_EXAMPLES }) &&
-      !NEED_A_REPOSITORY.has(route.id),
+      !(route.id in { ...DATA_EXAMPLES, ...CLONE_EXAMPLES }) && !NEED_A_REPOSITORY.has(route.id),
   );
   for (const route of rest.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
     const named = route.path.replace(/(nodes|why-not).{\w+}/, "$1/a").replace("{name}", "shop");
@@ -239,7 +238,7 @@ test("every answer matches its schema in the document", async () => {
 });
 
 /** The bodies, in an order in which the requests succeed. */
-const LEVEL_3_EXAMPLES: Record<string, unknown> = {
+const DATA_EXAMPLES: Record<string, unknown> = {
   promoteJob: {},
   setNodeRole: { role: "member" },
   getWorkerToken: undefined,
@@ -285,7 +284,7 @@ const LEVEL_3_EXAMPLES: Record<string, unknown> = {
   listOutput: undefined,
   searchOutput: undefined,
 };
-const LEVEL_4_EXAMPLES: Record<string, unknown> = {
+const CLONE_EXAMPLES: Record<string, unknown> = {
   setDegradedPolicy: { policy: "report" },
   putPage: { domain: null },
   backUpJob: {},
@@ -312,7 +311,7 @@ const NEED_A_REPOSITORY = new Set([
   "restoreCluster",
 ]);
 
-test("every answer of feature level 3 matches its schema in the document", async () => {
+test("every answer in a cluster with data matches its schema in the document", async () => {
   const scene = new DataScene().startOnB(database({ copies: 1 }));
   scene.world.machines.get(idOf("c"))?.deliver({ kind: "new-facts", facts: { bootId: "first" } });
   const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
@@ -322,12 +321,11 @@ test("every answer of feature level 3 matches its schema in the document", async
   });
   await server.stop();
   server = await ApiServer.of(scene.world, scene.a);
-  server.backend.featureLevel = 3;
   for (const image of ["v1", "v2"]) {
     scene.write(jobPut("t", canaried(image)));
     scene.world.pass(8_000);
   }
-  for (const [id, body] of Object.entries(LEVEL_3_EXAMPLES)) {
+  for (const [id, body] of Object.entries(DATA_EXAMPLES)) {
     const route = present(
       ROUTES.find((each) => each.id === id),
       "it is a route",
@@ -346,7 +344,7 @@ test("every answer of feature level 3 matches its schema in the document", async
   expect(scene.places).toBe("b");
 });
 
-test("every answer of feature level 4 matches its schema in the document", async () => {
+test("every answer in a cluster with a clone matches its schema in the document", async () => {
   const scene = new CloneScene().startOnB(database());
   scene.begin().reach();
   const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
@@ -356,9 +354,8 @@ test("every answer of feature level 4 matches its schema in the document", async
   });
   await server.stop();
   server = await ApiServer.of(scene.world, scene.a);
-  server.backend.featureLevel = 4;
   const snapshots = () => snapshotsOf(scene.a.node.replica.state, "j");
-  for (const [id, body] of Object.entries(LEVEL_4_EXAMPLES)) {
+  for (const [id, body] of Object.entries(CLONE_EXAMPLES)) {
     const route = present(
       ROUTES.find((each) => each.id === id),
       "it is a route",

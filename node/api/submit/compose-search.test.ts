@@ -9,7 +9,7 @@ const COUNTS = { wait: 0, stop: 0, restart: 0, place: 0 };
 function search(
   holders: string,
   wish: JobSubmission,
-  { silent = "", down = "", level = 4, project = "j", asked = new Array<string>() } = {},
+  { silent = "", down = "", project = "j", asked = new Array<string>() } = {},
 ): Promise<ComposeSearch> {
   const nodes = ["a", "b", "w"].map((name) => ({
     id: idOf(name),
@@ -29,22 +29,17 @@ function search(
         ] as const,
     );
   const plan = { changed: true, steps: [], counts: COUNTS };
-  return searchCompose(
-    jobPut("j", serviceSpec("db")),
-    wish,
-    {
-      token: null,
-      left: () => 1_000,
-      read: async ({ kind }) => ({ body: kind === "job-plan" ? plan : nodes, headers: {} }),
-      inspector: {
-        lookForCompose: async (chosen) => {
-          asked.push(...chosen.map(({ name }) => name));
-          return new Map(answers);
-        },
+  return searchCompose(jobPut("j", serviceSpec("db")), wish, {
+    token: null,
+    left: () => 1_000,
+    read: async ({ kind }) => ({ body: kind === "job-plan" ? plan : nodes, headers: {} }),
+    inspector: {
+      lookForCompose: async (chosen) => {
+        asked.push(...chosen.map(({ name }) => name));
+        return new Map(answers);
       },
     },
-    level,
-  );
+  });
 }
 
 test("a worker's project causes only a warning, and is taken over only by its name", async () => {
@@ -60,12 +55,11 @@ test("a worker's project causes only a warning, and is taken over only by its na
   expect([await chosen({}), await chosen({ node: "w" })]).toEqual([[idOf("a")], [idOf("w")]]);
 });
 
-test("a take-over needs exactly one project, and feature level 4", async () => {
+test("a take-over needs exactly one project", async () => {
   await expect(search("ab", { takeOver: {} })).rejects.toThrow("is on a and b");
   await expect(search("", { takeOver: {} }, { silent: "b" })).rejects.toThrow(
     "b could not be asked",
   );
-  await expect(search("a", { takeOver: {} }, { level: 3 })).rejects.toThrow("feature level 4");
 });
 
 test("a silent node is named, and --ignore-compose asks nobody", async () => {

@@ -48,7 +48,7 @@ test.for<readonly [number, Partial<IngressSettings>, number]>([
 const ACME = { kind: "acme", url: "https://ca.test/", email: null, root: null } as const;
 const DNS = { provider: "desec", secret: "dns", resolvers: [], zones: [] };
 
-test("the settings of a released client leave the newer ones as they are", async () => {
+test("a request that omits optional settings leaves them as they are", async () => {
   const newer = {
     hasAccessLog: false,
     trustedProxies: ["10.0.0.0/8"],

@@ -11,6 +11,7 @@ import { pathSearch } from "../../core/views/data/host-paths.ts";
 import { answerPlan } from "../../core/views/jobs/plan.ts";
 import type { PathLook } from "../../features/volumes/path-looks.ts";
 import { searchPaths } from "./path-search.ts";
+import { FEATURE_LEVEL } from "../../../state/feature-level.ts";
 
 const LOOKS: Readonly<Record<string, Omit<PathLook, "identity">>> = {
   F: { kind: "content", isOnNetwork: false },
@@ -93,7 +94,10 @@ test.each([
     "/var/lib/docker",
   ].map((path): [string, string, string[], string[]] => [path, "?FF", [], []]),
 ])("%s on the disks %s", async (mount, disks, found, warnings) => {
-  expect(await submit(clusterAt(2), disks, mounting("db", mount))).toEqual({ found, warnings });
+  expect(await submit(clusterAt(FEATURE_LEVEL), disks, mounting("db", mount))).toEqual({
+    found,
+    warnings,
+  });
 });
 
 const IGNORED = expect.stringMatching(/^\/srv\/db has files on c, but/);
@@ -107,7 +111,7 @@ test.each([
   ["FFF", [], []],
   ["NNN", ["shared"], []],
 ])("the worker c attracts no task with the disks %s", async (disks, found, warnings) => {
-  const cluster = clusterAt(3);
+  const cluster = clusterAt(FEATURE_LEVEL);
   cluster.demote("c");
   const viewer = { ...mounting("viewer", "/srv/db:ro"), replicas: 2 };
   const result = await submit(cluster, disks, viewer);
@@ -116,7 +120,7 @@ test.each([
 });
 
 test("a demoted node keeps what was found on it", async () => {
-  const cluster = clusterAt(3);
+  const cluster = clusterAt(FEATURE_LEVEL);
   const viewer = mounting("viewer", "/srv/db:ro");
   await submit(cluster, "--F", viewer);
   cluster.demote("c");
@@ -124,41 +128,45 @@ test("a demoted node keeps what was found on it", async () => {
 });
 
 test("a node that is down counts as silent", async () => {
-  const cluster = clusterAt(2);
+  const cluster = clusterAt(FEATURE_LEVEL);
   cluster.liveness("a", "down");
   expect((await submit(cluster, "F--", db)).warnings).toEqual([SILENT]);
 });
 
 test("nothing is said once a constraint or the first task has chosen the node", async () => {
-  expect((await submit(clusterAt(2), "?FF", { ...db, ...onNode("b") })).warnings).toEqual([]);
+  expect(
+    (await submit(clusterAt(FEATURE_LEVEL), "?FF", { ...db, ...onNode("b") })).warnings,
+  ).toEqual([]);
   for (const service of [db, mounting("db", "/srv/db:ro")]) {
-    const cluster = clusterAt(2);
+    const cluster = clusterAt(FEATURE_LEVEL);
     await submit(cluster, "-FF", service);
     expect((await submit(cluster, "?FF", { ...service, command: ["new"] })).warnings).toEqual([]);
   }
 });
 
 test("a silent node keeps what was found on it", async () => {
-  const cluster = clusterAt(2);
+  const cluster = clusterAt(FEATURE_LEVEL);
   const viewer = mounting("viewer", "/srv/db:ro");
   await submit(cluster, "--F", viewer);
   expect((await submit(cluster, "e-?", viewer)).found).toEqual(["content c"]);
 });
 
 test("a task that cannot go to its files gets a warning", async () => {
-  const cluster = clusterAt(2);
+  const cluster = clusterAt(FEATURE_LEVEL);
   cluster.apply({ kind: "node-availability", node: idOf("c"), availability: "draining" });
   const warnings = ["the files in /srv/db are on c, but a task starts without them on a"];
   expect((await submit(cluster, "--F", db)).warnings).toEqual(warnings);
-  expect((await submit(clusterAt(2), "--F", { ...db, replicas: 2 })).warnings).toEqual(warnings);
+  expect((await submit(clusterAt(FEATURE_LEVEL), "--F", { ...db, replicas: 2 })).warnings).toEqual(
+    warnings,
+  );
 });
 
 test("a reader that cannot be with all its writers gets a warning", async () => {
   const one = { ...mounting("one", "/srv/shop/one"), ...onNode("b") };
   const two = { ...mounting("two", "/srv/shop/two"), ...onNode("c") };
   const copier = mounting("copier", "/srv/shop:ro");
-  expect((await submit(clusterAt(2), "---", one, copier)).warnings).toEqual([]);
-  expect((await submit(clusterAt(2), "---", one, two, copier)).warnings).toEqual([
+  expect((await submit(clusterAt(FEATURE_LEVEL), "---", one, copier)).warnings).toEqual([]);
+  expect((await submit(clusterAt(FEATURE_LEVEL), "---", one, two, copier)).warnings).toEqual([
     "on c, it does not see what one writes to /srv/shop/one on b",
   ]);
 });

@@ -17,15 +17,11 @@ test("the name in the URL comes before the name in the file and the default", ()
   expect(submissionOf(null, nameless).spec.name).toBe("folder");
 });
 
-test("batch work with deploy keeps the released restart policy until the cluster is finalized", () => {
+test("batch work with deploy obeys restart: no", () => {
   const compose = "services: {work: {image: a, restart: 'no', deploy: {mode: replicated-job}}}";
-  const [before, after] = [1, 2].map((featureLevel) =>
-    submissionOf("a", { compose }, { featureLevel }),
-  );
-  expect(before?.spec.services[0]?.restart.condition).toBe("on-failure");
-  expect(before?.warnings).toHaveLength(1);
-  expect(after?.spec.services[0]?.restart.condition).toBe("none");
-  expect(after?.warnings).toEqual([]);
+  const { spec, warnings } = submissionOf("a", { compose });
+  expect(spec.services[0]?.restart.condition).toBe("none");
+  expect(warnings).toEqual([]);
 });
 
 test("variables get their values from the body", () => {

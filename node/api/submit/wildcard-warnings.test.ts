@@ -11,8 +11,7 @@ function job(name: string, ...domains: readonly string[]) {
 async function warned(wanted: ReturnType<typeof job>, ...jobs: (typeof wanted)[]): Promise<string> {
   const spec = jobs.find(({ name }) => name === wanted.name);
   const cluster = new TestCluster();
-  cluster.admitWith("a", { featureLevel: 3 });
-  cluster.apply({ kind: "feature-level", level: 3 });
+  cluster.admit("a");
   for (const { name, services } of jobs) {
     const routes = services.flatMap((web) =>
       web.routes.map(({ domain }) => ({ domain, path: "/", port: 80 })),

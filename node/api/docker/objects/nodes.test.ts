@@ -11,7 +11,7 @@ function two(): TestCluster {
 }
 
 const SPEC = { Name: "second", Role: "manager", Availability: "drain", Labels: { zone: "1" } };
-const UPDATE = "POST /nodes/beta/update?version=2";
+const UPDATE = "POST /nodes/beta/update?version=3";
 
 test("all nodes are managers, with the addresses at which others reach them", async () => {
   const cluster = two();
@@ -66,7 +66,6 @@ test.each([
 
 test("a demotion is answered when the node is a worker, and a promotion undoes it", async () => {
   const cluster = two();
-  cluster.apply({ kind: "feature-level", level: 3 });
   const demotion = send(cluster, UPDATE, { ...SPEC, Role: "worker" });
   await expect.poll(() => cluster.state.findNode("beta")?.role).toBe("demoting");
   cluster.apply({ kind: "node-demoted", node: idOf("beta") });

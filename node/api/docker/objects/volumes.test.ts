@@ -74,7 +74,8 @@ test("a volume that is made again after its removal attracts its service", async
 test("a slow removal does not forget newer data on another node", async () => {
   const cluster = await leftBehind("data");
   const put = cluster.log.find(({ command }) => command.kind === "service-put");
-  const engine = (): typeof GONE => {
+  const engine = (method: string): typeof GONE | null => {
+    if (method !== "DELETE") return null;
     cluster.apply({ kind: "volume-forget", volume: "data", slot: null });
     cluster.apply({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
     if (put !== undefined) cluster.apply(put.command);
@@ -90,7 +91,8 @@ test("a slow removal does not forget newer data on another node", async () => {
 test("a removal stops waiting when a new service mounts the volume", async () => {
   const cluster = await leftBehind("data");
   const puts = cluster.log.filter(({ command }) => command.kind === "service-put");
-  const engine = (): typeof GONE => {
+  const engine = (method: string): typeof GONE | null => {
+    if (method !== "DELETE") return null;
     const put = puts.pop();
     if (put === undefined) return GONE;
     cluster.apply(put.command);

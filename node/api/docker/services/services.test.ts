@@ -351,11 +351,10 @@ test("a client's login is stored for its repository alone", async () => {
   expect(await get(cluster, "/secrets")).toEqual([]);
 });
 
-test.each([1, 2])("at level %i, a refused service replaces no login", async (featureLevel) => {
+test("a refused service replaces no login", async () => {
   const cluster = running();
   const as = (password: string): Surroundings => ({
     headers: { "x-registry-auth": header({ username: "u", password }) },
-    backend: { featureLevel },
   });
   await create(cluster, "x", {}, as("good"));
   const before = [...cluster.state.secrets.values()];
@@ -370,12 +369,7 @@ test.each([1, 2])("at level %i, a refused service replaces no login", async (fea
     advise: async () => [],
     checkLogin: async () => null,
   };
-  const answer = await create(
-    cluster,
-    "y",
-    {},
-    { ...as("bad"), backend: { featureLevel, registries } },
-  );
+  const answer = await create(cluster, "y", {}, { ...as("bad"), backend: { registries } });
   expect(answer.status).toBe(409);
   expect([...cluster.state.secrets.values()]).toEqual(before);
 });

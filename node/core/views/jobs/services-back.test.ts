@@ -1,8 +1,5 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { olderOutcome } from "../../../../cli/older-nodes/outcome.ts";
-import type { Reader } from "../../../../cli/older-nodes/facts.ts";
-import { takeoverOf } from "../../../../conditions/services-back.ts";
 import {
   operationSchema,
   type OperationView,
@@ -61,114 +58,101 @@ class Watched extends DataScene {
     this.world.until("the recovery is done", () => this.operation.phase === "done");
     return this;
   }
-
-  /** What a command can read if the manager answers without an outcome. */
-  get lists(): Reader {
-    const tasks = { kind: "tasks", job: "j", service: null, node: null, all: true } as const;
-    const get = async (path: string) =>
-      this.read(path === "/v1/tasks" ? tasks : { kind: "job-spec", job: "j" });
-    const dateMs = this.world.now + this.a.node.replica.state.dateOffsetMs;
-    return Object.assign(Object.create(null), { get, dateMs });
-  }
 }
 
-const JUDGES = {
-  manager: async (scene: Watched) => present(scene.operation.outcome, "the manager judges"),
-  "client of an older manager": (scene: Watched) =>
-    olderOutcome(scene.lists, present(takeoverOf(scene.operation), "it is done")),
+function outcomeOf({ operation }: Watched): OutcomeView {
+  return present(operation.outcome, "the manager judges");
+}
+
+/** Returns the first outcome that a command would act on, and how long it took. */
+const ending = (scene: Watched): OutcomeView & { readonly afterMs: number } => {
+  for (let afterMs = 0; afterMs < 700_000; afterMs += STEP_MS) {
+    const outcome = outcomeOf(scene);
+    if (outcome.state !== "in-progress") return { ...outcome, afterMs };
+    scene.world.pass(STEP_MS);
+  }
+  throw new Error("There is no outcome");
 };
 
-for (const [judge, outcomeOf] of Object.entries(JUDGES)) {
-  /** Returns the first outcome that a command would act on, and how long it took. */
-  const ending = async (scene: Watched): Promise<OutcomeView & { readonly afterMs: number }> => {
-    for (let afterMs = 0; afterMs < 700_000; afterMs += STEP_MS) {
-      const outcome = await outcomeOf(scene);
-      if (outcome.state !== "in-progress") return { ...outcome, afterMs };
-      scene.world.pass(STEP_MS);
-    }
-    throw new Error("There is no outcome");
-  };
+test.each([
+  [{}, 5_000],
+  [{ update: { monitorMs: 20_000 } }, 20_000],
+])("a service with %j is back after %i ms", (changes, monitorMs) => {
+  const end = ending(new Watched().startOnB(database(undefined, changes)).moveTo("c"));
+  expect(end).toMatchObject({ state: "succeeded", running: ["j.db"], conditions: [] });
+  expect(end.afterMs).toBeGreaterThanOrEqual(monitorMs - STEP_MS);
+  expect(end.afterMs).toBeLessThan(monitorMs + 3_000);
+});
 
-  test.each([
-    [{}, 5_000],
-    [{ update: { monitorMs: 20_000 } }, 20_000],
-  ])(`${judge}: a service with %j is back after %i ms`, async (changes, monitorMs) => {
-    const end = await ending(new Watched().startOnB(database(undefined, changes)).moveTo("c"));
-    expect(end).toMatchObject({ state: "succeeded", running: ["j.db"], conditions: [] });
-    expect(end.afterMs).toBeGreaterThanOrEqual(monitorMs - STEP_MS);
-    expect(end.afterMs).toBeLessThan(monitorMs + 3_000);
-  });
+test.each([
+  ["exit 1 after 1500", {}, "keeps-failing"],
+  ["exit 1 after 4000", {}, "keeps-failing"],
+  ["exit 1 after 4000", check("pass"), "keeps-failing"],
+  ["exit 1 after 15000", { update: { monitorMs: 20_000 } }, "keeps-failing"],
+  ["exit 1 after 3000", NEVER, "task-failed"],
+])('a service that runs "%s" with %j is never back', (command, changes, code) => {
+  const scene = new Watched().startOnB(database(undefined, changes));
+  scene.commands.set("db", command);
+  const end = ending(scene.moveTo("c"));
+  expect(end).toMatchObject({ state: "failed", running: [], conditions: [{ code }] });
+  expect(end.afterMs).toBeLessThan(120_000);
+});
 
-  test.each([
-    ["exit 1 after 1500", {}, "keeps-failing"],
-    ["exit 1 after 4000", {}, "keeps-failing"],
-    ["exit 1 after 4000", check("pass"), "keeps-failing"],
-    ["exit 1 after 15000", { update: { monitorMs: 20_000 } }, "keeps-failing"],
-    ["exit 1 after 3000", NEVER, "task-failed"],
-  ])(`${judge}: a service that runs "%s" with %j is never back`, async (command, changes, code) => {
-    const scene = new Watched().startOnB(database(undefined, changes));
-    scene.commands.set("db", command);
-    const end = await ending(scene.moveTo("c"));
-    expect(end).toMatchObject({ state: "failed", running: [], conditions: [{ code }] });
-    expect(end.afterMs).toBeLessThan(120_000);
-  });
+test("a client may crash while its database takes minutes to start", () => {
+  const web = serviceSpec("web", { volumes: [VOLUME] });
+  const scene = new Watched().startOnB(database(undefined, check("pass after 200000")), web);
+  scene.commands.set("web", "exit 1 after 500");
+  scene.moveTo("c");
+  while (!scene.tasks.some(({ healthy, node }) => healthy === true && node === idOf("c"))) {
+    expect(outcomeOf(scene).state).toBe("in-progress");
+    scene.world.pass(STEP_MS);
+  }
+  expect(scene.tasks.some(({ attempts }) => attempts > 3)).toBe(true);
+  scene.commands.clear();
+  expect(ending(scene)).toMatchObject({ state: "succeeded", running: ["j.db", "j.web"] });
+});
 
-  test(`${judge}: a client may crash while its database takes minutes to start`, async () => {
-    const web = serviceSpec("web", { volumes: [VOLUME] });
-    const scene = new Watched().startOnB(database(undefined, check("pass after 200000")), web);
-    scene.commands.set("web", "exit 1 after 500");
-    scene.moveTo("c");
-    while (!scene.tasks.some(({ healthy, node }) => healthy === true && node === idOf("c"))) {
-      expect((await outcomeOf(scene)).state).toBe("in-progress");
-      scene.world.pass(STEP_MS);
-    }
-    expect(scene.tasks.some(({ attempts }) => attempts > 3)).toBe(true);
-    scene.commands.clear();
-    expect(await ending(scene)).toMatchObject({ state: "succeeded", running: ["j.db", "j.web"] });
-  });
+test("stopped services and finished work do not count", () => {
+  const others = [
+    serviceSpec("idle", { volumes: [VOLUME], replicas: 0 }),
+    serviceSpec("work", { volumes: [VOLUME], type: "batch", command: ["exit", "0"], ...NEVER }),
+  ];
+  const end = ending(new Watched().startOnB(database(), ...others).moveTo("c"));
+  expect(end).toMatchObject({ state: "succeeded", running: ["j.db"] });
+  expect(end.afterMs).toBeLessThan(10_000);
+});
 
-  test(`${judge}: stopped services and finished work do not count`, async () => {
-    const others = [
-      serviceSpec("idle", { volumes: [VOLUME], replicas: 0 }),
-      serviceSpec("work", { volumes: [VOLUME], type: "batch", command: ["exit", "0"], ...NEVER }),
-    ];
-    const end = await ending(new Watched().startOnB(database(), ...others).moveTo("c"));
-    expect(end).toMatchObject({ state: "succeeded", running: ["j.db"] });
-    expect(end.afterMs).toBeLessThan(10_000);
-  });
+test("a replica that waits for another dead node does not count", () => {
+  const scene = new Watched("bcd");
+  scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
+  scene.deploy(database(undefined, { replicas: 2 }));
+  const [first = "", second = ""] = [1, 2].map((slot) =>
+    scene.tasks.find((task) => task.slot === slot)?.node?.slice(3),
+  );
+  scene.lose(second);
+  scene.moveTo("bcd".replace(first, "").replace(second, ""));
+  expect(ending(scene)).toMatchObject({ state: "succeeded", running: ["j.db"] });
+});
 
-  test(`${judge}: a replica that waits for another dead node does not count`, async () => {
-    const scene = new Watched("bcd");
-    scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
-    scene.deploy(database(undefined, { replicas: 2 }));
-    const [first = "", second = ""] = [1, 2].map((slot) =>
-      scene.tasks.find((task) => task.slot === slot)?.node?.slice(3),
-    );
-    scene.lose(second);
-    scene.moveTo("bcd".replace(first, "").replace(second, ""));
-    expect(await ending(scene)).toMatchObject({ state: "succeeded", running: ["j.db"] });
-  });
+test.each([
+  ["sleep", "succeeded"],
+  ["exit 1 after 2000", "failed"],
+])('a service in a paused update that runs "%s" has %s', (command, state) => {
+  const scene = new Watched().startOnB(database({ copies: 1 }));
+  const update = { failureAction: "pause" } as const;
+  expect(scene.deploy(database({ copies: 1 }, { command: ["exit", "1"], update }))).toBe(
+    "update-paused",
+  );
+  scene.commands.set("db", command);
+  expect(ending(scene.recover())).toMatchObject({ state });
+});
 
-  test.each([
-    ["sleep", "succeeded"],
-    ["exit 1 after 2000", "failed"],
-  ])(`${judge}: a service in a paused update that runs "%s" has %s`, async (command, state) => {
-    const scene = new Watched().startOnB(database({ copies: 1 }));
-    const update = { failureAction: "pause" } as const;
-    expect(scene.deploy(database({ copies: 1 }, { command: ["exit", "1"], update }))).toBe(
-      "update-paused",
-    );
-    scene.commands.set("db", command);
-    expect(await ending(scene.recover())).toMatchObject({ state });
-  });
-
-  test(`${judge}: an update that begins after the move does not hide a crash`, async () => {
-    const scene = new Watched().startOnB(database());
-    scene.commands.set("db", "exit 1 after 2000");
-    scene.moveTo("c").write(jobPut("j", database(undefined, { command: ["other"] })));
-    expect(await ending(scene)).toMatchObject({ state: "failed" });
-  });
-}
+test("an update that begins after the move does not hide a crash", () => {
+  const scene = new Watched().startOnB(database());
+  scene.commands.set("db", "exit 1 after 2000");
+  scene.moveTo("c").write(jobPut("j", database(undefined, { command: ["other"] })));
+  expect(ending(scene)).toMatchObject({ state: "failed" });
+});
 
 test("a client that still crashes after its database is healthy fails soon", () => {
   const web = serviceSpec("web", { volumes: [VOLUME] });
