@@ -48,3 +48,5 @@ export const imageAdviceSchema = shape("ImageAdvice", {
     .describe("The build that the service has now, if it is known"),
 });
 export interface ImageAdvice extends DataOf<typeof imageAdviceSchema> {}
+/** What a node advises before it has read the job's present builds. */
+export type RegistryAdvice = Omit<ImageAdvice, "presentBuild">;

@@ -50,7 +50,7 @@ export type IngressCode = (typeof INGRESS_CODES)[number];
 
 const problem = z
   .object({
-    code: z.enum(INGRESS_CODES),
+    code: z.enum(INGRESS_CODES).optional(),
     message: z.string(),
     hint: z.string().describe("What to do next"),
     remedy: z

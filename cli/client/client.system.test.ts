@@ -3,6 +3,7 @@ import { Tunnels } from "./tunnels.ts";
 import { type ApiHandler, sendJson, TestApi } from "../../test/fixtures/api.ts";
 import { Client } from "./client.ts";
 import { parseHost } from "./endpoint.ts";
+import { VERSION_HEADER } from "../../contract/version.ts";
 
 const TIMEOUT_MS = 30_000;
 const ends: (() => Promise<void>)[] = [];
@@ -131,4 +132,54 @@ test("dead machines that take longer than a short call do not hide a node withou
     const before = lostMs;
     expect([await client.get("/debug/raft", {}, 3_000), lostMs]).toEqual(["own", before]);
   }
+});
+
+/** A node before 0.5.0, which gives `answer` to all other requests. */
+function released(
+  version: string,
+  featureLevel: number,
+  answer: ApiHandler,
+  ready = true,
+): ApiHandler {
+  const local = { name: "n1", version, role: "follower", ready, log: { featureLevel } };
+  return (seen, response, request) => {
+    response.removeHeader(VERSION_HEADER);
+    return (seen.url === "/debug/raft" ? sendJson(local) : answer)(seen, response, request);
+  };
+}
+
+test.each([
+  ["0.2.0+7ce84b8", 3, sendJson([])],
+  ["0.1.0", 1, refusal("not-found", 404)],
+  ["0.4.0+7169a39", 3, refusal("too-old", 409)],
+])("a node of %s at level %i is refused with the way out", async (version, level, answer) => {
+  const client = await clientOf(released(version, level, answer));
+  await expect(client.find("/v1/jobs/{name}", { name: "x" })).rejects.toMatchObject({
+    fault: {
+      code: "too-old",
+      message: `Node n1 runs orch ${version} at feature level ${level}, which is too old for this command`,
+      hint: expect.stringContaining("`orch cluster upgrade`"),
+    },
+  });
+});
+
+test("an old node's accepted write is not hidden, and the steps of an upgrade work", async () => {
+  const client = await clientOf(released("0.2.0", 3, sendJson([])));
+  await expect(client.remove("/v1/jobs/{name}", { name: "x" })).rejects.toThrow("has accepted");
+  client.acceptsAnyRelease = true;
+  expect(await client.get("/v1/nodes")).toEqual([]);
+});
+
+test.each([
+  ["this build", sendJson([]), 2],
+  ["0.4.0", released("0.4.0", 4, sendJson([])), 3],
+  ["0.4.0 that has not replayed its log", released("0.4.0", 3, sendJson([]), false), 3],
+])("a node of %s serves two calls", async (_, answer, requests) => {
+  let count = 0;
+  const client = await clientOf((...request) => {
+    count++;
+    return answer(...request);
+  });
+  expect([await client.get("/v1/jobs"), await client.get("/v1/jobs")]).toEqual([[], []]);
+  expect(count).toBe(requests);
 });

@@ -94,6 +94,8 @@ export const MANAGER_MS = 3_000;
 
 /** Every release answers this, for any token, and without a manager. */
 const LOCAL_PATH = "/debug/raft";
+/** How a node refuses a parameter, a route or a feature that it lacks. */
+const OLD_NODE_REFUSALS = [400, 404, 409];
 const CONNECT_TIMEOUT_MS = 3_000;
 /** If the body of a normal answer pauses for this long, the connection counts as broken. */
 const BODY_TIMEOUT_MS = 10_000;
@@ -446,17 +448,23 @@ export class Client {
   async #checkRelease(
     endpoint: Endpoint,
     call: Call,
-    response: Dispatcher.ResponseData,
+    { statusCode, headers, body }: Dispatcher.ResponseData,
   ): Promise<Fault | null> {
-    if (this.acceptsAnyRelease || VERSION_HEADER in response.headers || call.path === LOCAL_PATH)
+    if (this.acceptsAnyRelease || VERSION_HEADER in headers || call.path === LOCAL_PATH)
       return null;
-    if (!this.#described.has(endpoint)) {
-      const asked = await this.#attempt(endpoint, bareCall("GET", LOCAL_PATH, {}), MANAGER_MS);
+    if (statusCode >= 300 && !OLD_NODE_REFUSALS.includes(statusCode)) return null;
+    // Nobody reads the body meanwhile, so its error would end the process.
+    body.on("error", () => undefined);
+    let local = this.#described.get(endpoint);
+    if (local === undefined) {
+      const asked = await this.#attempt(endpoint, bareCall("GET", LOCAL_PATH, {}), this.timeoutMs);
       if (asked.kind !== "answered") return null;
-      this.#described.set(endpoint, parseAnswer(await asked.response.body.text()));
+      local = parseAnswer<LocalView>(await asked.response.body.text());
+      this.#described.set(endpoint, local);
     }
-    const local = this.#described.get(endpoint);
-    return local ? releaseFault(local, isWrite(call) && response.statusCode < 300) : null;
+    const refusal = releaseFault(local, isWrite(call) && statusCode < 300);
+    if (refusal !== null) body.destroy();
+    return refusal;
   }
 
   #promote(endpoint: Endpoint): void {

@@ -23,6 +23,7 @@ function fates(volumes: string, changes: Partial<Situation>): string {
       /huge$|gone$/.test(path)
         ? { kind: "obstacle", reason: "no", ...(path.endsWith("gone") && { isMissing: true }) }
         : { kind: "entries", entries: [] },
+    isFile: (path) => path.endsWith("file"),
     emptyKey: "empty",
     ...changes,
   });

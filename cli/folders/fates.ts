@@ -22,6 +22,7 @@ export interface Situation {
   /** The paths whose first content the cluster has lost before a task could use it. */
   readonly lost: readonly string[];
   readonly list: (path: string) => Listing;
+  readonly isFile: (path: string) => boolean;
   /** The key of `EMPTY_FOLDER`. */
   readonly emptyKey: string;
 }

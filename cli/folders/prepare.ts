@@ -1,3 +1,4 @@
+import { statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { type DocumentData, documentData, readDocumentData } from "../../compose/document/data.ts";
 import { invalidFault, type Problem } from "../../compose/document/problem.ts";
@@ -145,6 +146,7 @@ async function survey(
       listings.set(path, listing);
       return listing;
     },
+    isFile: (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true,
     emptyKey: await keyOf("", EMPTY_FOLDER),
   };
 }

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -50,6 +50,7 @@ async function run(
     recorded: before ? [`shop:${PATH}`] : [],
     lost: [],
     list: listEntries,
+    isFile: (path) => statSync(path).isFile(),
     emptyKey: "",
   };
   const away = [...fatesOf(mounts, situation)].flatMap(([mount, fate]): Away[] =>

@@ -7,7 +7,7 @@ function age(at: string | null, nowMs: number, otherwise: string = "-"): string 
   return at === null ? otherwise : formatAge(nowMs - Date.parse(at));
 }
 
-function size(count: number | null): string {
+function size(count: number | null = null): string {
   return count === null ? "-" : bytes(count);
 }
 

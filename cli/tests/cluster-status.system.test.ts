@@ -36,6 +36,7 @@ const LOCAL: LocalView = {
   voters: [1, 2, 3],
   learners: [],
   log: CLUSTER.log,
+  containers: 0,
   stateHash: "0",
   ready: false,
   version: "0.1.0",

@@ -11,7 +11,7 @@ import { ordersOf } from "../../state/data/orders.ts";
 let server: ApiServer;
 
 beforeEach(async () => {
-  server = await ApiServer.start(null, 3);
+  server = await ApiServer.start();
   for (const name of "bc") server.world.join(name, server.machine, { mayVote: false });
   server.world.pass(3_000);
 });

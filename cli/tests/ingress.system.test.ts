@@ -99,7 +99,7 @@ test("`ingress enable` does not take an old failure for the result", async () =>
   expect((await run("ingress", "enable")).code).toBe(0);
 });
 
-test("`ingress enable --install` goes on beside a node that is too old to install", async () => {
+test("`ingress enable --install` goes on beside a node that cannot be asked", async () => {
   api = await TestApi.start({
     "GET /v1/ingress": afterPuts(ingress("off", "off"), ingress("serving", "serving")),
     "GET /v1/nodes/id1/programs/haproxy": sendJson({ state: "missing" }),
@@ -108,7 +108,7 @@ test("`ingress enable --install` goes on beside a node that is too old to instal
   });
   expect(await run("ingress", "enable", "--install")).toMatchObject({
     code: 0,
-    stderr: expect.stringMatching(/on n0: orch is too old.*n1: installed haproxy/s),
+    stderr: expect.stringMatching(/on n0: nothing at.*n1: installed haproxy/s),
   });
 });
 

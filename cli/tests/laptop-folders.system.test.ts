@@ -23,7 +23,7 @@ interface Laptop {
 }
 
 async function laptop(services: string): Promise<Laptop> {
-  const server = await ApiServer.start(null, 3);
+  const server = await ApiServer.start();
   const folder = mkdtempSync(join(tmpdir(), "orch-laptop-"));
   onTestFinished(async () => {
     await server.stop();

@@ -9,7 +9,7 @@ import { orch } from "../../test/fixtures/orch-process.ts";
 let server: ApiServer;
 
 beforeEach(async () => {
-  server = await ApiServer.start(null, 4);
+  server = await ApiServer.start();
 });
 
 afterEach(() => server.stop());

@@ -17,7 +17,7 @@ let server: ApiServer;
 let folder = "";
 
 beforeEach(async () => {
-  server = await ApiServer.start(null, 2);
+  server = await ApiServer.start();
   folder = mkdtempSync(join(tmpdir(), "orch-warnings-"));
 });
 

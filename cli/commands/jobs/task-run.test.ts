@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { exitCodeOf } from "./task-run.ts";
 
-const TASK = { message: "", nodeName: "a", startedAt: "2026-01-01T00:00:00.000Z" };
+const TASK = { message: "", code: null, nodeName: "a", startedAt: "2026-01-01T00:00:00.000Z" };
 
 test("a command that has ended by itself passes its exit code on", () => {
   expect(exitCodeOf({ ...TASK, state: "complete", exitCode: 0 })).toBe(0);

@@ -54,7 +54,7 @@ let server: ApiServer;
 let remote: Pool;
 
 beforeEach(async () => {
-  server = await ApiServer.start({ host: "127.0.0.1", port: 0 }, 2);
+  server = await ApiServer.start({ host: "127.0.0.1", port: 0 });
   remote = new Pool(server.api.addresses.url ?? "");
 });
 

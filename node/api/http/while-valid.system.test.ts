@@ -18,7 +18,7 @@ const EXEC = "/v1/tasks/shop.web.1/exec";
 let server: ApiServer;
 
 beforeEach(async () => {
-  server = await ApiServer.start(null, 3);
+  server = await ApiServer.start();
   await write(tokenCreate("ops", { digest: createHash("sha256").update(secret).digest("hex") }));
   await server.pool.request({
     method: "PUT",

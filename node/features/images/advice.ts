@@ -1,4 +1,4 @@
-import type { ImageAdvice, ImageOffer } from "../../../contract/image-advice.ts";
+import type { RegistryAdvice, ImageOffer } from "../../../contract/image-advice.ts";
 import { mapParallel } from "../../../io/parallel.ts";
 import { architectureOf, platformFor } from "../../../lib/architecture.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
@@ -30,7 +30,7 @@ interface Situation {
   readonly isInRegistry: (digest: string) => Promise<boolean>;
 }
 
-type Verdict = Pick<ImageAdvice, "action" | "pin" | "remark"> | Fault;
+type Verdict = Pick<RegistryAdvice, "action" | "pin" | "remark"> | Fault;
 
 /** What a client can do about the images of a job. */
 export interface Question {
@@ -52,8 +52,8 @@ export async function adviseAll(
   job: JobSpec,
   question: Question,
   lookups: Lookups,
-): Promise<readonly ImageAdvice[]> {
-  const all: ImageAdvice[] = [];
+): Promise<readonly RegistryAdvice[]> {
+  const all: RegistryAdvice[] = [];
   await mapParallel(job.services, PARALLEL_SERVICES, async (each, index) => {
     const { name, image, options } = each;
     if (image === null || parseImage(image).digest !== null) return;
@@ -194,6 +194,10 @@ function reasonOf(answer: Exclude<RegistryAnswer, { kind: "digest" }>): string {
   return answer.kind === "failed" ? answer.reason : "no node has a Docker engine";
 }
 
-function verdict(action: ImageAdvice["action"], pin: ImagePin | null = null, remark = ""): Verdict {
+function verdict(
+  action: RegistryAdvice["action"],
+  pin: ImagePin | null = null,
+  remark = "",
+): Verdict {
   return { action, pin, remark };
 }

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { Manifest } from "../../../contract/artifacts.ts";
-import type { ImageAdvice } from "../../../contract/image-advice.ts";
+import type { RegistryAdvice } from "../../../contract/image-advice.ts";
 import { mapParallel } from "../../../io/parallel.ts";
 import { architectureOf } from "../../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
@@ -200,7 +200,7 @@ export class ImageResolver {
     question: Question,
     leftMs: number,
     mustBePublic = NO_IMAGE,
-  ): Promise<readonly ImageAdvice[]> {
+  ): Promise<readonly RegistryAdvice[]> {
     const ask: Ask = (image, signal) => this.#askAnywhere(image, signal, mustBePublic(image));
     const round = await this.#round(job, leftMs, ask, mustBePublic);
     const all = adviseAll(job, question, {

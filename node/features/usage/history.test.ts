@@ -135,7 +135,7 @@ test("300 nodes add up to a day, and those that fail are named", async () => {
   const { series, lacks } = await nodes.read({ of: "job", name: "shop", minutes: 1_440, step: 4 });
   expect(series[0]?.figures.tasks).toEqual(Array.from({ length: 360 }, () => 298));
   expect(lacks).toEqual([
-    { node: "n7", reason: "too-old" },
+    { node: "n7", reason: "unreachable" },
     { node: "n9", reason: "unreachable" },
   ]);
 });

@@ -12,7 +12,16 @@ function volume(name: string, stack: string | null = null): EngineVolume {
 
 function record(name: string, node = "a"): VolumeView {
   const place = { node, nodeName: node, nodeStatus: "ready" } as const;
-  return { name, slot: 1, job: "shop", ...place, tasks: [], createdAt: "" };
+  return {
+    name,
+    slot: 1,
+    job: "shop",
+    ...place,
+    isMissing: false,
+    isUsed: true,
+    tasks: [],
+    createdAt: "",
+  };
 }
 
 /** Says for each volume of the node `a` whose it is, or else why it must stay. */

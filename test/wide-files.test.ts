@@ -3,17 +3,15 @@ import { exportJob } from "../compose/export/job.ts";
 import { findTarget, preferService } from "../cli/target.ts";
 import { submissionOf } from "../node/api/submit/submission.ts";
 import { MAX_ENTRY_BYTES, PLAN_ACTIONS } from "../node/core/timing.ts";
-import { jobSpecSchema } from "../state/schemas/jobs/job.ts";
-import { newerPart } from "../state/schemas/levels.ts";
 import type { JobSpec } from "../state/spec.ts";
 import { TestCluster } from "./fixtures/cluster.ts";
 
-/* Names and ranges of ports that Docker Compose allows, and feature level 1 cannot store. */
+/* Unusual names and wide ranges of ports, which Docker Compose allows. */
 
 const WIDE = "ports: ['20000-24095:30000-34095/udp']";
 
-function specOf(services: string, level = 2): JobSpec {
-  return submissionOf("shop", { compose: `services: {${services}}` }, { featureLevel: level }).spec;
+function specOf(services: string): JobSpec {
+  return submissionOf("shop", { compose: `services: {${services}}` }).spec;
 }
 
 test.each([
@@ -23,17 +21,10 @@ test.each([
   "web: {image: a, ports: ['1000-1256:1000-1256']}",
   `web: {image: a, ${WIDE}}`,
   "web: {image: a, ports: ['[::1]:1000-4999:2000-5999', 80]}",
-])("%s needs level 2, and comes back from an export", (services) => {
+])("%s comes back from an export", (services) => {
   const spec = specOf(services);
-  expect(newerPart(jobSpecSchema, spec, 1)).toMatchObject({ level: 2 });
-  expect(() => specOf(services, 1)).toThrow(/compose.yaml:1:.* feature level 2/);
   const compose = exportJob(spec, []);
   expect(submissionOf("shop", { compose }).spec).toEqual(spec);
-});
-
-test("what level 1 could store still needs no more", () => {
-  const spec = specOf("web.v2: {image: a, ports: ['1000-1255:1000-1255']}", 1);
-  expect(newerPart(jobSpecSchema, spec, 1)).toBeNull();
 });
 
 test.each([
@@ -50,7 +41,7 @@ test.each([
 
 test("the host port 0 means a free one, and a protocol may be in capitals", () => {
   const ports = "['0:80', {target: 81, published: 0, protocol: UDP}]";
-  expect(specOf(`web: {image: a, ports: ${ports}}`, 1).services[0]?.ports).toEqual([
+  expect(specOf(`web: {image: a, ports: ${ports}}`).services[0]?.ports).toEqual([
     { container: 80, host: null, protocol: "tcp" },
     { container: 81, host: null, protocol: "udp" },
   ]);
