@@ -11,7 +11,6 @@ import { orchWith } from "../output/command-line.ts";
 import { findingOf } from "../ui/badges.ts";
 import { factsOf } from "./job-facts.ts";
 
-const NOT_YET = "its health check has not passed yet";
 const FAILURE = "version 1 failed, because the new task of web.1 has ended";
 const NOW_MS = Date.parse("2026-01-31T13:00:00.000Z");
 const NO_NODE = { code: "no-node-fits", nodes: 1, excluded: [] } as const;
@@ -129,11 +128,11 @@ test.each<[Scene, string]>([
     `idle: hello.web has ended | ${LOGS} | orch restart hello.web`,
   ],
   [
-    { web: { healthy: 0 }, task: { healthy: false, message: NOT_YET } },
+    { web: { healthy: 0 }, task: { healthy: false, code: "not-healthy-yet" } },
     "busy: hello.web is starting",
   ],
   [
-    { web: { healthy: 0 }, task: { healthy: false, message: NOT_YET, attempts: 2 } },
+    { web: { healthy: 0 }, task: { healthy: false, code: "not-healthy-yet", attempts: 2 } },
     `bad: hello.web is down | ${TASK_LOGS}`,
   ],
   [
@@ -154,7 +153,7 @@ test.each<[Scene, string]>([
       web: { message: "m" },
       task: {
         attempts: 5,
-        message: "restarted after a failure: x",
+        code: "restarted",
         startedAt: "2026-01-31T12:59:55.000Z",
       },
     },

@@ -19,8 +19,18 @@ test("the slowest pull gives the line its bytes and its bar", () => {
   pull.add(JSON.stringify({ id: "a", status: "Already exists" }));
   pull.add(JSON.stringify({ id: "b", status: "Downloading", progressDetail }));
   const tasks = [
-    taskView({ state: "preparing", nodeName: "n1", message: "pulls a:1: 2 of 2 layers, 9.0 MiB" }),
-    taskView({ state: "preparing", nodeName: "n2", message: `pulls a:1: ${pull.text}` }),
+    taskView({
+      state: "preparing",
+      code: "pulling",
+      nodeName: "n1",
+      message: "pulls a:1: 2 of 2 layers, 9.0 MiB",
+    }),
+    taskView({
+      state: "preparing",
+      code: "pulling",
+      nodeName: "n2",
+      message: `pulls a:1: ${pull.text}`,
+    }),
   ];
   expect(serviceLines(waiting, tasks)).toEqual([
     { key: "web", text: "n2 pulls a:1: 1 of 2 layers", doneBytes: 3 * 2 ** 20, fraction: 0.5 },

@@ -4,7 +4,6 @@ import { isBatch } from "../../state/services/slots.ts";
 import { isOver, stateWord } from "../boundary.ts";
 import { withoutSchedules } from "../output/batch.ts";
 import type { ProgressLine } from "../output/progress-lines.ts";
-import { reportCode } from "../../state/tasks/report-code.ts";
 
 /** How a node reports a pull, or a fetch from other nodes. */
 const LAYERS = /: (\d+) of (\d+) layers, ([\d.]+) MiB$/;
@@ -30,7 +29,7 @@ function lineOf(
   const { rollout, desired, healthy, complete } = service;
   const isDone = isBatch(service) || (complete > 0 && live.length === 0);
   const count = isDone ? `${complete}/${desired} complete` : `${healthy}/${desired} running`;
-  const pulls = live.filter((task) => reportCode(task) === "pulling").map(pullOf);
+  const pulls = live.filter((task) => task.code === "pulling").map(pullOf);
   // The service has to wait for its slowest node.
   const [slowest] = pulls.toSorted((a, b) => (a.fraction ?? 0) - (b.fraction ?? 0));
   if (slowest !== undefined) return slowest;

@@ -1,7 +1,7 @@
 import { isProblem } from "../../../conditions/condition.ts";
 import type { DataWarning, JobPutView } from "../../../contract/jobs.ts";
 import { showConditions } from "../../output/conditions.ts";
-import { OrchError } from "../../../lib/errors.ts";
+import type { OrchError } from "../../../lib/errors.ts";
 import type { ImageFlags } from "../../build/prepare.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";

@@ -11,7 +11,6 @@ import { note } from "../../output/output.ts";
 import { oneService } from "../../target.ts";
 import { isInteractive } from "../../terminal.ts";
 import type { ExecFlags } from "./exec.ts";
-import { reportCode } from "../../../state/tasks/report-code.ts";
 
 export interface TaskRunFlags extends ExecFlags {
   readonly entrypoint?: string;
@@ -119,7 +118,7 @@ export function exitCodeOf(task: Ended): number {
   const { state, exitCode, message, nodeName, startedAt } = task;
   // A command that was stopped may end with 0, although its work is not done.
   if (exitCode !== null && state === (exitCode === 0 ? "complete" : "failed")) {
-    if (reportCode(task) === "out-of-memory") note("The command ran out of memory.");
+    if (task.code === "out-of-memory") note("The command ran out of memory.");
     return exitCode;
   }
   const end = state === "failed" ? "stopped" : state;

@@ -75,7 +75,7 @@ export async function volumeRestore(
 }
 
 function* warningsOf(plan: VolumePlanView, flags: ChoiceFlags, dateMs: number): Iterable<string> {
-  const { snapshot, working, foreign, left = [] } = plan;
+  const { snapshot, working, foreign, left } = plan;
   // A time never finds the backups of another writer.
   const flag = flags.snapshot ? `--snapshot ${working?.id.slice(0, 8)}` : `--at ${working?.at}`;
   if (snapshot.hasWorked === false)

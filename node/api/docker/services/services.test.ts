@@ -351,12 +351,16 @@ test("a client's login is stored for its repository alone", async () => {
   expect(await get(cluster, "/secrets")).toEqual([]);
 });
 
+function withPassword(password: string): Surroundings {
+  return { headers: { "x-registry-auth": header({ username: "u", password }) } };
+}
+
 test("a refused service replaces no login", async () => {
   const cluster = running();
   const as = (password: string): Surroundings => ({
     headers: { "x-registry-auth": header({ username: "u", password }) },
   });
-  await create(cluster, "x", {}, as("good"));
+  await create(cluster, "x", {}, withPassword("good"));
   const before = [...cluster.state.secrets.values()];
   expect(before).toHaveLength(1);
   const lateRival = async (): Promise<Resolution> => {
@@ -369,7 +373,12 @@ test("a refused service replaces no login", async () => {
     advise: async () => [],
     checkLogin: async () => null,
   };
-  const answer = await create(cluster, "y", {}, { ...as("bad"), backend: { registries } });
+  const answer = await create(
+    cluster,
+    "y",
+    {},
+    { ...withPassword("bad"), backend: { registries } },
+  );
   expect(answer.status).toBe(409);
   expect([...cluster.state.secrets.values()]).toEqual(before);
 });
