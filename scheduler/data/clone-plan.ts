@@ -6,6 +6,7 @@ import { mainDomain, separated } from "../../state/clones/separation.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { pathOf } from "../../state/data/protection.ts";
 import { keyOf } from "../../state/data/records.ts";
+import { withoutPhantoms } from "../../state/data/scaled-away.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { nameOfVolume, networksOfJob, nodeOfVolume } from "../../state/indexes.ts";
 import { findSnapshot } from "../../state/job-snapshots/restore-scope.ts";
@@ -61,7 +62,9 @@ interface Pair {
 
 /** A job that gets a new name is stopped, so all its data can be captured. */
 export function presentSource(state: ClusterState, job: Job, isRename: boolean): Source {
-  const records = isRename ? recordsOfJob(state, job) : coveredRecords(state, job);
+  const records = isRename
+    ? withoutPhantoms(state, recordsOfJob(state, job))
+    : coveredRecords(state, job);
   const saved = records.flatMap(({ name, slot, node, anonymous, isUsed }) =>
     isUsed ? { name, slot, node, targets: anonymous?.targets ?? [] } : [],
   );
@@ -175,9 +178,15 @@ function renameFault(state: ClusterState, original: JobSpec, { of, purpose }: Wi
   if (purpose !== "rename") return null;
   const fixed = original.services.flatMap((service) =>
     service.volumes.flatMap((each) => {
-      if (each.kind !== "named" || each.shared) return [];
-      const { engineName, driver } = each;
-      const isStuck = engineName ? engineName.includes("{{") : isGlobal(service) || driver !== null;
+      if (each.kind === "bind")
+        return each.shared && isInHome(of, pathName(of, each.source)) ? each.source : [];
+      if (each.kind !== "named") return [];
+      const { engineName, driver, shared } = each;
+      // Shared storage is not copied, so only a device leads a volume with another name to it.
+      if (shared && driver?.options["device"] !== undefined) return [];
+      const isStuck = engineName
+        ? engineName.includes("{{")
+        : shared || isGlobal(service) || driver !== null;
       return isStuck ? engineVolumeName(of, each) : [];
     }),
   );
@@ -191,7 +200,8 @@ function renameFault(state: ClusterState, original: JobSpec, { of, purpose }: Wi
   const names = [...new Set([...fixed, ...usedByOthers.filter((it) => !pinned.includes(it))])];
   if (names.length === 0) return null;
   const message = `${someInWords(names)} cannot follow ${of}: other jobs use it, or orch cannot copy it`;
-  const hint = "Keep its present name with `name:` in the file, run the job, and try again.";
+  const hint =
+    "In the file, keep a present name with `name:`, or give a shared folder a path outside the job's own. Run the job, and try again.";
   return fault("conflict", message, hint, { job: of });
 }
 
@@ -229,8 +239,11 @@ function placed(
   saved: readonly Saved[],
   wish: Wish,
 ): ClonePlan["data"] | Fault {
+  // The old job of a rename is deleted later, so scaled-away replicas must keep their data too.
+  const isWanted = (slot: number, { replicas }: ServiceSpec): boolean =>
+    wish.purpose === "rename" || slot <= Math.max(1, replicas);
   const used = saved.filter(({ name, slot }) =>
-    pairs.some(({ origin, service }) => origin === name && slot <= Math.max(1, service.replicas)),
+    pairs.some(({ origin, service }) => origin === name && isWanted(slot, service)),
   );
   const homeOf = (each: Saved): NodeId | undefined =>
     each.node ?? state.volumes.get(keyOf(each))?.node;
