@@ -2,7 +2,7 @@ import type { TaskView } from "../contract/tasks.ts";
 import { parseIsoTime } from "../lib/time.ts";
 import { PORT_WAIT_MS, portsToWatch } from "../lib/watched-ports.ts";
 import { reportCode } from "../state/tasks/report-code.ts";
-import { isTerminal } from "../state/tasks/task.ts";
+import { isTerminal, lastsAt, type Run } from "../state/tasks/task.ts";
 import type { Clock } from "./condition.ts";
 import type { Rescue } from "./data.ts";
 import { UNFINISHED_START } from "../state/jobs/first-start.ts";
@@ -67,6 +67,11 @@ export function startOf({ startedAt, createdAt }: TaskView): number {
   return parseIsoTime(startedAt ?? createdAt);
 }
 
+/** The times of the result are dates. */
+export function runOf(task: TaskView): Run {
+  return { ...task, startedAtMs: startOf(task) };
+}
+
 /** The one rule for how a task is. */
 export function verdictOf(task: TaskFacts, clock: Clock): Verdict {
   const { state, reason, pause } = task;
@@ -101,11 +106,10 @@ function runVerdict(task: TaskFacts, clock: Clock): Verdict {
   // Reboots add to the attempts too, but they leave no exit code.
   const hasFailed = code === "restarted" || code === "check-failed";
   if (attempts > 1 && (exitCode !== null || hasFailed)) {
-    const startMs = startOf(task);
     const isLoop = hasLooped(task) && hasFailed;
     // It must outlast its earlier runs by half.
-    const proofMs = isLoop ? Infinity : 1.5 * (startMs - parseIsoTime(createdAt));
-    if (!clock.isPast(startMs + Math.min(proofMs, STEADY_MS)))
+    const proofMs = isLoop ? Infinity : 1.5 * (startOf(task) - parseIsoTime(createdAt));
+    if (!clock.isPast(lastsAt(runOf(task), Math.min(proofMs, STEADY_MS))))
       return isLoop ? "keeps-failing" : "unproven";
   }
   if (task.closedPort !== undefined && !clock.isPast(startOf(task) + PORT_WAIT_MS))

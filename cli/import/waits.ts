@@ -1,5 +1,5 @@
 import { isProblem } from "../../conditions/condition.ts";
-import { startOf } from "../../conditions/tasks.ts";
+import { runOf } from "../../conditions/tasks.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { parseIsoTime } from "../../lib/time.ts";
 import { sentences } from "../../lib/words.ts";
@@ -8,6 +8,7 @@ import type { ServiceView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isTakenOn } from "../../state/overlay/handover.ts";
 import { portName } from "../../state/overlay/rows.ts";
+import { hasLasted } from "../../state/tasks/task.ts";
 import { isOver } from "../boundary.ts";
 import type { Client } from "../client/client.ts";
 import type { Move } from "./stages.ts";
@@ -85,13 +86,8 @@ export function healthy(client: Client, move: Watched, sinceMs: number): Look {
     // Tasks that have crashed count as healthy while they run, but the manager still doubts them.
     const isDoubted = condition?.code === "starting" || condition?.code === "keeps-failing";
     if (view.healthy < move.needed || (isDoubted && view.healthy >= view.desired)) return trouble;
-    const lasting = (await tasksOf(client, move)).filter(
-      (task) =>
-        task.desired === "running" &&
-        task.state === "running" &&
-        task.healthy !== false &&
-        task.pause === null &&
-        client.dateMs >= startOf(task) + (task.healthy ? 0 : STEADY_MS),
+    const lasting = (await tasksOf(client, move)).filter((task) =>
+      hasLasted(runOf(task), task.healthy ? 0 : STEADY_MS, client.dateMs),
     );
     if (lasting.length < move.needed) return `${move.name} has not run for long enough in orch`;
     const unchecked = lasting.find((task) => task.healthy === null);

@@ -4,7 +4,7 @@ import { counts, type RolloutFailure } from "../../state/jobs/rollout.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { type Databases, lacksDatabase } from "../databases.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
+import { isLive, isUp, lastsAt, type Task } from "../../state/tasks/task.ts";
 import { same } from "../../state/equal.ts";
 import { isOutage, verdictOn } from "./canary-verdict.ts";
 import { startOf } from "./trial.ts";
@@ -71,7 +71,7 @@ function begin(canary: Canary, facts: CanaryFacts): Canary | null {
   const { config, slots, mayUpdate, now, isDue } = facts;
   if (!mayUpdate || slots.some(({ fresh }) => fresh !== undefined && isLive(fresh))) return null;
   const wanted = Math.min(Math.ceil((slots.length * config.percent) / 100), config.percent);
-  const isSteady = (task: Task): boolean => !canary.excuses || isDue(startOf(task) + STEADY_MS);
+  const isSteady = (task: Task): boolean => !canary.excuses || isDue(lastsAt(task, STEADY_MS));
   const chosen = slots
     .filter((slot) => counts(slot.current) && !slot.isLeaving && isSteady(slot.current))
     .slice(0, lacksDatabase(facts.databases) ? 0 : wanted)

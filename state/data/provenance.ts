@@ -3,7 +3,7 @@ import type { NodeId } from "../ids.ts";
 import { MONITOR_MS, openRollout } from "../jobs/rollout.ts";
 import { isStep, reachedFrom } from "../jobs/steps.ts";
 import { isBatch } from "../services/slots.ts";
-import { isTerminal, isUp, type Task } from "../tasks/task.ts";
+import { hasLasted, isTerminal, type Task } from "../tasks/task.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { type Dataset, datasetsOf } from "./dataset.ts";
 import type { DataOperation, DataState } from "./records.ts";
@@ -152,8 +152,6 @@ function areSteady(tasks: readonly Task[], now: Millis): boolean {
 }
 
 function isSteady(task: Task, now: Millis): boolean {
-  const { trial, pause, attempts, healthy, startedAtMs } = task;
-  if (!isUp(task) || trial !== undefined || pause !== null) return false;
-  const neededMs = attempts > 1 ? STEADY_MS : healthy ? 0 : MONITOR_MS;
-  return now - (startedAtMs ?? now) >= neededMs;
+  const neededMs = task.attempts > 1 ? STEADY_MS : task.healthy ? 0 : MONITOR_MS;
+  return task.trial === undefined && hasLasted(task, neededMs, now);
 }

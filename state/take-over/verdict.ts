@@ -11,7 +11,7 @@ import { takeOverPhaseSchema } from "../schemas/data/take-over.ts";
 import { isBatch } from "../services/slots.ts";
 import type { JobSpec } from "../spec.ts";
 import { isUnknown } from "../tasks/engine.ts";
-import { isTerminal, isUp, type Task } from "../tasks/task.ts";
+import { hasLasted, isTerminal, type Task } from "../tasks/task.ts";
 
 /** How long the site may be down for the last changes of the snapshot, and for the job's start. */
 const LIMIT_MS = { snapshot: 1_800_000, start: 900_000 } as const;
@@ -88,13 +88,13 @@ function judgeStart(
     isBatch(task.spec) ||
     isStep(spec, task.service) ||
     !containers.some(({ service, isRunning }) => isRunning && service === task.service);
-  const hasLasted = (task: Task): boolean =>
+  const isSettled = (task: Task): boolean =>
     (task.state === "complete" && mayEnd(task)) ||
     task.spec.schedule !== undefined ||
-    (isUp(task) && task.pause === null && now >= (task.startedAtMs ?? now) + MONITOR_MS);
+    hasLasted(task, MONITOR_MS, now);
   const open = [...state.slotsOfJob(job).values()]
     .flatMap((slots) => [...slots.values()].flatMap((tasks) => tasks.at(-1) ?? []))
-    .filter((task) => !hasLasted(task));
+    .filter((task) => !isSettled(task));
   const lost = open.find(
     (task) => ["failed", "complete"].includes(task.state) || task.attempts >= MAX_ATTEMPTS,
   );

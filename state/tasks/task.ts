@@ -1,3 +1,4 @@
+import type { Millis } from "../../lib/millis.ts";
 import type { DataOf } from "../schemas/data-of.ts";
 import type {
   taskPortSchema,
@@ -51,8 +52,24 @@ export function isLive({ state, desired }: Task): boolean {
 }
 
 /** Whether the task should run, does run, and is not unhealthy. */
-export function isUp(task: Task): boolean {
+export function isUp(task: Pick<Run, "desired" | "state" | "healthy">): boolean {
   return task.desired === "running" && task.state === "running" && task.healthy !== false;
+}
+
+/** What a task and its view say about the present run of its container. */
+export interface Run extends Pick<Task, "desired" | "healthy" | "pause" | "startedAtMs"> {
+  readonly state: TaskState | "unknown";
+}
+
+/** Whether the task is up, and has run for `forMs` since its last start. */
+export function hasLasted(task: Run, forMs: number, now: Millis): boolean {
+  return now >= lastsAt(task, forMs);
+}
+
+/** Returns from when on `hasLasted` holds, unless the task changes. It may be Infinity. */
+export function lastsAt(task: Run, forMs: number): Millis {
+  if (!isUp(task) || task.pause !== null) return Infinity;
+  return (task.startedAtMs ?? (forMs === 0 ? 0 : Infinity)) + forMs;
 }
 
 /** Whether the task is still up, although its last health check has failed. */

@@ -38,7 +38,12 @@ async function verdictOn(changes: Partial<ServiceSpec>, behaviour: Behaviour) {
     nowMs += waitMs;
     return Promise.resolve(scene.world.pass(waitMs));
   };
-  const checking = { probes, pause, state: () => scene.state, nowMs: () => nowMs };
+  const checking = {
+    probes,
+    pause,
+    state: () => scene.state,
+    nowMs: () => scene.manager.node.timeMs,
+  };
   const failure = await checkClone(clone, checking);
   return failure && `${failure.message} [${String(failure.details["output"])}]`;
 }
@@ -81,14 +86,19 @@ async function checkedDespiteAbsence(fromMs: number, awayMs: number) {
   };
   const pause = (waitMs: number) => {
     if (nowMs === fromMs) scene.kill(name);
-    if (nowMs === fromMs + awayMs) scene.revive(name);
+    if (nowMs === fromMs + awayMs) scene.revive(name, 0);
     const isDown = !isReady(scene.state, idOf(name));
     [nowMs, watchedMs] = [nowMs + waitMs, isDown ? 0 : watchedMs + waitMs];
     scene.world.pass(waitMs);
     const isOver = scene.clone(VERIFICATION).phase !== "check";
     return isOver ? Promise.reject(new Error("over")) : Promise.resolve();
   };
-  await checkClone(clone, { probes, pause, state: () => scene.state, nowMs: () => nowMs }).then(
+  await checkClone(clone, {
+    probes,
+    pause,
+    state: () => scene.state,
+    nowMs: () => scene.manager.node.timeMs,
+  }).then(
     (failure) => {
       const check = { index: clone.index, failure };
       return scene.write({ kind: "clone-remove", job: VERIFICATION, check });

@@ -5,7 +5,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { isReady } from "../../../state/data/verdict.ts";
 import { isBatch } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
-import { isUp, type Task } from "../../../state/tasks/task.ts";
+import { hasLasted, isUp, type Task } from "../../../state/tasks/task.ts";
 import { taskView } from "../../core/views/tasks/task.ts";
 import type { Probes } from "./probes.ts";
 import { taskId } from "../../../state/ids.ts";
@@ -34,6 +34,7 @@ export interface Checking {
   /** These two throw when the check is no longer wanted. */
   readonly state: () => ClusterState;
   readonly pause: (waitMs: number) => Promise<void>;
+  /** By the cluster clock. */
   readonly nowMs: () => number;
 }
 
@@ -42,13 +43,11 @@ export async function checkClone(clone: Clone, checking: Checking): Promise<Faul
   const { probes, nowMs } = checking;
   const attempts = new Map<string, number>();
   const sinceMs = new Map<number, number>();
-  let steady = { runs: "", sinceMs: 0 };
   for (; ; await checking.pause(LOOK_MS)) {
     const state = checking.state();
     // The log ends the verification if a node stays away.
     if (clone.data.some(({ node }) => !isReady(state, node))) {
       sinceMs.clear();
-      steady = { runs: "", sinceMs: nowMs() };
       continue;
     }
     const { end = null } = state.deploymentOf(clone.name) ?? {};
@@ -59,25 +58,22 @@ export async function checkClone(clone: Clone, checking: Checking): Promise<Faul
     }
     const tasks = currentTasks(state, clone);
     for (const task of tasks) if (!attempts.has(task.id)) attempts.set(task.id, task.attempts);
-    if (runsOf(tasks) !== steady.runs) steady = { runs: runsOf(tasks), sinceMs: nowMs() };
-    const isSteady = nowMs() >= steady.sinceMs + STEADY_MS;
+    const polledMs = nowMs();
+    const lasts = (task: Task): boolean => hasLasted(task, STEADY_MS, polledMs);
+    // A crash may not have been reported yet when the deployment ends, or when a node returns.
+    const returns = clone.data.map(({ node }) => state.nodes.get(node)?.livenessAtMs ?? 0);
+    const isSteady = polledMs >= Math.max(end.atMs, ...returns) + STEADY_MS && tasks.every(lasts);
     const trouble =
       runTrouble(state, tasks, attempts) ??
       (isSteady ? await answerTrouble(state, clone, tasks, probes) : null);
     if (trouble === null) {
-      if (isSteady && runsOf(currentTasks(checking.state(), clone)) === steady.runs) return null;
+      if (isSteady && currentTasks(checking.state(), clone).every(lasts)) return null;
       continue;
     }
     const firstMs = sinceMs.get(trouble.patienceMs) ?? nowMs();
     sinceMs.set(trouble.patienceMs, firstMs);
     if (nowMs() >= firstMs + trouble.patienceMs) return faultOf(state, trouble, probes);
   }
-}
-
-function runsOf(tasks: readonly Task[]): string {
-  return tasks
-    .map((task) => `${task.id} ${task.attempts} ${task.pause === null} ${isUp(task)}`)
-    .join();
 }
 
 /** The newest task of each slot that should keep running. It may end only if the original's has. */

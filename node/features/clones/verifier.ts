@@ -83,7 +83,7 @@ export class Verifier {
         probes: probesOf(this.#parts, signal),
         state: stateOf,
         pause: (waitMs) => pause(waitMs, signal),
-        nowMs: () => performance.now(),
+        nowMs: () => loop.node.timeMs,
       });
       signal.throwIfAborted();
       const command = { kind: "clone-remove", job, check: { index, failure } } as const;
