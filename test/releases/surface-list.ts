@@ -63,7 +63,7 @@ function isDemand(promise: string): boolean {
 const REMOVED = {
   subjects:
     /^(?:answer (?:Cluster\.brake|Node\.(?:hidden|missedBy))|metric orch_(?:events|strangers_refused)_total)\b.*$/gm,
-  promises: /, (?:--brake=|brake|(?:\[\]\.)?(?:hidden|missedBy))(?=,|$)/gm,
+  promises: /(?<= )(?:--brake=|brake|(?:\[\]\.)?(?:hidden|missedBy)), /g,
 };
 
 /** What a release has offered, except what was removed on purpose. */
