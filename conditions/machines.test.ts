@@ -8,7 +8,7 @@ test.for([
   [true, "info", "it reached a memory limit"],
 ] as const)("a kill for lack of memory is named until its node forgets it: %s", (row) => {
   const [isAtLimit, severity, cause] = row;
-  const scene = new Scene("", false, 4);
+  const scene = new Scene();
   scene.deploy(serviceSpec("web"));
   const oomKill = { program: "php", cgroup: "/system.slice/other.service", isAtLimit };
   const shown = (facts: { oomKill: typeof oomKill | undefined }) => {

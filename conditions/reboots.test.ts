@@ -265,7 +265,7 @@ test.for(["ends", "outlasts the limit"])("a reboot waits until a run %s, and say
 });
 
 test("a machine that reboots by itself before its turn is not rebooted again", () => {
-  const reboots = new Reboots(new Scene("bc", false, 4));
+  const reboots = new Reboots(new Scene("bc"));
   const { scene, power } = reboots;
   reboots.ask("bc");
   scene.world.until("an order", () => power.takeOrders().includes("b"));

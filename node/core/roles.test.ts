@@ -5,7 +5,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isUp } from "../../state/tasks/task.ts";
 import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { database, DataScene } from "../../test/fixtures/data-scenes.ts";
-import { clusterAt } from "../../test/fixtures/host-paths.ts";
+import { threeNodes } from "../../test/fixtures/host-paths.ts";
 import { surveyRecovery } from "./recover.ts";
 
 const recordOf = (scene: DataScene, name: string) =>
@@ -78,7 +78,7 @@ test("a recovery refuses a worker's disk, and ends a demotion that has only begu
   expect(surveyRecovery(scene.machine("b").image, new ClusterState())).toMatchObject({
     message: expect.stringContaining("is a worker"),
   });
-  const cluster = clusterAt();
+  const cluster = threeNodes();
   const node = idOf("a");
   cluster.apply({ kind: "node-role", node, role: "worker" });
   expect(cluster.state.nodes.get(node)?.role).toBe("demoting");

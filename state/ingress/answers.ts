@@ -9,8 +9,6 @@ import type { Protocol, Route } from "./routes.ts";
 
 export interface SickTask extends DataOf<typeof sickTaskSchema> {}
 
-/** From this feature level on, releases are judged and sick tasks are replaced. */
-export const ANSWERS_LEVEL = 4;
 /** The status of a request that has got no answer. */
 export const NO_ANSWER = 0;
 /** A release is probed at so many of its routes. */

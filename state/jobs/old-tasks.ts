@@ -12,9 +12,6 @@ import { isStep } from "./steps.ts";
  * node. So each pass of the scheduler asks these rules, and `apply` asks again.
  */
 
-/** The feature level from which a rollout can begin later than its version. */
-export const LATE_ROLLOUT_LEVEL = 4;
-
 /** Such a service may be a migration, which must neither run twice at once nor be rolled back. */
 export function runsToEnd(job: Job, service: ServiceSpec): boolean {
   return isBatch(service) || isStep(job.spec, service.name);

@@ -6,12 +6,11 @@ import {
   MASS_FAILURE_PERCENT,
   type TestCluster,
 } from "../../../test/fixtures/cluster.ts";
-import { clusterAt, mounting, onNode } from "../../../test/fixtures/host-paths.ts";
+import { threeNodes, mounting, onNode } from "../../../test/fixtures/host-paths.ts";
 import { pathSearch } from "../../core/views/data/host-paths.ts";
 import { answerPlan } from "../../core/views/jobs/plan.ts";
 import type { PathLook } from "../../features/volumes/path-looks.ts";
 import { searchPaths } from "./path-search.ts";
-import { FEATURE_LEVEL } from "../../../state/feature-level.ts";
 
 const LOOKS: Readonly<Record<string, Omit<PathLook, "identity">>> = {
   F: { kind: "content", isOnNetwork: false },
@@ -94,7 +93,7 @@ test.each([
     "/var/lib/docker",
   ].map((path): [string, string, string[], string[]] => [path, "?FF", [], []]),
 ])("%s on the disks %s", async (mount, disks, found, warnings) => {
-  expect(await submit(clusterAt(FEATURE_LEVEL), disks, mounting("db", mount))).toEqual({
+  expect(await submit(threeNodes(), disks, mounting("db", mount))).toEqual({
     found,
     warnings,
   });
@@ -111,7 +110,7 @@ test.each([
   ["FFF", [], []],
   ["NNN", ["shared"], []],
 ])("the worker c attracts no task with the disks %s", async (disks, found, warnings) => {
-  const cluster = clusterAt(FEATURE_LEVEL);
+  const cluster = threeNodes();
   cluster.demote("c");
   const viewer = { ...mounting("viewer", "/srv/db:ro"), replicas: 2 };
   const result = await submit(cluster, disks, viewer);
@@ -120,7 +119,7 @@ test.each([
 });
 
 test("a demoted node keeps what was found on it", async () => {
-  const cluster = clusterAt(FEATURE_LEVEL);
+  const cluster = threeNodes();
   const viewer = mounting("viewer", "/srv/db:ro");
   await submit(cluster, "--F", viewer);
   cluster.demote("c");
@@ -128,45 +127,41 @@ test("a demoted node keeps what was found on it", async () => {
 });
 
 test("a node that is down counts as silent", async () => {
-  const cluster = clusterAt(FEATURE_LEVEL);
+  const cluster = threeNodes();
   cluster.liveness("a", "down");
   expect((await submit(cluster, "F--", db)).warnings).toEqual([SILENT]);
 });
 
 test("nothing is said once a constraint or the first task has chosen the node", async () => {
-  expect(
-    (await submit(clusterAt(FEATURE_LEVEL), "?FF", { ...db, ...onNode("b") })).warnings,
-  ).toEqual([]);
+  expect((await submit(threeNodes(), "?FF", { ...db, ...onNode("b") })).warnings).toEqual([]);
   for (const service of [db, mounting("db", "/srv/db:ro")]) {
-    const cluster = clusterAt(FEATURE_LEVEL);
+    const cluster = threeNodes();
     await submit(cluster, "-FF", service);
     expect((await submit(cluster, "?FF", { ...service, command: ["new"] })).warnings).toEqual([]);
   }
 });
 
 test("a silent node keeps what was found on it", async () => {
-  const cluster = clusterAt(FEATURE_LEVEL);
+  const cluster = threeNodes();
   const viewer = mounting("viewer", "/srv/db:ro");
   await submit(cluster, "--F", viewer);
   expect((await submit(cluster, "e-?", viewer)).found).toEqual(["content c"]);
 });
 
 test("a task that cannot go to its files gets a warning", async () => {
-  const cluster = clusterAt(FEATURE_LEVEL);
+  const cluster = threeNodes();
   cluster.apply({ kind: "node-availability", node: idOf("c"), availability: "draining" });
   const warnings = ["the files in /srv/db are on c, but a task starts without them on a"];
   expect((await submit(cluster, "--F", db)).warnings).toEqual(warnings);
-  expect((await submit(clusterAt(FEATURE_LEVEL), "--F", { ...db, replicas: 2 })).warnings).toEqual(
-    warnings,
-  );
+  expect((await submit(threeNodes(), "--F", { ...db, replicas: 2 })).warnings).toEqual(warnings);
 });
 
 test("a reader that cannot be with all its writers gets a warning", async () => {
   const one = { ...mounting("one", "/srv/shop/one"), ...onNode("b") };
   const two = { ...mounting("two", "/srv/shop/two"), ...onNode("c") };
   const copier = mounting("copier", "/srv/shop:ro");
-  expect((await submit(clusterAt(FEATURE_LEVEL), "---", one, copier)).warnings).toEqual([]);
-  expect((await submit(clusterAt(FEATURE_LEVEL), "---", one, two, copier)).warnings).toEqual([
+  expect((await submit(threeNodes(), "---", one, copier)).warnings).toEqual([]);
+  expect((await submit(threeNodes(), "---", one, two, copier)).warnings).toEqual([
     "on c, it does not see what one writes to /srv/shop/one on b",
   ]);
 });

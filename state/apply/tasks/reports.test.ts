@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
 import { serviceSpec } from "../../../test/fixtures/cluster.ts";
-import { clusterAt, onNode } from "../../../test/fixtures/host-paths.ts";
+import { threeNodes, onNode } from "../../../test/fixtures/host-paths.ts";
 
 test.each(["a report", "the loss of its node"])(
   "a task's code goes when %s replaces its message",
   (cause) => {
-    const cluster = clusterAt(3);
+    const cluster = threeNodes();
     cluster.put("shop", serviceSpec("web", onNode("b")));
     cluster.pass();
     const task = cluster.task("shop", "web", 1);

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { present } from "../../../../lib/assert.ts";
 import { serviceSpec, type TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { database, DataScene } from "../../../../test/fixtures/data-scenes.ts";
-import { clusterAt } from "../../../../test/fixtures/host-paths.ts";
+import { threeNodes } from "../../../../test/fixtures/host-paths.ts";
 import { eventView } from "../cluster.ts";
 import { forgetArguments } from "./forget.ts";
 import { taskView } from "../tasks/task.ts";
@@ -10,7 +10,7 @@ import { taskView } from "../tasks/task.ts";
 const MOUNT = { kind: "named", name: "up", target: "/up", driver: null, shared: false } as const;
 
 function shop(replicas: number, readOnly = false): TestCluster {
-  const cluster = clusterAt();
+  const cluster = threeNodes();
   cluster.put("shop", serviceSpec("web", { replicas, volumes: [{ ...MOUNT, readOnly }] }));
   cluster.settle();
   return cluster;

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { present } from "../../../../lib/assert.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { idOf, jobPut, serviceSpec, type TestCluster } from "../../../../test/fixtures/cluster.ts";
-import { bind, clusterAt } from "../../../../test/fixtures/host-paths.ts";
+import { bind, threeNodes } from "../../../../test/fixtures/host-paths.ts";
 import { setAvailability } from "../../../../test/fixtures/maintenance.ts";
 import { drainView } from "../nodes/maintenance.ts";
 
@@ -14,7 +14,7 @@ function running(
   hasVolumes: boolean,
   ...others: ServiceSpec[]
 ): TestCluster {
-  const cluster = clusterAt();
+  const cluster = threeNodes();
   const paths = [{ path: "/srv/site", kind: "content", nodes: [NODE] }] as const;
   cluster.apply({ ...jobPut("shop", serviceSpec("cache", changes), ...others), paths });
   cluster.settle();

@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { type Consequence, nodeLossSchema } from "../../../../contract/what-if.ts";
 import { present } from "../../../../lib/assert.ts";
-import { FEATURE_LEVEL } from "../../../../state/feature-level.ts";
 import { idOf, serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { type Layout, LossScene, memory } from "../../../../test/fixtures/loss-scenes.ts";
 import { members, replicas, ReplicaScene } from "../../../../test/fixtures/replica-scenes.ts";
@@ -174,7 +173,7 @@ test("a node with more tasks than one turn can place is not called safe", () => 
 function withRepositoryOn(name: string): LossScene {
   const nodes = { b: SSD, b2: { engineId: "engine-b" }, c: {}, d: {} };
   const j = `services: {db: {image: db, volumes: ["db:/db"], deploy: {${ON_B}}}}\nvolumes: {db: {}}`;
-  const scene = new LossScene({ nodes, files: { j } }, FEATURE_LEVEL);
+  const scene = new LossScene({ nodes, files: { j } });
   const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
   const target = { name: "near", repository: "/near", everyMs: 3_600_000, keep };
   scene.write({ kind: "backup-target-put", target, sealed: "A".repeat(80) });
