@@ -1,4 +1,4 @@
-import { execFile } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { ORCH } from "../test/fixtures/api.ts";
@@ -22,4 +22,13 @@ test("--token - waits for a pipe whose token comes late", async () => {
     stdout: expect.stringContaining("orch "),
     stderr: expect.stringContaining("waiting"),
   });
+});
+
+test.each([
+  ["UTF-16", Buffer.from("\uFEFFtoken\r\nrest", "utf16le"), "rest"],
+  ["big-endian UTF-16", Buffer.from("\uFEFFtoken\r\n", "utf16le").swap16(), ""],
+])("--token - takes exactly one line in %s", (_name, input, rest) => {
+  const script = '"$0" version --token - >/dev/null && cat';
+  const { status, stdout } = spawnSync("sh", ["-c", script, ORCH], { input });
+  expect([status, stdout.toString("utf16le")]).toEqual([0, rest]);
 });
