@@ -476,9 +476,9 @@ test("a successor gets connections after its trial, and only then does the old t
   cluster.pass();
   cluster.work();
   expect(cluster.live("j")).toMatchObject([{ state: "running" }, { state: "running" }]);
+  cluster.pass();
   expect(targets()).toEqual([task]);
   sessions.slow.add(B);
-  for (const each of cluster.live("j")) cluster.report(each, "running", { listens: [80] });
   cluster.now += 5_000;
   cluster.pass();
   expect(targets()).toEqual([cluster.live("j")[1]?.id]);

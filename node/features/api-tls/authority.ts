@@ -2,7 +2,7 @@ import { createPublicKey, X509Certificate } from "node:crypto";
 import { z } from "zod";
 import type { ApiCaView } from "../../../contract/api-ca.ts";
 import { API_NAME } from "../../../contract/api-tunnel.ts";
-import { fault, OrchError } from "../../../lib/errors.ts";
+import { OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { API_CA_SECRET } from "../../../state/names.ts";
 import { askManager, noManager } from "../../ask-manager.ts";
@@ -88,12 +88,6 @@ export class ApiAuthority {
     if (manager === null) throw noManager();
     const name = memberList.find(manager)?.name || manager;
     return this.#ask.one({ id: manager, name }, asked, AbortSignal.timeout(ASK_MS));
-  }
-
-  requireLevel(): void {
-    if (this.#local.node.featureLevel >= 3) return;
-    const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
-    throw new OrchError(fault("too-old", "API tokens and their CA need feature level 3", hint));
   }
 
   async #answer({ creates, application }: Asked): Promise<Answer> {

@@ -266,18 +266,6 @@ export class Ingress {
     await this.#ask(z.null(), "renew", timeoutMs, domain);
   }
 
-  /** Throws `too-old` below this feature level. */
-  async requireLevel(timeoutMs: number, level = 2, what = "The ingress"): Promise<void> {
-    const { loop } = this.#parts;
-    const read = { kind: "read", query: { kind: "cluster" }, stale: false } as const;
-    if (loop.node.featureLevel >= level) return;
-    const response = await loop.request(read, timeoutMs);
-    if (response.kind === "refused") throw new OrchError(response.fault);
-    if (levelSchema.parse(response.body).log.featureLevel >= level) return;
-    const hint = "Upgrade all nodes, and run `orch cluster finalize`.";
-    throw new OrchError(fault("too-old", `${what} needs feature level ${level}`, hint));
-  }
-
   async #ask<Body>(
     schema: z.ZodType<Body>,
     about: Asked["about"],
@@ -423,5 +411,3 @@ export class Ingress {
     this.#logged = message;
   }
 }
-
-const levelSchema = z.object({ log: z.object({ featureLevel: z.int() }) });
