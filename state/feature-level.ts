@@ -28,15 +28,6 @@ export const OLDEST_SHARED_LEVEL = 4;
 
 export type Upgrade = DataOf<typeof upgradeSchema>;
 
-/** The upgrade of a cluster whose manager runs release 0.1.0, which does not report one. */
-export function upgradeUnderOldManager(
-  managerVersion: string,
-  nodes: readonly { readonly name: string; readonly version: string | null }[],
-): Upgrade {
-  const outdated = nodes.filter(({ version }) => version === managerVersion);
-  return { level: FEATURE_LEVEL, outdated: outdated.map(({ name }) => name), unheard: [] };
-}
-
 /** Says what an operator has to do to complete an upgrade. */
 export function nextSteps({ outdated, unheard }: Upgrade): string {
   const steps = [

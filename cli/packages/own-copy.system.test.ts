@@ -18,7 +18,7 @@ test(
     expect(archive).toMatchObject({ kind: "archive", architecture: "arm64", version: own.version });
     expect(deb).toMatchObject({ kind: "deb", architecture: "amd64", version: own.version });
     for (const file of [archive, deb])
-      expect(file).toMatchObject({ sourceTime: own.sourceTime, isBelowLevel3: false });
+      expect(file).toMatchObject({ sourceTime: own.sourceTime });
     execFileSync("tar", ["-xf", archive.path, "-C", work]);
     execFileSync("dpkg-deb", ["--extract", deb.path, join(work, "deb")]);
     const elfMachines = ["orch", "deb/usr/lib/orch"].map((root) =>

@@ -17,7 +17,6 @@ export interface PackageFile {
   readonly version: string;
   /** See `Build`. Null before 0.4.0. */
   readonly sourceTime: string | null;
-  readonly isBelowLevel3: boolean;
   readonly architecture: Architecture;
   readonly sha256: string;
   readonly sizeBytes: number;
@@ -51,9 +50,7 @@ export async function readPackage(path: string): Promise<PackageFile> {
       throw new Error("it names no version or no known architecture");
     const sha256 = createHash("sha256").update(bytes).digest("hex");
     const sourceTime = /"sourceTime": "([^"]+)"/.exec(program)?.[1] ?? null;
-    // Packages do not name their feature level, but this file came with level 3.
-    const isBelowLevel3 = !tar.includes("/dist/bundle/packaging.json\0");
-    const age = { version: `${release}+${build}`, sourceTime, isBelowLevel3 };
+    const age = { version: `${release}+${build}`, sourceTime };
     return { path, kind, ...age, architecture, sha256, sizeBytes: bytes.length };
   } catch (error) {
     const message = `${path} is damaged, or is not an orch package: ${messageOf(error)}`;

@@ -34,7 +34,7 @@ export class Shutdown {
     return true;
   }
 
-  /** Like `checkFeatureLevel`, for the level at which a manager works, which may also be too low. */
+  /** Like `checkFeatureLevel`, for a manager's level, which may also be too low. */
   checkManagerLevel(level: number, facts: NodeFacts): boolean {
     if (level >= OLDEST_SHARED_LEVEL) return this.checkFeatureLevel(level, facts);
     const what = `The manager works at feature level ${level}, which orch ${facts.orchVersion} cannot share`;

@@ -13,7 +13,7 @@ import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 
 // Covers: cli/upgrade/by-hand node/host/upgrade/full-stop node/core/full-stop packaging/debian/
 
-/* The shop of 0.2.0 follows the steps that `orch cluster upgrade` prints. The tests run in order. */
+/* The shop of 0.2.0 takes the steps that `orch cluster upgrade` prints. The tests run in order. */
 
 const ARCHITECTURE = process.arch === "x64" ? "amd64" : "arm64";
 const released = await releasePackages("7ce84b8", ARCHITECTURE);
