@@ -352,7 +352,7 @@ class Pass {
   }
 
   finish(lastJob: string | null, othersAtMs: Millis): Schedule {
-    if (othersAtMs !== Infinity) this.#wakeAt(othersAtMs);
+    this.#wakeAt(othersAtMs);
     return { actions: this.#actions, hasMore: this.#full, wakeAtMs: this.#wakeAtMs, lastJob };
   }
 
@@ -368,6 +368,7 @@ class Pass {
   }
 
   #wakeAt(atMs: Millis): void {
+    if (atMs === Infinity) return;
     this.#cache.lookAgainAt(atMs);
     this.#wakeAtMs = Math.min(this.#wakeAtMs ?? atMs, atMs);
   }
