@@ -44,7 +44,7 @@ export interface VolumeFacts {
   readonly words: readonly string[];
   readonly copies: CopyFacts | null;
   readonly backups: readonly BackupFacts[];
-  readonly takeover: OperationView | undefined;
+  readonly replacement: OperationView | undefined;
   /** Data of a former owner that is up again, which no move has left. */
   readonly returned: (MomentView & { readonly hasGoneBack: true | undefined }) | undefined;
   /** Set if its node is up but lacks it, and a copy or a backup exists. */
@@ -71,7 +71,7 @@ const SEE_VOLUMES: Advice = advice("See the volumes", "volume", "ls");
 /** A job has each code once, so the other volumes get only their summaries. */
 export function volumeDrafts(volumes: readonly VolumeFacts[], clock: Clock): readonly Draft[] {
   const found = [
-    ...lostWrites(volumes.filter(({ takeover }) => takeover === undefined)),
+    ...lostWrites(volumes.filter(({ replacement }) => replacement === undefined)),
     ...volumes.flatMap((each) => Array.from(ofVolume(each, clock))),
   ];
   return [...Map.groupBy(found, ({ code }) => code).values()].flatMap(([first, ...rest]) => {
@@ -107,14 +107,14 @@ function* ofLoss({ title, words, missing, replaced }: VolumeFacts): Iterable<Dra
 }
 
 function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
-  const { title, words, takeover, returned, undoneStep } = volume;
-  if (takeover !== undefined) {
+  const { title, words, replacement, returned, undoneStep } = volume;
+  if (replacement !== undefined) {
     yield {
       code: "data-moving",
       severity: "progress",
-      summary: `The ${OPERATION_NOUNS[takeover.kind]} of ${takeover.subject} is under way`,
-      cause: `It is ${takeover.message}`,
-      since: takeover.createdAt,
+      summary: `The ${OPERATION_NOUNS[replacement.kind]} of ${replacement.subject} is under way`,
+      cause: `It is ${replacement.message}`,
+      since: replacement.createdAt,
       diagnosis: SEE_VOLUMES,
     };
     return yield* ofSchedules(volume, clock);
@@ -153,15 +153,15 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
 }
 
 function* ofSchedules(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
-  const { title, copies, backups, takeover, missing } = volume;
+  const { title, copies, backups, replacement, missing } = volume;
   if (missing !== undefined) return;
   const late = [
     ...(copies === null ? [] : lateCopy(volume, copies, clock)),
     ...backups.flatMap((backup) => Array.from(lateBackup(title, backup, clock))),
   ];
-  if (takeover === undefined) return yield* late;
+  if (replacement === undefined) return yield* late;
   // The usual remedies would be refused now.
-  const why = `The ${OPERATION_NOUNS[takeover.kind]} of the data may hold up the next one`;
+  const why = `The ${OPERATION_NOUNS[replacement.kind]} of the data may hold up the next one`;
   for (const draft of late) yield { ...draft, cause: sentences(draft.cause, why), remedy: null };
 }
 

@@ -18,14 +18,14 @@ export interface WatchedJob extends JobFacts {
   readonly monitorMs: ReadonlyMap<string, number>;
 }
 
-export type Takeover = Pick<OperationView, "services" | "volumes" | "targets"> & {
+export type DataReplacement = Pick<OperationView, "services" | "volumes" | "targets"> & {
   readonly finishedAt: string;
 };
 
 type Watched = Judged & WatchedJob["tasks"][number];
 
 interface Watch {
-  readonly takeover: Takeover;
+  readonly replacement: DataReplacement;
   readonly facts: WatchedJob;
   /** The tasks of all the jobs, because a service may need any other. */
   readonly all: readonly Watched[];
@@ -36,10 +36,10 @@ interface Watch {
 const PATIENCE_MS = { trouble: 30_000, start: 600_000 } as const;
 
 /** Returns null unless the operation has put data in place for its services. */
-export function takeoverOf(operation: OperationView): Takeover | null {
+export function replacementOf(operation: OperationView): DataReplacement | null {
   const { kind, phase, finishedAt } = operation;
-  const isTakeover = kind === "move" || kind === "recover" || kind === "restore";
-  return isTakeover && phase === "done" && finishedAt ? { ...operation, finishedAt } : null;
+  const replacesData = kind === "move" || kind === "recover" || kind === "restore";
+  return replacesData && phase === "done" && finishedAt ? { ...operation, finishedAt } : null;
 }
 
 /**
@@ -47,18 +47,18 @@ export function takeoverOf(operation: OperationView): Takeover | null {
  * that is well and has run for its `monitor` time. They have failed if waiting does not help.
  */
 export function judgeServices(
-  takeover: Takeover,
+  replacement: DataReplacement,
   jobs: readonly WatchedJob[],
   clock: Clock,
 ): OutcomeView {
-  const all = jobs.flatMap((facts) => watchedTasks(facts, takeover, clock));
+  const all = jobs.flatMap((facts) => watchedTasks(facts, replacement, clock));
   const running: string[] = [];
   const conditions: Condition[] = [];
   for (const facts of jobs)
     for (const service of facts.job.services) {
       const name = `${facts.job.name}.${service.name}`;
-      if (!takeover.services.includes(name) || !counts(facts, service)) continue;
-      const standing = standingOf({ takeover, facts, all, clock }, service);
+      if (!replacement.services.includes(name) || !counts(facts, service)) continue;
+      const standing = standingOf({ replacement, facts, all, clock }, service);
       if (standing === "back") running.push(name);
       else if (standing !== "idle") conditions.push(...about("service", name, [standing]));
     }
@@ -74,11 +74,15 @@ function counts({ failedSteps }: JobFacts, service: ServiceView | undefined): bo
 }
 
 /** Batch work need not end. If it had ended before the data came, it does not count. */
-function watchedTasks(facts: WatchedJob, takeover: Takeover, clock: Clock): readonly Watched[] {
+function watchedTasks(
+  facts: WatchedJob,
+  replacement: DataReplacement,
+  clock: Clock,
+): readonly Watched[] {
   const services = new Map(facts.job.services.map((service) => [service.name, service]));
   return facts.tasks.flatMap((task) => {
     const { mustComplete, isReplaced, finishedAt } = task;
-    const isOver = mustComplete && !isReplaced && finishedAt && finishedAt < takeover.finishedAt;
+    const isOver = mustComplete && !isReplaced && finishedAt && finishedAt < replacement.finishedAt;
     if (isOver || !counts(facts, services.get(task.service))) return [];
     const verdict = verdictOf({ ...task, mustComplete: false }, clock);
     return verdict === "stopping" ? [] : { ...task, verdict };
@@ -86,11 +90,11 @@ function watchedTasks(facts: WatchedJob, takeover: Takeover, clock: Clock): read
 }
 
 function standingOf(watch: Watch, service: ServiceView): "back" | "idle" | Draft {
-  const { takeover, facts, all, clock } = watch;
+  const { replacement, facts, all, clock } = watch;
   const { job } = facts;
   const name = `${job.name}.${service.name}`;
   const tasks = all.filter((task) => task.job === job.name && task.service === service.name);
-  const own = tasks.filter((task) => usesData(task, takeover));
+  const own = tasks.filter((task) => usesData(task, replacement));
   const working = own.filter(({ verdict }) => verdict !== "done");
   const monitorMs = facts.monitorMs.get(service.name) ?? 0;
   // In a rollout a slot has two tasks, and one is enough.
@@ -122,12 +126,12 @@ function standingOf(watch: Watch, service: ServiceView): "back" | "idle" | Draft
   const slots = new Set(tasks.flatMap(({ slot, verdict }) => (verdict === "done" ? [] : slot)));
   if (isBatch(service) || slots.size + service.complete >= service.desired)
     return back.size > 0 ? "back" : "idle";
-  const isLate = clock.isPast(parseIsoTime(takeover.finishedAt) + PATIENCE_MS.start);
+  const isLate = clock.isPast(parseIsoTime(replacement.finishedAt) + PATIENCE_MS.start);
   return { ...starting, ...(isLate && down), cause };
 }
 
 /** Another replica has its own data, and may wait for another dead node. */
-function usesData(task: Watched, { targets, volumes }: Takeover): boolean {
+function usesData(task: Watched, { targets, volumes }: DataReplacement): boolean {
   const { job, service, node, verdict, finishedAt } = task;
   if (volumes.some(({ slot }) => task.slot === `${job}.${service}.${slot}`)) return true;
   if (targets.some((target) => target.node === node)) return true;
@@ -135,15 +139,15 @@ function usesData(task: Watched, { targets, volumes }: Takeover): boolean {
   return !isTrouble(verdict) && verdict !== "done" && (node === null || finishedAt !== null);
 }
 
-function givenUpAt({ takeover, all }: Watch, task: Watched, isWork: boolean): Millis {
+function givenUpAt({ replacement, all }: Watch, task: Watched, isWork: boolean): Millis {
   if (task.verdict === "task-failed") return 0;
-  const startedMs = parseIsoTime(takeover.finishedAt);
+  const startedMs = parseIsoTime(replacement.finishedAt);
   const limitMs = Math.max(startedMs, parseIsoTime(task.createdAt)) + PATIENCE_MS.start;
   const mayHelp = (other: Watched): boolean =>
     (other.job !== task.job || other.service !== task.service) &&
     (other.verdict === "starting" || hasJustCome(other, task, startedMs));
   if (all.some(mayHelp)) return limitMs;
-  const calmMs = lastStartMs(all, takeover.finishedAt) + PATIENCE_MS.trouble;
+  const calmMs = lastStartMs(all, replacement.finishedAt) + PATIENCE_MS.trouble;
   return Math.min(limitMs, Math.max(calmMs, hopelessAt(task, isWork, { startedMs, calmMs })));
 }
 

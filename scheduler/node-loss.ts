@@ -5,7 +5,7 @@ import type { Command } from "../state/command.ts";
 import { datasetsOf } from "../state/data/dataset.ts";
 import { awaited, orderId } from "../state/data/orders.ts";
 import { wantsCopies } from "../state/data/protection.ts";
-import { isTakeover, openOperations } from "../state/data/records.ts";
+import { replacesData, openOperations } from "../state/data/records.ts";
 import { isReady } from "../state/data/verdict.ts";
 import { type NodeId, taskId, type TaskId } from "../state/ids.ts";
 import { nodeOfVolume } from "../state/indexes.ts";
@@ -196,7 +196,7 @@ class Rehearsal {
         this.#visitsLeft -= state.nodes.size;
         const step = nextStep({ state, now, manager: this.#node, describe }, operation);
         if (step.kind !== "wait") this.#apply(step);
-        else if (isTakeover(operation))
+        else if (replacesData(operation))
           for (const node of awaited(operation).filter((each) => isReady(state, each)))
             this.#apply({ kind: "data-result", node, order: orderId(operation), result: {} });
       }

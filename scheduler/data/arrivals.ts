@@ -2,7 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { type Dataset, datasetsOf } from "../../state/data/dataset.ts";
 import { recordsOf } from "../../state/data/orders.ts";
-import { isOpen, isTakeover, openOperations, operationsOn } from "../../state/data/records.ts";
+import { isOpen, replacesData, openOperations, operationsOn } from "../../state/data/records.ts";
 import { isAvailable } from "../../state/data/verdict.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { nodeOfVolume } from "../../state/indexes.ts";
@@ -36,7 +36,7 @@ function* unsettledRecords(state: ClusterState): Iterable<VolumeRecord> {
   for (const { id } of state.nodes.where(livenessOf, "down"))
     yield* state.volumes.where(nodeOfVolume, id);
   for (const operation of openOperations(state))
-    if (isTakeover(operation) && operation.phase !== "queued") yield* recordsOf(state, operation);
+    if (replacesData(operation) && operation.phase !== "queued") yield* recordsOf(state, operation);
   for (const task of state.pendingTasks.values()) {
     const code = typeof task.message === "string" ? null : task.message.code;
     if (code === "data-held" || code === "data-elsewhere")
@@ -54,8 +54,8 @@ function plannedNode(
   dataset: Dataset,
   now: Millis,
 ): NodeId | undefined {
-  const takeover = operationsOn(state, [record]).filter(isOpen).findLast(isTakeover);
-  if (takeover?.targets[0] !== undefined) return takeover.targets[0];
+  const replacement = operationsOn(state, [record]).filter(isOpen).findLast(replacesData);
+  if (replacement?.targets[0] !== undefined) return replacement.targets[0];
   if (isAvailable(state, record)) return record.node;
   const start = automaticStart(state, dataset);
   if (typeof start === "string") return undefined;

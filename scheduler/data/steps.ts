@@ -10,7 +10,7 @@ import { protectionOf } from "../../state/data/protection.ts";
 import {
   type DataOperation,
   isOpen,
-  isTakeover,
+  replacesData,
   openOperations,
   repositoryOf,
   snapshotOf,
@@ -93,7 +93,7 @@ export function nextStep(context: StepContext, operation: DataOperation): Step {
   // The target may have filled up, so it is checked before each step until it is the owner.
   const isChosen =
     verdict.kind !== "go" ||
-    (phase !== "queued" && (!isTakeover(operation) || phase === "install"));
+    (phase !== "queued" && (!replacesData(operation) || phase === "install"));
   const targets = isChosen ? operation.targets : targetsOf(context, operation);
   if ("code" in targets) return { ...step, failure: targets };
   if (!isChosen) verdict = verdictOn(state, { ...operation, targets }, now);
@@ -224,7 +224,7 @@ function refusalOn(
   );
   const isRival = (other: DataOperation): boolean =>
     other !== operation &&
-    isTakeover(other) &&
+    replacesData(other) &&
     other.targets.includes(node) &&
     other.volumes.some((each) => names.has(each.name));
   return openOperations(state, node).some(isRival)

@@ -6,7 +6,7 @@ import { otherReplicas } from "./disruption.ts";
 import { anonymousName, dataMounts, volumeKey, type VolumeRecord } from "../tasks/volume.ts";
 import { type Dataset, datasetOf } from "./dataset.ts";
 import { isTied, usesOf } from "./protection.ts";
-import { type DataState, isOpen, isTakeover, operationsOn } from "./records.ts";
+import { type DataState, isOpen, replacesData, operationsOn } from "./records.ts";
 import { isAvailable, isReady } from "./verdict.ts";
 
 /* Decides when a replica with `recover: empty` gives up its data (decision 0105). */
@@ -51,7 +51,7 @@ export function emptyStartOf(state: DataState, replica: Replica): EmptyStart | n
     own.includes(record) ||
     (record.slot === slot && record.name === anonymousName(job.name, service.name));
   if (!dataset.records.every(isOwn)) return { refusal: "shared" };
-  if (operationsOn(state, dataset.records).some((each) => isOpen(each) && isTakeover(each)))
+  if (operationsOn(state, dataset.records).some((each) => isOpen(each) && replacesData(each)))
     return { refusal: "busy" };
   const others = otherReplicas(state, job, service, slot);
   const unhealthy = others.find(({ isHealthy }) => !isHealthy);

@@ -12,7 +12,7 @@ import {
   type DataOrder,
   type DataState,
   IN_PLACE,
-  isTakeover,
+  replacesData,
   type KeptData,
   keyOf,
   openOperations,
@@ -74,7 +74,7 @@ function aheadOfInstall(
   operation: DataOperation,
   node: NodeId,
 ): Pick<OrderOf<"stage">, "cleared" | "stopping"> {
-  const records = isTakeover(operation) ? recordsOf(state, operation) : [];
+  const records = replacesData(operation) ? recordsOf(state, operation) : [];
   if (node === operation.source && records[0] !== undefined) {
     const names = [...datasetsOf(state, records)].flatMap(([, { services, tasks }]) => [
       ...services.map(({ job, service }) => `${job.name}.${service.name}`),

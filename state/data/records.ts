@@ -121,7 +121,7 @@ export function takesCapture({ request: { kind } }: DataOperation): boolean {
 }
 
 /** Whether the operation gives its volumes another owner, or other content. */
-export function isTakeover({ request: { kind } }: Pick<DataOperation, "request">): boolean {
+export function replacesData({ request: { kind } }: Pick<DataOperation, "request">): boolean {
   return kind === "move" || kind === "recover" || kind === "restore";
 }
 

@@ -20,7 +20,7 @@ import {
   isOpen,
   isRescue,
   isStandingBy,
-  isTakeover,
+  replacesData,
   isUploading,
   siblingsOf,
   keyOf,
@@ -98,7 +98,9 @@ export function isRescued(state: DataState, task: Task): boolean {
     recordsOfTask((key) => state.volumes.get(key), task),
   ).some(
     (each) =>
-      isTakeover(each) && each.phase === "done" && each.phaseAtMs > (task.finishedAtMs ?? Infinity),
+      replacesData(each) &&
+      each.phase === "done" &&
+      each.phaseAtMs > (task.finishedAtMs ?? Infinity),
   );
 }
 
@@ -221,7 +223,7 @@ export function obstacleOf(state: DataState, operation: DataOperation): Fault | 
   const records = recordsOf(state, operation);
   const isSame = (record: VolumeRecord): boolean =>
     record.node === source && record.createdAtMs <= operation.createdAtMs;
-  const isWhole = isTakeover(operation) && operation.origins === undefined;
+  const isWhole = replacesData(operation) && operation.origins === undefined;
   const dataset = isWhole && records[0] ? datasetOf(state, records[0]).records : [];
   if (
     records.filter(isSame).length < volumes.length ||
@@ -249,7 +251,7 @@ export function obstacleOf(state: DataState, operation: DataOperation): Fault | 
       "Nothing needs to be recovered.",
     );
   const [target] = targets;
-  if (!isTakeover(operation) || target === undefined || target === source) return null;
+  if (!replacesData(operation) || target === undefined || target === source) return null;
   const emptied = records.find(
     (each, i) => volumes[i]?.isCovered === false && each.isUsed && isAvailable(state, each),
   );
@@ -389,7 +391,7 @@ function migrationAmong(state: DataState, tasks: readonly Task[]): Task | undefi
 
 function waitForTasks(state: DataState, operation: DataOperation, now: Millis): Verdict | null {
   const { phase, request, source, phaseAtMs } = operation;
-  if (!isTakeover(operation) || phase === "install" || source === null) return null;
+  if (!replacesData(operation) || phase === "install" || source === null) return null;
   const [tasks, node] = [tasksOf(state, operation), state.nodes.get(source)];
   if (phase !== "stop") {
     if (request.kind !== "move" || phase === "final") return null;
@@ -438,7 +440,7 @@ function heldBy({ phase, volumes, request }: DataOperation): readonly string[] {
 /** Whether a slot without data may begin on the node with what is in the volume's place there. */
 export function mayBegin(state: DataState, volume: VolumeId, node: NodeId): boolean {
   const isMoving = (each: DataOperation): boolean =>
-    isTakeover(each) && each.volumes.some(({ name }) => name === volume.name);
+    replacesData(each) && each.volumes.some(({ name }) => name === volume.name);
   return !hasOutdated(state, volume, node) && !openOperations(state, node).some(isMoving);
 }
 

@@ -10,7 +10,7 @@ import type { CommandContext } from "../../context.ts";
 import { note } from "../../output/output.ts";
 import { bytes } from "../../output/stats-table.ts";
 import { readReplica } from "../../volume-data.ts";
-import { finishTakeover, type OperationFlags } from "./operations.ts";
+import { finishReplacement, type OperationFlags } from "./operations.ts";
 
 export interface VolumeRestoreFlags extends OperationFlags, ChoiceFlags {
   readonly from?: string;
@@ -71,7 +71,7 @@ export async function volumeRestore(
     node: flags.node,
   };
   const { version } = await client.write("POST /v1/volumes/{name}/restore", { name, body });
-  await finishTakeover(context, present(version, "a restore is an operation"), flags);
+  await finishReplacement(context, present(version, "a restore is an operation"), flags);
 }
 
 function* warningsOf(plan: VolumePlanView, flags: ChoiceFlags, dateMs: number): Iterable<string> {

@@ -63,11 +63,11 @@ export async function volumeMove(
     if (services.length > 0)
       tell(context, `${listInWords(services)} will stop for the last changes, and move too.`);
   }
-  await finishTakeover(context, index, flags);
+  await finishReplacement(context, index, flags);
 }
 
 /** Follows a move, a recovery or a restore until its services run, and prints the result. */
-export async function finishTakeover(
+export async function finishReplacement(
   context: CommandContext,
   index: number,
   { detach }: OperationFlags,

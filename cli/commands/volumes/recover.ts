@@ -6,7 +6,7 @@ import { confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { note } from "../../output/output.ts";
 import { readReplica } from "../../volume-data.ts";
-import { finishTakeover, type OperationFlags } from "./operations.ts";
+import { finishReplacement, type OperationFlags } from "./operations.ts";
 
 export interface RecoverFlags extends OperationFlags {
   readonly from?: string;
@@ -32,7 +32,11 @@ export async function volumeRecover(
   const { node, generation } = plan.from;
   const body = { slot, node, generation, despiteOwner: plan.despiteOwner };
   const { index } = await client.write("POST /v1/volumes/{name}/recovery", { name, body });
-  await finishTakeover(context, present(index ?? undefined, "a recovery is an operation"), flags);
+  await finishReplacement(
+    context,
+    present(index ?? undefined, "a recovery is an operation"),
+    flags,
+  );
 }
 
 function* planLines(plan: RecoveryView, dateMs: number): Iterable<string> {

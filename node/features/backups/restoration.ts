@@ -7,7 +7,7 @@ import { usesOf } from "../../../state/data/protection.ts";
 import {
   type DataOperation,
   isOpen,
-  isTakeover,
+  replacesData,
   keyOf,
   operationsOn,
   type VolumeId,
@@ -140,8 +140,8 @@ function planData(
   return [...planDatasets(state, now, history), ...planDatasets(saved, later, history)];
 }
 
-function takeoverOf(state: ClusterState, volume: VolumeId): DataOperation | undefined {
-  return operationsOn(state, [volume]).find((each) => isOpen(each) && isTakeover(each));
+function replacementOf(state: ClusterState, volume: VolumeId): DataOperation | undefined {
+  return operationsOn(state, [volume]).find((each) => isOpen(each) && replacesData(each));
 }
 
 /** A dataset that lacks a volume is left waiting, because that volume would start empty. */
@@ -164,7 +164,7 @@ async function requestData(
     const from = { target, snapshot: snapshot.id, dateMs: Date.parse(snapshot.at) };
     const request = { kind: "restore", ...first, others, node: null, ...from } as const;
     const index =
-      takeoverOf(state, record)?.index ??
+      replacementOf(state, record)?.index ??
       (await write(context, { kind: "data-request", request, isScheduled: false }));
     if (index !== null) indexes.push(index);
   }

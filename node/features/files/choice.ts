@@ -12,7 +12,7 @@ import { usesOf } from "../../../state/data/protection.ts";
 import {
   type BackupTarget,
   isOpen,
-  isTakeover,
+  replacesData,
   operationsOn,
   type Part,
   participleOf,
@@ -155,7 +155,7 @@ export function requireInPlace(
   const refusal = (reason: string, hint: string): OrchError =>
     new OrchError(fault("conflict", `Cannot restore files in ${shown}, because ${reason}`, hint));
   const rival = operationsOn(state, datasetOf(state, record).records).find(
-    (each) => isOpen(each) && (isTakeover(each) || each.request.kind === "delete"),
+    (each) => isOpen(each) && (replacesData(each) || each.request.kind === "delete"),
   );
   if (rival !== undefined)
     throw refusal(`it is being ${participleOf(rival.request)}`, "Repeat the command after that.");

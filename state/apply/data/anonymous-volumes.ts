@@ -1,6 +1,6 @@
 import { partsOf } from "../../data/dataset.ts";
 import { isTied } from "../../data/protection.ts";
-import { IN_PLACE, isOpen, isTakeover, operationsOn } from "../../data/records.ts";
+import { IN_PLACE, isOpen, replacesData, operationsOn } from "../../data/records.ts";
 import { same } from "../../equal.ts";
 import type { NodeId } from "../../ids.ts";
 import { isEmptying } from "../../nodes/node-record.ts";
@@ -72,7 +72,7 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
   const old = recordOf(tables, task);
   if (
     old !== undefined &&
-    operationsOn(tables.data, [old]).some((each) => isOpen(each) && isTakeover(each))
+    operationsOn(tables.data, [old]).some((each) => isOpen(each) && replacesData(each))
   )
     return;
   if (targets.length === 0) return old && giveUp(tables, old, change);

@@ -2,7 +2,7 @@ import { fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { datasetsOf } from "../../data/dataset.ts";
 import { wantsBackup } from "../../data/protection.ts";
-import { isTakeover, operationsWith } from "../../data/records.ts";
+import { replacesData, operationsWith } from "../../data/records.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { applyDataCancel, noSuchTarget, queueOrFail, scopeAround } from "./requests.ts";
@@ -26,7 +26,7 @@ export function applyBackupRound(
     return refused(fault("conflict", message, hint));
   }
   const waiting = operationsWith(state, target).filter(
-    (each) => each.phase === "queued" && !isTakeover(each),
+    (each) => each.phase === "queued" && !replacesData(each),
   );
   const asked = waiting.find((each) => !each.isScheduled);
   if (asked !== undefined)

@@ -20,7 +20,7 @@ import {
   indexOfOperation,
   isOpen,
   isRescue,
-  isTakeover,
+  replacesData,
   type KeptData,
   operationsOn,
   openOperations,
@@ -53,7 +53,7 @@ export function applyDataRequest(tables: Tables, asked: Asked, change: Change): 
     return noSuchTarget(tables, request.target);
   const open = openOperations(state);
   const isFresh = (each: DataOperation): boolean =>
-    each.phase === "queued" || isTakeover(each) || request.kind === "delete";
+    each.phase === "queued" || replacesData(each) || request.kind === "delete";
   const twin = open.find(
     (each) =>
       same(each.request, request) && isFresh(each) && (asked.isScheduled || !each.isScheduled),
@@ -104,12 +104,12 @@ export function newOperation(
   };
 }
 
-/** A takeover or a deletion does not wait for a copy or a backup, which may take hours. */
+/** Whatever replaces or deletes data does not wait for a copy or a backup, which may take hours. */
 export function queue(tables: Tables, operation: DataOperation, change: Change): void {
-  if (isTakeover(operation) || operation.request.kind === "delete")
+  if (replacesData(operation) || operation.request.kind === "delete")
     for (const other of operationsOn(tables.data, operation.volumes).filter(isOpen))
       if (mustGiveWay(tables, other, operation)) endOperation(tables, other, "cancelled", change);
-  if (isTakeover(operation))
+  if (replacesData(operation))
     for (const record of recordsOf(tables.data, operation)) setTied(tables, record, true, change);
   tables.dataOperations.put(operation);
   for (const { job } of operation.volumes) tables.jobChanges.add(job);
@@ -168,7 +168,7 @@ export function scopeAround(state: DataState, request: OnVolume, record: VolumeR
       request.kind === "move" &&
       covered.some((outer) => hasFilesOf(outer, each)));
   const all = records.filter((each) => covered.includes(each) || isInside(each));
-  const rest = isTakeover({ request }) ? records.filter((each) => !all.includes(each)) : [];
+  const rest = replacesData({ request }) ? records.filter((each) => !all.includes(each)) : [];
   const scope = {
     source: record.node,
     volumes: [...volumesOf(state, all, true), ...volumesOf(state, rest, false)],
@@ -229,7 +229,7 @@ export function refusalOf(state: DataState, operation: DataOperation): Fault | n
     // Only other data can end an install that never succeeds.
     if (!isOpen(each) || (isRescue(operation) && each.phase === "install")) return false;
     if (request.kind === "copy" && !takesTurn(each)) return false;
-    return isTakeover(each) || each.request.kind === "delete";
+    return replacesData(each) || each.request.kind === "delete";
   });
   if (busy !== undefined) return inProgress(busy);
   const lent = volumes.find(({ job }) => openTakeOver(state, job) !== undefined);
@@ -293,7 +293,7 @@ export function evacuate(tables: Tables, node: NodeId, change: Change): void {
     .where(nodeOfVolume, node)
     .filter((each) => each.isUsed && !isAbandoned(state, each));
   for (const [record, { records }] of datasetsOf(state, used)) {
-    if (operationsOn(state, records).some((each) => isOpen(each) && isTakeover(each))) continue;
+    if (operationsOn(state, records).some((each) => isOpen(each) && replacesData(each))) continue;
     const request = {
       kind: "move",
       volume: record.name,

@@ -11,7 +11,7 @@ import {
   IN_PLACE,
   isOpen,
   isRescue,
-  isTakeover,
+  replacesData,
   keptKey,
   keyOf,
   isUploading,
@@ -309,7 +309,7 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
     }
   }
   if (result?.hasConsumed) dropConsumed(tables, operation, change);
-  if (isTakeover(operation)) forgetInnerFolders(tables, operation, change);
+  if (replacesData(operation)) forgetInnerFolders(tables, operation, change);
   return null;
 }
 
@@ -341,7 +341,7 @@ export function endOperation(
     targets,
     isScheduled,
   } = operation;
-  const isRoutine = isScheduled && !isTakeover(operation) && request.kind !== "snapshot";
+  const isRoutine = isScheduled && !replacesData(operation) && request.kind !== "snapshot";
   if (first === undefined || (isRoutine && failure === null)) return;
   const receivers = new Set(request.kind === "backup" ? [] : targets);
   const nodes = tables.nodes.rows.inOrder(receivers).map(({ name }) => name);
@@ -400,7 +400,7 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
   const isRepeated =
     tables.backupTargets.rows.size > 0 || protectionOf(tables.data, records).copies > 0;
   const mayHaveFetched = phase === "send" || phase === "upload";
-  const isAbandoned = !isDone && isTakeover(operation) && phase !== "install";
+  const isAbandoned = !isDone && replacesData(operation) && phase !== "install";
   for (const volume of volumes) {
     const isOrphan = tables.volumes.rows.get(keyOf(volume))?.node !== source;
     const isOnce = request.kind === "copy" || (request.kind === "snapshot" && !isDone);

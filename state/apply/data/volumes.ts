@@ -1,4 +1,4 @@
-import { isOpen, isTakeover, keptKey, operationsOn } from "../../data/records.ts";
+import { isOpen, replacesData, keptKey, operationsOn } from "../../data/records.ts";
 import { inProgress, isHeld, mayBegin } from "../../data/verdict.ts";
 import { isTied } from "../../data/protection.ts";
 import { nodeOfKept } from "../../data/kept.ts";
@@ -238,7 +238,7 @@ export function forgetRecord(
 /** Returns why a user cannot change the record now. */
 export function busyFault(tables: Tables, record: VolumeRecord): Fault | null {
   const busy = operationsOn(tables.data, [record]).find(
-    (each) => isOpen(each) && (isTakeover(each) || each.request.kind === "delete"),
+    (each) => isOpen(each) && (replacesData(each) || each.request.kind === "delete"),
   );
   return busy === undefined ? null : inProgress(busy);
 }

@@ -23,7 +23,7 @@ import {
   type BackupTarget,
   type DataOperation,
   isOpen,
-  isTakeover,
+  replacesData,
   keyOf,
   openOperations,
   operationsOn,
@@ -57,10 +57,10 @@ export function volumeFacts(
   return recordsOfJob(state, job).flatMap((record) => {
     if (isPhantom(state, record)) return [];
     const past = operationsOn(state, [record]);
-    const takeover = past.filter(isOpen).findLast(isTakeover) ?? past.findLast(isTakeover);
+    const replacement = past.filter(isOpen).findLast(replacesData) ?? past.findLast(replacesData);
     const moving =
-      takeover && isOpen(takeover) && takeover.targets.every((id) => isReady(state, id))
-        ? takeover
+      replacement && isOpen(replacement) && replacement.targets.every((id) => isReady(state, id))
+        ? replacement
         : undefined;
     const returned = keptOf(state, record).find(
       ({ kind, isMoved, isPartial, node }) =>
@@ -68,7 +68,7 @@ export function volumeFacts(
     );
     // While the owner is away, its own condition and that of its services say enough.
     const isDue = record.isUsed && isReady(state, record.node) && !record.lineage?.break;
-    const sinceMs = Math.max(record.createdAtMs, job.updatedAtMs, takeover?.phaseAtMs ?? 0);
+    const sinceMs = Math.max(record.createdAtMs, job.updatedAtMs, replacement?.phaseAtMs ?? 0);
     const copies = isDue && hasSettings ? copyFacts(state, record, past, sinceMs) : null;
     const backups = [...state.backupTargets.values()].flatMap((target) => {
       if (!isDue || !wantsBackup(state, record, target.name)) return [];
@@ -95,7 +95,7 @@ export function volumeFacts(
       lineage,
       missing: source ? { ...source, ...placeOf(state, record.node) } : undefined,
       replaced: replaced && momentOf(state, replaced),
-      takeover: moving && viewOf(moving),
+      replacement: moving && viewOf(moving),
       returned: returned && { ...momentOf(state, returned), hasGoneBack: returned.hasGoneBack },
     };
   });
@@ -144,7 +144,7 @@ function undoneStepOf(
   past: readonly DataOperation[],
 ): string | undefined {
   const rescue = past.findLast(
-    (each) => each.phase === "done" && isTakeover(each) && each.request.kind !== "move",
+    (each) => each.phase === "done" && replacesData(each) && each.request.kind !== "move",
   );
   if (rescue === undefined || rescue.phaseAtMs < job.updatedAtMs) return undefined;
   // A snapshot returns with the version whose steps it has had.

@@ -15,7 +15,7 @@ import { isKept, keptInPlace, keptOf } from "../../../../state/data/kept.ts";
 import { BREAK_WORDS } from "../../../../state/data/lineage.ts";
 import { awaited } from "../../../../state/data/orders.ts";
 import { isTied, protectionOf, wantsBackup } from "../../../../state/data/protection.ts";
-import { isOpen, isTakeover, operationsOn } from "../../../../state/data/records.ts";
+import { isOpen, replacesData, operationsOn } from "../../../../state/data/records.ts";
 import { isAvailable, isReady } from "../../../../state/data/verdict.ts";
 import type { Task } from "../../../../state/tasks/task.ts";
 import { recordsOfTask, usesData, type VolumeRecord } from "../../../../state/tasks/volume.ts";
@@ -93,8 +93,8 @@ export function rescueOf(
       )
     : awaitedRecord(state, task);
   if (record === undefined || isAvailable(state, record)) return undefined;
-  const takeovers = operationsOn(state, [record]).filter(isTakeover);
-  const [last, open] = [takeovers.at(-1), takeovers.findLast(isOpen)];
+  const replacements = operationsOn(state, [record]).filter(replacesData);
+  const [last, open] = [replacements.at(-1), replacements.findLast(isOpen)];
   if (open && awaited(open).every((node) => isReady(state, node))) {
     const text = `A ${OPERATION_NOUNS[open.request.kind]} is under way`;
     return { text, remedy: null, isPassing: message.code === "data-held" };

@@ -2,7 +2,7 @@ import type { OperationView } from "../../../../contract/volume-data.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { usersOfPath } from "../../../../state/data/path-users.ts";
 import { pathOf } from "../../../../state/data/protection.ts";
-import { type DataOperation, isTakeover } from "../../../../state/data/records.ts";
+import { type DataOperation, replacesData } from "../../../../state/data/records.ts";
 import { placeOf, volumeWords } from "./names.ts";
 
 /** Names the services that mount a path which goes to another node, and are not among `taken`. */
@@ -13,7 +13,7 @@ export function stayingUsers(
 ): Pick<OperationView, "leftBehind"> {
   const { request, source, targets, volumes, phase } = operation;
   const target = targets[0] ?? ("node" in request ? request.node : null);
-  if (!isTakeover(operation) || phase === "failed" || phase === "cancelled") return {};
+  if (!replacesData(operation) || phase === "failed" || phase === "cancelled") return {};
   if (source === null || target === null || target === source) return {};
   const [from, to] = [source, target].map((node) => placeOf(state, node).nodeName);
   const users = volumes.flatMap((volume) => {

@@ -1,7 +1,7 @@
 import { Clock } from "../../../../conditions/condition.ts";
 import {
   judgeServices,
-  takeoverOf,
+  replacementOf,
   type WatchedJob,
 } from "../../../../conditions/services-back.ts";
 import type { OperationView } from "../../../../contract/volume-data.ts";
@@ -28,12 +28,12 @@ export function withOutcomes(
     return facts;
   };
   return operations.map((operation) => {
-    const takeover = takeoverOf(operation);
-    if (takeover === null) return operation;
+    const replacement = replacementOf(operation);
+    if (replacement === null) return operation;
     const jobs = state.jobs.inOrder(
-      new Set(takeover.services.flatMap((name) => name.split(".", 1))),
+      new Set(replacement.services.flatMap((name) => name.split(".", 1))),
     );
-    return { ...operation, outcome: judgeServices(takeover, jobs.map(factsOf), clock) };
+    return { ...operation, outcome: judgeServices(replacement, jobs.map(factsOf), clock) };
   });
 }
 
