@@ -476,10 +476,11 @@ test("a successor gets connections after its trial, and only then does the old t
   cluster.pass();
   cluster.work();
   expect(cluster.live("j")).toMatchObject([{ state: "running" }, { state: "running" }]);
-  cluster.pass();
   expect(targets()).toEqual([task]);
   sessions.slow.add(B);
   cluster.now += 5_000;
+  // One plan records that the rollout has begun, and the next one promotes the task.
+  cluster.pass();
   cluster.pass();
   expect(targets()).toEqual([cluster.live("j")[1]?.id]);
   expect(sessions.desiredAfter(DRAIN_MS - 1, task)).toBe("running");
