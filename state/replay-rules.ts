@@ -59,7 +59,6 @@ export const REPLAY_RULES = {
     before: "A volume that was found on another node never became outdated.",
   },
   "forgotten-data": { level: 3, before: "Data that a user gave up was not listed as kept." },
-  "build-records": { level: 3, before: "A job did not record the inputs of its builds." },
   deployments: { level: 3, before: "A request to run a job began no deployment." },
   "joint-rollback": { level: 3, before: "Each service paused and rolled back by itself." },
   "failed-task": { level: 3, before: "The failure of a rollout did not name its task." },

@@ -6,7 +6,6 @@ import type { BuildRecord } from "../../services/image.ts";
 import type { JobSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { presentPin } from "./images.ts";
-import { predates } from "../../replay-rules.ts";
 
 /* A job remembers what its images were built from. See decision 0101. */
 
@@ -26,12 +25,7 @@ export function withBuildRecords(
   const old = tables.jobs.rows.get(name)?.builds ?? [];
   const outcome = put();
   const job = tables.jobs.rows.get(name);
-  if (
-    predates(tables.cluster.featureLevel, "build-records") ||
-    outcome.kind === "refused" ||
-    job === undefined
-  )
-    return outcome;
+  if (outcome.kind === "refused" || job === undefined) return outcome;
   const added = images.flatMap(({ service, pin: { content: key }, inputs }) =>
     key === undefined || inputs === undefined ? [] : { service, key, inputs },
   );
