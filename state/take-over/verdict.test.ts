@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
 import { assert, present } from "../../lib/assert.ts";
+import { busyNodes } from "../../scheduler/busy-nodes.ts";
+import { preview } from "../../scheduler/preview.ts";
 import { refuseSubmission } from "../access/deploy.ts";
 import { fault } from "../../lib/errors.ts";
 import { fatesOf, pairsOf, type Project } from "./match.ts";
@@ -235,6 +237,17 @@ test.each([
     expect(state.takeOvers.get("j")?.phase).toBe(phase);
   },
 );
+
+test("the plan of a take-over places the job's tasks", () => {
+  const { state } = new Site();
+  const after = preview(state, put(true), state.timeMs, {
+    massFailurePercent: 100,
+    busyNodes: busyNodes([], () => null),
+    lostSince: () => 0,
+    isSeenRunning: () => true,
+  });
+  expect(after.state.tasksOfJob("j").map(({ node }) => node)).toEqual([idOf("b"), idOf("b")]);
+});
 
 test("in a chain of volumes_from, an anonymous volume goes to its owner alone", () => {
   const services = [
