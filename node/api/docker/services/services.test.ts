@@ -357,9 +357,6 @@ function withPassword(password: string): Surroundings {
 
 test("a refused service replaces no login", async () => {
   const cluster = running();
-  const as = (password: string): Surroundings => ({
-    headers: { "x-registry-auth": header({ username: "u", password }) },
-  });
   await create(cluster, "x", {}, withPassword("good"));
   const before = [...cluster.state.secrets.values()];
   expect(before).toHaveLength(1);
