@@ -14,12 +14,12 @@ export const API_CA_ROUTES = {
     path: "/v1/api-ca",
     summary: "Returns the root certificate of the API's CA, which is created on first need",
     answer: one(apiCaSchema),
-    faults: ["no-manager", "too-old", "key-missing", "unreachable"],
+    faults: ["no-manager", "key-missing", "unreachable"],
   }),
   rotateApiCa: write({
     method: "POST",
     path: "/v1/api-ca/rotate",
     summary: "Replaces the API's CA, and revokes all tokens",
-    faults: ["too-old", "key-missing", "unreachable"],
+    faults: ["key-missing", "unreachable"],
   }),
 };

@@ -99,7 +99,6 @@ export const ARTIFACT_ROUTES = {
       blobs: z.array(hashSchema).max(MAX_BLOBS),
     }),
     answer: one(holdingsSchema),
-    faults: ["too-old"],
   }),
   uploadBlob: route({
     method: "PUT",
@@ -109,7 +108,7 @@ export const ARTIFACT_ROUTES = {
     query: z.strictObject({ offset: z.coerce.number().int().min(0) }),
     maxBytes: MAX_PIECE_BYTES,
     answer: one(named("Upload", z.object({ bytes: count }))),
-    faults: ["too-old", "not-found", "too-large"],
+    faults: ["not-found", "too-large"],
   }),
   putArtifact: route({
     method: "POST",
@@ -117,14 +116,14 @@ export const ARTIFACT_ROUTES = {
     summary: "Checks the blobs that this node was sent, and copies the artifact to its holders",
     body: draftSchema,
     answer: { kind: "lines", schema: storingSchema },
-    faults: ["too-old", "not-found", "too-large", "unreachable"],
+    faults: ["not-found", "too-large", "unreachable"],
   }),
   listImages: read({
     path: "/v1/images",
     summary: "Lists the images that nodes hold, and those that jobs need",
     query: z.strictObject({}),
     answer: listOf(imageViewSchema),
-    faults: ["too-old", "no-manager", "unreachable"],
+    faults: ["no-manager", "unreachable"],
   }),
   deleteImage: route({
     method: "DELETE",
@@ -133,6 +132,6 @@ export const ARTIFACT_ROUTES = {
     query: z.strictObject({ name: nameSchema }),
     headers: ["orch-timeout"],
     answer: one(imageRemovalSchema),
-    faults: ["too-old", "not-found", "conflict", "no-manager", "unreachable"],
+    faults: ["not-found", "conflict", "no-manager", "unreachable"],
   }),
 };

@@ -194,7 +194,7 @@ const volumeParams = z.strictObject({ name: text.min(1).max(5_000) });
 export const SLOW = {
   method: "POST",
   headers: ["orch-timeout"],
-  faults: ["too-old", "no-manager", "unreachable"],
+  faults: ["no-manager", "unreachable"],
 } as const;
 
 export const BACKUP_ROUTES = {
@@ -202,7 +202,7 @@ export const BACKUP_ROUTES = {
     path: "/v1/backup-targets",
     summary: "Lists the repositories that get backups, and what they have got",
     answer: listOf(targetSchema),
-    faults: ["too-old", "no-manager"],
+    faults: ["no-manager"],
   }),
   addBackupTarget: route({
     ...SLOW,
@@ -217,7 +217,7 @@ export const BACKUP_ROUTES = {
     path: "/v1/backup-targets/{name}",
     summary: "Removes a target with its credentials, and leaves its repository as it is",
     params: targetParams,
-    faults: ["too-old", "not-found"],
+    faults: ["not-found"],
   }),
   runBackup: write({
     method: "POST",
@@ -225,7 +225,7 @@ export const BACKUP_ROUTES = {
     summary: "Begins a backup of everything; the version is the index of its operations",
     params: targetParams,
     body: z.strictObject({}).nullish(),
-    faults: ["too-old", "not-found", "conflict"],
+    faults: ["not-found", "conflict"],
   }),
   backUpJob: write({
     method: "POST",
@@ -235,7 +235,7 @@ export const BACKUP_ROUTES = {
     body: z
       .strictObject({ target: backupTargetNameSchema.optional().describe("The default is all") })
       .nullish(),
-    faults: ["too-old", "not-found", "conflict"],
+    faults: ["not-found", "conflict"],
   }),
   acceptBackups: write({
     method: "POST",
@@ -243,7 +243,7 @@ export const BACKUP_ROUTES = {
     summary: "Lets the reported snapshots of another writer with the cluster's id age out",
     params: targetParams,
     body: z.strictObject({}).nullish(),
-    faults: ["too-old", "not-found"],
+    faults: ["not-found"],
   }),
   listSnapshots: route({
     ...SLOW,
@@ -274,7 +274,7 @@ export const BACKUP_ROUTES = {
       others: z.array(volume).describe("Further volumes of the same services"),
       node: text.optional(),
     }),
-    faults: ["too-old", "not-found", "conflict"],
+    faults: ["not-found", "conflict"],
   }),
   restoreCluster: route({
     ...SLOW,

@@ -57,7 +57,7 @@ const BEGINS = {
   faults: [...SLOW.faults, "not-found", "conflict", "cannot-place"],
   answer: steps("CloneStep", cloneViewSchema),
 } as const;
-const CHANGES = { params: jobParams, faults: ["not-found", "conflict", "too-old"] } as const;
+const CHANGES = { params: jobParams, faults: ["not-found", "conflict"] } as const;
 
 export const CLONE_ROUTES = {
   cloneJob: route({
@@ -86,7 +86,7 @@ export const CLONE_ROUTES = {
     summary: "Says how far a clone is, also for an hour after its removal",
     params: jobParams,
     answer: one(cloneViewSchema),
-    faults: ["not-found", "no-manager", "too-old"],
+    faults: ["not-found", "no-manager"],
   }),
   allowClone: write({
     ...CHANGES,

@@ -117,7 +117,7 @@ export const CLUSTER_ROUTES = {
     path: "/v1/conditions",
     summary: "Lists what is wrong or under way in the cluster, with problems first",
     answer: listOf(conditionSchema),
-    faults: ["no-manager", "too-old"],
+    faults: ["no-manager"],
   }),
   getCluster: read({
     path: "/v1/cluster",
@@ -129,7 +129,7 @@ export const CLUSTER_ROUTES = {
     summary: "Returns the metrics of all services and nodes for Prometheus",
     headers: ["orch-timeout"],
     answer: { kind: "text" },
-    faults: ["no-manager", "unreachable", "too-old"],
+    faults: ["no-manager", "unreachable"],
   }),
   watchEvents: route({
     path: "/v1/events",
@@ -175,7 +175,6 @@ export const CLUSTER_ROUTES = {
     path: "/v1/cluster/degraded",
     summary: "Chooses whether degraded nodes are treated, or only reported",
     body: z.strictObject({ policy: degradedPolicySchema }),
-    faults: ["too-old"],
   }),
   backupCluster: route({
     method: "POST",

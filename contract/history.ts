@@ -150,7 +150,7 @@ export const HISTORY_ROUTES = {
     body: z
       .strictObject({ service: NAME_SCHEMA.nullish().describe("Promote only this service") })
       .nullish(),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   rollBackJob: write({
     method: "POST",

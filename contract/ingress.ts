@@ -166,7 +166,7 @@ const pem = z.string().max(MAX_PEM_FILE_CHARACTERS);
 const ASKED = {
   query: WRITE_QUERY,
   headers: ["orch-timeout"],
-  faults: ["no-manager", "unreachable", "too-old"],
+  faults: ["no-manager", "unreachable"],
 } as const;
 
 export const INGRESS_ROUTES = {
@@ -186,21 +186,20 @@ export const INGRESS_ROUTES = {
         .describe("Remove the optional settings that the body lacks; otherwise they stay"),
     }),
     body: ingressSettingsSchema,
-    faults: ["too-old"],
   }),
   putFailover: write({
     method: "PUT",
     path: "/v1/ingress/failover",
     summary: "Sets the floating address and the hook; an address that is in use is refused",
     body: failoverSchema,
-    faults: ["too-old", "not-found", "conflict"],
+    faults: ["not-found", "conflict"],
   }),
   putPage: write({
     method: "PUT",
     path: "/v1/ingress/page",
     summary: "Publishes the page on a domain of the ingress; null takes it away",
     body: z.strictObject({ domain: publishedPageSchema.shape.domain.nullable() }),
-    faults: ["too-old", "conflict", "unreachable"],
+    faults: ["conflict", "unreachable"],
   }),
   getAuthorityRoot: route({
     ...ASKED,
@@ -230,7 +229,7 @@ export const INGRESS_ROUTES = {
       key: pem.describe("In PEM, without a passphrase"),
     }),
     answer: one(certificatePutSchema),
-    faults: ["too-old", "too-large", "key-missing", "unreachable"],
+    faults: ["too-large", "key-missing", "unreachable"],
   }),
   deleteCertificate: write({
     method: "DELETE",

@@ -236,7 +236,7 @@ export const JOB_ROUTES = {
     params: submissionParams,
     body: imageQuestionSchema,
     answer: listOf(imageAdviceSchema),
-    faults: ["too-large", "too-old", "image-missing", "cannot-place", "no-manager"],
+    faults: ["too-large", "image-missing", "cannot-place", "no-manager"],
   }),
   stopJob: write({
     method: "POST",

@@ -27,12 +27,11 @@ export const KEY_ROUTES = {
     ...rotation,
     path: "/v1/keys/sealing/rotate",
     summary: "Seals all secrets with a new key, deletes the old one, and waits a while for that",
-    faults: ["conflict", "too-old"],
+    faults: ["conflict"],
   }),
   rotateAdminTokens: write({
     ...rotation,
     path: "/v1/keys/admin-token/rotate",
     summary: "Has each node replace its admin token, and waits a while for that",
-    faults: ["too-old"],
   }),
 };

@@ -116,7 +116,7 @@ export const MAINTENANCE_ROUTES = {
           .describe("Move its data too. `version` in the answer is the `index` of the moves"),
       })
       .nullish(),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   getDrain: read({
     path: "/v1/nodes/{id}/drain",
@@ -151,7 +151,7 @@ export const MAINTENANCE_ROUTES = {
         .describe("The names or ids that would reboot, with commas. Default: all"),
     }),
     answer: listOf(rebootPlanSchema),
-    faults: ["not-found", "no-manager", "too-old"],
+    faults: ["not-found", "no-manager"],
   }),
   rebootNodes: write({
     method: "POST",
@@ -164,20 +164,19 @@ export const MAINTENANCE_ROUTES = {
         "How long a node may wait for its turn, take to boot, and then take to be healthy",
       ),
     }),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   listReboots: read({
     path: "/v1/reboots",
     summary: "Lists the last requested reboot of each node",
     answer: listOf(rebootSchema),
-    faults: ["no-manager", "too-old"],
+    faults: ["no-manager"],
   }),
   cancelReboots: write({
     method: "POST",
     path: "/v1/reboots/cancel",
     summary: "Cancels the reboots that have not begun",
     body: EMPTY_BODY,
-    faults: ["too-old"],
   }),
   planRebalance: read({
     path: "/v1/rebalance",

@@ -144,20 +144,18 @@ export const NODE_ROUTES = {
     path: "/v1/nodes/token/worker",
     summary: "Returns the token with which a machine can join only as a worker",
     answer: one(tokenSchema),
-    faults: ["too-old"],
   }),
   getConnectionKey: read({
     path: "/v1/keys/connection",
     summary: "Says when the connection key was replaced, and which nodes may lack the new one",
     answer: one(connectionKeySchema),
-    faults: ["too-old"],
   }),
   rotateConnectionKey: write({
     method: "POST",
     path: "/v1/keys/connection/rotate",
     summary: "Replaces the key by which nodes recognise full members that they do not know yet",
     body: EMPTY_BODY,
-    faults: ["conflict", "too-old"],
+    faults: ["conflict"],
   }),
   getNode: read({
     path: "/v1/nodes/{id}",
@@ -179,7 +177,7 @@ export const NODE_ROUTES = {
     summary: "Gives a node another name, which outlasts its restarts",
     params: nodeParams,
     body: z.strictObject({ name: z.string().regex(NODE_NAME, NODE_NAME_RULE) }),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   setNodeRole: write({
     method: "POST",
@@ -193,7 +191,7 @@ export const NODE_ROUTES = {
         .optional()
         .describe("Also demotes a node that would stop serving visitors"),
     }),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   putJoinToken: write({
     method: "PUT",

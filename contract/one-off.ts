@@ -28,7 +28,7 @@ export const ONE_OFF_ROUTES = {
       hasTerminal: z.boolean().default(false),
     }),
     answer: one(oneOffSchema),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   startOneOff: write({
     method: "POST",
@@ -36,7 +36,7 @@ export const ONE_OFF_ROUTES = {
     summary: "Starts the task of a one-off command; attach to it first to get all its output",
     params: taskParams,
     body: EMPTY_BODY,
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   triggerJob: write({
     method: "POST",
@@ -44,6 +44,6 @@ export const ONE_OFF_ROUTES = {
     summary: "Makes a run of a schedule due now; the answer's version is the number of the run",
     params: jobParams,
     body: z.strictObject({ service: NAME_SCHEMA }),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
 };

@@ -47,7 +47,7 @@ export const OUTPUT_ROUTES = {
     summary: "Says for each node what it has of the output of a job, also of ended tasks",
     query: RANGE_QUERY.extend({ node: QUERY.node.describe("Only this node, by id or name") }),
     answer: listOf(nodeOutputSchema),
-    faults: ["not-found", "no-manager", "too-old"],
+    faults: ["not-found", "no-manager"],
   }),
   searchOutput: read({
     path: "/v1/output/{id}",
@@ -59,6 +59,6 @@ export const OUTPUT_ROUTES = {
       follow: QUERY.follow.describe("Keep the connection open and send new lines; needs `task`"),
     }),
     answer: { kind: "lines", schema: outputEntrySchema },
-    faults: ["not-found", "no-manager", "too-old", "unreachable", "overloaded"],
+    faults: ["not-found", "no-manager", "unreachable", "overloaded"],
   }),
 };

@@ -18,7 +18,7 @@ const PROGRAM_ROUTE = {
   query: WRITE_QUERY,
   headers: ["orch-timeout"],
   answer: one(programSchema),
-  faults: ["not-found", "no-manager", "unreachable", "too-old"],
+  faults: ["not-found", "no-manager", "unreachable"],
 } as const;
 
 export const PROGRAM_ROUTES = {

@@ -59,7 +59,7 @@ export const RECEIVER_ROUTES = {
     params,
     body: receiverInputSchema,
     answer: one(putSchema),
-    faults: ["too-large", "too-old", "key-missing", "unreachable"],
+    faults: ["too-large", "key-missing", "unreachable"],
   }),
   deleteReceiver: write({
     method: "DELETE",
@@ -81,6 +81,6 @@ export const RECEIVER_ROUTES = {
     path: "/v1/mute",
     summary: "Mutes one receiver or all for a time; 0 ends a mute",
     body: z.strictObject({ receiver: text.max(100).optional(), forMs: muteMsSchema }),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
 };

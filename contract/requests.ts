@@ -106,6 +106,6 @@ export const REQUEST_ROUTES = {
     }),
     headers: ["orch-timeout"],
     answer: { kind: "lines", schema: requestEntrySchema },
-    faults: ["no-manager", "unreachable", "overloaded", "too-old"],
+    faults: ["no-manager", "unreachable", "overloaded"],
   }),
 };

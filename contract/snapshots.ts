@@ -55,21 +55,21 @@ export const SNAPSHOT_ROUTES = {
     params: jobParams,
     query: READ_QUERY,
     answer: listOf(snapshotSchema),
-    faults: ["not-found", "no-manager", "too-old"],
+    faults: ["not-found", "no-manager"],
   }),
   createJobSnapshot: write({
     method: "POST",
     path: "/v1/jobs/{name}/snapshots",
     summary: "Begins a snapshot. `version` is its id, and the `index` of its operations",
     params: jobParams,
-    faults: ["not-found", "conflict", "too-large", "unreachable", "too-old"],
+    faults: ["not-found", "conflict", "too-large", "unreachable"],
   }),
   removeJobSnapshot: write({
     method: "DELETE",
     path: "/v1/jobs/{name}/snapshots/{id}",
     summary: "Begins to delete a snapshot",
     params,
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   planSnapshotRestore: read({
     path: "/v1/jobs/{name}/restore-plan",
@@ -81,7 +81,7 @@ export const SNAPSHOT_ROUTES = {
       shared: text.max(65_536).optional().describe(`${SHARED}, one in each line`),
     }),
     answer: one(restoreSchema),
-    faults: ["not-found", "conflict", "no-manager", "too-old"],
+    faults: ["not-found", "conflict", "no-manager"],
   }),
   restoreJobSnapshot: write({
     method: "POST",
@@ -93,6 +93,6 @@ export const SNAPSHOT_ROUTES = {
     body: z
       .strictObject({ shared: z.array(text).max(1_000).default([]).describe(SHARED) })
       .nullish(),
-    faults: ["not-found", "conflict", "version-mismatch", "unreachable", "too-old"],
+    faults: ["not-found", "conflict", "version-mismatch", "unreachable"],
   }),
 };

@@ -31,6 +31,6 @@ export const TAKE_OVER_ROUTES = {
     params: jobParams,
     query: READ_QUERY,
     answer: one(shape("LastTakeOver", { takeOver: takeOverViewSchema.nullable() })),
-    faults: ["not-found", "no-manager", "too-old"],
+    faults: ["not-found", "no-manager"],
   }),
 };

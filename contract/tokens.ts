@@ -42,7 +42,7 @@ export const TOKEN_ROUTES = {
     path: "/v1/tokens",
     summary: "Lists the tokens for the API, also expired and revoked ones",
     answer: listOf(tokenViewSchema),
-    faults: ["no-manager", "too-old"],
+    faults: ["no-manager"],
   }),
   getCaller: route({
     path: "/v1/caller",
@@ -63,13 +63,13 @@ export const TOKEN_ROUTES = {
       lifetimeMs: lifetimeMsSchema.nullable().default(null).describe("Null: it never expires"),
     }),
     answer: one(createdSchema),
-    faults: ["conflict", "too-large", "too-old", "key-missing", "unreachable"],
+    faults: ["conflict", "too-large", "key-missing", "unreachable"],
   }),
   revokeToken: write({
     method: "DELETE",
     path: "/v1/tokens/{name}",
     summary: "Revokes a token, and ends its streams",
     params,
-    faults: ["not-found", "too-old"],
+    faults: ["not-found"],
   }),
 };

@@ -174,12 +174,12 @@ const startSchema = shape("OperationStart", {
 const volume = volumeParams.shape.name;
 const slot = z.int().min(1).default(1);
 export const whole = text.regex(/^\d{1,15}$/, "expected a whole number").transform(Number);
-const READ_FAULTS = ["not-found", "no-manager", "too-old"] as const;
+const READ_FAULTS = ["not-found", "no-manager"] as const;
 const START = {
   method: "POST",
   params: volumeParams,
   answer: one(startSchema),
-  faults: ["not-found", "conflict", "unreachable", "too-old"],
+  faults: ["not-found", "conflict", "unreachable"],
 } as const;
 
 export const VOLUME_DATA_ROUTES = {
@@ -202,21 +202,21 @@ export const VOLUME_DATA_ROUTES = {
         z.strictObject({ volume, slot, node: nodeIdSchema, generation: generationSchema }),
       ),
     }),
-    faults: ["conflict", "too-old"],
+    faults: ["conflict"],
   }),
   listVolumeOperations: read({
     path: "/v1/volume-operations",
     summary: "Lists the present and the recent operations on data, the oldest first",
     query: READ_QUERY.extend({ index: whole.optional().describe("Only those of this request") }),
     answer: listOf(operationSchema),
-    faults: ["no-manager", "too-old"],
+    faults: ["no-manager"],
   }),
   cancelVolumeOperation: write({
     method: "DELETE",
     path: "/v1/volume-operations/{id}",
     summary: "Cancels an operation, unless it is in its last step",
     params: z.strictObject({ id: generationSchema }),
-    faults: ["conflict", "too-old"],
+    faults: ["conflict"],
   }),
   moveVolume: write({
     ...START,
@@ -240,7 +240,7 @@ export const VOLUME_DATA_ROUTES = {
     summary: "Lets services go on with data that is older, was made anew, or lacks writes",
     params: volumeParams,
     body: z.strictObject({ slot }).nullish(),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   planRecovery: read({
     path: "/v1/volumes/{name}/recovery",

@@ -71,6 +71,6 @@ export const VOLUME_FILES_ROUTES = {
     summary: "Lists, downloads or restores single files of a volume's backup or snapshot",
     params: z.strictObject({ name: text.min(1).max(5_000) }),
     answer: { kind: "channel", schema: filesSchema },
-    faults: ["too-old", "no-manager"],
+    faults: ["no-manager"],
   }),
 };

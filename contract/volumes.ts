@@ -83,7 +83,7 @@ export const VOLUME_ROUTES = {
         .optional(),
     }),
     answer: one(outlookSchema),
-    faults: ["no-manager", "too-old"],
+    faults: ["no-manager"],
   }),
   forgetVolume: write({
     method: "POST",
@@ -100,20 +100,20 @@ export const VOLUME_ROUTES = {
           .describe("Use no volume of this name that other nodes have"),
       })
       .nullish(),
-    faults: ["not-found", "conflict", "too-old"],
+    faults: ["not-found", "conflict"],
   }),
   surveyVolumes: read({
     path: "/v1/engine-volumes",
     summary: "Asks all nodes which volumes their engines have, and says whose they are",
     answer: one(volumeSurveySchema),
-    faults: ["no-manager", "too-old"],
+    faults: ["no-manager"],
   }),
   removeVolume: write({
     method: "DELETE",
     path: "/v1/nodes/{id}/volumes/{name}",
     summary: "Deletes a volume with its data, if a job has created it and no job mounts it",
     params: nodeParams.extend(volumeParams.shape),
-    faults: ["not-found", "conflict", "unreachable", "too-old"],
+    faults: ["not-found", "conflict", "unreachable"],
   }),
   adoptVolume: write({
     method: "POST",

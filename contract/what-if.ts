@@ -92,6 +92,6 @@ export const WHAT_IF_ROUTES = {
     summary: "Says for each node what would stop or be lost if it died now; changes nothing",
     query: WRITE_QUERY.extend({ node: NAME_SCHEMA.optional() }),
     answer: one(whatIfSchema),
-    faults: ["not-found", "conflict", "no-manager", "unreachable", "too-old"],
+    faults: ["not-found", "conflict", "no-manager", "unreachable"],
   }),
 };

@@ -103,6 +103,7 @@ const ANSWER_HEADERS: Json = {
     schema: { type: "integer", minimum: 0 },
   },
   "Orch-Manager": { description: "The node id of the manager", schema: { type: "string" } },
+  "Orch-Version": { description: "The version of the answering node", schema: { type: "string" } },
 };
 
 function responsesOf(route: Route): Json {
