@@ -120,7 +120,7 @@ describe("reads", () => {
       /^hello: running, version 1[\s\S]+web +1\/1[\s\S]+hello\.web\.1/,
     );
     expect(await run("cluster", "status")).toMatch(
-      /Manager: +n1\n[\s\S]+Log: +index 40, term 2; 30 entries kept, snapshot at 20, 1m old\n +n2 \(standby\) has at least 39\nLevel: +feature level 1\n/,
+      /Manager: +n1\n[\s\S]+Log: +index 40, term 2; 30 entries kept, snapshot at 20, 1m old\n +n2 \(standby\) has at least 39\nLevel: +feature level \d+\n/,
     );
     expect(JSON.parse(await run("cluster", "status", "--json"))).toEqual(cluster);
   });

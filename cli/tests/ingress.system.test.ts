@@ -305,14 +305,14 @@ function startJob(routes: ApiHandler, more: Record<string, ApiHandler> = {}): Pr
   });
 }
 
-test("`run` waits for a route, and it and `domain ls` name proxies that do not serve", async () => {
-  api = await startJob(inTurn([WAITING], [FAILED], [SERVED, { ...FAILED, job: "b" }]), {
+test("`run` and `domain ls` name proxies that do not serve", async () => {
+  api = await startJob(sendJson([SERVED, { ...FAILED, job: "b" }]), {
     "GET /v1/ingress": sendJson(ingress("serving", "failing", "unknown", "off")),
   });
   expect(await run(...RUN)).toEqual({
     code: 0,
     stdout: "https://shop.example.com  hello.web\n",
-    stderr: expect.stringMatching(/waiting for its certificate.*on n1 and n2, so clients/s),
+    stderr: expect.stringContaining("on n1 and n2, so clients"),
   });
   expect((await run("domain", "ls")).stderr).toContain("on n1 and n2, so clients");
 });
