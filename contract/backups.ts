@@ -5,7 +5,6 @@ import {
   backupTargetSchema,
 } from "../state/schemas/services/protection.ts";
 import { volumeRecordSchema } from "../state/schemas/data/volume.ts";
-import { since } from "../state/schemas/levels.ts";
 import { count, named, shape, time } from "./common.ts";
 import { jobParams } from "./input.ts";
 import { listOf, read, route, write } from "./route.ts";
@@ -46,13 +45,10 @@ export interface TargetInput extends DataOf<typeof targetInputSchema> {}
 export const choiceSchema = z.strictObject({
   atMs: count.optional().describe("Only backups up to this date count"),
   cluster: text.max(100).optional().describe("Whose backups count, if several clusters have some"),
-  snapshot: since(
-    4,
-    text
-      .regex(/^[0-9a-f]{8,64}$/, "must be at least 8 characters of the id of a snapshot")
-      .optional()
-      .describe("Chooses this backup, whoever has made it. The other choices then do not count"),
-  ),
+  snapshot: text
+    .regex(/^[0-9a-f]{8,64}$/, "must be at least 8 characters of the id of a snapshot")
+    .optional()
+    .describe("Chooses this backup, whoever has made it. The other choices then do not count"),
 });
 export interface SnapshotChoice extends DataOf<typeof choiceSchema> {}
 

@@ -10,6 +10,7 @@ import { codeOf, isIn, PRODUCT, read } from "./fixtures/sources.ts";
  * 1. A top folder imports only what LAYERS lists for it.
  * 2. The core imports only the core, and uses no clock, chance, promise or I/O.
  * 3. There is no cycle between files or between folders. Imports of types count too.
+ * 4. Only the replay rules know the feature levels below 5, and only the state uses these rules.
  */
 
 const BASE = ["lib/", "state/"];
@@ -68,6 +69,10 @@ const PROMISES = /\b(async|await|Promise)\b|\.(then|catch|finally)\(/;
 const INEXACT =
   /\bMath\.(?!(abs|ceil|clz32|floor|imul|max|min|round|sign|sqrt|trunc)\b)\w+|[\w)\]]\s*\*\*/;
 
+/** A comparison with a level from 1 to 4, a mark of such a level, or a constant for one. */
+const OLD_LEVEL =
+  /[lL]evel(?: \?\? \w+\))?\s+(?:[<>]=?|[!=]==)\s+[1-4]\b|\b[1-4]\s+(?:[<>]=?|[!=]==)\s+[\w.#]*[lL]evel\b|\bsince\(\s*[1-4],|\b(?!OLDEST_SHARED_|COMPRESSION_)\w+_LEVEL = [1-4]\b/;
+
 interface Import {
   readonly target: string;
   readonly local: boolean;
@@ -98,6 +103,7 @@ function importProblem(file: string, { target, local, typeOnly }: Import): strin
   }
   if (target.endsWith(".test.ts") || !isIn(target, [`${top}/`, ...(LAYERS[top] ?? [])]))
     return `${top}/ may not import ${target}`;
+  if (target === "state/replay-rules.ts" && top !== "state") return "only the state replays";
   // Code from the contract would bring zod and the state's schemas into the page.
   if (top === "web" && !typeOnly && !isIn(target, ["web/"])) return "web/ may import only types";
   const isShape = typeOnly && target.startsWith("contract/");
@@ -125,6 +131,8 @@ function problems(file: string, text: string): string[] {
   const code = codeOf(text, "with strings");
   const found = importsOf(file, code).flatMap((each) => importProblem(file, each) ?? []);
   if (/\bimport\s*\(\s*[^"'\s)]/.test(code)) found.push("an import names its file as a literal");
+  const [old] = OLD_LEVEL.exec(code) ?? [];
+  if (old !== undefined) found.push(`only state/replay-rules.ts knows old levels: ${old}`);
   if (isIn(file, CORE)) found.push(...coreProblems(file, codeOf(text, "without strings")));
   return found;
 }
@@ -218,6 +226,7 @@ test("violations of the rules are found", () => {
 
 const ALLOWED: readonly (readonly [file: string, code: string])[] = [
   ["state/schemas/a.ts", 'import { z } from "zod";'],
+  ["state/a.ts", 'import { predates } from "./replay-rules.ts";\nconst a = featureLevel >= 5;'],
   [
     "state/a.ts",
     'import { assert } from "../lib/assert.ts";\n// as Date does\nconst a = "process";',

@@ -19,9 +19,9 @@ interface Kind {
 const MAX_VALUE_CHARACTERS = 480;
 const READ_ONLY = ":ro";
 
-/** Lets a token restore and delete the snapshots of its jobs. It needs feature level 4. */
+/** Lets a token restore and delete the snapshots of its jobs. */
 export const SNAPSHOTS_GRANT = "snapshots";
-/** Lets a token look after the data and the visitors of its jobs. It needs feature level 4. */
+/** Lets a token look after the data and the visitors of its jobs. */
 export const SITE_GRANT = "site";
 const LEVEL_4_GRANTS: readonly string[] = [SNAPSHOTS_GRANT, SITE_GRANT];
 

@@ -9,9 +9,6 @@ import { predates } from "../replay-rules.ts";
  * machines that were copied from one image have the same.
  */
 
-/** From this level on, a machine may have joined several times, or before it was declared down. */
-export const SUCCESSION_LEVEL = 4;
-
 interface Members {
   readonly nodes: ReadonlyMap<NodeId, NodeRecord>;
   readonly featureLevel: number;

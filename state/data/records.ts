@@ -96,9 +96,6 @@ export function isOpen({ phase }: DataOperation): boolean {
   return phase !== "done" && phase !== "failed" && phase !== "cancelled";
 }
 
-/** From this level on, data has a lineage, and jobs have snapshots. */
-export const LINEAGE_LEVEL = 4;
-
 /** Whether the operation is a snapshot that is prepared, and waits for its deployment. */
 export function isStandingBy({ request, phase, results }: DataOperation): boolean {
   return request.kind === "snapshot" && phase === "precopy" && results.length > 0 && !request.isDue;
@@ -129,9 +126,6 @@ export function replacesData({ request: { kind } }: Pick<DataOperation, "request
 export function isRescue({ request: { kind } }: Pick<DataOperation, "request">): boolean {
   return kind === "recover" || kind === "restore";
 }
-
-/** From this level on, a rescue ends an install only when that is in its way. */
-export const LASTING_INSTALL_LEVEL = 4;
 
 /** Returns the operations that have not ended, the oldest first. With `node`, only its own. */
 export function openOperations(state: DataState, node?: NodeId): readonly DataOperation[] {

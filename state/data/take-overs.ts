@@ -13,8 +13,6 @@ import type { DataOrder, DataState, TakeOver } from "./records.ts";
  * only in `resume`, when the job's tasks have ended.
  */
 
-export const TAKE_OVER_LEVEL = 4;
-
 export const TAKE_OVERS: TableDescriptor<string, TakeOver> = {
   name: "takeOvers",
   keyOf: ({ job }) => job,

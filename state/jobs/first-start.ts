@@ -10,9 +10,6 @@ import type { Task } from "../tasks/task.ts";
  * interruption it may skip the rest of that work, and then look healthy.
  */
 
-/** From this feature level on, workers know the progress deadline, and report a cut-off start. */
-export const FIRST_START_LEVEL = 4;
-
 /** The default of `progress_deadline`. A node may need minutes to pull a large image. */
 export const PROGRESS_DEADLINE_MS = 600_000;
 

@@ -9,7 +9,6 @@ import type {
 } from "../schemas/nodes/degradation.ts";
 import type { NodeRecord } from "./node-record.ts";
 
-export const DEGRADATION_LEVEL = 4;
 /** A task that has fled a node stays for this long, because it may be what makes nodes sick. */
 export const FLIGHT_PAUSE_MS = 3_600_000;
 /** How long a node must be well before it returns. The time doubles with each relapse. */

@@ -15,8 +15,6 @@ export const LEASE_MS = 10_000;
 
 /** The lease of a task during an announced restart. A busy machine may need a minute for that. */
 export const RESTART_LEASE_MS = 120_000;
-/** The feature level from which every possible manager waits for such a lease. */
-export const RESTART_LEASE_LEVEL = 4;
 
 /** The longest lease under which one of these tasks may run. */
 export function leaseMsOf(

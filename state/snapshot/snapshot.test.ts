@@ -330,7 +330,7 @@ describe("a decoder", () => {
   });
 
   it("says that a newer version of orch wrote the snapshot", () => {
-    const first = textOf(whole[0]).replace('"orchSnapshot":1', '"orchSnapshot":99');
+    const first = textOf(whole[0]).replace(/"orchSnapshot":\d+/, '"orchSnapshot":99');
     expect(verdict([bytesOf(first)])).toBe(
       `data-newer: Snapshot, chunk 1: it has format 99, but this version of orch reads up to ${FEATURE_LEVEL}; a newer version of orch wrote it`,
     );

@@ -15,6 +15,7 @@ import { SnapshotDecoder, snapshotChunks } from "../../state/snapshot/snapshot.t
 import {
   chosenLogs,
   type History,
+  lastRelease,
   PASSPHRASE,
   recorded,
   recordsOf,
@@ -114,12 +115,16 @@ describe.each(ALL.filter(({ format }) => format > 1))("like $commit, today's bui
     }
   });
 
-  test.each(Object.entries(messages))("reads and writes the message %s", (_, frames) => {
-    for (const frame of frames) {
-      const message = decodeMessage(new Uint8Array(Buffer.from(frame, "base64")));
-      expect(message && Buffer.from(encodeMessage(message)).toString("base64")).toBe(frame);
-    }
-  });
+  // Nodes of earlier releases never share a cluster with this build.
+  test.each(commit === lastRelease() ? Object.entries(messages) : [])(
+    "reads and writes the message %s",
+    (_, frames) => {
+      for (const frame of frames) {
+        const message = decodeMessage(new Uint8Array(Buffer.from(frame, "base64")));
+        expect(message && Buffer.from(encodeMessage(message)).toString("base64")).toBe(frame);
+      }
+    },
+  );
 
   test("opens the secrets and logins of a backup with its passphrase", async () => {
     const { head, state } = await backupOf(commit);

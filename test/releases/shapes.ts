@@ -1,4 +1,4 @@
-import { existsSync, globSync, writeFileSync } from "node:fs";
+import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { z } from "zod";
@@ -26,11 +26,6 @@ const SHARED: Readonly<Record<string, readonly string[]>> = {
   "state/schemas/message.ts": ["messageSchema", "digestSchema"],
   "node/features/secrets/vault.ts": ["VaultRequest"],
   "node/storage/snapshot-transfer.ts": ["SnapshotRequest"],
-};
-
-/** Where the last release has a file that has moved since. */
-const FORMER_PATHS: Readonly<Record<string, string>> = {
-  "state/schemas/message.ts": "node/network/schemas.ts",
 };
 
 /** The questions between nodes (node/network/peers/request.ts), by the file that exports them. */
@@ -77,8 +72,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
 /** The lines of a build, without the parts that it declares to need more than `level`. */
 export async function sharedLines(buildFolder: string, level: number): Promise<readonly string[]> {
   const files = Object.entries(SHARED).map(async ([file, names]) => {
-    const path = existsSync(join(buildFolder, file)) ? file : (FORMER_PATHS[file] ?? file);
-    const module = await import(join(buildFolder, path));
+    const module = await import(join(buildFolder, file));
     return names.flatMap((name) => schemaLines(name, module[name], level));
   });
   const questions = Object.entries(QUESTIONS).map(async ([file, names]) => {

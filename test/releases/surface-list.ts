@@ -59,15 +59,22 @@ function isDemand(promise: string): boolean {
   return promise.startsWith("needs ");
 }
 
-/** Names that 0.4.0 kept only for earlier releases, and that the changelog lists as removed. */
+/** What 0.4.0 kept only for earlier releases, and that the changelog lists as removed. */
 const REMOVED = {
   subjects:
     /^(?:answer (?:Cluster\.brake|Node\.(?:hidden|missedBy))|metric orch_(?:events|strangers_refused)_total)\b.*$/gm,
   promises: /(?<= )(?:--brake=|brake|(?:\[\]\.)?(?:hidden|missedBy)), /g,
+  /** Only a node before 0.4.0 lacked a history of usage. */
+  values: /(?<=^answer UsageHistory\.lacks\[\]\.reason: .*)"too-old", /m,
 };
 
 /** What a release has offered, except what was removed on purpose. */
 export function recordedSurface(commit: string): Surface {
   const text = readFileSync(releasePath(commit, SURFACE_FILE), "utf8");
-  return Surface.parse(text.replaceAll(REMOVED.subjects, "").replaceAll(REMOVED.promises, ""));
+  return Surface.parse(
+    text
+      .replaceAll(REMOVED.subjects, "")
+      .replaceAll(REMOVED.promises, "")
+      .replace(REMOVED.values, ""),
+  );
 }

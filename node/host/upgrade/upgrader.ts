@@ -14,7 +14,6 @@ import {
 } from "../../../contract/upgrade.ts";
 import { type Fault, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { launcherFile, orchVersion, sourceTime } from "../../../runtime/installation.ts";
-import { since } from "../../../state/schemas/levels.ts";
 import type { Inspector } from "../../api/backend.ts";
 import type { Artifacts } from "../../features/artifacts/artifacts.ts";
 import type { LocalNode } from "../../local-node.ts";
@@ -46,7 +45,7 @@ import { kindOf, unfitBuild, unsafeMoment } from "./rules.ts";
  * requests of its own users, and can run a task as root. No other node may (decision 0085).
  */
 export const UPGRADE = {
-  schema: since(2, z.object({ kind: z.literal("upgrade"), order: upgradeOrderSchema.nullable() })),
+  schema: z.object({ kind: z.literal("upgrade"), order: upgradeOrderSchema.nullable() }),
   answer: nodeUpgradeSchema,
 } as const;
 
