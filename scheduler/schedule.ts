@@ -305,7 +305,11 @@ class Pass {
     if (wait !== null && firstWait(this.#state, job, service) === null) {
       this.#wakeAt(this.#now + SESSION_WAIT_MS);
     }
-    const stopped = new Set(this.#actions.map((each) => (each.kind === "stop" ? each.task : null)));
+    const stopped = new Set(
+      this.#actions.map((each) =>
+        each.kind === "stop" || each.kind === "retire" ? each.task : null,
+      ),
+    );
     for (const task of waiting.filter(({ id }) => !stopped.has(id))) {
       if (isCaptured && task.released === null) continue;
       const dueMs = wait === null ? 0 : releasedAt(job, task, wait, tasks);
