@@ -19,7 +19,7 @@ async function serve(volumes: ApiHandler): Promise<() => Promise<Tab>> {
   const api = await TestApi.start({
     "GET /v1/cluster": sendJson(clusterView()),
     "GET /v1/events": sendEvents("none"),
-    "GET /v1/volumes": volumes,
+    "GET /v1/volume-data": volumes,
     "GET /v1/ingress": sendJson({ settings: null, proxies: [] }),
     "*": sendJson([]),
   });
@@ -56,7 +56,7 @@ test("a tab that connects again is not live before its view has arrived", async 
 });
 
 test("a view grows old while a read for it hangs, although the manager answers", async () => {
-  const answers = [sendJson([])];
+  const answers = [sendJson({ volumes: [], kept: [] })];
   const tab = await (await serve((...request) => answers.pop()?.(...request)))();
   tab.show({ kind: "storage" });
   await expect.poll(() => tab.statuses.at(-1)?.ageMs).toBeGreaterThan(3_000);

@@ -153,8 +153,8 @@ test("routes have figures and plots, and the range holds in the next view", asyn
   expect(asked).toContain("minutes=1440&step=1&of=node&name=n1");
 });
 
-test("a node of an earlier release has no history, and the page says so", async () => {
+test("the page says if the history cannot be read", async () => {
   const lacks = sendJson({ code: "not-found", message: "", hint: "", details: {} }, 404);
   const page = await openScene(browser, "", { "GET /v1/usage": lacks });
-  await expect.poll(textOf(page, ".notice")).toContain("its release is too old");
+  await expect.poll(textOf(page, ".notice")).toContain("The history cannot be read");
 });

@@ -1,5 +1,8 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { Clock, worstFirst } from "../../conditions/condition.ts";
+import { proxyConditions } from "../../conditions/ingress.ts";
+import { jobConditions } from "../../conditions/jobs.ts";
 import { type ApiHandler, sendJson } from "../fixtures/api.ts";
 import { barriers, launchBrowser } from "../fixtures/page.ts";
 import { openScene, textOf } from "../fixtures/page-scene.ts";
@@ -7,6 +10,7 @@ import {
   certificateView,
   domainView,
   ingressView,
+  jobView,
   loggedRequest,
   nodeView,
   taskView,
@@ -76,11 +80,16 @@ test("among 1,000 domains, those in trouble come first, and are findings", async
     }),
   ];
   const taken = { message: "Port 443 is taken", hint: "`ss -ltnp` names the program." };
+  const ingress = ingressView({}, { state: "failing", version: null, problem: taken });
+  const facts = { job: jobView(), tasks: [], routes: domains.filter(({ job }) => job === "hello") };
+  const conditions = [
+    ...jobConditions(facts, new Clock(Date.now())),
+    ...proxyConditions(ingress.proxies),
+  ];
   const page = await open("", {
+    "GET /v1/conditions": sendJson(worstFirst(conditions)),
     "GET /v1/domains": sendJson(domains),
-    "GET /v1/ingress": sendJson(
-      ingressView({}, { state: "failing", version: null, problem: taken }),
-    ),
+    "GET /v1/ingress": sendJson(ingress),
   });
   await expect
     .poll(textOf(page, ".findings li"))
@@ -139,12 +148,4 @@ test("the access log shows a visitor's markup as text, and names a missing proxy
 test("without an ingress the view says how to begin", async () => {
   const page = await open("domains", {});
   await expect.poll(textOf(page, ".empty")).toMatch(/x-orch: \{domain.*orch ingress enable/s);
-});
-
-test("a node that lacks the routes is no problem", async () => {
-  const lacks = sendJson({ code: "not-found", message: "There is no route", hint: "" }, 404);
-  const page = await open("domains", { "GET /v1/ingress": lacks, "GET /v1/domains": lacks });
-  await expect.poll(textOf(page, ".notice")).toContain("Domains need a newer release");
-  await page.getByRole("link", { name: "Overview" }).click();
-  await expect.poll(textOf(page, "h1")).toBe("All is well");
 });
