@@ -45,6 +45,7 @@ export const CALM = {
   hasVitals: false,
   distantMs: 0,
   hasWorkers: false,
+  progressDeadlineMs: null,
   losesFolder: false,
   removesJobs: false,
   mixedLevels: false,

@@ -156,17 +156,18 @@ function holdsOthers(state: ClusterState, job: Job, service: ServiceSpec, task: 
     .some((each) => each.service === service.name && isOutdated(job, each) && isUp(each));
 }
 
-/** Whether a rollout waits for a user, or for a progress deadline, which is longer than a run. */
+/** Whether a rollout waits for a user, or for the default progress deadline, which outlasts a run. */
 export function mayStillRoll(state: ClusterState, job: Job, service: ServiceSpec): boolean {
+  const mayBeHeld = service.progressDeadlineMs === undefined || isReplicaSet(service);
   const isBlocked = slotsToFill(state, job, service).some((slot) => {
     const tasks = state.tasksOfSlot(job.name, service.name, slot);
     return tasks
       .filter((task) => isLive(task) || task === tasks.at(-1))
       .some(
         (task) =>
-          lacksData(task) ||
           waitsInVain(task, job) ||
-          (task === tasks.at(-1) && holdsOthers(state, job, service, task)),
+          (mayBeHeld && lacksData(task)) ||
+          (mayBeHeld && task === tasks.at(-1) && holdsOthers(state, job, service, task)),
       );
   });
   const lacksDependency = service.dependsOn.some(({ service: name }) => {

@@ -132,6 +132,8 @@ export interface SimOptions {
   readonly distantMs: number;
   /** Whether nodes are demoted and promoted, and whether workers attack at the end. */
   readonly hasWorkers: boolean;
+  /** The progress deadline of the users' services; null for the default, which outlasts a run. */
+  readonly progressDeadlineMs: number | null;
   /** Whether users also remove jobs. */
   readonly removesJobs: boolean;
   /**
@@ -299,6 +301,7 @@ export function drawOptions(seed: number): SimOptions {
     hasProxy: new Prng(seed ^ 0x7aef).chance(400),
     hasReleases: new Prng(seed ^ 0x57e9).chance(400),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),
+    progressDeadlineMs: new Prng(seed ^ 0xdead).chance(800) ? 45_000 : null,
     losesFolder: seed % 3 === 0,
     removesJobs: prng.chance(500),
   };

@@ -1,5 +1,8 @@
 import type { Prng } from "../../lib/prng.ts";
 import type { JobSpec, RolloutConfig } from "../../state/spec.ts";
+import type { SimOptions } from "./options.ts";
+
+export type RolloutOptions = Pick<SimOptions, "hasProxy" | "progressDeadlineMs">;
 
 /** Most monitor times are short, so that rollouts get far before the next update comes. */
 const RULES: readonly RolloutConfig[] = [
@@ -37,9 +40,15 @@ export function release(prng: Prng, { services }: JobSpec): JobSpec {
 }
 
 /** Gives the services of a job the rules that `turn` chooses, and labels for a proxy. */
-export function withRolloutRules(spec: JobSpec, turn: number, hasProxy: boolean): JobSpec {
+export function withRolloutRules(
+  spec: JobSpec,
+  turn: number,
+  { hasProxy, progressDeadlineMs }: RolloutOptions,
+): JobSpec {
   const update = RULES[turn % RULES.length] ?? {};
   const labels = hasProxy && { labels: { "traefik.enable": "true" } };
   const rules = { update, rollback: { monitorMs: 300 }, ...labels };
-  return { ...spec, services: spec.services.map((service) => ({ ...service, ...rules })) };
+  const deadline = progressDeadlineMs !== null && { progressDeadlineMs };
+  const services = spec.services.map((service) => ({ ...deadline, ...service, ...rules }));
+  return { ...spec, services };
 }

@@ -8,7 +8,7 @@ import { GPU_JOBS, withGpus } from "./devices.ts";
 import { withFirstStarts } from "./first-starts.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
-import { release, RELEASES, withRolloutRules } from "./rollout-rules.ts";
+import { release, RELEASES, type RolloutOptions, withRolloutRules } from "./rollout-rules.ts";
 import type { SimHost } from "./host.ts";
 import { checkServiceWrites, serviceCommand, STACK } from "./services.ts";
 import { replicaSet } from "./replica-sets.ts";
@@ -54,7 +54,7 @@ export class Workload {
   readonly #removesJobs: boolean;
   readonly #editsServices: boolean;
   readonly #usesVerbs: boolean;
-  readonly #hasProxy: boolean;
+  readonly #rollouts: RolloutOptions;
   readonly #hasFirstStarts: boolean;
   /** The cluster's time at which users change the job `RELEASES` next. */
   #releaseAtMs: number;
@@ -95,6 +95,7 @@ export class Workload {
       | "editsServices"
       | "hasDevices"
       | "hasProxy"
+      | "progressDeadlineMs"
     >,
   ) {
     this.#prng = prng;
@@ -114,7 +115,7 @@ export class Workload {
     this.#editsServices = options.editsServices;
     this.#usesVerbs = options.usesVerbs;
     this.#hasFirstStarts = options.hasFirstStarts;
-    this.#hasProxy = options.hasProxy;
+    this.#rollouts = options;
     this.#releaseAtMs = options.hasReleases ? 0 : Infinity;
   }
 
@@ -140,7 +141,7 @@ export class Workload {
     if (roll < 57 && this.#removesJobs) return this.#remove(job);
     if (roll >= 85 && this.#usesVerbs) return this.#write(job, jobVerb(prng, job));
     if (job === FILES) return this.#mayRemove() ? this.#files() : this.#read(job);
-    const plain = withRolloutRules(jobSpec(prng, job), this.#keys, this.#hasProxy);
+    const plain = withRolloutRules(jobSpec(prng, job), this.#keys, this.#rollouts);
     const spec = job === DATA && this.#hasFirstStarts ? withFirstStarts(plain) : plain;
     return this.#write(job, {
       kind: "job-put",
@@ -156,7 +157,8 @@ export class Workload {
     const prng = this.#prng;
     this.#releaseAtMs = timeMs + prng.between(500, 5_000);
     if (prng.chance(250)) return this.#write(RELEASES, jobVerb(prng, RELEASES));
-    const spec = withRolloutRules(release(prng, jobSpec(prng, "other")), this.#keys, false);
+    const rules = { ...this.#rollouts, hasProxy: false };
+    const spec = withRolloutRules(release(prng, jobSpec(prng, "other")), this.#keys, rules);
     const put = { kind: "job-put", ifVersion: null, origin: null, isNameGuessed: false } as const;
     return this.#write(RELEASES, { ...put, spec });
   }
@@ -168,7 +170,7 @@ export class Workload {
     );
     if (rival !== undefined && this.#prng.chance(250)) return this.#write(rival.job, rival.command);
     const job = ["alpha", "fixed", ONCE, DATA].includes(drawn) ? drawn : STACK;
-    const spec = withRolloutRules(jobSpec(this.#prng, job), this.#keys, this.#hasProxy);
+    const spec = withRolloutRules(jobSpec(this.#prng, job), this.#keys, this.#rollouts);
     const command = serviceCommand(this.#prng, state, spec);
     if (command.kind === "service-remove") this.#removed.add(job);
     return this.#write(job, command);
