@@ -39,6 +39,19 @@ describe("if the engine of a node stops answering", () => {
     });
   });
 
+  test("a task that is lost stops being active", () => {
+    const active = { test: ["CMD", "true"], intervalMs: 1_000, timeoutMs: 1_000 };
+    const cluster = running({ active });
+    cluster.report(cluster.task("shop", "web", 1), "running", { isActive: true });
+    const { id, isActive } = cluster.task("shop", "web", 1);
+    expect(isActive).toBe(true);
+    engine(cluster, false);
+    cluster.now += ENGINE_PATIENCE_MS;
+    cluster.settle();
+    const task = cluster.state.tasks.get(id);
+    expect([task?.state, task?.isActive]).toEqual(["lost", undefined]);
+  });
+
   test.each([
     [
       "has its data there",

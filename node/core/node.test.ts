@@ -209,7 +209,22 @@ it("a flapping node is ready again only after it has had a session for a while",
   expect(notes, "the log says it once for each return").toHaveLength(2);
 });
 
-it("the newest facts of a node count, even if older ones are still being committed", () => {
+it.each([
+  [
+    "older ones are still being committed",
+    [
+      [10, "old"],
+      [20, "dc1"],
+    ],
+  ],
+  [
+    "the opening of an earlier session arrives late",
+    [
+      [20, "dc1"],
+      [10, "old"],
+    ],
+  ],
+] as const)("the newest facts of a node count, even if %s", (_name, openings) => {
   const { world, a } = NodeWorld.founded();
   const b = world.join("b", a);
   world.pass(60_000);
@@ -222,8 +237,7 @@ it("the newest facts of a node count, even if older ones are still being committ
     a.deliver({ kind: "message", from: b.id, message });
   };
   a.isSlow = true;
-  open(world.now + 10, "elsewhere");
-  open(world.now + 20, facts.datacenter);
+  for (const [afterMs, datacenter] of openings) open(world.now + afterMs, datacenter);
   a.isSlow = false;
   world.settle();
   expect(a.node.replica.state.nodes.get(b.id)?.datacenter).toBe(facts.datacenter);

@@ -203,6 +203,13 @@ test.each([
   expect(bench.assign(assignment(checked(restart))).steps).toEqual(steps);
 });
 
+test("a container that turns unhealthy before its assignment arrives is stopped then", () => {
+  const bench = new WorkerBench().list();
+  bench.seen("running", { startedAtMs: T0, health: "healthy" });
+  expect(bench.seen("running", { startedAtMs: T0, health: "unhealthy" }).steps).toEqual([]);
+  expect(bench.assign(assignment(checked(ALWAYS))).steps).toEqual(["stop"]);
+});
+
 test("the report says that a container has volumes, because an update must then stop it first", () => {
   const bench = new WorkerBench().running(checked());
   expect(bench.report.hasVolumes).toBeUndefined();

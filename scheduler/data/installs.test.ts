@@ -87,6 +87,15 @@ test.each(RESCUES)(
   },
 );
 
+test("a restore sets all copies aside, even if the date of its backup is later than theirs", () => {
+  const { cluster, generation } = withCopies();
+  cluster.ask({ ...RESTORE, node: null, dateMs: cluster.now + 3_600_000 });
+  cluster.run();
+  const rows = keptOf(cluster.state, { name: DB.volume, slot: 1 });
+  const kinds = rows.filter((row) => row.generation === generation).map(({ kind }) => kind);
+  expect(kinds).toEqual(["aside", "aside"]);
+});
+
 function choices({ state }: DataCluster): readonly string[] {
   const record = present(state.volumes.get("j_db.1"), "the volume exists");
   return recoveryPoints(state, datasetOf(state, record)).map(({ node }) => node.slice(3));

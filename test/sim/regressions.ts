@@ -14,7 +14,7 @@ interface Entry {
   readonly options?: SimOptions;
   /** A file of unit tests that finds the bug, if no short run does. */
   readonly test?: string;
-  /** Why the bug cannot come back. Such an entry has nothing else. */
+  /** Why nothing needs to find the bug any more. Such an entry has nothing else. */
   readonly obsolete?: string;
 }
 

@@ -6,7 +6,7 @@ import type { Command } from "../../../state/command.ts";
 import { idOf, nodeFacts } from "../../../test/fixtures/cluster.ts";
 import { afterWrite, EMPTY_DISK } from "../ports/disk.ts";
 import { bootstrap } from "../bootstrap.ts";
-import { LOG_BOUNDS, REPLACE_AFTER_MS, TICK_MS } from "../timing.ts";
+import { AUTOPILOT_MS, LOG_BOUNDS, REPLACE_AFTER_MS, TICK_MS } from "../timing.ts";
 import { VoterManager } from "./voter-manager.ts";
 import { Replica } from "../replica.ts";
 import { IDENTITY_SECRETS } from "../../../test/fixtures/secrets.ts";
@@ -20,9 +20,12 @@ const STEP_MS = 10;
 class Growing {
   readonly replica: Replica;
   readonly voterManager: VoterManager;
+  readonly removed: Set<string> = new Set();
   readonly #lagMs: number;
   readonly #answers: { readonly atMs: number; readonly message: Message }[] = [];
   #now = 0;
+  /** From this time on, the other nodes get no entries, but still answer heartbeats. */
+  stuckAtMs: number = Infinity;
 
   constructor(lagMs: number) {
     this.#lagMs = lagMs;
@@ -45,7 +48,7 @@ class Growing {
         replaceAfterMs: REPLACE_AFTER_MS,
         hasSession: () => true,
         isUndialable: () => false,
-        isBeingRemoved: () => false,
+        isBeingRemoved: (node) => this.removed.has(node),
         awaitsReplacement: () => false,
         propose: (command) => this.write(command),
         note: () => {},
@@ -54,15 +57,27 @@ class Growing {
     );
   }
 
+  get now(): number {
+    return this.#now;
+  }
+
+  /** Stalls the manager's process. The answers that are under way wait for it. */
+  stall(forMs: number): void {
+    this.#now += forMs;
+    for (const { message } of this.#answers.splice(0)) this.replica.raft.step(message);
+    this.voterManager.tick(this.#now);
+    this.#settle();
+  }
+
   write(command: Command): void {
     this.replica.propose({ command, timeMs: this.#now, key: null, since: null });
     this.#settle();
   }
 
-  /** Writes every 10 ms until there are three voters, but for `forMs` at most. */
-  run(forMs: number): void {
+  /** Writes every 10 ms until there are that many voters, but for `forMs` at most. */
+  run(forMs: number, voters: number = 3): void {
     const endMs = this.#now + forMs;
-    while (this.#now < endMs && this.replica.membership.voters.length < 3) {
+    while (this.#now < endMs && this.replica.membership.voters.length < voters) {
       this.#now += STEP_MS;
       for (const { message } of this.#answers.filter(({ atMs }) => atMs === this.#now))
         this.replica.raft.step(message);
@@ -89,7 +104,7 @@ class Growing {
   #answer(message: Message): void {
     const { from, to, term } = message;
     const atMs = this.#now + this.#lagMs;
-    if (message.kind === "append") {
+    if (message.kind === "append" && this.#now < this.stuckAtMs) {
       const index = message.prevIndex + message.entries.length;
       const reply = { kind: "append-reply", from: to, to: from, term, index } as const;
       this.#answers.push({ atMs, message: { ...reply, rejected: false } });
@@ -109,4 +124,40 @@ describe("a cluster with constant writes grows from one voter to three", () => {
       expect(cluster.replica.membership.voters).toEqual([1, 2, 3]);
     },
   );
+});
+
+/** The times of the ticks at which the manager may be anywhere on its way to three voters. */
+const MOMENTS = Array.from({ length: 20 }, (_, tick) => tick * TICK_MS);
+
+describe("the other nodes become no voters", () => {
+  it("if they lack an entry that was committed more than half a second ago", () => {
+    const agesMs = MOMENTS.flatMap((stuckAtMs) => {
+      const cluster = new Growing(300);
+      cluster.stuckAtMs = stuckAtMs;
+      cluster.run(stuckAtMs + 2_000);
+      return cluster.replica.membership.voters.length === 3 ? [cluster.now - stuckAtMs] : [];
+    });
+    expect(agesMs).not.toEqual([]);
+    expect(Math.max(...agesMs)).toBeLessThanOrEqual(AUTOPILOT_MS);
+  });
+
+  it("by answers that have waited for a stalled manager", () => {
+    for (const atMs of MOMENTS) {
+      const cluster = new Growing(150);
+      cluster.run(atMs);
+      const { voters } = cluster.replica.membership;
+      cluster.stall(5_000);
+      expect(cluster.replica.membership.voters, `a stall at ${atMs}`).toEqual(voters);
+    }
+  });
+});
+
+it("a manager that has stepped down in the same turn changes no voters", () => {
+  const cluster = new Growing(20);
+  cluster.run(2_000, Infinity);
+  const { raft } = cluster.replica;
+  cluster.removed.add(idOf("c"));
+  raft.step({ kind: "heartbeat-reply", from: 2, to: 1, term: raft.term + 1, context: 0 });
+  cluster.voterManager.tick(cluster.now + AUTOPILOT_MS);
+  expect([raft.role, raft.membership.voters]).toEqual(["follower", [1, 2, 3]]);
 });

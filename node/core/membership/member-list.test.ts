@@ -31,6 +31,13 @@ function apply(list: readonly Member[], { whole, upsert, gone }: MemberDelta): M
   return [...known.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }
 
+it("a member may speak under a later raft id than the list has, but not under an earlier one", () => {
+  const known = memberList();
+  known.learn([member("a"), { ...member("b"), raftId: 3 }], 1, 0);
+  const allowed = [1, 2, 3, 4].filter((raftId) => known.maySpeakAs(idOf("b"), raftId));
+  expect(allowed).toEqual([3, 4]);
+});
+
 describe("the changes of a member list", () => {
   it("lead from any earlier list to the present one", () => {
     const lists = fc.array(

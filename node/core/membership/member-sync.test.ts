@@ -73,6 +73,20 @@ describe("a new join secret", () => {
 });
 
 describe("a node without a session", () => {
+  it("and without a log accepts an unknown manager that a refusal names", () => {
+    const { world, a } = NodeWorld.founded();
+    const b = world.join("b", a, { mayVote: false });
+    world.pass(MARGIN_MS);
+    expect(b.node.holdsLog).toBe(false);
+    const sessions = world.sent.flatMap(({ from, message }) =>
+      from === b.id && message.kind === "session-open" ? [message.session] : [],
+    );
+    const session = Math.max(...sessions);
+    const refusal = { kind: "session-refused", session, manager: member("c", 3, true) } as const;
+    b.deliver({ kind: "message", from: a.id, message: refusal });
+    expect(ids(b)).toContain(idOf("c"));
+  });
+
   it("searches for its cluster after a while, until it has a session", () => {
     const { world, a } = NodeWorld.founded();
     const b = world.join("b", a);
