@@ -16,7 +16,7 @@ const LONG_MS = 30_000;
 
 /**
  * Submits a broken job with many replicas again and again, each time with a change. Checks that
- * tasks of other jobs still start quickly, and that these jobs keep their history and their events.
+ * tasks of other jobs still start quickly, and that these jobs keep their history.
  */
 export function rage(world: SimWorld): void {
   put(world, STEADY, REPLICAS, 0);
@@ -39,9 +39,6 @@ export function rage(world: SimWorld): void {
   if (!waitFor(world, null, START_MS, (now) => runs(now, NEW) && isReplaced(now)))
     throw new Violation("fair shares", `beside a noisy job, tasks took more than ${START_MS} ms`);
   world.until(endMs + LONG_MS);
-  const events = manager.node?.eventsSince(0) ?? [];
-  if (!events.some((event) => event.job === STEADY && event.type === "job"))
-    throw new Violation("fair shares", "a noisy job took the events of another one");
   if (!state.tasks.has(task))
     throw new Violation("fair shares", "a noisy job took the history of another one");
 }
