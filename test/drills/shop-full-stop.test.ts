@@ -27,12 +27,12 @@ const SOON = { timeout: 120_000, interval: 1_000 };
 const ALL_KEPT = { lost: [], doubled: [], damaged: [] };
 
 const withRelease = (script: string) => operator.sh(`PATH=/root/released/bin:$PATH; ${script}`);
-const CONTAINERS = `docker ps -q --filter label=orch.task | sort |
+const DATABASE = `docker ps -q --filter volume=shop_db |
   xargs -r docker inspect --format '{{.Name}} {{.State.StartedAt}}'`;
 
 async function databases(): Promise<readonly string[]> {
-  const lists = await Promise.all(lab.servers.map((server) => server.sh(CONTAINERS)));
-  return lists.flatMap((list) => list.split("\n")).filter((line) => /shop\Wdb/.test(line));
+  const lists = await Promise.all(lab.servers.map((server) => server.sh(DATABASE)));
+  return lists.filter((list) => list !== "");
 }
 
 test("the release opens the shop, on Debian packages and an archive", SLOW, async () => {
