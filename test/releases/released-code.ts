@@ -160,7 +160,9 @@ export class ReleasedCode {
     const replays = mock.method(LogHistory.prototype, "committed").mock;
     const run = { seed: 1, nodes: 3, safetyMs: 15_000, requestEveryMs: 500, ...options };
     const featureLevel = await this.featureLevel();
-    new SimWorld({ ...CALM, ...run, featureLevel, newestLevel: featureLevel }, null).run();
+    // The simulator of 0.4.0 also asks for the level of its nodes.
+    const levels = { featureLevel, newestLevel: featureLevel };
+    new SimWorld({ ...CALM, ...run, ...levels }, null).run();
     const log = replays.calls[0]?.this;
     replays.restore();
     assert(log instanceof LogHistory, "every run replays its log");
