@@ -19,6 +19,8 @@ const FOLDERS = [
   "cli",
   "compose",
   "packaging",
+  "web",
+  "bin",
   "test",
 ];
 /** The timeout for one search, because a planted bug may cause an endless loop. */

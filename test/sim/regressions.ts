@@ -12,7 +12,7 @@ interface Entry {
   readonly bug?: readonly Edit[] | string;
   /** A run that finds the bug. It lists only what differs from `CALM`. */
   readonly options?: SimOptions;
-  /** A file of unit tests that finds the bug, if no short run does. */
+  /** A file of tests that finds the bug, if no short run does. */
   readonly test?: string;
   /** Why nothing needs to find the bug any more. Such an entry has nothing else. */
   readonly obsolete?: string;

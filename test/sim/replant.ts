@@ -32,13 +32,7 @@ async function judgeRun(folder: string, options: SimOptions, others: number): Pr
 }
 
 function judgeTest(folder: string, test: string): Verdict {
-  const words = [
-    "node_modules/vitest/vitest.mjs",
-    "run",
-    "--project=unit",
-    "--reporter=tap-flat",
-    test,
-  ];
+  const words = ["node_modules/vitest/vitest.mjs", "run", "--reporter=tap-flat", test];
   const { stdout } = spawnSync(process.execPath, words, { cwd: folder, encoding: "utf8" });
   // A file that cannot be loaded has no name of a test after its own.
   const failed = /^not ok \d+ - (.+ > .+?)(?: # .*)?$/m.exec(stdout)?.[1];
