@@ -47,7 +47,7 @@ export function nodeTable(nodes: readonly NodeView[]): Table {
     ],
     rows: nodes.map((node) => [
       node.name,
-      `${node.status ?? "unknown"}${node.diskPressure === null ? "" : ", disk pressure"}${node.degradedSince ? ", degraded" : ""}`,
+      `${node.status ?? "unknown"}${node.diskPressure ? ", disk pressure" : ""}${node.degradedSince ? ", degraded" : ""}`,
       roleText(node),
       share(node, (resources) => resources.cpuMilli / 1_000),
       share(node, (resources) => resources.memoryMib),
@@ -58,21 +58,19 @@ export function nodeTable(nodes: readonly NodeView[]): Table {
       node.datacenter ?? "-",
     ]),
     styles: nodes.map(({ status, engineLostAt, diskPressure, degradedSince }) =>
-      status === "ready" && !degradedSince && engineLostAt === null && diskPressure === null
-        ? null
-        : "yellow",
+      status === "ready" && !degradedSince && !engineLostAt && !diskPressure ? null : "yellow",
     ),
   };
 }
 
 function driverText({ driver, engineLostAt }: NodeView): string {
-  return [driver ?? "-", ...(engineLostAt === null ? [] : ["no docker"])].join(", ");
+  return [driver ?? "-", ...(engineLostAt ? ["no docker"] : [])].join(", ");
 }
 
 function roleText({ role, holdsLog, manager, undialable, worker }: NodeView): string {
   const known = worker === "confined" ? "worker" : (role ?? (holdsLog ? "log holder" : "member"));
   const marks = [manager && "manager", undialable && "undialable", worker === "demoting" && worker];
-  return [known, ...marks.filter((mark) => mark !== false)].join(", ");
+  return [known, ...marks.filter(Boolean)].join(", ");
 }
 
 function usedTexts({ usage }: NodeView): readonly string[] {
