@@ -21,6 +21,8 @@ function hunt(runs: readonly SimOptions[]): Catch {
     try {
       new SimWorld(options, null).run();
     } catch (error) {
+      // A planted bug that uses a name which the code no longer has was not found, but is broken.
+      if (error instanceof ReferenceError) throw error;
       const { message } = error instanceof Error ? error : new Error(String(error));
       const text = `seed ${options.seed}: ${message.split("\n")[0] ?? ""}`;
       const by = error instanceof Violation ? error.invariant : "an assertion of the core";

@@ -30,7 +30,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     rule: "decision 0103",
     name: "a copy that has failed is recorded",
     needs: (run) => run.movesData,
-    quickSeed: 11,
+    quickSeed: 21,
     file: "state/apply/data/generations.ts",
     find: "failure || !tables.nodes.rows.has(node)",
     replace: "!tables.nodes.rows.has(node)",

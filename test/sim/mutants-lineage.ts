@@ -105,7 +105,8 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
     file: "state/data/watches.ts",
     find: "[id, { folder }]",
     replace: "[id, { folder: id }]",
-    unfound: "only a data folder from before release 0.4.0 has such records",
+    unfound:
+      "only a data folder from before release 0.4.0 has such records; found by `state/apply/data/lineage.test.ts`",
   },
   {
     rule: "decision 0132",

@@ -55,7 +55,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     file: "consensus/election.ts",
     find: "const granted = mayGrant && s.log.isUpToDate(m.lastIndex, m.lastTerm);",
     replace: "const granted = mayGrant;",
-    quickSeed: 12,
+    quickSeed: 60,
   },
   {
     rule: 2,
