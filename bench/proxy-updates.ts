@@ -1,6 +1,6 @@
 import { loadavg } from "node:os";
 import { parseArgs } from "node:util";
-import type { JobView } from "../contract/jobs.ts";
+import type { JobView } from "../contract/jobs/jobs.ts";
 import { server } from "../test/fixtures/machine-image.ts";
 import { Machines } from "../test/fixtures/machines.ts";
 import { until } from "../test/fixtures/node-process.ts";

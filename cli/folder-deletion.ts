@@ -1,6 +1,6 @@
-import type { KeptView } from "../contract/volume-data.ts";
-import { useObstacle } from "../contract/volume-obstacle.ts";
-import type { EngineVolumeView } from "../contract/volumes.ts";
+import type { KeptView } from "../contract/data/volume-data.ts";
+import { useObstacle } from "../contract/data/volume-obstacle.ts";
+import type { EngineVolumeView } from "../contract/data/volumes.ts";
 import { fault, OrchError } from "../lib/errors.ts";
 import { listInWords } from "../lib/words.ts";
 import type { Client } from "./client/client.ts";

@@ -1,4 +1,4 @@
-import type { KeptView } from "../contract/volume-data.ts";
+import type { KeptView } from "../contract/data/volume-data.ts";
 import { keptInWords, volumesInWords } from "../lib/data-words.ts";
 import { fault, faultOf } from "../lib/errors.ts";
 import { listInWords } from "../lib/words.ts";

@@ -1,7 +1,7 @@
 import { isProblem } from "../conditions/condition.ts";
 import type { ClusterView } from "../contract/cluster.ts";
 import type { Condition } from "../contract/conditions.ts";
-import type { JobView } from "../contract/jobs.ts";
+import type { JobView } from "../contract/jobs/jobs.ts";
 import type { NodeView } from "../contract/nodes.ts";
 import type { Badge } from "../contract/page.ts";
 import { counted } from "../lib/words.ts";

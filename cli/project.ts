@@ -1,5 +1,5 @@
 import { textAt, type Tree, valueAt } from "../compose/document/tree.ts";
-import type { JobView } from "../contract/jobs.ts";
+import type { JobView } from "../contract/jobs/jobs.ts";
 import { fault, OrchError } from "../lib/errors.ts";
 import type { Origin } from "../state/jobs/job.ts";
 import { jobNameFrom } from "../state/names.ts";

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { LineDecoder } from "../lib/line-buffer.ts";
+import { LineDecoder } from "../lib/bytes/line-buffer.ts";
 
 /** Splits a stream of UTF-8 text into lines, without their line ends. */
 export async function* splitLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {

@@ -1,4 +1,4 @@
-import type { JobView } from "../contract/jobs.ts";
+import type { JobView } from "../contract/jobs/jobs.ts";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isServiceName, NAME, NAME_RULE } from "../state/names.ts";
 import { fault, OrchError } from "../lib/errors.ts";
 import type { Client } from "./client/client.ts";

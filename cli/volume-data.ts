@@ -3,7 +3,7 @@ import type {
   OperationView,
   VolumeDataView,
   VolumeDetails,
-} from "../contract/volume-data.ts";
+} from "../contract/data/volume-data.ts";
 import { fault, OrchError } from "../lib/errors.ts";
 import { listInWords } from "../lib/words.ts";
 import type { Client } from "./client/client.ts";

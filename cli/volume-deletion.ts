@@ -1,5 +1,5 @@
-import type { KeptView } from "../contract/volume-data.ts";
-import type { EngineVolumeView } from "../contract/volumes.ts";
+import type { KeptView } from "../contract/data/volume-data.ts";
+import type { EngineVolumeView } from "../contract/data/volumes.ts";
 import { type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
 import { listInWords } from "../lib/words.ts";
 import type { Client } from "./client/client.ts";

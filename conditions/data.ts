@@ -1,5 +1,5 @@
 import type { Advice } from "../contract/conditions.ts";
-import type { MomentView, OperationView } from "../contract/volume-data.ts";
+import type { MomentView, OperationView } from "../contract/data/volume-data.ts";
 import { GONE_BACK_RISK, OPERATION_NOUNS, spanInWords } from "../lib/data-words.ts";
 import type { Fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";

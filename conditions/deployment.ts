@@ -1,6 +1,6 @@
 import type { DeploymentView } from "../contract/conditions.ts";
 import type { IngressCode } from "../contract/ingress.ts";
-import type { JobView } from "../contract/jobs.ts";
+import type { JobView } from "../contract/jobs/jobs.ts";
 import type { Millis } from "../lib/millis.ts";
 import { parseIsoTime } from "../lib/time.ts";
 import { isBatch } from "../state/services/slots.ts";

@@ -1,6 +1,6 @@
 import type { Advice, Condition } from "../contract/conditions.ts";
 import type { DomainView } from "../contract/ingress.ts";
-import type { JobView, ServiceView } from "../contract/jobs.ts";
+import type { JobView, ServiceView } from "../contract/jobs/jobs.ts";
 import { parseIsoTime } from "../lib/time.ts";
 import { counted, listInWords, sentences } from "../lib/words.ts";
 import { isBatch } from "../state/services/slots.ts";

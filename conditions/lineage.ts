@@ -1,5 +1,5 @@
 import type { Advice } from "../contract/conditions.ts";
-import type { MomentView } from "../contract/volume-data.ts";
+import type { MomentView } from "../contract/data/volume-data.ts";
 import { spanInWords } from "../lib/data-words.ts";
 import type { Millis } from "../lib/millis.ts";
 import { parseIsoTime } from "../lib/time.ts";

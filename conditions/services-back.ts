@@ -1,6 +1,6 @@
 import type { Condition } from "../contract/conditions.ts";
-import type { ServiceView } from "../contract/jobs.ts";
-import type { OperationView, OutcomeView } from "../contract/volume-data.ts";
+import type { ServiceView } from "../contract/jobs/jobs.ts";
+import type { OperationView, OutcomeView } from "../contract/data/volume-data.ts";
 import type { Millis } from "../lib/millis.ts";
 import { parseIsoTime } from "../lib/time.ts";
 import { isBatch } from "../state/services/slots.ts";

@@ -1,6 +1,6 @@
 import type { TaskView } from "../contract/tasks.ts";
 import { parseIsoTime } from "../lib/time.ts";
-import { PORT_WAIT_MS, portsToWatch } from "../lib/watched-ports.ts";
+import { PORT_WAIT_MS, portsToWatch } from "../lib/net/watched-ports.ts";
 import { reportCode } from "../state/tasks/report-code.ts";
 import { isTerminal, lastsAt, type Run } from "../state/tasks/task.ts";
 import type { Clock } from "./condition.ts";

@@ -1,5 +1,5 @@
-import { allocate, allocateForLog } from "../lib/byte-pool.ts";
-import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
+import { allocate, allocateForLog } from "../lib/bytes/byte-pool.ts";
+import { utf8Bytes, utf8Text } from "../lib/bytes/utf8.ts";
 import type { Entry, Message } from "./message.ts";
 
 /**

@@ -5,7 +5,7 @@ import { count, shape } from "./common.ts";
 import { conditionSchema } from "./conditions.ts";
 import { EMPTY_BODY, NAME_SCHEMA, nodeParams, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
-import { operationSchema } from "./volume-data.ts";
+import { operationSchema } from "./data/volume-data.ts";
 import { REBOOT_PHASES, rebootTermsSchema } from "../state/schemas/nodes/reboot.ts";
 
 export const drainSchema = shape("Drain", {

@@ -4,15 +4,15 @@ import type { DataOf } from "../state/schemas/data-of.ts";
 import type { ImageView } from "./artifacts.ts";
 import type { EventView } from "./cluster.ts";
 import { count } from "./common.ts";
-import type { JobDiffView, VersionView } from "./history.ts";
+import type { JobDiffView, VersionView } from "./jobs/history.ts";
 import type { DomainView, ProxyView } from "./ingress.ts";
-import type { JobView } from "./jobs.ts";
+import type { JobView } from "./jobs/jobs.ts";
 import type { NodeView } from "./nodes.ts";
 import type { LogLineView, TaskView, WhyView } from "./tasks.ts";
-import type { TokenHolder } from "./tokens.ts";
+import type { TokenHolder } from "./access/tokens.ts";
 import type { SeriesView } from "./usage.ts";
-import type { KeptView, OperationView, VolumeDetails } from "./volume-data.ts";
-import type { VolumeView } from "./volumes.ts";
+import type { KeptView, OperationView, VolumeDetails } from "./data/volume-data.ts";
+import type { VolumeView } from "./data/volumes.ts";
 import type { Snippet } from "./what-if.ts";
 
 /*

@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { present } from "../lib/assert.ts";
-import { packFolder } from "../lib/packed-folder.ts";
+import { packFolder } from "../lib/bytes/packed-folder.ts";
 import type { ServiceFile } from "../state/spec.ts";
 import { FileStore } from "./file-store.ts";
 

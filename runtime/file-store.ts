@@ -14,7 +14,7 @@ import {
 import { chmod, chown, mkdir, open, rename } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
-import { unpackFolder } from "../lib/packed-folder.ts";
+import { unpackFolder } from "../lib/bytes/packed-folder.ts";
 import type { ServiceFile } from "../state/spec.ts";
 import type { ContainerSpec } from "./engine.ts";
 

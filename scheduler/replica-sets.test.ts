@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { drainView } from "../node/core/views/nodes/maintenance.ts";
-import { jobSchema } from "../contract/jobs.ts";
+import { jobSchema } from "../contract/jobs/jobs.ts";
 import { present } from "../lib/assert.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { isUp } from "../state/tasks/task.ts";

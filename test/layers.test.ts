@@ -174,6 +174,11 @@ test("no files or folders import each other", () => {
   expect(cycles(imports)).toEqual([]);
 });
 
+test("no folder has more than 35 loose source files", () => {
+  const folders = [...Map.groupBy(PRODUCT, (file) => dirname(file))];
+  expect(folders.filter(([, files]) => files.length > 35).map(([name]) => name)).toEqual([]);
+});
+
 function foldersOf(layer: string): ReadonlySet<string> {
   const inside = PRODUCT.filter((file) => file.startsWith(layer));
   return new Set(inside.flatMap((file) => /^[^/]+\//.exec(file.slice(layer.length))?.[0] ?? []));

@@ -11,7 +11,7 @@ const PROTECTED = [
   "node/machine/detach.ts",
   "runtime/daemon/launch.ts",
   "runtime/docker/inner-port.ts",
-  "runtime/docker/recorder.ts",
+  "runtime/docker/status/recorder.ts",
 ];
 
 test("only chosen children inherit the node's OOM score", () => {

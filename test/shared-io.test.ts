@@ -54,14 +54,14 @@ const SHARED: readonly Shared[] = [
       "node/host/upgrade/methods.ts",
       "runtime/data/capture/pause-notes.ts",
       "runtime/docker/hooks.ts",
-      "runtime/docker/volume-store.ts",
+      "runtime/docker/data/volume-store.ts",
       // They pace their work.
       "cli/commands/jobs/stats.ts",
       "cli/watch/watch-list.ts",
       "node/features/overlay/agent/sockets.ts",
       "node/features/overlay/firewall/nudge.ts",
       "runtime/docker/podman.ts",
-      "runtime/docker/volumes.ts",
+      "runtime/docker/data/volumes.ts",
       // They poll, but need a result, a clock or a kind of limit that `pollUntil` lacks.
       "node/api/volume-deletion.ts",
       "node/features/ingress/fleet.ts",

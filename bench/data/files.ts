@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { json } from "node:stream/consumers";
 import { get } from "node:http";
 import { z } from "zod";
-import { operationSchema } from "../../contract/volume-data.ts";
+import { operationSchema } from "../../contract/data/volume-data.ts";
 import { whileWaiting } from "../../io/waits.ts";
 import { assert, present } from "../../lib/assert.ts";
 import { RSYNC_FLAGS } from "../../runtime/data/rsync.ts";

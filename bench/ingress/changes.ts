@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { DomainView } from "../../contract/ingress.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { LocalView } from "../../contract/local.ts";
 import { IMAGE, on, server } from "../../test/fixtures/machine-image.ts";
 import type { Machine } from "../../test/fixtures/machine.ts";

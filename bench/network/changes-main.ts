@@ -1,6 +1,6 @@
 import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
-import { ipv4Text } from "../../lib/ip-range.ts";
+import { ipv4Text } from "../../lib/net/ip-range.ts";
 import { DataPlane } from "../../node/features/overlay/data-plane.ts";
 import { dismantle } from "../../node/features/overlay/leftovers.ts";
 import { tagOf } from "../../node/features/overlay/site.ts";

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type Docker from "dockerode";
 import { present } from "../../lib/assert.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { Namespaces } from "../../test/chaos/namespaces.ts";
 import { importBusybox } from "../../test/fixtures/docker-engine.ts";

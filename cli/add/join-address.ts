@@ -1,6 +1,6 @@
 import type { NodeView } from "../../contract/nodes.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
-import { parseTcp } from "../../lib/tcp-address.ts";
+import { parseTcp } from "../../lib/net/tcp-address.ts";
 
 /* Chooses the address at which a new machine asks to join. No I/O. */
 

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { ImageOffer } from "../../contract/image-advice.ts";
+import type { ImageOffer } from "../../contract/jobs/image-advice.ts";
 import { describe, detailsOf, inspectionSchema } from "../../runtime/docker/images/inspection.ts";
 import type { ImageDetails } from "../../runtime/engine.ts";
 import { isSameName } from "../../state/services/image.ts";

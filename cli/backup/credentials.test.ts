@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import type { Credentials } from "../../contract/backups.ts";
+import type { Credentials } from "../../contract/data/backups.ts";
 import { readCredentials } from "./credentials.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "orch-credentials-"));

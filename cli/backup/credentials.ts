@@ -1,4 +1,4 @@
-import type { Credentials } from "../../contract/backups.ts";
+import type { Credentials } from "../../contract/data/backups.ts";
 import { decodeText } from "../../lib/typed-text.ts";
 import { ask } from "../../runtime/local/prompt.ts";
 import { canAsk } from "../confirm.ts";

@@ -1,5 +1,5 @@
 import { Readable } from "node:stream";
-import type { RestorationInput, RestorationView } from "../../contract/backups.ts";
+import type { RestorationInput, RestorationView } from "../../contract/data/backups.ts";
 import { volumesInWords } from "../../lib/data-words.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";

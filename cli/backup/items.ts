@@ -2,7 +2,7 @@ import { hash } from "node:crypto";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { ConfigView } from "../../contract/configs.ts";
 import { withoutCanaries } from "../../state/jobs/rollout.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { withoutOverlay } from "../../state/apply/overlay/job-overlay.ts";
 import { presentData } from "../../state/apply/configs/pins.ts";
 import { same } from "../../state/equal.ts";

@@ -3,7 +3,7 @@ import type {
   Credentials,
   SnapshotChoice,
   SnapshotView,
-} from "../../contract/backups.ts";
+} from "../../contract/data/backups.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { momentMs } from "../../lib/moment.ts";
 import { type Json, parseAnswer } from "../boundary.ts";

@@ -1,5 +1,5 @@
 import type { Build } from "../../compose/build/build.ts";
-import type { ImageAdvice } from "../../contract/image-advice.ts";
+import type { ImageAdvice } from "../../contract/jobs/image-advice.ts";
 import { architectureOf, platformFor } from "../../lib/architecture.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";

@@ -1,6 +1,6 @@
 import type { Build } from "../../compose/build/build.ts";
-import type { ImageAdvice } from "../../contract/image-advice.ts";
-import type { JobSubmission } from "../../contract/submission.ts";
+import type { ImageAdvice } from "../../contract/jobs/image-advice.ts";
+import type { JobSubmission } from "../../contract/jobs/submission.ts";
 import { architectureOf } from "../../lib/architecture.ts";
 import type { BuildInputs, BuildRecord } from "../../state/services/image.ts";
 import { keyOf } from "../artifacts/send-image.ts";

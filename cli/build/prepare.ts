@@ -1,6 +1,6 @@
 import type { Build } from "../../compose/build/build.ts";
-import type { ImageAdvice, ImageOffer } from "../../contract/image-advice.ts";
-import type { JobSubmission } from "../../contract/submission.ts";
+import type { ImageAdvice, ImageOffer } from "../../contract/jobs/image-advice.ts";
+import type { JobSubmission } from "../../contract/jobs/submission.ts";
 import { architectureOf, platformFor } from "../../lib/architecture.ts";
 import { present } from "../../lib/assert.ts";
 import { type ImagePin, isPublished } from "../../state/services/image.ts";

@@ -1,5 +1,5 @@
 import { expect, expectTypeOf, test } from "vitest";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { Client } from "./client.ts";
 import { urlOf } from "./url.ts";
 

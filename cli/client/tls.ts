@@ -4,7 +4,7 @@ import { type IncomingMessage, request } from "node:http";
 import { connect as connectPlain, isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
-import { API_NAME, REASON_HEADER } from "../../contract/api-tunnel.ts";
+import { API_NAME, REASON_HEADER } from "../../contract/access/api-tunnel.ts";
 import { codeOf, type ErrorCode, fault, OrchError, orNull } from "../../lib/errors.ts";
 import { plain } from "../../lib/plain.ts";
 import type { Endpoint } from "./endpoint.ts";

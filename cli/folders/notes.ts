@@ -1,5 +1,5 @@
 import { readdirSync } from "node:fs";
-import type { VolumeView } from "../../contract/volumes.ts";
+import type { VolumeView } from "../../contract/data/volumes.ts";
 import { codeOf } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { isSeeded } from "../../state/tasks/seeds.ts";

@@ -1,7 +1,7 @@
 import { posix } from "node:path";
 import { invalidFault } from "../../compose/document/problem.ts";
 import { problemAtMount, type RelativeMount } from "../../compose/document/relative-mounts.ts";
-import type { VolumeView } from "../../contract/volumes.ts";
+import type { VolumeView } from "../../contract/data/volumes.ts";
 import { OrchError } from "../../lib/errors.ts";
 import type { FolderEntry } from "../../runtime/folder-archive.ts";
 import { isSeeded, type Seed } from "../../state/tasks/seeds.ts";

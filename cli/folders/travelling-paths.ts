@@ -1,7 +1,7 @@
 import { lstatSync, readdirSync, readFileSync, statSync, type Stats } from "node:fs";
 import { join } from "node:path";
 import type { FoundPath } from "../../compose/document/travelling-files.ts";
-import type { PackedFile } from "../../lib/packed-folder.ts";
+import type { PackedFile } from "../../lib/bytes/packed-folder.ts";
 
 /** A folder with more files than this is data, not configuration. */
 const MAX_FILES = 500;

@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { overlap, parseBlock } from "../../lib/ip-range.ts";
+import { overlap, parseBlock } from "../../lib/net/ip-range.ts";
 import { listInWords } from "../../lib/words.ts";
 import type { References } from "../../compose/swarm/references.ts";
 import type { Machine } from "./machines.ts";

@@ -4,7 +4,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { parseIsoTime } from "../../lib/time.ts";
 import { sentences } from "../../lib/words.ts";
 import type { Condition } from "../../contract/conditions.ts";
-import type { ServiceView } from "../../contract/jobs.ts";
+import type { ServiceView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isTakenOn } from "../../state/overlay/handover.ts";
 import { portName } from "../../state/overlay/rows.ts";

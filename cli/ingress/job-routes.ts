@@ -1,6 +1,6 @@
 import { wantedRoutes } from "../../conditions/jobs.ts";
 import type { DomainView } from "../../contract/ingress.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { CommandContext } from "../context.ts";
 import { commandsOf } from "../output/command-line.ts";

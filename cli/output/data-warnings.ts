@@ -1,4 +1,4 @@
-import type { DataWarning } from "../../contract/jobs.ts";
+import type { DataWarning } from "../../contract/jobs/jobs.ts";
 import { note } from "./output.ts";
 
 export function noteDataWarnings(

@@ -1,4 +1,4 @@
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { note } from "./output.ts";
 
 interface Counts {

@@ -1,4 +1,4 @@
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { listInWords } from "../../lib/words.ts";
 
 export const PERMISSIONS = ["outbound", "schedules", "backups"] as const;

@@ -1,4 +1,4 @@
-import { type PortRange, portRanges, rangeText } from "../../lib/port-ranges.ts";
+import { type PortRange, portRanges, rangeText } from "../../lib/net/port-ranges.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 
 /** How published ports appear in tables, and as URLs. */

@@ -1,7 +1,7 @@
 import { isTrouble, type Verdict, verdictOf } from "../../conditions/tasks.ts";
 import { Clock, isProblem } from "../../conditions/condition.ts";
 import type { ConfigView } from "../../contract/configs.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { NodeView, ResourcesView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { stateWord } from "../boundary.ts";

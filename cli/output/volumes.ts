@@ -1,4 +1,4 @@
-import type { KeptView, OperationView, VolumeDetails } from "../../contract/volume-data.ts";
+import type { KeptView, OperationView, VolumeDetails } from "../../contract/data/volume-data.ts";
 import { formatAge } from "../duration.ts";
 import { printTable } from "./output.ts";
 import { bytes } from "./stats-table.ts";

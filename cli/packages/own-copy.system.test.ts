@@ -17,8 +17,7 @@ test(
     const deb = await own.pack({ kind: "deb", architecture: "amd64" });
     expect(archive).toMatchObject({ kind: "archive", architecture: "arm64", version: own.version });
     expect(deb).toMatchObject({ kind: "deb", architecture: "amd64", version: own.version });
-    for (const file of [archive, deb])
-      expect(file).toMatchObject({ sourceTime: own.sourceTime });
+    for (const file of [archive, deb]) expect(file).toMatchObject({ sourceTime: own.sourceTime });
     execFileSync("tar", ["-xf", archive.path, "-C", work]);
     execFileSync("dpkg-deb", ["--extract", deb.path, join(work, "deb")]);
     const elfMachines = ["orch", "deb/usr/lib/orch"].map((root) =>

@@ -1,6 +1,6 @@
 import type { WebSocket } from "ws";
 import type { PageServerSettings, Right } from "../../contract/page.ts";
-import type { TokenHolder } from "../../contract/tokens.ts";
+import type { TokenHolder } from "../../contract/access/tokens.ts";
 import { formatApiToken, parseApiToken } from "../../io/api-token.ts";
 import { Repeated } from "../../io/repeated.ts";
 import { present } from "../../lib/assert.ts";

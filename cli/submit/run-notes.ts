@@ -1,6 +1,6 @@
-import { isLoopbackHost } from "../../lib/loopback.ts";
-import { isPrivateHost, parseTcp } from "../../lib/tcp-address.ts";
-import type { JobPutView } from "../../contract/jobs.ts";
+import { isLoopbackHost } from "../../lib/net/loopback.ts";
+import { isPrivateHost, parseTcp } from "../../lib/net/tcp-address.ts";
+import type { JobPutView } from "../../contract/jobs/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import type { Client } from "../client/client.ts";

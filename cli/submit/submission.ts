@@ -1,5 +1,5 @@
 import { basename, dirname, join, resolve } from "node:path";
-import type { JobSubmission } from "../../contract/submission.ts";
+import type { JobSubmission } from "../../contract/jobs/submission.ts";
 import { buffer as readAll } from "node:stream/consumers";
 import type { Build } from "../../compose/build/build.ts";
 import { documentData, type DocumentData } from "../../compose/document/data.ts";
@@ -19,8 +19,8 @@ import { valueOf, type Variables } from "../../compose/document/variables.ts";
 import { OrchError } from "../../lib/errors.ts";
 import { decodeText } from "../../lib/typed-text.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
-import type { PlanView } from "../../contract/history.ts";
-import type { JobPutView } from "../../contract/jobs.ts";
+import type { PlanView } from "../../contract/jobs/history.ts";
+import type { JobPutView } from "../../contract/jobs/jobs.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
 import { type ImageFlags, prepareImages } from "../build/prepare.ts";

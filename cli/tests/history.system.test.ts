@@ -4,7 +4,7 @@ import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { versionSchema } from "../../contract/history.ts";
+import { versionSchema } from "../../contract/jobs/history.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { orch } from "../../test/fixtures/orch-process.ts";
 import { need } from "../../test/needs/need.ts";

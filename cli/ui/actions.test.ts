@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { ServiceView } from "../../contract/jobs.ts";
+import type { ServiceView } from "../../contract/jobs/jobs.ts";
 import type { Action } from "../../contract/page.ts";
 import { faultOf } from "../../lib/errors.ts";
 import { jobView } from "../../test/fixtures/views.ts";

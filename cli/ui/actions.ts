@@ -1,4 +1,4 @@
-import type { JobSpecView, JobView, ServiceView } from "../../contract/jobs.ts";
+import type { JobSpecView, JobView, ServiceView } from "../../contract/jobs/jobs.ts";
 import type { DrainTaskView, DrainView } from "../../contract/maintenance.ts";
 import type { Action, Preview } from "../../contract/page.ts";
 import { present } from "../../lib/assert.ts";

@@ -3,7 +3,7 @@ import { Clock, jobOf } from "../../conditions/condition.ts";
 import { isTrouble, verdictOf } from "../../conditions/tasks.ts";
 import type { Condition } from "../../contract/conditions.ts";
 import { commandsOf, type Orch } from "../output/command-line.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { Badge, Finding, Tone } from "../../contract/page.ts";
 import type { TaskView } from "../../contract/tasks.ts";

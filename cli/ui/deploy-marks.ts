@@ -1,5 +1,5 @@
-import type { VersionView } from "../../contract/history.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { VersionView } from "../../contract/jobs/history.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { Mark } from "../../contract/page.ts";
 import type { Client } from "../client/client.ts";
 

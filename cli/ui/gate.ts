@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { release } from "node:os";
-import { isLoopbackHost } from "../../lib/loopback.ts";
+import { isLoopbackHost } from "../../lib/net/loopback.ts";
 
 const TICKET_MS = 120_000;
 /** The state of a connection in /proc/net/tcp. */

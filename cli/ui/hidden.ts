@@ -1,4 +1,4 @@
-import type { JobDiffView } from "../../contract/history.ts";
+import type { JobDiffView } from "../../contract/jobs/history.ts";
 
 /** Hooks have environments too. */
 const ENVIRONMENT = /(?:^|\.)environment(?:\.|$)/;

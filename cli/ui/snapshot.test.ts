@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { clusterView, jobView, taskView } from "../../test/fixtures/views.ts";
 import { parseAnswer } from "../boundary.ts";

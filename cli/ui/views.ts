@@ -3,7 +3,7 @@ import { headline } from "../overview.ts";
 import { isAway } from "../../conditions/machines.ts";
 import type { ImageView } from "../../contract/artifacts.ts";
 import type { EventView } from "../../contract/cluster.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { Badged, EventRow, Finding, Subject, View } from "../../contract/page.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { unreachable } from "../../lib/assert.ts";

@@ -1,4 +1,4 @@
-import type { CloneView } from "../../contract/clones.ts";
+import type { CloneView } from "../../contract/data/clones.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import type { CommandContext } from "../context.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { jobView } from "../../node/core/views/jobs/job.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 import { ConditionCache } from "../../node/core/views/condition-cache.ts";

@@ -1,7 +1,7 @@
 import { isProblem } from "../../conditions/condition.ts";
 import type { Failure } from "../../conditions/deployment.ts";
 import type { Condition } from "../../contract/conditions.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { sentences } from "../../lib/words.ts";

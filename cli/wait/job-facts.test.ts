@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { DomainView } from "../../contract/ingress.ts";
-import type { RunView, ServiceView } from "../../contract/jobs.ts";
+import type { RunView, ServiceView } from "../../contract/jobs/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { clusterView, domainView, jobView, nodeView, taskView } from "../../test/fixtures/views.ts";

@@ -1,5 +1,5 @@
 import type { JobFacts } from "../../conditions/jobs.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isOver, newestOfSlots } from "../boundary.ts";
 import { isBatchTask } from "../output/batch.ts";

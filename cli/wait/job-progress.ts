@@ -1,4 +1,4 @@
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { listInWords, sentences } from "../../lib/words.ts";
 import { isOver, stateWord } from "../boundary.ts";

@@ -1,7 +1,7 @@
 import { Clock } from "../../conditions/condition.ts";
 import { type Failure, judge, type Judgement, SETTLE_MS } from "../../conditions/deployment.ts";
 import { jobConditions } from "../../conditions/jobs.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isoTime } from "../../lib/time.ts";
 import type { Client } from "../client/client.ts";

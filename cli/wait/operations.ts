@@ -1,4 +1,4 @@
-import type { OperationView } from "../../contract/volume-data.ts";
+import type { OperationView } from "../../contract/data/volume-data.ts";
 import { OPERATION_NOUNS } from "../../lib/data-words.ts";
 import { ERRORS, type Fault, fault, OrchError } from "../../lib/errors.ts";
 import type { CommandContext } from "../context.ts";

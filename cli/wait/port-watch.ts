@@ -1,7 +1,7 @@
 import { closedPort } from "../../conditions/tasks.ts";
-import { portsToWatch } from "../../lib/watched-ports.ts";
+import { portsToWatch } from "../../lib/net/watched-ports.ts";
 import { someInWords } from "../../lib/words.ts";
-import type { ServiceView } from "../../contract/jobs.ts";
+import type { ServiceView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import type { Client } from "../client/client.ts";
 

@@ -1,7 +1,7 @@
 import { rolledBackSince } from "../../conditions/jobs.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { ServiceDiffView } from "../../contract/history.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { ServiceDiffView } from "../../contract/jobs/history.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { Client } from "../client/client.ts";
 
 /**

@@ -1,6 +1,6 @@
 import { isProblem } from "../../conditions/condition.ts";
 import type { Condition } from "../../contract/conditions.ts";
-import type { OperationView } from "../../contract/volume-data.ts";
+import type { OperationView } from "../../contract/data/volume-data.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";

@@ -1,4 +1,4 @@
-import type { TakeOverView } from "../../contract/take-over.ts";
+import type { TakeOverView } from "../../contract/jobs/take-over.ts";
 import { present } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { sentences, someInWords } from "../../lib/words.ts";

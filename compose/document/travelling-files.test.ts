@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { unpackFolder } from "../../lib/packed-folder.ts";
+import { unpackFolder } from "../../lib/bytes/packed-folder.ts";
 import type { JobContent, ServiceFile } from "../../state/spec.ts";
 import { parseDocument } from "../job/parse.ts";
 import { NO_FILES } from "./files.ts";

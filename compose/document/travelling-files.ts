@@ -1,4 +1,4 @@
-import { packFolder, type PackedFile } from "../../lib/packed-folder.ts";
+import { packFolder, type PackedFile } from "../../lib/bytes/packed-folder.ts";
 import { MAX_CONTENT_BYTES, MAX_PRIVATE_BYTES } from "./limits.ts";
 import type { Position } from "./problem.ts";
 import {

@@ -7,7 +7,7 @@ import type {
   ServiceFile,
   ServiceSpec,
 } from "../../state/spec.ts";
-import { portRanges, rangeText } from "../../lib/port-ranges.ts";
+import { portRanges, rangeText } from "../../lib/net/port-ranges.ts";
 import { MAX_NARROW_PORTS } from "../../state/schemas/services/service.ts";
 import { DEFAULTS, MODES } from "../document/limits.ts";
 import { OPTION_KEYS } from "../job/options.ts";

@@ -3,7 +3,7 @@ import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { DEFAULTS } from "../document/limits.ts";
 import type { Reading } from "../document/problem.ts";
-import { readDurationMs } from "./data-keys.ts";
+import { readDurationMs } from "./data/data-keys.ts";
 import { below } from "./demand.ts";
 import { readTest } from "./health.ts";
 import { type Field, isNothing, readSection, refuse, warn } from "./reading.ts";

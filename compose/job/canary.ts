@@ -3,7 +3,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote, valueAt } from "../document/tree.ts";
 import { mustBeSingle, usualOrder } from "../../state/jobs/update-order.ts";
-import { readDurationMs } from "./data-keys.ts";
+import { readDurationMs } from "./data/data-keys.ts";
 import { below } from "./demand.ts";
 import {
   asksForNothing,

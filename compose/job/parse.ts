@@ -7,9 +7,9 @@ import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { NO_FILES } from "../document/files.ts";
 import { loadDocument } from "../document/load.ts";
 import { type Problem, ProblemList, type Reading } from "../document/problem.ts";
-import { readTopNetworks } from "./networks.ts";
+import { readTopNetworks } from "./networks/networks.ts";
 import { keyOf, settleDependencies } from "./depends-on.ts";
-import { settleLinks } from "./links.ts";
+import { settleLinks } from "./networks/links.ts";
 import { checkKinds } from "./kind.ts";
 import { readMoveRules } from "./moves.ts";
 import { readStanding, withDemand } from "./demand.ts";
@@ -27,15 +27,15 @@ import {
 import { contentsOf, readTopFiles } from "./files.ts";
 import { TOP, TOP_X_ORCH } from "./sections.ts";
 import { readPartition, readService, type JobScope } from "./service.ts";
-import { readTopVolumes } from "./top-volumes.ts";
+import { readTopVolumes } from "./data/top-volumes.ts";
 import { quote, type Tree } from "../document/tree.ts";
 import { withPreStart } from "./pre-start.ts";
 import { withCanaries } from "./canary.ts";
 import { noteIdleOrders } from "./rollout.ts";
-import { withRoutes } from "./routes.ts";
+import { withRoutes } from "./routes/routes.ts";
 import { settleSidecars } from "./sidecars.ts";
 import { noteStackRestarts } from "./stack-defaults.ts";
-import { type DataScope, withData } from "./data.ts";
+import { type DataScope, withData } from "./data/data.ts";
 import { withActive, withVerify } from "./active.ts";
 
 /** A document that was read from Compose files, perhaps on another machine. */

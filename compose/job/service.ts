@@ -6,14 +6,14 @@ import { readDependsOn } from "./depends-on.ts";
 import { readFiles, type TopFiles } from "./files.ts";
 import { readFolders } from "./folders.ts";
 import { checkImport, readHealth } from "./health.ts";
-import { readNetworks, type TopNetworks } from "./networks.ts";
+import { readNetworks, type TopNetworks } from "./networks/networks.ts";
 import { checkOptions, refuseForProcess } from "./option-rules.ts";
 import { OPTION_KEYS, readOptions } from "./options.ts";
 import type { MoveRules } from "./moves.ts";
 import type { Standing } from "./demand.ts";
 import { readPlacement } from "./placement.ts";
 import { readType, withKind } from "./kind.ts";
-import { readPorts, type TakenPorts } from "./ports.ts";
+import { readPorts, type TakenPorts } from "./networks/ports.ts";
 import { parseComposeDurationMs, parseSizeMib } from "./quantities.ts";
 import {
   asksForNothing,
@@ -32,8 +32,8 @@ import {
 import type { Reading } from "../document/problem.ts";
 import { type SectionKeys, SERVICE, SERVICE_X_ORCH } from "./sections.ts";
 import { readCommand, readEnvironment, readImage, readWorkingDir } from "./program.ts";
-import type { TopVolume } from "./top-volumes.ts";
-import { readVolumes, withApiSocket } from "./volumes.ts";
+import type { TopVolume } from "./data/top-volumes.ts";
+import { readVolumes, withApiSocket } from "./data/volumes.ts";
 import { readPullPolicy } from "./pull-policy.ts";
 import { readProgressDeadline } from "./rollout.ts";
 import { readDockerApi } from "./docker-api.ts";

@@ -1,5 +1,5 @@
 import { FILE_FOLDERS } from "../job/files.ts";
-import { NETWORK_FILE_SYSTEMS } from "../job/top-volumes.ts";
+import { NETWORK_FILE_SYSTEMS } from "../job/data/top-volumes.ts";
 import type { ConfigKind } from "../../state/config-content.ts";
 import { VOLUME_NAME } from "../../state/names.ts";
 import { duplicateOf } from "../../state/schemas/services/service.ts";

@@ -1,5 +1,5 @@
-import { addressesInText } from "../job/overlay-subnets.ts";
-import { isInRange } from "../../lib/ip-range.ts";
+import { addressesInText } from "../job/networks/overlay-subnets.ts";
+import { isInRange } from "../../lib/net/ip-range.ts";
 import { describeIgnoredOptions } from "../../state/overlay/network-options.ts";
 import { isIngress, networkKey, networksOf } from "../../state/overlay/networks.ts";
 import { duplicateOf } from "../../state/schemas/services/service.ts";

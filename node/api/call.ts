@@ -7,7 +7,7 @@ import {
   inputFault,
 } from "../../contract/input.ts";
 import type { RouteDefinition } from "../../contract/route.ts";
-import type { TokenHolder } from "../../contract/tokens.ts";
+import type { TokenHolder } from "../../contract/access/tokens.ts";
 import { keysOf } from "../../lib/collections.ts";
 import { type ErrorCode, fault, OrchError } from "../../lib/errors.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from "fastify";
 import { assert } from "../../lib/assert.ts";
 import { codeOf, fault, messageOf, OrchError } from "../../lib/errors.ts";
-import { isLoopbackHost } from "../../lib/loopback.ts";
+import { isLoopbackHost } from "../../lib/net/loopback.ts";
 
 /** Throws OrchError `invalid` unless `host` is a loopback host. */
 export function refuseForeign(host: string): void {

@@ -1,4 +1,4 @@
-import type { TokenHolder } from "../../contract/tokens.ts";
+import type { TokenHolder } from "../../contract/access/tokens.ts";
 import { fitsPattern } from "../../state/tokens.ts";
 
 /* For handlers whose answers do not come from the manager's queries, which are limited anyway. */

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { writeSchema } from "../../contract/common.ts";
-import { operationSchema } from "../../contract/volume-data.ts";
-import { useObstacle, type VolumeUse } from "../../contract/volume-obstacle.ts";
+import { operationSchema } from "../../contract/data/volume-data.ts";
+import { useObstacle, type VolumeUse } from "../../contract/data/volume-obstacle.ts";
 import { backoffMs } from "../../lib/backoff.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { CommandOf } from "../../state/command.ts";

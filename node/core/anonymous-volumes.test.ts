@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { jobSchema } from "../../contract/jobs.ts";
+import { jobSchema } from "../../contract/jobs/jobs.ts";
 import { present } from "../../lib/assert.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";

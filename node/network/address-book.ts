@@ -1,5 +1,5 @@
-import { isLoopbackHost } from "../../lib/loopback.ts";
-import { isPrivateAddress, parseTcp, tcpText } from "../../lib/tcp-address.ts";
+import { isLoopbackHost } from "../../lib/net/loopback.ts";
+import { isPrivateAddress, parseTcp, tcpText } from "../../lib/net/tcp-address.ts";
 
 /* At which addresses another member is dialled. No I/O. */
 

@@ -1,5 +1,5 @@
 import { connect } from "node:net";
-import { parseTcp } from "../../lib/tcp-address.ts";
+import { parseTcp } from "../../lib/net/tcp-address.ts";
 import { nodeId, type NodeId } from "../../state/ids.ts";
 
 /** Finds out who listens at an address, for people who must repair their network. */

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { renameSync, rmSync } from "node:fs";
 import { createServer, type ListenOptions, Server, type Socket } from "node:net";
 import { messageOf } from "../../lib/errors.ts";
-import { LineDecoder } from "../../lib/line-buffer.ts";
+import { LineDecoder } from "../../lib/bytes/line-buffer.ts";
 import { type Command, launch, ownBuild } from "./launch.ts";
 
 /*

@@ -3,7 +3,7 @@ import { dirname, isAbsolute } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { asHomePath, homePaths } from "../../state/jobs/home.ts";
 import { dataHome } from "../../state/tasks/volume.ts";
-import type { MountingContainer } from "../docker/data-engine.ts";
+import type { MountingContainer } from "../docker/data/data-engine.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Assignment } from "../worker/checkpoint.ts";
 import { engineOf } from "./engine.ts";

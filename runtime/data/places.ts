@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { dirname, join, relative, resolve } from "node:path";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { Part } from "../../state/data/records.ts";
-import type { VolumeDriver } from "../docker/data-engine.ts";
+import type { VolumeDriver } from "../docker/data/data-engine.ts";
 import { anonymousVolumeName } from "../docker/mounts.ts";
 import { engineOf } from "./engine.ts";
 import { HOMES, isWithin, mountOf, mountPoints, withoutLinks } from "./paths.ts";

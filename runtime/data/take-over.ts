@@ -5,7 +5,7 @@ import { syncFolder } from "../../io/files.ts";
 import { pause } from "../../io/waits.ts";
 import { codeOf, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { DataResult, OrderOf } from "../../state/data/records.ts";
-import { ComposeProject } from "../docker/compose-project.ts";
+import { ComposeProject } from "../docker/data/compose-project.ts";
 import { engineOf } from "./engine.ts";
 import { type Place, placeOf } from "./places.ts";
 import { isEmptyFolder } from "./sights.ts";

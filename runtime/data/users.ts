@@ -3,7 +3,7 @@ import { basename } from "node:path";
 import { readFileText } from "../../io/files.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
-import type { MountingContainer } from "../docker/data-engine.ts";
+import type { MountingContainer } from "../docker/data/data-engine.ts";
 import { readShim } from "../process/shim.ts";
 import { engineOf } from "./engine.ts";
 import { isSystemPath, isWithin, mountPoints, withoutLinks } from "./paths.ts";

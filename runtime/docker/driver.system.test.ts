@@ -23,7 +23,7 @@ import type { ContainerSpec } from "../engine.ts";
 import { connect } from "./client.ts";
 import { askEngines } from "./presence.ts";
 import { DockerDriver } from "./driver.ts";
-import { followVolumes } from "./volumes.ts";
+import { followVolumes } from "./data/volumes.ts";
 import { DockerStorage } from "./images/cleanup.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 import type { Owner } from "../owner.ts";

@@ -8,8 +8,8 @@ import { engineAddresses } from "./address.ts";
 import { textOf } from "./client.ts";
 import { demultiplex } from "./logs.ts";
 import { createOptions, isTransient, refusal, statusFrom, TASK_LABEL } from "./spec.ts";
-import { LastStatuses } from "./last-statuses.ts";
-import { parseEvent } from "./events.ts";
+import { LastStatuses } from "./status/last-statuses.ts";
+import { parseEvent } from "./status/events.ts";
 
 const TASK = taskId("1-0");
 

@@ -30,9 +30,9 @@ import { EngineSettings } from "./engine-settings.ts";
 import { Hooks } from "./hooks.ts";
 import { listeningPorts } from "../listening-ports.ts";
 import { hasProcess } from "./inner-port.ts";
-import { Interruptions } from "./interruptions.ts";
-import { despitePause } from "./paused-health.ts";
-import { Recorder } from "./recorder.ts";
+import { Interruptions } from "./status/interruptions.ts";
+import { despitePause } from "./status/paused-health.ts";
+import { Recorder } from "./status/recorder.ts";
 import { withContainerIds } from "./references.ts";
 import { Networks } from "./networks.ts";
 import { isNameTaken, PodmanChecks, requirePaths } from "./podman.ts";
@@ -55,14 +55,14 @@ import {
 import { Images } from "./images/images.ts";
 import { DockerStorage } from "./images/cleanup.ts";
 import { measure } from "./usage.ts";
-import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
-import { bareStatus } from "./last-statuses.ts";
-import { Survey } from "./survey.ts";
-import { watchContainers } from "./watch.ts";
+import { requireSoleWriter, withImageVolumes } from "./data/volumes.ts";
+import { bareStatus } from "./status/last-statuses.ts";
+import { Survey } from "./status/survey.ts";
+import { watchContainers } from "./status/watch.ts";
 import { swarmTaskName } from "../../state/tasks/swarm-identity.ts";
-import { dockerVolumes } from "./volume-store.ts";
+import { dockerVolumes } from "./data/volume-store.ts";
 import { passes } from "./active-check.ts";
-import { mayHavePaused } from "./own-pauses.ts";
+import { mayHavePaused } from "./status/own-pauses.ts";
 
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */

@@ -4,7 +4,7 @@ import type Docker from "dockerode";
 import { lastOf } from "../../io/batches.ts";
 import { pause } from "../../io/waits.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { LineBuffer, MAX_LINE_CHARACTERS } from "../../lib/line-buffer.ts";
+import { LineBuffer, MAX_LINE_CHARACTERS } from "../../lib/bytes/line-buffer.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { momentMs } from "../../lib/moment.ts";
 import type { LogLine, LogOptions, LogOrigin } from "../engine.ts";

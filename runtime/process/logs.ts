@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { lastOf } from "../../io/batches.ts";
 import { readFileText } from "../../io/files.ts";
 import { pause } from "../../io/waits.ts";
-import { MAX_LINE_CHARACTERS } from "../../lib/line-buffer.ts";
+import { MAX_LINE_CHARACTERS } from "../../lib/bytes/line-buffer.ts";
 import { momentMs } from "../../lib/moment.ts";
 import type { LogLine, LogOptions } from "../engine.ts";
 

@@ -1,4 +1,4 @@
-import { PORT_WAIT_MS } from "../../lib/watched-ports.ts";
+import { PORT_WAIT_MS } from "../../lib/net/watched-ports.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { MAX_LISTENS } from "../../state/schemas/tasks/task.ts";
 import type { EngineStep, StepOutcome } from "../engine.ts";

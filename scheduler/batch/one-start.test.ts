@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { assert, present } from "../../lib/assert.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { taskSchema, type TaskView } from "../../contract/tasks.ts";
 import { jobView } from "../../node/core/views/jobs/job.ts";
 import { taskView } from "../../node/core/views/tasks/task.ts";

@@ -1,7 +1,7 @@
 import { keysOf } from "../../lib/collections.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import { isPlain, plain } from "../../lib/plain.ts";
-import { rangeText } from "../../lib/port-ranges.ts";
+import { rangeText } from "../../lib/net/port-ranges.ts";
 import { type Route, routeName } from "../ingress/routes.ts";
 import { covers, isDomain, isWildcard } from "../names.ts";
 import { fitsPattern, type Token } from "../tokens.ts";

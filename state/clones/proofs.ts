@@ -1,6 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
-import { RollingHash } from "../../lib/rolling-hash.ts";
+import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
 import { wantsBackup } from "../data/protection.ts";
 import { type BackupTarget, type DataState, repositoryOf } from "../data/records.ts";
 import { recordsOfJob } from "../job-snapshots/snapshots.ts";

@@ -1,4 +1,4 @@
-import type { RollingHash } from "../../lib/rolling-hash.ts";
+import type { RollingHash } from "../../lib/bytes/rolling-hash.ts";
 import { IndexedMap, type Rows, type WritableRows } from "./indexed-map.ts";
 import type { SchemaOf } from "../schemas/data-of.ts";
 import { accept, check } from "./snapshot-error.ts";

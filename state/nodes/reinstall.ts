@@ -1,4 +1,4 @@
-import { isPrivateAddress, parseTcp } from "../../lib/tcp-address.ts";
+import { isPrivateAddress, parseTcp } from "../../lib/net/tcp-address.ts";
 import { DEFAULT_DATACENTER, type NodeFacts, type NodeRecord } from "./node-record.ts";
 
 /* The rules for a machine that has lost its data folder and joins as a new node (decision 0066). */

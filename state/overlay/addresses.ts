@@ -1,4 +1,4 @@
-import { type Block, blockOf, blockText, ipv4Text } from "../../lib/ip-range.ts";
+import { type Block, blockOf, blockText, ipv4Text } from "../../lib/net/ip-range.ts";
 
 /*
  * How the range of a cluster is divided. The first 32nd has the service addresses. The rest is cut

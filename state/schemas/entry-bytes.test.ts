@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { utf8Bytes } from "../../lib/utf8.ts";
+import { utf8Bytes } from "../../lib/bytes/utf8.ts";
 import { encodeEnvelope } from "../cluster.ts";
 
 function sum(parts: readonly { byteLength: number }[]): number {

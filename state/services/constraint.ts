@@ -1,4 +1,4 @@
-import { isInRange } from "../../lib/ip-range.ts";
+import { isInRange } from "../../lib/net/ip-range.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Constraint, ServiceSpec } from "../spec.ts";
 import { swarmNodeId } from "../swarm/ids.ts";

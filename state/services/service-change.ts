@@ -1,4 +1,4 @@
-import { RollingHash } from "../../lib/rolling-hash.ts";
+import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
 import { hasSameField, same } from "../equal.ts";
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
 import { isOfRole } from "./constraint.ts";

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { AssertionError, present } from "../../lib/assert.ts";
 import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { action, JOBS, NODES, perform, STATES } from "../../test/fixtures/random-cluster.ts";
-import { RollingHash } from "../../lib/rolling-hash.ts";
+import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
 import { portKey } from "../jobs/allocation.ts";
 import { ClusterState, decodeEnvelope, encodeEnvelope, MAX_KEYS } from "../cluster.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../../lib/assert.ts";
 import { isObject } from "../../lib/json.ts";
-import { RollingHash } from "../../lib/rolling-hash.ts";
+import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
 import { ClusterState } from "../cluster.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
 import { snapshotHeadSchema } from "../schemas/cluster.ts";

@@ -17,7 +17,7 @@ import { type Receiver, RECEIVERS } from "../receivers.ts";
 import { type Token, TOKENS } from "../tokens.ts";
 import { ChangeLog } from "../../lib/change-log.ts";
 import type { Millis } from "../../lib/millis.ts";
-import { RollingHash } from "../../lib/rolling-hash.ts";
+import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
 import { type Config, configKey, CONFIGS, SECRETS } from "../configs/config.ts";
 import { configBytes, type ConfigKind } from "../config-content.ts";
 import { failedVersions } from "./failed-versions.ts";

@@ -1,4 +1,4 @@
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { until } from "../fixtures/node-process.ts";
 import { environmentOf, runs, taskProcesses } from "../fixtures/orch-process.ts";

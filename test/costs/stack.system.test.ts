@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 import type { z } from "zod";
 import { dockerSpecSchema } from "../../compose/swarm/shape.ts";
-import { RollingHash } from "../../lib/rolling-hash.ts";
+import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
 import { RecentEvents } from "../../node/core/recent-events.ts";
 import { serviceSchema } from "../../state/schemas/services/service.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";

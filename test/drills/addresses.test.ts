@@ -7,7 +7,8 @@ import type { Machine } from "../fixtures/machine.ts";
 import { server } from "../fixtures/machine-image.ts";
 import { within } from "../fixtures/switch.ts";
 
-// Covers: node/network/ node/network/libp2p/ node/core/membership/ node/machine/
+// Covers: node/network/ node/network/libp2p/ node/network/libp2p/discovery/
+// Covers: node/network/libp2p/bulk/ node/core/membership/ node/machine/
 
 /* What happens to the addresses that nodes have learned when machines and networks change. */
 

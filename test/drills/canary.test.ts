@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { present } from "../../lib/assert.ts";
 import { testShop } from "../fixtures/shop/test-shop.ts";

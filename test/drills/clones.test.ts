@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import type { BackupTargetView } from "../../contract/backups.ts";
-import type { CloneView } from "../../contract/clones.ts";
+import type { BackupTargetView } from "../../contract/data/backups.ts";
+import type { CloneView } from "../../contract/data/clones.ts";
 import type { Condition } from "../../contract/conditions.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { present } from "../../lib/assert.ts";
@@ -16,7 +16,8 @@ import { NODE_SOCKET } from "../fixtures/servers/server.ts";
 
 // Covers: state/clones/ state/apply/clones/ scheduler/data/clone-plan node/features/clones/
 // Covers: cli/commands/jobs/job-clone cli/commands/cluster/backup-verify cli/backup/trial
-// Covers: node/features/backups/clone- cli/wait/clone node/api/routes/clones runtime/data/stage
+// Covers: node/features/backups/clone- cli/wait/clone node/api/routes/data/clones
+// Covers: runtime/data/stage
 
 /* The shop and a plain Compose file are cloned, verified and renamed. The tests run in order. */
 

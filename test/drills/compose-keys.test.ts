@@ -8,7 +8,9 @@ import { startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { SAME, TOP } from "../fixtures/engine-keys.ts";
 import { newestDockerCliFolder } from "../needs/newer.ts";
 
-// Covers: compose/document/ compose/job/ runtime/docker/ state/schemas/services/
+// Covers: compose/document/ compose/job/ compose/job/data/ compose/job/routes/
+// Covers: compose/job/networks/ runtime/docker/ runtime/docker/data/ runtime/docker/status/
+// Covers: state/schemas/services/
 
 const IMAGE = "orch-test/busybox:1";
 

@@ -13,7 +13,7 @@ import { Traffic } from "../fixtures/traffic.ts";
 import { lastRelease } from "../releases/recorded.ts";
 
 // Covers: cli/commands/cluster/key cli/commands/cluster/node-role cli/commands/cluster/token
-// Covers: node/api/routes/keys node/api/routes/tokens node/api/tls/ node/core/access/
+// Covers: node/api/routes/access/keys node/api/routes/access/tokens node/api/tls/ node/core/access/
 // Covers: node/core/views/access/ node/features/api-tls/ node/features/secrets/ state/access/
 // Covers: state/apply/access/ state/keys state/schemas/access/ state/tokens
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { NodeView } from "../../contract/nodes.ts";
-import type { VolumeDataView } from "../../contract/volume-data.ts";
+import type { VolumeDataView } from "../../contract/data/volume-data.ts";
 import { present } from "../../lib/assert.ts";
 import { rounds, say, SLOW, SOON } from "../fixtures/databases/drill.ts";
 import { installGates } from "../fixtures/databases/gates.ts";

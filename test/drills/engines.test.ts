@@ -8,7 +8,8 @@ import { EngineProxy } from "../fixtures/engine-proxy.ts";
 import type { NodeProcess } from "../fixtures/node-process.ts";
 import { ProcessCluster } from "../fixtures/process-cluster.ts";
 
-// Covers: runtime/docker/ runtime/worker/ node/features/engine/
+// Covers: runtime/docker/ runtime/docker/data/ runtime/docker/status/ runtime/worker/
+// Covers: node/features/engine/
 
 /** Three nodes on real Docker engines. The third has an engine of its own, which is harmed. */
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { ProcessCluster } from "../fixtures/process-cluster.ts";

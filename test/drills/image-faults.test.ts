@@ -3,7 +3,7 @@ import { SLOW, SOON } from "../fixtures/databases/drill.ts";
 import type { Server } from "../fixtures/servers/server.ts";
 import { testShop } from "../fixtures/shop/test-shop.ts";
 
-// Covers: node/features/artifacts/ node/network/libp2p/bulk cli/artifacts/upload runtime/blob
+// Covers: node/features/artifacts/ node/network/libp2p/bulk/bulk cli/artifacts/upload runtime/blob
 
 /* A server meets a fault while an image arrives. All get it whole, at worst after a second run. */
 

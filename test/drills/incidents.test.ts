@@ -1,5 +1,5 @@
 import { afterAll, expect, test } from "vitest";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import { present } from "../../lib/assert.ts";
 import type { Server } from "../fixtures/servers/server.ts";
 import { type Agreement, Displays } from "../fixtures/shop/displays.ts";

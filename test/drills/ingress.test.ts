@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import type { DoctorView } from "../../contract/doctor.ts";
 import type { DomainView, IngressView } from "../../contract/ingress.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { LocalView } from "../../contract/local.ts";
 import { present } from "../../lib/assert.ts";
 import type { Machine } from "../fixtures/machine.ts";

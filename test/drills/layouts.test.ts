@@ -11,7 +11,8 @@ import type { Machine } from "../fixtures/machine.ts";
 import { server } from "../fixtures/machine-image.ts";
 import type { Machines } from "../fixtures/machines.ts";
 
-// Covers: node/network/ node/network/libp2p/ consensus/autopilot/
+// Covers: node/network/ node/network/libp2p/ node/network/libp2p/discovery/
+// Covers: node/network/libp2p/bulk/ consensus/autopilot/
 
 /* Follows the README in each network layout, and then cuts off the first machine. */
 

@@ -9,7 +9,8 @@ import { Nat, type NatPlace } from "../fixtures/nat.ts";
 import { NodeProcess } from "../fixtures/node-process.ts";
 import { type OrchFinished, killTasks, orch } from "../fixtures/orch-process.ts";
 
-// Covers: node/network/libp2p/ node/core/failure-detector/ consensus/autopilot/
+// Covers: node/network/libp2p/ node/network/libp2p/discovery/ node/network/libp2p/bulk/
+// Covers: node/core/failure-detector/ consensus/autopilot/
 
 /**
  * Nodes behind NAT can connect to others, but nobody can connect to them, and they can't reach each

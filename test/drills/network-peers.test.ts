@@ -16,7 +16,8 @@ import { need } from "../needs/need.ts";
 import type { PeerEvent, PeerOrder } from "./network-peer.ts";
 import { CLUSTER_SECRETS } from "../fixtures/secrets.ts";
 
-// Covers: node/network/libp2p/ test/drills/network-peer
+// Covers: node/network/libp2p/ node/network/libp2p/discovery/ node/network/libp2p/bulk/
+// Covers: test/drills/network-peer
 
 const patient = { timeout: 30_000, interval: 5 };
 

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
-import type { BackupTargetView, SnapshotView } from "../../contract/backups.ts";
+import type { BackupTargetView, SnapshotView } from "../../contract/data/backups.ts";
 import { installS3, REPOSITORY, SECRETS, startS3 } from "../fixtures/shop/s3.ts";
 import { testShop } from "../fixtures/shop/test-shop.ts";
 import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 import { restic18Program } from "../needs/newer.ts";
 
 // Covers: cli/backup/ cli/commands/cluster/backup cli/commands/cluster/restore
-// Covers: cli/commands/volumes/from-backup node/api/routes/backups
+// Covers: cli/commands/volumes/from-backup node/api/routes/data/backups
 // Covers: node/core/views/data/backup-targets node/features/backups/ scheduler/data/
 // Covers: state/apply/data/ state/apply/data/backup-targets state/data/ state/schemas/data/
 // Covers: state/snapshot/backup

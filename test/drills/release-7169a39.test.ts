@@ -1,7 +1,8 @@
 import { describeOldCli, describeOldNodes, testJsonFields } from "../releases/drill-clients.ts";
 import { describeUpgrade } from "../releases/drill-upgrade.ts";
 
-// Covers: contract/ node/core/manager/upgrades node/network/level-gate
+// Covers: contract/ contract/data/ contract/access/ contract/jobs/ node/core/manager/upgrades
+// Covers: node/network/level-gate
 // Covers: node/storage/ state/feature-level state/schemas/
 
 /* This release shares a cluster with this build, and each works with the other's CLI. */

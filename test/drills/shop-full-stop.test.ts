@@ -2,7 +2,7 @@ import { globSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { ClusterView } from "../../contract/cluster.ts";
-import type { VolumeDataView } from "../../contract/volume-data.ts";
+import type { VolumeDataView } from "../../contract/data/volume-data.ts";
 import { present } from "../../lib/assert.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { releasePackages } from "../fixtures/releases.ts";

@@ -1,9 +1,9 @@
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { SnapshotView } from "../../contract/backups.ts";
+import type { SnapshotView } from "../../contract/data/backups.ts";
 import type { ClusterView } from "../../contract/cluster.ts";
 import type { NodeView } from "../../contract/nodes.ts";
-import type { VolumeDataView } from "../../contract/volume-data.ts";
+import type { VolumeDataView } from "../../contract/data/volume-data.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { releasePackages } from "../fixtures/releases.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";

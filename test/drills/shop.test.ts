@@ -2,9 +2,11 @@ import { expect, test } from "vitest";
 import { testShop } from "../fixtures/shop/test-shop.ts";
 import { isConfirmed, type Visit, Visitors } from "../fixtures/shop/visitors.ts";
 
-// Covers: examples/shop/ examples/shop/app/ examples/shop/app/migrations/ lib/ io/ contract/
+// Covers: examples/shop/ examples/shop/app/ examples/shop/app/migrations/ lib/ lib/net/ lib/bytes/
+// Covers: io/ contract/ contract/data/ contract/access/ contract/jobs/
 // Covers: scheduler/ state/ state/apply/ state/jobs/ state/services/ state/apply/jobs/
-// Covers: state/schemas/jobs/ node/api/ node/api/http/ node/api/routes/ node/core/manager/
+// Covers: state/schemas/jobs/ node/api/ node/api/http/ node/api/routes/ node/api/routes/data/
+// Covers: node/api/routes/access/ node/api/routes/jobs/ node/core/manager/
 // Covers: node/core/ports/ test/fixtures/servers/boot
 
 /* examples/shop on three servers, judged by what its visitors get. The tests run in order. */

@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from "vitest";
-import type { JobSnapshotView } from "../../contract/snapshots.ts";
-import type { TakeOverView } from "../../contract/take-over.ts";
+import type { JobSnapshotView } from "../../contract/data/snapshots.ts";
+import type { TakeOverView } from "../../contract/jobs/take-over.ts";
 import { STORES } from "../../runtime/data/places.ts";
 import { IMAGE } from "../fixtures/machine-image.ts";
 import type { Machine } from "../fixtures/machine.ts";
@@ -9,7 +9,7 @@ import { testMachines } from "../fixtures/test-machines.ts";
 import { newestDockerCliFolder } from "../needs/newer.ts";
 
 // Covers: state/apply/take-over/ state/data/take-overs state/take-over/ cli/wait/take-over
-// Covers: runtime/data/take-over runtime/docker/compose-project node/api/submit/compose-search
+// Covers: runtime/data/take-over runtime/docker/data/compose-project node/api/submit/compose-search
 // Covers: state/take-over/
 
 /* Sites run under Docker Compose on m1. The laptop talks to m3. The tests run in order. */

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Condition } from "../../contract/conditions.ts";
-import type { JobSnapshotView } from "../../contract/snapshots.ts";
+import type { JobSnapshotView } from "../../contract/data/snapshots.ts";
 import { STORES } from "../../runtime/data/places.ts";
 import { SLOW, SOON } from "../fixtures/databases/drill.ts";
 import { closeGate, installGates, isAtGate, openGate } from "../fixtures/databases/gates.ts";

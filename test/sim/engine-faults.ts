@@ -1,5 +1,5 @@
 import { Prng } from "../../lib/prng.ts";
-import { bareStatus } from "../../runtime/docker/last-statuses.ts";
+import { bareStatus } from "../../runtime/docker/status/last-statuses.ts";
 import type { MemoryContainer } from "../../runtime/memory/engine.ts";
 import { LIES } from "./engine.ts";
 import type { SimHost } from "./host.ts";

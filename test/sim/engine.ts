@@ -5,7 +5,7 @@ import {
   type Inspection,
   LastStatuses,
   SURVEY_MS,
-} from "../../runtime/docker/last-statuses.ts";
+} from "../../runtime/docker/status/last-statuses.ts";
 import type { ContainerStatus, EngineStep, StepOutcome } from "../../runtime/engine.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { EventQueue } from "./event-queue.ts";

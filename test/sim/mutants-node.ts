@@ -355,14 +355,14 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0032",
     name: "a container's end is noticed only by its event",
-    file: "runtime/docker/last-statuses.ts",
+    file: "runtime/docker/status/last-statuses.ts",
     find: "if (before.state !== listed.state) return true;",
     replace: "",
   },
   {
     rule: "decision 0032",
     name: "a container that cannot be inspected keeps its status",
-    file: "runtime/docker/last-statuses.ts",
+    file: "runtime/docker/status/last-statuses.ts",
     find: 'inspection === "failed" ? listed : inspection;',
     replace: 'inspection === "failed" ? before : inspection;',
   },

@@ -1,4 +1,4 @@
-import { isInRange } from "../../lib/ip-range.ts";
+import { isInRange } from "../../lib/net/ip-range.ts";
 import { Prng } from "../../lib/prng.ts";
 import type { Effect, NodeInput } from "../../node/core/effect.ts";
 import type { NodeMessage } from "../../node/core/message.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { EventView } from "../../contract/cluster.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { spawnOrch } from "../fixtures/orch-process.ts";

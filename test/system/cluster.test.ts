@@ -6,7 +6,7 @@ import { present } from "../../lib/assert.ts";
 import type { ClusterView, EventView } from "../../contract/cluster.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { ConfigContentView } from "../../contract/configs.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { patient, RealCluster, sleepers } from "../fixtures/real-cluster.ts";

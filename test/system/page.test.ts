@@ -7,7 +7,7 @@ import type { Browser, Page } from "playwright-core";
 import { request } from "undici";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";
 import { WebSocket } from "ws";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { barriers, launchBrowser, startUi, type Ui } from "../fixtures/page.ts";
 import { RealCluster } from "../fixtures/real-cluster.ts";

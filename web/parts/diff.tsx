@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { JobDiffView } from "../../contract/history.ts";
+import type { JobDiffView } from "../../contract/jobs/history.ts";
 import { Table } from "./table.tsx";
 
 export function Diff({ diff }: { readonly diff: JobDiffView | null }): VNode {

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { Badged } from "../../contract/page.ts";
 import { href } from "../address.ts";
 import { show, useLive, useRight } from "../live.ts";

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { KeptView, OperationView, VolumeDetails } from "../../contract/volume-data.ts";
+import type { KeptView, OperationView, VolumeDetails } from "../../contract/data/volume-data.ts";
 import { duration, size } from "../format.ts";
 import { Table } from "./table.tsx";
 import { Ago, Badge, NodeLink, Prose, Section } from "./text.tsx";

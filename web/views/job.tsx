@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { JobView, ServiceView } from "../../contract/jobs.ts";
+import type { JobView, ServiceView } from "../../contract/jobs/jobs.ts";
 import { href } from "../address.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { JobHead, RevealButton } from "../parts/job-head.tsx";

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { ServiceView } from "../../contract/jobs.ts";
+import type { ServiceView } from "../../contract/jobs/jobs.ts";
 import { href } from "../address.ts";
 import { Table } from "../parts/table.tsx";
 import { Ago, Badge, Prose } from "../parts/text.tsx";

@@ -1,4 +1,4 @@
-import type { BackupTargetView } from "../../../contract/backups.ts";
+import type { BackupTargetView } from "../../../contract/data/backups.ts";
 import { present } from "../../../lib/assert.ts";
 import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";

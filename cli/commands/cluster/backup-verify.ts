@@ -1,4 +1,4 @@
-import type { CloneView } from "../../../contract/clones.ts";
+import type { CloneView } from "../../../contract/data/clones.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { resultOf } from "../../backup/repository.ts";
 import { poll } from "../../client/poll.ts";

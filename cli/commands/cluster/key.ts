@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import type { KeyRotationView } from "../../../contract/keys.ts";
+import type { KeyRotationView } from "../../../contract/access/keys.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords, someInWords } from "../../../lib/words.ts";
 import type { Client } from "../../client/client.ts";

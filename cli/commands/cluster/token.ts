@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from "node:crypto";
-import type { ApiTokenView } from "../../../contract/tokens.ts";
+import type { ApiTokenView } from "../../../contract/access/tokens.ts";
 import { formatApiToken } from "../../../io/api-token.ts";
 import { shortDuration } from "../../../lib/duration.ts";
 import { faultOf, OrchError } from "../../../lib/errors.ts";

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { EngineVolumeView } from "../../../contract/volumes.ts";
+import type { EngineVolumeView } from "../../../contract/data/volumes.ts";
 import { declaredExternal, sortVolumes } from "./down.ts";
 
 function volume(name: string, changes: Partial<EngineVolumeView> = {}): EngineVolumeView {

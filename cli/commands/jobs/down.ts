@@ -1,4 +1,4 @@
-import type { EngineVolumeView } from "../../../contract/volumes.ts";
+import type { EngineVolumeView } from "../../../contract/data/volumes.ts";
 import { faultOf, OrchError } from "../../../lib/errors.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";

@@ -1,4 +1,4 @@
-import type { CloneInput, CloneView } from "../../../contract/clones.ts";
+import type { CloneInput, CloneView } from "../../../contract/data/clones.ts";
 import { OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { Permission } from "../../../state/data/clones.ts";

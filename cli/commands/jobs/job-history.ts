@@ -1,4 +1,4 @@
-import type { JobDiffView, VersionView } from "../../../contract/history.ts";
+import type { JobDiffView, VersionView } from "../../../contract/jobs/history.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
 import { note, paint, print, printJson, printTable } from "../../output/output.ts";

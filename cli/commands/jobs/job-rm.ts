@@ -1,6 +1,6 @@
 import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
-import type { JobView } from "../../../contract/jobs.ts";
+import type { JobView } from "../../../contract/jobs/jobs.ts";
 import { ChangeWatch } from "../../wait/change-watch.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";

@@ -1,6 +1,6 @@
 import { isProblem } from "../../../conditions/condition.ts";
 import { showConditions } from "../../output/conditions.ts";
-import type { JobView, ServiceView } from "../../../contract/jobs.ts";
+import type { JobView, ServiceView } from "../../../contract/jobs/jobs.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";

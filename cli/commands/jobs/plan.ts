@@ -1,4 +1,4 @@
-import type { PlanView } from "../../../contract/history.ts";
+import type { PlanView } from "../../../contract/jobs/history.ts";
 import { takeOverLines } from "../../wait/take-over.ts";
 import { listInWords, sentences } from "../../../lib/words.ts";
 import type { CommandContext } from "../../context.ts";

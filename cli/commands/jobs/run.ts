@@ -1,5 +1,5 @@
 import { isProblem } from "../../../conditions/condition.ts";
-import type { DataWarning, JobPutView } from "../../../contract/jobs.ts";
+import type { DataWarning, JobPutView } from "../../../contract/jobs/jobs.ts";
 import { showConditions } from "../../output/conditions.ts";
 import type { OrchError } from "../../../lib/errors.ts";
 import type { ImageFlags } from "../../build/prepare.ts";

@@ -1,4 +1,4 @@
-import type { RunView } from "../../../contract/jobs.ts";
+import type { RunView } from "../../../contract/jobs/jobs.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";

@@ -8,7 +8,7 @@ import type {
   FilesInput,
   FilesSource,
   FilesStep,
-} from "../../../contract/volume-files.ts";
+} from "../../../contract/data/volume-files.ts";
 import { present } from "../../../lib/assert.ts";
 import { sum } from "../../../lib/collections.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";

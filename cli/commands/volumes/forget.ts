@@ -1,4 +1,4 @@
-import type { ForgetOutlook } from "../../../contract/volumes.ts";
+import type { ForgetOutlook } from "../../../contract/data/volumes.ts";
 import { someInWords } from "../../../lib/words.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";

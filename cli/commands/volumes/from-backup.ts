@@ -1,4 +1,4 @@
-import type { VolumePlanView } from "../../../contract/backups.ts";
+import type { VolumePlanView } from "../../../contract/data/backups.ts";
 import { present } from "../../../lib/assert.ts";
 import { volumesInWords } from "../../../lib/data-words.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";

@@ -1,4 +1,4 @@
-import type { KeptView, OperationView } from "../../../contract/volume-data.ts";
+import type { KeptView, OperationView } from "../../../contract/data/volume-data.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { asideOf } from "../../../state/ids.ts";

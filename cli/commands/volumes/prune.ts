@@ -1,4 +1,4 @@
-import type { KeptView } from "../../../contract/volume-data.ts";
+import type { KeptView } from "../../../contract/data/volume-data.ts";
 import { GONE_BACK_RISK } from "../../../lib/data-words.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";

@@ -1,4 +1,4 @@
-import type { RecoveryView } from "../../../contract/volume-data.ts";
+import type { RecoveryView } from "../../../contract/data/volume-data.ts";
 import { present } from "../../../lib/assert.ts";
 import { keptInWords, spanInWords, volumesInWords } from "../../../lib/data-words.ts";
 import { listInWords } from "../../../lib/words.ts";

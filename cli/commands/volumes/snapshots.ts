@@ -1,4 +1,4 @@
-import type { JobSnapshotView, SnapshotRestoreView } from "../../../contract/snapshots.ts";
+import type { JobSnapshotView, SnapshotRestoreView } from "../../../contract/data/snapshots.ts";
 import { present } from "../../../lib/assert.ts";
 import { spanInWords, volumesInWords } from "../../../lib/data-words.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";

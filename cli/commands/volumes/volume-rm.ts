@@ -1,7 +1,7 @@
-import type { EngineVolumeView, VolumeSurveyView } from "../../../contract/volumes.ts";
+import type { EngineVolumeView, VolumeSurveyView } from "../../../contract/data/volumes.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
-import { obstacleOf } from "../../../contract/volume-obstacle.ts";
+import { obstacleOf } from "../../../contract/data/volume-obstacle.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { deleteFolders, findFolders, isFolderName } from "../../folder-deletion.ts";

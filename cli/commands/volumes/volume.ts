@@ -1,4 +1,4 @@
-import type { VolumeDataView, VolumeDetails } from "../../../contract/volume-data.ts";
+import type { VolumeDataView, VolumeDetails } from "../../../contract/data/volume-data.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { printKept, printOperations, printVolumes } from "../../output/volumes.ts";

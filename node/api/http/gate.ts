@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import { type TokenHolder, tokenHolderSchema } from "../../../contract/tokens.ts";
+import { type TokenHolder, tokenHolderSchema } from "../../../contract/access/tokens.ts";
 import { isApiToken, parseApiToken } from "../../../io/api-token.ts";
 import { within } from "../../../io/waits.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";

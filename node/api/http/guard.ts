@@ -1,7 +1,7 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import { fault } from "../../../lib/errors.ts";
 import type { Fault } from "../../../lib/errors.ts";
-import { isLoopbackHost } from "../../../lib/loopback.ts";
+import { isLoopbackHost } from "../../../lib/net/loopback.ts";
 
 /**
  * Protects the API's TCP listener: a request must come from this machine, name a loopback host, and

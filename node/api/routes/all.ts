@@ -1,15 +1,15 @@
 import type { Route } from "../call.ts";
-import { API_CA_HANDLERS } from "./api-ca.ts";
+import { API_CA_HANDLERS } from "./access/api-ca.ts";
 import { ARTIFACT_HANDLERS } from "./artifacts.ts";
 import { CHANNEL_HANDLERS } from "./channels.ts";
 import { CLUSTER_HANDLERS } from "./cluster.ts";
 import { CONFIG_HANDLERS } from "./configs.ts";
 import { DOCTOR_HANDLERS } from "./doctor.ts";
-import { HISTORY_HANDLERS } from "./history.ts";
+import { HISTORY_HANDLERS } from "./jobs/history.ts";
 import { INGRESS_HANDLERS } from "./ingress.ts";
 import { REQUEST_HANDLERS } from "./requests.ts";
-import { JOB_HANDLERS } from "./jobs.ts";
-import { KEY_HANDLERS } from "./keys.ts";
+import { JOB_HANDLERS } from "./jobs/jobs.ts";
+import { KEY_HANDLERS } from "./access/keys.ts";
 import { LOCAL_HANDLERS } from "./local.ts";
 import { MAINTENANCE_HANDLERS } from "./maintenance.ts";
 import { NODE_HANDLERS } from "./nodes.ts";
@@ -19,18 +19,18 @@ import { RECEIVER_HANDLERS } from "./receivers.ts";
 import { REGISTRY_HANDLERS } from "./registries.ts";
 import { SECRET_HANDLERS } from "./secrets.ts";
 import { TASK_HANDLERS } from "./tasks.ts";
-import { TOKEN_HANDLERS } from "./tokens.ts";
+import { TOKEN_HANDLERS } from "./access/tokens.ts";
 import { PROGRAM_HANDLERS } from "./programs.ts";
 import { UPGRADE_HANDLERS } from "./upgrade.ts";
 import { USAGE_HANDLERS } from "./usage.ts";
-import { SNAPSHOT_HANDLERS } from "./snapshots.ts";
-import { VOLUME_DATA_HANDLERS } from "./volume-data.ts";
-import { VOLUME_FILES_HANDLERS } from "./volume-files.ts";
-import { VOLUME_HANDLERS } from "./volumes.ts";
+import { SNAPSHOT_HANDLERS } from "./data/snapshots.ts";
+import { VOLUME_DATA_HANDLERS } from "./data/volume-data.ts";
+import { VOLUME_FILES_HANDLERS } from "./data/volume-files.ts";
+import { VOLUME_HANDLERS } from "./data/volumes.ts";
 import { WHAT_IF_HANDLERS } from "./what-if.ts";
-import { ONE_OFF_HANDLERS } from "./one-off.ts";
-import { BACKUP_HANDLERS } from "./backups.ts";
-import { CLONE_HANDLERS } from "./clones.ts";
+import { ONE_OFF_HANDLERS } from "./jobs/one-off.ts";
+import { BACKUP_HANDLERS } from "./data/backups.ts";
+import { CLONE_HANDLERS } from "./data/clones.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
 export const ROUTES: readonly Route[] = [

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import { OVERLAY_ROUTES, pathSchema, proxiedSchema } from "../../../contract/overlay.ts";
 import { taskSchema } from "../../../contract/tasks.ts";
-import { isUnchecked, portsToWatch } from "../../../lib/watched-ports.ts";
+import { isUnchecked, portsToWatch } from "../../../lib/net/watched-ports.ts";
 import { traefikConfiguration } from "../../../state/overlay/traefik/configuration.ts";
 import { MAX_PROBED } from "../../features/streams/task-ports.ts";
 import { handlersOf, json, reads, writes } from "../call.ts";

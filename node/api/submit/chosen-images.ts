@@ -1,4 +1,4 @@
-import type { JobSubmission } from "../../../contract/submission.ts";
+import type { JobSubmission } from "../../../contract/jobs/submission.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { isPublished, type ResolvedImage } from "../../../state/services/image.ts";
 import type { JobSpec } from "../../../state/spec.ts";

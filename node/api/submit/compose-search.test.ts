@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { JobSubmission } from "../../../contract/submission.ts";
+import type { JobSubmission } from "../../../contract/jobs/submission.ts";
 import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { type ComposeSearch, searchCompose } from "./compose-search.ts";
 

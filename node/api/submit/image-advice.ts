@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { ImageAdvice, imageQuestionSchema } from "../../../contract/image-advice.ts";
+import type { ImageAdvice, imageQuestionSchema } from "../../../contract/jobs/image-advice.ts";
 import { chosenServices } from "../../../state/apply/jobs/only.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { buildRecordSchema } from "../../../state/schemas/services/image.ts";

@@ -1,4 +1,4 @@
-import type { JobSubmission } from "../../../contract/submission.ts";
+import type { JobSubmission } from "../../../contract/jobs/submission.ts";
 import { searchCompose } from "./compose-search.ts";
 import { bootId } from "../../../runtime/local/boot-id.ts";
 import { chosenServices } from "../../../state/apply/jobs/only.ts";

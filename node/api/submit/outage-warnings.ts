@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
-import { previewSchema } from "../../../contract/history.ts";
+import { previewSchema } from "../../../contract/jobs/history.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import { slotName } from "../../../state/ids.ts";
 import { rulesOf } from "../../../state/jobs/rollout.ts";

@@ -6,7 +6,7 @@ import type { Fault } from "../../../lib/errors.ts";
 import { jobSpecSchema } from "../../../state/schemas/jobs/job.ts";
 import { loadFolder } from "../../../test/fixtures/document.ts";
 import { submissionOf } from "./submission.ts";
-import { submissionSchema } from "../../../contract/submission.ts";
+import { submissionSchema } from "../../../contract/jobs/submission.ts";
 
 const COMPOSE = "name: shop\nservices:\n  web:\n    image: nginx\n";
 

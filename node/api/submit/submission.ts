@@ -10,7 +10,7 @@ import {
 } from "../../../compose/job/parse.ts";
 import type { ProblemView } from "../../../contract/common.ts";
 import { inputFault } from "../../../contract/input.ts";
-import type { JobSubmission } from "../../../contract/submission.ts";
+import type { JobSubmission } from "../../../contract/jobs/submission.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Origin } from "../../../state/jobs/job.ts";
 import type { JobContent, JobSpec } from "../../../state/spec.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import type { JobSubmission } from "../../../contract/submission.ts";
-import type { TokenHolder } from "../../../contract/tokens.ts";
+import type { JobSubmission } from "../../../contract/jobs/submission.ts";
+import type { TokenHolder } from "../../../contract/access/tokens.ts";
 import { OrchError } from "../../../lib/errors.ts";
 import { imageNeed } from "../../../state/access/mounts.ts";
 import { lackFault } from "../../../state/access/refusal.ts";

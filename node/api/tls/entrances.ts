@@ -3,7 +3,7 @@ import { type Server as HttpServer, STATUS_CODES } from "node:http";
 import { createServer, type Server } from "node:net";
 import type { Duplex } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { REASON_HEADER } from "../../../contract/api-tunnel.ts";
+import { REASON_HEADER } from "../../../contract/access/api-tunnel.ts";
 import { assert } from "../../../lib/assert.ts";
 import { type ErrorCode, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { ApiTls } from "../../features/api-tls/api-tls.ts";

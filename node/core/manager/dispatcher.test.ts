@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
-import { bareStatus } from "../../../runtime/docker/last-statuses.ts";
+import { bareStatus } from "../../../runtime/docker/status/last-statuses.ts";
 import { jobPut, serviceSpec, taskReport, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../../test/fixtures/node-world.ts";
 import { TICK_MS } from "../timing.ts";

@@ -1,4 +1,4 @@
-import { hex, RollingHash } from "../../../lib/rolling-hash.ts";
+import { hex, RollingHash } from "../../../lib/bytes/rolling-hash.ts";
 import type { Member } from "../message.ts";
 
 /**

@@ -14,7 +14,7 @@ import { jobView } from "./jobs/job.ts";
 import type { QueryContext } from "./answer.ts";
 import { answerQuery } from "./query.ts";
 import { eventView } from "./cluster.ts";
-import type { JobView, ServiceView } from "../../../contract/jobs.ts";
+import type { JobView, ServiceView } from "../../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../../contract/tasks.ts";
 
 const CONTEXT: QueryContext = {

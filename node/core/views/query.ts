@@ -1,4 +1,4 @@
-import type { JobView } from "../../../contract/jobs.ts";
+import type { JobView } from "../../../contract/jobs/jobs.ts";
 import { composeSearch, takeOverView } from "./data/take-over.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { ConditionCache } from "./condition-cache.ts";

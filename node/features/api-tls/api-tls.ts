@@ -1,6 +1,6 @@
 import { isIP } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
-import { parseTcp } from "../../../lib/tcp-address.ts";
+import { parseTcp } from "../../../lib/net/tcp-address.ts";
 import { isDomain } from "../../../state/names.ts";
 import type { Network } from "../../core/ports/network.ts";
 import type { LocalNode } from "../../local-node.ts";

@@ -1,7 +1,7 @@
 import { createPublicKey, X509Certificate } from "node:crypto";
 import { z } from "zod";
-import type { ApiCaView } from "../../../contract/api-ca.ts";
-import { API_NAME } from "../../../contract/api-tunnel.ts";
+import type { ApiCaView } from "../../../contract/access/api-ca.ts";
+import { API_NAME } from "../../../contract/access/api-tunnel.ts";
 import { OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { API_CA_SECRET } from "../../../state/names.ts";

@@ -1,4 +1,4 @@
-import type { CloneView } from "../../../contract/clones.ts";
+import type { CloneView } from "../../../contract/data/clones.ts";
 import { present } from "../../../lib/assert.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import {

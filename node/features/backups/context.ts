@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { type Credentials, credentialsSchema } from "../../../contract/backups.ts";
+import { type Credentials, credentialsSchema } from "../../../contract/data/backups.ts";
 import { writeSchema } from "../../../contract/common.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Program } from "../../../lib/programs.ts";

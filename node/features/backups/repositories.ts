@@ -1,4 +1,4 @@
-import type { BackupStep, Credentials } from "../../../contract/backups.ts";
+import type { BackupStep, Credentials } from "../../../contract/data/backups.ts";
 import { pause, whileWaiting } from "../../../io/waits.ts";
 import { ERRORS, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { DataHost, Work } from "../../../runtime/data/work.ts";

@@ -5,10 +5,10 @@ import {
   stepSchema,
   targetInputSchema,
   volumeChoiceSchema,
-} from "../../../contract/backups.ts";
+} from "../../../contract/data/backups.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { backupTargetNameSchema } from "../../../state/schemas/services/protection.ts";
-import { cloneInputSchema } from "../../../contract/clones.ts";
+import { cloneInputSchema } from "../../../contract/data/clones.ts";
 import { stampSchema } from "../../../state/schemas/jobs/stamp.ts";
 
 /** `token`: the id of the user's token, whose rights limit the clone. */

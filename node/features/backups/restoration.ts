@@ -1,4 +1,8 @@
-import type { DataPlanView, RestorationInput, RestorationView } from "../../../contract/backups.ts";
+import type {
+  DataPlanView,
+  RestorationInput,
+  RestorationView,
+} from "../../../contract/data/backups.ts";
 import { present } from "../../../lib/assert.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { ClusterState } from "../../../state/cluster.ts";

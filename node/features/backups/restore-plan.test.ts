@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { FEATURE_LEVEL } from "../../../state/feature-level.ts";
-import type { SnapshotChoice, VolumePlanView } from "../../../contract/backups.ts";
+import type { SnapshotChoice, VolumePlanView } from "../../../contract/data/backups.ts";
 import { present } from "../../../lib/assert.ts";
 import { dueRequests } from "../../../scheduler/data/due.ts";
 import type { VolumeSpec } from "../../../state/spec.ts";

@@ -3,7 +3,7 @@ import type {
   SnapshotChoice,
   VolumeChoice,
   VolumePlanView,
-} from "../../../contract/backups.ts";
+} from "../../../contract/data/backups.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { datasetOf, datasetsOf } from "../../../state/data/dataset.ts";

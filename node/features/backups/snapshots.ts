@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { SnapshotChoice, SnapshotView } from "../../../contract/backups.ts";
+import type { SnapshotChoice, SnapshotView } from "../../../contract/data/backups.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { isoTime } from "../../../lib/time.ts";
 import { listInWords } from "../../../lib/words.ts";

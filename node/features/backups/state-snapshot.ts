@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
 import { z } from "zod";
 import { type Manifest, manifestSchema } from "../../../contract/artifacts.ts";
-import { type Credentials, credentialsSchema } from "../../../contract/backups.ts";
+import { type Credentials, credentialsSchema } from "../../../contract/data/backups.ts";
 import { replaceFile } from "../../../io/files.ts";
 import { pollUntil } from "../../../io/waits.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";

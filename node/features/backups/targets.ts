@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { AddedTargetView, Credentials, TargetInput } from "../../../contract/backups.ts";
+import type { AddedTargetView, Credentials, TargetInput } from "../../../contract/data/backups.ts";
 import { mapParallel } from "../../../io/parallel.ts";
 import { fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
 import { isBefore } from "../../../lib/programs.ts";

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import type { Credentials } from "../../../contract/backups.ts";
+import type { Credentials } from "../../../contract/data/backups.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { someInWords } from "../../../lib/words.ts";
 import { placesOf } from "../../../runtime/data/places.ts";

@@ -1,4 +1,4 @@
-import type { SnapshotView } from "../../../contract/backups.ts";
+import type { SnapshotView } from "../../../contract/data/backups.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { isoTime } from "../../../lib/time.ts";
 import type { BackupTarget } from "../../../state/data/records.ts";

@@ -1,4 +1,4 @@
-import { parseTcp } from "../../../lib/tcp-address.ts";
+import { parseTcp } from "../../../lib/net/tcp-address.ts";
 import { every } from "../../../runtime/pulse.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Network } from "../../core/ports/network.ts";

@@ -12,7 +12,7 @@ export async function volumeFacts(
 ): Promise<Pick<NodeFacts, "volumes">> {
   if (docker?.kind !== "there") return {};
   // The Docker client is large, so it is loaded only if there is an engine.
-  const { volumeNames } = await import("../../../runtime/docker/volumes.ts");
+  const { volumeNames } = await import("../../../runtime/docker/data/volumes.ts");
   const names = await volumeNames(docker.address);
   return names === null ? {} : { volumes: names.slice(0, MAX_NODE_VOLUMES) };
 }
@@ -38,10 +38,10 @@ export function reportVolumes(
     loop.deliver({ kind: "new-facts", facts: { volumes: names.slice(0, MAX_NODE_VOLUMES) } });
   };
   if (docker.kind === "there") {
-    void import("../../../runtime/docker/volumes.ts").then(({ followVolumes }) =>
+    void import("../../../runtime/docker/data/volumes.ts").then(({ followVolumes }) =>
       followVolumes(docker.address, tell, stop.signal),
     );
-    void import("../../../runtime/docker/compose-project.ts").then(({ followProjects }) =>
+    void import("../../../runtime/docker/data/compose-project.ts").then(({ followProjects }) =>
       followProjects(
         docker.address,
         (composeProjects) => loop.deliver({ kind: "new-facts", facts: { composeProjects } }),

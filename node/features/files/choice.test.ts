@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { FEATURE_LEVEL } from "../../../state/feature-level.ts";
-import type { FilesInput } from "../../../contract/volume-files.ts";
+import type { FilesInput } from "../../../contract/data/volume-files.ts";
 import { present } from "../../../lib/assert.ts";
 import { keptOf } from "../../../state/data/kept.ts";
 import { IN_PLACE } from "../../../state/data/records.ts";

@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import type { FilesInput, FilesSource } from "../../../contract/volume-files.ts";
+import type { FilesInput, FilesSource } from "../../../contract/data/volume-files.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { isoTime } from "../../../lib/time.ts";
 import { listInWords } from "../../../lib/words.ts";

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { z } from "zod";
-import type { FilesInput } from "../../../contract/volume-files.ts";
+import type { FilesInput } from "../../../contract/data/volume-files.ts";
 import { decodeInput, decodeOutput, encodeInput, encodeOutput } from "../../../lib/channel.ts";
 import { faultOf, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";

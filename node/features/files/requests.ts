@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { credentialsSchema } from "../../../contract/backups.ts";
-import { type FilesStep, filesSchema } from "../../../contract/volume-files.ts";
+import { credentialsSchema } from "../../../contract/data/backups.ts";
+import { type FilesStep, filesSchema } from "../../../contract/data/volume-files.ts";
 import { encodeOutput } from "../../../lib/channel.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { generationSchema, partSchema } from "../../../state/schemas/data/order.ts";

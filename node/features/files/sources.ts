@@ -1,7 +1,7 @@
 import { mkdir, realpath } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
-import type { FileEntry } from "../../../contract/volume-files.ts";
+import type { FileEntry } from "../../../contract/data/volume-files.ts";
 import { fault, OrchError, orNull } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { isWithin } from "../../../runtime/data/paths.ts";

@@ -1,4 +1,4 @@
-import type { FilesInput } from "../../../contract/volume-files.ts";
+import type { FilesInput } from "../../../contract/data/volume-files.ts";
 import { messageOf } from "../../../lib/errors.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import { noManager } from "../../ask-manager.ts";

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import type { FilesStep } from "../../../contract/volume-files.ts";
+import type { FilesStep } from "../../../contract/data/volume-files.ts";
 import { present } from "../../../lib/assert.ts";
 import { decodeOutput, encodeInput } from "../../../lib/channel.ts";
 import type { Place } from "../../../runtime/data/places.ts";

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { mkdir, rename } from "node:fs/promises";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import type { Credentials } from "../../../contract/backups.ts";
+import type { Credentials } from "../../../contract/data/backups.ts";
 import { spawnTied } from "../../../io/tied.ts";
 import { present } from "../../../lib/assert.ts";
 import { decodeInput, encodeOutput } from "../../../lib/channel.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { ImageOffer } from "../../../contract/image-advice.ts";
+import type { ImageOffer } from "../../../contract/jobs/image-advice.ts";
 import { faultOf } from "../../../lib/errors.ts";
 import type { ImagePin, LocalImage } from "../../../state/services/image.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";

@@ -1,4 +1,4 @@
-import type { RegistryAdvice, ImageOffer } from "../../../contract/image-advice.ts";
+import type { RegistryAdvice, ImageOffer } from "../../../contract/jobs/image-advice.ts";
 import { mapParallel } from "../../../io/parallel.ts";
 import { architectureOf, platformFor } from "../../../lib/architecture.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";

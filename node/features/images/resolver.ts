@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { Manifest } from "../../../contract/artifacts.ts";
-import type { RegistryAdvice } from "../../../contract/image-advice.ts";
+import type { RegistryAdvice } from "../../../contract/jobs/image-advice.ts";
 import { mapParallel } from "../../../io/parallel.ts";
 import { architectureOf } from "../../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { conditionSchema } from "../../../contract/conditions.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
-import type { VolumeDataView } from "../../../contract/volume-data.ts";
+import type { VolumeDataView } from "../../../contract/data/volume-data.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Ingress } from "../ingress/ingress.ts";
 import { type Surveyed, surveyIngress } from "../ingress/survey.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { RolloutView, ScheduleView } from "../../../contract/jobs.ts";
+import type { RolloutView, ScheduleView } from "../../../contract/jobs/jobs.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { TaskId } from "../../../state/ids.ts";
 import type { Job } from "../../../state/jobs/job.ts";

@@ -2,12 +2,16 @@ import type { Condition } from "../../../contract/conditions.ts";
 import type { CertificateView, DomainView, ProxyView } from "../../../contract/ingress.ts";
 import { nodeSchema, type NodeView } from "../../../contract/nodes.ts";
 import { LATENCY_BOUNDS_MS, type RouteCounts } from "../../../contract/requests.ts";
-import type { KeptView, VolumeDataView, VolumeDetails } from "../../../contract/volume-data.ts";
+import type {
+  KeptView,
+  VolumeDataView,
+  VolumeDetails,
+} from "../../../contract/data/volume-data.ts";
 import { sum } from "../../../lib/collections.ts";
 import { routeName } from "../../../state/ingress/routes.ts";
 import type { IngressSurvey } from "../ingress/survey.ts";
 import { ROLLOUT_STATES, type ServiceFigures } from "./services.ts";
-import type { ProofView } from "../../../contract/backups.ts";
+import type { ProofView } from "../../../contract/data/backups.ts";
 
 /** A metric with one value for each thing. It is a counter if its name ends with `_total`. */
 interface Metric<Thing> {

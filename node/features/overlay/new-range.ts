@@ -1,6 +1,6 @@
 import { getServers } from "node:dns";
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { ipv4Number } from "../../../lib/ip-range.ts";
+import { ipv4Number } from "../../../lib/net/ip-range.ts";
 import { problemOf } from "../../../state/schemas/data-of.ts";
 import { rangeSchema } from "../../../state/schemas/overlay/overlay.ts";
 import { chooseRange, machineRoutes } from "./range.ts";

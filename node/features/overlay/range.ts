@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { endianness, networkInterfaces } from "node:os";
-import { blockOf, blockText, overlap, parseBlock } from "../../../lib/ip-range.ts";
+import { blockOf, blockText, overlap, parseBlock } from "../../../lib/net/ip-range.ts";
 import { USUAL_RANGE } from "../../../state/overlay/addresses.ts";
 import { run } from "./command.ts";
 

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { basename } from "node:path";
-import { blockOf, overlap } from "../../../lib/ip-range.ts";
-import { isLoopbackHost } from "../../../lib/loopback.ts";
+import { blockOf, overlap } from "../../../lib/net/ip-range.ts";
+import { isLoopbackHost } from "../../../lib/net/loopback.ts";
 import { plain } from "../../../lib/plain.ts";
 import type { EnginePresence } from "../../../runtime/docker/presence.ts";
 import { PROGRAMS } from "../../../lib/programs.ts";

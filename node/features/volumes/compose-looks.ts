@@ -36,7 +36,7 @@ export function composeLooks(
     const address = engines.dockerAddress ?? null;
     if (address === null) return { containers: [], volumes: [] };
     // The Docker client is large, so it is loaded only if there is an engine.
-    const { ComposeProject } = await import("../../../runtime/docker/compose-project.ts");
+    const { ComposeProject } = await import("../../../runtime/docker/data/compose-project.ts");
     return new ComposeProject(address, name).describe(isEmpty);
   });
   return (nodes, name, leftMs) =>

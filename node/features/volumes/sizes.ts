@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { volumeDataSchema, type VolumeDataView } from "../../../contract/volume-data.ts";
+import { volumeDataSchema, type VolumeDataView } from "../../../contract/data/volume-data.ts";
 import { within } from "../../../io/waits.ts";
 import { sum } from "../../../lib/collections.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";

@@ -1,7 +1,7 @@
 import { dirname } from "node:path";
 import { z } from "zod";
 import { faultSchema } from "../../../contract/common.ts";
-import type { PlanView } from "../../../contract/history.ts";
+import type { PlanView } from "../../../contract/jobs/history.ts";
 import { sum } from "../../../lib/collections.ts";
 import { faultOf } from "../../../lib/errors.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";

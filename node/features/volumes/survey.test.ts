@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { obstacleOf } from "../../../contract/volume-obstacle.ts";
-import type { VolumeView } from "../../../contract/volumes.ts";
+import { obstacleOf } from "../../../contract/data/volume-obstacle.ts";
+import type { VolumeView } from "../../../contract/data/volumes.ts";
 import type { EngineVolume } from "../../../runtime/engine.ts";
 import { type Findings, surveyOf } from "./survey.ts";
 

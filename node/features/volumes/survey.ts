@@ -1,4 +1,8 @@
-import type { EngineVolumeView, VolumeSurveyView, VolumeView } from "../../../contract/volumes.ts";
+import type {
+  EngineVolumeView,
+  VolumeSurveyView,
+  VolumeView,
+} from "../../../contract/data/volumes.ts";
 import type { EngineVolume } from "../../../runtime/engine.ts";
 import { filledVolumeName } from "../../../state/tasks/volume.ts";
 import type { VolumeUser } from "../../core/views/data/volume-users.ts";

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { faultOf, messageOf } from "../../../lib/errors.ts";
-import { overlap } from "../../../lib/ip-range.ts";
+import { overlap } from "../../../lib/net/ip-range.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { nodeId } from "../../../state/ids.ts";
 import { subnetAt, USUAL_RANGE } from "../../../state/overlay/addresses.ts";

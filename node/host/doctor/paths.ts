@@ -1,8 +1,8 @@
 import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
 import { mapParallel } from "../../../io/parallel.ts";
-import { overlap } from "../../../lib/ip-range.ts";
-import { isPrivateHost, parseTcp, type TcpAddress } from "../../../lib/tcp-address.ts";
+import { overlap } from "../../../lib/net/ip-range.ts";
+import { isPrivateHost, parseTcp, type TcpAddress } from "../../../lib/net/tcp-address.ts";
 import type { Member } from "../../core/message.ts";
 import { probeAddress, whyNotMember } from "../../network/address-probe.ts";
 import { hostPortOf } from "../../network/join-target.ts";

@@ -1,8 +1,8 @@
-import { isLoopbackHost } from "../../../lib/loopback.ts";
+import { isLoopbackHost } from "../../../lib/net/loopback.ts";
 import type { Assignment } from "../../../runtime/worker/checkpoint.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { tunnelPort } from "../../features/overlay/requirements.ts";
-import { MDNS_PORT } from "../../network/libp2p/mdns.ts";
+import { MDNS_PORT } from "../../network/libp2p/discovery/mdns.ts";
 import type { OpenPort, Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
 

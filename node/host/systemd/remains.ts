@@ -7,7 +7,7 @@ import type { EngineAddress } from "../../../runtime/docker/address.ts";
 import { Bridges } from "../../../runtime/docker/bridges.ts";
 import { CALL_MS, connect, statusOf, withTimeout } from "../../../runtime/docker/client.ts";
 import { Hooks } from "../../../runtime/docker/hooks.ts";
-import { endRecorder } from "../../../runtime/docker/recorder.ts";
+import { endRecorder } from "../../../runtime/docker/status/recorder.ts";
 import { CLUSTER_LABEL, NODE_LABEL, otherContainer } from "../../../runtime/docker/spec.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
 import { secretFolder } from "../../../runtime/file-store.ts";

@@ -1,6 +1,6 @@
 import { isIP } from "node:net";
 import { messageOf } from "../../../lib/errors.ts";
-import { isLoopbackHost } from "../../../lib/loopback.ts";
+import { isLoopbackHost } from "../../../lib/net/loopback.ts";
 import { isMultiaddr } from "../../network/libp2p/address.ts";
 import { usage } from "./flags.ts";
 

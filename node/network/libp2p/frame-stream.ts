@@ -1,6 +1,6 @@
 import type { Connection, Stream } from "@libp2p/interface";
 import { Uint8ArrayList } from "uint8arraylist";
-import { allocate } from "../../../lib/byte-pool.ts";
+import { allocate } from "../../../lib/bytes/byte-pool.ts";
 import { rareWindowUpdates } from "./coalesced-noise.ts";
 
 /**

@@ -11,7 +11,7 @@ import type {
   PeerAddress,
 } from "../../core/ports/network.ts";
 import { isMultiaddr } from "./address.ts";
-import { BulkConnections } from "./bulk-connections.ts";
+import { BulkConnections } from "./bulk/bulk-connections.ts";
 import {
   type Answer,
   type BulkCall,
@@ -20,7 +20,7 @@ import {
   readBulk,
   serveBulk,
   streamLink,
-} from "./bulk.ts";
+} from "./bulk/bulk.ts";
 import type { Verifier } from "./connection-proof.ts";
 import { ConnectionProtector } from "./connection-protector.ts";
 import { Connections } from "./connections.ts";
@@ -28,7 +28,7 @@ import { newCounters, type Counters } from "./counters.ts";
 import { hangUp } from "./frame-stream.ts";
 import { Gossip, isGossip } from "./gossip.ts";
 import { DialBack } from "./dial-back.ts";
-import { Discovery } from "./discovery.ts";
+import { Discovery } from "./discovery/discovery.ts";
 import { createHost, startHost, type Host } from "./host.ts";
 import { nodeIdOf } from "./identity.ts";
 import { LIMITS, type Limits } from "./network-limits.ts";

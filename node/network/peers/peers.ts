@@ -4,7 +4,7 @@ import { mapParallel } from "../../../io/parallel.ts";
 import { assert } from "../../../lib/assert.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
-import { LineDecoder, MAX_LINE_CHARACTERS } from "../../../lib/line-buffer.ts";
+import { LineDecoder, MAX_LINE_CHARACTERS } from "../../../lib/bytes/line-buffer.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { PEER_REQUESTS, TASK_CHANNEL } from "../../core/access/peer-requests.ts";
 import type { Network } from "../../core/ports/network.ts";

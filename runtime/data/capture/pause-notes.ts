@@ -8,7 +8,7 @@ import { orNull } from "../../../lib/errors.ts";
 import type { EngineAddress } from "../../docker/address.ts";
 import { bootId } from "../../local/boot-id.ts";
 import { engineOf } from "../engine.ts";
-import { PAUSE_NOTES } from "../../docker/own-pauses.ts";
+import { PAUSE_NOTES } from "../../docker/status/own-pauses.ts";
 
 /* A note names the containers that orch may have paused. It resumes no others. */
 

@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import type Docker from "dockerode";
 import { z } from "zod";
-import { LineDecoder } from "../../../lib/line-buffer.ts";
+import { LineDecoder } from "../../../lib/bytes/line-buffer.ts";
 import { TRAVEL_HOST } from "../../../state/services/image.ts";
 import type { ImageBlobs, ImageLoader } from "../../engine.ts";
 import { CALL_MS, withTimeout } from "../client.ts";

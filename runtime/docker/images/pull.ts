@@ -1,6 +1,6 @@
 import type Docker from "dockerode";
 import { ERRORS, fault, messageOf, OrchError } from "../../../lib/errors.ts";
-import { LineDecoder } from "../../../lib/line-buffer.ts";
+import { LineDecoder } from "../../../lib/bytes/line-buffer.ts";
 import { isPublished, parseImage, travelName } from "../../../state/services/image.ts";
 import type { ImageUser, ImageSupply, PullContext } from "../../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";

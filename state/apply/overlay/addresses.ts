@@ -1,5 +1,5 @@
 import { present } from "../../../lib/assert.ts";
-import { type Block, ipv4Text } from "../../../lib/ip-range.ts";
+import { type Block, ipv4Text } from "../../../lib/net/ip-range.ts";
 import type { NodeId } from "../../ids.ts";
 import type { NodeFacts, NodeRecord } from "../../nodes/node-record.ts";
 import { serviceBlock, subnetAt, subnetCount, taskBlock } from "../../overlay/addresses.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { blockText, parseBlock } from "../../../lib/ip-range.ts";
+import { blockText, parseBlock } from "../../../lib/net/ip-range.ts";
 import { isLine } from "../../names.ts";
 import { changeSchema } from "../data-of.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "../ids.ts";

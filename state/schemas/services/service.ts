@@ -132,7 +132,7 @@ export const fileSchema = z.strictObject({
    * version here, so a task always has exactly one version.
    */
   version: countSchema,
-  /** Whether the content is a packed folder. See lib/packed-folder.ts. */
+  /** Whether the content is a packed folder. See lib/bytes/packed-folder.ts. */
   isFolder: z.boolean(),
   target: mountTargetSchema,
   uid: ownerIdSchema,

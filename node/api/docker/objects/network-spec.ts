@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { parseBlock } from "../../../../lib/ip-range.ts";
+import { parseBlock } from "../../../../lib/net/ip-range.ts";
 import type { CommandOf } from "../../../../state/command.ts";
 import { ignoredDriverOptions } from "../../../../state/overlay/network-options.ts";
 import { MAX_IGNORED_SUBNETS } from "../../../../state/schemas/overlay/network.ts";

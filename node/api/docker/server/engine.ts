@@ -6,7 +6,7 @@ import { connect as connectTls } from "node:tls";
 import { z } from "zod";
 import { fault, messageOf, OrchError } from "../../../../lib/errors.ts";
 import { parseJson } from "../../../../lib/json.ts";
-import { LineDecoder } from "../../../../lib/line-buffer.ts";
+import { LineDecoder } from "../../../../lib/bytes/line-buffer.ts";
 import { type EngineAddress, LOOP_HEADER } from "../../../../runtime/docker/address.ts";
 import { within } from "../../../../io/waits.ts";
 import type { EngineAnswer, EngineVersion } from "../endpoint.ts";

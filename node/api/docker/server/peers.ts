@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { parseJson } from "../../../../lib/json.ts";
-import { LineDecoder } from "../../../../lib/line-buffer.ts";
+import { LineDecoder } from "../../../../lib/bytes/line-buffer.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import type { Network } from "../../../core/ports/network.ts";
 import { LIMITS } from "../../../network/libp2p/network-limits.ts";

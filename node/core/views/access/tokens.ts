@@ -1,4 +1,4 @@
-import type { ApiTokenView, TokenHolder } from "../../../../contract/tokens.ts";
+import type { ApiTokenView, TokenHolder } from "../../../../contract/access/tokens.ts";
 import { isoTime } from "../../../../lib/time.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { type Token, tokenIdOf, tokenStatus, validToken } from "../../../../state/tokens.ts";

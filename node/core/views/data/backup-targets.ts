@@ -1,4 +1,4 @@
-import type { BackupTargetView } from "../../../../contract/backups.ts";
+import type { BackupTargetView } from "../../../../contract/data/backups.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { uncoveredBy } from "../../../../state/data/coverage.ts";
 import { wantsBackup } from "../../../../state/data/protection.ts";

@@ -1,6 +1,6 @@
-import type { ProofView } from "../../../../contract/backups.ts";
-import type { CloneView } from "../../../../contract/clones.ts";
-import type { JobView } from "../../../../contract/jobs.ts";
+import type { ProofView } from "../../../../contract/data/backups.ts";
+import type { CloneView } from "../../../../contract/data/clones.ts";
+import type { JobView } from "../../../../contract/jobs/jobs.ts";
 import { backedUp, verificationOf } from "../../../../state/clones/proofs.ts";
 import { type Clone, deniedTo, isolationOf } from "../../../../state/data/clones.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";

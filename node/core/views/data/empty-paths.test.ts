@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { dataWarningsSchema } from "../../../../contract/jobs.ts";
-import { volumeDataSchema } from "../../../../contract/volume-data.ts";
+import { dataWarningsSchema } from "../../../../contract/jobs/jobs.ts";
+import { volumeDataSchema } from "../../../../contract/data/volume-data.ts";
 import type { ServiceSpec, VolumeSpec } from "../../../../state/spec.ts";
 import { jobPut, serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { MOUNT, named } from "../../../../test/fixtures/data-cluster.ts";

@@ -1,4 +1,4 @@
-import type { DataWarning } from "../../../../contract/jobs.ts";
+import type { DataWarning } from "../../../../contract/jobs/jobs.ts";
 import { someInWords } from "../../../../lib/words.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { isCopyable } from "../../../../state/data/protection.ts";

@@ -1,4 +1,4 @@
-import type { ForgetOutlook } from "../../../../contract/volumes.ts";
+import type { ForgetOutlook } from "../../../../contract/data/volumes.ts";
 import { fault } from "../../../../lib/errors.ts";
 import { someInWords } from "../../../../lib/words.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";

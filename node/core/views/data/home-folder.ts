@@ -1,4 +1,4 @@
-import type { FolderUse } from "../../../../contract/volumes.ts";
+import type { FolderUse } from "../../../../contract/data/volumes.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { areNested, isKept } from "../../../../state/data/kept.ts";
 import { IN_PLACE } from "../../../../state/data/records.ts";

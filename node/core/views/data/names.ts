@@ -1,4 +1,4 @@
-import type { MomentView, PlaceView, VolumeNames } from "../../../../contract/volume-data.ts";
+import type { MomentView, PlaceView, VolumeNames } from "../../../../contract/data/volume-data.ts";
 import type { RecoveryPoint } from "../../../../scheduler/data/recovery.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import type { Dataset } from "../../../../state/data/dataset.ts";

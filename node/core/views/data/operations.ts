@@ -1,4 +1,4 @@
-import type { OperationView } from "../../../../contract/volume-data.ts";
+import type { OperationView } from "../../../../contract/data/volume-data.ts";
 import { sum } from "../../../../lib/collections.ts";
 import { volumesInWords } from "../../../../lib/data-words.ts";
 import { listInWords } from "../../../../lib/words.ts";

@@ -1,4 +1,4 @@
-import type { RecoveryView } from "../../../../contract/volume-data.ts";
+import type { RecoveryView } from "../../../../contract/data/volume-data.ts";
 import { keptInWords } from "../../../../lib/data-words.ts";
 import { type Fault, fault } from "../../../../lib/errors.ts";
 import type { Millis } from "../../../../lib/millis.ts";

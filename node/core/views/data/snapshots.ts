@@ -1,5 +1,5 @@
-import type { JobView } from "../../../../contract/jobs.ts";
-import type { JobSnapshotView, SnapshotRestoreView } from "../../../../contract/snapshots.ts";
+import type { JobView } from "../../../../contract/jobs/jobs.ts";
+import type { JobSnapshotView, SnapshotRestoreView } from "../../../../contract/data/snapshots.ts";
 import { sum } from "../../../../lib/collections.ts";
 import { type Fault, fault } from "../../../../lib/errors.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";

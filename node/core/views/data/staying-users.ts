@@ -1,4 +1,4 @@
-import type { OperationView } from "../../../../contract/volume-data.ts";
+import type { OperationView } from "../../../../contract/data/volume-data.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { usersOfPath } from "../../../../state/data/path-users.ts";
 import { pathOf } from "../../../../state/data/protection.ts";

@@ -1,4 +1,4 @@
-import type { TakeOverView } from "../../../../contract/take-over.ts";
+import type { TakeOverView } from "../../../../contract/jobs/take-over.ts";
 import { takeOverText } from "../../../../state/apply/take-over/steps.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { isWorker } from "../../../../state/nodes/role.ts";

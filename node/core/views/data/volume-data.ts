@@ -1,4 +1,4 @@
-import type { KeptView, VolumeDetails } from "../../../../contract/volume-data.ts";
+import type { KeptView, VolumeDetails } from "../../../../contract/data/volume-data.ts";
 import { isUsersFolder } from "../../../../state/apply/data/kept-data.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { liveAround, copiesOf, isKept, nameOfKept } from "../../../../state/data/kept.ts";

@@ -10,7 +10,7 @@ import { dateOf } from "../date.ts";
 import { compare, ok, type QueryResult } from "../answer.ts";
 import { namesOf, placeOf } from "./names.ts";
 import type { VolumeId } from "../../../../state/data/records.ts";
-import type { VolumeView } from "../../../../contract/volumes.ts";
+import type { VolumeView } from "../../../../contract/data/volumes.ts";
 
 /**
  * Lists where data is, sorted by name and slot. `volume`: only the data with this name, or null.

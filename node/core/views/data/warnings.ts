@@ -1,4 +1,4 @@
-import type { DataWarning, JobView } from "../../../../contract/jobs.ts";
+import type { DataWarning, JobView } from "../../../../contract/jobs/jobs.ts";
 import { oncePer } from "../../../../lib/once-per.ts";
 import { counted, someInWords } from "../../../../lib/words.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";

@@ -1,4 +1,4 @@
-import type { CanaryView } from "../../../../contract/jobs.ts";
+import type { CanaryView } from "../../../../contract/jobs/jobs.ts";
 import { shortDuration } from "../../../../lib/duration.ts";
 import { ENOUGH_REQUESTS } from "../../../../scheduler/rollout/canary-verdict.ts";
 import { type Canary, NO_REQUESTS, tallyText } from "../../../../state/jobs/canary.ts";

@@ -9,7 +9,7 @@ import {
 import { imageKeyOf } from "../../../../state/services/image.ts";
 import type { HistoryQuery } from "../../request.ts";
 import { dateOf } from "../date.ts";
-import type { VersionView } from "../../../../contract/history.ts";
+import type { VersionView } from "../../../../contract/jobs/history.ts";
 import type { QueryResult } from "../answer.ts";
 
 /** Answers a query about the versions of a job that exists. */

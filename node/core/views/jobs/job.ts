@@ -1,6 +1,6 @@
 import { reportCode } from "../../../../state/tasks/report-code.ts";
 import { hasLooped, STEADY_MS } from "../../../../conditions/tasks.ts";
-import type { JobSpecView, JobView, ServiceView } from "../../../../contract/jobs.ts";
+import type { JobSpecView, JobView, ServiceView } from "../../../../contract/jobs/jobs.ts";
 import type { Millis } from "../../../../lib/millis.ts";
 import { listInWords } from "../../../../lib/words.ts";
 import { mayStillRun } from "../../../../scheduler/replacement-delay.ts";

@@ -3,7 +3,7 @@ import { replacementDelayMs } from "../../../../state/nodes/lease.ts";
 import { isGlobal } from "../../../../state/services/slots.ts";
 import { startsOnce } from "../../../../state/tasks/one-start.ts";
 import type { JobSpec, ServiceSpec } from "../../../../state/spec.ts";
-import type { LossRuleView } from "../../../../contract/jobs.ts";
+import type { LossRuleView } from "../../../../contract/jobs/jobs.ts";
 
 /** Returns a function that says what happens to a service's task if its node is lost. */
 export function lossRules(job: JobSpec): (service: ServiceSpec) => LossRuleView {

@@ -8,7 +8,7 @@ import { type NodeId, slotName } from "../../../../state/ids.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import { isOutdated } from "../../../../state/jobs/rollout.ts";
 import { isLive, isSuccessor, type Task } from "../../../../state/tasks/task.ts";
-import type { PlanStepView } from "../../../../contract/history.ts";
+import type { PlanStepView } from "../../../../contract/jobs/history.ts";
 import { pathWarnings } from "../data/host-paths.ts";
 import type { QueryResult, ViewContext } from "../answer.ts";
 import { messageText } from "../reason.ts";

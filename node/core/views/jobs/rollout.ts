@@ -20,7 +20,7 @@ import type { ServiceSpec } from "../../../../state/spec.ts";
 import { isLive, isTerminal, isUp, type Task } from "../../../../state/tasks/task.ts";
 import { canaryField } from "./canary.ts";
 import { messageText } from "../reason.ts";
-import type { RolloutView } from "../../../../contract/jobs.ts";
+import type { RolloutView } from "../../../../contract/jobs/jobs.ts";
 import { holdOn, holdText, isReplicaSet } from "../../../../state/data/disruption.ts";
 import { isStandingBy } from "../../../../state/data/records.ts";
 import { awaitedSnapshots } from "../../../../state/job-snapshots/snapshots.ts";

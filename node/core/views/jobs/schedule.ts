@@ -8,7 +8,7 @@ import { isTerminal, type Task } from "../../../../state/tasks/task.ts";
 import { openRuns, runOfSlot, timingOf } from "../../../../state/services/timetable.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { dateOf, dateOrNull } from "../date.ts";
-import type { RunView, ScheduleView, ServiceView } from "../../../../contract/jobs.ts";
+import type { RunView, ScheduleView, ServiceView } from "../../../../contract/jobs/jobs.ts";
 
 const TASKS_NAMED = 10;
 

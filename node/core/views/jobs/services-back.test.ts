@@ -4,7 +4,7 @@ import {
   operationSchema,
   type OperationView,
   type OutcomeView,
-} from "../../../../contract/volume-data.ts";
+} from "../../../../contract/data/volume-data.ts";
 import { present } from "../../../../lib/assert.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { idOf, jobPut, serviceSpec } from "../../../../test/fixtures/cluster.ts";

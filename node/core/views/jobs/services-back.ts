@@ -4,7 +4,7 @@ import {
   replacementOf,
   type WatchedJob,
 } from "../../../../conditions/services-back.ts";
-import type { OperationView } from "../../../../contract/volume-data.ts";
+import type { OperationView } from "../../../../contract/data/volume-data.ts";
 import type { Millis } from "../../../../lib/millis.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import type { Job } from "../../../../state/jobs/job.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { fault, OrchError } from "../../../../lib/errors.ts";
-import { blockOf, ipv4Number } from "../../../../lib/ip-range.ts";
+import { blockOf, ipv4Number } from "../../../../lib/net/ip-range.ts";
 import type { DataOf } from "../../../../state/schemas/data-of.ts";
 import { floatingAddressSchema } from "../../../../state/schemas/ingress/ingress.ts";
 import type { Peers } from "../../../network/peers/peers.ts";

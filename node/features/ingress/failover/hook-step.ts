@@ -1,7 +1,7 @@
 import { z } from "zod";
 import type { ProxyView } from "../../../../contract/ingress.ts";
 import { backoffMs } from "../../../../lib/backoff.ts";
-import { isPrivateHost } from "../../../../lib/tcp-address.ts";
+import { isPrivateHost } from "../../../../lib/net/tcp-address.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { same } from "../../../../state/equal.ts";
 import { nodeId } from "../../../../state/ids.ts";

@@ -1,4 +1,4 @@
-import { ipv4Number } from "../../../../lib/ip-range.ts";
+import { ipv4Number } from "../../../../lib/net/ip-range.ts";
 import { type Route, routeName } from "../../../../state/ingress/routes.ts";
 import type { Guards } from "../guards/offer.ts";
 import { plainPath } from "./spellings.ts";

@@ -3,7 +3,7 @@ import { chmod, rm } from "node:fs/promises";
 import { createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { pause, within } from "../../../../io/waits.ts";
-import { LineBuffer } from "../../../../lib/line-buffer.ts";
+import { LineBuffer } from "../../../../lib/bytes/line-buffer.ts";
 import { dial } from "../../../../runtime/daemon/renewal.ts";
 import { INNER_FOLDER } from "../haproxy/setup.ts";
 import { LOG_SOCKET, NUDGE_SOCKET } from "../haproxy/logging.ts";

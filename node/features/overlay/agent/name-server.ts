@@ -2,7 +2,7 @@ import type { Socket as UdpSocket } from "node:dgram";
 import type { Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Answer } from "dns-packet";
-import { isInRange } from "../../../../lib/ip-range.ts";
+import { isInRange } from "../../../../lib/net/ip-range.ts";
 import { nodeAddress } from "../../../../state/overlay/addresses.ts";
 import type { Names } from "../../../../state/overlay/names.ts";
 import type { EndpointRow } from "../../../../state/overlay/rows.ts";

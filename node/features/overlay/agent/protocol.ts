@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import { LineDecoder } from "../../../../lib/line-buffer.ts";
+import { LineDecoder } from "../../../../lib/bytes/line-buffer.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import type { OverlayChange } from "../../../../state/overlay/rows.ts";
 import type { EngineDns } from "../resolv-conf.ts";

@@ -1,5 +1,5 @@
 import { readFile } from "node:fs/promises";
-import { isLoopbackHost } from "../../../../lib/loopback.ts";
+import { isLoopbackHost } from "../../../../lib/net/loopback.ts";
 import type { Member } from "../../../../runtime/docker/bridges.ts";
 import { run } from "../command.ts";
 

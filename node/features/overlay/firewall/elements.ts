@@ -1,4 +1,4 @@
-import { blockOf, ipv4Number, ipv4Text } from "../../../../lib/ip-range.ts";
+import { blockOf, ipv4Number, ipv4Text } from "../../../../lib/net/ip-range.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import { subnetNumber } from "../../../../state/overlay/addresses.ts";
 import type { Changed, Directory, Replaced } from "../../../../state/overlay/directory.ts";

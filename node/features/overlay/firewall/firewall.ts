@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { messageOf } from "../../../../lib/errors.ts";
-import { blockOf, ipv4Text } from "../../../../lib/ip-range.ts";
+import { blockOf, ipv4Text } from "../../../../lib/net/ip-range.ts";
 import { type NodeId, nodeId } from "../../../../state/ids.ts";
 import { subnetAt, USUAL_RANGE } from "../../../../state/overlay/addresses.ts";
 import type { Changed, Directory } from "../../../../state/overlay/directory.ts";

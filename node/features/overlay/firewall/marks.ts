@@ -1,4 +1,4 @@
-import { blockOf } from "../../../../lib/ip-range.ts";
+import { blockOf } from "../../../../lib/net/ip-range.ts";
 import { subnetNumber } from "../../../../state/overlay/addresses.ts";
 
 /*

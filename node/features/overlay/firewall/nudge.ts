@@ -1,6 +1,6 @@
 import { connect } from "node:net";
 import { setTimeout as delay, setImmediate as nextTurn } from "node:timers/promises";
-import { blockOf, blockText, ipv4Text, isInRange } from "../../../../lib/ip-range.ts";
+import { blockOf, blockText, ipv4Text, isInRange } from "../../../../lib/net/ip-range.ts";
 import { nodeAddress, serviceBlock } from "../../../../state/overlay/addresses.ts";
 import { run } from "../command.ts";
 import { kernelNames, type Site } from "../site.ts";

@@ -1,4 +1,4 @@
-import { blockOf, blockText, ipv4Text } from "../../../../lib/ip-range.ts";
+import { blockOf, blockText, ipv4Text } from "../../../../lib/net/ip-range.ts";
 import { gatewayAddress, nodeAddress, serviceBlock } from "../../../../state/overlay/addresses.ts";
 import { kernelNames, NAME_SERVER_PORT, PROBE_PORT, PROVIDER_PORT, type Site } from "../site.ts";
 import { CLUSTER_MASK, clusterMark, vxlanPort } from "./marks.ts";

@@ -1,5 +1,5 @@
 import { networkInterfaces } from "node:os";
-import { blockText, overlap } from "../../../../lib/ip-range.ts";
+import { blockText, overlap } from "../../../../lib/net/ip-range.ts";
 import { serviceBlock } from "../../../../state/overlay/addresses.ts";
 import { hasProgram, run } from "../command.ts";
 import type { Elements, Retired } from "./elements.ts";

@@ -1,4 +1,4 @@
-import { blockOf, ipv4Text } from "../../../../lib/ip-range.ts";
+import { blockOf, ipv4Text } from "../../../../lib/net/ip-range.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import type { Changed, Directory } from "../../../../state/overlay/directory.ts";
 import type { PeerRow } from "../../../../state/overlay/rows.ts";

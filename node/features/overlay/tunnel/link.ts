@@ -1,5 +1,5 @@
 import { backoffMs } from "../../../../lib/backoff.ts";
-import { isPrivateHost, type TcpAddress } from "../../../../lib/tcp-address.ts";
+import { isPrivateHost, type TcpAddress } from "../../../../lib/net/tcp-address.ts";
 import { same } from "../../../../state/equal.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import type { PeerRow } from "../../../../state/overlay/rows.ts";

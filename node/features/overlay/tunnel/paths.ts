@@ -1,7 +1,7 @@
 import { isIP } from "node:net";
-import { isInRange } from "../../../../lib/ip-range.ts";
-import { isLoopbackHost } from "../../../../lib/loopback.ts";
-import { parseTcp, type TcpAddress } from "../../../../lib/tcp-address.ts";
+import { isInRange } from "../../../../lib/net/ip-range.ts";
+import { isLoopbackHost } from "../../../../lib/net/loopback.ts";
+import { parseTcp, type TcpAddress } from "../../../../lib/net/tcp-address.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import { subnetNumber } from "../../../../state/overlay/addresses.ts";
 import type { PeerRow } from "../../../../state/overlay/rows.ts";

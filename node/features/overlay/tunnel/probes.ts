@@ -1,7 +1,7 @@
 import { createSocket, type Socket } from "node:dgram";
 import { connect, type TcpNetConnectOpts } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
-import type { TcpAddress } from "../../../../lib/tcp-address.ts";
+import type { TcpAddress } from "../../../../lib/net/tcp-address.ts";
 import type { NodeId } from "../../../../state/ids.ts";
 import { run } from "../command.ts";
 import { PROBE_PORT } from "../site.ts";
