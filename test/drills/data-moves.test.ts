@@ -15,7 +15,8 @@ import { testShop } from "../fixtures/shop/test-shop.ts";
 import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 
 // Covers: cli/commands/volumes/ cli/kept-data cli/volume-data cli/wait/moves cli/wait/operations
-// Covers: cli/wait/services-back conditions/data node/api/routes/volume node/core/manager/data
+// Covers: cli/wait/services-back conditions/data node/core/manager/data
+// Covers: node/api/routes/data/volume
 // Covers: node/core/views/data/ node/features/volumes/ node/features/volumes/transfer/
 // Covers: runtime/data/ runtime/data/capture/ scheduler/data/ state/apply/data/ state/data/
 // Covers: state/schemas/data/ conditions/services-back node/core/views/jobs/services-back

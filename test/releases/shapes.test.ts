@@ -9,6 +9,8 @@ import { schemaLines, type Shapes, SHAPES_FILE, sharedLines } from "./shapes.ts"
 
 const CHECKOUT = join(import.meta.dirname, "../..");
 const RELEASES = globSync(`*/${SHAPES_FILE}`, { cwd: import.meta.dirname }).map(dirname);
+/** Nodes of 7169a39 answer this request, but send it only below level 3. */
+const NEVER_SENT = "questionSchema<volume-remove>";
 
 test.for(RELEASES)("all that nodes share beyond %s declares a later level", async (release) => {
   const bytes = readFileSync(join(import.meta.dirname, release, SHAPES_FILE));
@@ -16,7 +18,7 @@ test.for(RELEASES)("all that nodes share beyond %s declares a later level", asyn
   const [released, today] = [new Set(lines), new Set(await sharedLines(CHECKOUT, featureLevel))];
   const changes = {
     undeclared: [...today].filter((line) => !released.has(line)),
-    lost: [...released].filter((line) => !today.has(line)),
+    lost: [...released].filter((line) => !today.has(line) && !line.startsWith(NEVER_SENT)),
   };
   expect(changes, "Declare what is new with `since`").toEqual({ undeclared: [], lost: [] });
 });

@@ -54,7 +54,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/volumes/path-looks.ts": ["PATHS"],
   "node/features/volumes/sizes.ts": ["VOLUME_SIZES"],
   "node/features/volumes/snapshot-forecast.ts": ["SNAPSHOT_ROOM"],
-  "node/features/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
+  "node/features/volumes/node-volumes.ts": ["VOLUME_LIST"],
   "node/features/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/features/metrics/cluster-metrics.ts": ["CENSUS"],
   "node/features/metrics/page.ts": ["TASK_METRICS"],

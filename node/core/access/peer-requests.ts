@@ -77,7 +77,6 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   "volume-list": ["full-members", "Lists a node's volumes."],
   "volume-sizes": ["full-members", "Measures a node's volumes."],
   "snapshot-room": ["full-members", "Asks whether a snapshot would fit on a node."],
-  "volume-remove": ["full-members", "Deletes a volume."],
   "volume-files": ["full-members", "Asks the manager for single files of a backup or snapshot."],
   "files-order": ["log-holders", "Makes a node list, send or restore such files."],
   "backup-task": ["full-members", "Adds a backup target, lists its snapshots or restores one."],

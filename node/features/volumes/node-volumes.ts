@@ -18,11 +18,6 @@ export const VOLUME_LIST = {
     .nullable(),
 } as const;
 
-export const VOLUME_REMOVAL = {
-  schema: z.object({ kind: z.literal("volume-remove"), name: z.string().max(255) }),
-  answer: z.literal(true),
-} as const;
-
 /** The volumes in the engines of all nodes. */
 export interface NodeVolumes {
   /** Returns the lists that arrive in time, by the id of the node. Never throws. */
@@ -30,21 +25,12 @@ export interface NodeVolumes {
     nodes: readonly NamedNode[],
     leftMs: number,
   ): Promise<ReadonlyMap<string, readonly EngineVolume[] | null>>;
-  /** Deletes a volume with its data. Throws OrchError `conflict` if a container has it. */
-  remove(node: NamedNode, name: string, leftMs: number): Promise<void>;
 }
 
 export function nodeVolumes(peers: Peers, engines: Partial<Pick<Engines, "volumes">>): NodeVolumes {
   const lists = peers.question(VOLUME_LIST, async () => (await engines.volumes?.list()) ?? null);
-  const removals = peers.question(VOLUME_REMOVAL, async ({ name }) => {
-    await engines.volumes?.remove(name);
-    return true as const;
-  });
   return {
     list: (nodes, leftMs) =>
       lists.all(nodes, { kind: "volume-list" }, Math.min(SURVEY_MS, Math.ceil(leftMs / 2))),
-    remove: async (node, name, leftMs) => {
-      await removals.one(node, { kind: "volume-remove", name }, AbortSignal.timeout(leftMs));
-    },
   };
 }

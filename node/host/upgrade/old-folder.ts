@@ -42,8 +42,14 @@ export async function replayOldFolder(path: string, format: number): Promise<Old
     members.set(id, { id, raftId, name, addresses, isWorker: isWorker(node) });
   }
   members.delete(identity.node);
+  const { joinAddress } = identity;
+  const others = [...members.values()].map((member) =>
+    member.id === joinAddress?.id
+      ? { ...member, addresses: [joinAddress.address, ...member.addresses] }
+      : member,
+  );
   const membership = identity.memberKey === undefined ? replica.membership : EMPTY_MEMBERSHIP;
-  return { identity, membership, others: [...members.values()] };
+  return { identity, membership, others };
 }
 
 function decoded(
