@@ -42,7 +42,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     file: "state/apply/data/steps.ts",
     find: "if (mayHaveFetched) dropWork(tables, volume, node, change, generation);",
     replace:
-      "if (!isDone) for (const row of tables.keptData.rows.values()) drop(tables, row, change);",
+      "if (!isDone) for (const row of tables.keptData.rows.values()) tables.keptData.put({ ...row, dropped: { index: change.index, atMs: change.timeMs } });",
   },
   {
     rule: "decision 0103",
@@ -77,6 +77,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     quickSeed: 1,
     file: "state/apply/data/steps.ts",
     find: "tables.keptData.put(left);",
-    replace: "drop(tables, left, change);",
+    replace:
+      "tables.keptData.put({ ...left, dropped: { index: change.index, atMs: change.timeMs } });",
   },
 ];
