@@ -30,9 +30,7 @@ export interface SeriesView extends DataOf<typeof seriesSchema> {}
 
 const lackSchema = z.object({
   node: z.string().describe("Its name"),
-  reason: z
-    .enum(["unreachable", "limit"])
-    .describe("It did not answer, its release keeps no history, or it has too many series"),
+  reason: z.enum(["unreachable", "limit"]).describe("It did not answer, or it has too many series"),
 });
 export interface Lack extends DataOf<typeof lackSchema> {}
 

@@ -177,7 +177,7 @@ test("a replica that is reinstated, or whose machine is told to reboot, does not
     const { jobs, tasks, volumes, dataOperations, keptData, backupTargets } = state;
     const tables = { jobs, tasks, volumes, dataOperations, keptData, backupTargets, nodes };
     const { clones, takeOvers, dateOffsetMs, featureLevel } = state;
-    const others = { clones, takeOvers, dateOffsetMs, featureLevel };
+    const others = { clones, takeOvers, dateOffsetMs, featureLevel, deploymentOf: () => undefined };
     const ofJob = { tasksOfJob: () => [], slotsOfJob: () => new Map([["db", slots]]) };
     return holdOn({ ...tables, ...others, ...ofJob }, task)?.slot;
   };

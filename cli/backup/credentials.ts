@@ -3,7 +3,7 @@ import { decodeText } from "../../lib/typed-text.ts";
 import { ask } from "../../runtime/local/prompt.ts";
 import { canAsk } from "../confirm.ts";
 import { usageError } from "../errors.ts";
-import { passwordIn, readPasswordFile } from "../password.ts";
+import { BACKUP_STRAY_HINT, passwordIn, readPasswordFile } from "../password.ts";
 
 export interface CredentialFlags {
   readonly passwordFile?: string;
@@ -29,7 +29,7 @@ export async function readCredentials(
   const differs = earlier.password !== text.trim() && !/[\0\n]/.test(earlier.password);
   if (differs && (await opens(earlier))) return earlier;
   // restic reads the file in the same way, so it opens the repository with the same one.
-  const password = passwordIn(text, passwordFile ?? "-");
+  const password = passwordIn(text, passwordFile ?? "-", BACKUP_STRAY_HINT);
   if (password === "" || password.includes("\n"))
     throw usageError("The password must be one line that is not empty");
   return { password, s3 };

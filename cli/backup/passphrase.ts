@@ -4,7 +4,7 @@ import { decodeText } from "../../lib/typed-text.ts";
 import { openBackup } from "../../runtime/local/sealing.ts";
 import { type Config, configKey } from "../../state/configs/config.ts";
 import { usageError } from "../errors.ts";
-import { passwordIn, readPasswordFile } from "../password.ts";
+import { BACKUP_STRAY_HINT, passwordIn, readPasswordFile } from "../password.ts";
 
 /** How hard it is to guess a passphrase: 64 MiB of memory and about 0.2 s for each attempt. */
 const COST = { N: 2 ** 16, r: 8, p: 1, maxmem: 2 ** 27 };
@@ -16,7 +16,9 @@ export function readPassphrase(file: string): string {
 }
 
 function passphraseIn(bytes: Buffer, file: string): string {
-  const passphrase = passwordIn(decodeText(bytes).split(/[\r\n]/)[0] ?? "", file);
+  // Random bytes may have an early CR, which must not hide the others and leave a short passphrase.
+  const [line = ""] = decodeText(bytes).split("\n");
+  const passphrase = passwordIn(line, file, BACKUP_STRAY_HINT).split("\r")[0]?.trim() ?? "";
   if (passphrase !== "") return passphrase;
   throw usageError(`${file} has no passphrase in its first line`);
 }

@@ -92,7 +92,7 @@ const CONNECT_ERRORS = new Set([
  */
 export const MANAGER_MS = 3_000;
 
-/** Every release answers this, for any token, and without a manager. */
+/** Every release answers this without a manager, unless the token is limited to jobs. */
 const LOCAL_PATH = "/debug/raft";
 /** How a node refuses a parameter, a route or a feature that it lacks. */
 const OLD_NODE_REFUSALS = [400, 404, 409];

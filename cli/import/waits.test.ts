@@ -75,3 +75,26 @@ test("replicas that the import does not need may fail the deployment", async () 
   expect(site.outcome()).toBe("no-node");
   expect(await poll()).toBeNull();
 });
+
+test("a task that keeps crashing never passes, also beside a replica without a node", async () => {
+  const site = new Site();
+  const ports = [{ host: 80, container: 80, protocol: "tcp", mode: "host" }] as const;
+  site.commands.set("web", "exit 1 after 5000");
+  site.write(jobPut("j", serviceSpec("web", { replicas: 2, ports })));
+  site.world.keepsDelays = true;
+  site.world.pass(40_000);
+  for (let second = 0; second < 40; second++) {
+    expect(await site.watch()()).toContain("is not healthy");
+    site.world.pass(1_000);
+  }
+});
+
+test("the wait ends at the next crash, although no deployment runs", async () => {
+  const site = new Site();
+  site.commands.set("web", "exit 1");
+  expect(site.deploy(serviceSpec("web"))).toBe("keeps-failing");
+  site.world.pass(1_000);
+  const poll = site.watch();
+  site.world.pass(60_000);
+  await expect(poll()).rejects.toThrow(/j_web is not healthy in orch/);
+});

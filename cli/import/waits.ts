@@ -1,9 +1,8 @@
-import { isProblem } from "../../conditions/condition.ts";
-import { runOf } from "../../conditions/tasks.ts";
+import { Clock, isProblem } from "../../conditions/condition.ts";
+import { runOf, startOf, verdictOf } from "../../conditions/tasks.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { parseIsoTime } from "../../lib/time.ts";
 import { sentences } from "../../lib/words.ts";
-import type { Condition } from "../../contract/conditions.ts";
 import type { ServiceView } from "../../contract/jobs/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isTakenOn } from "../../state/overlay/handover.ts";
@@ -44,14 +43,15 @@ async function tasksOf(client: Client, { job, service }: Watched): Promise<reado
 
 interface Standing {
   readonly view: ServiceView | undefined;
-  readonly condition: Condition | undefined;
+  readonly tasks: readonly TaskView[];
   readonly trouble: string;
 }
 
 /**
  * Reads what the manager says about a service. The outcome of its deployment is not enough, because
  * that covers the whole job, and also the replicas that did not run in Swarm. Throws OrchError if
- * the service lacks tasks, and a deployment has given up on them since the date `sinceMs`.
+ * the service lacks tasks, and a deployment has given up on them since the date `sinceMs`, or a
+ * task that keeps failing has crashed again since then.
  */
 async function standingOf(client: Client, move: Watched, sinceMs: number): Promise<Standing> {
   const job = await client.get("/v1/jobs/{name}", { name: move.job });
@@ -62,31 +62,38 @@ async function standingOf(client: Client, move: Watched, sinceMs: number): Promi
   const trouble = `${move.name} is not healthy in orch${condition ? `: ${condition.cause}` : ""}`;
   const { finishedAt = null } = job.deployment ?? {};
   const hasOutcome = finishedAt !== null && parseIsoTime(finishedAt) >= sinceMs;
+  const tasks = await tasksOf(client, move);
+  // Nothing deploys a service again if what it has waited for is in another job.
+  const stillCrashes =
+    condition?.code === "keeps-failing" &&
+    tasks.some((task) => task.pause === "restart" && startOf(task) >= sinceMs);
   const lacksTasks = (view?.healthy ?? 0) < move.needed;
-  if (hasOutcome && lacksTasks && condition && isProblem(condition)) throw failure(trouble);
-  return { view, condition, trouble };
+  if ((hasOutcome || stillCrashes) && lacksTasks && condition && isProblem(condition))
+    throw failure(trouble);
+  return { view, tasks, trouble };
 }
 
 export function started(client: Client, move: Move, sinceMs: number): Look {
   return async () => {
-    const count = (await tasksOf(client, move)).filter(
+    const { tasks, trouble } = await standingOf(client, move, sinceMs);
+    const count = tasks.filter(
       ({ desired, startedAt }) => desired === "running" && startedAt !== null,
     ).length;
-    return count >= move.needed ? null : (await standingOf(client, move, sinceMs)).trouble;
+    return count >= move.needed ? null : trouble;
   };
 }
 
 export function healthy(client: Client, move: Watched, sinceMs: number): Look {
   return async () => {
     if (move.needed === 0) return null;
-    const { view, condition, trouble } = await standingOf(client, move, sinceMs);
+    const { view, tasks, trouble } = await standingOf(client, move, sinceMs);
     if (view?.rollout?.kind === "rollback" && view.healthy === 0)
       throw failure(`${move.name} was rolled back: ${view.rollout.failure}`);
     if (view?.outdated !== 0 || view.rollout?.state === "running") return trouble;
-    // Tasks that have crashed count as healthy while they run, but the manager still doubts them.
-    const isDoubted = condition?.code === "starting" || condition?.code === "keeps-failing";
-    if (view.healthy < move.needed || (isDoubted && view.healthy >= view.desired)) return trouble;
-    const lasting = (await tasksOf(client, move)).filter((task) =>
+    // The service's condition names only its worst task, which may be one that is not needed.
+    const ready = tasks.filter((task) => verdictOf(task, new Clock(client.dateMs)) === "ready");
+    if (ready.length < move.needed) return trouble;
+    const lasting = ready.filter((task) =>
       hasLasted(runOf(task), task.healthy ? 0 : STEADY_MS, client.dateMs),
     );
     if (lasting.length < move.needed) return `${move.name} has not run for long enough in orch`;

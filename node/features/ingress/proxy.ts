@@ -134,6 +134,7 @@ export class Proxy {
   /** The secrets that the last round has lacked. No round waits for them again. */
   #lacked: readonly string[] = [];
   #hasMore = false;
+  #keepsOlder = false;
   #isReloadDue = false;
   #checkAtMs = 0;
   #startedMs = -Infinity;
@@ -297,7 +298,9 @@ export class Proxy {
   }
 
   async #tend(plan: Plan | undefined): Promise<void> {
+    this.#keepsOlder = false;
     if (this.#process === null && existsSync(this.#parts.folder)) await this.#adopt();
+    if (this.#keepsOlder) return;
     this.#noteNeeds(plan);
     if (plan !== undefined && performance.now() >= this.#checkAtMs) await this.#check(plan);
     this.#applied = this.#process === null ? undefined : (this.#applied ?? []);
@@ -518,9 +521,10 @@ export class Proxy {
     try {
       await retireOthers(folder);
       if (!(await this.#admin.hasAllMaps())) {
-        // It goes on serving until a plan can start its successor.
-        if (this.plan === undefined) return;
-        throw new Error("HAProxy has the configuration of an older release");
+        // A HAProxy from before 0.4.0 serves until its successor can have all routes.
+        this.#keepsOlder = this.plan === undefined || this.#rows === null;
+        if (!this.#keepsOlder) await endHaproxy(folder, "finish");
+        return;
       }
       const running = this.#count(await this.#admin.counted());
       const maps = await this.#admin.maps();
