@@ -278,7 +278,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: 37,
     name: "the feature level rises above that of a member",
-    needs: (run) => run.mixedLevels && run.rareEveryMs !== null,
+    needs: (run) => run.mixedLevels && run.rareEveryMs !== null && !run.completesUpgrade,
     file: "state/apply/cluster.ts",
     find: "node.featureLevel < level",
     replace: "node.featureLevel < 0",

@@ -17,3 +17,11 @@ test.each(EDITS)(
     expect(source.split(find)).toHaveLength(2);
   },
 );
+
+test("each regression has a bug, and a run or a test that finds it", () => {
+  const unguarded = REGRESSIONS.filter(
+    ({ edits, options, test: file, obsolete }) =>
+      obsolete === undefined && (edits.length === 0 || (options ?? file) === undefined),
+  );
+  expect(unguarded.map(({ found }) => found)).toEqual([]);
+});
