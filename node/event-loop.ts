@@ -40,6 +40,7 @@ import type { Disk, DiskImage } from "./core/ports/disk.ts";
 import { decodeKnownMembers, encodeKnownMembers } from "./network/known-members-codec.ts";
 import { sendWithinLevel } from "./network/level-gate.ts";
 import { Messenger } from "./network/messenger.ts";
+import { UPGRADE_FRAMES } from "./network/wire.ts";
 import type { Overlay } from "./features/overlay/overlay.ts";
 import type { Vault } from "./features/secrets/vault.ts";
 import type { Inbox, LocalNode } from "./local-node.ts";
@@ -218,6 +219,10 @@ export class NodeLoop implements LocalNode, Inbox {
     const { node: self } = this.#parts.config.identity;
     return {
       onFrame: (from, frame) => {
+        if (frame[0] === UPGRADE_FRAMES.poll) {
+          const answer = UPGRADE_FRAMES[this.node.isAtSharedLevel ? "working" : "waiting"];
+          return this.#network?.send(from, Uint8Array.of(answer));
+        }
         const message = this.#messenger.read(from, frame);
         if (message === null) return void (this.counts.messagesRejected += 1);
         const deliver = (): void => this.deliver({ kind: "message", from, message });

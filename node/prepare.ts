@@ -17,7 +17,7 @@ import { LOG_BOUNDS, MEMBER_BOUNDS } from "./core/timing.ts";
 import { damaged } from "./storage/errors.ts";
 import { type DataDir, KEY_FILE } from "./storage/layout.ts";
 import { earlierFormat, openDataDir } from "./storage/data-dir.ts";
-import { openDisk } from "./storage/disk.ts";
+import { lastIdentity, openDisk } from "./storage/disk.ts";
 import { nextDate } from "../compose/job/calendar.ts";
 import { engineFacts } from "./features/engine/docker.ts";
 import { NodeLoop } from "./event-loop.ts";
@@ -150,8 +150,11 @@ async function openFolder(
   options: RunOptions,
   closers: Closers,
 ): Promise<Pick<Parts, "dataDir" | "key"> & { opened: Awaited<ReturnType<typeof openDisk>> }> {
-  const format = mode.kind === "start" ? earlierFormat(settings.dataDir) : null;
+  const format = earlierFormat(settings.dataDir);
   if (format !== null) {
+    // A node that cannot start anyway must neither wait for others nor migrate its folder.
+    const identity = lastIdentity(settings.dataDir);
+    if (identity !== null) refuseStart(settings.dataDir, mode, identity);
     const { awaitFullStop } = await import("./host/upgrade/full-stop.ts");
     await awaitFullStop(settings, format, options);
   }
@@ -159,11 +162,15 @@ async function openFolder(
   closers.add(() => dataDir.release());
   const opened = await openDisk(dataDir);
   closers.add(() => opened.disk.close());
-  refuseRemoved(dataDir.path, opened.image.identity);
-  refuseCopy(dataDir.path);
-  refuseWrongMode(mode, opened.image.identity, settings.dataDir);
+  refuseStart(dataDir.path, mode, opened.image.identity);
   const key = await identityKey(dataDir, opened.image.identity);
   return { dataDir, opened, key };
+}
+
+function refuseStart(path: string, mode: StartMode, identity: Identity | null): void {
+  refuseRemoved(path, identity);
+  refuseCopy(path);
+  refuseWrongMode(mode, identity, path);
 }
 
 function endHandlers(

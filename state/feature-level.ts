@@ -26,6 +26,11 @@ export const FEATURE_LEVEL = 5;
  */
 export const OLDEST_SHARED_LEVEL = 4;
 
+/** Whether this version of orch is from before the release that brought `OLDEST_SHARED_LEVEL`. */
+export function isBeforeSharedRelease(version: string): boolean {
+  return /^0\.[0-3]\./.test(version);
+}
+
 export type Upgrade = DataOf<typeof upgradeSchema>;
 
 /** Says what an operator has to do to complete an upgrade. */

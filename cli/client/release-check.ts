@@ -1,6 +1,6 @@
 import type { LocalView } from "../../contract/local.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
-import { OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
+import { isBeforeSharedRelease, OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 
 /**
  * Returns the refusal to work with a node from before 0.4.0, or with a cluster that is below the
@@ -10,7 +10,7 @@ export function releaseFault(local: LocalView, wasWritten: boolean): Fault | nul
   const { name, version, role, ready, log } = local;
   // A node knows the level only if it holds the log, and has caught up.
   const isLow = role !== "none" && ready && log.featureLevel < OLDEST_SHARED_LEVEL;
-  if (!isLow && !/^0\.[0-3]\./.test(version)) return null;
+  if (!isLow && !isBeforeSharedRelease(version)) return null;
   const level = isLow ? ` at feature level ${log.featureLevel}` : "";
   const outcome = wasWritten ? ". It has accepted the request, but the outcome is not known" : "";
   return fault(

@@ -14,8 +14,8 @@ import { someInWords } from "../../lib/words.ts";
  *
  * - `absent`: it is not connected.
  * - `older`: it is connected, and has not said that it runs this version.
- * - `waiting`: it runs this version, has read its own folder, and waits too.
- * - `working`: it works at a level that this version shares, or has decided to upgrade.
+ * - `waiting`: it runs this version and has read its own folder, but the level is still too low.
+ * - `working`: the cluster is at a level that this version shares.
  */
 export type Presence = "absent" | "older" | "waiting" | "working";
 

@@ -4,6 +4,7 @@ import { fault, OrchError, orNull } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import { nodeId, type NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
+import { OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 import { withoutNewer } from "../../state/schemas/levels.ts";
 import { MAX_ADDRESSES, nodeFactsSchema } from "../../state/schemas/nodes/node.ts";
 import type { Node } from "../core/node.ts";
@@ -40,7 +41,7 @@ const utf8 = new TextDecoder();
 
 export function encodeHello(facts: NodeFacts): Uint8Array {
   // The cluster's feature level is not known yet. The first session brings the other facts.
-  const basic = withoutNewer<NodeFacts>(nodeFactsSchema, facts, 1);
+  const basic = withoutNewer<NodeFacts>(nodeFactsSchema, facts, OLDEST_SHARED_LEVEL);
   return text.encode(JSON.stringify({ facts: basic, attempt: randomUUID() }));
 }
 

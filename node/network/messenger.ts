@@ -4,7 +4,7 @@ import { withoutNewer } from "../../state/schemas/levels.ts";
 import type { NodeMessage } from "../core/message.ts";
 import { LIMITS } from "./libp2p/network-limits.ts";
 import { messageSchema } from "../../state/schemas/message.ts";
-import { decodeMessage, encodeMessage, salvageMessage, UPGRADE_FRAMES } from "./wire.ts";
+import { decodeMessage, encodeMessage, salvageMessage } from "./wire.ts";
 
 interface MessengerParts {
   readonly send: (to: NodeId, frame: Uint8Array) => void;
@@ -51,10 +51,6 @@ export class Messenger {
   read(from: NodeId, frame: Uint8Array): NodeMessage | null {
     const message = decodeMessage(frame);
     if (message !== null) return message;
-    if (frame[0] === UPGRADE_FRAMES.waiting[0]) {
-      this.#parts.send(from, UPGRADE_FRAMES.working);
-      return null;
-    }
     this.#noteOnce(`Node ${from} sends messages that this version of orch cannot read`);
     const rest = salvageMessage(frame);
     if (rest === null || rest.kind === "session-update") return rest;

@@ -15,10 +15,11 @@ import { messageSchema } from "../../state/schemas/message.ts";
 
 const JSON_MESSAGE = 2;
 /**
- * Frames of one byte, for an upgrade with all nodes stopped. A node that has not yet opened its
- * old data folder sends `waiting`, and a node that runs answers with `working`.
+ * Frames of one byte, for an upgrade with all nodes stopped. A node that has not yet opened its old
+ * data folder sends `poll`. A node that runs answers `working` if it knows that the cluster is at a
+ * shared level, and otherwise `waiting`.
  */
-export const UPGRADE_FRAMES = { waiting: Uint8Array.of(3), working: Uint8Array.of(4) } as const;
+export const UPGRADE_FRAMES = { poll: 3, waiting: 4, working: 5 } as const;
 /** Unknown fields may reach the state, where deep ones would overflow each log holder's stack. */
 const MAX_DEPTH = 64;
 /** These come from full members, may be long, and go into no log. */

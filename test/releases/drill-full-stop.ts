@@ -43,7 +43,7 @@ export function testFullStop(commit: string): void {
     onTestFinished(() => cluster.remove());
     await cluster.voting(3);
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const four = await cluster.add("--no-vote");
+    const four = await cluster.add(releaseOf(commit).level >= 3 ? "--worker" : "--no-vote");
     await cluster.orch(["run", "-"], SHOP);
     const ids = new Set((await one.get<NodeView[]>("/v1/nodes")).map(({ id }) => id));
     const processes = taskProcesses(ids);
@@ -72,9 +72,9 @@ export function testFullStop(commit: string): void {
     // One voter stays away, and the others do not wait for it.
     await cluster.end("SIGKILL");
     await Promise.all([one, two, four].map((node) => node.restart()));
-    const { log } = await four.get<ClusterView>("/v1/cluster");
+    const { log } = await two.get<ClusterView>("/v1/cluster");
     expect(log.featureLevel).toBe(FEATURE_LEVEL);
-    expect((await four.orch("config", "get", "meanwhile")).stdout).toBe("written without them");
+    expect((await two.orch("config", "get", "meanwhile")).stdout).toBe("written without them");
     await three.restart();
     const voters = () =>
       Promise.all([one, two, three].map((node) => node.get<LocalView>("/debug/raft")));

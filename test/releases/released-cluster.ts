@@ -60,26 +60,31 @@ export class ReleasedCluster {
     return present(this.nodes[n - 1], `there are ${n} nodes`);
   }
 
-  /** Starts one more node. Only the released build gets `flags`, so its folder must keep them. */
+  /**
+   * Starts one more node. Only the released build gets `flags`, so its folder must keep them. The
+   * flag `--worker` chooses the token for workers.
+   */
   async add(...flags: readonly string[]): Promise<RealNode> {
     const [founder] = this.nodes;
     const name = `n${this.nodes.length + 1}`;
     const plan = { name, folder: this.folder, flags: [], environment: this.#environment };
     const node = new RealNode(plan);
     this.nodes.push(node);
-    const token = await founder?.get<{ token: string }>("/v1/nodes/token");
+    const path = `/v1/nodes/token${flags.includes("--worker") ? "/worker" : ""}`;
+    const token = await founder?.get<{ token: string }>(path);
     const how = founder && token ? ["join", founder.listen, "--token", token.token] : ["init"];
-    await this.start(node, [...how, ...flags]);
+    await this.start(node, [...how, ...flags.filter((flag) => flag !== "--worker")]);
     this.#ids.add((await node.get<LocalView>("/debug/raft")).id);
     return node;
   }
 
-  /** Runs `orch node WORDS` of the released build for this node, and waits until it is ready. */
-  async start(node: RealNode, words: readonly string[] = ["start"]): Promise<void> {
+  /** Runs `orch node WORDS` of a released build for this node, and waits until it is ready. */
+  async start(node: RealNode, words: readonly string[] = ["start"], build?: string): Promise<void> {
+    const program = build === undefined ? this.#program : programOf(build);
     const log = openSync(node.logPath, "a");
     const options = { env: this.#environment, detached: true };
     // The node must not outlive a test that is interrupted.
-    const tied = ["--pdeathsig", "KILL", this.#program, "node", ...words, ...node.flags];
+    const tied = ["--pdeathsig", "KILL", program, "node", ...words, ...node.flags];
     this.#children.set(node, spawn("setpriv", tied, { ...options, stdio: ["ignore", log, log] }));
     closeSync(log);
     const isReady = async (): Promise<boolean> => (await node.request("/readyz")).status === 200;

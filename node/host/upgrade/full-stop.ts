@@ -3,10 +3,12 @@ import { join } from "node:path";
 import { z } from "zod";
 import { pollUntil } from "../../../io/waits.ts";
 import { ERRORS, type Fault, OrchError } from "../../../lib/errors.ts";
-import { OLDEST_SHARED_LEVEL } from "../../../state/feature-level.ts";
+import { isBeforeSharedRelease, OLDEST_SHARED_LEVEL } from "../../../state/feature-level.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { listenOnSocket } from "../../api/socket.ts";
 import { type FullStop, type Presence, reasonToWait } from "../../core/full-stop.ts";
+import type { Identity } from "../../core/ports/disk.ts";
+import type { Query } from "../../core/request.ts";
 import type { Network, NetworkHandlers } from "../../core/ports/network.ts";
 import { writeSearchNote } from "../../machine/search-note.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
@@ -24,19 +26,21 @@ const POLL_MS = 500;
 const SETTLE_MS = 10_000;
 
 /**
- * A node without a log may not have written since its cluster reached the shared level. Nodes of
- * 0.4.0 do not know `UPGRADE_FRAMES`, so their manager is asked for the level.
+ * 0.4.0 raises a folder's format only at its next write, so an idle node may have an earlier format
+ * in a cluster that needs no full stop. Its manager does not know `UPGRADE_FRAMES`, and is asked for
+ * the level. A worker may read only its own record, which says whether it last ran 0.4.0. That
+ * release can open the folder again, so nothing is lost even if the level is too low.
  */
-const LEVEL_REQUEST = encodeMessage({
-  kind: "forward",
-  id: 0,
-  since: 0,
-  request: { kind: "read", query: { kind: "cluster" }, stale: false },
-});
-const sharedLevel = z.object({ log: z.object({ featureLevel: z.int().min(OLDEST_SHARED_LEVEL) }) });
-const sharedLevelAnswer = z.object({
-  outcome: z.object({ response: z.object({ body: sharedLevel }) }),
-});
+function managerRequest({ node, memberKey }: Identity): Uint8Array {
+  const query: Query = memberKey === undefined ? { kind: "cluster" } : { kind: "node", node };
+  const request = { kind: "read", query, stale: false } as const;
+  return encodeMessage({ kind: "forward", id: 0, since: 0, request });
+}
+const sharedBody = z.union([
+  z.object({ log: z.object({ featureLevel: z.int().min(OLDEST_SHARED_LEVEL) }) }),
+  z.object({ role: z.string(), version: z.string().refine((it) => !isBeforeSharedRelease(it)) }),
+]);
+const sharedAnswer = z.object({ outcome: z.object({ response: z.object({ body: sharedBody }) }) });
 
 export interface WaitOptions {
   readonly log: (line: string) => void;
@@ -93,10 +97,10 @@ async function untilUpgradable(
   try {
     const closeSocket = await listenOnSocket(server, join(dataDir, "orch.sock"));
     const settledAtMs = performance.now() + SETTLE_MS;
+    const polls = [Uint8Array.of(UPGRADE_FRAMES.poll), managerRequest(folder.identity)];
     let told = "";
     const mayBegin = (): boolean => {
-      for (const id of presences.keys())
-        for (const frame of [UPGRADE_FRAMES.waiting, LEVEL_REQUEST]) network.send(id, frame);
+      for (const id of presences.keys()) for (const frame of polls) network.send(id, frame);
       const isSettled = performance.now() >= settledAtMs;
       const found = reasonToWait(observe(isSettled));
       if (found === null) return true;
@@ -148,11 +152,9 @@ function handlersFor(presences: Map<NodeId, Presence>, refusal: Fault): NetworkH
     onPeerLost: (peer) => presences.delete(peer),
     onFrame: (from, frame) => {
       const [kind] = frame;
-      if (kind === UPGRADE_FRAMES.waiting[0]) presences.set(from, "waiting");
-      else if (
-        kind === UPGRADE_FRAMES.working[0] ||
-        sharedLevelAnswer.safeParse(decodeMessage(frame)).success
-      )
+      if (kind === UPGRADE_FRAMES.poll || kind === UPGRADE_FRAMES.waiting)
+        presences.set(from, "waiting");
+      if (kind === UPGRADE_FRAMES.working || sharedAnswer.safeParse(decodeMessage(frame)).success)
         presences.set(from, "working");
     },
     // The usual start tells the user what a removed node can do.

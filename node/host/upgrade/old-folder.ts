@@ -1,6 +1,8 @@
 import { EMPTY_MEMBERSHIP, type Membership } from "../../../consensus/membership.ts";
+import type { Entry } from "../../../consensus/message.ts";
 import { Prng } from "../../../lib/prng.ts";
-import { ClusterState } from "../../../state/cluster.ts";
+import { ClusterState, decodeEnvelope } from "../../../state/cluster.ts";
+import { OLDEST_SHARED_LEVEL } from "../../../state/feature-level.ts";
 import { isWorker } from "../../../state/nodes/role.ts";
 import { SnapshotDecoder } from "../../../state/snapshot/snapshot.ts";
 import { afterWrite, EMPTY_DISK, type Identity, type Peer } from "../../core/ports/disk.ts";
@@ -24,7 +26,7 @@ export interface OldFolder {
 
 /**
  * Replays a locked data folder in memory, which proves that this version can open it. Changes no
- * file. Null if the folder has no member. Throws OrchError.
+ * file. Null if the folder has no member, or needs no full stop. Throws OrchError.
  */
 export async function replayOldFolder(path: string, format: number): Promise<OldFolder | null> {
   const { image, state } = decoded(await inspectFolder(path), format);
@@ -32,6 +34,8 @@ export async function replayOldFolder(path: string, format: number): Promise<Old
   if (identity === null) return null;
   const replica = new Replica(identity.raftId, image, state, new Prng(1), LOG_BOUNDS);
   while (replica.take([]).hasMore);
+  if (replica.state.featureLevel >= OLDEST_SHARED_LEVEL || image.entries.some(finalizes))
+    return null;
   // The identity may name log holders that the log does not have yet, and the reverse.
   const members = new Map<string, OldMember>();
   for (const peer of identity.peers)
@@ -50,6 +54,16 @@ export async function replayOldFolder(path: string, format: number): Promise<Old
   );
   const membership = identity.memberKey === undefined ? replica.membership : EMPTY_MEMBERSHIP;
   return { identity, membership, others };
+}
+
+/**
+ * Whether the entry raises the cluster to a shared level. The folder may not say yet that it is
+ * committed, but it was only proposed when all members supported that level.
+ */
+function finalizes({ kind, data }: Entry): boolean {
+  if (kind !== "normal" || data.length === 0) return false;
+  const { command } = decodeEnvelope(data);
+  return command.kind === "feature-level" && command.level >= OLDEST_SHARED_LEVEL;
 }
 
 function decoded(
