@@ -156,7 +156,7 @@ function holdsOthers(state: ClusterState, job: Job, service: ServiceSpec, task: 
     .some((each) => each.service === service.name && isOutdated(job, each) && isUp(each));
 }
 
-/** Whether a rollout waits for a user, or for the default progress deadline, which outlasts a run. */
+/** Whether a rollout waits for a user, or for the default deadline, which outlasts a run. */
 export function mayStillRoll(state: ClusterState, job: Job, service: ServiceSpec): boolean {
   const mayBeHeld = service.progressDeadlineMs === undefined || isReplicaSet(service);
   const isBlocked = slotsToFill(state, job, service).some((slot) => {

@@ -16,7 +16,7 @@ export function jobVerb(prng: Prng, job: string): UserCommand {
   ]);
 }
 
-/** Checks that each history ends with its job, has no recent gaps, and has the contents of its configs. */
+/** Checks that each history ends with its job, has no recent gaps, and has its configs' content. */
 export function checkHistory(state: ClusterState): void {
   for (const { name, version, spec } of state.jobs.values()) {
     const versions = state.versionsOf(name).toReversed();

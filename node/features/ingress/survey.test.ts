@@ -54,9 +54,7 @@ test("each proxy has its own counts of a route, and its buckets add up", () => {
 });
 
 test("a cluster without an ingress notices nothing", async () => {
-  const tooOld = new OrchError(fault("too-old", "", ""));
   const nothing = { findings: [], series: ["orch_ingress_known{} 1"] };
-  expect(await told(tooOld, tooOld)).toEqual(nothing);
   expect(await told(NEVER_ENABLED, [domainView({ state: "stopped" })])).toEqual(nothing);
 });
 

@@ -27,8 +27,8 @@ const SETTLE_MS = 10_000;
 
 /**
  * 0.4.0 raises a folder's format only at its next write, so an idle node may have an earlier format
- * in a cluster that needs no full stop. Its manager does not know `UPGRADE_FRAMES`, and is asked for
- * the level. A worker may read only its own record, which says whether it last ran 0.4.0. That
+ * in a cluster that needs no full stop. Its manager does not know `UPGRADE_FRAMES`, and is asked
+ * for the level. A worker may read only its own record, which says whether it last ran 0.4.0. That
  * release can open the folder again, so nothing is lost even if the level is too low.
  */
 function managerRequest({ node, memberKey }: Identity): Uint8Array {
