@@ -728,6 +728,8 @@ test.for(["is down", "has not ended its install"])(
     if (trouble !== "is down") cluster.resultOf = ({ kind }) => (kind === "install" ? null : {});
     cluster.run();
     if (trouble === "is down") cluster.liveness("a", "down");
+    // Data on a node that is down would be no substitute anyway.
+    cluster.liveness("c", "ready");
     const rows = keptOf(cluster.state, { name: DB.volume, slot: 1 });
     expect(rows.slice(0, 2)).toMatchObject([{ nodeName: "c", isPartial: true }, { nodeName: "b" }]);
     const spared = rows.filter((row) => isLastResort(cluster.state, row));
