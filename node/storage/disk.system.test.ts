@@ -115,7 +115,7 @@ describe("the data folder", () => {
     const dir = await openDataDir(path, "1.2.3");
     expect(statSync(path).mode & 0o777).toBe(0o700);
     expect(JSON.parse(readFileSync(join(path, "format.json"), "utf8"))).toEqual({
-      format: 2,
+      format: STARTING_DATA_FORMAT,
       createdBy: "orch 1.2.3",
     });
     const refused = await faultAt(path);
