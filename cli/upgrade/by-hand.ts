@@ -35,6 +35,7 @@ export function fullStopSteps(
     });
   const message = `${head}
 All nodes must stop together. Their tasks keep running, except those with \`at-most-one\`.
+A task that ends meanwhile starts again only after the upgrade, so do not restart Docker or a machine.
 1. With the orch that the nodes run, check that \`orch node ls\` shows all as ready, and make a backup:
      orch cluster backup FILE --passphrase-file PASSPHRASE_FILE
 2. Copy the new package to every machine.${files.length === 0 ? " `npm run package` makes it." : ""}

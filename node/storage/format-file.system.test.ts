@@ -30,20 +30,18 @@ async function oldFolder() {
 
 test("a folder has a level's format from its first write at that level, until it gets a new log", async () => {
   const { path, writeAt } = await oldFolder();
-  expect(await writeAt(1)).toEqual({ format: 2, createdBy: "orch 0.1.0" });
-  expect(await writeAt(2)).toEqual({ format: 3, createdBy: "orch 1.2.3" });
-  expect(await writeAt(3)).toMatchObject({ format: 4 });
-  expect(await writeAt(4)).toMatchObject({ format: 5 });
+  expect(await writeAt(4)).toEqual({ format: 5, createdBy: "orch 1.2.3" });
+  expect(await writeAt(5)).toMatchObject({ format: 6 });
   // A restarted worker does not know the level until it reaches the manager.
-  expect(await writeAt(1)).toMatchObject({ format: 5 });
+  expect(await writeAt(4)).toMatchObject({ format: 6 });
   renewLog(path, "1.2.3");
-  expect(await writeAt(1)).toMatchObject({ format: 2 });
+  expect(await writeAt(4)).toMatchObject({ format: 5 });
 });
 
-test("the log gets nothing of level 2 before the folder has the new format", async () => {
+test("the log gets nothing of a level before the folder has the new format", async () => {
   const { path, file, writeAt } = await oldFolder();
   mkdirSync(`${file}.tmp`);
-  await expect(writeAt(2)).rejects.toThrow(`cannot write ${FORMAT_FILE}`);
+  await expect(writeAt(5)).rejects.toThrow(`cannot write ${FORMAT_FILE}`);
   const { disk, image } = await openAt(path);
   await disk.close();
   expect(image.worker).toBeNull();

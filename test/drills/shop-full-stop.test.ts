@@ -63,6 +63,7 @@ test("the printed steps keep every order and upload", SLOW, async () => {
     await withRelease(`cd; echo words >PASSPHRASE_FILE; ${backup}`);
     await Promise.all(lab.servers.map((server) => server.sh(`${stop}`)));
     expect((await one.attempt(`${apt} 2>&1`)).stdout).toContain("It waits for s2 and s3");
+    expect(await operator.sh("! orch ps --host ssh://root@s1")).toContain("It waits for s2 and s3");
     await Promise.all([two.sh(`${apt}`), three.sh(`${tar}`)]);
     await expect.poll(() => operator.sh("orch status || true"), SOON).toContain("All is well");
     await visitors.served();

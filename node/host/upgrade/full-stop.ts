@@ -24,6 +24,7 @@ import { type OldFolder, replayOldFolder } from "./old-folder.ts";
 const POLL_MS = 500;
 /** How long the members that run get to connect. */
 const SETTLE_MS = 10_000;
+const STEADY_MS = 3_000;
 
 /**
  * 0.4.0 raises a folder's format only at its next write, so an idle node may have an earlier format
@@ -90,22 +91,28 @@ async function untilUpgradable(
   if (first === null) return;
   let reason: Fault = first;
   const network = await connect(settings, folder, handlersFor(presences, first), log);
-  const server = createServer((_, answer) => {
-    answer.writeHead(ERRORS[reason.code].status, { "content-type": "application/json" });
-    answer.end(JSON.stringify(reason));
+  const server = createServer(({ url }, answer) => {
+    // A command that comes through ssh first asks for the cluster, and only then gets the reason.
+    const isHealth = url === "/healthz";
+    const status = isHealth ? 200 : ERRORS[reason.code].status;
+    answer.writeHead(status, { "content-type": "application/json" });
+    answer.end(JSON.stringify(isHealth ? { cluster: folder.identity.clusterId } : reason));
   });
   try {
     const closeSocket = await listenOnSocket(server, join(dataDir, "orch.sock"));
     const settledAtMs = performance.now() + SETTLE_MS;
     const polls = [Uint8Array.of(UPGRADE_FRAMES.poll), managerRequest(folder.identity)];
-    let told = "";
+    let [told, changedAtMs] = ["", 0];
     const mayBegin = (): boolean => {
       for (const id of presences.keys()) for (const frame of polls) network.send(id, frame);
       const isSettled = performance.now() >= settledAtMs;
       const found = reasonToWait(observe(isSettled));
       if (found === null) return true;
+      // A member that has just connected counts as older until it answers, which is worth no line.
+      if (found.message !== reason.message) changedAtMs = performance.now();
       reason = found;
-      if (!isSettled || told === found.message) return false;
+      const isSteady = isSettled && performance.now() - changedAtMs >= STEADY_MS;
+      if (!isSteady || told === found.message) return false;
       told = found.message;
       log(`${told}. ${found.hint}`);
       writeSearchNote(dataDir, { lines: [told], hint: found.hint, isHopeless: true });
