@@ -160,7 +160,9 @@ test("the node and its daemons are protected, and no task inherits that", async 
   // A test machine may lack the right to go below zero, so the unit begins higher.
   const dropIn = "/run/systemd/system/orch.service.d";
   await one.sh(`mkdir -p ${dropIn}; printf '[Service]\\nOOMScoreAdjust=950\\n' >${dropIn}/oom.conf
-    systemctl daemon-reload; systemctl restart orch; orch node start`);
+    systemctl daemon-reload; orch node stop --for-restart`);
+  // A daemon inherits its score from the node that starts it.
+  await one.sh("kill -9 $(pgrep -f 'orch-[a]gent') $(pidof wireguard-go); orch node start");
   const standing = (pid: string) =>
     one.sh(`cat /proc/${pid}/oom_score_adj; grep -Em1 '[:,]cpu[:,]|^0::' /proc/${pid}/cgroup`);
   const idle = { command: ["sleep", "3601"], deploy: on(one) };
