@@ -122,6 +122,7 @@ test("a repeated write with the same key is done only once", async () => {
   expect(writes).toEqual(
     Array.from({ length: 2 }, () => ({
       kind: "write",
+      isByAdmin: true,
       key: "k1",
       command: { kind: "config-put", name: "app", data: "YQ", ifVersion: null },
     })),
