@@ -47,3 +47,10 @@ export function nodeOfVolume({ node }: VolumeRecord): readonly string[] {
 export function jobOfVolume({ job }: VolumeRecord): readonly string[] {
   return [job];
 }
+
+/** Stands for all names of volumes that are known only when their templates are filled in. */
+export const TEMPLATED = "{{";
+
+export function fixedNameOfVolume({ name }: VolumeRecord): readonly string[] {
+  return [name.includes(TEMPLATED) ? TEMPLATED : name];
+}

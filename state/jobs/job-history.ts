@@ -295,14 +295,25 @@ export class JobHistory {
   }
 }
 
+/**
+ * By the services of a version: how they compared with those before. Every write to a full history
+ * asks again, and a job may have a thousand services.
+ */
+const COMPARED: WeakMap<Services, { readonly old: Services; readonly isScaling: boolean }> =
+  new WeakMap();
+type Services = JobVersion["services"];
+
 /** Whether the versions differ in nothing but their replicas. */
 function isScalingOf({ services: old }: JobVersion, { services }: JobVersion): boolean {
-  return (
+  const known = COMPARED.get(services);
+  if (known?.old === old) return known.isScaling;
+  const isScaling =
     old.length === services.length &&
     services.every(
       (each, i) => each === old[i] || same(each, { ...old[i], replicas: each.replicas }),
-    )
-  );
+    );
+  COMPARED.set(services, { old, isScaling });
+  return isScaling;
 }
 
 function idOf({ kind, external, name, version }: StoredFile): string {

@@ -31,7 +31,7 @@ import { recordsOf } from "../../data/orders.ts";
 import { same } from "../../equal.ts";
 import type { NodeId } from "../../ids.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
-import { nameOfVolume, nodeOfVolume } from "../../indexes.ts";
+import { nameOfVolume, nodeOfVolume, fixedNameOfVolume, TEMPLATED } from "../../indexes.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { filledVolumeName, volumeKey, type VolumeRecord } from "../../tasks/volume.ts";
 import { setTied } from "./anonymous-volumes.ts";
@@ -127,7 +127,8 @@ function scopeOf(state: DataState, request: DataRequest): Scope | Fault {
   if (request.kind === "delete") {
     const { node: id, name } = request;
     const records = state.volumes
-      .where(nodeOfVolume, id)
+      .where(fixedNameOfVolume, name, TEMPLATED)
+      .filter(({ node }) => node === id)
       .filter((each) => filledVolumeName(each, { id, name: each.nodeName }) === name);
     const user = state.jobs
       .where(dataOfJob, name, ...records.map((each) => each.name))

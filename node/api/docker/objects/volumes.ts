@@ -8,6 +8,7 @@ import {
   filledVolumeName,
   type VolumeRecord,
 } from "../../../../state/tasks/volume.ts";
+import { fixedNameOfVolume, TEMPLATED } from "../../../../state/indexes.ts";
 import {
   type DockerCall,
   type Endpoint,
@@ -41,13 +42,6 @@ const recordSchema = z.object({
   usedBy: z.array(z.string()),
 });
 
-/** Stands for all names that are known only when their templates are filled in. */
-const TEMPLATE = "{{";
-
-function engineNameOf({ name }: VolumeRecord): readonly string[] {
-  return [name.includes(TEMPLATE) ? TEMPLATE : name];
-}
-
 const mountedBy = byService((service, name, { removing }) =>
   removing ? [] : [...dataNames({ name, services: [service] })],
 );
@@ -62,7 +56,9 @@ const RECORDS: Question<z.infer<typeof recordSchema>> = {
   answer: ({ state }, { id }, input) => {
     const self = state.findNode(z.string().parse(input));
     const records =
-      id === "" ? [...state.volumes.values()] : state.volumes.where(engineNameOf, id, TEMPLATE);
+      id === ""
+        ? [...state.volumes.values()]
+        : state.volumes.where(fixedNameOfVolume, id, TEMPLATED);
     return records.flatMap(({ name, slot, node }) => {
       const holder = state.nodes.get(node);
       if (self === undefined || holder === undefined) return [];
