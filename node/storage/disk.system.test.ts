@@ -43,7 +43,7 @@ import {
   EMPTY_DISK,
   NO_WRITE,
 } from "../core/ports/disk.ts";
-import { DATA_FORMAT, dataFormatAt } from "../../lib/data-format.ts";
+import { DATA_FORMAT, dataFormatAt, STARTING_DATA_FORMAT } from "../../lib/data-format.ts";
 import { openDataDir } from "./data-dir.ts";
 
 const IDENTITY = {

@@ -2,12 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { faultOf, type OrchError } from "../../../../lib/errors.ts";
 import { nodeIdSchema } from "../../../../state/schemas/ids.ts";
-import {
-  dataNames,
-  engineKey,
-  filledVolumeName,
-  type VolumeRecord,
-} from "../../../../state/tasks/volume.ts";
+import { dataNames, engineKey, filledVolumeName } from "../../../../state/tasks/volume.ts";
 import { fixedNameOfVolume, TEMPLATED } from "../../../../state/indexes.ts";
 import {
   type DockerCall,
