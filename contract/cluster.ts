@@ -71,6 +71,15 @@ export const massFailureHoldSchema = shape("MassFailureHold", {
 });
 export interface MassFailureHoldView extends DataOf<typeof massFailureHoldSchema> {}
 
+export const noticeSchema = shape("Notice", {
+  job: z.string(),
+  service: z.string(),
+  message: z.string().describe("What a changed default means for the service"),
+  hint: z.string().describe("How to keep the earlier behaviour"),
+  closesPort: z.boolean().describe("Whether a port that answers is closed by finalizing"),
+});
+export interface NoticeView extends DataOf<typeof noticeSchema> {}
+
 export const clusterSchema = shape("Cluster", {
   id: z.string(),
   manager: z.string().nullable(),
@@ -93,6 +102,10 @@ export const clusterSchema = shape("Cluster", {
   upgrade: upgradeSchema
     .nullish()
     .describe("Present while an upgrade is not finalized; absent in a stale answer"),
+  notices: z
+    .array(noticeSchema)
+    .exactOptional()
+    .describe("What finalizing changes for the jobs. Present for admins while `upgrade` is"),
 });
 export interface ClusterView extends DataOf<typeof clusterSchema> {}
 
@@ -159,9 +172,13 @@ export const CLUSTER_ROUTES = {
     summary: "Raises the feature level after an upgrade. Older versions cannot run afterwards",
     query: WRITE_QUERY,
     headers: ["orch-timeout"],
-    body: EMPTY_BODY,
+    body: z
+      .strictObject({
+        closePorts: z.boolean().nullish().describe("Goes on even if a port that answers closes"),
+      })
+      .nullish(),
     answer: one(writeSchema),
-    faults: ["too-old", "no-manager"],
+    faults: ["too-old", "conflict", "no-manager"],
   }),
   releaseHold: write({
     method: "POST",

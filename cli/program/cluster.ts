@@ -73,9 +73,10 @@ function addUpgrades(cluster: Command): void {
   cluster
     .command("finalize")
     .description("end an upgrade: allow the new features, and give up the way back")
-    .action(async (_flags: unknown, command: Command) => {
-      const { clusterFinalize } = await import("../commands/cluster/cluster.ts");
-      await withAnyRelease(command, clusterFinalize);
+    .option("-y, --yes", "do not ask, even if a port that answers closes")
+    .action(async (flags: { yes?: boolean }, command: Command) => {
+      const { clusterFinalize } = await import("../commands/cluster/finalize.ts");
+      await withAnyRelease(command, (context) => clusterFinalize(context, flags));
     });
 }
 

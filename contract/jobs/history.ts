@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { noticeSchema } from "../cluster.ts";
 import { takeOverViewSchema } from "./take-over.ts";
 import { replicaCountsSchema } from "../../state/schemas/command.ts";
 import type { DataOf } from "../../state/schemas/data-of.ts";
@@ -69,6 +70,7 @@ export const previewSchema = z.object({
   counts: z.record(action, z.int()).describe("Includes the steps that were left out"),
   dataWarnings: dataWarningsSchema,
   takeOver: takeOverViewSchema.exactOptional(),
+  notices: z.array(noticeSchema).exactOptional().describe("What an upgrade changes for the job"),
 });
 
 export const planSchema = shape("Plan", {

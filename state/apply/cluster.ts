@@ -6,6 +6,7 @@ import { isCounted } from "../nodes/node-record.ts";
 import { withoutDeadline } from "../tasks/maintenance.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
+import { markEarlierJobs } from "./jobs/earlier-defaults.ts";
 import { removeNode } from "./nodes/nodes.ts";
 import { noSuchNode } from "./missing-node.ts";
 import { noteRecovery } from "./receivers.ts";
@@ -113,6 +114,7 @@ export function applyFeatureLevel(
     return refused(fault("too-old", message, hint, details));
   }
   tables.putFeatureLevel(level, change, `the cluster rose to feature level ${level}`);
+  if (level >= 5) markEarlierJobs(tables);
   // With a snapshot from here on, no start has to replay entries by the rules of earlier levels.
   if (level >= 5) tables.cluster.purgedIndex = change.index;
   return CHANGED;

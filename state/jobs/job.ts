@@ -58,6 +58,11 @@ function differences<Item>(
   return { put, removed: [...left.keys()] };
 }
 
+/** Whether the Docker API created the job. All other jobs mean what their file means to Compose. */
+export function hasSwarmMeaning({ origin }: Pick<Job, "origin">): boolean {
+  return origin?.kind === "docker-api";
+}
+
 /** The job's version that last changed the service. Tasks of earlier versions are outdated. */
 export function serviceVersion(job: Job, service: string): number {
   return job.serviceVersions[service] ?? job.version;

@@ -150,19 +150,6 @@ export async function clusterRelease({ client, json, quiet }: CommandContext): P
   );
 }
 
-/** `orch cluster finalize` */
-export async function clusterFinalize({ client, json, quiet }: CommandContext): Promise<void> {
-  const { changed } = await client.write("POST /v1/cluster/finalize", {});
-  const { featureLevel } = (await client.get("/v1/cluster")).log;
-  if (json) return printJson({ changed, featureLevel });
-  if (quiet) return print(String(featureLevel));
-  note(
-    changed
-      ? `The cluster is at feature level ${featureLevel} now. Older versions of orch can no longer run in it.`
-      : `The cluster is at feature level ${featureLevel} already, and no node supports a higher one.`,
-  );
-}
-
 /** `orch cluster transfer [NODE]` */
 export async function clusterTransfer(
   { client, json, quiet }: CommandContext,

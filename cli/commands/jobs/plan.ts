@@ -7,6 +7,7 @@ import { submitPlan } from "../../submit/submission.ts";
 import { requireName } from "../../target.ts";
 import { printDiff } from "./job-history.ts";
 import { chosenSubmission, imageFlags, type RunFlags } from "./run.ts";
+import { noteNotices } from "../../output/notices.ts";
 import { noteDataWarnings } from "../../output/data-warnings.ts";
 
 const HAS_CHANGES = 2;
@@ -26,6 +27,7 @@ export async function plan(
     imageFlags(flags),
   );
   if (!json && !quiet) noteDataWarnings(view.dataWarnings);
+  if (!json && !quiet) noteNotices(view.notices ?? []);
   if (view.changed) process.exitCode = HAS_CHANGES;
   if (json) printJson(view);
   else if (quiet) print(view.name);

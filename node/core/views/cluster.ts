@@ -1,8 +1,9 @@
+import { noticesOf } from "../../../conditions/changed-defaults/all.ts";
 import type { ClusterView, EventView, MassFailureHoldView } from "../../../contract/cluster.ts";
 import { countHeld, massFailureHold } from "../../../scheduler/mass-failure.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
-import type { QueryContext, ViewContext } from "./answer.ts";
+import { inOrder, type QueryContext, type ViewContext } from "./answer.ts";
 import { type ClusterDate, dateOf } from "./date.ts";
 import { messageText } from "./reason.ts";
 
@@ -28,6 +29,9 @@ export function clusterView(state: ClusterState, context: QueryContext): Cluster
     log: context.log,
     version: context.orchVersion,
     upgrade: context.upgrade,
+    ...(context.upgrade && {
+      notices: inOrder(state.jobs.values()).flatMap((job) => noticesOf(job, state)),
+    }),
   };
 }
 

@@ -50,6 +50,7 @@ function refusal({ name, origin }: Job, message: string): Fault {
 
 function placeOf(origin: Origin | null): string {
   if (origin === null) return "the API";
+  if (origin.kind === "docker-api") return "the Docker API";
   if (origin.kind === "image") return "an image and not from a file";
   return `${plain(origin.path)} on ${plain(origin.host)}`;
 }

@@ -31,6 +31,7 @@ import { dueSeeds, type Seed } from "../../tasks/seeds.ts";
 import { isChosen } from "../../services/chosen.ts";
 import { hasSameTasks } from "../../services/service-change.ts";
 import { isBatch } from "../../services/slots.ts";
+import { withNewestDefaults } from "./earlier-defaults.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { stepRetries } from "./step-records.ts";
 import { checkGuessedName, checkModes } from "./checks.ts";
@@ -114,13 +115,14 @@ export function applyJobPut(
     modifiedIndex: change.index,
   };
   putAdded(tables, spec.name, added, change);
-  const started = startRollouts(tables, old, job, { kind: "update" }, change);
+  const started = startRollouts(tables, old, withNewestDefaults(job), { kind: "update" }, change);
   tables.putJob(started, change, null, `version ${version} was submitted`, command.stamp);
   return { kind: "done", changed: true, version };
 }
 
 /** Stores the origin, so that the name of a moved folder can be guessed after one submission. */
-function keepVersion(tables: Tables, old: Job, next: Job, change: Change): Outcome {
+function keepVersion(tables: Tables, old: Job, submitted: Job, change: Change): Outcome {
+  const next = withNewestDefaults(submitted);
   if (!same(old, next)) tables.putJob({ ...next, modifiedIndex: change.index }, change, null, null);
   return { kind: "done", changed: false, version: old.version };
 }

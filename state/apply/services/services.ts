@@ -277,7 +277,7 @@ function createJob(
     name,
     version,
     ...content,
-    origin: null,
+    origin: tables.cluster.featureLevel >= 5 ? { kind: "docker-api" } : null,
     stopped: [],
     removing: false,
     serviceVersions: { [service]: version },

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { buildRecordSchema } from "../services/image.ts";
+import { since } from "../levels.ts";
 import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "../services/service.ts";
 import { rolloutSchema, stepFailureSchema, undoneSchema } from "./rollout.ts";
@@ -135,6 +136,8 @@ export const originSchema = z.discriminatedUnion("kind", [
   }),
   /** The job has no file, only an image. */
   z.strictObject({ kind: z.literal("image") }),
+  /** A client of the Docker API created the job, so it keeps Swarm's meaning. */
+  since(5, z.strictObject({ kind: z.literal("docker-api") })),
 ]);
 
 /** The most paths of a job that are searched for, and the most nodes that a path may prefer. */
@@ -197,6 +200,8 @@ export const jobSchema = z.object({
   confinement: confinementSchema.optional(),
   /** Tasks from before this log index belong to an earlier job with the same name. */
   createdIndex: countSchema.optional(),
+  /** Set if it was last submitted before the cluster rose to level 5, whose defaults differ. */
+  hasEarlierDefaults: since(5, z.literal(true).optional()),
 });
 
 /**

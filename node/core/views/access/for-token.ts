@@ -42,6 +42,9 @@ export function answerToken(
   if (result.kind === "refused")
     return refused(withoutForeignNames(token, result.fault, state.jobs));
   if (query.kind === "conditions") return ok(rowsOf(result.body).map(withoutReceiver));
+  // Notices name jobs that the token may not see, and only an admin can finalize.
+  if (query.kind === "cluster" && isObject(result.body))
+    return ok({ ...result.body, notices: undefined });
   const hasRoutes = query.kind === "job" || query.kind === "jobs";
   return hasRoutes && token.role === "view" ? ok(withoutHeaders(result.body)) : result;
 }

@@ -1,3 +1,4 @@
+import { noticesOf } from "../../../../conditions/changed-defaults/all.ts";
 import { busyNodes } from "../../../../scheduler/busy-nodes.ts";
 import { takeOverView } from "../data/take-over.ts";
 import { type Preview, preview } from "../../../../scheduler/preview.ts";
@@ -41,6 +42,8 @@ export function answerPlan(
   const all = job === undefined ? [] : [...ownSteps(state, result, job), ...victims(result)];
   const of = (wanted: PlanStepView["action"]): readonly PlanStepView[] =>
     all.filter(({ action }) => action === wanted);
+  const present = state.jobs.get(command.spec.name);
+  const notices = present === undefined ? [] : noticesOf(present, state);
   const body = {
     from,
     to: job === undefined ? from : { version: job.version, services: job.spec.services },
@@ -48,6 +51,7 @@ export function answerPlan(
     steps: ORDER.flatMap(of).slice(0, MAX_STEPS),
     counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
     ...(job && dataWarnings(state, job.spec, job)),
+    ...(notices.length > 0 && { notices }),
     ...plannedSnapshot(state, result.state, command.spec.name),
     ...(job &&
       command.compose?.isTakeOver && {

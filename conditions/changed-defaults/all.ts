@@ -1,0 +1,18 @@
+import type { NoticeView } from "../../contract/cluster.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
+import { hasSwarmMeaning, type Job } from "../../state/jobs/job.ts";
+import type { NoticesOf } from "./notice.ts";
+
+/** One row for each default that the changelog's "Before you upgrade" changes for running jobs. */
+const CHANGED_DEFAULTS: readonly NoticesOf[] = [
+  // The rows are in the order of the changelog.
+];
+
+/** Says how the changed defaults affect a job. Empty once it was submitted at the newest level. */
+export function noticesOf(job: Job, state: ClusterState): readonly NoticeView[] {
+  const isEarlier = state.featureLevel < FEATURE_LEVEL || job.hasEarlierDefaults === true;
+  if (!isEarlier || hasSwarmMeaning(job) || job.removing) return [];
+  const notices = CHANGED_DEFAULTS.flatMap((row) => row(job, state));
+  return notices.map((each) => ({ job: job.name, ...each, closesPort: each.closesPort ?? false }));
+}
