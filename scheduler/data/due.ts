@@ -1,3 +1,4 @@
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { CommandOf } from "../../state/command.ts";
@@ -29,6 +30,7 @@ import { dueCloneSteps } from "./steps.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
+const OVERRUN_RETRY_MS = 20_000;
 export const RECOVERY_RETRY_MS = 30_000;
 /** Between two operations on the same data, and before the first one. */
 const REST_MS = 5_000;
@@ -100,20 +102,19 @@ function mayTry(last: DataOperation | undefined, retryMs: number, now: Millis): 
 }
 
 /**
- * Whether to put off a capture that has needed too long a pause, because the next one will probably
- * freeze the services in vain too. The wait is as long as it was overdue, so it doubles.
+ * When to repeat a capture that has needed too long a pause, or null if `last` is none. The first
+ * overrun may come from a machine that was busy for a moment. Each further one makes it likelier
+ * that the services freeze in vain, so the wait grows fourfold.
  */
-function backsOff(
+function overrunRetryAtMs(
   state: ClusterState,
   last: DataOperation | undefined,
-  { dueMs, everyMs }: { readonly dueMs: Millis; readonly everyMs: number },
-  now: Millis,
-): boolean {
-  if (last?.failure?.details["maxPauseMs"] === undefined) return false;
-  return (
-    last.failure.details["maxPauseMs"] === protectionOf(state, recordsOf(state, last)).maxPauseMs &&
-    now < last.phaseAtMs + Math.min(everyMs, last.phaseAtMs - dueMs)
-  );
+  everyMs: number,
+): Millis | null {
+  const { maxPauseMs, overruns } = last?.failure?.details ?? {};
+  if (last === undefined || typeof overruns !== "number") return null;
+  const isRaised = maxPauseMs !== protectionOf(state, recordsOf(state, last)).maxPauseMs;
+  return last.phaseAtMs + backoffMs(OVERRUN_RETRY_MS, isRaised ? 0 : 2 * (overruns - 1), everyMs);
 }
 
 function dueCopy(
@@ -137,9 +138,8 @@ function dueCopy(
   const last = past.findLast(
     (each) => !["backup", "snapshot"].includes(each.request.kind) && !isOpen(each),
   );
-  if (!mayTry(last, Math.min(everyMs, RETRY_MS), now)) return null;
-  const times = copiesOf(state, record).map(({ atMs }) => atMs + everyMs);
-  if (backsOff(state, last, { dueMs: Math.max(record.createdAtMs, ...times), everyMs }, now))
+  const retryAtMs = overrunRetryAtMs(state, last, everyMs);
+  if (retryAtMs === null ? !mayTry(last, Math.min(everyMs, RETRY_MS), now) : now < retryAtMs)
     return null;
   return { kind: "copy", volume: record.name, slot: record.slot };
 }
@@ -171,7 +171,7 @@ function dueRecovery(
 /** Between two rounds, new data gets its first backup, and failures are tried again. */
 function* dueBackups(
   state: ClusterState,
-  { name: target, everyMs, roundAtMs, savedAtMs, createdAtMs }: BackupTarget,
+  { name: target, everyMs, roundAtMs, savedAtMs }: BackupTarget,
   now: Millis,
 ): Iterable<Due> {
   const past = operationsWith(state, target);
@@ -190,13 +190,11 @@ function* dueBackups(
   for (const [record, dataset] of datasetsOf(state, behind)) {
     const own = operationsOn(state, dataset.records);
     const last = own.findLast((each) => past.includes(each));
-    const firstMs = Math.max(record.createdAtMs, createdAtMs);
-    const dueMs = savedAt(record) < 0 ? firstMs : Math.min(roundAtMs, savedAt(record) + everyMs);
+    const retryAtMs = overrunRetryAtMs(state, last, everyMs);
     if (
       !own.some(isOpen) &&
       now >= record.createdAtMs + REST_MS &&
-      isRested(last) &&
-      !backsOff(state, last, { dueMs, everyMs }, now)
+      (retryAtMs === null ? isRested(last) : now >= retryAtMs)
     )
       yield scheduled({ kind: "backup", volume: record.name, slot: record.slot, target });
   }

@@ -267,6 +267,29 @@ test.each(["copy", "backup"])(
   },
 );
 
+test.each(["copy", "backup"])(
+  "a %s of old data soon follows one pause that was too long",
+  (kind) => {
+    const cluster = new DataCluster(db());
+    cluster.wait(86_400_000);
+    cluster.failure = fault("conflict", "The pause is too long", "", { maxPauseMs: 5_000 });
+    cluster.full.add("a");
+    const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+    const target = { name: "t", repository: "/t", everyMs: 7_200_000, keep };
+    if (kind === "backup") cluster.apply({ kind: "backup-target-put", target });
+    else cluster.put("j", db({ protection: [{ target: null, copies: 1, everyMs: 7_200_000 }] }));
+    const phases = () =>
+      [...cluster.state.dataOperations.values()]
+        .filter(({ request }) => request.kind === kind)
+        .map(({ phase }) => phase);
+    cluster.wait(10_000);
+    expect(phases()).toEqual(["failed"]);
+    cluster.full.clear();
+    cluster.wait(20_000);
+    expect(phases()).toEqual(["done"]);
+  },
+);
+
 const HOME = "/var/lib/orch-data/j";
 const folder = (path: string): VolumeSpec => ({
   kind: "bind",

@@ -321,7 +321,9 @@ export function endOperation(
   change: Change,
 ): void {
   const failure =
-    end === "cancelled" || end === null ? null : withSourceName(tables, operation, end);
+    end === "cancelled" || end === null
+      ? null
+      : withOverruns(tables, operation, withSourceName(tables, operation, end));
   putPhase(
     tables,
     { ...operation, failure },
@@ -356,6 +358,16 @@ function withSourceName(tables: Tables, { source }: DataOperation, failure: Faul
   const node = source === null ? undefined : tables.nodes.rows.get(source);
   if (node === undefined || failure.details["node"] !== source) return failure;
   return { ...failure, message: failure.message.replaceAll(node.id, node.name) };
+}
+
+/** Counts the pauses in a row that were too long, because ended operations are forgotten. */
+function withOverruns(tables: Tables, operation: DataOperation, failure: Fault): Fault {
+  const { maxPauseMs } = failure.details;
+  if (maxPauseMs === undefined || tables.cluster.featureLevel < 5) return failure;
+  const earlier = tables.dataOperations.rows.where(subjectOf, ...subjectOf(operation));
+  const last = earlier.findLast((each) => !isOpen(each))?.failure?.details;
+  const overruns = last?.["maxPauseMs"] === maxPauseMs ? Number(last["overruns"] ?? 1) + 1 : 1;
+  return { ...failure, details: { ...failure.details, overruns } };
 }
 
 function forgetEnded(
