@@ -65,6 +65,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly StoredFile
           service.canary &&
           section({ share: `${service.canary.percent}%`, for: durationText(service.canary.forMs) }),
         rebalance: service.rebalance,
+        workers: service.workers === "allowed" || service.workers === "kept" ? true : null,
         replace_after: durationText(service.replaceAfterMs ?? null),
         partition: unless(DEFAULTS.partition, service.partition),
         affinity: service.affinity?.map(({ attribute, operator, value, weight }) => ({

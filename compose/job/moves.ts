@@ -2,13 +2,13 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { below } from "./demand.ts";
 import { parseComposeDurationMs } from "./quantities.ts";
-import { type Field, readChoice, readParsed } from "./reading.ts";
+import { type Field, readBoolean, readChoice, readParsed } from "./reading.ts";
 
-export type MoveRules = Pick<ServiceSpec, "rebalance" | "replaceAfterMs">;
+export type MoveRules = Pick<ServiceSpec, "rebalance" | "replaceAfterMs" | "workers">;
 
 /**
- * Reads `x-orch.rebalance` and `x-orch.replace_after` of a file or a service. A service takes what
- * it does not set from `ofJob`.
+ * Reads `x-orch.rebalance`, `.replace_after` and `.workers` of a file or a service. A service takes
+ * what it does not set from `ofJob`.
  */
 export function readMoveRules(reading: Reading, field: Field, ofJob: MoveRules = {}): MoveRules {
   const mode = below(field, "x-orch", "rebalance");
@@ -17,7 +17,10 @@ export function readMoveRules(reading: Reading, field: Field, ofJob: MoveRules =
     (mode && readChoice(reading, mode, ["off", "planned", "auto"])) ?? ofJob.rebalance ?? "planned";
   const replaceAfterMs =
     (after && readParsed(reading, after, parseComposeDurationMs)) ?? ofJob.replaceAfterMs ?? 0;
+  const workers = below(field, "x-orch", "workers");
+  const allowsWorkers = (workers && readBoolean(reading, workers)) ?? ofJob.workers === "allowed";
   return {
+    ...(allowsWorkers && { workers: "allowed" }),
     ...(rebalance === "planned" ? {} : { rebalance }),
     ...(replaceAfterMs === 0 ? {} : { replaceAfterMs }),
   };

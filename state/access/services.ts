@@ -118,6 +118,7 @@ const SERVICE_RULES: Rules<ServiceSpec, Neighbours, KeyedNeed> = {
   maxPerNode: FREE,
   spread: FREE,
   affinity: FREE,
+  workers: FREE,
   // No other service of the cluster can have this name then.
   swarmName: (name) => at("x-orch.swarm_name", [aliasNeed(name)]),
   forceUpdate: FREE,

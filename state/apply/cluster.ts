@@ -12,6 +12,7 @@ import { noSuchNode } from "./missing-node.ts";
 import { noteRecovery } from "./receivers.ts";
 import { applyRole } from "./nodes/roles.ts";
 import { forgetSealingKey, refuseNewKey } from "./access/keys.ts";
+import { excludeWorkers } from "./jobs/workers.ts";
 
 export function applyInit(
   tables: Tables,
@@ -115,6 +116,7 @@ export function applyFeatureLevel(
   }
   tables.putFeatureLevel(level, change, `the cluster rose to feature level ${level}`);
   if (level >= 5) markEarlierJobs(tables);
+  if (level >= 5) excludeWorkers(tables);
   // With a snapshot from here on, no start has to replay entries by the rules of earlier levels.
   if (level >= 5) tables.cluster.purgedIndex = change.index;
   return CHANGED;

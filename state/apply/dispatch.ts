@@ -87,6 +87,7 @@ import {
   applyIsolatedRestore,
 } from "./clones/requests.ts";
 import { applyCloneStep } from "./clones/steps.ts";
+import { withWorkerRights } from "./jobs/workers.ts";
 
 /** Applies a command by the rule for its kind. */
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
@@ -158,7 +159,7 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "hold-release":
       return applyHoldRelease(tables, change);
     case "job-put":
-      return withCompose(tables, command, change, (put) =>
+      return withCompose(tables, withWorkerRights(tables, command), change, (put) =>
         withBuildRecords(tables, put, change, () =>
           withFoundPaths(tables, put, change, () => applyJobPut(tables, put, change)),
         ),

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { isPlain } from "../../lib/plain.ts";
 import { LABEL_KEY } from "../names.ts";
+import { since } from "./levels.ts";
 
 export const MAX_CONSTRAINTS = 100;
 export const MAX_PREFERENCES = 8;
@@ -37,6 +38,12 @@ const affinitySchema = constraintSchema.extend({
 export const placementFields = {
   /** A node gets tasks of the service only if it meets all constraints. */
   constraints: z.array(constraintSchema.or(roleConstraintSchema)).max(MAX_CONSTRAINTS),
+  /**
+   * Whether workers get its tasks. The file says `allowed`, and `excluded` is the default of a file
+   * that does not ask. `kept` replaces that default for a service that already ran on a worker.
+   * Absent, as in Swarm, only the constraints count.
+   */
+  workers: since(5, z.enum(["allowed", "excluded", "kept"])).optional(),
   /** The most tasks of the service that one node may have. Absent if there is no limit. */
   maxPerNode: z.int().min(1).optional(),
   /** Tasks spread evenly over the values of the first attribute, and within each over the next. */

@@ -13,10 +13,14 @@ const SPELLED_ROLE = /"\s*node\.role\s*(?:==\s*manager|!=\s*worker)\s*"/i;
 /** All that a node must meet to get a task of the service. */
 export function constraintsOf(service: ServiceSpec): readonly Constraint[] {
   const { constraints, architectures, dockerApi, spelling = "" } = service;
-  const needsCluster =
-    (dockerApi !== undefined && !isGlobal(service)) || SPELLED_ROLE.test(spelling);
+  const needsFullMember =
+    service.workers === "excluded" ||
+    (dockerApi !== undefined && !isGlobal(service)) ||
+    SPELLED_ROLE.test(spelling);
   const all =
-    needsCluster && !constraints.some(isOfRole) ? [...constraints, ON_FULL_MEMBERS] : constraints;
+    needsFullMember && !constraints.some(isOfRole)
+      ? [...constraints, ON_FULL_MEMBERS]
+      : constraints;
   if (architectures === undefined) return all;
   return [
     ...all,

@@ -22,6 +22,8 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // Where new tasks prefer to run.
   "spread",
   "affinity",
+  // Only the tasks on a node with the wrong role move.
+  "workers",
   // How tasks are replaced.
   "update",
   "rollback",

@@ -68,7 +68,9 @@ test("three nodes of the last release serve a job", LONG, async () => {
     .poll(async () => (await one.get<ClusterView>("/v1/cluster")).voters, SOON)
     .toHaveLength(3);
   await one.sh("echo sesame | orch secret set door -");
-  const web = server(null, { ports: ["8080:80"], secrets: ["door"], deploy: { replicas: 3 } });
+  // The constraint names s3, so the task stays there after the demotion.
+  const spread = { replicas: 3, placement: { constraints: ["node.hostname in s1,s2,s3"] } };
+  const web = server(null, { ports: ["8080:80"], secrets: ["door"], deploy: spread });
   await runJob(one, "site", { services: { web }, secrets: { door: { external: true } } });
   const deploy = { placement: { constraints: ["node.hostname == s1"] } };
   await runJob(one, "vault", {

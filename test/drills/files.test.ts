@@ -29,6 +29,7 @@ const WEB = {
     update_config: { monitor: "1s" },
     placement: { constraints: ["node.labels.web == yes"] },
   },
+  "x-orch": { workers: true },
 };
 let firstTask: string | undefined;
 let laptop: Laptop;

@@ -16,6 +16,7 @@ import { TokenImages } from "./token-images.ts";
 import { admitJob, type Admitted } from "./admission.ts";
 import { separated } from "../../../state/clones/separation.ts";
 import { isolationSchema } from "../../../state/schemas/data/clone.ts";
+import { withWorkerDefault } from "../../../state/services/workers.ts";
 
 /** Turns a submission into its command. Changes nothing, so a plan can use the same command. */
 export async function prepareJobPut(
@@ -25,7 +26,9 @@ export async function prepareJobPut(
   const name = params.name === "-" ? null : params.name;
   const facts = { hasWorkers: backend.hasWorkers?.() };
   const { warnings, contents: plain, ...given } = submissionOf(name, body, facts);
-  const read = { ...given, spec: await isolated(given.spec, cluster) };
+  const hasDefaults = backend.featureLevel >= 5 && !body.spec;
+  const meant = hasDefaults ? withWorkerDefault(given.spec) : given.spec;
+  const read = { ...given, spec: await isolated(meant, cluster) };
   const chosen = body.images ?? [];
   const only = onlyOf(read.spec, body);
   const confined = await TokenImages.admit(cluster, read.spec, only);

@@ -200,6 +200,8 @@ export function causeOf(exclusion: Exclusion): string {
     case "driver":
       return `${one ? "lacks" : "lack"} the ${exclusion.driver} driver`;
     case "constraint":
+      if (exclusion.constraint === "node.role==manager")
+        return `${one ? "is a worker" : "are workers"} (see \`x-orch.workers\` and \`node.role\`)`;
       return `${one ? "does" : "do"} not match ${exclusion.constraint}`;
     case "resource": {
       const { name, unit } = RESOURCES[exclusion.resource];

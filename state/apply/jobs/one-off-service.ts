@@ -61,6 +61,7 @@ export function oneOffService(
     ...(gpu && { gpu }),
     restart: { ...source.restart, condition: "none" },
     constraints: source.constraints,
+    ...(source.workers && { workers: source.workers }),
     ...(architectures && { architectures }),
     partition: source.partition,
     dependsOn: [],

@@ -1,0 +1,70 @@
+import { expect, test } from "vitest";
+import { workerNotices } from "../../../conditions/changed-defaults/workers.ts";
+import { isEligible } from "../../../scheduler/placement/filter.ts";
+import { idOf, jobPut, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
+import { present } from "../../../lib/assert.ts";
+import { withWorkerDefault } from "../../services/workers.ts";
+import type { ServiceSpec } from "../../spec.ts";
+
+function submit(cluster: TestCluster, ...services: readonly ServiceSpec[]): unknown {
+  return cluster.apply(jobPut("j", ...withWorkerDefault({ name: "j", services }).services));
+}
+
+function onWorker({ state }: TestCluster): readonly string[] {
+  const worker = present(state.nodes.get(idOf("w")), "the worker");
+  const { services } = present(state.jobs.get("j"), "the job").spec;
+  return services.filter((service) => isEligible(worker, service)).map(({ name }) => name);
+}
+
+function equal(attribute: string, value: string): Partial<ServiceSpec> {
+  return { constraints: [{ attribute, operator: "==", value }] };
+}
+
+test.each<[Partial<ServiceSpec>, boolean]>([
+  [{}, false],
+  [{ type: "batch" }, false],
+  [equal("node.platform.os", "linux"), false],
+  [{ constraints: [{ attribute: "node.name", operator: "!=", value: "a" }] }, false],
+  [{ workers: "allowed" }, true],
+  [equal("node.role", "worker"), true],
+  [equal("node.name", "w"), true],
+  [{ type: "system" }, true],
+])("a worker may get a service with %j: %s", (changes, expected) => {
+  const cluster = new TestCluster();
+  cluster.admit("a", "w");
+  cluster.demote("w");
+  submit(cluster, serviceSpec("web", changes));
+  expect(onWorker(cluster)).toEqual(expected ? ["web"] : []);
+});
+
+test("a global service with a secret must ask, and a sidecar follows its primary", () => {
+  const secret = { kind: "secret", external: true, name: "s", version: 0, target: "/s" } as const;
+  const files = [{ ...secret, isFolder: false, uid: 0, gid: 0, mode: 0o400 }];
+  const services = [
+    serviceSpec("agent", { type: "system", files }),
+    serviceSpec("vpn", { workers: "allowed" }),
+    serviceSpec("app", { options: { networkMode: "service:vpn" } }),
+  ];
+  const rules = withWorkerDefault({ name: "j", services }).services.map(({ workers }) => workers);
+  expect(rules).toEqual(["excluded", "allowed", undefined]);
+});
+
+test("a service that runs on a worker keeps that right, until its file says otherwise", () => {
+  const cluster = new TestCluster(4);
+  cluster.admitWith("w", { featureLevel: 5 });
+  const [web, db] = [serviceSpec("web"), serviceSpec("db")];
+  cluster.apply(jobPut("j", web));
+  cluster.settle();
+  cluster.admitWith("a", { featureLevel: 5 });
+  cluster.demote("w");
+  cluster.apply(jobPut("j", web, db));
+  const before = present(cluster.state.jobs.get("j"), "the job");
+  expect(workerNotices(before, cluster.state).map(({ service }) => service)).toEqual(["db"]);
+  cluster.apply({ kind: "feature-level", level: 5 });
+  expect(onWorker(cluster)).toEqual(["web"]);
+  expect(cluster.state.jobs.get("j")?.serviceVersions).toEqual(before.serviceVersions);
+  expect(submit(cluster, web, db)).toMatchObject({ changed: false });
+  submit(cluster, { ...web, ...equal("node.role", "manager") }, db);
+  submit(cluster, web, db);
+  expect(onWorker(cluster)).toEqual([]);
+});
