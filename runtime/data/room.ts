@@ -1,8 +1,10 @@
+import type { StatsFs } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { pause } from "../../io/waits.ts";
 import { codeOf, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { Place } from "./places.ts";
 import { makeFolder } from "./store.ts";
+import type { TreeSize } from "./tools.ts";
 import { dirname } from "node:path";
 
 const MIB = 1024 * 1024;
@@ -12,38 +14,67 @@ const RESERVE = { share: 0.05, maxBytes: 2048 * MIB };
 const CRAMPED = { share: 0.1, maxBytes: 5120 * MIB };
 /** A disk stays cramped up to here, so an automatic snapshot must leave as much. */
 const ROOMY = { share: 0.12, maxBytes: 6144 * MIB };
+/** An inode counts as this many bytes, which is the ratio of ext4. */
+const INODE_BYTES = 16_384;
 const LOOK_MS = 100;
 
-/** Returns the free room on the store's disk beyond a reserve. Negative if it lacks the reserve. */
-export async function spareBytes(
-  { store }: Place,
-  reserve: typeof RESERVE = ROOMY,
-): Promise<number> {
+type Reserve = typeof RESERVE;
+
+/** Returns what must stay free. A file system without a limit of inodes reports none. */
+function reserveOf({ blocks, bsize, files }: StatsFs, { maxBytes, share }: Reserve): TreeSize {
+  return {
+    bytes: Math.min(maxBytes, share * blocks * bsize),
+    inodes: files === 0 ? -Infinity : Math.ceil(Math.min(maxBytes / INODE_BYTES, share * files)),
+  };
+}
+
+/** Negative if the disk is cramped for bytes or inodes. Zero if it cannot be measured. */
+export async function bytesUntilCramped({ store }: Place, wasCramped: boolean): Promise<number> {
   // The store may not exist yet.
-  const { bavail, blocks, bsize } = await statfs(store).catch(() =>
-    statfs(dirname(dirname(store))),
+  const disk = await statfs(store)
+    .catch(() => statfs(dirname(dirname(store))))
+    .catch(() => null);
+  if (disk === null) return 0;
+  const { bytes, inodes } = reserveOf(disk, wasCramped ? ROOMY : CRAMPED);
+  return Math.floor(
+    Math.min(disk.bavail * disk.bsize - bytes, (disk.ffree - inodes) * INODE_BYTES),
   );
-  return Math.floor(bavail * bsize - Math.min(reserve.maxBytes, reserve.share * blocks * bsize));
 }
 
-/** Negative if the disk is cramped. Zero if it cannot be measured. */
-export function bytesUntilCramped(place: Place, wasCramped: boolean): Promise<number> {
-  return spareBytes(place, wasCramped ? ROOMY : CRAMPED).catch(() => 0);
-}
-
-/** Throws OrchError `too-large` unless the store can take `bytes` more, and keep its reserve. */
-export async function requireRoom(place: Place, bytes: number, isModest = false): Promise<void> {
+/** Throws OrchError `too-large` unless the store can take this much more, and keep its reserve. */
+export async function requireRoom(
+  place: Place,
+  { bytes = 0, inodes = 0 }: Partial<TreeSize>,
+  isModest = false,
+): Promise<void> {
   await makeFolder(place, place.store);
-  const { bavail, blocks, bsize } = await statfs(place.store);
-  const { maxBytes, share } = isModest ? ROOMY : RESERVE;
-  const reserveBytes = Math.min(maxBytes, share * blocks * bsize);
-  const lackingBytes = Math.ceil(Math.max(0, bytes) + reserveBytes - bavail * bsize);
-  if (lackingBytes <= 0) return;
-  const [freeMib, reserveMib] = [Math.floor((bavail * bsize) / MIB), Math.ceil(reserveBytes / MIB)];
-  const more = bytes > 0 ? `, and the data needs ${Math.ceil(bytes / MIB)} MiB more` : "";
-  const message = `The disk has no room for a copy of ${place.name}: ${freeMib} MiB are free, but ${reserveMib} MiB must stay free as a reserve${more}`;
-  const hint = `Free some space on the disk of ${place.store}.`;
-  throw new OrchError(fault("too-large", message, hint, { lackingBytes }));
+  const disk = await statfs(place.store);
+  const [reserve, freeBytes] = [
+    reserveOf(disk, isModest ? ROOMY : RESERVE),
+    disk.bavail * disk.bsize,
+  ];
+  const refuse = (
+    lack: string,
+    need: string | false,
+    hint: string,
+    lackingBytes: number,
+  ): never => {
+    const more = need ? `, and the data needs ${need} more` : "";
+    const message = `The disk has no room for a copy of ${place.name}: ${lack} must stay free as a reserve${more}`;
+    const where = `${hint} on the disk of ${place.store}.`;
+    throw new OrchError(fault("too-large", message, where, { lackingBytes }));
+  };
+  const lackingBytes = Math.ceil(Math.max(0, bytes) + reserve.bytes - freeBytes);
+  if (lackingBytes > 0) {
+    const lack = `${Math.floor(freeBytes / MIB)} MiB are free, but ${Math.ceil(reserve.bytes / MIB)} MiB`;
+    refuse(lack, bytes > 0 && `${Math.ceil(bytes / MIB)} MiB`, "Free some space", lackingBytes);
+  }
+  const lackingInodes = Math.max(0, inodes) + reserve.inodes - disk.ffree;
+  if (lackingInodes <= 0) return;
+  // The manager knows older snapshots only by their bytes, so it gets the same share of those.
+  const shareBytes = Math.max(1, Math.ceil((bytes * lackingInodes) / Math.max(1, inodes)));
+  const lack = `${disk.ffree} inodes are free, but ${reserve.inodes}`;
+  refuse(lack, inodes > 0 && String(inodes), "Delete some files", shareBytes);
 }
 
 export function isOutOfRoom(error: unknown): boolean {
@@ -63,7 +94,7 @@ export async function keepingReserve<Result>(
   const [full, ended] = [new AbortController(), new AbortController()];
   const watch = async (): Promise<void> => {
     while (!ended.signal.aborted) {
-      for (const place of places) await requireRoom(place, 0);
+      for (const place of places) await requireRoom(place, {});
       await pause(LOOK_MS, ended.signal);
     }
   };

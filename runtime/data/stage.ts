@@ -20,7 +20,7 @@ import {
   sealGeneration,
   sealIncoming,
 } from "./store.ts";
-import { runTool, statOrNull, treeBytes } from "./tools.ts";
+import { runTool, statOrNull, treeBytes, treeInodes } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost, Work } from "./work.ts";
 
@@ -52,7 +52,9 @@ export async function stage(
     for (const { place, path, bytes } of sources) {
       work.progress({ doneBytes, totalBytes, leftMs: null });
       const incoming = await openIncoming(place);
-      await requireRoom(place, (await hasReflinks(place)) ? 0 : bytes, order.origins !== undefined);
+      const inodes = await treeInodes(path, signal);
+      const need = { bytes: (await hasReflinks(place)) ? 0 : bytes, inodes };
+      await requireRoom(place, need, order.origins !== undefined);
       // The cp of a node that was killed may still write to its own draft.
       const draft = `${incoming}-${randomUUID()}`;
       const command = cloneCommand(path, draft);

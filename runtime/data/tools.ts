@@ -61,3 +61,15 @@ export async function flush(path: string, signal: AbortSignal): Promise<void> {
 export async function treeBytes(path: string, signal: AbortSignal): Promise<number> {
   return Number.parseInt(await runTool(["du", "-sxB1", "--", path], signal, [0, 1]), 10) || 0;
 }
+
+/** What a copy of a tree takes on a disk. Reflinks spare it the bytes, but not the inodes. */
+export interface TreeSize {
+  readonly bytes: number;
+  readonly inodes: number;
+}
+
+/** The number of files and folders in a tree, or 0 if it is missing. */
+export async function treeInodes(path: string, signal: AbortSignal): Promise<number> {
+  const output = await runTool(["du", "-sx", "--inodes", "--", path], signal, [0, 1]);
+  return Number.parseInt(output, 10) || 0;
+}

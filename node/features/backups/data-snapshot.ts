@@ -106,7 +106,7 @@ export async function downloadData(
     const incoming = await openIncoming(place);
     await removeTree(incoming, access.signal);
     await removeTree(scratchOf(incoming), access.signal);
-    await requireRoom(place, saved.bytes, origins !== undefined);
+    await requireRoom(place, { bytes: saved.bytes }, origins !== undefined);
     const write = (signal: AbortSignal): Promise<void> =>
       restorePart({ ...access, signal }, saved, incoming, onWritten);
     await keepingReserve([place], access.signal, write, () => removeTree(incoming));

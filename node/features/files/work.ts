@@ -59,10 +59,10 @@ export async function* carryOut(
         if (entry !== undefined) yield encodeStep({ entry });
     } else {
       const place = await placeFor(parts, order);
-      await requireRoom(place, 0);
+      await requireRoom(place, {});
       const top = dataIn((scratch = await makeScratch(settings.dataDir, place.store)));
       await read(async (source) => {
-        await requireRoom(place, await source.measure());
+        await requireRoom(place, { bytes: await source.measure() });
         const copy = (limit: AbortSignal): Promise<void> => source.copy(top, limit);
         await keepingReserve([place], signal, copy, () => Promise.resolve());
       });

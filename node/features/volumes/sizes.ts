@@ -33,8 +33,11 @@ export function volumeSizes(
   peers: Peers,
   host: DataHost,
 ): { readonly withSizes: WithSizes; readonly forecastSnapshot: ForecastSnapshot } {
-  const cache = new SizeCache((part) => measure(host, part));
-  const forecastSnapshot = snapshotForecast(peers, host, (parts) => cache.sizesOf(parts));
+  const cache = new SizeCache((part) => measure(host, part, "treeBytes"));
+  const inodes = new SizeCache((part) => measure(host, part, "treeInodes"));
+  const forecastSnapshot = snapshotForecast(peers, host, (parts) =>
+    Promise.all([cache.sizesOf(parts), inodes.sizesOf(parts)]),
+  );
   return { withSizes: sizesOfOwners(peers, cache), forecastSnapshot };
 }
 
@@ -62,11 +65,15 @@ function sizesOfOwners(peers: Peers, cache: SizeCache): WithSizes {
   };
 }
 
-async function measure(host: DataHost, part: Part): Promise<number | null> {
+async function measure(
+  host: DataHost,
+  part: Part,
+  how: "treeBytes" | "treeInodes",
+): Promise<number | null> {
   const { placeOf } = await import("../../../runtime/data/places.ts");
-  const { statOrNull, treeBytes } = await import("../../../runtime/data/tools.ts");
+  const tools = await import("../../../runtime/data/tools.ts");
   const { live } = await placeOf(host, part);
-  return (await statOrNull(live)) && treeBytes(live, AbortSignal.timeout(MEASURE_MS));
+  return (await tools.statOrNull(live)) && tools[how](live, AbortSignal.timeout(MEASURE_MS));
 }
 
 /** Measures one part at a time, so that many questions put no more load on the disk than one. */

@@ -33,7 +33,8 @@ const planSchema = z.object({
 /** Takes the answer to the query `job-plan`, and asks the owners whether its snapshot would fit. */
 export type ForecastSnapshot = (plan: unknown) => Promise<Pick<PlanView, "snapshot">>;
 
-type SizesOf = (parts: readonly Part[]) => Promise<Record<string, number>>;
+type ById = Record<string, number>;
+type SizesOf = (parts: readonly Part[]) => Promise<readonly [bytes: ById, inodes: ById]>;
 
 export function snapshotForecast(peers: Peers, host: DataHost, sizesOf: SizesOf): ForecastSnapshot {
   const ask = peers.question(SNAPSHOT_ROOM, (need) =>
@@ -68,14 +69,17 @@ async function requireFit(
   const { placesOf } = await import("../../../runtime/data/places.ts");
   const { hasReflinks } = await import("../../../runtime/data/reflinks.ts");
   const { requireRoom } = await import("../../../runtime/data/room.ts");
-  const [places, sizes] = await Promise.all([placesOf(host, parts), sizesOf(parts)]);
+  const [places, [sizes, counts]] = await Promise.all([placesOf(host, parts), sizesOf(parts)]);
   for (const place of places) await requireReplaceable(host, place);
   for (const onDisk of Map.groupBy(places, ({ store }) => dirname(store)).values()) {
     const [first] = onDisk;
     const isFree = first === undefined || (await hasReflinks(first).catch(() => false));
-    const bytes = isFree ? 0 : sum(onDisk.map(({ part }) => sizes[part.id] ?? 0));
+    const total = (byId: ById): number => sum(onDisk.map(({ part }) => byId[part.id] ?? 0));
+    const bytes = isFree ? 0 : total(sizes);
+    // What gives way is known only by its bytes, so it counts for the same share of the inodes.
+    const inodes = Math.ceil(total(counts) * (1 - spareBytes / Math.max(1, bytes)));
     if (first !== undefined && bytes >= spareBytes)
-      await requireRoom(first, bytes - spareBytes, true);
+      await requireRoom(first, { bytes: bytes - spareBytes, inodes }, true);
   }
-  return parts.every(({ id }) => id in sizes);
+  return parts.every(({ id }) => id in sizes && id in counts);
 }

@@ -24,7 +24,15 @@ import {
   snapshotNote,
   unseal,
 } from "../store.ts";
-import { flush, removeTree, runTool, statOrNull, treeBytes } from "../tools.ts";
+import {
+  flush,
+  removeTree,
+  runTool,
+  statOrNull,
+  treeBytes,
+  treeInodes,
+  type TreeSize,
+} from "../tools.ts";
 import { areEqual, patchFiles, type Trees } from "./blocks.ts";
 import { replaceFile, syncFolder } from "../../../io/files.ts";
 
@@ -74,7 +82,7 @@ export class PartCapture {
   }
 
   /** From here on, the last capture no longer counts. Returns how much more room it needs. */
-  async begin(signal: AbortSignal): Promise<number> {
+  async begin(signal: AbortSignal): Promise<TreeSize> {
     const { place } = this;
     await unseal(place, this.#folder);
     // After a failure, the next order must not trust it.
@@ -86,7 +94,10 @@ export class PartCapture {
     if (this.#isCloned || (await statOrNull(this.#copy))?.isFile() !== isFile)
       await removeTree(this.#copy, signal);
     const liveBytes = this.#isCloned ? 0 : await treeBytes(place.live, signal);
-    return liveBytes - (await this.bytes(signal));
+    return {
+      bytes: liveBytes - (await this.bytes(signal)),
+      inodes: (await treeInodes(place.live, signal)) - (await treeInodes(this.#copy, signal)),
+    };
   }
 
   /** Does all that is possible before the pause. */

@@ -14,6 +14,7 @@ import {
 } from "../../../test/fixtures/data-disk.ts";
 import { install } from "../install.ts";
 import type { Place } from "../places.ts";
+import { bytesUntilCramped } from "../room.ts";
 import { sightsOf } from "../sights.ts";
 import { stage } from "../stage.ts";
 import { captureFolder, dataIn, generationFolder, sealOf } from "../store.ts";
@@ -159,4 +160,18 @@ test("a mount point is reported also behind a link, and gets no snapshot", async
   expect(await sightsOf([link])).toMatchObject({ link: { isMountPoint: true } });
   const order = { ...captureOrder("s", link), snapshot: "prepare" } as const;
   await expect(capture(host, order, WORK)).rejects.toThrow("is a mount point");
+});
+
+test("a capture leaves a reserve of inodes, and a disk without it is cramped", async () => {
+  const { root, folder, take } = await setUp("ext4", "seq 3000 | xargs touch");
+  const leave = (inodes: number) =>
+    shell(root, `cd $(mktemp -d -p .); seq $(($(stat -f -c %d .) - ${inodes})) | xargs touch`);
+  leave(3200);
+  expect(await bytesUntilCramped(folder, false)).toBeGreaterThan(0);
+  await expect(take("s", { snapshot: "prepare" })).rejects.toThrow(
+    /inodes are free, .* needs 3002 more/u,
+  );
+  expect(existsSync(captureFolder(folder))).toBe(false);
+  leave(100);
+  expect(await bytesUntilCramped(folder, false)).toBeLessThan(0);
 });

@@ -122,11 +122,14 @@ async function begin({ order }: Capturing, parts: Parts, signal: AbortSignal): P
     );
   const needs = await each(parts, async (part) => ({
     place: part.place,
-    bytes: await part.begin(signal),
+    ...(await part.begin(signal)),
   }));
-  for (const onDisk of Map.groupBy(needs, ({ place }) => dirname(place.store)).values())
+  for (const onDisk of Map.groupBy(needs, ({ place }) => dirname(place.store)).values()) {
+    const bytes = sum(onDisk.map((need) => need.bytes));
+    const inodes = sum(onDisk.map((need) => need.inodes));
     for (const { place } of onDisk.slice(0, 1))
-      await requireRoom(place, sum(onDisk.map(({ bytes }) => bytes)), order.isModest);
+      await requireRoom(place, { bytes, inodes }, order.isModest);
+  }
 }
 
 async function withoutWriters({ host }: Capturing, parts: Parts): Promise<Parts> {

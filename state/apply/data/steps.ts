@@ -330,7 +330,7 @@ export function endOperation(
     end === null ? "done" : failure ? "failed" : "cancelled",
     change,
   );
-  cleanUp(tables, operation, end === null, change);
+  cleanUp(tables, operation, end, change);
   forgetEnded(tables, operation, change);
   for (const { id } of end === null ? [] : siblingsOf(tables.data, operation)) {
     const sibling = tables.dataOperations.rows.get(id);
@@ -395,18 +395,32 @@ function subjectOf({ request, volumes: [first] }: DataOperation): readonly strin
   ];
 }
 
-/** Only a complete capture is listed, so no full disk could make a failed first one give way. */
-function leavesUnlistedCapture(
+/** Whether the operation may leave a partial capture, whose size no record knows. */
+function abandonsCapture(
   { data: state }: Tables,
   operation: DataOperation,
   volume: VolumeParts,
+  end: Fault | "cancelled",
 ): boolean {
   if (predates(state.featureLevel, "unlisted-captures") || !takesCapture(operation)) return false;
   const isNeeded = operationsOn(state, [volume]).some((each) => isOpen(each) && takesCapture(each));
-  return !isNeeded && state.volumes.get(keyOf(volume))?.hasCapture !== true;
+  if (isNeeded) return false;
+  if (state.volumes.get(keyOf(volume))?.hasCapture !== true) return true;
+  const { phase, isScheduled, request } = operation;
+  if (state.featureLevel < 5 || (phase !== "precopy" && phase !== "capture")) return false;
+  // A schedule gives way to a snapshot, which is queued next and goes on from this capture.
+  if (end === "cancelled") return !isScheduled || request.kind === "snapshot";
+  // These failures come before the capture is touched, and it may be the last good data.
+  return (end.details["break"] ?? end.details["missingPart"]) === undefined;
 }
 
-function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, change: Change): void {
+function cleanUp(
+  tables: Tables,
+  operation: DataOperation,
+  end: Fault | "cancelled" | null,
+  change: Change,
+): void {
+  const isDone = end === null;
   const { phase, volumes, targets, source, generation, request } = operation;
   const records = recordsOf(tables.data, operation);
   const isRepeated =
@@ -417,8 +431,8 @@ function cleanUp(tables: Tables, operation: DataOperation, isDone: boolean, chan
     const isOrphan = tables.volumes.rows.get(keyOf(volume))?.node !== source;
     const isOnce = request.kind === "copy" || (request.kind === "snapshot" && !isDone);
     const isSpare = isOnce ? isOrphan || !isRepeated : request.kind === "backup" && isOrphan;
-    const isUnlisted = !isDone && leavesUnlistedCapture(tables, operation, volume);
-    if ((isSpare || isUnlisted) && source !== null && phase !== "queued")
+    const isPartial = !isDone && abandonsCapture(tables, operation, volume, end);
+    if ((isSpare || isPartial) && source !== null && phase !== "queued")
       dropWork(tables, volume, source, change);
     if (request.kind === "snapshot" && phase === "capture" && !isDone && source !== null)
       dropWork(tables, volume, source, change, operation.id);

@@ -26,7 +26,7 @@ export async function receive(
   for (const reader of readers) {
     const [arrival, disk] = [await plan(reader), dirname(reader.place.store)];
     const neededBytes = (bytesByDisk.get(disk) ?? 0) + Math.max(0, arrival.newBytes);
-    await requireRoom(reader.place, neededBytes);
+    await requireRoom(reader.place, { bytes: neededBytes });
     bytesByDisk.set(disk, neededBytes);
     arrivals.set(reader.place.part.id, arrival);
   }
