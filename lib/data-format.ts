@@ -7,6 +7,9 @@ export const DATA_FORMAT = 6;
  */
 export const STARTING_DATA_FORMAT = 5;
 
+/** From this format on, the log and its snapshots are sealed. */
+export const SEALED_DATA_FORMAT = 6;
+
 /**
  * The format that a folder needs before its node writes at this feature level. Each level has its
  * own, so that an older orch refuses the folder and does not take it for damaged.

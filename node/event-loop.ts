@@ -36,7 +36,7 @@ import type { Network, NetworkHandlers } from "./core/ports/network.ts";
 import { Node } from "./core/node.ts";
 import type { NodeSetup } from "./core/node-setup.ts";
 import { fetchSnapshot } from "./storage/snapshot-transfer.ts";
-import type { Disk, DiskImage } from "./core/ports/disk.ts";
+import { type Disk, type DiskImage, NO_WRITE } from "./core/ports/disk.ts";
 import { decodeKnownMembers, encodeKnownMembers } from "./network/known-members-codec.ts";
 import { sendWithinLevel } from "./network/level-gate.ts";
 import { Messenger } from "./network/messenger.ts";
@@ -136,6 +136,8 @@ export class NodeLoop implements LocalNode, Inbox {
   readonly diskWrites: Histogram = new Histogram();
   /** The last leader that this node's Raft knew. */
   #leader = NONE;
+  /** The highest feature level that `#raiseFormat` has passed to the disk. */
+  #diskLevel = 0;
 
   constructor(parts: LoopParts) {
     this.#parts = parts;
@@ -341,6 +343,7 @@ export class NodeLoop implements LocalNode, Inbox {
       for (const effect of this.node.handle(inputs, epochMs())) this.#perform(effect);
       if (!knewTasks) this.#steps.sweep();
       this.#countLeader();
+      this.#raiseFormat();
     } catch (error) {
       // An assertion failed, so anything that this node does next may be wrong.
       this.stop();
@@ -434,6 +437,16 @@ export class NodeLoop implements LocalNode, Inbox {
     this.#steps.perform(step, pulling, (outcome) =>
       this.deliver({ kind: "step-done", task, step: step.kind, outcome }),
     );
+  }
+
+  /** A node without the log may not write for days, and its disk must not wait for that. */
+  #raiseFormat(): void {
+    const { featureLevel } = this.node;
+    if (featureLevel <= this.#diskLevel || this.#stopped) return;
+    this.#diskLevel = featureLevel;
+    this.#parts.disk
+      .write(NO_WRITE, featureLevel)
+      .catch((error: unknown) => this.#diskFailed(error));
   }
 
   #persist(effect: Extract<Effect, { kind: "persist" }>): void {

@@ -131,9 +131,9 @@ async function start({
 
 function timeWrites(disk: Disk): void {
   const write = disk.write.bind(disk);
-  disk.write = async (data) => {
+  disk.write = async (data, featureLevel) => {
     const startMs = performance.now();
-    await write(data);
+    await write(data, featureLevel);
     writeTimes.push(performance.now() - startMs);
   };
 }

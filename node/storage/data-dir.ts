@@ -22,6 +22,7 @@ import {
   LOCK_FILE,
   LOG_FOLDER,
   LOG_ID_FILE,
+  LOG_KEY_FILE,
   SEALING_KEY_FILE,
   SNAPSHOT_FOLDER,
 } from "./layout.ts";
@@ -147,17 +148,17 @@ function finishMigration(path: string): void {
 }
 
 /**
- * Moves the log, the snapshots and the sealing key of a locked folder into a subfolder, and creates
- * a new log. The node gets the key again when it holds the log again. All other files stay, such as
- * the node's key. Returns the subfolder. After a crash on the way, the folder may be refused as
- * damaged, and the call can be repeated.
+ * Moves the log, the snapshots and their keys from a locked folder into a subfolder, and creates a
+ * new log. The node gets the sealing key again when it holds the log again. All other files stay,
+ * such as the node's key. Returns the subfolder. After a crash on the way, the folder may be
+ * refused as damaged, and the call can be repeated.
  */
 export function renewLog(path: string, version: string): string {
   return trying(path, "cannot replace the log", () => {
     const aside = join(path, `${ASIDE}${new Date().toISOString().replaceAll(":", "-")}`);
     mkdirSync(aside, { mode: 0o700 });
     rmSync(join(path, DRAFT_FOLDER), { recursive: true, force: true });
-    for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, LOG_ID_FILE, SEALING_KEY_FILE]) {
+    for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, LOG_ID_FILE, LOG_KEY_FILE, SEALING_KEY_FILE]) {
       if (existsSync(join(path, name))) renameSync(join(path, name), join(aside, name));
     }
     syncFolderNow(aside);

@@ -2,15 +2,16 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import { assert } from "../../lib/assert.ts";
-import { dataFormatAt } from "../../lib/data-format.ts";
+import { dataFormatAt, SEALED_DATA_FORMAT } from "../../lib/data-format.ts";
 import { changesBetween } from "../../runtime/worker/checkpoint.ts";
-import type {
-  Disk,
-  DiskImage,
-  DiskWrite,
-  Identity,
-  SnapshotDownload,
-  SnapshotSum,
+import {
+  type Disk,
+  type DiskImage,
+  type DiskWrite,
+  type Identity,
+  NO_WRITE,
+  type SnapshotDownload,
+  type SnapshotSum,
 } from "../core/ports/disk.ts";
 import { damaged, newer, unwritable } from "./errors.ts";
 import { FailStop } from "./fail-stop.ts";
@@ -27,10 +28,12 @@ import {
   compactionProblem,
 } from "./log.ts";
 import type { CarriedParts, LogState } from "./log.ts";
+import { LogKey } from "./log-key.ts";
 import { removeOldLogs } from "./old-logs.ts";
 import { readSegments, type Tail } from "./read-segments.ts";
 import { Damage, encodeRecord, NewerFormat } from "./records.ts";
-import type { Marker } from "./records.ts";
+import type { EncodedRecord, Marker } from "./records.ts";
+import { sealRecord } from "./sealed-records.ts";
 import { Segments } from "./segments.ts";
 import { SnapshotFolder } from "./snapshots.ts";
 
@@ -40,6 +43,7 @@ import { SnapshotFolder } from "./snapshots.ts";
  *
  * - frames.ts: the bytes of a record, and how a torn record differs from a damaged one
  * - records.ts: the content of a record
+ * - log-key.ts and sealed-records.ts: how records and snapshots are sealed
  * - log.ts: the state of the log after all its records
  * - segments.ts, read-segments.ts, tail-mark.ts: the files of the log
  * - snapshots.ts and snapshot-file.ts: the snapshots, which are files beside the log. First the
@@ -65,7 +69,8 @@ export interface OpenDisk {
  * After an error the folder stays locked until the caller releases it.
  */
 export async function openDisk(dir: DataDir): Promise<OpenDisk> {
-  const { image, state, tail } = readLog(dir);
+  const key = new LogKey(dir.path);
+  const { image, state, tail } = readLog(dir, key);
   if (image.identity !== null && !existsSync(join(dir.path, KEY_FILE))) {
     throw damaged(
       dir.path,
@@ -73,14 +78,15 @@ export async function openDisk(dir: DataDir): Promise<OpenDisk> {
     );
   }
   const failStop = new FailStop();
-  const snapshots = await SnapshotFolder.open(dir.path, state.marker, failStop);
+  const snapshots = await SnapshotFolder.open(dir.path, state.marker, key, failStop);
   const segments = await takeOver(dir, tail);
-  const disk = new LogDisk({ dir, segments, snapshots, failStop }, state, image);
+  const disk = new LogDisk({ dir, key, segments, snapshots, failStop }, state, image, tail);
   return { disk, image };
 }
 
 interface Parts {
   readonly dir: DataDir;
+  readonly key: LogKey;
   readonly segments: Segments;
   readonly snapshots: SnapshotFolder;
   readonly failStop: FailStop;
@@ -91,16 +97,20 @@ class LogDisk implements Disk {
   #state: LogState;
   #kept: CarriedParts;
   #hasLargeCheckpoint = false;
+  readonly #hadPlainRecord: boolean;
+  /** Whether this process has sealed all that was written before the key existed. */
+  #isSealed = false;
   /** Settles when the last write has ended. Never rejects. */
   #last: Promise<void> = Promise.resolve();
   /** Other work in progress, which `close` waits for. These promises never reject. */
   readonly #beside = new Set<Promise<void>>();
   #closing: Promise<void> | null = null;
 
-  constructor(parts: Parts, state: LogState, kept: CarriedParts) {
+  constructor(parts: Parts, state: LogState, kept: CarriedParts, tail: Tail) {
     this.#parts = parts;
     this.#state = state;
     this.#kept = kept;
+    this.#hadPlainRecord = tail.hasPlainRecord;
     this.#removeDead();
   }
 
@@ -108,10 +118,15 @@ class LogDisk implements Disk {
     if (this.#closing !== null) return Promise.reject(closed());
     // Look for the snapshot now, not when this write's turn comes. It must already be durable when
     // `write` is called.
-    const { dir, snapshots, failStop } = this.#parts;
+    const { dir, key, snapshots, failStop } = this.#parts;
     const saved = write.compaction === null ? null : snapshots.find(write.compaction.meta);
     const commit = async (): Promise<void> => {
-      await dir.raiseFormat(dataFormatAt(featureLevel));
+      const format = dataFormatAt(featureLevel);
+      await dir.raiseFormat(format);
+      if (format >= SEALED_DATA_FORMAT && !key.exists) await key.create();
+      if (key.exists && !this.#isSealed) await this.#sealEarlierWrites();
+      // The snapshot may have been begun before the key existed.
+      if (key.exists && saved !== null) await snapshots.seal(saved);
       await this.#commit(write, saved);
     };
     const done = this.#last.then(() => failStop.run(commit));
@@ -151,6 +166,27 @@ class LogDisk implements Disk {
     dir.release();
   }
 
+  /**
+   * Writes the snapshot and the log again, so that their plain files are removed. After a crash,
+   * the first write of the next process does what is left.
+   */
+  async #sealEarlierWrites(): Promise<void> {
+    const { dir, key, segments, snapshots } = this.#parts;
+    if (this.#state.marker !== null) await snapshots.seal(this.#state.marker);
+    if (this.#hadPlainRecord) {
+      await segments.settle();
+      const { hardState, entries } = readLog(dir, key).image;
+      segments.turnNext();
+      await this.#commit({ ...NO_WRITE, hardState, entries }, null);
+    }
+    this.#isSealed = true;
+  }
+
+  #sealed(record: EncodedRecord): EncodedRecord {
+    const { key } = this.#parts;
+    return key.exists ? sealRecord(record, key) : record;
+  }
+
   async #commit(write: DiskWrite, saved: Marker | null): Promise<void> {
     if (isEmpty(write)) return;
     const { dir, segments, snapshots } = this.#parts;
@@ -175,7 +211,9 @@ class LogDisk implements Disk {
     const firstNew = write.entries[0]?.index ?? lastOf(next) + 1;
     if (write.compaction !== null && firstNew === next.base.index + 1) segments.turnNext();
     const segment = await segments
-      .append(encoded, () => encodeRecord(beginningOf(record, begin, next, kept)))
+      .append(this.#sealed(encoded), () =>
+        this.#sealed(encodeRecord(beginningOf(record, begin, next, kept))),
+      )
       .catch((error: unknown) => {
         throw unwritable(dir.path, "cannot write to the log", error);
       });
@@ -219,7 +257,7 @@ export function lastIdentity(path: string): Identity | null {
   let identity: Identity | null = null;
   try {
     const logId = readFileSync(join(path, LOG_ID_FILE), "utf8").trim();
-    readSegments(join(path, LOG_FOLDER), logId, (record) => {
+    readSegments(join(path, LOG_FOLDER), logId, new LogKey(path), (record) => {
       identity = record.identity ?? identity;
     });
   } catch {
@@ -229,14 +267,17 @@ export function lastIdentity(path: string): Identity | null {
 }
 
 /** Reads the whole log, and changes nothing. Throws OrchError. */
-export function readLog(dir: Pick<DataDir, "path" | "logId">): {
+export function readLog(
+  dir: Pick<DataDir, "path" | "logId">,
+  key: LogKey,
+): {
   image: DiskImage;
   state: LogState;
   tail: Tail;
 } {
   const replay = new Replay();
   try {
-    const tail = readSegments(join(dir.path, LOG_FOLDER), dir.logId, (record, segment) =>
+    const tail = readSegments(join(dir.path, LOG_FOLDER), dir.logId, key, (record, segment) =>
       replay.add(record, segment),
     );
     return { ...replay.end(), tail };

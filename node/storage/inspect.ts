@@ -4,6 +4,7 @@ import type { DiskImage } from "../core/ports/disk.ts";
 import { readLog } from "./disk.ts";
 import { trying } from "./errors.ts";
 import { LOG_ID_FILE } from "./layout.ts";
+import { LogKey } from "./log-key.ts";
 import { SnapshotFolder } from "./snapshots.ts";
 
 export interface Inspected {
@@ -20,7 +21,9 @@ export async function inspectFolder(path: string): Promise<Inspected> {
   const logId = trying(path, `cannot read ${LOG_ID_FILE}`, () =>
     readFileSync(join(path, LOG_ID_FILE), "utf8"),
   ).trim();
-  const { image, state } = readLog({ path, logId });
-  const chunks = state.marker === null ? [] : await SnapshotFolder.chunksOf(path, state.marker);
+  const key = new LogKey(path);
+  const { image, state } = readLog({ path, logId }, key);
+  const chunks =
+    state.marker === null ? [] : await SnapshotFolder.chunksOf(path, state.marker, key);
   return { image, chunks };
 }

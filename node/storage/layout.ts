@@ -7,6 +7,7 @@
  *     identity.key  the node's private key (written by network/libp2p/identity.ts)
  *     sealing.key   the key of the cluster's secrets, if the node holds the log
  *     log.id        the random id of the log
+ *     log.key       the key that seals the log and its snapshots, from format 6 on (log-key.ts)
  *     log/          the segments of the log, each with the same id (segments.ts)
  *     snapshots/    one file for each snapshot; the log names the one it continues (snapshots.ts)
  *     artifacts/    images and other large files; it may be missing (features/artifacts/)
@@ -43,3 +44,4 @@ export const LOG_FOLDER = "log";
 export const SNAPSHOT_FOLDER = "snapshots";
 export const LOCK_FILE = "lock";
 export const LOG_ID_FILE = "log.id";
+export const LOG_KEY_FILE = "log.key";

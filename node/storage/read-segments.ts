@@ -1,7 +1,9 @@
 import { closeSync, fstatSync, fsyncSync, openSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import { scanSegment } from "./frames.ts";
+import type { LogKey } from "./log-key.ts";
 import { Damage, decodeRecord, type DiskRecord } from "./records.ts";
+import { isSealedRecord, openRecord } from "./sealed-records.ts";
 import { readTailMark } from "./tail-mark.ts";
 
 /** The end of the log, where new records are added after the log was read. */
@@ -23,6 +25,8 @@ export interface Tail {
    * to the end of the segment. Null if there are none.
    */
   readonly torn: { readonly number: number; readonly from: number } | null;
+  /** Whether any record of the log is not sealed. */
+  readonly hasPlainRecord: boolean;
 }
 
 const ENDING = ".wal";
@@ -47,11 +51,13 @@ export function segmentNumbers(folder: string): number[] {
 export function readSegments(
   folder: string,
   logId: string,
+  key: LogKey,
   visit: (record: DiskRecord, segment: number) => void,
 ): Tail {
   const numbers = segmentNumbers(folder);
   const marked = readTailMark(folder);
   let tail: Tail | null = null;
+  let hasPlainRecord = false;
   for (const [at, number] of numbers.entries()) {
     const expected = (numbers[0] ?? 0) + at;
     if (number !== expected) throw new Damage(`segment ${expected} is missing`);
@@ -65,7 +71,8 @@ export function readSegments(
       throw new Damage(`segment ${tail.number} ends before segment ${number} begins`);
     if (tail?.blankBytes !== undefined && tail.blankBytes !== null)
       throw new Damage(`segment ${tail.number + 1} is blank, but segment ${number} is not`);
-    for (const payload of scan.payloads) visit(decodeRecord(payload), number);
+    for (const payload of scan.payloads) visit(decodeRecord(openRecord(payload, key)), number);
+    hasPlainRecord ||= !scan.payloads.every(isSealedRecord);
     tail = {
       numbers,
       number,
@@ -75,6 +82,7 @@ export function readSegments(
       isClosed: scan.state === "closed",
       blankBytes: null,
       torn: scan.isTorn ? { number, from: scan.end } : null,
+      hasPlainRecord,
     };
   }
   if (tail === null) throw new Damage("it has no segment");

@@ -177,15 +177,20 @@ export class Segments {
       );
   }
 
-  /** Waits for the background work and closes the file. No append may be running. */
-  async close(): Promise<void> {
-    // Older releases notice a zeroed segment only by its blank successor.
+  /** Waits until no file is being created or removed. No append may be running. */
+  async settle(): Promise<void> {
     await this.#blank;
     let last: Promise<void> | null = null;
     while (last !== this.#removing) {
       last = this.#removing;
       await last;
     }
+  }
+
+  /** Waits for the background work and closes the file. No append may be running. */
+  async close(): Promise<void> {
+    // Older releases notice a zeroed segment only by its blank successor.
+    await this.settle();
     await closing(this.#fd);
   }
 

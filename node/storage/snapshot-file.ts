@@ -5,6 +5,7 @@ import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import { assert } from "../../lib/assert.ts";
 import { codeOf } from "../../lib/errors.ts";
 import type { SnapshotSum } from "../core/ports/disk.ts";
+import type { LogKey } from "./log-key.ts";
 import { chainAfter, Damage, markerOfText, textOfMarker } from "./records.ts";
 import type { Marker } from "./records.ts";
 
@@ -19,11 +20,15 @@ import type { Marker } from "./records.ts";
  * without a marker is not complete, and more chunks can be added to it, even after a restart. The
  * second CRC of a record makes it possible to check the length before it is used. It also covers
  * the record's number, so a record is valid only in its own place. Zeros are never a valid record.
+ *
+ * The second highest bit of a length says that the chunk is sealed. Its CRC is still that of the
+ * plain chunk, because nodes with different keys must find the same checksum for a snapshot.
  */
 const MAGIC = Buffer.from("orchsnap");
 const HEADER_BYTES = MAGIC.length + 20;
 const HEAD_BYTES = 12;
 const LAST = 0x80_00_00_00;
+const SEALED = 0x40_00_00_00;
 /**
  * How many bytes are written between two syncs. One large sync at the end would delay the syncs of
  * the log.
@@ -40,21 +45,21 @@ const NO_CHUNKS: SnapshotSum = { chunks: 0, crc: 0 };
 export class SnapshotWriter {
   readonly #file: FileHandle;
   readonly #id: SnapshotId;
-  #at: number;
-  #sum: SnapshotSum;
+  readonly #key: LogKey;
+  #at = 0;
+  #sum: SnapshotSum = NO_CHUNKS;
   #unsynced = 0;
 
-  private constructor(file: FileHandle, id: SnapshotId, at: number, sum: SnapshotSum) {
+  private constructor(file: FileHandle, id: SnapshotId, key: LogKey) {
     this.#file = file;
     this.#id = id;
-    this.#at = at;
-    this.#sum = sum;
+    this.#key = key;
   }
 
   /** Begins a new file, which replaces an existing one. */
-  static async create(path: string, id: SnapshotId): Promise<SnapshotWriter> {
+  static async create(path: string, id: SnapshotId, key: LogKey): Promise<SnapshotWriter> {
     const file = await open(path, "w", 0o600);
-    const writer = new SnapshotWriter(file, id, 0, NO_CHUNKS);
+    const writer = new SnapshotWriter(file, id, key);
     await writer.#closingOnError(() => writer.#write([headerOf(id)]));
     return writer;
   }
@@ -64,13 +69,13 @@ export class SnapshotWriter {
    * snapshot. Syncs the file first, because a killed process may have left data in the cache that
    * never reached the disk.
    */
-  static async resume(path: string, id: SnapshotId): Promise<SnapshotWriter | null> {
+  static async resume(path: string, id: SnapshotId, key: LogKey): Promise<SnapshotWriter | null> {
     const file = await openIfThere(path, "r+");
     if (file === null) return null;
-    const writer = new SnapshotWriter(file, id, 0, NO_CHUNKS);
+    const writer = new SnapshotWriter(file, id, key);
     const found = await writer.#closingOnError(async () => {
       await file.sync();
-      const reader = new SnapshotReader(file);
+      const reader = new SnapshotReader(file, key);
       try {
         await reader.start(id);
         while ((await reader.next()) !== null);
@@ -95,10 +100,13 @@ export class SnapshotWriter {
   }
 
   async add(chunk: Uint8Array): Promise<void> {
-    assert(chunk.length < LAST, `a chunk of ${chunk.length} bytes`);
+    const isSealed = this.#key.exists;
+    const parts = isSealed ? this.#key.seal(chunk) : [chunk];
+    const length = parts.reduce((bytes, part) => bytes + part.length, 0);
+    assert(length < SEALED, `a chunk of ${chunk.length} bytes`);
     const { chunks, crc } = this.#sum;
     const of = crc32(chunk);
-    await this.#write([headOf(chunks, chunk.length, of), chunk]);
+    await this.#write([headOf(chunks, isSealed ? SEALED + length : length, of), ...parts]);
     this.#sum = { chunks: chunks + 1, crc: chainAfter(crc, of) };
   }
 
@@ -147,12 +155,14 @@ export class SnapshotWriter {
  */
 export class SnapshotReader {
   readonly #file: FileHandle;
+  readonly #key: LogKey;
   #at = 0;
   #sum: SnapshotSum = NO_CHUNKS;
   #marker: Marker | null = null;
 
-  constructor(file: FileHandle) {
+  constructor(file: FileHandle, key: LogKey) {
     this.#file = file;
+    this.#key = key;
   }
 
   /**
@@ -197,6 +207,11 @@ export class SnapshotReader {
     return true;
   }
 
+  /** Whether there is a next chunk, and it is not sealed. */
+  async isAtPlainChunk(): Promise<boolean> {
+    return (await this.#head())?.isSealed === false;
+  }
+
   #name(): string {
     return `its chunk ${this.#sum.chunks}`;
   }
@@ -212,8 +227,8 @@ export class SnapshotReader {
     const [length, crc] = [bytes.readUInt32BE(0), bytes.readUInt32BE(4)];
     if (!bytes.equals(headOf(this.#sum.chunks, length, crc)))
       throw new Damage(`${name} begins with a wrong checksum`);
-    if (length < LAST) return { length, crc };
-    await this.#end({ length: length - LAST, crc });
+    if (length < LAST) return { length: length % SEALED, crc, isSealed: length >= SEALED };
+    await this.#end({ length: length - LAST, crc, isSealed: false });
     return null;
   }
 
@@ -228,8 +243,9 @@ export class SnapshotReader {
     this.#marker = marker;
   }
 
-  async #content({ length, crc }: Head, name: string): Promise<Buffer> {
-    const bytes = await this.#read(this.#at + HEAD_BYTES, length, name);
+  async #content({ length, crc, isSealed }: Head, name: string): Promise<Buffer> {
+    const stored = await this.#read(this.#at + HEAD_BYTES, length, name);
+    const bytes = isSealed ? this.#key.open(name, stored) : stored;
     if (crc32(bytes) !== crc) throw new Damage(`${name} fails its checksum`);
     return bytes;
   }
@@ -274,6 +290,7 @@ function withoutFirst(parts: readonly Uint8Array[], bytes: number): Uint8Array[]
 interface Head {
   readonly length: number;
   readonly crc: number;
+  readonly isSealed: boolean;
 }
 
 function headerOf({ index, term }: SnapshotId): Buffer {

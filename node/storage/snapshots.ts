@@ -1,4 +1,4 @@
-import { mkdir, readdir, rename, rm } from "node:fs/promises";
+import { mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import { syncFolder } from "../../io/files.ts";
@@ -7,6 +7,7 @@ import type { SnapshotDownload, SnapshotSum } from "../core/ports/disk.ts";
 import { damaged, unwritable } from "./errors.ts";
 import { FailStop } from "./fail-stop.ts";
 import { SNAPSHOT_FOLDER } from "./layout.ts";
+import type { LogKey } from "./log-key.ts";
 import { Damage, textOfMarker } from "./records.ts";
 import type { Marker } from "./records.ts";
 import { DownloadFile } from "./snapshot-download.ts";
@@ -36,6 +37,7 @@ import { openIfThere, SnapshotReader, SnapshotWriter } from "./snapshot-file.ts"
 export class SnapshotFolder {
   readonly #dataDir: string;
   readonly #path: string;
+  readonly #key: LogKey;
   readonly #failStop: FailStop;
   /**
    * The complete and durable snapshots, by the names of their files, in the order in which they
@@ -47,9 +49,10 @@ export class SnapshotFolder {
   /** Settles when the last `receive` has ended. Never rejects. */
   #receiving: Promise<unknown> = Promise.resolve();
 
-  private constructor(dataDir: string, marker: Marker | null, failStop: FailStop) {
+  private constructor(dataDir: string, marker: Marker | null, key: LogKey, failStop: FailStop) {
     this.#dataDir = dataDir;
     this.#path = join(dataDir, SNAPSHOT_FOLDER);
+    this.#key = key;
     this.#failStop = failStop;
     if (marker !== null) this.#saved.set(fileOf(marker), marker);
   }
@@ -62,17 +65,22 @@ export class SnapshotFolder {
   static async open(
     dataDir: string,
     marker: Marker | null,
+    key: LogKey,
     failStop: FailStop,
   ): Promise<SnapshotFolder> {
-    const folder = new SnapshotFolder(dataDir, marker, failStop);
+    const folder = new SnapshotFolder(dataDir, marker, key, failStop);
     if (marker !== null) await folder.#verify(marker);
     await folder.#writing(() => folder.#tidy(marker));
     return folder;
   }
 
   /** Reads the snapshot that `marker` names, and changes nothing. Throws OrchError. */
-  static async chunksOf(dataDir: string, marker: Marker): Promise<readonly Uint8Array[]> {
-    const folder = new SnapshotFolder(dataDir, marker, new FailStop());
+  static async chunksOf(
+    dataDir: string,
+    marker: Marker,
+    key: LogKey,
+  ): Promise<readonly Uint8Array[]> {
+    const folder = new SnapshotFolder(dataDir, marker, key, new FailStop());
     await folder.#verify(marker);
     return Array.fromAsync(folder.read(marker.meta, 0));
   }
@@ -80,16 +88,18 @@ export class SnapshotFolder {
   /** Makes a snapshot durable. Throws OrchError data-unwritable, and any error of `chunks`. */
   async save(
     { index, term, membership }: SnapshotMeta,
-    chunks: Iterable<Uint8Array>,
+    chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   ): Promise<void> {
     const path = join(this.#path, `${++this.#numbers}${NEW}`);
     await this.#failStop.run(async () => {
       try {
-        const writer = await this.#writing(() => SnapshotWriter.create(path, { index, term }));
+        const writer = await this.#writing(() =>
+          SnapshotWriter.create(path, { index, term }, this.#key),
+        );
         try {
           // Each write runs on another thread, so the event loop can do other work between two
           // chunks.
-          for (const chunk of chunks) await this.#writing(() => writer.add(chunk));
+          for await (const chunk of chunks) await this.#writing(() => writer.add(chunk));
           await this.#publish(path, await this.#writing(() => writer.finish(membership)));
         } finally {
           await writer.close();
@@ -99,6 +109,22 @@ export class SnapshotFolder {
         throw error;
       }
     });
+  }
+
+  /** Writes a saved snapshot again, unless all its chunks are sealed. Throws OrchError. */
+  async seal(marker: Marker): Promise<void> {
+    const isPlain = await this.#writing(async () => {
+      const file = await open(join(this.#path, fileOf(marker)), "r");
+      try {
+        const reader = new SnapshotReader(file, this.#key);
+        await reader.start(marker.meta);
+        // A log never loses its key, so no plain chunk follows a sealed one.
+        return await reader.isAtPlainChunk();
+      } finally {
+        await file.close();
+      }
+    }, "cannot open");
+    if (isPlain) await this.save(marker.meta, this.#read(marker, 0));
   }
 
   /**
@@ -118,10 +144,15 @@ export class SnapshotFolder {
   async *read(id: SnapshotId, from: number): AsyncGenerator<Uint8Array, void, undefined> {
     const marker = this.find(id);
     if (marker === null || from > marker.sum.chunks) throw this.#notFound(id, from);
+    yield* this.#read(marker, from);
+  }
+
+  async *#read(marker: Marker, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+    const id = marker.meta;
     const file = await openIfThere(join(this.#path, fileOf(marker)), "r");
     if (file === null) throw this.#notFound(id, from);
     try {
-      const reader = new SnapshotReader(file);
+      const reader = new SnapshotReader(file, this.#key);
       await reader.start(id);
       for (let number = 0; number < from; number++) await reader.skip();
       for (;;) {
@@ -181,7 +212,10 @@ export class SnapshotFolder {
     const others = (await readdir(this.#path)).filter((file) => file !== name);
     for (const file of others) if (file.endsWith(PART)) await rm(join(this.#path, file));
     try {
-      return (await SnapshotWriter.resume(path, id)) ?? (await SnapshotWriter.create(path, id));
+      return (
+        (await SnapshotWriter.resume(path, id, this.#key)) ??
+        (await SnapshotWriter.create(path, id, this.#key))
+      );
     } catch (error) {
       // The kernel may treat data as written although it never reached the disk, so the next start
       // must not continue this file.
@@ -211,7 +245,7 @@ export class SnapshotFolder {
         `the snapshot of entry ${meta.index} is missing (${SNAPSHOT_FOLDER}/${name}), but the log begins from it`,
       );
     try {
-      const reader = new SnapshotReader(file);
+      const reader = new SnapshotReader(file, this.#key);
       await reader.start(meta);
       while ((await reader.next()) !== null);
       checkSame(reader, marker);

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test, vi } from "vitest";
 import type { CertificateView, DomainView } from "../../contract/ingress.ts";
@@ -7,6 +7,7 @@ import { newLeaf, newRoot } from "../../node/features/ingress/certificates/signi
 import { endHaproxy, proxyFolder } from "../../node/features/ingress/haproxy/process.ts";
 import type { Passage, Resource } from "../fixtures/acme-gate.ts";
 import type { NodeProcess } from "../fixtures/node-process.ts";
+import { filesUnder, openedFile } from "../fixtures/opened-files.ts";
 import { orch } from "../fixtures/orch-process.ts";
 import { Pebble } from "../fixtures/pebble.ts";
 import { type NodePlace, ProcessCluster } from "../fixtures/process-cluster.ts";
@@ -317,11 +318,9 @@ test("only a backup with a passphrase has the keys, and its restore orders nothi
   expect(pebble.gate.seen("order-plz")).toHaveLength(orders);
   fresh.signal("SIGKILL");
 
-  const stored = clusters
-    .flatMap(({ folder }) => readdirSync(folder, { recursive: true, withFileTypes: true }))
-    .flatMap((entry) => (entry.isFile() ? join(entry.parentPath, entry.name) : []));
+  const stored = clusters.flatMap(({ folder }) => filesUnder(folder));
   const having = (pattern: RegExp): readonly string[] =>
-    [file, ...stored].filter((path) => pattern.test(readFileSync(path, "latin1")));
+    [file, ...stored].filter((path) => pattern.test(openedFile(path).toString("latin1")));
   expect(having(/ingress:domain:shop\.test/).length).toBeGreaterThan(4);
   // The other patterns are the first in base64, at each of its three offsets.
   expect(having(/PRIVATE KEY|UFJJVkFURSBLRV|BSSVZBVEUgS0VZ|QUklWQVRFIEtFW/)).toEqual([]);

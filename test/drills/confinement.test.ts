@@ -1,9 +1,13 @@
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import type { ClusterView } from "../../contract/cluster.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { server } from "../fixtures/machine-image.ts";
+import { filesUnder, openedFile } from "../fixtures/opened-files.ts";
 import { releasePackages } from "../fixtures/releases.ts";
 import { addImage, installOverlayTools, runJob } from "../fixtures/servers/tasks.ts";
 import { testLab } from "../fixtures/servers/test-lab.ts";
@@ -50,6 +54,15 @@ function markedFiles(): Promise<string> {
   return three.sh(`grep -rlD skip ${MARK} /var/lib/orch || true`);
 }
 
+/** Whether the third node can read that environment in its log or its snapshots. */
+async function opensMark(): Promise<boolean> {
+  const packed = await three.sh("tar -czC /var/lib/orch log.key log snapshots | base64");
+  const folder = mkdtempSync(join(tmpdir(), "orch-log-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  execFileSync("tar", ["-xzC", folder], { input: Buffer.from(packed, "base64") });
+  return filesUnder(folder).some((path) => openedFile(path).includes(MARK));
+}
+
 test("three nodes of the last release serve a job", LONG, async () => {
   const packages = await releasePackages(
     lastRelease(),
@@ -87,6 +100,8 @@ test("an upgrade, a demotion of the manager and new keys fail no request", LONG,
   await traffic.next(3);
   await type("orch cluster upgrade");
   await type("orch cluster finalize && orch cluster transfer s3");
+  await expect.poll(markedFiles, SOON).toBe("");
+  expect(await opensMark()).toBe(true);
   expect(await type("orch node demote s3", 1)).toContain("8080/tcp");
   expect(await type("orch node demote --force s3")).toContain("door");
   await type("orch key rotate");
@@ -96,7 +111,7 @@ test("an upgrade, a demotion of the manager and new keys fail no request", LONG,
   expect([failed, await taskIds()]).toEqual([[], tasks]);
   const newKeys = await one.sh(KEY_FILES);
   expect(keys.match(/.+/g)?.filter((line) => newKeys.includes(line))).toEqual([]);
-  expect(await markedFiles()).toBe("");
+  expect([await markedFiles(), await opensMark()]).toEqual(["", false]);
   await three.sh("test ! -e /var/lib/orch/sealing.key");
   await expect(three.sh("orch job ls")).rejects.toThrow("worker");
 });

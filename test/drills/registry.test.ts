@@ -6,6 +6,7 @@ import { beforeAll, beforeEach, expect, test } from "vitest";
 import type { TaskView } from "../../contract/tasks.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
+import { filesUnder, openedFile } from "../fixtures/opened-files.ts";
 import { orch, type OrchFinished } from "../fixtures/orch-process.ts";
 import { RealCluster } from "../fixtures/real-cluster.ts";
 import { PASSWORD, Registry, USER } from "../fixtures/registry.ts";
@@ -90,6 +91,8 @@ test("a private image needs a login, which is checked, sealed and part of a back
   await expect.poll(() => labels("private")).toEqual(["one"]);
   const places = cluster.nodes.flatMap(({ socketPath, logPath }) => [dirname(socketPath), logPath]);
   expect(spawnSync("grep", ["-rF", PASSWORD, `${folder}/backup`, ...places]).status).toBe(1);
+  const stored = cluster.nodes.flatMap(({ dataDir }) => filesUnder(dataDir));
+  expect(stored.filter((path) => openedFile(path).includes(PASSWORD))).toEqual([]);
 });
 
 test("later replicas get the first digest, until the policy follows the moved tag", async () => {

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { SealingKey } from "../../node/features/secrets/sealing-key.ts";
+import { openedFile } from "../fixtures/opened-files.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
 const SECRET = "hunter2-x7Qp9";
@@ -32,7 +33,7 @@ async function set(node: RealNode, name: string): Promise<void> {
 function filesSealedWith({ dataDir }: RealNode, keyId: string): readonly string[] {
   const hasValue = new RegExp(`${keyId}[\\w-]{20}`);
   return globSync(join(dataDir, "{log,snapshots}/*")).filter((path) =>
-    hasValue.test(readFileSync(path, "latin1")),
+    hasValue.test(openedFile(path).toString("latin1")),
   );
 }
 

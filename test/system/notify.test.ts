@@ -1,8 +1,9 @@
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { filesUnder, openedFile } from "../fixtures/opened-files.ts";
 import { patient, RealCluster } from "../fixtures/real-cluster.ts";
 import { PASSWORD, Receivers } from "../fixtures/receivers.ts";
 
@@ -71,9 +72,8 @@ test("a receiver is stored only if it accepts a test, and its address stays seal
   const shown = [...refusals, await orch("notify", "ls", "--json"), await orch("events")];
   expect(JSON.stringify(shown)).not.toContain("hunter2");
   expect((await orch("secret", "ls", "-q")).stdout).toBe("");
-  const files = readdirSync(cluster.folder, { recursive: true, withFileTypes: true });
-  const paths = files.flatMap((each) => (each.isFile() ? join(each.parentPath, each.name) : []));
-  expect(paths.filter((path) => readFileSync(path).includes("hunter2"))).toEqual([]);
+  const paths = filesUnder(cluster.folder);
+  expect(paths.filter((path) => openedFile(path).includes("hunter2"))).toEqual([]);
 });
 
 test("receivers that hang or limit delay no other, and are a condition", async () => {

@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { globSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
@@ -8,6 +8,7 @@ import { connect } from "../../runtime/docker/client.ts";
 import { runtimeFolder } from "../../runtime/engines.ts";
 import { secretFolder } from "../../runtime/file-store.ts";
 import { type DockerEngine, startDockerEngine } from "../fixtures/docker-engine.ts";
+import { openedFile } from "../fixtures/opened-files.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
 const IMAGE = "orch-test/files:1";
@@ -94,7 +95,11 @@ function leaks(folder: string, text: string): string {
   const encodings = ["base64", "base64url", "hex"] as const;
   const forms = [text.trim(), ...encodings.map((each) => encoded(bytes, each))];
   const words = forms.flatMap((form) => ["-e", form]);
-  return spawnSync("grep", ["-rlaF", "--devices=skip", ...words, folder]).stdout.toString();
+  const plain = spawnSync("grep", ["-rlaF", "--devices=skip", ...words, folder]).stdout.toString();
+  const sealed = globSync(join(folder, "*/{log,snapshots}/*")).filter((path) =>
+    forms.some((form) => openedFile(path).includes(form)),
+  );
+  return plain + sealed.join("\n");
 }
 
 /** The last characters depend on what follows the text, so they are left out. */

@@ -1,5 +1,5 @@
 import { createHash, randomBytes, randomUUID } from "node:crypto";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { Pool } from "undici";
@@ -9,6 +9,7 @@ import { present } from "../../lib/assert.ts";
 import type { Route } from "../../node/api/call.ts";
 import { ROUTES } from "../../node/api/routes/all.ts";
 import { ROUTE_RULES } from "../../node/core/access/routes.ts";
+import { filesUnder, openedFile } from "../fixtures/opened-files.ts";
 import { orch, spawnOrch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster, sleepers } from "../fixtures/real-cluster.ts";
 import { Receivers } from "../fixtures/receivers.ts";
@@ -410,12 +411,7 @@ test("revoking ends the streams and commands of a token on another node", async 
 }, 120_000);
 
 test("no file of a node has the secret of a token", () => {
-  const files = readdirSync(cluster.folder, { recursive: true, withFileTypes: true });
-  const stored = Buffer.concat(
-    files
-      .filter((each) => each.isFile())
-      .map((each) => readFileSync(join(each.parentPath, each.name))),
-  );
+  const stored = Buffer.concat(filesUnder(cluster.folder).map(openedFile));
   const forms = secrets.flatMap((secret) => [
     secret,
     ...(["hex", "base64", "base64url"] as const).map((form) => secret.toString(form)),

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateKeyPair } from "@libp2p/crypto/keys";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -13,6 +13,7 @@ import { lastIdentity } from "../../node/storage/disk.ts";
 import { KEY_FILE } from "../../node/storage/layout.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { nodeFacts } from "../fixtures/cluster.ts";
+import { filesUnder, openedFile } from "../fixtures/opened-files.ts";
 import { orch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
@@ -50,9 +51,7 @@ function identityOf({ dataDir }: RealNode): Identity {
 
 /** Those of the secrets that are in some file of the node's folder, as text or as bytes. */
 function found({ dataDir }: RealNode, secrets: readonly string[]): string[] {
-  const files = readdirSync(dataDir, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map(({ parentPath, name }) => readFileSync(join(parentPath, name)));
+  const files = filesUnder(dataDir).map(openedFile);
   return secrets.filter((secret) =>
     files.some((file) => file.includes(secret) || file.includes(Buffer.from(secret, "base64url"))),
   );

@@ -189,7 +189,7 @@ export interface Disk {
   /**
    * Resolves when the write is synced. After a failure the process must end, and must never retry.
    * With the cluster's `featureLevel`, the disk is first marked so that an orch that is too old for
-   * this level refuses it.
+   * this level refuses it, and takes the format of that level. An empty write does only that.
    */
   write(write: DiskWrite, featureLevel?: number): Promise<void>;
   /**
