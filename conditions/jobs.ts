@@ -47,7 +47,7 @@ export interface JobFacts {
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
-  /** The routes whose new guards it has undone. */
+  /** The routes whose new guards it has undone. From feature level 5 on, it undoes none. */
   readonly unguarded?: readonly string[];
   /** The flags of the last `orch run` that has made a version. */
   readonly flags?: readonly string[] | undefined;

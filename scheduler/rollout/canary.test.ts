@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { undoneGuards } from "../../state/ingress/guards.ts";
 import { withoutCanaries } from "../../state/jobs/rollout.ts";
 import type { RolloutConfig } from "../../state/spec.ts";
 import { isSuccessor } from "../../state/tasks/task.ts";
@@ -288,11 +287,32 @@ test("a canary that is not ready at the end of its time is waited for, and not u
   expect(viewOf(cluster).canary?.state).toBe("passed");
 });
 
-test("a rollback says which guards it has undone", () => {
-  const route = { domain: "shop.test", path: "/", port: 80 };
-  const admin = { ...route, path: "/admin", allow: ["10.0.0.1"] };
-  const cluster = new CanaryCluster({ routes: [route, admin] });
-  cluster.update("bad", { routes: [{ ...route, allow: ["10.0.0.2"] }, admin] });
+const SHOP = { domain: "shop.test", path: "/", port: 80 };
+const OFFICE = { allow: ["10.0.0.2"] };
+const ADMIN = { ...SHOP, path: "/admin", ...OFFICE };
+
+test.each([
+  ["a new guard", [SHOP], [{ ...SHOP, ...OFFICE }], [{ ...SHOP, ...OFFICE }]],
+  ["a changed guard", [SHOP, { ...ADMIN, allow: ["10.0.0.1"] }], [SHOP, ADMIN], [SHOP, ADMIN]],
+  ["a new guarded path", [SHOP], [SHOP, ADMIN], [SHOP, ADMIN]],
+  ["a guard that the update removes", [SHOP, ADMIN], [SHOP], [SHOP, ADMIN]],
+  ["no new domain", [SHOP], [SHOP, { ...ADMIN, domain: "new.test" }], [SHOP]],
+])("the rollback of a failed update keeps %s", (_, before, failed, after) => {
+  const cluster = new CanaryCluster({ routes: before });
+  const [old] = cluster.state.jobs.get("j")?.spec.services ?? [];
+  cluster.update("bad", { routes: failed });
   cluster.serve(45);
-  expect(undoneGuards(cluster.state.versionsOf("j"))).toEqual(["shop.test"]);
+  expect(cluster.state.jobs.get("j")?.spec.services).toEqual([{ ...old, routes: after }]);
+});
+
+test("the rollback of a failed update opens no port around its new guard", () => {
+  const other = { container: 22, host: 2222, protocol: "tcp" } as const;
+  const ports = [{ ...other, container: 80, host: 8080 }, other];
+  const cluster = new CanaryCluster({ routes: [SHOP], ports });
+  cluster.update("bad", { routes: [{ ...SHOP, ...OFFICE }], ports: [other] });
+  cluster.serve(90);
+  const job = cluster.state.jobs.get("j");
+  expect(job?.undone).toBeDefined();
+  expect(job?.spec.services).toMatchObject([{ ports: [other], routes: [OFFICE] }]);
+  expect(cluster.live("j").flatMap(({ spec }) => spec.ports)).not.toContainEqual(ports[0]);
 });

@@ -115,12 +115,16 @@ test("the file of a secret that only a route uses is read", () => {
 });
 
 test.each([
-  ["8080:80", 1],
-  ["127.0.0.1:8080:80", 0],
-  ["8080:81", 0],
-])("the published port %s gets %i warnings about a guard", (port, count) => {
-  const warnings = warningsOf(file("port: 80, password: logins", "a:b", `ports: ['${port}']`));
-  expect(warnings.filter((line) => line.includes("around the guard"))).toHaveLength(count);
+  ["8080:80", true],
+  ["80", true],
+  ["10.0.0.5:8080:80", true],
+  ["127.0.0.1:8080:80", false],
+  ["8080:81", false],
+  ["8080:80/udp", false],
+])("the published port %s leads around a guard: %s", (port, isRefused) => {
+  const text = file("port: 80, password: logins", "a:b", `ports: ['${port}']`);
+  if (isRefused) expect(refusalOf(text)).toContain("around the guard of a.example/a");
+  else expect(warningsOf(text)).toEqual([]);
 });
 
 test("a header's value that a comma has cut off is refused", () => {

@@ -1,4 +1,5 @@
-import { isGuarded, type Route, routeKey, routeName } from "../../../state/ingress/routes.ts";
+import { bypasses } from "../../../state/ingress/guards.ts";
+import { type Route, routeKey, routeName } from "../../../state/ingress/routes.ts";
 import { mayJoinOverlay } from "../../../state/overlay/networks.ts";
 import { MAX_ROUTES } from "../../../state/schemas/ingress/ingress.ts";
 import { isBatch } from "../../../state/services/slots.ts";
@@ -14,7 +15,6 @@ import {
   readParsed,
   readSection,
   refuse,
-  warn,
 } from "../reading.ts";
 import { parseAddress, parsePath } from "./route-address.ts";
 import { readRouteOptions } from "./route-options.ts";
@@ -50,7 +50,7 @@ export function withRoutes(
     const routes = items.flatMap((item) => {
       const route = readRoute(reading, item, service, secrets);
       if (route === null) return [];
-      if (isGuarded(route)) notePublished(reading, item, route, service);
+      refuseBypass(reading, item, route, service);
       const holder = holders.get(routeKey(route));
       if (holder === undefined) holders.set(routeKey(route), service.name);
       else refuseTwice(reading, item, route, holder === service.name ? null : holder);
@@ -124,14 +124,12 @@ function portsOf({ ports, options }: ServiceSpec): ReadonlySet<string> {
   return new Set(all.flatMap((port) => (port.endsWith("/tcp") ? port.slice(0, -4) : [])));
 }
 
-function notePublished(reading: Reading, item: Field, route: Route, { ports }: ServiceSpec): void {
-  const isPublished = ports.some(
-    ({ container, protocol, address = "" }) =>
-      container === route.port && protocol === "tcp" && !/^(?:127\.|::1$)/.test(address),
-  );
-  if (!isPublished || route.redirect !== undefined) return;
-  const message = `the service also publishes port ${route.port}, where visitors get around the guard of ${routeName(route)}`;
-  warn(reading, item, message, "Remove that port from `ports`. A route does not need it.");
+function refuseBypass(reading: Reading, item: Field, route: Route, { ports }: ServiceSpec): void {
+  if (!ports.some((port) => bypasses(port, route))) return;
+  const message = `the service also publishes port ${route.port}, where visitors would get around the guard of ${routeName(route)}`;
+  const hint =
+    "Remove that port from `ports`, or publish it on 127.0.0.1. A route does not need it.";
+  refuse(reading, item, message, hint);
 }
 
 function refuseTwice(reading: Reading, item: Field, route: Route, other: string | null): void {

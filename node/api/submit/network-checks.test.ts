@@ -6,12 +6,7 @@ import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
 import { failed } from "../../core/views/overlay/check-step.ts";
 import { listNetworks } from "../../core/views/overlay/overlay.ts";
 import { findPath } from "../../core/views/overlay/path.ts";
-import {
-  changeWarnings,
-  checkPaths,
-  externalWarnings,
-  middlewareWarnings,
-} from "./network-checks.ts";
+import { changeWarnings, checkPaths, externalWarnings, requireGuards } from "./network-checks.ts";
 import { pathSchema } from "../../../contract/overlay.ts";
 
 const { state } = overlayShop();
@@ -65,12 +60,14 @@ test("a job is accepted if its present version cannot be read", async () => {
 });
 
 test.each([
-  ["routers.a.middlewares", "auth@file", {}, 1],
-  ["middlewares.a.ipAllowList.sourceRange", "10.0.0.0/8", {}, 1],
-  ["routers.a.middlewares", "auth@file", { allow: ["::1"] }, 0],
-  ["routers.auth.rule", "Host(`auth.test`)", {}, 0],
-])("the label %s=%s beside a route with %j gets %i warnings", (key, value, guard, count) => {
+  ["routers.a.middlewares", "auth@file", {}, "refused"],
+  ["middlewares.a.ipAllowList.sourceRange", "10.0.0.0/8", {}, "refused"],
+  ["routers.a.middlewares", "auth@file", { allow: ["::1"] }, "accepted"],
+  ["routers.auth.rule", "Host(`auth.test`)", {}, "accepted"],
+])("the label %s=%s beside a route with %j is %s", (key, value, guard, expected) => {
   const routes = [{ domain: "a.test", path: "/", port: 80, ...guard }];
   const services = [serviceSpec("web", { labels: { [`traefik.http.${key}`]: value }, routes })];
-  expect(middlewareWarnings({ services })).toHaveLength(count);
+  const check = (): void => requireGuards({ name: "j", services });
+  if (expected === "refused") expect(check).toThrow(`traefik.http.${key} guards j.web`);
+  else expect(check).not.toThrow();
 });

@@ -7,6 +7,7 @@ import {
   type PathView,
   type Trial,
 } from "../../../contract/overlay.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { same } from "../../../state/equal.ts";
@@ -128,12 +129,13 @@ function engineNetworks(spec: Joining, isInOverlay: boolean): ReadonlyMap<string
   return new Map(networks.map((network) => [networkKey(spec.name, network), network]));
 }
 
-/** Returns warnings about a submitted job. Throws OrchError `conflict` if a port is taken. */
+/** Returns warnings about a submitted job. Throws OrchError for a taken port or a lost guard. */
 export async function checkNetworking(
   spec: JobSpec,
   cluster: Cluster,
   composePorts: ComposePorts = [],
 ): Promise<readonly ProblemView[]> {
+  requireGuards(spec);
   const unchecked = await checkPorts(spec, cluster, composePorts);
   const networks = await Promise.all([
     externalWarnings(spec, cluster),
@@ -141,7 +143,7 @@ export async function checkNetworking(
     hostPortWarnings(spec, cluster),
     wildcardWarnings(spec, cluster),
   ]);
-  return [...networks.flat(), ...traefikWarnings(spec), ...middlewareWarnings(spec), ...unchecked];
+  return [...networks.flat(), ...traefikWarnings(spec), ...unchecked];
 }
 
 /** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */
@@ -169,19 +171,19 @@ function traefikWarnings({ name, services }: JobSpec): readonly ProblemView[] {
   });
 }
 
-/** Someone who moves a service from Traefik to the ingress must not lose its guard unawares. */
-export function middlewareWarnings({
-  services,
-}: Pick<JobSpec, "services">): readonly ProblemView[] {
-  return services.flatMap((service) => {
-    const labels = Object.entries(traefikLabels(service)).filter(([key]) =>
-      /\.middlewares\b/i.test(key),
-    );
-    const hasGuard = labels.some((label) => /auth|(?:allow|white)list/i.test(label.join(" ")));
-    if (!hasGuard || service.routes === undefined || service.routes.some(isGuarded)) return [];
-    const message =
-      "its labels seem to guard it behind Traefik, but `x-orch.domain` is open to all";
-    const hint = "Give the route `password` or `allow`: see docs/guides/routes.md.";
-    return problemAt(`services.${service.name}`, message, hint);
-  });
+/** Throws OrchError `invalid` if a service would lose its guard on the way from Traefik. */
+export function requireGuards({ name: job, services }: JobSpec): void {
+  for (const service of services) {
+    if (service.routes === undefined || service.routes.some(isGuarded)) continue;
+    const [label] =
+      Object.entries(traefikLabels(service)).find(
+        ([key, value]) =>
+          /\.middlewares\b/i.test(key) && /auth|(?:allow|white)list/i.test(`${key} ${value}`),
+      ) ?? [];
+    if (label === undefined) continue;
+    const message = `The label ${label} guards ${job}.${service.name} behind Traefik, but its \`x-orch.domain\` would be open to all`;
+    const hint =
+      "Give the route `password` or `allow`: see docs/guides/routes.md. If it is to be open, remove that label.";
+    throw new OrchError(fault("invalid", message, hint, { job, service: service.name }));
+  }
 }

@@ -14,6 +14,7 @@ import { startRollouts } from "./rollout-start.ts";
 import { checkSwarmNames } from "../swarm/names.ts";
 import { type Earlier, rollbackScope } from "./rollback-scope.ts";
 import { predates } from "../../replay-rules.ts";
+import { withGuardsOf } from "../../ingress/guards.ts";
 
 interface Incident {
   readonly failure: NonNullable<Rollout["failure"]>;
@@ -37,7 +38,11 @@ export function rollBack(
   const from = scope.get(failure.service);
   if (from === undefined) return false;
   const names = [...scope.keys()];
-  const earlier = job.spec.services.map((service) => scope.get(service.name)?.spec ?? service);
+  const earlier = job.spec.services.map((service) => {
+    const old = scope.get(service.name)?.spec;
+    if (old === undefined) return service;
+    return tables.cluster.featureLevel >= 5 ? withGuardsOf(job.spec.services, old) : old;
+  });
   const services = withFreeRoutes(tables, job, earlier);
   // Only `service-remove` makes dependencies optional. An old version cannot work without a service
   // that the failed file has dropped.

@@ -97,7 +97,7 @@ export function jobFacts(
     job: jobView(state, job, timeMs),
     tasks: tasks.map((task) => withFailedStep(task, failedSteps)),
     rollback: automaticRollback(versions),
-    unguarded: undoneGuards(versions),
+    unguarded: state.featureLevel < 5 ? undoneGuards(versions) : [],
     flags: versions.findLast(({ stamp }) => stamp?.flags)?.stamp?.flags,
     hasFailed,
     delicate: hasFailed || isPaused(job) ? delicate(state, job, steps) : [],
