@@ -1,6 +1,11 @@
 import type { ClusterState } from "../state/cluster.ts";
 import { type Job, retryVersion, serviceVersion } from "../state/jobs/job.ts";
-import { hasLostOutcome, hasUnknownOutcome, startsOnce } from "../state/tasks/one-start.ts";
+import {
+  hasLostOutcome,
+  hasOneStart,
+  hasUnknownOutcome,
+  isAskedAgain,
+} from "../state/tasks/one-start.ts";
 import { isTerminal, type Task } from "../state/tasks/task.ts";
 import type { Run } from "../state/services/timetable.ts";
 
@@ -37,17 +42,10 @@ export function resultOf(
   const wasInterrupted = task.state === "stopped" && task.startedAtMs !== null;
   const hasUsedItsStart =
     hasLostOutcome(task, nodes) ||
-    (startsOnce(task.spec) && (wasInterrupted || task.state === "failed"));
+    (hasOneStart(task) && (wasInterrupted || task.state === "failed"));
   // A new version of the job tries failed work again. With a schedule, the next run does that.
   const isRetried = run === undefined && task.version < retryVersion(job, task.service);
   if (hasUsedItsStart) return isRetried && isAskedAgain(job, task) ? null : "failed";
   if (isRetried || (task.state === "stopped" && task.preempted !== undefined)) return null;
   return task.state === "failed" || task.isOverdue === true ? "failed" : null;
-}
-
-/** Whether the job has changed since the failure. An earlier change asks for no second start. */
-function isAskedAgain({ updatedAtMs }: Job, { state, desired, finishedAtMs }: Task): boolean {
-  // The end time of such a task says when its node went down, and not when it failed.
-  if (state === "lost" && desired === "running") return false;
-  return updatedAtMs >= (finishedAtMs ?? 0);
 }

@@ -2,8 +2,9 @@ import { unreachable } from "../lib/assert.ts";
 import { backoffMs } from "../lib/backoff.ts";
 import type { Millis } from "../lib/millis.ts";
 import { isPassedCheck } from "../state/tasks/check-task.ts";
-import { type Job, retryVersion, serviceVersion } from "../state/jobs/job.ts";
+import { type Job, serviceVersion } from "../state/jobs/job.ts";
 import { homeOf, isAway as hasLeft, outlivesNode } from "../state/tasks/maintenance.ts";
+import { isSpentStep, retryVersionOf } from "../state/tasks/one-start.ts";
 import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
@@ -224,8 +225,9 @@ function settleEnded(
     return;
   const isReturn = next.version < desired.version;
   const isSame = isReturn ? hasOldVersion(job, newest) : newest.version >= desired.version;
-  const jobVersion = isReturn && newest.state === "failed" ? 0 : retryVersion(job, service.name);
-  const wantedMs = isSame && newest.hasTurn !== true ? replaceAt(newest, next.spec, jobVersion) : 0;
+  const jobVersion = isReturn && newest.state === "failed" ? 0 : retryVersionOf(job, newest);
+  const hasTurn = newest.hasTurn === true && !isSpentStep(newest);
+  const wantedMs = isSame && !hasTurn ? replaceAt(newest, next.spec, jobVersion) : 0;
   if (wantedMs === null) return;
   // The way back to a version that worked must not wait for the failures of another one.
   const isRescue =
@@ -284,6 +286,7 @@ function failsMove(job: Job, rejected: Task): boolean {
  */
 export function replaceAt(task: Task, service: ServiceSpec, jobVersion: number): Millis | null {
   if (task.mustRestart === true) return 0;
+  if (isSpentStep(task)) return task.version < jobVersion ? 0 : null;
   const { condition, delayMs } = service.restart;
   const endMs = task.finishedAtMs ?? 0;
   switch (task.state) {

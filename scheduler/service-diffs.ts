@@ -4,7 +4,7 @@ import { inStartOrder, mustOutlast } from "../state/jobs/dependencies.ts";
 import { isUnknown } from "../state/tasks/engine.ts";
 import { isRemoved, type Job } from "../state/jobs/job.ts";
 import { heirOf } from "../state/jobs/heirs.ts";
-import { counts } from "../state/jobs/rollout.ts";
+import { counts, isOutdated } from "../state/jobs/rollout.ts";
 import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { isTerminal, isUp, type Task } from "../state/tasks/task.ts";
@@ -95,10 +95,29 @@ export function diffOf(
   if (updateMs !== null && !mayUpdate) {
     diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
   }
+  if (!isBatch(service)) giveUpReplaced(state, job, slots.get(service.name) ?? NO_SLOTS, diff);
   stopLeftBehind(state, job, service, diff);
   forgetUnderPressure(diff, slots.get(service.name)?.values() ?? [], state.nodes, now);
   forgetRemoved(diff, job, service, slots.get(service.name) ?? NO_SLOTS);
   return diff;
+}
+
+/** A step that nobody can observe cannot confirm its stop. It is given up for its replacement. */
+function giveUpReplaced(
+  { nodes }: ClusterState,
+  job: Job,
+  slots: typeof NO_SLOTS,
+  { losses }: ServiceDiff,
+): void {
+  for (const tasks of slots.values()) {
+    const task = tasks.at(-1);
+    if (task?.isOnce !== true || task.desired !== "stopped" || isTerminal(task.state)) continue;
+    const isAsked = task.mustRestart === true || isOutdated(job, task);
+    const node = task.node === null ? undefined : nodes.get(task.node);
+    // Only its engine can say that a leased task has ended, unless its whole node is down.
+    const mayGo = node?.liveness === "down" || task.spec.partition === "at-least-one";
+    if (isAsked && isUnknown(task, node) && mayGo) losses.push(task);
+  }
 }
 
 /** As in Swarm, the tasks of a removed service disappear when they have ended. */

@@ -3,7 +3,7 @@ import type { ClusterState } from "../state/cluster.ts";
 import { isUnknown } from "../state/tasks/engine.ts";
 import { type Job, retryVersion, serviceVersion } from "../state/jobs/job.ts";
 import type { Reason } from "../state/tasks/reason.ts";
-import { startsOnce } from "../state/tasks/one-start.ts";
+import { hasOneStart } from "../state/tasks/one-start.ts";
 import { resultOf } from "./batch-result.ts";
 import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
@@ -162,7 +162,7 @@ function troubleOf(
   condition: Dependency["condition"],
 ): string {
   const why = typeof task.message === "string" && task.message !== "" ? `: ${task.message}` : "";
-  if (startsOnce(task.spec) && task.isOverdue !== true) {
+  if (hasOneStart(task) && task.isOverdue !== true) {
     const result = resultOf(state, job, task, undefined);
     if (result === "unknown") return "its outcome is unknown";
     if (result === "failed") return `it has failed${why}`;

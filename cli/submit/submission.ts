@@ -7,6 +7,7 @@ import { withEnvFiles } from "../../compose/document/dotenv.ts";
 import { readEnvText, readText } from "../../compose/document/files.ts";
 import { MAX_FILE_BYTES } from "../../compose/document/limits.ts";
 import { loadProject, type MainFile, type Project } from "../../compose/document/load.ts";
+import { withInactive } from "../../compose/document/profiles.ts";
 import {
   invalidFault,
   ProblemList,
@@ -83,17 +84,18 @@ export interface ComposeChoice {
 /** A job that was read from its Compose files but is not submitted yet. */
 export interface ReadJob extends Omit<ComposeSubmission, "content" | "images"> {
   readonly document: Tree;
+  readonly inactive: Project["inactive"];
 }
 
 /** Like `readJob`, but returns the job in the form that is sent to a node. */
 export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubmission> {
-  const { document, ...job } = await readJob(choice);
+  const { document, inactive, ...job } = await readJob(choice);
   const jobName = job.name ?? jobNameFrom(textAt(document, "name") || job.defaultName);
   return {
     ...job,
     jobName,
     images: imagesOf(document),
-    content: { document: documentData(document) },
+    content: { document: documentData(withInactive(document, inactive)) },
   };
 }
 

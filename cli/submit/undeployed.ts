@@ -12,13 +12,12 @@ export async function undeployedError(text: string): Promise<OrchError | null> {
   const found = active ?? (await findInFile(text, ["*"]));
   if (found === null) return null;
   const { file, service } = found;
-  const until = active ? "" : ", until a deploy without the profile removes it";
   const [why, flag] = active ? ["", ""] : [", because its profile is not active", " --profile '*'"];
   return new OrchError(
     fault(
       "not-found",
       `${file} has the service ${service}, but it is not deployed${why}`,
-      `\`orch run${flag} --only ${service}\` deploys it and runs its own command. After that, \`orch task run ${service}\` works too${until}.`,
+      `\`orch run${flag} --only ${service}\` deploys it and runs its own command. After that, \`orch task run ${service}\` works too.`,
       { service },
     ),
   );

@@ -7,7 +7,7 @@ import { MAX_EXPANDED_CHARACTERS } from "./limits.ts";
 import { settled } from "./merge.ts";
 import { PartReader, type Scope } from "./parts.ts";
 import type { Reading } from "./problem.ts";
-import { withProfiles } from "./profiles.ts";
+import { leftOut, withProfiles } from "./profiles.ts";
 import { expandedSize, textAt, type Tree, valueAt, withEntries } from "./tree.ts";
 import { valueOf, type Variables } from "./variables.ts";
 import { parseTrees } from "./yaml-tree.ts";
@@ -57,6 +57,8 @@ export interface Project {
   /** The section `secrets` as the files have it. The document lacks those that only builds use. */
   readonly secrets: Tree | null;
   readonly variables: Variables;
+  /** The services whose profiles are not active. */
+  readonly inactive: readonly string[];
 }
 
 /** Like `loadDocument`, for the machine that builds the images. */
@@ -81,12 +83,14 @@ export function loadProject(options: LoadOptions, reading: Reading): Project | n
   );
   if (reading.problems.isTooLarge) return null;
   const active = (valueOf(variables, "COMPOSE_PROFILES") ?? "").split(",");
-  const chosen = withProfiles(withBuildContexts(settled(merged, reading), base), active, reading);
+  const whole = withBuildContexts(settled(merged, reading), base);
+  const chosen = withProfiles(whole, active, reading);
+  const inactive = leftOut(whole, chosen);
   const sources = { variables, files, reading };
   checkWindowsPaths(chosen, sources);
   const document = withoutNotes(finished(chosen, base, sources));
   if (expandedSize(document) <= MAX_EXPANDED_CHARACTERS)
-    return { document, secrets: valueAt(chosen, "secrets"), variables };
+    return { document, secrets: valueAt(chosen, "secrets"), variables, inactive };
   const message = `the merged files have more than ${String(MAX_EXPANDED_CHARACTERS)} characters`;
   reading.problems.addTooLarge(document.at, message);
   return null;

@@ -3,7 +3,9 @@ import {
   joinPath,
   quote,
   valueAt,
+  textTree,
   withEntries,
+  withValue,
   type MapEntry,
   type MapTree,
   type Tree,
@@ -38,9 +40,33 @@ export function withProfiles(root: Tree, active: readonly string[], reading: Rea
   });
 }
 
+/** Nodes that do not know this key ignore it, as they do with any other `x-` key. */
+const INACTIVE_KEY = "x-inactive-services";
+
+/** Returns the services of `root` that `withProfiles` has left out of `chosen`. */
+export function leftOut(root: Tree, chosen: Tree): readonly string[] {
+  const [all, active] = [root, chosen].map((tree) => valueAt(tree, "services"));
+  if (all?.kind !== "map" || active?.kind !== "map") return [];
+  return [...all.entries.keys()].filter((name) => !active.entries.has(name));
+}
+
+/** Names the inactive services in a document, so that its deployment does not remove them. */
+export function withInactive(document: Tree, names: readonly string[]): Tree {
+  if (names.length === 0) return document;
+  const items = names.map((name) => textTree(name, document.at));
+  return withValue(document, INACTIVE_KEY, { kind: "list", items, at: document.at });
+}
+
+export function inactiveOf(document: Tree): readonly string[] {
+  return textsOf(valueAt(document, INACTIVE_KEY));
+}
+
 function profilesOf(service: Tree): readonly string[] {
-  const profiles = valueAt(service, "profiles");
-  const items = profiles?.kind === "list" ? profiles.items : [];
+  return textsOf(valueAt(service, "profiles"));
+}
+
+function textsOf(list: Tree | null): readonly string[] {
+  const items = list?.kind === "list" ? list.items : [];
   return items.flatMap((item) => (item.kind === "scalar" ? [item.source] : []));
 }
 

@@ -129,7 +129,7 @@ const GOOD: readonly (readonly [string, object])[] = [
       ],
     },
   ],
-  ["image: a\ndeploy: {}", { restart }],
+  ["image: a\ndeploy: {replicas: 1}", { restart }],
   ["image: a\nrestart: always", { restart }],
   [
     "image: a\ndeploy: {replicas: 2}\nrestart: on-failure",

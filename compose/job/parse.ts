@@ -1,11 +1,13 @@
 import { demandableRoles } from "../../state/services/constraint.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { isServiceName, jobNameFrom, SERVICE_NAME_RULE } from "../../state/names.ts";
 import { problemOf } from "../../state/schemas/data-of.ts";
 import { MAX_SERVICES } from "../../state/schemas/jobs/job.ts";
 import { serviceSchema } from "../../state/schemas/services/service.ts";
 import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { NO_FILES } from "../document/files.ts";
-import { loadDocument } from "../document/load.ts";
+import { loadProject } from "../document/load.ts";
+import { inactiveOf, withInactive } from "../document/profiles.ts";
 import { type Problem, ProblemList, type Reading } from "../document/problem.ts";
 import { readTopNetworks } from "./networks/networks.ts";
 import { keyOf, settleDependencies } from "./depends-on.ts";
@@ -45,6 +47,8 @@ export interface DocumentOptions {
   /** The job's name if the file has none. It is converted to a valid name first. */
   readonly defaultName: string;
   readonly hasWorkers?: boolean | undefined;
+  /** The cluster's feature level. Absent means the newest. */
+  readonly featureLevel?: number | undefined;
 }
 
 export interface ParseOptions extends DocumentOptions {
@@ -61,6 +65,8 @@ export type ParseOutcome =
       /** The configs and secrets that come with the job. The contents of secrets are not sealed. */
       readonly contents: readonly JobContent[];
       readonly warnings: readonly Problem[];
+      /** The services whose profiles are not active. Absent if there are none. */
+      readonly inactive?: readonly string[];
     }
   | { readonly kind: "invalid"; readonly problems: readonly Problem[] };
 
@@ -73,9 +79,9 @@ export function parseCompose(text: string, options: ParseOptions): ParseOutcome 
   const { file, defaultName, environment } = options;
   const main = [{ name: file, path: null, text }];
   const source = { main, folder: null, defaultName, files: NO_FILES, variables: environment };
-  const document = loadDocument(source, reading);
-  if (document === null) return { kind: "invalid", problems: reading.problems.list() };
-  return parseDocument(document, options, reading);
+  const project = loadProject(source, reading);
+  if (project === null) return { kind: "invalid", problems: reading.problems.list() };
+  return parseDocument(withInactive(project.document, project.inactive), options, reading);
 }
 
 /**
@@ -105,6 +111,7 @@ export function parseDocument(
     moveRules: readMoveRules(reading, root),
     partition: readPartition(reading, ofJob?.get("partition")),
     standing: readStanding(reading, root),
+    featureLevel: options.featureLevel ?? FEATURE_LEVEL,
   };
   const name = readJobName(reading, root, fields.get("name"), options.defaultName);
   const services = fields.get("services");
@@ -114,9 +121,10 @@ export function parseDocument(
   const data = { job: name, root };
   const specs = services === undefined ? [] : readServices(reading, services, scope, data);
   const outcome = finish(reading, { name, services: specs }, fields.has("name"));
-  return outcome.kind === "invalid"
-    ? outcome
-    : { ...outcome, contents: contentsOf(specs, scope.files) };
+  if (outcome.kind === "invalid") return outcome;
+  const inactive = inactiveOf(tree);
+  const contents = contentsOf(specs, scope.files);
+  return { ...outcome, contents, ...(inactive.length > 0 && { inactive }) };
 }
 
 function newReading(): Reading {

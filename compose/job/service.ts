@@ -36,6 +36,8 @@ import type { TopVolume } from "./data/top-volumes.ts";
 import { readVolumes, withApiSocket } from "./data/volumes.ts";
 import { readPullPolicy } from "./pull-policy.ts";
 import { readProgressDeadline } from "./rollout.ts";
+import { isForSwarm } from "./stack-defaults.ts";
+import { valueAt } from "../document/tree.ts";
 import { readDockerApi } from "./docker-api.ts";
 
 /**
@@ -51,6 +53,7 @@ export interface JobScope {
   readonly moveRules: MoveRules;
   readonly partition: Partition | null;
   readonly standing: Standing;
+  readonly featureLevel: number;
 }
 
 const KEYS: SectionKeys = {
@@ -106,7 +109,7 @@ export function readService(
     limits: deploy.limits,
     ...deploy.rollouts,
     ...orch.optional,
-    restart: chooseRestart(reading, fields, deploy.restart),
+    restart: chooseRestart(reading, fields, deploy.restart, restartsAlways(field, scope)),
     ...readPlacement(reading, field, scope.datacenters),
     stopGraceMs:
       at("stop_grace_period", (value) => readParsed(reading, value, parseComposeDurationMs)) ??
@@ -232,14 +235,19 @@ function chooseDriver(
 }
 
 /**
- * Chooses the restart policy as Docker does. A service with `deploy` counts as a Swarm service, and
- * always restarts. Any other counts as a Compose service, and restarts only after a failure. An
- * explicit `restart` counts in both cases.
+ * Whether the service counts as one for Swarm. Below feature level 5 any `deploy` shows that,
+ * because another restart policy would replace the tasks that run.
  */
+function restartsAlways(field: Field, { featureLevel }: JobScope): boolean {
+  return featureLevel < 5 ? valueAt(field.tree, "deploy") !== null : isForSwarm(field);
+}
+
+/** Without a policy in the file, a service for Swarm always restarts, and others after a failure. */
 function chooseRestart(
   reading: Reading,
   fields: Fields,
   policy: ServiceSpec["restart"] | null,
+  isAlways: boolean,
 ): ServiceSpec["restart"] {
   const field = fields.get("restart");
   const restart = field === undefined ? null : readRestart(reading, field);
@@ -251,7 +259,7 @@ function chooseRestart(
       "Remove one of the two.",
     );
   }
-  const usual = fields.has("deploy")
+  const usual = isAlways
     ? DEFAULT_RESTART
     : { ...DEFAULT_RESTART, condition: "on-failure" as const };
   return policy ?? restart ?? usual;

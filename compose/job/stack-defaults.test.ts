@@ -35,11 +35,12 @@ test.each([
   expect(warningsOf(file)).toEqual(warnings);
 });
 
-test("limits without restart keep a service restarting, and one warning names them all", () => {
+test("limits without restart repeat no success, and only a stack is warned of that", () => {
   const limited = `{image: a, deploy: ${LIMITED}}`;
-  expect(parseText(`services: {seed: ${limited}}`)).toMatchObject(restarting("any"));
-  expect(warningsOf(`services: {seed: ${limited}, load: ${limited}}`)).toEqual([
-    expect.stringContaining("seed and load will start again even after exit code 0"),
+  expect(parseText(`services: {seed: ${limited}}`)).toMatchObject(restarting("on-failure"));
+  expect(parseText(`services: {${STACKED}}`)).toMatchObject(restarting("any"));
+  expect(warningsOf(`services: {seed: ${limited}, load: ${limited}}`)).toEqual([]);
+  expect(warningsOf(`services: {${STACKED}, seed: ${limited}}`)).toEqual([
+    expect.stringContaining("seed will stay down after exit code 0"),
   ]);
-  expect(warningsOf(`services: {${STACKED}, seed: ${limited}}`)).toEqual([]);
 });

@@ -4,11 +4,13 @@ import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { hasSwarmMeaning, type Job } from "../../state/jobs/job.ts";
 import type { NoticesOf } from "./notice.ts";
 import { workerNotices } from "./workers.ts";
+import { onceNotices } from "./once.ts";
 
 /** One row for each default that the changelog's "Before you upgrade" changes for running jobs. */
 const CHANGED_DEFAULTS: readonly NoticesOf[] = [
   // The rows are in the order of the changelog.
   workerNotices,
+  onceNotices,
 ];
 
 /** Says how the changed defaults affect a job. Empty once it was submitted at the newest level. */

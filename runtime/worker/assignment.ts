@@ -2,13 +2,13 @@ import { assert } from "../../lib/assert.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { slotName, type TaskId } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
-import { startsOnce } from "../../state/tasks/one-start.ts";
+import { hasOneStart } from "../../state/tasks/one-start.ts";
 import { withHostname } from "../../state/overlay/hostname.ts";
 import { ingressHost, mainPort } from "../../state/overlay/membership.ts";
 import { deviceVariables, withDeviceIds } from "./devices.ts";
 import { containerPartSchema } from "../../state/schemas/tasks/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isSuccessor, isTerminal, type Task } from "../../state/tasks/task.ts";
+import { isLive, isSuccessor, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { dueSeeds } from "../../state/tasks/seeds.ts";
 import { anonymousName, newMounts, volumeKey } from "../../state/tasks/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
@@ -17,6 +17,7 @@ import { swarmIdentity } from "../../state/tasks/swarm-identity.ts";
 import { confinementOf } from "../../state/jobs/home.ts";
 import { ownerOf } from "../../state/services/owner.ts";
 import { settingOf } from "../../state/data/protection.ts";
+import { mayBeSilent } from "../../state/jobs/update-order.ts";
 import { isOutdated } from "../../state/jobs/rollout.ts";
 
 /**
@@ -94,7 +95,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     leased: spec.partition === "at-most-one",
     isOrdered: spec.dependsOn.length > 0 || spec.oneOff !== undefined || task.released === null,
     released: task.released,
-    ...(startsOnce(spec) && { startsOnce: true }),
+    ...(hasOneStart(task) && { startsOnce: true }),
     ...(task.volumesSinceMs !== undefined && { hadAnonymous: true }),
     ...probeOf(task, state),
     ...deadlineOf(task, state),
@@ -138,7 +139,11 @@ function probeOf(task: Task, state: Known): Pick<Assignment, "probe"> {
     state.tasksOfSlot(task.job, task.service, task.slot).some(isSuccessor);
   if (task.hasTurn === true || hasSuccessor) return { probe: "once" };
   // A deployment waits until a new replica has opened the published ports of the others.
-  return task.ports.length > 0 ? { probe: "young" } : {};
+  if (task.ports.length > 0) return { probe: "young" };
+  const job = state.jobs.get(task.job);
+  return job && task.slot === 1 && isLive(task) && mayBeSilent(job, task.spec)
+    ? { probe: "young" }
+    : {};
 }
 
 /** A process cannot use the name server, so it finds `db` through DB_HOST and DB_PORT. */
@@ -190,7 +195,7 @@ export interface AssignmentChange {
 
 /**
  * For each task, what was last sent in a session: its desired state, whether it was released, its
- * probe and its deadline. Nothing else in an assignment ever changes.
+ * restart condition, its probe and its deadline. Nothing else in an assignment ever changes.
  */
 export type SentAssignments = Map<TaskId, string>;
 
@@ -213,7 +218,7 @@ export function assignmentChange(
     current.add(task.id);
     const { probe } = probeOf(task, state);
     const { progressDeadlineMs } = deadlineOf(task, state);
-    const sent = `${desiredOf(task)} ${task.released}${probe ? ` ${probe} ${task.currentIndex}` : ""}${progressDeadlineMs ? ` ${progressDeadlineMs}` : ""}`;
+    const sent = `${desiredOf(task)} ${task.released} ${task.spec.restart.condition}${probe ? ` ${probe} ${task.currentIndex}` : ""}${progressDeadlineMs ? ` ${progressDeadlineMs}` : ""}`;
     if (lastSent.get(task.id) === sent) continue;
     lastSent.set(task.id, sent);
     upsert.push(assignmentOf(task, node, state));

@@ -55,3 +55,22 @@ test("the answer to a probe may come after the task is gone", () => {
   expect(bench.ended("probe", { kind: "done", ports: [80] }).last.reports).toEqual([]);
   expect(bench.worker.isIdle).toBe(true);
 });
+
+test("a task without published ports is probed ever more rarely, until it has a port", () => {
+  const bench = new WorkerBench().running().seen("running", { health: "healthy" });
+  const { container } = assignment();
+  expect(container.ports).toEqual([]);
+  bench.assign(assignment({ probe: "young" })).ended("probe", { kind: "done", ports: [] });
+  expect(bench.last.reports).toMatchObject([{ listens: [] }]);
+  bench.after(100_000).ended("probe", { kind: "done", ports: [] });
+  expect(bench.last).toMatchObject({ reports: [], wakeAtMs: bench.now + 25_000 });
+  bench.after(25_000).ended("probe", { kind: "done", ports: [9000] });
+  expect(bench.last).toMatchObject({ reports: [{ listens: [9000] }], wakeAtMs: null });
+});
+
+test("the probes of a task that never opens a port come to an end", () => {
+  const bench = new WorkerBench().running({ probe: "young" });
+  bench.ended("probe", { kind: "done", ports: [] });
+  bench.after(600_000).ended("probe", { kind: "done", ports: [] });
+  expect(bench.last.wakeAtMs).toBeNull();
+});

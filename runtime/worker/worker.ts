@@ -381,7 +381,10 @@ export class Worker {
     const { progressDeadlineMs } = assignment;
     const isDeadlineNews = progressDeadlineMs !== current?.progressDeadlineMs;
     if (current !== null) {
-      const isNews = current.desired !== assignment.desired || released > (current.released ?? -1);
+      const isNews =
+        current.desired !== assignment.desired ||
+        current.restart.condition !== assignment.restart.condition ||
+        released > (current.released ?? -1);
       const isProbeNews = assignment.probe === "once" || assignment.probe !== current.probe;
       if (!(isNews || isProbeNews || isDeadlineNews) || current.desired === "stopped") return;
     }
@@ -394,6 +397,7 @@ export class Worker {
         : {
             ...current,
             desired: assignment.desired,
+            restart: assignment.restart,
             released: released === -1 ? null : released,
             ...((current.probe ?? assignment.probe) && { probe: assignment.probe }),
             ...(isDeadlineNews && { progressDeadlineMs }),

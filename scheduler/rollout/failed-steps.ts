@@ -6,6 +6,7 @@ import { isOutdated, openRollout, type RolloutFailure } from "../../state/jobs/r
 import { stepsOf } from "../../state/jobs/steps.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
+import { isSpentStep, retryVersionOf } from "../../state/tasks/one-start.ts";
 import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { resultOf } from "../batch-result.ts";
 import { mayRetry, replaceAt, RETRIES } from "../reconcile.ts";
@@ -69,7 +70,8 @@ function failureOf(
     return mayRetry(task) || task.version < since ? null : { cause: "rejected", detail };
   const isFinal = isBatch(step)
     ? resultOf(state, job, task, undefined) === "failed"
-    : task.hasTurn !== true && replaceAt(task, step, since) === null;
+    : (task.hasTurn !== true || isSpentStep(task)) &&
+      replaceAt(task, step, retryVersionOf(job, task)) === null;
   return isFinal ? { cause: "ended", detail } : null;
 }
 

@@ -6,7 +6,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, type Task } from "../../state/tasks/task.ts";
 import { wantedSlots } from "../slots.ts";
 import { mayRollOut } from "../start-order.ts";
-import { startsFirst, writesData } from "../../state/jobs/update-order.ts";
+import { overlaps, writesData } from "../../state/jobs/update-order.ts";
 
 /*
  * An update that takes a whole service down does not overlap with other updates of its job. Their
@@ -53,7 +53,7 @@ function entryOf(state: ClusterState, job: Job, service: ServiceSpec, now: Milli
   // A pending task may need the room that another update makes.
   const placed = slots.flatMap((tasks) => tasks.slice(-1)).filter(({ node }) => node !== null);
   const stopsFirst = (task: Task): boolean =>
-    isOutdated(job, task) ? !startsFirst(job, task, service, order) : task.trial === "alone";
+    isOutdated(job, task) ? !overlaps(job, task, service, order) : task.trial === "alone";
   const goesDown = placed.length > 0 && placed.length <= parallelism && placed.every(stopsFirst);
   if (rollout.kind === "rollback") return goesDown ? { name, goesDown, rank: 0 } : null;
   const isNew = (task: Task): boolean =>

@@ -25,7 +25,7 @@ import { isStep } from "../../state/jobs/steps.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isSuccessor, isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
-import { hasHostPort, startsFirst } from "../../state/jobs/update-order.ts";
+import { hasHostPort, overlaps } from "../../state/jobs/update-order.ts";
 import {
   type AnswerFacts,
   awaitsBaseline,
@@ -569,7 +569,7 @@ class Replacements {
       if (!isHealing && !room.mayMove(current, spec)) return "cannot";
     } else if (!isRetry && !this.#isDue(burstEndsAt(tasks, current))) return "soon";
     const { order } = this.#rules;
-    const isStartFirst = startsFirst(job, current, spec, order) && !isStep(job.spec, service.name);
+    const isStartFirst = overlaps(job, current, spec, order) && !isStep(job.spec, service.name);
     if (aheadOf !== null && (!isStartFirst || room.isCrowded(current, spec, aheadOf)))
       return "cannot";
     if (isCanary && !isStartFirst) return { slot: current.slot, cause: "not-beside", detail: "" };

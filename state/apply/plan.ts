@@ -12,6 +12,7 @@ import { needsRollout } from "../jobs/old-tasks.ts";
 import { inheritedCutOff } from "../jobs/unfinished-data.ts";
 import { hasForerunner } from "../jobs/heirs.ts";
 import { ingressHost } from "../overlay/membership.ts";
+import { isOnceStep } from "../tasks/one-start.ts";
 import type { Reason } from "../tasks/reason.ts";
 import { grantsOn } from "../services/devices.ts";
 import { PRIMARY_SLOT } from "../schemas/services/sidecar.ts";
@@ -217,6 +218,7 @@ function create(
     ...volumesOn(tables, action, action.node, change),
     ...inheritedCutOff(slot, { node: action.node, spec: service }, change.timeMs),
     ...(action.decision && { decision: action.decision }),
+    ...(tables.cluster.featureLevel >= 5 && isOnceStep(job.spec, service) && { isOnce: true }),
   };
   const current = action.previous === null ? undefined : tables.tasks.all.get(action.previous);
   if (task.trial === "beside" && current !== undefined)
@@ -315,7 +317,7 @@ export function markMoving(
 
 /** Whether a task stops only because of its node. Its restart policy then does not count. */
 function isDisplaced(tables: Tables, task: Task, reason: Reason): boolean {
-  if (isBatch(task.spec)) return false;
+  if (isBatch(task.spec) || (task.isOnce === true && task.released !== null)) return false;
   if (reason.code !== "primary-changed") return reason.code === "node-excluded";
   return tables.tasks.ofSlot(task.job, reason.service, PRIMARY_SLOT).at(-1)?.node !== task.node;
 }

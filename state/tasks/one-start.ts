@@ -1,11 +1,16 @@
 import { isUnknown } from "./engine.ts";
 import type { NodeId } from "../ids.ts";
+import { type Job, retryVersion } from "../jobs/job.ts";
+import { isStep } from "../jobs/steps.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { isBatch } from "../services/slots.ts";
-import type { ServiceSpec } from "../spec.ts";
+import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Task } from "./task.ts";
 
-/* Batch work without retries starts at most once, whatever happens to its node (decision 0067). */
+/*
+ * Batch work and steps without retries start at most once, whatever happens to their node
+ * (decisions 0067 and 0144).
+ */
 
 type Nodes = ReadonlyMap<NodeId, NodeRecord>;
 
@@ -13,9 +18,41 @@ export function startsOnce(service: ServiceSpec): boolean {
   return isBatch(service) && service.restart.condition === "none";
 }
 
+/** Whether the service is a step without retries. Only its job shows that, so its tasks are marked. */
+export function isOnceStep(job: JobSpec, service: ServiceSpec): boolean {
+  return !isBatch(service) && service.restart.condition === "none" && isStep(job, service.name);
+}
+
+export function hasOneStart(task: Task): boolean {
+  return task.isOnce === true || startsOnce(task.spec);
+}
+
 /** Whether the task starts once, and its node was allowed to start it. No report is needed. */
-export function mayHaveBegun({ spec, node, released }: Task): boolean {
-  return startsOnce(spec) && node !== null && released !== null;
+export function mayHaveBegun(task: Task): boolean {
+  return hasOneStart(task) && task.node !== null && task.released !== null;
+}
+
+/** Whether the task is a step that has ended without success, after its one start. */
+export function isSpentStep(task: Task): boolean {
+  const { isOnce, state, startedAtMs } = task;
+  if (isOnce !== true) return false;
+  if (state === "lost" || state === "orphaned") return mayHaveBegun(task);
+  return state === "failed" || (state === "stopped" && startedAtMs !== null);
+}
+
+/** Whether the job has changed since the failure. An earlier change asks for no second start. */
+export function isAskedAgain(
+  { updatedAtMs }: Job,
+  { state, desired, finishedAtMs }: Task,
+): boolean {
+  // The end time of such a task says when its node went down, and not when it failed.
+  if (state === "lost" && desired === "running") return false;
+  return updatedAtMs >= (finishedAtMs ?? 0);
+}
+
+/** Like `retryVersion`, for an ended task. 0 means that no version has asked for another try. */
+export function retryVersionOf(job: Job, task: Task): number {
+  return task.isOnce === true && !isAskedAgain(job, task) ? 0 : retryVersion(job, task.service);
 }
 
 /**

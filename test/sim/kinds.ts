@@ -2,6 +2,7 @@ import type { Prng } from "../../lib/prng.ts";
 import { shownState } from "../../node/core/views/tasks/one-start.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Job } from "../../state/jobs/job.ts";
+import { isStep } from "../../state/jobs/steps.ts";
 import { isBatch, isGlobal, slotOfNode } from "../../state/services/slots.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/tasks/task.ts";
@@ -53,6 +54,13 @@ export function withKinds(prng: Prng): JobSpec {
 /** The job whose work has no retries. No user changes it, so its tasks meet many faults. */
 export const BILLING = "billing";
 
+const AFTER_MIGRATE = {
+  service: "migrate",
+  condition: "completed",
+  isRequired: true,
+  restarts: false,
+} as const;
+
 export function withBilling(prng: Prng): JobSpec {
   const restart = { condition: "none", delayMs: 0, maxAttempts: null, windowMs: 5000 } as const;
   const work = (mostMs: number): Partial<ServiceSpec> => ({
@@ -67,6 +75,9 @@ export function withBilling(prng: Prng): JobSpec {
     serviceSpec("invoice", { ...work(20_000), type: "batch", replicas: 4 }),
     serviceSpec("local", { ...work(20_000), type: "system-batch" }),
     serviceSpec("cron", { ...work(8000), type: "batch", replicas: 2, schedule }),
+    serviceSpec("migrate", { ...work(20_000), replicas: 3 }),
+    // Without replicas it never waits, but it makes `migrate` a step.
+    serviceSpec("app", { ...work(1000), replicas: 0, dependsOn: [AFTER_MIGRATE] }),
   ];
   return { name: BILLING, services };
 }
@@ -92,7 +103,9 @@ export function unfinishedWork(state: ClusterState): string | null {
 function unfinishedIn(state: ClusterState, name: string): string | null {
   const job = state.jobs.get(name);
   if (job === undefined || job.stopped.length > 0) return null;
-  for (const service of job.spec.services.filter(isBatch)) {
+  for (const service of job.spec.services.filter(
+    (each) => isBatch(each) || isStep(job.spec, each.name),
+  )) {
     for (const slot of slotsToFill(state, job, service)) {
       const task = state.tasksOfSlot(name, service.name, slot).at(-1);
       if (task === undefined || !isDone(task)) return `${service.name} ${slot} is not done`;

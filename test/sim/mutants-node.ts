@@ -407,8 +407,16 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     rule: "decision 0067",
     name: "work without retries is replaced when its node is lost",
     file: "state/tasks/one-start.ts",
-    find: "return startsOnce(spec) && node !== null && released !== null;",
-    replace: "return startsOnce(spec) && node !== null && released === -1;",
+    find: "return hasOneStart(task) && task.node !== null && task.released !== null;",
+    replace: "return hasOneStart(task) && task.node !== null && task.released === -1;",
+  },
+  {
+    rule: "decision 0144",
+    name: "a step without retries is replaced when its node is lost",
+    needs: (run) => run.hasKinds,
+    file: "state/tasks/one-start.ts",
+    find: "return task.isOnce === true || startsOnce(task.spec);",
+    replace: "return startsOnce(task.spec);",
   },
   {
     rule: "decision 0052",

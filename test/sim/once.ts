@@ -1,5 +1,6 @@
 import { Prng } from "../../lib/prng.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
+import { isBatch } from "../../state/services/slots.ts";
 import { MANUAL } from "./commands.ts";
 import type { SimHost } from "./host.ts";
 import { BILLING, KINDS, withBilling } from "./kinds.ts";
@@ -47,13 +48,14 @@ export function submitBilling(world: SimWorld): void {
   }
 }
 
-/** Counts on the machines how often batch work without retries starts. */
+/** Counts on the machines how often batch work and steps without retries start. */
 export class StartCount {
   /** The work of each task: its slot, with its run or else with the version of its job. */
   readonly #works: Map<TaskId, string> = new Map();
   /** The first start of each work. */
   readonly #starts: Map<string, string> = new Map();
   readonly #changes: StateChanges = new StateChanges();
+  #hasEarlierSteps = false;
 
   check(hosts: ReadonlyMap<NodeId, SimHost>): void {
     for (const host of hosts.values()) this.#learn(host);
@@ -77,6 +79,10 @@ export class StartCount {
     const tasks = [KINDS, BILLING, ...manual].flatMap((job) => state.tasksOfJob(job));
     for (const { id, spec, job, service, slot, run, version } of tasks) {
       if (this.#works.has(id) || spec.restart.condition !== "none") continue;
+      // A step starts once from feature level 5 on, and that level may come while it runs.
+      const isStep = !isBatch(spec);
+      if (isStep && state.featureLevel < 5) this.#hasEarlierSteps = true;
+      if (isStep && this.#hasEarlierSteps) continue;
       // Runs count from 1 again in a job that was removed.
       const since = state.jobs.get(job)?.createdAtMs;
       const batch = spec.oneOff === undefined ? `version ${version}` : "any version";

@@ -9,7 +9,7 @@ import type { JobContent, JobSpec } from "../../../state/spec.ts";
 import type { Backend } from "../backend.ts";
 import type { Call, Cluster } from "../call.ts";
 import { withChosenImages } from "./chosen-images.ts";
-import { onlyOf } from "./only.ts";
+import { allBut, onlyOf } from "./only.ts";
 import { outageWarnings } from "./outage-warnings.ts";
 import { submissionOf } from "./submission.ts";
 import { TokenImages } from "./token-images.ts";
@@ -24,13 +24,13 @@ export async function prepareJobPut(
   backend: Backend,
 ): Promise<Admitted> {
   const name = params.name === "-" ? null : params.name;
-  const facts = { hasWorkers: backend.hasWorkers?.() };
-  const { warnings, contents: plain, ...given } = submissionOf(name, body, facts);
+  const facts = { hasWorkers: backend.hasWorkers?.(), featureLevel: backend.featureLevel };
+  const { warnings, contents: plain, inactive, ...given } = submissionOf(name, body, facts);
   const hasDefaults = backend.featureLevel >= 5 && !body.spec;
   const meant = hasDefaults ? withWorkerDefault(given.spec) : given.spec;
   const read = { ...given, spec: await isolated(meant, cluster) };
   const chosen = body.images ?? [];
-  const only = onlyOf(read.spec, body);
+  const only = onlyOf(read.spec, body) ?? (await allBut(inactive, read.spec, cluster));
   const confined = await TokenImages.admit(cluster, read.spec, only);
   const choices = confined?.confine(read.spec, chosen) ?? chosen;
   const { spec, pinned, unresolved } = withChosenImages(read.spec, choices);

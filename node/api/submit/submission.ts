@@ -37,6 +37,8 @@ interface SubmittedJob {
   readonly contents: readonly JobContent[];
   /** Warnings about the file. */
   readonly warnings: readonly ProblemView[];
+  /** The services whose profiles are not active. Absent if there are none. */
+  readonly inactive?: readonly string[];
 }
 
 /**
@@ -47,7 +49,7 @@ interface SubmittedJob {
 export function submissionOf(
   name: string | null,
   submission: JobSubmission | null,
-  { hasWorkers }: Pick<DocumentOptions, "hasWorkers"> = {},
+  facts: Pick<DocumentOptions, "hasWorkers" | "featureLevel"> = {},
 ): SubmittedJob {
   const { spec, file } = submission ?? {};
   const origin = submission?.origin ?? null;
@@ -60,7 +62,7 @@ export function submissionOf(
   const fileName = file ?? "compose.yaml";
   // The name in the URL takes precedence over the default name in the body.
   const defaultName = name ?? submission?.defaultName ?? "";
-  const outcome = parsed(submission ?? {}, { file: fileName, defaultName, hasWorkers });
+  const outcome = parsed(submission ?? {}, { file: fileName, defaultName, ...facts });
   if (outcome.kind === "invalid") throw new OrchError(invalidFault(fileName, outcome.problems));
   return {
     spec: { ...outcome.spec, name: name ?? outcome.spec.name },
@@ -68,6 +70,7 @@ export function submissionOf(
     isNameGuessed: name === null && !outcome.hasName && origin !== null,
     contents: outcome.contents,
     warnings: outcome.warnings,
+    ...(outcome.inactive && { inactive: outcome.inactive }),
   };
 }
 

@@ -278,11 +278,13 @@ test("a failed optional step is only a warning", () => {
   expect(scene.conditions()[0]?.remedy?.arguments).toEqual(["restart", "j.migrate.1"]);
 });
 
+const SERVER = { options: { expose: ["80/tcp"] } };
+
 test.each(["rollback", "pause"])("neither a %s nor its advice downgrades a database", (action) => {
   const scene = new DataScene("");
   const update = action === "pause" && { update: { failureAction: "pause" as const } };
-  scene.deploy(db("pg:16"), web({ image: "pg:16", ...update }));
-  scene.deploy(db("pg:17"), web({ image: "pg:17", ...update, ...CRASH }));
+  scene.deploy(db("pg:16"), web({ image: "pg:16", ...update, ...SERVER }));
+  scene.deploy(db("pg:17"), web({ image: "pg:17", ...update, ...SERVER, ...CRASH }));
   scene.world.pass(20_000);
   expect(scene.tasks.findLast(({ service }) => service === "db")?.spec.image).toBe("pg:17");
   const { cause, remedy } = present(scene.conditions()[0], "the update has failed");

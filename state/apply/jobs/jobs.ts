@@ -32,6 +32,7 @@ import { isChosen } from "../../services/chosen.ts";
 import { hasSameTasks } from "../../services/service-change.ts";
 import { isBatch } from "../../services/slots.ts";
 import { withNewestDefaults } from "./earlier-defaults.ts";
+import { relaxRestarts } from "./restart-policy.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { stepRetries } from "./step-records.ts";
 import { checkGuessedName, checkModes } from "./checks.ts";
@@ -63,7 +64,7 @@ export function applyJobPut(
   const { added } = pinned;
   const imaged = pinImages(old, pinned.spec, images, change.timeMs);
   const { stopped, serviceVersions: kept, ...times } = recordsOfOthers(old, imaged, only);
-  const resolved = withOthers(old, imaged.spec, only);
+  const resolved = withOthers(tables, old, imaged.spec, only);
   const problem =
     checkTogether(resolved, only) ??
     checkStandalone(old, resolved) ??
@@ -76,7 +77,7 @@ export function applyJobPut(
   if (problem !== null) return refused(problem);
   const joined = joinOverlay(tables, old, resolved, { stopped, only, volumes: settled.records });
   if ("code" in joined) return refused(joined);
-  const spec = withOthers(old, withSwarmFields(old, joined), only);
+  const spec = withOthers(tables, old, withSwarmFields(old, joined), only);
   const tooLarge = checkServiceSizes(spec);
   if (tooLarge !== null) return refused(tooLarge);
   for (const path of settled.records)
@@ -94,6 +95,7 @@ export function applyJobPut(
   if (isUnchanged && !isAdopted && !hasGotImage(tables, old, images))
     return keepVersion(tables, old, { ...old, ...times, origin: origin ?? old.origin }, change);
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
+  const before = old && relaxRestarts(tables, old, spec, change);
   const job: Job = {
     ...(isUnchanged && withoutFailures(withoutSecondStarts(tables, old))),
     ...steps.kept,
@@ -106,7 +108,10 @@ export function applyJobPut(
     stopped,
     removing: false,
     serviceVersions: {
-      ...serviceVersions(tables, old, spec, version, [...(old?.stopped ?? []), ...steps.renewed]),
+      ...serviceVersions(tables, before, spec, version, [
+        ...(old?.stopped ?? []),
+        ...steps.renewed,
+      ]),
       ...Object.fromEntries(paused.map(({ service }) => [service, version])),
       ...kept,
     },

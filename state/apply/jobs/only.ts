@@ -6,6 +6,7 @@ import { isChosen, type Only } from "../../services/chosen.ts";
 import { serviceOfStep } from "../../services/pre-start.ts";
 import { storedFiles } from "../../configs/stored-files.ts";
 import type { JobSpec } from "../../spec.ts";
+import type { Tables } from "../../tables/tables.ts";
 
 /* A submission with `only` deploys some services, and the others stay as the job has them. */
 
@@ -26,13 +27,25 @@ export function chosenContents(
   );
 }
 
-/** Takes the chosen services from `spec`, and all others from the job. */
-export function withOthers(old: Job | undefined, spec: JobSpec, only: Only): JobSpec {
+/**
+ * Takes the chosen services from `spec`, and all others from the job. From feature level 5 on, a
+ * chosen service that `spec` lacks is removed.
+ */
+export function withOthers(
+  { cluster }: Tables,
+  old: Job | undefined,
+  spec: JobSpec,
+  only: Only,
+): JobSpec {
   if (only === undefined) return spec;
-  // Each service has its place in the job, and its steps come before it, as in a whole deploy.
-  const groups = [old?.spec.services ?? [], chosenServices(spec, only).services].flatMap(
-    (services) => [...Map.groupBy(services, ({ name }) => serviceOfStep(name))],
+  const given = spec.services.map(({ name }) => name);
+  const staying = (old?.spec.services ?? []).filter(
+    ({ name }) => cluster.featureLevel < 5 || !isChosen(only, name) || isChosen(given, name),
   );
+  // Each service has its place in the job, and its steps come before it, as in a whole deploy.
+  const groups = [staying, chosenServices(spec, only).services].flatMap((services) => [
+    ...Map.groupBy(services, ({ name }) => serviceOfStep(name)),
+  ]);
   return { ...spec, services: [...new Map(groups).values()].flat() };
 }
 
@@ -48,7 +61,7 @@ export function checkTogether({ name, services }: JobSpec, only: Only): Fault | 
   return fault(
     "invalid",
     `Cannot deploy only ${only.join(", ")}, because job "${name}" would not be valid. ${where}: ${problem.message}`,
-    "Add --only for the other service, or deploy the whole job.",
+    "Add --only for the other service, or deploy the whole job with the profiles of all its services.",
     { job: name },
   );
 }

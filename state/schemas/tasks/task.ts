@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 import { moveFailureSchema } from "./move.ts";
 import { ipv4Schema } from "../overlay/overlay.ts";
 import { claimSchema, grantSchema } from "../services/device.ts";
@@ -55,8 +56,8 @@ export const containerIdSchema = z.string().max(64).optional();
 export const MAX_LISTENS = 64;
 
 /**
- * The TCP ports on which the task listened when it was last probed. Absent if none was found. Null
- * if its node cannot tell.
+ * The TCP ports on which the task listened when it was last probed. Null if its node cannot tell.
+ * Absent if it was not probed, or if it has none and only a rollout has asked.
  */
 const listensSchema = z.array(portNumberSchema).max(MAX_LISTENS).nullable().optional();
 
@@ -216,6 +217,8 @@ export const taskSchema = z.object({
   isPreparing: z.literal(true).optional(),
   /** Set if it depends on other services, and did not work when it was told to stop. */
   wasFailing: z.literal(true).optional(),
+  /** Set if it is a step without restarts. See state/tasks/one-start.ts. */
+  isOnce: since(5, z.literal(true)).optional(),
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
@@ -312,7 +315,7 @@ export const assignmentSchema = z.object({
   /** Whether the service depends on others. If so, the task starts only when it was released. */
   isOrdered: z.boolean(),
   released: releasedSchema,
-  /** Set if the container must never start a second time: batch work without retries. */
+  /** Set if the container must never start a second time: work without retries. */
   startsOnce: z.literal(true).optional(),
   /** Set if the slot had anonymous volumes, so that the worker also reports having none. */
   hadAnonymous: z.literal(true).optional(),

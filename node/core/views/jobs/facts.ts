@@ -14,12 +14,7 @@ import {
   rollbackTarget,
   automaticRollback,
 } from "../../../../state/jobs/job-history.ts";
-import {
-  hasFailedStep,
-  serviceVersion,
-  type Job,
-  retryVersion,
-} from "../../../../state/jobs/job.ts";
+import { hasFailedStep, serviceVersion, type Job } from "../../../../state/jobs/job.ts";
 import { isOutdated, openRollout } from "../../../../state/jobs/rollout.ts";
 import { stepsOf, isBehindFailedStep } from "../../../../state/jobs/steps.ts";
 import { writesData } from "../../../../state/jobs/update-order.ts";
@@ -28,6 +23,7 @@ import { isWorker } from "../../../../state/nodes/role.ts";
 import { constraintsOf, holds, isOfRole } from "../../../../state/services/constraint.ts";
 import { isBatch } from "../../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
+import { isSpentStep, retryVersionOf } from "../../../../state/tasks/one-start.ts";
 import { isFaltering, isTerminal, isUp, type Task } from "../../../../state/tasks/task.ts";
 import { volumeFacts } from "../data/facts.ts";
 import { rescueOf } from "../data/rescue.ts";
@@ -221,9 +217,8 @@ function isReplaced(state: ClusterState, job: Job, service: ServiceSpec, task: T
   if (task.mustRestart === true) return true;
   if (task.state === "rejected") return isOutdated(job, task) && !openRollout(job, service.name);
   if (isBatch(service)) return workOf(state, job, service, [task]).result === null;
-  if (task.hasTurn === true) return true;
-  if (!isOutdated(job, task))
-    return replaceAt(task, service, retryVersion(job, service.name)) !== null;
+  if (task.hasTurn === true && !isSpentStep(task)) return true;
+  if (!isOutdated(job, task)) return replaceAt(task, service, retryVersionOf(job, task)) !== null;
   return (
     openRollout(job, service.name)?.state !== "paused" || replaceAt(task, task.spec, 0) !== null
   );

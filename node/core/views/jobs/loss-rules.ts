@@ -1,7 +1,7 @@
 import { dataGroups } from "../../../../state/data/groups.ts";
 import { replacementDelayMs } from "../../../../state/nodes/lease.ts";
 import { isGlobal } from "../../../../state/services/slots.ts";
-import { startsOnce } from "../../../../state/tasks/one-start.ts";
+import { isOnceStep, startsOnce } from "../../../../state/tasks/one-start.ts";
 import type { JobSpec, ServiceSpec } from "../../../../state/spec.ts";
 import type { LossRuleView } from "../../../../contract/jobs/jobs.ts";
 
@@ -9,7 +9,8 @@ import type { LossRuleView } from "../../../../contract/jobs/jobs.ts";
 export function lossRules(job: JobSpec): (service: ServiceSpec) => LossRuleView {
   const groups = dataGroups(job);
   return (service) => {
-    if (isGlobal(service) || startsOnce(service)) return { rule: "not-replaced", afterMs: 0 };
+    if (isGlobal(service) || startsOnce(service) || isOnceStep(job, service))
+      return { rule: "not-replaced", afterMs: 0 };
     if (service.startsEmptyAfterMs !== undefined)
       return { rule: "starts-empty", afterMs: service.startsEmptyAfterMs };
     if ((groups.get(service.name)?.mounts.length ?? 0) > 0)
