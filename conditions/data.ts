@@ -4,6 +4,7 @@ import { GONE_BACK_RISK, OPERATION_NOUNS, spanInWords } from "../lib/data-words.
 import type { Fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { counted, sentences, someInWords } from "../lib/words.ts";
+import { CHOICE_HINT } from "../state/data/gaps.ts";
 import { advice, type Clock, type Draft } from "./condition.ts";
 import { type LineageFacts, lostWrites, ofLineage } from "./lineage.ts";
 
@@ -54,6 +55,8 @@ export interface VolumeFacts {
   readonly lineage?: LineageFacts | undefined;
   /** A step that has completed after the moment to which the data has gone back. */
   readonly undoneStep: string | undefined;
+  /** Set for an absolute path that needs its user's choice. `reason` completes "because". */
+  readonly gap?: { readonly lacking: string; readonly reason: string } | undefined;
 }
 
 /** What a task that waits for its data can expect. */
@@ -128,6 +131,14 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       remedy: advice("Run the step again", "restart", undoneStep),
     };
   if (volume.lineage !== undefined) yield* ofLineage(volume, volume.lineage, clock);
+  if (volume.gap !== undefined)
+    yield {
+      code: "path-unsaved",
+      severity: "warning",
+      summary: `${title} is in no ${volume.gap.lacking}`,
+      cause: sentences(`It needs your choice, because ${volume.gap.reason}`, CHOICE_HINT),
+      diagnosis: SEE_VOLUMES,
+    };
   yield* ofLoss(volume);
   yield* ofSchedules(volume, clock);
   if (volume.missing !== undefined || volume.lineage?.loss || returned === undefined) return;

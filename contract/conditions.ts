@@ -38,6 +38,7 @@ export const CONDITION_CODES = [
   "backup-damaged",
   "backup-foreign",
   "backup-unproven",
+  "path-unsaved",
   "taking-over",
   "compose-running",
   "no-node",

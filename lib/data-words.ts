@@ -1,4 +1,5 @@
 import type { Millis } from "./millis.ts";
+import { type Fault, fault } from "./errors.ts";
 import { parseIsoTime } from "./time.ts";
 import { counted, listInWords } from "./words.ts";
 
@@ -31,6 +32,23 @@ export function volumesInWords(
       slot === 1 ? shortName : `${shortName} (replica ${slot})`,
     ),
   );
+}
+
+/** Names each absolute path that a restore replaces, because other programs may use it too. */
+export function pathLines(
+  volumes: readonly { readonly shortName: string; readonly nodeName?: string }[],
+): readonly string[] {
+  return volumes.flatMap(({ shortName, nodeName = "the services' node" }) => {
+    const path = /^[^:]*:(\/.*)$/s.exec(shortName)?.[1];
+    return path ? `It replaces ${path} on ${nodeName}, for all programs of that machine.` : [];
+  });
+}
+
+/** The refusal of a restore that would leave this data as it is, and return the rest. */
+export function partialFault(snapshot: number, lacking: readonly string[]): Fault {
+  const message = `Snapshot ${snapshot} would not return ${listInWords([...new Set(lacking)])}, so nothing was changed`;
+  const hint = "To return only the rest, which may not fit that data, add --partial.";
+  return fault("conflict", message, hint, { lacking });
 }
 
 interface Kept {

@@ -1,8 +1,9 @@
 import { Readable } from "node:stream";
 import type { RestorationInput, RestorationView } from "../../contract/data/backups.ts";
-import { volumesInWords } from "../../lib/data-words.ts";
+import { pathLines, volumesInWords } from "../../lib/data-words.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
+import { confirms, requireTerminal } from "../confirm.ts";
 import type { CommandContext } from "../context.ts";
 import { requireRoutes } from "../ingress/job-routes.ts";
 import { provideProgram } from "../install/programs.ts";
@@ -14,12 +15,16 @@ import { readBackup } from "./file.ts";
 import { reportItems, requireRestored, restoreItems, warnOfAddress } from "./items.ts";
 import { type ChoiceFlags, choiceOf, opensRepository, resultOf, timeAndAge } from "./repository.ts";
 import { noteTrial, requireOneKind } from "./trial.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import { isHostFolder } from "../../state/data/protection.ts";
+import { keyOf } from "../../state/data/records.ts";
 import { isDenied } from "../../state/data/clones.ts";
 
 export interface RepositoryFlags extends CredentialFlags, ChoiceFlags {
   readonly dryRun?: boolean;
   readonly install?: boolean;
   readonly isolated?: boolean;
+  readonly yes?: boolean;
 }
 
 /** New machines must load all images, and a database may have a log to replay. */
@@ -56,6 +61,11 @@ export async function restoreFromRepository(
   if (!json)
     for (const { name, reason } of plan.uncovered)
       note(`Warning: ${name} is not in the backup, because ${reason}.`);
+  const paths = unnamedPaths(backup.state, plan);
+  const asks = paths.length > 0 && !isDry && flags.yes !== true;
+  for (const line of pathLines(paths)) (asks ? note : tell)?.(line);
+  if (asks) requireTerminal({ paths });
+  if (asks && !(await confirms("Restore?"))) return note("Nothing was changed.");
   if (!isDry) {
     await requireProxies(context, plan, flags.install === true);
     tell?.("Restoring images and folders. If this command is interrupted, run it again.");
@@ -88,6 +98,19 @@ export async function restoreFromRepository(
       note(`Warning: the data of ${name} was not restored, because ${reason}.`);
     if (!json) warnOfAddress(outcomes);
   });
+}
+
+/** Returns the absolute paths that the restore would replace, and that no file has named as data. */
+function unnamedPaths(
+  saved: ClusterState,
+  { data }: RestorationView,
+): readonly { readonly shortName: string }[] {
+  return data
+    .flatMap(({ volumes }) => volumes)
+    .flatMap(({ volume: name, slot }) => {
+      const record = saved.volumes.get(keyOf({ name, slot }));
+      return record && isHostFolder(saved, record) ? { shortName: name } : [];
+    });
 }
 
 /** The repository belongs to the real cluster, so the trial forgets it. */

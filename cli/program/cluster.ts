@@ -102,7 +102,8 @@ function addRecovery(cluster: Command): void {
       "--from <repository>",
       "use a repository of `orch backup`, which also has data and images",
     )
-    .option("--install", "install HAProxy where the ingress needs it, without asking");
+    .option("--install", "install HAProxy where the ingress needs it, without asking")
+    .option("-y, --yes", "replace absolute paths of the nodes without asking");
   addCredentials(addSnapshotChoice(restore)).action(
     async (file: string | undefined, flags: RestoreFlags, command: Command) => {
       const { clusterRestore } = await import("../commands/cluster/restore.ts");

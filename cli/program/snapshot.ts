@@ -13,6 +13,7 @@ export function addRestoreFlags(command: Command): Command {
       "also return this volume, which other jobs use (repeatable)",
       (name: string, others: readonly string[] | undefined) => [...(others ?? []), name],
     )
+    .option("--partial", "go on although some of the job's data would not return")
     .option("-y, --yes", "do not ask before writes are lost");
 }
 

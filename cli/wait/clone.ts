@@ -35,7 +35,7 @@ export function gapLines({ empty, without, source }: CloneView): readonly string
   const what = source.kind === "backup" ? "the backup does" : "snapshots do";
   return [
     empty.length > 0 &&
-      `Warning: ${listInWords(empty)} started empty, because ${what} not have that data. An absolute path needs \`x-orch: {backup: true}\`.`,
+      `Warning: ${listInWords(empty)} started empty, because ${what} not have that data.`,
     without.length > 0 && `It ran without ${listInWords(without)}.`,
   ].filter((line) => line !== false);
 }

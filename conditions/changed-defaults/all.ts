@@ -2,6 +2,7 @@ import type { NoticeView } from "../../contract/cluster.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { hasSwarmMeaning, type Job } from "../../state/jobs/job.ts";
+import { absolutePathNotices } from "./absolute-paths.ts";
 import type { NoticesOf } from "./notice.ts";
 import { workerNotices } from "./workers.ts";
 import { onceNotices } from "./once.ts";
@@ -11,6 +12,7 @@ const CHANGED_DEFAULTS: readonly NoticesOf[] = [
   // The rows are in the order of the changelog.
   workerNotices,
   onceNotices,
+  absolutePathNotices,
 ];
 
 /** Says how the changed defaults affect a job. Empty once it was submitted at the newest level. */

@@ -17,6 +17,10 @@ const snapshotSchema = shape("JobSnapshot", {
   isAutomatic: z.boolean().describe("A deployment has taken it, so it expires"),
   hasWorked: z.boolean().describe("Whether its services were known to work"),
   isComplete: z.boolean().describe("False if some of its data is gone"),
+  lacking: z
+    .array(text)
+    .optional()
+    .describe("The job's data that it lacks, and that the file does not exclude"),
   bytes: count,
   volumes: z.array(names.extend({ nodeName: text })),
 });
@@ -41,6 +45,12 @@ const restoreSchema = shape("SnapshotRestorePlan", {
       }),
     )
     .describe("The job's data that stays as it is"),
+  lacking: z
+    .array(text)
+    .optional()
+    .describe(
+      "The part of that which the file does not exclude. With any, a restore needs `partial`",
+    ),
   services: z.array(text).describe("The services that stop, as <job>.<service>"),
 });
 export interface SnapshotRestoreView extends DataOf<typeof restoreSchema> {}
@@ -91,7 +101,10 @@ export const SNAPSHOT_ROUTES = {
     params,
     headers: ["if-match", "orch-sender"],
     body: z
-      .strictObject({ shared: z.array(text).max(1_000).default([]).describe(SHARED) })
+      .strictObject({
+        shared: z.array(text).max(1_000).default([]).describe(SHARED),
+        partial: z.boolean().optional().describe("Go on although the plan has `lacking` data"),
+      })
       .nullish(),
     faults: ["not-found", "conflict", "version-mismatch", "unreachable"],
   }),

@@ -120,5 +120,5 @@ function storeIn(folder: string, { id }: Part): string {
 /** The error for data that orch cannot handle where it is. */
 export function refusal(name: string, reason: string, hint: string): OrchError {
   const message = `Cannot copy or replace ${name}, because ${reason}`;
-  return new OrchError(fault("invalid", message, hint));
+  return new OrchError(fault("invalid", message, hint, { reason }));
 }

@@ -5,7 +5,12 @@ import type { CommandOf } from "../../state/command.ts";
 import { type Dataset, datasetsOf } from "../../state/data/dataset.ts";
 import { copiesOf } from "../../state/data/kept.ts";
 import { recordsOf } from "../../state/data/orders.ts";
-import { protectionOf, wantsBackup, wantsCopies } from "../../state/data/protection.ts";
+import {
+  impliedSettings,
+  protectionOf,
+  wantsBackup,
+  wantsCopies,
+} from "../../state/data/protection.ts";
 import {
   type BackupTarget,
   type DataOperation,
@@ -187,16 +192,20 @@ function* dueBackups(
   );
   const isRested = (last: DataOperation | undefined): boolean =>
     last === undefined || last.phase === "done" || now >= last.phaseAtMs + RETRY_MS;
-  for (const [record, dataset] of datasetsOf(state, behind)) {
+  const isImplied = (each: VolumeRecord): boolean => impliedSettings(state, each).length > 0;
+  // A dataset is named after other data than such paths, as long as any is behind.
+  const sorted = behind.toSorted((a, b) => Number(isImplied(a)) - Number(isImplied(b)));
+  for (const [record, dataset] of datasetsOf(state, sorted)) {
     const own = operationsOn(state, dataset.records);
     const last = own.findLast((each) => past.includes(each));
     const retryAtMs = overrunRetryAtMs(state, last, everyMs);
-    if (
-      !own.some(isOpen) &&
-      now >= record.createdAtMs + REST_MS &&
-      (retryAtMs === null ? isRested(last) : now >= retryAtMs)
-    )
-      yield scheduled({ kind: "backup", volume: record.name, slot: record.slot, target });
+    if (own.some(isOpen) || now < record.createdAtMs + REST_MS) continue;
+    const request = { kind: "backup", volume: record.name, slot: record.slot, target } as const;
+    const failed = last?.results.some(({ failure }) => failure) ? recordsOf(state, last) : [];
+    // The paths may be the cause, and must not cost the other data its backups.
+    if (!isImplied(record) && failed.some(isImplied))
+      yield scheduled({ ...request, omitsPaths: true });
+    else if (retryAtMs === null ? isRested(last) : now >= retryAtMs) yield scheduled(request);
   }
   const isBehind =
     savedAtMs === null ||

@@ -13,6 +13,7 @@ import { noteRecovery } from "./receivers.ts";
 import { applyRole } from "./nodes/roles.ts";
 import { forgetSealingKey, refuseNewKey } from "./access/keys.ts";
 import { excludeWorkers } from "./jobs/workers.ts";
+import { renewPathWatches } from "./data/lineage.ts";
 
 export function applyInit(
   tables: Tables,
@@ -119,5 +120,6 @@ export function applyFeatureLevel(
   if (level >= 5) excludeWorkers(tables);
   // With a snapshot from here on, no start has to replay entries by the rules of earlier levels.
   if (level >= 5) tables.cluster.purgedIndex = change.index;
+  if (level >= 5) renewPathWatches(tables, change);
   return CHANGED;
 }

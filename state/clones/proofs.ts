@@ -1,6 +1,7 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
+import { backupGap, gapFault } from "../data/gaps.ts";
 import { wantsBackup } from "../data/protection.ts";
 import { type BackupTarget, type DataState, repositoryOf } from "../data/records.ts";
 import { recordsOfJob } from "../job-snapshots/snapshots.ts";
@@ -33,15 +34,30 @@ export function backedUp(state: DataState, job: Job, target: string): readonly V
   return recordsOfJob(state, job).filter((record) => wantsBackup(state, record, target));
 }
 
+/** Returns the data for want of which no backup of the job in the target is complete. */
+export function gapsOf(state: DataState, job: Job, target: string): readonly VolumeRecord[] {
+  return recordsOfJob(state, job).filter((each) => backupGap(state, each, target) !== null);
+}
+
+/** Returns the last proof, unless it has lacked data that the file does not exclude. */
+export function validProof(state: DataState, job: Job, target: string): Clone["proof"] {
+  const proof = verificationOf(state, job.name, target)?.proof;
+  const isLacking = ({ name }: VolumeRecord): boolean => proof?.omitted.includes(name) === true;
+  const isVoid = gapsOf(state, job, target)[0] ?? backedUp(state, job, target).find(isLacking);
+  return isVoid ? undefined : proof;
+}
+
 export function awaitsFirstBackup(state: DataState, job: Job, target: string): boolean {
   return backedUp(state, job, target).some(
     ({ backups }) => !backups?.some((each) => each.target === target),
   );
 }
 
-/** Returns a reason to wait, if the first backup of the job's data is under way or about to be. */
+/** Returns why no verification may begin: a gap, or a first backup that has yet to end. */
 export function earlyFault(state: DataState, job: Job, target: BackupTarget): Fault | null {
   const { name, everyMs, roundAtMs, restoring } = target;
+  const [gap] = gapsOf(state, job, name);
+  if (gap !== undefined) return gapFault(state, gap, name);
   const isDue = everyMs !== null && roundAtMs === null && !restoring;
   const index = state.dataOperations.where(repositoryOf, name)[0]?.index ?? null;
   if ((!isDue && index === null) || !awaitsFirstBackup(state, job, name)) return null;
@@ -63,7 +79,8 @@ export function dueVerification(
       const last = verificationOf(state, job.name, target);
       const waitMs = last?.doubt ? Math.min(verifyEveryMs, RETRY_MS) : verifyEveryMs;
       const atMs = last === undefined ? 0 : last.phaseAtMs + waitMs;
-      return isSaved && atMs <= now ? { job: job.name, target, atMs } : [];
+      const isDue = isSaved && atMs <= now && gapsOf(state, job, target).length === 0;
+      return isDue ? { job: job.name, target, atMs } : [];
     });
   });
   return due.toSorted((a, b) => a.atMs - b.atMs)[0];

@@ -1,7 +1,8 @@
 import { nodeOfVolume } from "../indexes.ts";
-import { dataMounts, engineVolumeName, hostPath } from "../tasks/volume.ts";
+import { dataMounts, engineVolumeName, hostPath, type VolumeRecord } from "../tasks/volume.ts";
 import { hasFilesOf } from "./path-users.ts";
-import { isHostFolder, usesOf, wantsBackup } from "./protection.ts";
+import { backupGap } from "./gaps.ts";
+import { impliedSettings, isHostFolder, usesOf, wantsBackup } from "./protection.ts";
 import type { DataState } from "./records.ts";
 import { isDenied, isVerification } from "./clones.ts";
 
@@ -11,19 +12,27 @@ export interface Uncovered {
   readonly reason: string;
 }
 
+const UNTIL_FINALIZED =
+  "absolute paths need `x-orch: {backup: true}` until `orch cluster finalize`";
+const NOT_OF_JOB = "it belongs to the system, or to shared storage";
+
 export function uncoveredBy(state: DataState, target: string): readonly Uncovered[] {
   const reasons = new Map<string, string>();
   for (const record of state.volumes.values()) {
     if (!record.isUsed || wantsBackup(state, record, target)) continue;
     if (isVerification(state, record.job)) continue;
     const others = record.name.includes(":/") ? state.volumes.where(nodeOfVolume, record.node) : [];
-    if (others.some((each) => hasFilesOf(each, record) && wantsBackup(state, each, target)))
-      continue;
-    if (usesOf(state, record).length === 0) reasons.set(record.name, "no job mounts it");
+    const holds = (each: VolumeRecord): boolean =>
+      hasFilesOf(each, record) || record.name.startsWith(`${each.name}/`);
+    if (others.some((each) => holds(each) && wantsBackup(state, each, target))) continue;
+    const gap = backupGap(state, record, target);
+    if (gap !== null) reasons.set(record.name, gap);
+    else if (usesOf(state, record).length === 0) reasons.set(record.name, "no job mounts it");
     else if (isDenied(state, record.job, "backups"))
       reasons.set(record.name, "its job is isolated");
-    else if (isHostFolder(state, record))
-      reasons.set(record.name, "it is a folder of the machine without `x-orch: {backup: true}`");
+    else if (record.survey?.kind === "none") reasons.set(record.name, "it is no file or folder");
+    else if (isHostFolder(state, record) && impliedSettings(state, record).length === 0)
+      reasons.set(record.name, state.featureLevel < 5 ? UNTIL_FINALIZED : NOT_OF_JOB);
     else reasons.set(record.name, "its setting `backup` leaves it out");
   }
   return [...Array.from(reasons, ([name, reason]) => ({ name, reason })), ...unrecordedData(state)];

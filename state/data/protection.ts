@@ -1,15 +1,18 @@
+import { foundPathsOf } from "../jobs/host-paths.ts";
 import type { Job } from "../jobs/job.ts";
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
 import {
   anonymousName,
   dataMounts,
   dataNames,
+  hostPath,
   isInHome,
   plainTarget,
   type VolumeRecord,
 } from "../tasks/volume.ts";
 import type { DataState } from "./records.ts";
 import { isDenied } from "./clones.ts";
+import { backupObstacle, isOfSystem, snapshotObstacle } from "./path-survey.ts";
 import { predates } from "../replay-rules.ts";
 
 export type Setting = NonNullable<ServiceSpec["protection"]>[number];
@@ -82,7 +85,7 @@ export function isCopyable(mount: VolumeSpec): boolean {
   return mount.driver.name === "local" && (device === undefined || /(?:^|,)r?bind(?:,|$)/.test(o));
 }
 
-/** A mount's own setting overrides that of its job, which does not cover absolute paths. */
+/** A mount's own setting overrides that of its job, which gives absolute paths no copies. */
 export function settingOf(
   { service, mount, target }: Omit<Use, "job">,
   featureLevel = Infinity,
@@ -122,7 +125,34 @@ function onlySnapshots({ target, maxPauseMs, backup, snapshot }: Setting): Setti
   return { target, ...pause, backup: false, snapshot: snapshot ?? backup !== false };
 }
 
-/** Whether it is an absolute path that no file has named as data. orch leaves such a path alone. */
+/** Whether it writes to an absolute path without a setting, that is neither shared nor a system's. */
+export function isSavedByDefault(use: Use): boolean {
+  const { job, service, mount } = use;
+  if (mount?.kind !== "bind" || mount.readOnly || settingOf(use) !== null) return false;
+  const path = hostPath(mount.source);
+  if (path === null || isOfSystem(path)) return false;
+  if (dataMounts(job.name, { ...service, volumes: [mount] }).length === 0) return false;
+  return !foundPathsOf(job, [service]).some((each) => each.path === path && each.kind === "shared");
+}
+
+/** Returns what such a path takes from its services and jobs, unless some mount has a setting. */
+export function impliedSettings(state: DataState, record: VolumeRecord): readonly Setting[] {
+  if (state.featureLevel < 5 || pathOf(record) === null) return [];
+  const uses = settingsOf(state, record).length > 0 ? [] : usesOf(state, record);
+  const settings = uses.filter(isSavedByDefault).map(({ service, target }) => {
+    const { backup, snapshot, maxPauseMs } = service.protection?.find((each) => !each.target) ?? {};
+    return { target, backup, snapshot, maxPauseMs };
+  });
+  return isDenied(state, record.job, "backups") ? settings.map(onlySnapshots) : settings;
+}
+
+/** Returns the settings that count for backups and snapshots. */
+function savingSettings(state: DataState, record: VolumeRecord): readonly Setting[] {
+  const own = settingsOf(state, record);
+  return own.length > 0 || record.survey?.kind === "none" ? own : impliedSettings(state, record);
+}
+
+/** Whether it is an absolute path that no file has named as data. It is neither copied nor moved. */
 export function isHostFolder(state: DataState, record: VolumeRecord): boolean {
   if (pathOf(record) === null || isInHome(record.job, record.name)) return false;
   return settingsOf(state, record).length === 0;
@@ -135,7 +165,7 @@ export function isAbandoned(state: DataState, record: VolumeRecord): boolean {
 
 /** Returns the strictest of all settings for these records, which are captured together. */
 export function protectionOf(state: DataState, records: readonly VolumeRecord[]): Protection {
-  return strictest(records.flatMap((record) => settingsOf(state, record)));
+  return strictest(records.flatMap((record) => savingSettings(state, record)));
 }
 
 export function strictest(settings: readonly Omit<Setting, "target">[]): Protection {
@@ -160,8 +190,15 @@ export function wantsCopies(state: DataState, record: VolumeRecord): boolean {
   return settingsOf(state, record).some(({ copies = 0 }) => copies > 0);
 }
 
+/** Whether the target gets the data. */
 export function wantsBackup(state: DataState, record: VolumeRecord, target: string): boolean {
-  const choices = settingsOf(state, record).map(({ backup }) => backup);
+  if (!asksForBackup(state, record, target)) return false;
+  return impliedSettings(state, record).length === 0 || backupObstacle(record) === null;
+}
+
+/** Whether the file wants that, also if an absolute path still needs its user's choice. */
+export function asksForBackup(state: DataState, record: VolumeRecord, target: string): boolean {
+  const choices = savingSettings(state, record).map(({ backup }) => backup);
   if (!record.isUsed || choices.length === 0) return false;
   return (
     choices.every((each) => each === undefined) ||
@@ -169,9 +206,15 @@ export function wantsBackup(state: DataState, record: VolumeRecord, target: stri
   );
 }
 
-/** A snapshot has the data that backups cover, unless its own setting differs. */
+/** Says whether snapshots get the data. */
 export function snapshotSetting(state: DataState, record: VolumeRecord): boolean | "required" {
-  const choices = settingsOf(state, record).map(
+  const isBlocked = impliedSettings(state, record).length > 0 && snapshotObstacle(record) !== null;
+  return !isBlocked && snapshotChoice(state, record);
+}
+
+/** Says what the file wants: the data that backups cover, unless its own setting differs. */
+export function snapshotChoice(state: DataState, record: VolumeRecord): boolean | "required" {
+  const choices = savingSettings(state, record).map(
     ({ snapshot, backup }) => snapshot ?? (backup === undefined ? undefined : backup !== false),
   );
   if (!record.isUsed || choices.length === 0) return false;

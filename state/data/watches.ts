@@ -3,7 +3,9 @@ import type { ServiceSpec } from "../spec.ts";
 import { engineVolumeName, hostPath, type VolumeRecord } from "../tasks/volume.ts";
 import { partsOf } from "./dataset.ts";
 import type { Expectation } from "./lineage.ts";
-import { isCopyable, isHostFolder, usesOf } from "./protection.ts";
+import { isVerification } from "./clones.ts";
+import { isOnNetwork } from "./path-survey.ts";
+import { impliedSettings, isCopyable, isHostFolder, usesOf } from "./protection.ts";
 import { type DataState, keyOf, type OrderOf, type Part } from "./records.ts";
 
 export type Watch = OrderOf<"watch">;
@@ -14,11 +16,13 @@ export function watchedBy(state: DataState, node: NodeId, id: string): VolumeRec
 }
 
 function idOfWatch(record: VolumeRecord): readonly string[] {
-  return [watchId(record)];
+  return [watchId(record, false), watchId(record, true)];
 }
 
-function watchId(record: VolumeRecord): string {
-  return `watch ${record.createdAtMs}-${record.lineage?.index ?? 0} ${keyOf(record)}`;
+/** A node gets a watch again only if its id changes, as it must when a mount gets a setting. */
+function watchId(record: VolumeRecord, isSurveyed: boolean): string {
+  const kind = isSurveyed ? "survey" : "watch";
+  return `${kind} ${record.createdAtMs}-${record.lineage?.index ?? 0} ${keyOf(record)}`;
 }
 
 /** Returns the standing order for the owner of a record that services write to. */
@@ -30,16 +34,23 @@ export function watchOf(state: DataState, record: VolumeRecord): Watch | null {
   );
   // Anonymous volumes that nothing has saved are often caches.
   if (!isCaptured && !isWritten) return null;
+  const isSurveyed = needsSurvey(state, record);
   return {
     kind: "watch",
-    id: watchId(record),
+    id: watchId(record, isSurveyed),
     operation: "watch",
     parts: partsOf(state, [record]).flatMap(({ parts }) => parts),
     expected: expectationOf([record]),
     mayMark: !isHostFolder(state, record),
     wasCaptured: isCaptured,
     isCramped: record.lineage?.isCramped === true,
+    ...(isSurveyed && { survey: record.survey ?? null }),
   };
+}
+
+function needsSurvey(state: DataState, record: VolumeRecord): boolean {
+  const isWanted = impliedSettings(state, record).some((it) => it.snapshot || it.backup !== false);
+  return isWanted && !isOnNetwork(record) && !isVerification(state, record.job);
 }
 
 /** An earlier release has noted only the folders of its last capture. */

@@ -1,10 +1,12 @@
 import { type Fault, fault } from "../../lib/errors.ts";
+import type { Millis } from "../../lib/millis.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { Job } from "../jobs/job.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
-import { pathOf, usesOf } from "../data/protection.ts";
+import { pathOf, snapshotChoice, usesOf } from "../data/protection.ts";
 import { type DataState, type KeptData, keyOf } from "../data/records.ts";
-import { recordsOfJob, type Snapshot, snapshotsOf } from "./snapshots.ts";
+import { isOfReplicas, recordsOfJob, type Snapshot, snapshotsOf } from "./snapshots.ts";
+import { isPhantom } from "../data/scaled-away.ts";
 import { type PathUser, usersOfPath } from "../data/path-users.ts";
 
 /* Decides which data the restore of a snapshot returns. The plan and `apply` share this. */
@@ -13,6 +15,8 @@ export interface RestoreScope {
   readonly returning: readonly { readonly row: KeptData; readonly record: VolumeRecord }[];
   /** The job's data that stays as it is. `jobs` are the others that use it. */
   readonly staying: readonly { readonly record: VolumeRecord; readonly jobs: readonly string[] }[];
+  /** The part of that which its file does not exclude. With any, the restore is only partial. */
+  readonly lacking: readonly VolumeRecord[];
 }
 
 export function findSnapshot(state: DataState, job: string, id: number): Snapshot | Fault {
@@ -27,7 +31,7 @@ export function findSnapshot(state: DataState, job: string, id: number): Snapsho
 export function restoreScope(
   state: DataState,
   job: Job,
-  { id, rows, isComplete }: Snapshot,
+  { id, rows, isComplete, atMs }: Snapshot,
   shared: readonly string[],
 ): RestoreScope | Fault {
   const hint = `\`orch snapshot ls ${job.name}\` shows the others, and \`orch volume restore\` uses a backup.`;
@@ -59,10 +63,32 @@ export function restoreScope(
       record,
       jobs: rows.some((row) => keyOf(row) === keyOf(record)) ? otherJobs(state, job, record) : [],
     }));
-  if (returning.length > 0) return { returning, staying };
+  const saved = returning.map(({ record }) => record);
+  if (saved.length > 0)
+    return { returning, staying, lacking: lackingData(state, job, atMs, saved) };
   const flags = rows.map(({ name }) => `--volume ${name}`).join(" ");
   const message = `Other jobs use all data of snapshot ${id}, so it returns only if you name it`;
   return fault("conflict", message, `Add \`${flags}\`.`);
+}
+
+/**
+ * Returns the data that the job had at the time of the snapshot and that is not among `saved`,
+ * although its file does not exclude it.
+ */
+export function lackingData(
+  state: DataState,
+  job: Job,
+  atMs: Millis,
+  saved: readonly VolumeRecord[],
+): readonly VolumeRecord[] {
+  return (state.featureLevel < 5 ? [] : recordsOfJob(state, job)).filter((record) => {
+    if (record.createdAtMs > atMs || saved.some((each) => isWithin(record, each))) return false;
+    // Replicas come and go with their anonymous volumes, and no task writes to what is read-only.
+    const isWritten = usesOf(state, record).some((use) =>
+      use.mount ? "readOnly" in use.mount && !use.mount.readOnly : !isOfReplicas(use),
+    );
+    return isWritten && !isPhantom(state, record) && snapshotChoice(state, record) !== false;
+  });
 }
 
 /** Returns the users of a path and of all inside it. Each job has its own record of a path. */

@@ -7,7 +7,7 @@ import type { ServiceSpec } from "../spec.ts";
 import { dataMounts, dataNames, type VolumeRecord } from "../tasks/volume.ts";
 import { isReplicated } from "../data/replicas.ts";
 import { isKept, keptOf } from "../data/kept.ts";
-import { ON_NETWORK } from "../data/lineage.ts";
+import { isIrreplaceable } from "../data/path-survey.ts";
 import { snapshotSetting, type Use, usesOf } from "../data/protection.ts";
 import { areWorking, gradeOf } from "../data/provenance.ts";
 import {
@@ -76,12 +76,6 @@ export function isOfReplicas({ job, service, mount }: Use): boolean {
   if (isReplicated(service)) return true;
   const [data] = mount ? dataMounts(job.name, { ...service, volumes: [mount] }) : [];
   return service.replicas > 1 && data?.isCommon !== true && data?.readOnly !== true;
-}
-
-/** Whether the data is a mount point or on a network share, which no restore can replace. */
-export function isIrreplaceable({ lineage }: VolumeRecord): boolean {
-  const parts = Object.values(lineage?.parts ?? {});
-  return parts.some(({ folder, isMountPoint }) => isMountPoint ?? folder === ON_NETWORK);
 }
 
 /** Returns the records that a snapshot of the job covers. */

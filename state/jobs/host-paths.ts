@@ -25,6 +25,10 @@ const SYSTEM_PATHS = [
   /^\/var\/(?:lib\/(?:containerd|dbus|docker(?!\/volumes\/.))|log\/journal)(?:\/|$)/,
 ];
 
+export function belongsToSystem(path: string): boolean {
+  return SYSTEM_PATHS.some((each) => each.test(path));
+}
+
 /** Returns the paths that a service expects on its node. A global service takes what it gets. */
 export function pathMounts(service: ServiceSpec): readonly PathMount[] {
   if (isGlobal(service)) return [];
@@ -46,7 +50,7 @@ function deviceOf({ driver }: Extract<VolumeSpec, { kind: "named" }>): string {
 /** Returns the paths for which the nodes are asked. A relative path has its node already. */
 export function searchedMounts(service: ServiceSpec): readonly PathMount[] {
   return pathMounts(service).filter(
-    ({ path, isRelative }) => !isRelative && !SYSTEM_PATHS.some((each) => each.test(path)),
+    ({ path, isRelative }) => !isRelative && !belongsToSystem(path),
   );
 }
 

@@ -90,6 +90,7 @@ test("both jobs run, and have data", SLOW, async () => {
   );
   await laptop.sh("mkdir notes; cd notes; cat >compose.yaml; orch run", NOTES);
   await sh("orch exec notes.pad sh -c 'echo one >/anonymous/note; echo two >/pages/index.html'");
+  await sh("orch exec notes.pad sh -c 'echo four >/unnamed/x'");
   await expect
     .poll(() => sh("orch exec notes.db pg_isready -h 127.0.0.1"), SOON)
     .toContain("accept");
@@ -123,15 +124,15 @@ test("its schedule waits while the shop's runs", SLOW, async () => {
 });
 
 test("a plain file's clone has all kinds of data, and reaches nothing", SLOW, async () => {
-  const said = await sh("orch job clone notes scratch");
-  expect(said).toContain("notes:/srv/unnamed started empty");
+  expect(await sh("orch job clone notes scratch")).not.toContain("started empty");
+  expect(await sh("orch exec scratch.pad cat /unnamed/x")).toBe("four");
   expect(await sh("orch exec scratch.pad cat /anonymous/note /pages/index.html")).toBe("one\ntwo");
   await expect.poll(() => sql("scratch", "table notes"), SOON).toBe("three");
   await sh(
     "orch exec scratch.pad sh -c 'echo x | tee /anonymous/note /pages/index.html /unnamed/x'",
   );
-  expect(await sh("orch exec notes.pad sh -c 'cat /anonymous/note /pages/*; ls /unnamed'")).toBe(
-    "one\ntwo",
+  expect(await sh("orch exec notes.pad sh -c 'cat /anonymous/note /pages/* /unnamed/*'")).toBe(
+    "one\ntwo\nfour",
   );
   const machines = [laptop, ...servers];
   for (const each of machines)
@@ -227,9 +228,9 @@ test("the trial of a restore has the data, and leaves the world alone", SLOW, as
   await sh(`orch node add --new-cluster trial root@${fresh.name}; orch context use default`);
   const restore = `cluster restore --isolated --install --from ${REPOSITORY} ${SECRETS}`;
   expect(await refusal(`orch ${restore}`)).toContain("none for a trial");
-  expect(await refusal(`${trial} ${restore}`)).toContain("no data of notes:/srv/unnamed");
-  await sh(`${trial} volume forget notes:/srv/unnamed`);
-  expect(await sh(`${trial} ${restore}`)).toContain("This is a trial");
+  expect(await refusal(`${trial} ${restore}`)).toMatch(/replaces \/srv\/unnamed.*--yes/s);
+  expect(await sh(`${trial} ${restore} --yes`)).toContain("This is a trial");
+  expect(await fresh.sh("cat /srv/unnamed/x")).toBe("four");
   expect(await sh(`${trial} job ls -q; curl -s ${fresh.host}:8080`)).toBe("notes\nshop\ntwo");
   const targets: readonly BackupTargetView[] = JSON.parse(await sh(`${trial} backup ls --json`));
   expect(targets).toEqual([]);

@@ -31,7 +31,11 @@ const NOTES = `services:
     image: debian:13-slim
     command: sleep infinity
     init: true
-    volumes: [/anonymous, "./pages:/pages", "./large:/large:ro", "/srv/unnamed:/unnamed"]
+    volumes:
+      - /anonymous
+      - ./pages:/pages
+      - ./large:/large:ro
+      - {type: bind, source: /srv/unnamed, target: /unnamed, bind: {create_host_path: true}, x-orch: {backup: false}}
     deploy: {placement: {constraints: [node.labels.disk == big]}}`;
 
 function sh(script: string): Promise<string> {

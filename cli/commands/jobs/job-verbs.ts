@@ -107,8 +107,11 @@ export async function rollback(
   flags: RollbackFlags,
 ): Promise<void> {
   const { to, wait, withData } = flags;
-  if (flags.volume !== undefined && !withData)
-    throw usageError("--volume needs --with-data", "A rollback without it returns no data.");
+  if ((flags.volume ?? flags.partial) !== undefined && !withData)
+    throw usageError(
+      `${flags.volume ? "--volume" : "--partial"} needs --with-data`,
+      "A rollback without it returns no data.",
+    );
   const target = parseTarget(job);
   if (target.kind !== "job-or-task") {
     const hint = `Use \`orch rollback ${target.job}\`. It restarts only the services that differ.`;

@@ -1,6 +1,6 @@
 import type { VolumePlanView } from "../../../contract/data/backups.ts";
 import { present } from "../../../lib/assert.ts";
-import { volumesInWords } from "../../../lib/data-words.ts";
+import { pathLines, volumesInWords } from "../../../lib/data-words.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { shellLine } from "../../../lib/shell.ts";
 import { listInWords } from "../../../lib/words.ts";
@@ -44,6 +44,7 @@ export async function volumeRestore(
     note(
       `This returns ${volumesInWords(volumes)} to ${timeAndAge(snapshot, client.dateMs)}, from the backup in ${target}.`,
     );
+    for (const line of pathLines(volumes)) note(line);
     if (services.length > 0)
       note(`${listInWords(services)} will stop, and start without the later writes.`);
     if (lacking.length > 0)

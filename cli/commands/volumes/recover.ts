@@ -1,6 +1,6 @@
 import type { RecoveryView } from "../../../contract/data/volume-data.ts";
 import { present } from "../../../lib/assert.ts";
-import { keptInWords, spanInWords, volumesInWords } from "../../../lib/data-words.ts";
+import { keptInWords, pathLines, spanInWords, volumesInWords } from "../../../lib/data-words.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
@@ -44,6 +44,7 @@ function* planLines(plan: RecoveryView, dateMs: number): Iterable<string> {
   const volumes = plan.volumes.filter(({ name }) => !untouched.some((each) => each.name === name));
   const lacking = volumes.filter(({ isCovered }) => !isCovered);
   yield `This recovers ${volumesInWords(volumes.filter(({ isCovered }) => isCovered))} from ${keptInWords(from, dateMs)}.`;
+  yield* pathLines(volumes.filter(({ isCovered }) => isCovered));
   if (services.length > 0) yield `${listInWords(services)} will start with it on ${from.nodeName}.`;
   yield lossText(plan);
   if (lacking.length > 0)

@@ -1,6 +1,6 @@
 import type { JobSnapshotView, SnapshotRestoreView } from "../../../contract/data/snapshots.ts";
 import { present } from "../../../lib/assert.ts";
-import { spanInWords, volumesInWords } from "../../../lib/data-words.ts";
+import { partialFault, pathLines, spanInWords, volumesInWords } from "../../../lib/data-words.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { confirms, requireTerminal } from "../../confirm.ts";
@@ -20,6 +20,7 @@ const WAIT_MS = 300_000;
 
 export interface RestoreFlags {
   readonly volume?: readonly string[];
+  readonly partial?: boolean;
   readonly yes?: boolean;
   readonly wait: boolean;
 }
@@ -35,8 +36,18 @@ export async function snapshotCreate(context: CommandContext, name: string): Pro
   );
   if (snapshot === undefined)
     throw new OrchError(noSnapshot(name, `Snapshot ${id} was deleted at once`));
-  if (json) return printJson(snapshot);
-  if (quiet) return print(String(id));
+  if (json) printJson(snapshot);
+  else if (quiet) print(String(id));
+  else await describeNew(context, snapshot);
+  if (!snapshot.lacking?.length) return;
+  const message = `Snapshot ${id} is partial, because it lacks ${listInWords(snapshot.lacking)}`;
+  const hint =
+    "`orch status` names a path that needs your choice. If the data of replicas or of a mount point needs no snapshot, give it `x-orch: {snapshot: false}`.";
+  throw new OrchError(fault("conflict", message, hint, { job: name, snapshot: id }));
+}
+
+async function describeNew({ client }: CommandContext, snapshot: JobSnapshotView): Promise<void> {
+  const { id, job: name } = snapshot;
   note(
     `Snapshot ${id} has ${volumesInWords(snapshot.volumes)} (${bytes(snapshot.bytes)}) of version ${snapshot.version}.`,
   );
@@ -74,8 +85,9 @@ export async function snapshotLs(
   );
 }
 
-function stateOf({ isComplete, hasWorked }: JobSnapshotView): string {
+function stateOf({ isComplete, hasWorked, lacking = [] }: JobSnapshotView): string {
   if (!isComplete) return "incomplete";
+  if (lacking.length > 0) return "partial";
   return hasWorked ? "worked" : "unproven";
 }
 
@@ -125,13 +137,20 @@ export async function restoreJob(
   const { client, json, quiet, timeoutMs } = context;
   const shared = flags.volume?.join("\n");
   const plan = await client.get("/v1/jobs/{name}/restore-plan", { name, ...choice, shared });
-  const asks = flags.yes !== true;
+  const [asks, { lacking = [] }] = [flags.yes !== true, plan];
+  if (lacking.length > 0 && !flags.partial) {
+    for (const line of planWarnings(plan)) note(`Warning: ${line}`);
+    throw new OrchError(partialFault(plan.snapshot.id, lacking));
+  }
   if (asks && json) requireTerminal({ plan });
   if (asks || !(json || quiet)) for (const line of planLines(plan, client.dateMs)) note(line);
   for (const line of planWarnings(plan)) note(`Warning: ${line}`);
   if (asks) requireTerminal();
   if (asks && !(await confirms("Restore?"))) return note("Nothing was changed.");
-  const body = { shared: flags.volume === undefined ? [] : plan.volumes.map((each) => each.name) };
+  const body = {
+    shared: flags.volume === undefined ? [] : plan.volumes.map((each) => each.name),
+    ...(lacking.length > 0 && { partial: true }),
+  };
   const input = { name, id: plan.snapshot.id, body };
   const route = "POST /v1/jobs/{name}/snapshots/{id}/restore";
   const written = await client.write(route, input, { ifVersion: plan.fromVersion });
@@ -152,6 +171,7 @@ export async function restoreJob(
       `To get the later version again: orch rollback ${name} --to ${plan.laterVersion}`,
     );
   for (const line of undoing) tell(context, line);
+  const except = lacking.length > 0 ? `, except for ${listInWords(lacking)}` : "";
   let job = await client.get("/v1/jobs/{name}", { name });
   if (job.status !== "stopped") {
     const [progress, isPatient] = [!json && !quiet, timeoutMs === null];
@@ -161,7 +181,8 @@ export async function restoreJob(
   }
   if (json) printJson(job);
   else if (quiet) print(name);
-  else note(`Job ${name} is ${job.status}, with the data of snapshot ${plan.snapshot.id}.`);
+  else
+    note(`Job ${name} is ${job.status}, with the data of snapshot ${plan.snapshot.id}${except}.`);
   if (job.status !== "stopped" && job.deployment?.failure) await requireRoutes(context, job);
 }
 
@@ -172,6 +193,7 @@ function* planLines(plan: SnapshotRestoreView, dateMs: number): Iterable<string>
     dateMs - Date.parse(snapshot.at),
   ];
   yield `This returns ${volumesInWords(volumes)} to snapshot ${snapshot.id}.`;
+  yield* pathLines(volumes);
   if (changed.length > 0)
     yield `The job returns to version ${toVersion}, which changes ${listInWords(changed)}.`;
   else if (toVersion !== null)

@@ -98,7 +98,7 @@ test.each([
 test.each([
   [
     file("", { db: "volumes: [v:/v, /srv:/s, '/etc/a:/a:ro', /run/a:/r]", job: "copies: 1" }),
-    /leaves out the path "\/srv"/,
+    /gives no copies to the path "\/srv"/,
   ],
   [
     file("", { db: "volumes: [v:/v], deploy: {mode: global}", job: "copies: 1" }),

@@ -212,23 +212,25 @@ function noteLeftOut(reading: Reading, uses: readonly DataUse[]): void {
   );
   for (const { mount, item, data, obstacle, wide, all } of uses) {
     const { copies = 0, backup = false } = wide.setting;
+    // Backups cover an absolute path by themselves.
     if (
-      (copies === 0 && backup === false) ||
+      (copies === 0 && (backup === false || obstacle === null)) ||
       all.fields.size > 0 ||
       (data && covered.has(data.name))
     )
       continue;
     if (writtenData({ job: "", volumes: [mount] }).length + anonymousTargets([mount]).length === 0)
       continue;
-    const keys = copies > 0 ? `copies: ${copies}` : `backup: ${backup}`;
     const hint =
       obstacle === null
-        ? `If it holds data, give the mount \`x-orch: {${keys}}\`. If not, give it \`x-orch: {copies: 0, backup: false}\`.`
+        ? `If it needs copies, give the mount \`x-orch: {copies: ${copies}}\`. If it holds no data, give it \`x-orch: {copies: 0, backup: false}\`.`
         : "Protect it in another way, if it holds data.";
     warn(
       reading,
       item,
-      `x-orch.data leaves out ${labelOf(mount)}, because ${obstacle ?? "it is an absolute path of the machine"}`,
+      obstacle === null
+        ? `x-orch.data gives no copies to ${labelOf(mount)}, because it is an absolute path of the machine`
+        : `x-orch.data leaves out ${labelOf(mount)}, because ${obstacle}`,
       hint,
     );
   }

@@ -11,7 +11,7 @@ import { isHostFolder, usesOf } from "../../../state/data/protection.ts";
 import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
 import { isReady } from "../../../state/data/verdict.ts";
 import { nodeOfVolume } from "../../../state/indexes.ts";
-import { isIrreplaceable } from "../../../state/job-snapshots/snapshots.ts";
+import { isIrreplaceable } from "../../../state/data/path-survey.ts";
 import { lacksVolume, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { volumeWords } from "../../core/views/data/names.ts";
 import {

@@ -88,6 +88,23 @@ test.each([
   },
 );
 
+test.each([
+  ["a folder", "", { kind: "data" }],
+  ["a single file", "rm -r disk/live; touch disk/live", { kind: "data" }],
+  ["a pipe", "rm -r disk/live; mkfifo disk/live", { kind: "none" }],
+  ["many files", "cd disk/live; seq 100000 | xargs touch", { kind: "large" }],
+  [
+    "a folder around a mount",
+    "mkdir disk/live/m; mount -t tmpfs none disk/live/m",
+    { kind: "refused", reason: expect.stringContaining("contains the mount point") },
+  ],
+])("a node reports its survey of %s", async (_what, script, survey) => {
+  const { watch, reports, start, change } = await setUp();
+  change(script);
+  start().update([{ ...watch, expected: { parts: {} }, survey: null }]);
+  await expect.poll(() => reports.at(-1)?.result?.survey, { timeout: 30_000 }).toEqual(survey);
+});
+
 test("a missing mark holds no task, and is reported before the node writes a new one", async () => {
   const { watch, reports, start, container, change } = await setUp();
   change("rm -r disk/.orch-store");

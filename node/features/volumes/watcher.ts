@@ -17,7 +17,9 @@ import {
 } from "../../../state/data/lineage.ts";
 import type { DataReport, OrderOf } from "../../../state/data/records.ts";
 import { mountsPart } from "../../../state/data/watches.ts";
+import { same } from "../../../state/equal.ts";
 import { dataOrderSchema } from "../../../state/schemas/data/order.ts";
+import { PathSurveys } from "./path-surveys.ts";
 
 type Watch = OrderOf<"watch">;
 type Lane = "local" | "other";
@@ -60,11 +62,13 @@ export class Watcher {
   readonly #queues: Map<Lane, Promise<unknown>> = new Map();
   /** By the id of the part, because a watch gets another id with each change. */
   readonly #trends = new Map<string, Trend>();
+  readonly #surveys: PathSurveys;
   #saving: Promise<unknown> = Promise.resolve();
   #rounds: AbortController | undefined;
 
   constructor(parts: WatcherParts) {
     this.#parts = parts;
+    this.#surveys = new PathSurveys(parts.host, () => this.lookAgain());
     const saved = readJsonFile(parts.file, z.array(dataOrderSchema)) ?? [];
     const watches = saved.filter((order) => order.kind === "watch");
     this.#entries = new Map(watches.map((watch) => [watch.id, { watch, isDue: true }]));
@@ -73,6 +77,7 @@ export class Watcher {
   /** Null ends the looks, and keeps the watches for the next process. */
   update(watches: readonly Watch[] | null): void {
     this.#rounds?.abort();
+    this.#surveys.update(watches?.flatMap((it) => (it.survey === undefined ? [] : it.parts)) ?? []);
     if (watches === null) return;
     const before = this.#entries;
     this.#entries = new Map(
@@ -176,8 +181,10 @@ export class Watcher {
       isFull ||=
         entry.watch.wasCaptured && (await bytesUntilCramped(place, entry.watch.isCramped)) < 0;
     }
-    const result = { sights, isCramped: isFull, ...(isFilling && { isFilling }) };
-    if (isNews(expected, sights) || isFilling || isFull !== entry.watch.isCramped)
+    const latest = this.#surveys.latest(parts[0]);
+    const survey = latest && !same(latest, entry.watch.survey) && { survey: latest };
+    const result = { sights, isCramped: isFull, ...(isFilling && { isFilling }), ...survey };
+    if (isNews(expected, sights) || isFilling || survey || isFull !== entry.watch.isCramped)
       this.#parts.report({ order: id, result });
     return sights;
   }

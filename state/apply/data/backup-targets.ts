@@ -5,7 +5,7 @@ import { wantsBackup } from "../../data/protection.ts";
 import { replacesData, operationsWith } from "../../data/records.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
-import { applyDataCancel, noSuchTarget, queueOrFail, scopeAround } from "./requests.ts";
+import { applyDataCancel, failGaps, noSuchTarget, queueOrFail, scopeAround } from "./requests.ts";
 import { endOperation } from "./steps.ts";
 import { BACKUP_PREFIX } from "../../names.ts";
 import { applyConfigPut, applyConfigRemove } from "../configs/configs.ts";
@@ -37,6 +37,7 @@ export function applyBackupRound(
     );
   for (const each of waiting) endOperation(tables, each, "cancelled", change);
   tables.backupTargets.put({ ...row, roundAtMs: change.timeMs });
+  if (!isScheduled) failGaps(tables, [...state.volumes.values()], target, change);
   const wanted = [...state.volumes.values()].filter((each) => wantsBackup(state, each, target));
   for (const [record] of datasetsOf(state, wanted)) {
     const request = { kind: "backup", volume: record.name, slot: record.slot, target } as const;

@@ -1,13 +1,13 @@
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { datasetsOf } from "../../data/dataset.ts";
-import { wantsBackup } from "../../data/protection.ts";
+import { asksForBackup, wantsBackup } from "../../data/protection.ts";
 import { type BackupTarget, isOpen, operationsWith } from "../../data/records.ts";
 import { jobOfVolume } from "../../indexes.ts";
 import { missingJob } from "../../jobs/missing-job.ts";
 import { type Outcome, refused } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
-import { noSuchTarget, queueOrFail, scopeAround } from "./requests.ts";
+import { failGaps, noSuchTarget, queueOrFail, scopeAround } from "./requests.ts";
 
 /** Queues a backup of each dataset of one job. The schedule then saves the state. */
 export function applyJobBackup(
@@ -22,7 +22,7 @@ export function applyJobBackup(
   const plans = [...state.backupTargets.values()]
     .filter(({ name }) => name === (chosen ?? name))
     .map((row) => ({ row, wanted: own.filter((each) => wantsBackup(state, each, row.name)) }))
-    .filter(({ wanted }) => wanted.length > 0);
+    .filter(({ row }) => own.some((each) => asksForBackup(state, each, row.name)));
   if (plans.length === 0) {
     const message = `Job "${job}" has no data for ${chosen ?? "a backup target"}`;
     const hint = "`orch volume ls` shows its data. An admin adds a target with `orch backup add`.";
@@ -31,6 +31,7 @@ export function applyJobBackup(
   const obstacle = plans.map(({ row }) => obstacleOf(tables, row, job, change)).find(Boolean);
   if (obstacle) return refused(obstacle);
   for (const { row, wanted } of plans) {
+    failGaps(tables, own, row.name, change);
     for (const [record] of datasetsOf(state, wanted)) {
       const { name: volume, slot } = record;
       const request = { kind: "backup", volume, slot, target: row.name } as const;

@@ -1,7 +1,7 @@
 import { datasetOf } from "../../data/dataset.ts";
 import { copiesOf } from "../../data/kept.ts";
 import { BREAK_WORDS, breakOf, isRemade, type Sights } from "../../data/lineage.ts";
-import { isHostFolder, pathOf } from "../../data/protection.ts";
+import { impliedSettings, isHostFolder, pathOf } from "../../data/protection.ts";
 import { type DataOperation, type DataResult, isRescue, keyOf } from "../../data/records.ts";
 import { expectationOf } from "../../data/watches.ts";
 import { nodeOfVolume } from "../../indexes.ts";
@@ -75,6 +75,14 @@ export function followSights(
   };
   putLineage(tables, record, next, change, before ? `the volume ${record.name} is back` : null);
   return isBranch;
+}
+
+/** Called at level 5. Each absolute path gets a new watch, which may ask for a survey. */
+export function renewPathWatches(tables: Tables, change: Change): void {
+  const paths = [...tables.volumes.rows.values()].filter(
+    (each) => impliedSettings(tables.data, each).length > 0,
+  );
+  for (const record of paths) putLineage(tables, record, lineageOf(record), change);
 }
 
 /** Copies that are set aside carry the warning about a branch. Backups and snapshots cannot. */

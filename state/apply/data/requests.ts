@@ -3,10 +3,12 @@ import { openTakeOver } from "../../data/take-overs.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { CommandOf } from "../../command.ts";
 import { datasetOf, datasetsOf, partsOf } from "../../data/dataset.ts";
+import { gapFault } from "../../data/gaps.ts";
 import { keptOf } from "../../data/kept.ts";
 import { hasFilesOf, movedWith, pathsToName } from "../../data/path-users.ts";
 import {
   dataOfJob,
+  impliedSettings,
   isAbandoned,
   isHostFolder,
   pathOf,
@@ -213,6 +215,7 @@ function isCovered(
       if (wantsCopies(state, named)) return record.isUsed && wantsCopies(state, record);
       return record.isUsed && (record === named || !isHostFolder(state, record));
     case "backup":
+      if (request.omitsPaths && impliedSettings(state, record).length > 0) return false;
       return wantsBackup(state, record, request.target);
     case "recover":
       return keptFor(state, request, record) !== undefined;
@@ -285,6 +288,22 @@ export function queueOrFail(
   const refusal = refusalOf(tables.data, operation) ?? known;
   if (refusal === null) queue(tables, operation, change);
   else endOperation(tables, operation, refusal, change);
+}
+
+/** Records a failed backup of each gap, so that the user's request does not count as complete. */
+export function failGaps(
+  tables: Tables,
+  records: Iterable<VolumeRecord>,
+  target: string,
+  change: Change,
+): void {
+  for (const record of records) {
+    const failure = gapFault(tables.data, record, target);
+    if (failure === null) continue;
+    const request = { kind: "backup", volume: record.name, slot: record.slot, target } as const;
+    const scope = { source: record.node, volumes: volumesOf(tables.data, [record], true) };
+    queueOrFail(tables, { request, isScheduled: false }, scope, failure, change);
+  }
 }
 
 /** Queues a move for all data of a node that is not on its way yet. */

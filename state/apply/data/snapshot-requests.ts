@@ -43,7 +43,7 @@ export function applySnapshotCreate(
   const records = coveredRecords(state, job);
   if (records.length === 0) {
     const hint =
-      "It has what backups cover, except the data of replicated services. An absolute path needs `x-orch: {backup: true}`.";
+      "It has what backups cover, except the data of replicated services. `orch status` names an absolute path that needs your choice.";
     return refused(
       fault("not-found", `Job "${name}" has no data for a snapshot`, hint, {
         job: name,

@@ -54,6 +54,7 @@ export function applyDataResult(
 ): Outcome {
   const watched = result.sights ? watchedBy(tables.data, node, order) : undefined;
   if (watched !== undefined) {
+    if (result.survey) tables.volumes.put({ ...watched, survey: result.survey });
     const isOther = followSights(tables, watched, result, change);
     if (isOther && tables.volumes.rows.get(keyOf(watched))?.lineage?.break === undefined)
       endReaders(tables, watched, change);

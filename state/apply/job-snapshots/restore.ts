@@ -1,3 +1,4 @@
+import { partialFault } from "../../../lib/data-words.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { datasetsOf } from "../../data/dataset.ts";
@@ -24,7 +25,7 @@ import { clonesAtWork } from "../../data/clones.ts";
 
 export function applySnapshotRestore(
   tables: Tables,
-  { job: name, id, shared, ifVersion, stamp }: CommandOf<"snapshot-restore">,
+  { job: name, id, shared, ifVersion, stamp, isPartial }: CommandOf<"snapshot-restore">,
   change: Change,
 ): Outcome {
   const [state, job] = [tables.data, tables.jobs.rows.get(name)];
@@ -40,6 +41,13 @@ export function applySnapshotRestore(
     return refused(fault("conflict", `Snapshot ${id} is becoming a clone`, "Choose another one."));
   const scope = restoreScope(state, job, snapshot, shared);
   if ("code" in scope) return refused(scope);
+  if (scope.lacking.length > 0 && !isPartial)
+    return refused(
+      partialFault(
+        id,
+        scope.lacking.map((each) => each.name),
+      ),
+    );
   const problem = isOfJob(tables, snapshot) ? returnFault(tables, job, snapshot.version) : null;
   if (problem !== null) return refused(problem);
   for (const operation of drafts(tables, snapshot, scope, change)) {

@@ -29,6 +29,15 @@ const knownSchema = z.object({
 /** What a node sees of each part now, by its id. A missing part has no entry. */
 export const sightsSchema = z.record(z.string(), knownSchema.extend({ isEmpty: z.boolean() }));
 
+/**
+ * What a node has found at an absolute path without a setting. `none`: a socket, pipe or device.
+ * `refused`: it could not capture or replace the path, and `reason` completes "because".
+ */
+export const surveySchema = z.object({
+  kind: z.enum(["data", "none", "large", "refused"]),
+  reason: z.string().max(500).optional(),
+});
+
 /** Why live data does not descend from what the cluster has seen. */
 export const breakSchema = z.enum(["older", "empty", "unmounted"]);
 

@@ -8,6 +8,7 @@ import {
 } from "./order.ts";
 import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 import { stampSchema } from "../jobs/stamp.ts";
 import { backupTargetSchema } from "../services/protection.ts";
 import { provenanceSchema } from "./lineage.ts";
@@ -23,7 +24,12 @@ export const dataRequestSchema = z.discriminatedUnion("kind", [
   /** `paths`: the absolute paths of the machine that may move too. */
   volume.extend({ kind: z.literal("move"), node: nodeIdSchema.nullable(), paths: z.array(text) }),
   volume.extend({ kind: z.literal("copy") }),
-  volume.extend({ kind: z.literal("backup"), target: text }),
+  /** `omitsPaths`: it leaves out the absolute paths without a setting, as they may make it fail. */
+  volume.extend({
+    kind: z.literal("backup"),
+    target: text,
+    omitsPaths: since(5, z.literal(true)).optional(),
+  }),
   z.object({ kind: z.literal("state-backup"), target: text }),
   /** `despiteOwner`: the kept data also replaces that of an owner that is up. */
   volume.extend({
@@ -196,6 +202,8 @@ export const dataUserCommands = [
     job: text,
     id: countSchema,
     shared: z.array(text),
+    /** Set if the rest returns although the snapshot lacks data that the file does not exclude. */
+    isPartial: since(5, z.literal(true)).optional(),
     ifVersion: countSchema.nullable(),
     stamp: stampSchema,
   }),

@@ -2,10 +2,11 @@ import { z } from "zod";
 import { composeWorkSchema } from "./take-over.ts";
 import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 import { pathSchema } from "../services/mount.ts";
 import { backupTargetSchema, findingsSchema } from "../services/protection.ts";
 import { containerFields } from "../services/service.ts";
-import { expectationSchema, provenanceSchema, sightsSchema } from "./lineage.ts";
+import { expectationSchema, provenanceSchema, sightsSchema, surveySchema } from "./lineage.ts";
 
 /*
  * What the manager tells a node to do with data, and what the node answers. Beside the live data,
@@ -81,6 +82,8 @@ export const watchSchema = order.extend({
   /** If so, the node also says when `isCramped` changes. */
   wasCaptured: z.boolean(),
   isCramped: z.boolean(),
+  /** Set if the node must survey the path. It reports a result that differs from this one. */
+  survey: since(5, surveySchema.nullable()).optional(),
 });
 
 /**
@@ -181,6 +184,7 @@ export const dataResultSchema = z.object({
   /** What tells the top folder of each captured part from a new one in the same place. */
   folders: z.record(z.string(), z.string()).optional(),
   sights: sightsSchema.optional(),
+  survey: since(5, surveySchema).optional(),
   isCramped: z.boolean().optional(),
   /** Set if the disk fills so fast that it is cramped within seconds. */
   isFilling: z.literal(true).optional(),

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
-import { dataLineageSchema } from "./lineage.ts";
+import { since } from "../levels.ts";
+import { dataLineageSchema, surveySchema } from "./lineage.ts";
 
 /**
  * Where the data of one slot is. The record is made when the slot's first task is placed, and it
@@ -59,6 +60,7 @@ export const volumeRecordSchema = z.object({
   /** The moment of its latest backup in each target. */
   backups: z.array(z.object({ target: z.string(), atMs: countSchema })).optional(),
   lineage: dataLineageSchema.optional(),
+  survey: since(5, surveySchema).optional(),
   /** The last job with this data that was removed, or that owes a snapshot, as it was then. */
   lastJob: z
     .object({

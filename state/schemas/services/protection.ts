@@ -14,7 +14,7 @@ export const backupTargetNameSchema = z
 
 /** How a service's data is kept safe. `protectionOf` fills in what is absent. */
 export const protectionSchema = z.strictObject({
-  /** The mount that it is for. Null means all data except absolute paths of the machine. */
+  /** The mount that it is for. Null means all data, but gives absolute paths no copies. */
   target: mountTargetSchema.nullable(),
   /** How many other nodes keep a copy. */
   copies: z.int().min(0).max(MAX_COPIES).optional(),

@@ -21,6 +21,7 @@ export const SNAPSHOT_HANDLERS = handlersOf(SNAPSHOT_ROUTES, {
     job: name,
     id,
     shared: body?.shared ?? [],
+    ...(body?.partial && { isPartial: true }),
     ifVersion,
     ...stamped,
   })),

@@ -1,6 +1,7 @@
 import type { BackupTargetView } from "../../../../contract/data/backups.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { uncoveredBy } from "../../../../state/data/coverage.ts";
+import { backupGap } from "../../../../state/data/gaps.ts";
 import { wantsBackup } from "../../../../state/data/protection.ts";
 import { placeOf, shortNameFor } from "./names.ts";
 import { dateOrNull } from "../date.ts";
@@ -10,8 +11,10 @@ export function listBackupTargets(state: ClusterState): readonly BackupTargetVie
   return [...state.backupTargets.values()].map((row) => {
     const { name, repository, everyMs, keep, onNode, damage, rounds } = row;
     const volumes = [...state.volumes.values()]
-      .filter((record) => wantsBackup(state, record, name))
-      .map(({ name: volume, slot, backups }) => {
+      .filter((record) => wantsBackup(state, record, name) || backupGap(state, record, name))
+      .map((record) => {
+        const { name: volume, slot } = record;
+        const backups = wantsBackup(state, record, name) ? record.backups : [];
         const atMs = backups?.find(({ target }) => target === name)?.atMs ?? null;
         return { volume, slot, savedAt: dateOrNull(atMs, state) };
       });

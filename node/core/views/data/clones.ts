@@ -1,7 +1,7 @@
 import type { ProofView } from "../../../../contract/data/backups.ts";
 import type { CloneView } from "../../../../contract/data/clones.ts";
 import type { JobView } from "../../../../contract/jobs/jobs.ts";
-import { backedUp, verificationOf } from "../../../../state/clones/proofs.ts";
+import { backedUp, gapsOf, validProof, verificationOf } from "../../../../state/clones/proofs.ts";
 import { type Clone, deniedTo, isolationOf } from "../../../../state/data/clones.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { dateOrNull } from "../date.ts";
@@ -48,20 +48,22 @@ export function isolationField(state: ClusterState, job: string): Pick<JobView, 
 }
 
 export function proofView(state: ClusterState, job: string, target: string): ProofView {
-  const { proof, doubt } = verificationOf(state, job, target) ?? {};
+  const [own, doubt] = [state.jobs.get(job), verificationOf(state, job, target)?.doubt];
+  const proof = own && validProof(state, own, target);
+  const omitted = proof?.omitted ?? (own ? gapsOf(state, own, target) : []).map(({ name }) => name);
   return {
     job,
     provenAt: dateOrNull(proof?.atMs ?? null, state),
     tookMs: proof?.tookMs ?? null,
     dataAt: dateOrNull(proof?.dataAtMs ?? null, state),
-    omitted: proof?.omitted.map((each) => shortNameFor(state, each)) ?? [],
+    omitted: omitted.map((each) => shortNameFor(state, each)),
     failure: doubt?.failure.message ?? null,
   };
 }
 
-/** One for each job with data that the target gets. */
+/** One for each job with data that the target gets, or lacks. */
 export function proofsOf(state: ClusterState, target: string): readonly ProofView[] {
   return [...state.jobs.values()]
-    .filter((job) => backedUp(state, job, target).length > 0)
+    .filter((job) => backedUp(state, job, target)[0] ?? gapsOf(state, job, target)[0])
     .map(({ name }) => proofView(state, name, target));
 }

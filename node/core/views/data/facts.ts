@@ -16,6 +16,8 @@ import { copyMachines } from "../../../../scheduler/data/targets.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { datasetOf } from "../../../../state/data/dataset.ts";
 import { copiesOf, keptOf, nodeOfDropped } from "../../../../state/data/kept.ts";
+import { backupGap, snapshotGap } from "../../../../state/data/gaps.ts";
+import { isOnNetwork } from "../../../../state/data/path-survey.ts";
 import { isPhantom } from "../../../../state/data/scaled-away.ts";
 import { dropOrder, orderId } from "../../../../state/data/orders.ts";
 import { protectionOf, wantsBackup } from "../../../../state/data/protection.ts";
@@ -82,10 +84,19 @@ export function volumeFacts(
     const source = isDue && record.isMissing ? sourceOf(state, record, timeMs, clock) : null;
     const replaced = keptOf(state, record).findLast(({ remade }) => remade?.volume === record.name);
     const lineage = lineageFacts(state, record);
-    if (
-      ![copies, backups[0], moving, returned, undoneStep, source, replaced, lineage].some(Boolean)
-    )
-      return [];
+    const gap = gapFacts(state, record);
+    const facts = [
+      copies,
+      backups[0],
+      moving,
+      returned,
+      undoneStep,
+      source,
+      replaced,
+      lineage,
+      gap,
+    ];
+    if (!facts.some(Boolean)) return [];
     return {
       title: volumesInWords([namesOf(state, record)]),
       words: volumeWords(state, record),
@@ -93,12 +104,26 @@ export function volumeFacts(
       backups,
       undoneStep,
       lineage,
+      gap,
       missing: source ? { ...source, ...placeOf(state, record.node) } : undefined,
       replaced: replaced && momentOf(state, replaced),
       replacement: moving && viewOf(moving),
       returned: returned && { ...momentOf(state, returned), hasGoneBack: returned.hasGoneBack },
     };
   });
+}
+
+/** A path that its node has yet to survey needs no choice so far. */
+function gapFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["gap"] {
+  if (record.survey === undefined && !isOnNetwork(record)) return undefined;
+  const [ofBackups] = state.backupTargets
+    .keys()
+    .flatMap((name) => [backupGap(state, record, name)])
+    .filter((each) => each !== null);
+  const ofSnapshots = snapshotGap(state, record);
+  const lacking = [ofBackups && "backup", ofSnapshots && "snapshot"].filter(Boolean).join(" or ");
+  const reason = ofBackups ?? ofSnapshots;
+  return reason === null ? undefined : { lacking, reason };
 }
 
 function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["lineage"] {

@@ -17,6 +17,7 @@ import { isReplicated } from "../../../../state/data/replicas.ts";
 import {
   findSnapshot,
   isWithin,
+  lackingData,
   restoreScope,
 } from "../../../../state/job-snapshots/restore-scope.ts";
 import {
@@ -35,6 +36,7 @@ import {
   findVersion,
   rollbackTarget,
 } from "../../../../state/jobs/job-history.ts";
+import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import type { Query } from "../../request.ts";
 import { noSuchJob, ok, type QueryResult } from "../answer.ts";
 import { dateOf } from "../date.ts";
@@ -52,12 +54,19 @@ export function listSnapshots(state: ClusterState, job: string): QueryResult {
 
 function snapshotView(state: ClusterState, snapshot: Snapshot): JobSnapshotView {
   const { atMs, rows, ...rest } = snapshot;
+  const job = state.jobs.get(snapshot.job);
+  const saved = rows.flatMap((row) => state.volumes.get(keyOf(row)) ?? []);
   return {
     ...rest,
+    lacking: shortNames(state, job ? lackingData(state, job, atMs, saved) : []),
     at: dateOf(atMs, state),
     bytes: sum(rows.map(({ bytes }) => bytes ?? 0)),
     volumes: rows.map((row) => volumeOf(state, row)),
   };
+}
+
+function shortNames(state: ClusterState, records: readonly VolumeRecord[]): readonly string[] {
+  return [...new Set(records.map((record) => namesOf(state, record).shortName))];
 }
 
 function volumeOf(state: ClusterState, row: KeptData): JobSnapshotView["volumes"][number] {
@@ -101,6 +110,7 @@ export function restorePlan(state: ClusterState, asked: Asked): QueryResult {
     staying: scope.staying.map(({ record, jobs }) =>
       Object.assign(namesOf(state, record), { jobs }),
     ),
+    lacking: shortNames(state, scope.lacking),
     services: [...new Set(services)].toSorted(),
   } satisfies SnapshotRestoreView);
 }
@@ -151,11 +161,10 @@ function omittedBy(
   operations: readonly DataOperation[],
 ): readonly string[] {
   const [job, saved] = [state.jobs.get(name), operations.flatMap((each) => recordsOf(state, each))];
-  const names = (job ? recordsOfJob(state, job) : [])
+  const omitted = (job ? recordsOfJob(state, job) : [])
     .filter(({ isUsed, createdAtMs }) => isUsed && createdAtMs <= (operations[0]?.createdAtMs ?? 0))
-    .filter((record) => !saved.some((outer) => isWithin(record, outer)))
-    .map((record) => namesOf(state, record).shortName);
-  return [...new Set(names)];
+    .filter((record) => !saved.some((outer) => isWithin(record, outer)));
+  return shortNames(state, omitted);
 }
 
 export function snapshotFacts(

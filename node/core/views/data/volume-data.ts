@@ -5,6 +5,7 @@ import { liveAround, copiesOf, isKept, nameOfKept } from "../../../../state/data
 import { dropOrder } from "../../../../state/data/orders.ts";
 import { partsOf } from "../../../../state/data/dataset.ts";
 import {
+  asksForBackup,
   isAbandoned,
   isHostFolder,
   isTied,
@@ -95,7 +96,7 @@ function detailsOf(
       const atMs = record.backups?.find((each) => each.target === target)?.atMs ?? null;
       const job = (state.clones.size > 0 && usesOf(state, record)[0]?.job.name) || record.job;
       const proof = verificationOf(state, job, target) && { proof: proofView(state, job, target) };
-      return atMs !== null || wantsBackup(state, record, target)
+      return atMs !== null || asksForBackup(state, record, target)
         ? { target, at: dateOrNull(atMs, state), ...proof }
         : [];
     }),

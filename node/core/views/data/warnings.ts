@@ -9,6 +9,7 @@ import {
   snapshotSetting,
   wantsCopies,
 } from "../../../../state/data/protection.ts";
+import { isIrreplaceable } from "../../../../state/data/path-survey.ts";
 import { splitUnasked } from "../../../../state/data/replicas.ts";
 import { isEmptying } from "../../../../state/nodes/node-record.ts";
 import { hasSameTasks } from "../../../../state/services/service-change.ts";
@@ -16,11 +17,7 @@ import type { JobSpec, ServiceSpec } from "../../../../state/spec.ts";
 import { anonymousTargets, dataMounts, engineKey } from "../../../../state/tasks/volume.ts";
 import { serviceOfStep } from "../../../../state/services/pre-start.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
-import {
-  isIrreplaceable,
-  isOfReplicas,
-  recordsOfJob,
-} from "../../../../state/job-snapshots/snapshots.ts";
+import { isOfReplicas, recordsOfJob } from "../../../../state/job-snapshots/snapshots.ts";
 import { shortNameFor } from "./names.ts";
 import { emptyPathWarnings } from "./empty-paths.ts";
 
