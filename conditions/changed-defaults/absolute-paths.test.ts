@@ -12,7 +12,7 @@ test.each<[string, object, readonly Setting[], number]>([
   ["/srv/db", {}, [{ target: "/p", backup: true }], 0],
   ["/srv/db", { readOnly: true }, [], 0],
   ["/srv/db", { shared: true }, [], 0],
-  ["/srv/db", { relative: "./db" }, [], 0],
+  ["/var/lib/orch-data/j/db", { relative: "./db" }, [], 0],
   ["/var/log", {}, [], 0],
   ["/var/run/docker.sock", {}, [], 0],
 ])("%s with %o and %j gets %i notices", (source, keys, protection, count) => {

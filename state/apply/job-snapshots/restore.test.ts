@@ -282,7 +282,16 @@ test.each([false, true])(
     const id = cluster.run().snapshot();
     cluster.deploy(v("v2", own));
     expect(cluster.restore(id, "j_nothing")).toMatchObject({ fault: { code: "not-found" } });
-    cluster.restore(id, ...(isNamed ? ["j:/srv/up"] : []));
+    expect(cluster.restore(id)).toMatchObject({ fault: { details: { lacking: ["j:/srv/up"] } } });
+    const partial = {
+      kind: "snapshot-restore",
+      job: "j",
+      id,
+      shared: [],
+      ifVersion: null,
+    } as const;
+    if (isNamed) cluster.restore(id, "j:/srv/up");
+    else cluster.apply({ ...partial, isPartial: true });
     expect([cluster.run().data(), cluster.data("j:/srv/up.1")]).toEqual([
       "v1",
       isNamed ? "v1" : "v1 v2",
