@@ -53,11 +53,12 @@ export function preview(
     for (const event of applied.events) events.push(event);
     return applied.outcome;
   };
-  const outcome = apply(submission);
+  // No node answers here, and a release that lacks its snapshot would be called off.
+  const outcome = apply(state.featureLevel < 5 ? submission : { ...submission, skipsSnapshot: true });
   const isChange = outcome.kind === "done" && outcome.changed;
   const job = isChange ? state.jobs.get(submission.spec.name) : undefined;
   if (job === undefined) return { outcome, job, state, events, failures };
-  // No node answers here. The view of the plan finds the snapshot among the ended operations.
+  // The snapshots that remain would hold up the tasks for ever.
   for (const { id, request } of snapshotOperations(state, job.name))
     if (request.kind === "snapshot") apply({ kind: "data-cancel", operation: id });
   if (submission.compose?.isTakeOver === true)

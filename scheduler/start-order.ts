@@ -12,7 +12,7 @@ import { openRollout, updatesAhead } from "../state/jobs/rollout.ts";
 import { isBehindFailedStep, isCleared, isStep } from "../state/jobs/steps.ts";
 import { isPassive } from "../state/tasks/active.ts";
 import { isReplicaSet } from "../state/data/disruption.ts";
-import { awaitedSnapshots } from "../state/job-snapshots/snapshots.ts";
+import { snapshotOperations } from "../state/data/records.ts";
 
 /*
  * Services of a job that depend on others (`depends_on`). Their tasks are placed at once, so that
@@ -236,9 +236,13 @@ export function mayRollOut(
   now: Millis,
 ): boolean {
   const rollout = openRollout(job, service.name);
-  // The old tasks serve while most of the data is copied.
-  const isPreparing = awaitedSnapshots(state, job.name, service.name).some(
-    ({ phase, results }) => phase !== "capture" && results.length === 0,
+  // The old tasks serve while most of the data is copied. A required snapshot may yet call the
+  // whole release off, so then the services without data wait too.
+  const isPreparing = snapshotOperations(state, job.name).some(
+    ({ request, phase, results }) =>
+      request.kind === "snapshot" &&
+      (phase === "queued" || (phase === "precopy" && results.length === 0)) &&
+      (request.isRequired || request.awaiting.includes(service.name)),
   );
   if (isPreparing && rollout?.failure === null) return false;
   const wait = firstWait(state, job, service);

@@ -66,6 +66,7 @@ function withJobOptions(command: Command): Command {
     .option("--build", "build also if the inputs are unchanged, or the image could be pulled")
     .option("--no-build", "build nothing, and use the earlier builds")
     .option("--pull [always]", "use the newest image of every tag, also for the bases of builds")
+    .option("--no-snapshot", "go on without a snapshot, so that no rollback can return the data")
     .option("--image <image>", "run this image instead of a file")
     .option(
       "--type <type>",

@@ -65,6 +65,7 @@ export interface ComposeSubmission {
   readonly only?: readonly string[];
   /** What to do about the same project under Docker Compose. */
   readonly compose?: Pick<JobSubmission, "takeOver" | "ignoreCompose">;
+  readonly skipSnapshot?: true;
   /** The flags that have chosen the job. See `flagsSchema`. */
   readonly flags?: readonly string[];
 }
@@ -286,7 +287,7 @@ export async function submitPlan(
 export function requestOf(submission: ComposeSubmission): InputOf<"PUT /v1/jobs/{name}"> {
   const { name, content, file, defaultName, origin, only, compose } = submission;
   const body = { ...content, file, defaultName, origin, bootId: bootId(), only, ...compose };
-  return { name: name ?? "-", body };
+  return { name: name ?? "-", body: { ...body, skipSnapshot: submission.skipSnapshot } };
 }
 
 function withWarnings<Answer extends Pick<JobPutView, "warnings">>(

@@ -26,13 +26,15 @@ export class JobProgress extends Progress {
   }
 
   /** Says once whether the update can be undone with its data. A script gets only a warning. */
-  showSnapshot({ snapshot }: JobView, isVerbose: boolean): void {
+  showSnapshot({ snapshot, deployment }: JobView, isVerbose: boolean): void {
     if (snapshot === undefined || this.#hasToldSnapshot) return;
     this.#hasToldSnapshot = true;
     const { id, failure, omitted } = snapshot;
     const except = omitted.length > 0 ? `, except ${listInWords(omitted)}` : "";
     if (failure === null)
       return this.note(`Snapshot ${id} has the data from before this update${except}.`);
+    // The failure of a release that was called off has the same reason.
+    if (deployment?.failure?.code === "update-rolled-back") return;
     const why = sentences(failure.message, failure.hint);
     const line = `Warning: this update has no snapshot, so no rollback can return its data. ${why}`;
     return isVerbose ? this.note(line) : note(line);

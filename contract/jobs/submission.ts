@@ -100,6 +100,10 @@ export const submissionSchema = z
       .boolean()
       .nullish()
       .describe("Lets a new job start without the data of a Compose project of its name"),
+    skipSnapshot: z
+      .boolean()
+      .nullish()
+      .describe("Lets this release go on without a snapshot of the job's data"),
     spec: specInputSchema.nullish().describe("The job as data, instead of a Compose file"),
   })
   .refine(

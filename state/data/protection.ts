@@ -206,6 +206,11 @@ export function asksForBackup(state: DataState, record: VolumeRecord, target: st
   );
 }
 
+/** Whether a file says `snapshot: required` for one of the records. */
+export function isRequiredByFile(state: DataState, records: readonly VolumeRecord[]): boolean {
+  return records.some((record) => snapshotSetting(state, record) === "required");
+}
+
 /** Says whether snapshots get the data. */
 export function snapshotSetting(state: DataState, record: VolumeRecord): boolean | "required" {
   const isBlocked = impliedSettings(state, record).length > 0 && snapshotObstacle(record) !== null;

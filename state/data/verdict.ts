@@ -10,7 +10,7 @@ import { lacksVolume, recordsOfTask, type VolumeRecord } from "../tasks/volume.t
 import { datasetOf, datasetsOf } from "./dataset.ts";
 import { areNested, hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
 import { awaited, recordsOf } from "./orders.ts";
-import { isHostFolder, pathOf, usesOf } from "./protection.ts";
+import { isHostFolder, isRequiredByFile, pathOf, usesOf } from "./protection.ts";
 import {
   openOperations,
   participleOf,
@@ -154,14 +154,20 @@ function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis
   if (!isWorking && phase === "capture") return GO;
   const wait = isWorking ? WAIT : waitForTurn(state, operation, now);
   if (wait?.kind !== "wait") return wait ?? waitForStops(state, operation, now) ?? GO;
-  if (request.kind !== "snapshot" || request.awaiting.length === 0 || request.isRequired)
-    return wait;
+  if (request.kind !== "snapshot" || request.awaiting.length === 0) return wait;
+  if (request.isRequired && isDemanded(state, operation)) return wait;
   const isUrgent = phase === "capture" || results.length > 0 || "isUrgent" in request;
   const limitMs = isUrgent ? SNAPSHOT_MS.capture : SNAPSHOT_MS.preparation;
   const hint = "With `snapshot: required`, the deployment waits for it.";
   return now < sinceMs + limitMs
     ? wait
     : fails(`It has taken more than ${spanInWords(limitMs)}`, hint);
+}
+
+/** Whether a snapshot is required by its file. Below feature level 5, no other one is required. */
+export function isDemanded(state: DataState, operation: DataOperation): boolean {
+  const all = [operation, ...siblingsOf(state, operation)];
+  return state.featureLevel < 5 || all.some((each) => isRequiredByFile(state, recordsOf(state, each)));
 }
 
 /** A service that stops anyway is captured after its clean stop. */

@@ -59,7 +59,7 @@ export function snapshotsOf(state: DataState, job: string): readonly Snapshot[] 
     .toSorted((a, b) => b.id - a.id);
 }
 
-export function recordsOfJob({ volumes }: DataState, { spec }: Job): readonly VolumeRecord[] {
+export function recordsOfJob({ volumes }: DataState, { spec }: Pick<Job, "spec">): readonly VolumeRecord[] {
   if (volumes.size === 0) return [];
   // Each change of a stack asks this, and few of its services have anonymous volumes.
   const anonymous = volumes

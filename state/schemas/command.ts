@@ -45,6 +45,7 @@ import {
   cloneUserCommands,
   isolationSchema,
 } from "./data/clone.ts";
+import { since } from "./levels.ts";
 
 const text = z.string();
 const slotNumber = z.int();
@@ -182,6 +183,8 @@ export const jobPutSchema = z.object({
   images: z.array(resolvedImageSchema).optional(),
   paths: foundPathsSchema,
   compose: composeFindingsSchema.optional(),
+  /** Set if the user lets this release go on without a snapshot. */
+  skipsSnapshot: since(5, z.literal(true).optional()),
   contents,
   stamp,
 });

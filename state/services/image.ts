@@ -55,6 +55,12 @@ export function imageKeyOf(service: Pinned): string | null {
   return /^sha256:[0-9a-f]{64}$/.test(digest ?? "") ? digest : null;
 }
 
+/** Compares the contents if both are known, and else the names. */
+export function haveSameImage(one: Pinned, other: Pinned): boolean {
+  const [a, b] = [imageKeyOf(one), imageKeyOf(other)];
+  return a === null || b === null ? one.image === other.image : a === b;
+}
+
 /** No registry can have this name, so an engine never pulls such an image. */
 export const TRAVEL_HOST = "orch.invalid";
 

@@ -147,7 +147,7 @@ export class JobSnapshotCheck {
     const problem = [
       own.length === 0 && "without a snapshot",
       open && `while ${open.id} is in ${open.phase}`,
-      this.isRequired && !this.#hasSnapshotBefore(release) && "without its required snapshot",
+      !this.#hasSnapshotBefore(release) && "although its snapshot has failed",
     ].find(Boolean);
     if (problem) throw new Violation("snapshot first", `release ${release} writes ${problem}`);
   }

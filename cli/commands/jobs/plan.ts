@@ -68,7 +68,7 @@ function snapshotLine(snapshot: NonNullable<PlanView["snapshot"]>): string {
       isMeasured ? null : "Its nodes have not said yet whether it fits, so plan again in a minute",
     );
   const effect = isRequired
-    ? "the update would fail, because the file requires a snapshot"
+    ? "the update would fail for lack of a snapshot, unless you add --no-snapshot"
     : "the update would go on without a snapshot, so no rollback could return its data";
   return `Warning: ${effect}. ${sentences(failure.message, failure.hint)}`;
 }

@@ -28,6 +28,8 @@ export interface RunFlags {
   /** True for --build, false for --no-build. */
   readonly build?: boolean;
   readonly pull?: boolean | string;
+  /** False for --no-snapshot. */
+  readonly snapshot?: boolean;
   readonly file?: readonly string[];
   readonly only?: readonly string[];
   readonly profile?: readonly string[];
@@ -164,7 +166,8 @@ export async function chosenSubmission(
   flags: RunFlags,
 ): Promise<ComposeSubmission> {
   const compose = composeWish(flags);
-  const submission = { ...(await submissionOf(client, words, flags)), compose };
+  const skip = flags.snapshot === false && ({ skipSnapshot: true } as const);
+  const submission = { ...(await submissionOf(client, words, flags)), compose, ...skip };
   return flags.only === undefined ? submission : { ...submission, only: flags.only };
 }
 

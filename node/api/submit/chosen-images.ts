@@ -35,7 +35,8 @@ export function withChosenImages(
     pinned: [...chosen.values()].map(({ service, pin, inputs }) => ({
       service,
       source: "engine",
-      pin,
+      // In this form, it also replaces the image of a service with data.
+      pin: isPublished(pin) ? { digest: pin.digest, id: null } : pin,
       ...(inputs && { inputs }),
     })),
     unresolved: { ...job, services: services.filter(({ name }) => !chosen.has(name)) },

@@ -37,6 +37,7 @@ export async function prepareJobPut(
   const contents = await sealContents(cluster, spec.name, plain);
   const brought = {
     ...(only && { only }),
+    ...(body.skipSnapshot && ({ skipsSnapshot: true } as const)),
     ...(contents.length > 0 && { contents }),
     ...(pinned.length > 0 && { images: pinned }),
   };

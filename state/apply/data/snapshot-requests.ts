@@ -1,7 +1,7 @@
 import { present } from "../../../lib/assert.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
-import { snapshotSetting, usesOf } from "../../data/protection.ts";
+import { isRequiredByFile, usesOf } from "../../data/protection.ts";
 import { provenanceOf } from "../../data/provenance.ts";
 import {
   type DataOperation,
@@ -20,7 +20,7 @@ import { missingJob } from "../../jobs/missing-job.ts";
 import { openRollout } from "../../jobs/rollout.ts";
 import { isStep } from "../../jobs/steps.ts";
 import { type Outcome, refused } from "../../outcome.ts";
-import { imageKeyOf } from "../../services/image.ts";
+import { haveSameImage, imageKeyOf } from "../../services/image.ts";
 import { digestOfTasks } from "../../services/service-change.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
@@ -89,6 +89,8 @@ interface Release {
   readonly old: Job | undefined;
   readonly job: Job;
   readonly isRollback: boolean;
+  /** Whether it needs its snapshot although the file does not say `required`. */
+  readonly isStrict: boolean;
 }
 
 /** Called after a user has given a job a new version. Its risky tasks then wait for a snapshot. */
@@ -118,7 +120,7 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
   if (awaiting.length === 0) return;
   // Nothing may keep a user from leaving a bad release.
   const isRequired =
-    !isRollback && records.some((record) => snapshotSetting(state, record) === "required");
+    !isRollback && (release.isStrict || isRequiredByFile(state, records));
   const terms = { isRequired, awaiting, ...(isRollback && ({ isUrgent: true } as const)) };
   if (openSnapshots(tables, job.name).length > 0)
     return share(tables, release, records, terms, change);
@@ -186,6 +188,16 @@ function leavesWaiting(
   );
 }
 
+/** Lets the job's version go on without a snapshot, also if an earlier one waits for it. */
+export function skipSnapshot(tables: Tables, job: Job, change: Change): void {
+  clearSnapshotOwed(tables, coveredRecords(tables.data, job));
+  for (const [{ id }, { awaiting }] of openSnapshots(tables, job.name)) {
+    const operation = tables.dataOperations.rows.get(id);
+    if (operation && isOpen(operation) && awaiting.length > 0)
+      endOperation(tables, operation, "cancelled", change);
+  }
+}
+
 function clearSnapshotOwed(tables: Tables, records: readonly VolumeRecord[]): void {
   for (const record of records) {
     if (record.lastJob === undefined) continue;
@@ -216,11 +228,6 @@ function hasOtherImage(old: Job, service: ServiceSpec): boolean {
   // A new or renamed service may take over data.
   if (before === undefined) return service.image !== null;
   return !haveSameImage(before, service);
-}
-
-function haveSameImage(one: ServiceSpec, other: ServiceSpec): boolean {
-  const [a, b] = [imageKeyOf(one), imageKeyOf(other)];
-  return a === null || b === null ? one.image === other.image : a === b;
 }
 
 /** Returns the tasks of a service that were allowed to start, the oldest first. */

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { fault } from "../../../lib/errors.ts";
 import { canaried } from "../../../test/fixtures/canary-cluster.ts";
-import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { db, MOUNT, named } from "../../../test/fixtures/data-cluster.ts";
 import { DiskCluster } from "../../../test/fixtures/disk-cluster.ts";
 import { pinnedTo } from "../../../test/fixtures/node-names.ts";
@@ -117,7 +117,7 @@ test.each(LIMITS)("a deployment waits for %s at most %i ms", (step, limitMs, mea
   cluster.answers.set(step, null);
   cluster.put("j", v("v2"));
   expect(cluster.run(1).skip(limitMs - 3_000).images).toBe(meanwhile);
-  expect([cluster.run(4).images, cluster.saved]).toEqual(["v2", []]);
+  expect([cluster.run(4).images, cluster.saved, cluster.open]).toEqual(["v1", [], []]);
 });
 
 test.each(LIMITS)("a deployment that requires a snapshot waits for %s", (step, _ms, meanwhile) => {
@@ -130,18 +130,27 @@ test.each(LIMITS)("a deployment that requires a snapshot waits for %s", (step, _
 
 const ENDS = ["prepare fails", "keep fails", "prepare is cancelled", "keep is cancelled"];
 
-test.each(ENDS.flatMap((end) => [[end, {}] as const, [end, REQUIRED] as const]))(
-  "if %s, only a deployment that requires the snapshot is called off: %j",
-  (end, changes) => {
+const SWARM = { origin: { kind: "docker-api" } } as const;
+const SKIP = { skipsSnapshot: true } as const;
+
+test.each(
+  ENDS.flatMap((end) => [
+    [end, {}, {}, true] as const,
+    [end, {}, SWARM, false] as const,
+    [end, REQUIRED, SWARM, true] as const,
+    [end, REQUIRED, SKIP, false] as const,
+  ]),
+)(
+  "if %s, a deployment with %j and %j is called off: %s",
+  (end, changes, more, isCalledOff) => {
     for (const job of [
       (image: string) => [v(image, changes)],
       (image: string) => app(image, changes),
     ]) {
       const cluster = new DiskCluster(...job("v1"));
       cluster.answers.set(end.split(" ")[0] ?? "", end.endsWith("fails") ? FULL : null);
-      cluster.deploy(...job("v2"));
-      for (const { id } of cluster.open) cluster.apply({ kind: "data-cancel", operation: id });
-      const isCalledOff = changes === REQUIRED;
+      cluster.apply({ ...jobPut("j", ...job("v2")), ...more });
+      for (const { id } of cluster.run().open) cluster.apply({ kind: "data-cancel", operation: id });
       expect(cluster.run().images).toContain(isCalledOff ? "v1" : "v2");
       expect(cluster.trace.join().includes("v2")).toBe(!isCalledOff);
       expect([cluster.saved, cluster.open]).toEqual([[], []]);
@@ -149,11 +158,38 @@ test.each(ENDS.flatMap((end) => [[end, {}] as const, [end, REQUIRED] as const]))
   },
 );
 
+test("a release without room stops no service, and names the flag that goes on", () => {
+  const job = (image: string) => [v(image), web(image, { update: { order: "stop-first" } })];
+  const cluster = new DiskCluster(...job("v1"));
+  cluster.answers.set("prepare", null);
+  cluster.deploy(...job("v2")).answers.set("prepare", FULL);
+  expect([cluster.run().images, cluster.trace]).toEqual(["v1 v1", []]);
+  expect(cluster.state.deploymentOf("j")?.end?.failure?.cause).toContain("--no-snapshot");
+  cluster.apply({ ...jobPut("j", ...job("v2")), ...SKIP });
+  expect([cluster.run().images, cluster.saved]).toEqual(["v2 v2", []]);
+});
+
+test("a user can end the wait for a snapshot, and go on without it", () => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.answers.set("prepare", null);
+  cluster.deploy(v("v2")).apply({ ...jobPut("j", v("v2")), ...SKIP });
+  expect([cluster.run().images, cluster.open]).toEqual(["v2", []]);
+});
+
+test.each([
+  [{}, "v2"],
+  [REQUIRED, "v1"],
+])("an update with %j on a node that can never take a snapshot leads to %s", (keys, image) => {
+  const cluster = new DiskCluster(v("v1", keys));
+  cluster.answers.set("prepare", fault("invalid", "The node does not run as root", ""));
+  expect(cluster.deploy(v("v2", keys)).images).toBe(image);
+});
+
 test("a snapshot fails on all nodes if it fails on one, and leaves nothing", () => {
   const other = web("web", { volumes: [named("up")], ...pinnedTo("b") });
   const cluster = new DiskCluster(v("v1"), other);
   cluster.answers.set("keep b", FULL);
-  expect([cluster.deploy(v("v2"), other).images, cluster.saved]).toEqual(["v2 web", []]);
+  expect([cluster.deploy(v("v2"), other).images, cluster.saved]).toEqual(["v1 web", []]);
   expect([cluster.state.keptData.size, cluster.open]).toEqual([0, []]);
 });
 
@@ -161,14 +197,15 @@ test("a node that was down before the update does not hold it for ever", () => {
   const other = web("web", { volumes: [named("up")], ...pinnedTo("b") });
   const cluster = new DiskCluster(v("v1"), other);
   cluster.liveness("b", "down");
-  expect(cluster.deploy(v("v2"), other).skip(SNAPSHOT_MS.preparation).run().images).toBe("v2");
+  cluster.deploy(v("v2"), other).skip(SNAPSHOT_MS.preparation).run();
+  expect([cluster.images, cluster.open]).toEqual(["v1", []]);
 });
 
 test.each([
-  ["stays down", {}, "v2"],
-  ["comes and goes", {}, "v2"],
-  ["stays down", REQUIRED, "v1"],
-])("a stopped database waits only briefly for another node that %s: %j", (how, keys, image) => {
+  ["stays down", {}],
+  ["comes and goes", {}],
+  ["stays down", REQUIRED],
+])("a stopped database waits only briefly for another node that %s: %j", (how, keys) => {
   const other = web("web", { volumes: [named("up")], ...pinnedTo("b") });
   const cluster = new DiskCluster(v("v1", keys), other);
   cluster.answers.set("keep b", null);
@@ -178,7 +215,7 @@ test.each([
     cluster.liveness("b", how === "stays down" || ms % 10_000 === 0 ? "down" : "ready");
     cluster.run(5);
   }
-  expect(cluster.images).toContain(image);
+  expect(cluster.images).toContain("v1");
 });
 
 test("a snapshot outlasts a reboot of the database's own node", () => {
@@ -240,7 +277,7 @@ test.each([
     const cluster = new DiskCluster(v("v1")).deploy(v(image));
     cluster.answers.set("prepare", { ...FULL, details: { lackingBytes } });
     expect(cluster.deploy(v("v3")).saved).toEqual(saved);
-    expect(cluster.trace).toContain("start db v3");
+    expect(cluster.trace).not.toContain("start db v3");
   },
 );
 
@@ -422,7 +459,8 @@ test("a service that is down behind a step waits only briefly for another node",
   const other = serviceSpec("up", { image: "up", volumes: [named("up")], ...pinnedTo("b") });
   const cluster = after(new DiskCluster(...app("v1"), other), "job-remove");
   cluster.liveness("b", "down");
-  expect(cluster.deploy(...app("v2"), other).run().images).toBe("db v2");
+  cluster.apply({ ...jobPut("j", ...app("v2"), other), ...SWARM });
+  expect(cluster.run(40).images).toBe("db v2");
 });
 
 test.each(["v2 back back", "v2 v3 back"])(
@@ -478,9 +516,9 @@ test("a task is released although its snapshot was forgotten while it had no nod
   const cluster = new DiskCluster(v("v1"));
   cluster.put("k", serviceSpec("x", { volumes: [named("x")], ...pinnedTo("b") }));
   cluster.run().liveness("a", "down");
+  cluster.run().apply({ ...jobPut("j", v("v2")), ...SWARM });
   cluster
     .run()
-    .deploy(v("v2"))
     .skip(400_000)
     .run()
     .skip(8 * 86_400_000);
@@ -494,7 +532,8 @@ test("an update gives the manual snapshot that it shares the usual time", () => 
   cluster.answers.set("prepare", null);
   cluster.apply({ kind: "snapshot-create", job: "j" });
   expect(cluster.run(1).skip(3_600_000).deploy(v("v2")).images).toBe("v1");
-  expect(cluster.skip(SNAPSHOT_MS.preparation).run().images).toBe("v2");
+  expect(cluster.open).toHaveLength(1);
+  expect(cluster.skip(SNAPSHOT_MS.preparation).run().open).toEqual([]);
 });
 
 const up = (image: string, snapshot: false | "required") =>

@@ -9,11 +9,11 @@ import {
   type Snapshot,
 } from "../../job-snapshots/snapshots.ts";
 import { areWorking } from "../../data/provenance.ts";
-import { verdictOn } from "../../data/verdict.ts";
+import { isDemanded, verdictOn } from "../../data/verdict.ts";
 import { type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { drop } from "../data/kept-data.ts";
-import { beginSnapshot, heldBackTask, identitiesOf, makeDue } from "../data/snapshot-requests.ts";
+import { beginSnapshot, heldBackTask, identitiesOf, makeDue, skipSnapshot } from "../data/snapshot-requests.ts";
 import { advanceAll, endOperation } from "../data/steps.ts";
 import { takeStep } from "../step.ts";
 import { deployedJob, endDeployment } from "../jobs/deployments.ts";
@@ -25,6 +25,9 @@ import { sentences } from "../../../lib/words.ts";
 import { applyJobStop } from "../jobs/jobs.ts";
 import { isStep } from "../../jobs/steps.ts";
 import { predates } from "../../replay-rules.ts";
+import { hasSwarmMeaning } from "../../jobs/job.ts";
+import { lackOfSnapshot } from "../../job-snapshots/requirement.ts";
+import { rememberImages } from "../jobs/kept-images.ts";
 
 /* Where snapshots and the versions of a job meet. */
 
@@ -62,8 +65,13 @@ export function withSnapshots(
   // A restored job gets its data afterwards.
   const job = command.kind === "job-restore" ? undefined : tables.jobs.rows.get(name);
   const isRollback = command.kind === "job-rollback" || command.kind === "service-rollback";
-  if (job && job.version > (old?.version ?? 0))
-    beginSnapshot(tables, { old, job, isRollback }, change);
+  if (job && command.kind === "job-put" && command.skipsSnapshot && outcome.kind === "done")
+    skipSnapshot(tables, job, change);
+  else if (job && job.version > (old?.version ?? 0)) {
+    const isOfSwarm = hasSwarmMeaning(job) || command.kind.startsWith("service-");
+    const isStrict = tables.cluster.featureLevel >= 5 && !isOfSwarm;
+    beginSnapshot(tables, { old, job, isRollback, isStrict }, change);
+  }
   if (command.kind === "deployment-end" && outcome.kind === "done" && outcome.changed)
     makeDue(tables, command.job, change);
   return outcome;
@@ -86,6 +94,7 @@ function noteRemoval(tables: Tables, name: string, change: Change, remove: () =>
     hasWorked: areWorking(tables.data, records, change.timeMs),
   };
   const outcome = remove();
+  if (outcome.kind === "done") rememberImages(tables, job, null);
   for (const key of outcome.kind === "done" ? records.map(keyOf) : []) {
     const record = tables.volumes.rows.get(key);
     if (record !== undefined && !record.lastJob?.isSnapshotOwed)
@@ -101,8 +110,12 @@ function openRequired(operation: DataOperation): readonly string[] {
 
 /** A required snapshot may fail, be cancelled, or give way to a restore. */
 function followRequired(tables: Tables, id: string, change: Change): void {
-  const { request, phase, failure, provenance } = tables.dataOperations.rows.get(id) ?? {};
-  if (request?.kind !== "snapshot" || (phase !== "failed" && phase !== "cancelled")) return;
+  const operation = tables.dataOperations.rows.get(id);
+  if (operation === undefined) return;
+  const { request, phase, failure, provenance } = operation;
+  if (request.kind !== "snapshot" || (phase !== "failed" && phase !== "cancelled")) return;
+  // A node that is not root, for example, can never take one. Its jobs must still get updates.
+  if (failure?.code === "invalid" && !isDemanded(tables.data, operation)) return;
   const why = failure ?? fault("conflict", "It was cancelled", "");
   callOff(tables, request, why, provenance?.hasWorked === true, change);
 }
@@ -175,9 +188,13 @@ function callOff(
   for (const task of tables.tasks.ofJob(job.name))
     if (awaiting.includes(task.service) && task.released === null)
       stopTask(tables, task, "its snapshot has failed", change);
+  const { message, hint } =
+    tables.cluster.featureLevel >= 5
+      ? lackOfSnapshot(why)
+      : { ...why, message: `The file requires a snapshot, and that has failed: ${why.message}` };
   const cause = sentences(
-    `The file requires a snapshot, and that has failed: ${why.message}`,
-    why.hint,
+    message,
+    hint,
     awaiting.some((name) => isStep(job.spec, name))
       ? "The job goes back as with `orch rollback`, so its earlier steps run again"
       : null,

@@ -42,6 +42,7 @@ import { missingJob } from "../../jobs/missing-job.ts";
 import { checkSharing, settleSharing } from "../data/common-data.ts";
 import { stopTask } from "../stop-task.ts";
 import { predates } from "../../replay-rules.ts";
+import { rememberImages, withKeptImages } from "./kept-images.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -62,7 +63,7 @@ export function applyJobPut(
   const pinned = pinFiles(tables, settled.spec, chosenContents(command), false);
   if ("code" in pinned) return refused(pinned);
   const { added } = pinned;
-  const imaged = pinImages(old, pinned.spec, images, change.timeMs);
+  const imaged = pinImages(old, pinned.spec, withKeptImages(tables, old, command), change.timeMs);
   const { stopped, serviceVersions: kept, ...times } = recordsOfOthers(old, imaged, only);
   const resolved = withOthers(tables, old, imaged.spec, only);
   const problem =
@@ -120,6 +121,7 @@ export function applyJobPut(
     modifiedIndex: change.index,
   };
   putAdded(tables, spec.name, added, change);
+  if (old !== undefined) rememberImages(tables, old, spec);
   const started = startRollouts(tables, old, withNewestDefaults(job), { kind: "update" }, change);
   tables.putJob(started, change, null, `version ${version} was submitted`, command.stamp);
   return { kind: "done", changed: true, version };

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { since } from "../levels.ts";
 import { dataLineageSchema, surveySchema } from "./lineage.ts";
+import { imagePinSchema } from "../services/image.ts";
 
 /**
  * Where the data of one slot is. The record is made when the slot's first task is placed, and it
@@ -72,6 +73,13 @@ export const volumeRecordSchema = z.object({
       isSnapshotOwed: z.literal(true).optional(),
     })
     .optional(),
+  /** The pulled images of its writers when one of them was last removed. New ones get them. */
+  lastImages: since(
+    5,
+    z
+      .array(z.object({ image: z.string(), platform: z.string().optional(), pin: imagePinSchema }))
+      .optional(),
+  ),
   createdAtMs: countSchema,
   modifiedIndex: countSchema,
 });

@@ -28,7 +28,7 @@ export const protectionSchema = z.strictObject({
   recover: z.strictObject({ afterMs: countSchema, maxAgeMs: countSchema }).optional(),
   /** The only backup target that gets the data. True means all of them, and false none. */
   backup: z.union([z.boolean(), backupTargetNameSchema]).optional(),
-  /** False keeps the data out of snapshots. `required` fails a deployment that gets none. */
+  /** False keeps the data out of snapshots. `required` lifts their time limits and exceptions. */
   snapshot: z.union([z.boolean(), z.literal("required")]).optional(),
 });
 

@@ -10,6 +10,7 @@ import { requireFreePorts } from "../../submit/ingress-checks.ts";
 import { enginesWarning, ignoredOptionsWarning } from "../../submit/engines-warning.ts";
 import { adviseOnImages } from "../../submit/image-advice.ts";
 import { prepareJobPut, sealContents } from "../../submit/job-put.ts";
+import { requireSnapshotRoom } from "../../submit/snapshot-check.ts";
 
 export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   getTakeOver: reads(({ params: { name } }) => ({ kind: "take-over", job: name })),
@@ -19,6 +20,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   putJob: async (call, { backend }) => {
     const { cluster, key } = call;
     const { command, warnings } = await prepareJobPut(call, backend);
+    await requireSnapshotRoom(command, cluster);
     const done = await cluster.write({ ...command, ...call.stamped }, key);
     const all = [
       ...warnings,

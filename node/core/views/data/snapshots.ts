@@ -42,6 +42,8 @@ import { noSuchJob, ok, type QueryResult } from "../answer.ts";
 import { dateOf } from "../date.ts";
 import { fullNameOf, namesOf, placeOf, serviceNames } from "./names.ts";
 import type { JobFacts } from "../../../../conditions/jobs.ts";
+import type { CommandOf } from "../../../../state/command.ts";
+import type { Millis } from "../../../../lib/millis.ts";
 
 type Asked = Extract<Query, { kind: "snapshot-plan" }>;
 
@@ -181,8 +183,15 @@ export function snapshotFacts(
   };
 }
 
-/** Describes the snapshot that a preview has asked for. The API asks its nodes whether it fits. */
-export function plannedSnapshot(before: ClusterState, after: ClusterState, job: string): object {
+/** Describes the snapshot that a submission would ask for. The API asks whether it fits. */
+export function plannedSnapshot(
+  before: ClusterState,
+  command: CommandOf<"job-put">,
+  timeMs: Millis,
+): object {
+  if (before.volumes.size === 0 && command.compose === undefined) return {};
+  const [after, job] = [before.copy(), command.spec.name];
+  after.apply(before.lastIndex + 1, { command, timeMs, key: null, since: null });
   const operations = snapshotOperations(after, job).filter(({ index }) => index > before.lastIndex);
   const request = operations[0]?.request;
   if (request?.kind !== "snapshot") return {};

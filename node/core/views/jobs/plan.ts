@@ -52,7 +52,7 @@ export function answerPlan(
     counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
     ...(job && dataWarnings(state, job.spec, job)),
     ...(notices.length > 0 && { notices }),
-    ...plannedSnapshot(state, result.state, command.spec.name),
+    ...(job && plannedSnapshot(state, command, timeMs)),
     ...(job &&
       command.compose?.isTakeOver && {
         takeOver: takeOverView(result.state, job.name),
