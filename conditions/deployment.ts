@@ -56,6 +56,7 @@ export function judge(
   const { job } = facts;
   const failure = jobFailure(job, firstVersion);
   if (failure !== null) return failure;
+  if (job.services.some(({ rollout }) => rollout?.comparesData)) return "in-progress";
   const services = new Map(job.services.map((service) => [service.name, service]));
   // Nobody waits for a schedule, or for a step that has failed an earlier deployment.
   const counts = (name: string): boolean =>

@@ -165,6 +165,14 @@ function wayBack(facts: JobFacts, cause: string): Pick<Draft, "cause" | "remedy"
   return withData(facts, sentences(cause, risk));
 }
 
+function waysAfter(job: string, conversion: string): string {
+  return sentences(
+    `It has not gone back, because ${conversion}`,
+    "To go forward with the present data, correct the cause and run the job again",
+    `Only if the earlier image can read that data, use \`orch rollback ${job}\``,
+  );
+}
+
 /** The failed version may have changed the data, so that the earlier one cannot use it. */
 function withData(
   { job, undoAtMs, snapshotFailure }: JobFacts,
@@ -314,11 +322,15 @@ function culprit(job: JobView, { name, rollout }: ServiceView): Pick<Draft, "tas
 function* ofRollout(facts: JobFacts, service: ServiceView): Iterable<Draft> {
   const { job } = facts;
   if (service.rollout === undefined) return;
-  const { kind, state, message, failure, version, canary } = service.rollout;
+  const { kind, state, message, failure, version, canary, conversion } = service.rollout;
   const [name, cause] = [`${job.name}.${service.name}`, sentences(failure, message)];
   if (state === "paused") {
     const summary = `The ${kind} of ${name} has failed, and is paused`;
-    const back = kind === "update" ? wayBack(facts, cause) : withData(facts, cause);
+    const ways = conversion === undefined ? null : waysAfter(job.name, conversion);
+    const back =
+      kind === "update" && ways === null
+        ? wayBack(facts, cause)
+        : withData(facts, sentences(cause, ways));
     const texts = { summary, ...back, ...culprit(job, service) };
     yield { code: "update-paused", severity: "critical", ...texts };
   } else if (canary?.state === "undecided") {

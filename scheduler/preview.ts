@@ -54,7 +54,9 @@ export function preview(
     return applied.outcome;
   };
   // No node answers here, and a release that lacks its snapshot would be called off.
-  const outcome = apply(state.featureLevel < 5 ? submission : { ...submission, skipsSnapshot: true });
+  const outcome = apply(
+    state.featureLevel < 5 ? submission : { ...submission, skipsSnapshot: true },
+  );
   const isChange = outcome.kind === "done" && outcome.changed;
   const job = isChange ? state.jobs.get(submission.spec.name) : undefined;
   if (job === undefined) return { outcome, job, state, events, failures };

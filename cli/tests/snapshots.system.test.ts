@@ -124,14 +124,13 @@ test("the printed undo of a restore covers all services with data", async () => 
   for (const [, command] of steps) await run(`${command} --yes`);
 });
 
-test("a plan and a run say that an update gets no snapshot", async () => {
+test("a release without room for its snapshot is refused, unless the user goes without", async () => {
   const { scene, server, run, image } = await serve();
   const path = join(server.folder, "compose.yaml");
-  const write = (keys: string) =>
-    writeFileSync(
-      path,
-      `name: j\nservices: {db: {image: v2, volumes: [files:/files]}}\nvolumes: {files: {x-orch: {${keys}}}}`,
-    );
+  writeFileSync(
+    path,
+    `name: j\nservices: {db: {image: v2, volumes: [files:/files]}}\nvolumes: {files: {}}`,
+  );
   // The nodes in memory have no disk to measure.
   const { inspector } = server.backend;
   const { forecastSnapshot } = inspector;
@@ -140,11 +139,16 @@ test("a plan and a run say that an update gets no snapshot", async () => {
     return snapshot ? { snapshot: { ...snapshot, failure: FULL } } : {};
   };
   Object.assign(inspector, { forecastSnapshot: forecast });
-  write("snapshot: required");
   expect(await run(`plan ${path}`, 2)).toMatch(/Warning: the update would fail.*disk is full/);
-  write("");
-  expect(await run(`plan ${path}`, 2)).toMatch(/would go on without a snapshot.*disk is full/);
+  const version = () => scene.a.node.replica.state.jobs.get("j")?.version;
+  const before = version();
+  expect(await run(`run ${path}`, 1)).toMatch(/disk is full. Nothing was changed.*--no-snapshot/s);
+  expect(version()).toBe(before);
+  // The room may also run out after the forecast.
+  Object.assign(inspector, { forecastSnapshot });
   scene.reports.set("capture", { result: { failure: FULL } });
-  expect(await run(`run ${path}`)).toMatch(/Warning: this update has no snapshot.*disk is full/);
+  expect(await run(`run ${path}`, 1)).toMatch(/disk is full.*--no-snapshot/s);
+  expect(image()).not.toContain("v2");
+  await run(`run --no-snapshot ${path}`);
   expect(image()).toContain("v2");
 });

@@ -6,7 +6,7 @@ import { absolutePathNotices } from "./absolute-paths.ts";
 import type { NoticesOf } from "./notice.ts";
 import { workerNotices } from "./workers.ts";
 import { onceNotices } from "./once.ts";
-import { keptImageNotices } from "./versions.ts";
+import { dataReleaseNotices, keptImageNotices } from "./versions.ts";
 
 /** One row for each default that the changelog's "Before you upgrade" changes for running jobs. */
 const CHANGED_DEFAULTS: readonly NoticesOf[] = [
@@ -15,6 +15,7 @@ const CHANGED_DEFAULTS: readonly NoticesOf[] = [
   onceNotices,
   absolutePathNotices,
   keptImageNotices,
+  dataReleaseNotices,
 ];
 
 /** Says how the changed defaults affect a job. Empty once it was submitted at the newest level. */

@@ -3,7 +3,7 @@ import { present } from "../../lib/assert.ts";
 import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { db } from "../../test/fixtures/data-cluster.ts";
 import type { NoticesOf } from "./notice.ts";
-import { keptImageNotices } from "./versions.ts";
+import { dataReleaseNotices, keptImageNotices } from "./versions.ts";
 
 function named(notices: NoticesOf): readonly string[] {
   const cluster = new TestCluster();
@@ -12,7 +12,7 @@ function named(notices: NoticesOf): readonly string[] {
     db({ image: "db" }),
     serviceSpec("dump", { image: "db" }),
     serviceSpec("web", { image: "web" }),
-    db({ name: "tagged", image: "db:17", update: { failureAction: "rollback" } }),
+    db({ name: "tagged", image: "db:17" }),
     db({ name: "pulled", image: "other", pull: { kind: "always" } }),
   );
   const job = present(cluster.state.jobs.get("j"), "the job was accepted");
@@ -21,4 +21,8 @@ function named(notices: NoticesOf): readonly string[] {
 
 test("only the services that have followed the tag of a service with data are named", () => {
   expect(named(keptImageNotices)).toEqual(["db", "dump"]);
+});
+
+test("the services with data are named for the rules of their releases", () => {
+  expect(named(dataReleaseNotices)).toEqual(["db", "tagged", "pulled"]);
 });

@@ -18,3 +18,13 @@ export const keptImageNotices: NoticesOf = ({ name: job, spec }, state) => {
       hint: "To follow the tag, use `orch run --pull`, or write `pull_policy: always`.",
     }));
 };
+
+/** Names the services whose releases need a snapshot, and whose failed updates may pause. */
+export const dataReleaseNotices: NoticesOf = ({ name: job, spec }, state) =>
+  spec.services
+    .filter((each) => each.image !== null && hasData(state, job, each))
+    .map(({ name }) => ({
+      service: name,
+      message: "a new image needs room for a snapshot, and stays if it fails after converting data",
+      hint: "`orch run --no-snapshot` goes on without one, and `failure_action: rollback` always goes back.",
+    }));

@@ -70,6 +70,14 @@ export const rolloutViewSchema = z
       .describe("The latest failure, or the one that caused an automatic rollback"),
     failedTask: z.string().optional().describe("The id of the task at which it has failed"),
     awaitsSnapshot: z.literal(true).optional().describe("Set while a snapshot holds it up"),
+    comparesData: z
+      .literal(true)
+      .optional()
+      .describe("Set while the data of a failed update is compared with its snapshot"),
+    conversion: z
+      .string()
+      .optional()
+      .describe("Why a failed update has not gone back: it may have converted data"),
     canary: canaryViewSchema.optional().describe("Its figures are recorded at intervals"),
   })
   .describe("The last update or rollback; absent if the service had none or is stopped");

@@ -32,6 +32,7 @@ import { byService } from "../../state/jobs/service-index.ts";
 import { dueDeletions } from "./room.ts";
 import { isAtWork } from "../../state/data/clones.ts";
 import { dueCloneSteps } from "./steps.ts";
+import { lateComparisons } from "./comparisons.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
@@ -41,7 +42,13 @@ export const RECOVERY_RETRY_MS = 30_000;
 const REST_MS = 5_000;
 
 type Due = CommandOf<
-  "data-request" | "backup-round" | "start-empty" | "snapshot-remove" | "data-prune" | "clone-step"
+  | "data-request"
+  | "data-result"
+  | "backup-round"
+  | "start-empty"
+  | "snapshot-remove"
+  | "data-prune"
+  | "clone-step"
 >;
 
 /** Yields the copies, recoveries and backups that the users' settings ask for now. */
@@ -49,6 +56,7 @@ export function* dueRequests(state: ClusterState, now: Millis, witness?: Witness
   yield* dueFor(state, copiedRecords(state), now);
   yield* dueEmptyStarts(state, now, { witness });
   yield* dueDeletions(state, now);
+  yield* lateComparisons(state, now);
   yield* dueCloneSteps(
     state,
     state.clones.values().filter((each) => !isAtWork(each)),

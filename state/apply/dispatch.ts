@@ -88,6 +88,7 @@ import {
 } from "./clones/requests.ts";
 import { applyCloneStep } from "./clones/steps.ts";
 import { withWorkerRights } from "./jobs/workers.ts";
+import { applyComparison } from "./jobs/comparison.ts";
 
 /** Applies a command by the rule for its kind. */
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
@@ -234,7 +235,7 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "data-step":
       return applyDataStep(tables, command, change);
     case "data-result":
-      return applyDataResult(tables, command, change);
+      return applyComparison(tables, command, change) ?? applyDataResult(tables, command, change);
     case "data-accept":
       return applyDataAccept(tables, command, change);
     case "snapshot-create":

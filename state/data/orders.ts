@@ -21,6 +21,7 @@ import {
 } from "./records.ts";
 import { expectationOf } from "./watches.ts";
 import { clonesAtWork } from "./clones.ts";
+import { comparisonOrders } from "./comparisons.ts";
 
 /* A node's orders follow from the state alone, so every manager gives the same ones. */
 
@@ -28,6 +29,7 @@ export function ordersOf(state: DataState, node: NodeId): readonly DataOrder[] {
   return [
     ...state.keptData.where(nodeOfDropped, node).map(dropOrder),
     ...composeOrders(state, node),
+    ...comparisonOrders(state, node),
     ...openOperations(state, node).flatMap((operation) => orderOf(state, operation, node) ?? []),
   ];
 }

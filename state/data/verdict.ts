@@ -167,7 +167,9 @@ function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis
 /** Whether a snapshot is required by its file. Below feature level 5, no other one is required. */
 export function isDemanded(state: DataState, operation: DataOperation): boolean {
   const all = [operation, ...siblingsOf(state, operation)];
-  return state.featureLevel < 5 || all.some((each) => isRequiredByFile(state, recordsOf(state, each)));
+  return (
+    state.featureLevel < 5 || all.some((each) => isRequiredByFile(state, recordsOf(state, each)))
+  );
 }
 
 /** A service that stops anyway is captured after its clean stop. */

@@ -20,6 +20,7 @@ import {
   snapshotOperations,
   type VolumeId,
 } from "../data/records.ts";
+import { comparisonOf } from "../data/comparisons.ts";
 
 /* A snapshot is the kept data of one job, from one request. See decision 0132. */
 
@@ -59,7 +60,10 @@ export function snapshotsOf(state: DataState, job: string): readonly Snapshot[] 
     .toSorted((a, b) => b.id - a.id);
 }
 
-export function recordsOfJob({ volumes }: DataState, { spec }: Pick<Job, "spec">): readonly VolumeRecord[] {
+export function recordsOfJob(
+  { volumes }: DataState,
+  { spec }: Pick<Job, "spec">,
+): readonly VolumeRecord[] {
   if (volumes.size === 0) return [];
   // Each change of a stack asks this, and few of its services have anonymous volumes.
   const anonymous = volumes
@@ -106,8 +110,9 @@ export function restoresOf(state: DataState, job: string): readonly DataOperatio
   );
 }
 
-/** Whether no task may be placed, because the job stops for a restore or waits for Compose. */
+/** Whether no task may be placed, because the job waits for a comparison, Compose or a restore. */
 export function isJobHeld(state: DataState, job: string): boolean {
+  if (comparisonOf(state.jobs.get(job)) !== undefined) return true;
   return awaitsCompose(state, job) || restoresOf(state, job).some(({ phase }) => phase === "stop");
 }
 

@@ -6,6 +6,7 @@ import type { rolloutFailureSchema, rolloutSchema } from "../schemas/jobs/rollou
 import { hasSameTasks } from "../services/service-change.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isUp, type Task } from "../tasks/task.ts";
+import { haveSameImage } from "../services/image.ts";
 
 /* The rules of rollouts that both the scheduler and the replicated state follow. */
 
@@ -99,11 +100,18 @@ export function versionAfter(job: Job, service: ServiceSpec, last: Task | undefi
   if (rollout === null || isUpdated) return isReplaced ? { ...current, trial: "alone" } : current;
   const hasTurn = last === undefined || last.hasTurn === true || last.trial === "alone";
   const advances = hasTurn && openCanary(rollout) === null && mayAdvance(rollout, last?.slot ?? 0);
-  // A user may restore the data that this version needs, and the other one would convert it again.
-  const hasTried = last?.trial === "alone" && !isOutdated(job, last) && last.state !== "rejected";
-  const isKept = rollout.keepsSlots === true && hasTried;
+  const isKept = rollout.keepsSlots === true && last !== undefined && hasTried(job, rollout, last);
   if (rollout.from === null || advances || isKept) return { ...current, trial: "alone" };
   return rollout.from;
+}
+
+/** Whether the slot's data may no longer fit the version that the rollout comes from. */
+function hasTried(job: Job, { kind, from, conversion }: Rollout, last: Task): boolean {
+  // A user may restore the data that this version needs, and the other one would convert it again.
+  if (kind === "rollback")
+    return last.trial === "alone" && !isOutdated(job, last) && last.state !== "rejected";
+  const mayHaveWritten = last.startedAtMs !== null || conversion !== undefined;
+  return mayHaveWritten && from !== null && !haveSameImage(last.spec, from.spec);
 }
 
 /** Returns the version of a successor of `task`. Outside a running rollout, it is the same. */

@@ -116,6 +116,8 @@ export class DataDisk {
     switch (order.kind) {
       case "capture":
         return this.#refusal(order.parts, order.expected) ?? this.#capture(order);
+      case "compare":
+        return this.#compare(order);
       case "fetch":
         return this.#fetch(order);
       case "stage":
@@ -190,6 +192,16 @@ export class DataDisk {
       folders: Object.fromEntries(folders),
       ...(expected && { sights }),
     };
+  }
+
+  #compare({ parts, operation }: OrderOf<"compare">): DataResult {
+    for (const part of parts) {
+      const saved = this.generations.get(`${operation} ${part.id}`);
+      const live = this.live.get(placeOf(part))?.content;
+      if (saved === undefined || live === undefined) return MISSING;
+      if (live.release !== saved.release) return { rewritten: "tables" };
+    }
+    return {};
   }
 
   #fetch(order: OrderOf<"fetch">): DataResult | null {

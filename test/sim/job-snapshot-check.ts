@@ -160,6 +160,22 @@ export class JobSnapshotCheck {
     );
   }
 
+  /** Call this before a container writes to the database's files. */
+  opens(container: ContainerSpec, { release = 0 }: Content): void {
+    const { state } = this.#ledger;
+    const [task, job] = [state.tasks.get(container.task), state.jobs.get(STORE)];
+    const isUnasked = job?.undone?.services.includes("db") && job.undone.version === task?.version;
+    const own = releaseOf(container);
+    // The user may have put an earlier image on this data before the release that has failed.
+    const isOfFailed = (this.#firstVersions.get(release) ?? 0) >= (job?.undone?.failed ?? 0);
+    if (isUnasked && own < release && isOfFailed && this.#isImage(release))
+      throw new Violation("no old image on converted data", `${own} opens the data of ${release}`);
+  }
+
+  #isImage(release: number): boolean {
+    return [...this.#versions.values()].some((each) => releaseIn(each, "db") === release);
+  }
+
   /** Call this for each container that the manager counts on, with its data if it has any. */
   runs(container: ContainerSpec, volume: string, place: Place | undefined): void {
     const [restore, { state }] = [this.#restore, this.#ledger];

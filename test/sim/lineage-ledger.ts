@@ -78,6 +78,7 @@ export class LineageLedger extends DataDisks {
       if (this.#counts(container)) this.snapshots.runs(container, volume, place);
       if (place === undefined) continue;
       this.faults.checkWriter(place, container);
+      if (volume === BOOKS) this.snapshots.opens(container, place.content);
       // The migration writes through the database.
       const releases = [releaseOf(container), ...(this.#counts(container) ? steps : [])];
       this.#writeTo(disk, container, place, volume === BOOKS ? releases : []);

@@ -165,4 +165,20 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
     replace:
       "tables.keptData.put({ ...row, dropped: { index: change.index, atMs: change.timeMs } });",
   },
+  {
+    rule: "decision 0147",
+    name: "an update goes back although it has converted data",
+    needs: spoils,
+    file: "state/apply/jobs/comparison.ts",
+    find: "const file = result.rewritten ??",
+    replace: "const file = result.added ??",
+  },
+  {
+    rule: "decision 0147",
+    name: "a release goes on although its snapshot has failed",
+    needs: spoils,
+    file: "state/apply/data/snapshot-requests.ts",
+    find: "(release.isStrict || ",
+    replace: "(",
+  },
 ];

@@ -177,7 +177,7 @@ function isBoolean(field: Field): boolean {
 function readSnapshot(reading: Reading, field: Field): boolean | "required" | null {
   if (isBoolean(field)) return readBoolean(reading, field);
   if (textOf(field) === "required") return "required";
-  const hint = "With required, a deployment fails if it gets no snapshot.";
+  const hint = "With required, a deployment waits for its snapshot as long as that takes.";
   return refuse(reading, field, "must be true, false or required", hint);
 }
 

@@ -13,6 +13,7 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 import type { Witness } from "../../../scheduler/data/empty-starts.ts";
+import { openComparisons } from "../../../state/data/comparisons.ts";
 
 /** How often deadlines are checked. Schedules are checked less often the more data there is. */
 const LOOK_MS = 1_000;
@@ -31,7 +32,7 @@ export class DataOperations implements ManagerPart {
   /** Until when each command is not proposed again. */
   readonly #blockedUntilMs: Map<string, Millis> = new Map();
   #busyNodes: readonly NodeId[] = [];
-  #seenChanges = -1;
+  #seenChanges = "";
   #stepAtMs: Millis = 0;
   #dueAtMs: Millis = 0;
 
@@ -66,11 +67,13 @@ export class DataOperations implements ManagerPart {
   /** Call this after entries were applied. A service may be down, so nothing waits for a tick. */
   settle(now: Millis): void {
     const { state } = this.#context.replica;
-    if (state.dataChanges === this.#seenChanges) return;
-    this.#seenChanges = state.dataChanges;
+    const compared = openComparisons(state).flatMap(({ open }) => open);
+    const changes = `${state.dataChanges} ${compared.map(({ id }) => id).join()}`;
+    if (changes === this.#seenChanges) return;
+    this.#seenChanges = changes;
     const acting = openOperations(state)
       .flatMap(({ source, targets }) => targets.concat(source ?? []))
-      .concat(openTakeOvers(state).map(({ node }) => node));
+      .concat([...openTakeOvers(state), ...compared].map(({ node }) => node));
     const busy = [...new Set([...acting, ...state.keptData.terms(nodeOfDropped).map(nodeId)])];
     for (const node of [...this.#busyNodes, ...busy]) this.#sessions.touch(node);
     this.#busyNodes = busy;

@@ -14,6 +14,7 @@ import { provideServices, type ServiceParts } from "./transfer/services.ts";
 import { DataSource } from "./transfer/source.ts";
 import { placesOf } from "../../../runtime/data/places.ts";
 import { sightsOf } from "../../../runtime/data/sights.ts";
+import { compare } from "../../../runtime/data/compare.ts";
 
 export interface HandlerParts extends ServiceParts {
   readonly loop: Pick<LocalNode, "node">;
@@ -31,6 +32,7 @@ type Handlers = {
 /** The node installs these before the handler runs. */
 const NEEDS: Readonly<Partial<Record<Kind, Program>>> = {
   capture: "rsync",
+  compare: "rsync",
   fetch: "rsync",
   upload: "restic",
   download: "restic",
@@ -50,6 +52,7 @@ function handlersOf(
   });
   return {
     capture: (order, work) => capture(host, order, work),
+    compare: (order, work) => compare(host, order, work),
     serve: (order, work) => source.serve(order, work),
     fetch: (order, work) => fetcher.fetch(order, work),
     stage: (order, work) => stage(host, order, work),

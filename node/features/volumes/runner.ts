@@ -150,6 +150,7 @@ function mayPass(order: DataOrder, slow: DataOrder): boolean {
 /** An upload may take hours, and reads only its own capture or generation. */
 function sparesUpload(order: DataOrder, upload: OrderOf<"upload">): boolean {
   if (order.kind === "capture" || order.kind === "serve") return order.isSpare === true;
+  if (order.kind === "compare") return true;
   if (order.kind === "fetch") return order.from === "capture";
   return (
     order.kind === "drop" && order.what === "generation" && order.generation !== upload.generation

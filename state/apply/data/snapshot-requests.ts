@@ -119,8 +119,7 @@ export function beginSnapshot(tables: Tables, release: Release, change: Change):
   const awaiting = job.spec.services.filter(isRisky).map(({ name }) => name);
   if (awaiting.length === 0) return;
   // Nothing may keep a user from leaving a bad release.
-  const isRequired =
-    !isRollback && (release.isStrict || isRequiredByFile(state, records));
+  const isRequired = !isRollback && (release.isStrict || isRequiredByFile(state, records));
   const terms = { isRequired, awaiting, ...(isRollback && ({ isUrgent: true } as const)) };
   if (openSnapshots(tables, job.name).length > 0)
     return share(tables, release, records, terms, change);

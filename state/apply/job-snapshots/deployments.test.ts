@@ -140,32 +140,30 @@ test.each(
     [end, REQUIRED, SWARM, true] as const,
     [end, REQUIRED, SKIP, false] as const,
   ]),
-)(
-  "if %s, a deployment with %j and %j is called off: %s",
-  (end, changes, more, isCalledOff) => {
-    for (const job of [
-      (image: string) => [v(image, changes)],
-      (image: string) => app(image, changes),
-    ]) {
-      const cluster = new DiskCluster(...job("v1"));
-      cluster.answers.set(end.split(" ")[0] ?? "", end.endsWith("fails") ? FULL : null);
-      cluster.apply({ ...jobPut("j", ...job("v2")), ...more });
-      for (const { id } of cluster.run().open) cluster.apply({ kind: "data-cancel", operation: id });
-      expect(cluster.run().images).toContain(isCalledOff ? "v1" : "v2");
-      expect(cluster.trace.join().includes("v2")).toBe(!isCalledOff);
-      expect([cluster.saved, cluster.open]).toEqual([[], []]);
-    }
-  },
-);
+)("if %s, a deployment with %j and %j is called off: %s", (end, changes, more, isCalledOff) => {
+  for (const job of [
+    (image: string) => [v(image, changes)],
+    (image: string) => app(image, changes),
+  ]) {
+    const cluster = new DiskCluster(...job("v1"));
+    cluster.answers.set(end.split(" ")[0] ?? "", end.endsWith("fails") ? FULL : null);
+    cluster.apply({ ...jobPut("j", ...job("v2")), ...more });
+    for (const { id } of cluster.run().open) cluster.apply({ kind: "data-cancel", operation: id });
+    expect(cluster.run().images).toContain(isCalledOff ? "v1" : "v2");
+    expect(cluster.trace.join().includes("v2")).toBe(!isCalledOff);
+    expect([cluster.saved, cluster.open]).toEqual([[], []]);
+  }
+});
+
+const stopping = (image: string) => [v(image), web(image, { update: { order: "stop-first" } })];
 
 test("a release without room stops no service, and names the flag that goes on", () => {
-  const job = (image: string) => [v(image), web(image, { update: { order: "stop-first" } })];
-  const cluster = new DiskCluster(...job("v1"));
+  const cluster = new DiskCluster(...stopping("v1"));
   cluster.answers.set("prepare", null);
-  cluster.deploy(...job("v2")).answers.set("prepare", FULL);
+  cluster.deploy(...stopping("v2")).answers.set("prepare", FULL);
   expect([cluster.run().images, cluster.trace]).toEqual(["v1 v1", []]);
   expect(cluster.state.deploymentOf("j")?.end?.failure?.cause).toContain("--no-snapshot");
-  cluster.apply({ ...jobPut("j", ...job("v2")), ...SKIP });
+  cluster.apply({ ...jobPut("j", ...stopping("v2")), ...SKIP });
   expect([cluster.run().images, cluster.saved]).toEqual(["v2 v2", []]);
 });
 

@@ -13,7 +13,13 @@ import { isDemanded, verdictOn } from "../../data/verdict.ts";
 import { type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { drop } from "../data/kept-data.ts";
-import { beginSnapshot, heldBackTask, identitiesOf, makeDue, skipSnapshot } from "../data/snapshot-requests.ts";
+import {
+  beginSnapshot,
+  heldBackTask,
+  identitiesOf,
+  makeDue,
+  skipSnapshot,
+} from "../data/snapshot-requests.ts";
 import { advanceAll, endOperation } from "../data/steps.ts";
 import { takeStep } from "../step.ts";
 import { deployedJob, endDeployment } from "../jobs/deployments.ts";
@@ -64,6 +70,8 @@ export function withSnapshots(
     if (first !== undefined) followRequired(tables, first.id, change);
   // A restored job gets its data afterwards.
   const job = command.kind === "job-restore" ? undefined : tables.jobs.rows.get(name);
+  if (old && job && job.version > old.version && command.kind !== "service-put")
+    rememberImages(tables, old, job.spec);
   const isRollback = command.kind === "job-rollback" || command.kind === "service-rollback";
   if (job && command.kind === "job-put" && command.skipsSnapshot && outcome.kind === "done")
     skipSnapshot(tables, job, change);

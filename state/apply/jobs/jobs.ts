@@ -42,7 +42,7 @@ import { missingJob } from "../../jobs/missing-job.ts";
 import { checkSharing, settleSharing } from "../data/common-data.ts";
 import { stopTask } from "../stop-task.ts";
 import { predates } from "../../replay-rules.ts";
-import { rememberImages, withKeptImages } from "./kept-images.ts";
+import { withKeptImages } from "./kept-images.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -121,7 +121,6 @@ export function applyJobPut(
     modifiedIndex: change.index,
   };
   putAdded(tables, spec.name, added, change);
-  if (old !== undefined) rememberImages(tables, old, spec);
   const started = startRollouts(tables, old, withNewestDefaults(job), { kind: "update" }, change);
   tables.putJob(started, change, null, `version ${version} was submitted`, command.stamp);
   return { kind: "done", changed: true, version };

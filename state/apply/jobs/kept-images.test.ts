@@ -54,7 +54,7 @@ test.each<[string, ServiceSpec["volumes"], object, ImagePin]>([
   ["a volume of its image", [], { hasVolumes: true, anonymous: ["/d"] }, OLD],
   ["a path", [bind("/srv/db")], {}, OLD],
   ["nothing", [], {}, NEW],
-  ["a volume that it only reads", [{ ...named("db"), readOnly: true }], {}, NEW],
+  ["a volume that it only reads", [Object.assign(named("db"), { readOnly: true })], {}, NEW],
   ["the engine's socket", [bind("/var/run/docker.sock")], {}, NEW],
 ])("the image of a service that mounts %s", (_what, volumes, report, pin) => {
   const services = [{ ...PLAIN, volumes }];

@@ -63,8 +63,9 @@ function imageOf({ image, imagePin: pin, options: { platform } }: ServiceSpec): 
 /** Lets the job's data remember its pulled images, if `next` lacks a service that has data. */
 export function rememberImages(tables: Tables, job: Job, next: JobSpec | null): void {
   if (tables.cluster.featureLevel < 5 || hasSwarmMeaning(job)) return;
-  const writers = job.spec.services.filter((each) => hasData(tables.data, job.name, each));
-  if (next && writers.every(({ name }) => serviceNamed(next, name))) return;
+  const isWriter = (each: ServiceSpec): boolean => hasData(tables.data, job.name, each);
+  const leaving = job.spec.services.filter(({ name }) => !next || !serviceNamed(next, name));
+  const writers = leaving.some(isWriter) ? job.spec.services.filter(isWriter) : [];
   for (const writer of writers) {
     const own = imageOf(writer).flatMap(({ pin, ...rest }) =>
       pin?.digest ? { ...rest, pin } : [],

@@ -8,6 +8,7 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import type { Task } from "../../tasks/task.ts";
 import { type Earlier, fromHistory } from "./rollback-scope.ts";
 import { canaryOf } from "./rollout-start.ts";
+import { guardsData } from "../../job-snapshots/conversion.ts";
 
 /**
  * Gives old tasks that have begun to serve a rollout, and an update their version to return to.
@@ -34,6 +35,7 @@ export function beginLateRollout(
     state: "running",
     startedAtMs: change.timeMs,
     from,
+    ...(kind === "update" && guardsData(tables.data, job, service) && { keepsSlots: true }),
     failedSlots: [],
     failure: last?.kind === "rollback" ? last.failure : null,
   };

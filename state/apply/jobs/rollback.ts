@@ -16,7 +16,7 @@ import { type Earlier, rollbackScope } from "./rollback-scope.ts";
 import { predates } from "../../replay-rules.ts";
 import { withGuardsOf } from "../../ingress/guards.ts";
 
-interface Incident {
+export interface Incident {
   readonly failure: NonNullable<Rollout["failure"]>;
   /** The service or step whose task has failed. */
   readonly cause: ServiceSpec;

@@ -10,6 +10,7 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import { isLive, type Task } from "../../tasks/task.ts";
 import { withClearedVersions } from "./step-records.ts";
 import { predates } from "../../replay-rules.ts";
+import { guardsData } from "../../job-snapshots/conversion.ts";
 
 /** What a new version of a job is for. */
 export interface Intent {
@@ -61,7 +62,10 @@ export function startRollouts(
     const isCalledOff = kind === "rollback" && open !== null;
     if (!isSame || isResumed || isCalledOff)
       keepUnchanged(tables, slots.flat(), service, job.version, change);
-    const keepsSlots = kind === "rollback" && !predates(tables.cluster.featureLevel, "kept-slots");
+    const keepsSlots =
+      kind === "rollback"
+        ? !predates(tables.cluster.featureLevel, "kept-slots")
+        : guardsData(tables.data, job, service);
     return {
       service: name,
       kind,

@@ -22,6 +22,7 @@ import { updatedFrom } from "./rollback-scope.ts";
 import { rollBack } from "./rollback.ts";
 import { holdOn } from "../../data/disruption.ts";
 import { predates } from "../../replay-rules.ts";
+import { holdRollback } from "./comparison.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -106,11 +107,14 @@ export function advanceRollout(
   if (step === "begin") return beginLateRollout(tables, job, service, change);
   const rollout = openRollout(job, action.service);
   if (rollout?.state !== "running") return false;
-  const put = (changes: Partial<Rollout>, what: string | null): boolean => {
+  const jobWith = (changes: Partial<Rollout>): Job => {
     const others = job.rollouts?.filter((each) => each !== rollout) ?? [];
     const rollouts = [...others, { ...rollout, ...changes }];
+    return { ...job, rollouts, modifiedIndex: change.index };
+  };
+  const put = (changes: Partial<Rollout>, what: string | null): boolean => {
     const message = what && `the ${rollout.kind} of ${service.name} ${what}`;
-    tables.putJob({ ...job, rollouts, modifiedIndex: change.index }, change, service.name, message);
+    tables.putJob(jobWith(changes), change, service.name, message);
     return true;
   };
   if (step === "done")
@@ -142,8 +146,10 @@ export function advanceRollout(
   if (isAccepted && openCanary(rollout) === null)
     return put(failed, `goes on, although slot ${step.slot} has failed`);
   const from = failureAction === "rollback" ? updatedFrom(job, service.name) : null;
-  if (from && rollBack(tables, job, { failure, cause: service, failed: [from] }, change))
-    return true;
+  const incident = from && { failure, cause: service, failed: [from] };
+  const paused = { ...failed, state: "paused" } as const;
+  if (incident && holdRollback(tables, jobWith(paused), incident, change)) return true;
+  if (incident && rollBack(tables, job, incident, change)) return true;
   const what = step.cause === "canary" ? "its canary" : `slot ${step.slot}`;
-  return put({ ...failed, state: "paused" }, `is paused, because ${what} has failed`);
+  return put(paused, `is paused, because ${what} has failed`);
 }

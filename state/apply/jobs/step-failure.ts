@@ -8,6 +8,7 @@ import { type Earlier, earlierOf, fromHistory, updatedFrom } from "./rollback-sc
 import { rollBack } from "./rollback.ts";
 import { withClearedVersions } from "./step-records.ts";
 import { predates } from "../../replay-rules.ts";
+import { holdRollback } from "./comparison.ts";
 
 /**
  * Records that a step has failed for good. The services that wait for it return to what serves.
@@ -38,7 +39,9 @@ export function failStep(
   const paused = { ...job, ...(rollouts && { rollouts }), modifiedIndex: change.index };
   const failed = waiting.flatMap((service) => wayBack(tables, job, service) ?? []);
   const failure = failed[0] && failureOf(failed[0].spec.name);
-  if (failure && rollBack(tables, paused, { failure, cause: step, failed }, change)) return true;
+  const incident = failure && { failure, cause: step, failed };
+  if (incident && holdRollback(tables, paused, incident, change)) return true;
+  if (incident && rollBack(tables, paused, incident, change)) return true;
   const message = hasFailedStep(old, step.name) ? null : `the step ${step.name} has failed`;
   tables.putJob(paused, change, null, message);
   return true;

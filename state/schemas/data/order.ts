@@ -154,6 +154,8 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     action: z.enum(["stop", "resume"]),
     ...composeWorkSchema.shape,
   }),
+  /** Compares the live data with the generation `operation`, and changes nothing. */
+  since(5, order.extend({ kind: z.literal("compare") })),
   /** Deletes a volume of the engine. The node never does it twice. */
   order.extend({ kind: z.literal("remove"), name: text }),
   /**
@@ -180,7 +182,12 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
   }),
 ]);
 
+export const MAX_FILE_CHARACTERS = 200;
+
 export const dataResultSchema = z.object({
+  /** From a comparison: a file whose earlier content is gone, and one that is new or has grown. */
+  rewritten: since(5, text.max(MAX_FILE_CHARACTERS).optional()),
+  added: since(5, text.max(MAX_FILE_CHARACTERS).optional()),
   /** What tells the top folder of each captured part from a new one in the same place. */
   folders: z.record(z.string(), z.string()).optional(),
   sights: sightsSchema.optional(),

@@ -7,6 +7,7 @@ import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "../se
 import { rolloutSchema, stepFailureSchema, undoneSchema } from "./rollout.ts";
 import type { DataOf } from "../data-of.ts";
 import { confinementSchema, pathSchema } from "../services/mount.ts";
+import { comparisonSchema } from "./comparison.ts";
 
 export const MAX_SERVICES = 1000;
 
@@ -180,6 +181,7 @@ export const jobSchema = z.object({
   removed: z.array(z.object({ service: serviceNameSchema, version: countSchema })).optional(),
   /** The last rollout of each service that had one. */
   rollouts: z.array(rolloutSchema).optional(),
+  comparison: since(5, comparisonSchema.optional()),
   /** See `hasFailedStep`. */
   failedSteps: z.array(stepFailureSchema).optional(),
   /** For each service that awaits steps, the last version in which they had let it start. */

@@ -4,6 +4,7 @@ import { countSchema, taskIdSchema } from "../ids.ts";
 import { releaseAnswersSchema } from "../ingress/answers.ts";
 import { messageSchema } from "../tasks/reason.ts";
 import { serviceNameSchema, serviceSchema } from "../services/service.ts";
+import { since } from "../levels.ts";
 
 /** Why a slot could not get the new version. `detail` is the message of its new task. */
 export const rolloutFailureSchema = z.object({
@@ -37,8 +38,13 @@ export const rolloutSchema = z.object({
    * Null if there is none to return to, or if the rollout is done.
    */
   from: z.object({ version: countSchema, spec: serviceSchema }).nullable(),
-  /** Set in a rollback: a slot that has started its version does not return to `from`. */
+  /**
+   * Set in a rollback: a slot that has started its version does not return to `from`. In an update
+   * of a service with data, that holds for a slot that has started another image.
+   */
   keepsSlots: z.literal(true).optional(),
+  /** Why a failed update does not go back: its image has converted data, or may have. */
+  conversion: since(5, z.string().optional()),
   /** The slots whose new task has failed. The rollout does not try them again. */
   failedSlots: z.array(countSchema),
   /** The latest failure. An automatic rollback begins with the failure that caused it. */

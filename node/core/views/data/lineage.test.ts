@@ -110,11 +110,36 @@ test("a rollback that is under way does not offer to accept what runs", () => {
   expect(remedyOf(scene, "update-rolled-back")).toBe("rollback j --to 3");
 });
 
+const NEVER_POSSIBLE = { ...FULL, code: "invalid" } as const;
+
+test("an update that has converted data fails, and names the ways forward and back", () => {
+  const scene = new DataScene().startOnB(database());
+  scene.reports.set("compare", { result: { rewritten: "ibdata1" } });
+  scene.write({ ...jobPut("j", database(undefined, BAD_V2)), caller: idOf("b") });
+  scene.world.pass(60_000);
+  expect(find(scene, "update-paused")?.cause).toMatch(/ibdata1 in j_files.*run the job again/);
+  expect(remedyOf(scene, "update-paused")).toBe("rollback j --with-data");
+  const { end } = scene.a.node.replica.state.deploymentOf("j") ?? {};
+  expect(end?.failure?.code).toBe("update-paused");
+});
+
+test("an update that has converted nothing never counts as paused", () => {
+  const scene = new DataScene().startOnB(database());
+  scene.write({ ...jobPut("j", database(undefined, BAD_V2)), caller: idOf("b") });
+  scene.world.until("it goes back", () => {
+    expect(find(scene, "update-paused")).toBeUndefined();
+    return find(scene, "update-rolled-back") !== undefined;
+  });
+  scene.world.pass(5_000);
+  const { end } = scene.a.node.replica.state.deploymentOf("j") ?? {};
+  expect(end?.failure?.code).toBe("update-rolled-back");
+});
+
 test.each([true, false])(
   "a failed rollback advises --with-data if it has a snapshot: %s",
   (has) => {
     const scene = new DataScene().startOnB(database());
-    if (!has) scene.reports.set("capture", { result: { failure: FULL } });
+    if (!has) scene.reports.set("capture", { result: { failure: NEVER_POSSIBLE } });
     scene.commands.set("db", "exit 1");
     scene.write({ ...jobPut("j", database(undefined, { image: "v2" })), caller: idOf("b") });
     scene.world.pass(60_000);
@@ -155,7 +180,7 @@ test("nor is an old snapshot advised if an undone release comes again and gets n
     scene.write(command);
     scene.world.pass(60_000);
   }
-  scene.reports.set("capture", { result: { failure: FULL } });
+  scene.reports.set("capture", { result: { failure: NEVER_POSSIBLE } });
   scene.commands.set("db", "exit 1");
   scene.write(release);
   scene.world.pass(60_000);

@@ -17,7 +17,6 @@ import {
 import { hasFailedStep, serviceVersion, type Job } from "../../../../state/jobs/job.ts";
 import { isOutdated, openRollout } from "../../../../state/jobs/rollout.ts";
 import { stepsOf, isBehindFailedStep } from "../../../../state/jobs/steps.ts";
-import { writesData } from "../../../../state/jobs/update-order.ts";
 import { keepsData, unfinishedBefore } from "../../../../state/jobs/unfinished-data.ts";
 import { isWorker } from "../../../../state/nodes/role.ts";
 import { constraintsOf, holds, isOfRole } from "../../../../state/services/constraint.ts";
@@ -36,6 +35,7 @@ import { vacanciesOf } from "./vacancies.ts";
 import { isPassive } from "../../../../state/tasks/active.ts";
 import { takeOverFacts } from "../data/take-over.ts";
 import { snapshotFacts } from "../data/snapshots.ts";
+import { hasData } from "../../../../state/data/has-data.ts";
 
 /** Collects what the state knows for the conditions of a job. `timeMs`: by the cluster clock. */
 export function jobFacts(
@@ -207,7 +207,8 @@ function delicate(
 ): readonly string[] | null {
   const target = rollbackTarget(state.versionsOf(job.name), job);
   const risky = target?.services.filter(
-    (each) => writesData(each) || steps.has(each.name) || (isBatch(each) && !each.schedule),
+    (each) =>
+      hasData(state, job.name, each) || steps.has(each.name) || (isBatch(each) && !each.schedule),
   );
   return risky === undefined ? null : differing(risky, job.spec.services);
 }

@@ -4,7 +4,7 @@ import { hasNoPlace } from "../../../../scheduler/rollout/steps.ts";
 import { firstWait, mayRollOut } from "../../../../scheduler/start-order.ts";
 import { wantedSlots } from "../../../../scheduler/slots.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
-import type { Job } from "../../../../state/jobs/job.ts";
+import { type Job, serviceVersion } from "../../../../state/jobs/job.ts";
 import { answerText } from "../../../../state/ingress/answers.ts";
 import {
   counts,
@@ -24,6 +24,7 @@ import type { RolloutView } from "../../../../contract/jobs/jobs.ts";
 import { holdOn, holdText, isReplicaSet } from "../../../../state/data/disruption.ts";
 import { isStandingBy } from "../../../../state/data/records.ts";
 import { awaitedSnapshots } from "../../../../state/job-snapshots/snapshots.ts";
+import { comparisonOf } from "../../../../state/data/comparisons.ts";
 
 const CAUSES = {
   ended: "has ended",
@@ -80,6 +81,12 @@ export function rolloutField(
       return `${kind === "update" ? "updating" : "rolling back"}, ${progress}: ${wait}`;
     },
   };
+  // Its outcome is open, although the record pauses it until the nodes have answered.
+  const comparing = isCompared(job, rollout) && {
+    state: "running" as const,
+    message: "waits while the job's data is compared with its snapshot",
+    comparesData: true as const,
+  };
   return {
     rollout: {
       kind,
@@ -91,8 +98,15 @@ export function rolloutField(
       ...(failure?.task && state.tasks.has(failure.task) && { failedTask: failure.task }),
       ...(awaitsSnapshot && { awaitsSnapshot }),
       ...field,
+      ...(comparing || (rollout.conversion !== undefined && { conversion: rollout.conversion })),
     },
   };
+}
+
+/** A rollout that is done may yet go back with the one that has failed in its release. */
+function isCompared(job: Job, { state, service }: Rollout): boolean {
+  const failed = comparisonOf(job)?.failure.version ?? Infinity;
+  return state === "paused" ? failed !== Infinity : serviceVersion(job, service) >= failed;
 }
 
 function answerWait({ answers }: Rollout): string | null {
