@@ -16,6 +16,7 @@ import { fillTemplates } from "../../state/tasks/templates.ts";
 import { swarmIdentity } from "../../state/tasks/swarm-identity.ts";
 import { confinementOf } from "../../state/jobs/home.ts";
 import { ownerOf } from "../../state/services/owner.ts";
+import { isolationOf } from "../../state/data/clones.ts";
 import { settingOf } from "../../state/data/protection.ts";
 import { mayBeSilent } from "../../state/jobs/update-order.ts";
 import { isOutdated } from "../../state/jobs/rollout.ts";
@@ -28,7 +29,10 @@ function concernsWorker(task: Task): boolean {
   return task.state !== "lost" && task.state !== "orphaned" && task.state !== "rejected";
 }
 
-type Known = Pick<ClusterState, "volumes" | "jobs" | "serviceRecord" | "tasksOfSlot">;
+type Known = Pick<
+  ClusterState,
+  "volumes" | "jobs" | "serviceRecord" | "tasksOfSlot" | "clones" | "featureLevel"
+>;
 
 /** Builds the assignment of a task, including the ORCH_* variables that its program can read. */
 function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
@@ -47,6 +51,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
   const part = containerPartOf(spec);
   const seeds = spec.seeds && dueSeeds(task, (key) => volumes.get(key));
   const confinement = confinementOf(jobs.get(task.job), spec);
+  const isOfClone = (isolationOf(state, owner)?.purpose ?? "trial") !== "trial";
   const filled = fillTemplates(
     { ...part, options: withDeviceIds(withHostname(task), task), usedVolumes: task.usedVolumes },
     { task, node, state },
@@ -90,6 +95,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       publishAddress: node.publishAddress,
       ...(task.isCheck && { isCheck: true }),
       ...(confinement && { confinement }),
+      ...(isOfClone && state.featureLevel >= 5 && { isOfClone }),
     },
     restart: spec.restart,
     leased: spec.partition === "at-most-one",

@@ -10,6 +10,7 @@ import { need } from "../needs/need.ts";
 
 // Covers: node/features/files/ runtime/data/merge runtime/data/open-files
 // Covers: cli/commands/volumes/files cli/commands/jobs/cp
+// Covers: runtime/data/survey runtime/data/sockets state/data/gaps
 
 /* m1 manages, m2 has the data, and the user talks to m3. The tests run in order. */
 
@@ -205,6 +206,47 @@ test("a worker's volume gets a backup's files only through --to", SLOW, async ()
   const script = `id=$(orch snapshot create blog --quiet); orch exec blog.web rm /data/a
     orch volume restore blog_data --path a --snapshot $id --yes; orch exec blog.web cat /data/a`;
   expect(await manager.sh(script)).toBe("third");
+});
+
+test("an absolute path is saved, and nothing is complete without one", SLOW, async () => {
+  const deploy = { ...WEB.deploy, placement: { constraints: ["node.hostname == m1"] } };
+  const run = (...paths: readonly string[]) => {
+    const app = { ...WEB, deploy, volumes: ["files:/files", "/var/lib/db:/db", ...paths] };
+    const file = { name: "app", services: { app }, volumes: { files: {} } };
+    return manager.sh("cat >app.yaml; orch run app.yaml", JSON.stringify(file));
+  };
+  const said = (line: string) => manager.sh(`exec 2>&1; ${line} && echo exit 0 || echo exit $?`);
+  const write = (text: string) => `orch exec app.app sh -c 'echo ${text} | tee /db/f >/files/f'`;
+  const read = () => manager.sh("orch exec app.app cat /db/f /files/f");
+  await run();
+  await manager.sh(`${write("good")}; echo hush >password
+    orch backup add own ${REPOSITORY}-own --password-file password --every never`);
+  await expect.poll(() => said("orch backup run own"), SOON).toMatch(/Saved .*\/db[^]*exit 0$/);
+  await manager.sh(`orch snapshot create app; ${write("spoilt")}`);
+  expect(await said("orch backup verify own --job app")).toMatch(/Proven: app[^\n]*\nexit 0$/);
+  expect(await read()).toBe("spoilt\nspoilt");
+  expect(await said("orch snapshot restore app")).toMatch(/replaces \/var\/lib\/db on m1[^]*64$/);
+  await manager.sh("orch snapshot restore app --yes");
+  expect(await read()).toBe("good\ngood");
+
+  await manager.sh("mkdir -p /var/lib/disks/one; mount -t tmpfs tmpfs /var/lib/disks/one");
+  await run("/var/lib/disks:/disks");
+  await expect.poll(() => said("orch status"), SOON).toContain("contains the mount point");
+  for (const line of ["backup run own", "backup verify own --job app", "snapshot create app"])
+    expect(await said(`orch ${line}`)).toMatch(/lacks \S*\/var\/lib\/disks[^]*exit 1$/);
+  await manager.sh(write("later"));
+  expect(await said("orch snapshot restore app --yes")).toMatch(/--partial[^]*exit 1$/);
+  expect(await read()).toBe("later\nlater");
+  await manager.sh("orch snapshot restore app --yes --partial");
+  expect(await read()).toBe("good\ngood");
+
+  await manager.sh(`mkdir /var/lib/sockets; cd /var/lib/sockets
+    ${process.execPath} -e 'net.createServer().listen("db", () => process.reallyExit(0))'`);
+  await run("/var/lib/sockets:/sockets:ro");
+  expect(await said("orch job clone app copy --allow outbound")).toMatch(
+    /reach the socket[^]*[1-9]$/,
+  );
+  await manager.sh("orch down -v -y copy; orch down -v -y app; orch backup rm own");
 });
 
 test("a repository with spoilt data gives an error, and no file", SLOW, async () => {

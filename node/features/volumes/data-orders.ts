@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { resumeLeftPaused } from "../../../runtime/data/capture/pause-notes.ts";
 import { requireConfined } from "../../../runtime/data/confined.ts";
+import { requireNoSocket } from "../../../runtime/data/sockets.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
 import type { DataOrder, DataReport } from "../../../state/data/records.ts";
 import type { Inbox, LocalNode } from "../../local-node.ts";
@@ -64,10 +65,12 @@ export function dataOrders(parts: OrderParts): DataOrders {
     },
     between: runner.between,
     checkData: (container) => {
-      if (container.confinement === undefined) return watcher.check(container);
-      return requireConfined(host, container, loop.node.worker.assignments).then(
-        () => watcher.check(container) ?? undefined,
-      );
+      const checks = [
+        container.confinement && requireConfined(host, container, loop.node.worker.assignments),
+        container.isOfClone && requireNoSocket(container),
+      ].filter((check) => check !== undefined);
+      if (checks.length === 0) return watcher.check(container);
+      return Promise.all(checks).then(() => watcher.check(container) ?? undefined);
     },
   };
 }

@@ -153,6 +153,15 @@ test("connections, schedules and backups are off until they are allowed", () => 
   expect([seen()[0], scene.state.timetable("k", "cron")?.nextDateMs]).toEqual([true, null]);
 });
 
+test("only the tasks of a clone are checked for sockets", () => {
+  const scene = started();
+  scene.begin().reach();
+  scene.world.pass(10_000);
+  const { assignments } = scene.machine("b").node.worker;
+  const marks = assignments.map(({ container }) => `${container.job} ${container.isOfClone}`);
+  expect(new Set(marks)).toEqual(new Set(["j undefined", "k true"]));
+});
+
 test("a clone takes no name or data that exists", () => {
   const scene = started();
   scene.write(jobPut("k", database()));

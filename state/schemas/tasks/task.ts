@@ -302,6 +302,8 @@ export const containerSchema = containerPartSchema.extend({
    * that mount a folder in or around its own. See state/jobs/home.ts.
    */
   confinement: confinementSchema.extend({ isApart: z.boolean() }).optional(),
+  /** Set for a task of a clone. It does not start if a path of the machine leads to a socket. */
+  isOfClone: since(5, z.literal(true)).optional(),
 });
 
 /** One task as its worker is told to run it. */
