@@ -1,10 +1,9 @@
 import type { Advice } from "../contract/conditions.ts";
 import type { MomentView, OperationView } from "../contract/data/volume-data.ts";
-import { GONE_BACK_RISK, OPERATION_NOUNS, spanInWords } from "../lib/data-words.ts";
+import { CHOICE_HINT, GONE_BACK_RISK, OPERATION_NOUNS, spanInWords } from "../lib/data-words.ts";
 import type { Fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { counted, sentences, someInWords } from "../lib/words.ts";
-import { CHOICE_HINT } from "../state/data/gaps.ts";
 import { advice, type Clock, type Draft } from "./condition.ts";
 import { type LineageFacts, lostWrites, ofLineage } from "./lineage.ts";
 

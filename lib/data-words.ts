@@ -34,6 +34,10 @@ export function volumesInWords(
   );
 }
 
+/** For an absolute path that orch does not save by itself. */
+export const CHOICE_HINT =
+  "Give its mount `x-orch: {backup: true}` to save it anyway, `{snapshot: false}` for backups only, or `{backup: false}` to leave it out. Or mount only the folder that has the data.";
+
 /** Names each absolute path that a restore replaces, because other programs may use it too. */
 export function pathLines(
   volumes: readonly { readonly shortName: string; readonly nodeName?: string }[],

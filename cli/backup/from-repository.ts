@@ -100,7 +100,7 @@ export async function restoreFromRepository(
   });
 }
 
-/** Returns the absolute paths that the restore would replace, and that no file has named as data. */
+/** Returns the absolute paths without a setting that the restore would replace. */
 function unnamedPaths(
   saved: ClusterState,
   { data }: RestorationView,

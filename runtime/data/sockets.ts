@@ -4,7 +4,7 @@ import type { ContainerSpec } from "../engine.ts";
 import { isWithin } from "./paths.ts";
 import { runTool } from "./tools.ts";
 
-/** Programs keep their sockets near the top of a folder, and a media library is not walked whole. */
+/** Sockets are near the top of a folder, and a media library must not be walked whole. */
 const DEPTH = "3";
 const SEARCH_MS = 120_000;
 

@@ -63,8 +63,13 @@ describe("the assignments that a worker gets", () => {
     const container = present(worker.change()?.upsert[0], "a task was placed").container;
     expect(Object.keys(container).toSorted()).toEqual(
       Object.keys(
-        containerSchema.omit({ confinement: true, isCheck: true, seeds: true, usedAnonymous: true })
-          .shape,
+        containerSchema.omit({
+          confinement: true,
+          isOfClone: true,
+          isCheck: true,
+          seeds: true,
+          usedAnonymous: true,
+        }).shape,
       ).toSorted(),
     );
     expect(container.command).toBe(spec.command);

@@ -50,8 +50,6 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
   const record = state.serviceRecord(task.job, task.service);
   const part = containerPartOf(spec);
   const seeds = spec.seeds && dueSeeds(task, (key) => volumes.get(key));
-  const confinement = confinementOf(jobs.get(task.job), spec);
-  const isOfClone = (isolationOf(state, owner)?.purpose ?? "trial") !== "trial";
   const filled = fillTemplates(
     { ...part, options: withDeviceIds(withHostname(task), task), usedVolumes: task.usedVolumes },
     { task, node, state },
@@ -94,8 +92,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       }),
       publishAddress: node.publishAddress,
       ...(task.isCheck && { isCheck: true }),
-      ...(confinement && { confinement }),
-      ...(isOfClone && state.featureLevel >= 5 && { isOfClone }),
+      ...mountChecksOf(task, state),
     },
     restart: spec.restart,
     leased: spec.partition === "at-most-one",
@@ -232,4 +229,15 @@ export function assignmentChange(
   const remove = [...among].filter((id) => lastSent.has(id) && !current.has(id));
   for (const id of remove) lastSent.delete(id);
   return upsert.length === 0 && remove.length === 0 ? null : { upsert, remove };
+}
+
+/** Returns what the node must check about the task's mounts before each start. */
+function mountChecksOf(
+  { job, spec }: Task,
+  state: Known,
+): Pick<Assignment["container"], "confinement" | "isOfClone"> {
+  const confinement = confinementOf(state.jobs.get(job), spec);
+  const purpose = isolationOf(state, ownerOf(job, spec))?.purpose;
+  const isOfClone = state.featureLevel >= 5 && (purpose === "clone" || purpose === "verify");
+  return { ...(confinement && { confinement }), ...(isOfClone && { isOfClone }) };
 }

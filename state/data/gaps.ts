@@ -1,3 +1,4 @@
+import { CHOICE_HINT } from "../../lib/data-words.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import { nodeOfVolume } from "../indexes.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
@@ -13,9 +14,6 @@ import {
 import type { DataState } from "./records.ts";
 
 /* A gap is an absolute path that its file does not exclude, and that orch does not save. */
-
-export const CHOICE_HINT =
-  "Give its mount `x-orch: {backup: true}` to save it anyway, `{snapshot: false}` for backups only, or `{backup: false}` to leave it out. Or mount only the folder that has the data.";
 
 /** Completes "because". Null if the target gets the data, or need not. */
 export function backupGap(state: DataState, record: VolumeRecord, target: string): string | null {

@@ -8,9 +8,13 @@ import { ON_NETWORK } from "./lineage.ts";
 
 export interface Survey extends DataOf<typeof surveySchema> {}
 
+const GIB = 1024 * 1024 * 1024;
 /** A capture needs as much room again, and with more files its pause nears the default limit. */
-export const PATH_LIMIT = { bytes: 10 * 1024 ** 3, inodes: 100_000 } as const;
-const TOO_LARGE = `it has more than ${PATH_LIMIT.bytes / 1024 ** 3} GiB or ${PATH_LIMIT.inodes / 1000},000 files`;
+export const PATH_LIMIT: Readonly<Record<"bytes" | "inodes", number>> = {
+  bytes: 10 * GIB,
+  inodes: 100_000,
+};
+const TOO_LARGE = `it has more than ${PATH_LIMIT.bytes / GIB} GiB or ${PATH_LIMIT.inodes / 1000},000 files`;
 
 /** The machine empties or rotates these by itself. */
 const TRANSIENT = /^\/(?:tmp|var\/(?:cache|log|tmp))\//;

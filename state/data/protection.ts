@@ -125,7 +125,7 @@ function onlySnapshots({ target, maxPauseMs, backup, snapshot }: Setting): Setti
   return { target, ...pause, backup: false, snapshot: snapshot ?? backup !== false };
 }
 
-/** Whether it writes to an absolute path without a setting, that is neither shared nor a system's. */
+/** Whether it writes to an absolute path that has no setting, and is the job's own. */
 export function isSavedByDefault(use: Use): boolean {
   const { job, service, mount } = use;
   if (mount?.kind !== "bind" || mount.readOnly || settingOf(use) !== null) return false;
@@ -152,7 +152,7 @@ function savingSettings(state: DataState, record: VolumeRecord): readonly Settin
   return own.length > 0 || record.survey?.kind === "none" ? own : impliedSettings(state, record);
 }
 
-/** Whether it is an absolute path that no file has named as data. It is neither copied nor moved. */
+/** Whether it is an absolute path without a setting. Such a path is neither copied nor moved. */
 export function isHostFolder(state: DataState, record: VolumeRecord): boolean {
   if (pathOf(record) === null || isInHome(record.job, record.name)) return false;
   return settingsOf(state, record).length === 0;

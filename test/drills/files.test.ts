@@ -32,6 +32,7 @@ const WEB = {
   },
   "x-orch": { workers: true },
 };
+const writeBoth = (text: string) => `orch exec app.app sh -c 'echo ${text} | tee /db/f >/files/f'`;
 let firstTask: string | undefined;
 let laptop: Laptop;
 let host: string;
@@ -216,13 +217,12 @@ test("an absolute path is saved, and nothing is complete without one", SLOW, asy
     return manager.sh("cat >app.yaml; orch run app.yaml", JSON.stringify(file));
   };
   const said = (line: string) => manager.sh(`exec 2>&1; ${line} && echo exit 0 || echo exit $?`);
-  const write = (text: string) => `orch exec app.app sh -c 'echo ${text} | tee /db/f >/files/f'`;
   const read = () => manager.sh("orch exec app.app cat /db/f /files/f");
   await run();
-  await manager.sh(`${write("good")}; echo hush >password
+  await manager.sh(`${writeBoth("good")}; echo hush >password
     orch backup add own ${REPOSITORY}-own --password-file password --every never`);
   await expect.poll(() => said("orch backup run own"), SOON).toMatch(/Saved .*\/db[^]*exit 0$/);
-  await manager.sh(`orch snapshot create app; ${write("spoilt")}`);
+  await manager.sh(`orch snapshot create app; ${writeBoth("spoilt")}`);
   expect(await said("orch backup verify own --job app")).toMatch(/Proven: app[^\n]*\nexit 0$/);
   expect(await read()).toBe("spoilt\nspoilt");
   expect(await said("orch snapshot restore app")).toMatch(/replaces \/var\/lib\/db on m1[^]*64$/);
@@ -234,7 +234,7 @@ test("an absolute path is saved, and nothing is complete without one", SLOW, asy
   await expect.poll(() => said("orch status"), SOON).toContain("contains the mount point");
   for (const line of ["backup run own", "backup verify own --job app", "snapshot create app"])
     expect(await said(`orch ${line}`)).toMatch(/lacks \S*\/var\/lib\/disks[^]*exit 1$/);
-  await manager.sh(write("later"));
+  await manager.sh(writeBoth("later"));
   expect(await said("orch snapshot restore app --yes")).toMatch(/--partial[^]*exit 1$/);
   expect(await read()).toBe("later\nlater");
   await manager.sh("orch snapshot restore app --yes --partial");
