@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data-of.ts";
-import { plainFilterSchema } from "../state/schemas/tasks/reason.ts";
+import { plainFilterSchema, tieKindSchema } from "../state/schemas/tasks/reason.ts";
 import { count, named } from "./common.ts";
 
 const nodes = count.describe("How many nodes are excluded by this filter");
@@ -86,6 +86,14 @@ export const reasonSchema = named(
         exclusion: exclusionSchema.nullable().describe("Null: the node is no longer a member"),
       })
       .describe("Pending: the node with the task's data cannot take the task"),
+    z
+      .object({
+        code: z.literal("tied"),
+        ties: z.array(tieKindSchema),
+        nodeName: z.string(),
+        exclusion: exclusionSchema,
+      })
+      .describe("Pending: the task needs something of a machine that cannot take it"),
     z
       .object({
         code: z.literal("data-apart"),

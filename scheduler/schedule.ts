@@ -48,6 +48,8 @@ import { same } from "../state/equal.ts";
 import { expiresAt } from "./batch/expiry.ts";
 import { holdOn } from "../state/data/disruption.ts";
 import { awaitedSnapshots, isJobHeld } from "../state/job-snapshots/snapshots.ts";
+import { anchorOf } from "../state/data/ties.ts";
+import { serviceNamed } from "../state/jobs/service-index.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];
@@ -215,8 +217,15 @@ class Pass {
       this.#place(job, service, diff);
     if (service !== null && diff.isReplacing) this.#replace(job, service, diff, planned);
     for (const task of diff.forgets) {
-      if (this.#hasEnded(job, task)) this.#later.push({ kind: "forget", task: task.id });
+      if (this.#hasEnded(job, task) && !this.#isAnchor(job, task))
+        this.#later.push({ kind: "forget", task: task.id });
     }
+  }
+
+  /** A service that is stopped for a long time must still find its machine. */
+  #isAnchor(job: Job, task: Task): boolean {
+    const service = job.removing ? undefined : serviceNamed(job.spec, task.service);
+    return service !== undefined && anchorOf(this.#state, job, service) === task;
   }
 
   /** Whether old tasks serve without a rollout or a way back. All other steps depend on these. */

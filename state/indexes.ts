@@ -1,6 +1,6 @@
 import { portKey } from "./jobs/allocation.ts";
 import { byService, type JobIndex } from "./jobs/service-index.ts";
-import { ingressHost } from "./overlay/membership.ts";
+import { ingressHost, morePorts } from "./overlay/membership.ts";
 import { networkKeys } from "./overlay/networks.ts";
 import type { ServiceSpec } from "./spec.ts";
 import { isTerminal, type Task } from "./tasks/task.ts";
@@ -12,10 +12,11 @@ import { anonymousName, dataMounts, type VolumeRecord } from "./tasks/volume.ts"
 export const portsOfJob: JobIndex = byService(portsOfService);
 
 export function portsOfService(service: ServiceSpec): readonly string[] {
-  return service.ports.flatMap(({ host: asked, protocol }, i) => {
+  const own = service.ports.flatMap(({ host: asked, protocol }, i) => {
     const host = ingressHost(service, i) ?? asked;
     return host === null ? [] : portKey({ host, protocol });
   });
+  return [...own, ...morePorts(service).map(portKey)];
 }
 
 /** The networks that the job's services join, by `networkKey`. */

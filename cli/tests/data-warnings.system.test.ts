@@ -73,7 +73,6 @@ test("a plan and a first run say what is not protected, once", async () => {
   expect((await said("run", path)).match(/Warning: .*/g)?.toSorted()).toEqual([
     expect.stringContaining("needs 4 machines"),
     expect.stringContaining('no backup target "far"'),
-    expect.stringContaining("/data only in an anonymous volume that its image declares"),
   ]);
 });
 
@@ -85,8 +84,8 @@ test("a plan and a run say when a mount takes a service offline", async () => {
 });
 
 test("replicas with separate data share only after the user has chosen which data stays", async () => {
-  expect(await said("run", "-d", file(""))).not.toContain("Warning");
-  expect(await said("scale", "--no-wait", "j.web=2")).toMatch(/replicas: share.*replicas: own/);
+  expect(await said("run", "-d", file("replicas: own"))).not.toContain("Warning");
+  expect(await said("scale", "--no-wait", "j.web=2")).toMatch(/^0 /);
   const [first, second] = places();
   expect(first).not.toBe(second);
   const shared = file("replicas: share", "image: web, scale: 3");
@@ -100,7 +99,7 @@ test("replicas with separate data share only after the user has chosen which dat
 });
 
 async function otherNode(): Promise<string> {
-  await said("run", "-d", file("replicas: share", "image: web, scale: 2"));
+  await said("run", "-d", file("", "image: web, scale: 2"));
   expect(places()).toEqual([places()[0], places()[0]]);
   return present(
     ["a", "b"].find((name) => !places().includes(name)),

@@ -334,7 +334,10 @@ test("a recovery says which folders start empty, and which with outdated files",
 });
 
 test("scripts get no anonymous volumes that a task would leave behind", async () => {
-  const cache = serviceSpec("cache", { image: "volume:1" });
+  const cache = serviceSpec("cache", {
+    image: "volume:1",
+    protection: [{ target: null, copies: 0 }],
+  });
   const { run } = await serve(new DataScene().startOnB(database(), cache));
   expect(await run("volume ls")).toContain("j.cache:anonymous");
   expect(await run("volume ls -q")).toBe("j_files\n");

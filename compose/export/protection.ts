@@ -12,7 +12,8 @@ export function dataKeys(
   const { copies, everyMs, maxPauseMs, bytesPerSecond, recover, backup, snapshot } =
     protection.find((each) => each.target === target) ?? {};
   return section({
-    replicas: mount !== null && "replicas" in mount ? mount.replicas : null,
+    replicas:
+      mount !== null && "replicas" in mount && mount.replicas !== "implied" ? mount.replicas : null,
     copies,
     every: everyMs && shortDuration(everyMs),
     max_pause: maxPauseMs && shortDuration(maxPauseMs),

@@ -67,6 +67,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly StoredFile
         rebalance: service.rebalance,
         workers: service.workers === "allowed" || service.workers === "kept" ? true : null,
         replace_after: durationText(service.replaceAfterMs ?? null),
+        tied: service.isUntied ? false : null,
         partition: unless(DEFAULTS.partition, service.partition),
         affinity: service.affinity?.map(({ attribute, operator, value, weight }) => ({
           expr: `${attribute} ${operator} ${value}`,

@@ -4,11 +4,11 @@ import { below } from "./demand.ts";
 import { parseComposeDurationMs } from "./quantities.ts";
 import { type Field, readBoolean, readChoice, readParsed } from "./reading.ts";
 
-export type MoveRules = Pick<ServiceSpec, "rebalance" | "replaceAfterMs" | "workers">;
+export type MoveRules = Pick<ServiceSpec, "rebalance" | "replaceAfterMs" | "workers" | "isUntied">;
 
 /**
- * Reads `x-orch.rebalance`, `.replace_after` and `.workers` of a file or a service. A service takes
- * what it does not set from `ofJob`.
+ * Reads `x-orch.rebalance`, `.replace_after`, `.workers` and `.tied` of a file or a service. A
+ * service takes what it does not set from `ofJob`.
  */
 export function readMoveRules(reading: Reading, field: Field, ofJob: MoveRules = {}): MoveRules {
   const mode = below(field, "x-orch", "rebalance");
@@ -19,7 +19,10 @@ export function readMoveRules(reading: Reading, field: Field, ofJob: MoveRules =
     (after && readParsed(reading, after, parseComposeDurationMs)) ?? ofJob.replaceAfterMs ?? 0;
   const workers = below(field, "x-orch", "workers");
   const allowsWorkers = (workers && readBoolean(reading, workers)) ?? ofJob.workers === "allowed";
+  const tied = below(field, "x-orch", "tied");
+  const isTied = (tied && readBoolean(reading, tied)) ?? ofJob.isUntied !== true;
   return {
+    ...(!isTied && { isUntied: true }),
     ...(allowsWorkers && { workers: "allowed" }),
     ...(rebalance === "planned" ? {} : { rebalance }),
     ...(replaceAfterMs === 0 ? {} : { replaceAfterMs }),

@@ -7,6 +7,7 @@ import type { NoticesOf } from "./notice.ts";
 import { workerNotices } from "./workers.ts";
 import { onceNotices } from "./once.ts";
 import { dataReleaseNotices, keptImageNotices } from "./versions.ts";
+import { splitNotices, tieNotices } from "./ties.ts";
 
 /** One row for each default that the changelog's "Before you upgrade" changes for running jobs. */
 const CHANGED_DEFAULTS: readonly NoticesOf[] = [
@@ -16,6 +17,8 @@ const CHANGED_DEFAULTS: readonly NoticesOf[] = [
   absolutePathNotices,
   keptImageNotices,
   dataReleaseNotices,
+  tieNotices,
+  splitNotices,
 ];
 
 /** Says how the changed defaults affect a job. Empty once it was submitted at the newest level. */

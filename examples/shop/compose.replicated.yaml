@@ -19,4 +19,3 @@ services:
 
 volumes:
   uploads:
-    x-orch: { replicas: share }

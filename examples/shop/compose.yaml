@@ -69,8 +69,6 @@ services:
 volumes:
   db:
   uploads:
-    # If the service is scaled, all its replicas see the same files.
-    x-orch: { replicas: share }
 
 secrets:
   db_password: { environment: DB_PASSWORD }

@@ -9,11 +9,12 @@ import type { Scene } from "../../test/fixtures/scenes.ts";
 
 const NAME = "j.redis:anonymous";
 const COPIES = { protection: [{ target: null, copies: 1 }] };
+const FREE = { protection: [{ target: null, copies: 0 }] };
 
-/** Its image declares a volume, and it stays off the manager's node. */
+/** Its image declares a volume that may be lost, and it stays off the manager's node. */
 function redis(changes: Partial<ServiceSpec> = {}): ServiceSpec {
   const constraints = [{ attribute: "node.name", operator: "!=", value: "a" }] as const;
-  return serviceSpec("redis", { image: "volume:1", constraints, ...changes });
+  return serviceSpec("redis", { image: "volume:1", constraints, ...FREE, ...changes });
 }
 
 /** Lets time pass. Then returns the node and the volume of each container that runs. */
@@ -26,13 +27,16 @@ function volumes({ world }: Scene, afterMs = 20_000): readonly string[] {
   );
 }
 
-function begin(changes: Partial<ServiceSpec> = {}): {
-  scene: Scene;
+function begin(
+  changes: Partial<ServiceSpec> = {},
+  level?: number,
+): {
+  scene: DataScene;
   first: readonly string[];
   home: Machine;
   other: Machine;
 } {
-  const scene = new DataScene();
+  const scene = new DataScene("bc", false, level);
   expect(scene.deploy(redis(changes))).toBe("succeeded");
   const workers = [...scene.world.machines.values()].filter((each) => each !== scene.a);
   const find = (count: number): Machine =>
@@ -175,14 +179,62 @@ test("the record goes with the last anonymous volume, and other tasks report not
   expect(scene.tasks.find(({ service }) => service === "web")).not.toHaveProperty("anonymous");
 });
 
-test("the first deploy ends with a warning, and the answer to it restarts nothing", () => {
-  const { scene } = begin();
-  expect(warnings(scene)).toEqual(["anonymous-data"]);
-  scene.deploy(redis({ protection: [{ target: null, copies: 0 }] }));
+test("only a recovery that cannot work is warned of, and no setting restarts a task", () => {
+  const { scene } = begin({ protection: undefined });
   expect(warnings(scene)).toEqual([]);
+  scene.deploy(redis());
   scene.deploy(
     redis({ protection: [{ target: null, copies: 1, recover: { afterMs: 0, maxAgeMs: 1e7 } }] }),
   );
   expect(warnings(scene)).toEqual(["no-recovery"]);
   expect(scene.tasks).toHaveLength(1);
+});
+
+/** Returns the node and the `sinceMs` of the abandoned volumes, in the form of `volumes`. */
+function abandoned(scene: Scene): readonly string[] {
+  return [...scene.a.node.replica.state.keptData.values()].flatMap(({ nodeName, parts: [part] }) =>
+    part?.kind === "anonymous" ? `${nodeName} ${part.sinceMs}` : [],
+  );
+}
+
+test("each volume that a slot leaves is listed, but never the one that it uses", () => {
+  const { scene, first, home, other } = begin();
+  scene.kill(home.facts.name);
+  const second = volumes(scene);
+  expect(abandoned(scene)).toEqual(first);
+  home.isUp = true;
+  expect(volumes(scene)).toEqual(first);
+  expect(abandoned(scene)).toEqual(second);
+  drain(scene, home);
+  expect(volumes(scene)).toEqual(on(other));
+  expect(abandoned(scene)).toEqual([...second, ...first]);
+});
+
+test("finalizing lists the volumes that were left before, and a recovery reads them", () => {
+  const { scene, first, home } = begin({ protection: undefined }, 4);
+  drain(scene, home);
+  const second = volumes(scene);
+  scene.write({ kind: "node-availability", node: home.id, availability: "active" });
+  scene.finalize();
+  expect(abandoned(scene)).toEqual(first);
+  const { generation, parts } = present([...scene.a.node.replica.state.keptData.values()][0], "");
+  const request = { kind: "recover", volume: NAME, slot: 1, node: home.id, generation } as const;
+  scene.write({
+    kind: "data-request",
+    request: { ...request, despiteOwner: true },
+    isScheduled: false,
+  });
+  scene.world.until("it has an order", () => home.dataOrders.length > 0);
+  expect(home.dataOrders).toMatchObject([
+    { kind: "stage", generation: null, origins: [{ part: parts[0] }] },
+  ]);
+  expect(volumes(scene)).toEqual([second[0]?.replace(/^\w+/, home.facts.name)]);
+});
+
+test("a volume that is forgotten with its node is listed", () => {
+  const { scene, first, home, other } = begin({ protection: undefined });
+  scene.kill(home.facts.name);
+  expect(volumes(scene)).toEqual([]);
+  scene.write({ kind: "volume-forget", volume: NAME, slot: 1 });
+  expect([volumes(scene), abandoned(scene)]).toEqual([on(other), first]);
 });

@@ -8,6 +8,7 @@ import { VOLUME } from "../../test/fixtures/maintenance.ts";
 import { Power } from "../../test/fixtures/reboot-scenes.ts";
 import { Scene } from "../../test/fixtures/scenes.ts";
 import { ConditionCache } from "./views/condition-cache.ts";
+import { withOwnData } from "../../test/fixtures/own-data.ts";
 
 const USUAL = { intervalMs: null, timeoutMs: null, retries: null, startPeriodMs: null };
 const LOGS = { ...VOLUME, name: "logs", target: "/logs" };
@@ -324,7 +325,12 @@ describe.for(["at-least-one", "at-most-one"] as const)("after a cut-off %s impor
 /** Two replicas with their own data, on `b` and `c`. */
 function replicated(isUpdate: boolean, changes: Partial<ServiceSpec> = {}): Scene {
   const scene = new Scene("bc");
-  const keys = { replicas: 2, progressDeadlineMs: 600_000, ...changes };
+  const keys = {
+    replicas: 2,
+    volumes: withOwnData(db("pass")).volumes,
+    progressDeadlineMs: 600_000,
+    ...changes,
+  };
   scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
   if (isUpdate) scene.deploy(db("pass", keys));
   return importing(scene, keys);

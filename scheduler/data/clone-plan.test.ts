@@ -4,6 +4,7 @@ import { CloneScene, cloneCreate } from "../../test/fixtures/clone-scenes.ts";
 import { jobPut } from "../../test/fixtures/cluster.ts";
 import { DataCluster, db, named } from "../../test/fixtures/data-cluster.ts";
 import { database } from "../../test/fixtures/data-scenes.ts";
+import { withOwnData } from "../../test/fixtures/own-data.ts";
 
 const SHARED = { kind: "named", name: "up", target: "/up", readOnly: false, shared: true } as const;
 const FOLDER = { kind: "bind", target: "/up", readOnly: false, shared: true } as const;
@@ -39,7 +40,7 @@ test("a rename takes along the data of replicas that were scaled away, and a clo
       .filter((each) => each.name === name && each.isUsed && !each.isPartial)
       .map(({ slot, nodeName }) => `${slot} ${nodeName}`)
       .toSorted();
-  scene.deploy(database(undefined, { replicas: 3 }));
+  scene.deploy(withOwnData(database(undefined, { replicas: 3 })));
   scene.write(jobPut("j", database()));
   scene.world.pass(20_000);
   expect(placesOf("j_files")).toHaveLength(3);

@@ -11,6 +11,7 @@ import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { copied, DataCluster, DB, db, MOUNT, named } from "../../test/fixtures/data-cluster.ts";
 import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { dueRequests } from "./due.ts";
+import { withOwnData } from "../../test/fixtures/own-data.ts";
 
 test("services that share data move together, also through other volumes and with a sidecar", () => {
   const dependsOn = [
@@ -130,7 +131,7 @@ test("no new replica begins on outdated data until it is pruned", () => {
   cluster.wait(10_000);
   cluster.move("b");
   cluster.run();
-  cluster.put("j", db({ replicas: 3 }));
+  cluster.put("j", withOwnData(db({ replicas: 3 })));
   cluster.run();
   expect(cluster.places).toEqual(["b", "c", "data-outdated"]);
   expect(cluster.move("c")).toMatchObject({ fault: { code: "conflict" } });
@@ -443,7 +444,7 @@ test("no replica begins on outdated data of a machine that has joined as a new n
   cluster.run();
   cluster.liveness("a", "down");
   cluster.admitWith("again", { engineId: "engine-a", volumes: ["j_db"] });
-  cluster.put("j", db({ replicas: 3 }));
+  cluster.put("j", withOwnData(db({ replicas: 3 })));
   cluster.run();
   expect(cluster.places).toEqual(["b", "c", "data-outdated"]);
 });
@@ -481,10 +482,12 @@ test.each([
 /** Replica 1 has its own data on `a`, and replica 2 on `b`. */
 function apart(): DataCluster {
   const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
-  const service = db({
-    partition: "at-most-one",
-    protection: [{ target: null, copies: 1, everyMs: 60_000, recover }],
-  });
+  const service = withOwnData(
+    db({
+      partition: "at-most-one",
+      protection: [{ target: null, copies: 1, everyMs: 60_000, recover }],
+    }),
+  );
   const cluster = new DataCluster(service);
   cluster.put("j", { ...service, replicas: 2 });
   cluster.settle();

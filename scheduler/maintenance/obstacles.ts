@@ -4,7 +4,7 @@ import type { Job } from "../../state/jobs/job.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../state/schemas/services/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/tasks/task.ts";
-import { pathName } from "../../state/tasks/volume.ts";
+import { anonymousName, pathName } from "../../state/tasks/volume.ts";
 import { NO_FAILED_NODES } from "../failed-nodes.ts";
 import { NodeChoice } from "../placement/choice.ts";
 import { DataPlaces } from "../placement/data-places.ts";
@@ -12,10 +12,12 @@ import { isEligible, type NoNodeFits } from "../placement/filter.ts";
 import type { NodePool } from "../placement/node-pool.ts";
 import { overlapsOf } from "../placement/path-groups.ts";
 import { PathHomes } from "../placement/path-homes.ts";
+import { type TieKind, tiesOf } from "../../state/data/ties.ts";
 
 /** What binds a task to its node, whatever room the other nodes have. */
 type Bond =
   | { readonly code: "data"; readonly volume: string }
+  | { readonly code: "tie"; readonly ties: readonly TieKind[] }
   /** The task shares a network with `ipam`, or a sidecar, with other services on its node. */
   | { readonly code: "group" }
   | { readonly code: "primary"; readonly service: string };
@@ -61,6 +63,10 @@ export class Obstacles {
   bondOf(job: Job, task: Task): Bond | null {
     const data = this.#data.of(job, task.spec);
     const volume = data?.placesOf(task.slot)[0]?.volume ?? this.#writtenBeside(job, task);
+    // No key frees a task from a named volume or a path.
+    const isAnonymous = volume === anonymousName(job.name, task.service);
+    const ties = isAnonymous ? tiesOf(this.#state, job, task.spec) : data?.tieOf(task.slot)?.ties;
+    if (ties?.[0] !== undefined) return { code: "tie", ties };
     if (volume !== undefined) return { code: "data", volume };
     if (data === null) return null;
     const primaries = new Set(data.group.services.flatMap(({ options }) => primariesOf(options)));

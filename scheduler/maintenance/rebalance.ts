@@ -17,6 +17,7 @@ import { termsOf } from "../placement/score.ts";
 import { openRollout } from "../../state/jobs/rollout.ts";
 import { isStep } from "../../state/jobs/steps.ts";
 import { isAvoided } from "../../state/nodes/degradation.ts";
+import { anchorOf } from "../../state/data/ties.ts";
 
 /*
  * A task moves only if that gains something: a better spread of its service, or the same spread on
@@ -124,7 +125,7 @@ function movableServices(
   return job.spec.services.flatMap((service) => {
     if (groups.has(service.name) || !mayRebalance(job.spec, service)) return [];
     if (isStep(job.spec, service.name)) return [];
-    if (needsFiles(job, service)) return [];
+    if (needsFiles(job, service) || anchorOf(state, job, service) !== undefined) return [];
     const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
     const live = slots.flat().filter((task) => !isTerminal(task.state));
     const isCalm = (task: Task): boolean =>

@@ -1,5 +1,5 @@
 import { isHeld, mayBegin } from "../../state/data/verdict.ts";
-import { isTied } from "../../state/data/protection.ts";
+import { isTied, machineTies, type TiedNode, tiedNode } from "../../state/data/ties.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { nameOfVolume } from "../../state/indexes.ts";
@@ -22,6 +22,7 @@ import { type DataGroup, dataGroups, type GroupMount } from "../../state/data/gr
 import { isEligible } from "./filter.ts";
 import type { FoundVolume } from "./found-data.ts";
 import { reportCode } from "../../state/tasks/report-code.ts";
+import { serviceNamed } from "../../state/jobs/service-index.ts";
 
 /** The node that has some data. */
 export interface DataPlace {
@@ -54,7 +55,11 @@ export class DataPlaces {
       nameOfVolume,
       anonymousName(job.name, service.name),
     );
-    const hasTie = anonymous.some((record) => isTied(this.#state, record));
+    // A task may be of an earlier version, but the present one says what the service needs.
+    const wanted = serviceNamed(job.spec, service.name) ?? service;
+    const hasTie =
+      anonymous.some((record) => isTied(this.#state, record)) ||
+      (this.#state.featureLevel >= 5 && machineTies(job, wanted).length > 0);
     if (job.spec.services.length === 1 && volumes.length === 0 && networks === undefined && !hasTie)
       return null;
     let groups = this.#groups.get(job);
@@ -68,8 +73,10 @@ export class DataPlaces {
       (volumes.length === 0
         ? undefined
         : dataGroups({ ...job.spec, services: [service] }).get(service.name)) ??
-      (hasTie ? { services: [service], mounts: [], slots: 1, isOnOneNode: false } : undefined);
-    return group === undefined ? null : new ServiceData(this, job.name, service, group);
+      (hasTie ? { services: [wanted], mounts: [], slots: 1, isOnOneNode: false } : undefined);
+    if (group === undefined) return null;
+    const tie = (): TiedNode | null => tiedNode(this.#state, job, group.services);
+    return new ServiceData(this, job.name, service, group, tie);
   }
 
   find(mount: DataMount, slot: number): DataPlace | undefined {
@@ -182,9 +189,17 @@ export class ServiceData {
   readonly #job: string;
   readonly #service: string;
   readonly #mounts: readonly DataMount[];
+  readonly #tie: () => TiedNode | null;
   readonly group: DataGroup;
 
-  constructor(places: DataPlaces, job: string, service: ServiceSpec, group: DataGroup) {
+  constructor(
+    places: DataPlaces,
+    job: string,
+    service: ServiceSpec,
+    group: DataGroup,
+    tie: () => TiedNode | null,
+  ) {
+    this.#tie = tie;
     this.#places = places;
     this.#job = job;
     this.#service = service.name;
@@ -198,6 +213,12 @@ export class ServiceData {
       ...this.#mounts.flatMap((mount) => this.#places.find(mount, slot) ?? []),
       ...this.#places.anonymousPlace(this.#job, this.#service, slot),
     ];
+  }
+
+  /** Returns the machine that a slot without data needs. Data goes first, so that it can move. */
+  tieOf(slot: number): TiedNode | null {
+    const tie = slot === 1 || this.group.isOnOneNode ? this.#tie() : null;
+    return tie && this.placesOf(slot).length + this.foundFor(slot).length === 0 ? tie : null;
   }
 
   /** Returns why the slot must wait, if an operation holds its data. */

@@ -12,6 +12,7 @@ const DATA = {
   readOnly: false,
   driver: null,
   shared: false,
+  replicas: "own",
 } as const;
 const FILES = {
   kind: "bind",

@@ -5,6 +5,7 @@ import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, jobSpec, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { ROOM_WAIT_MS } from "../rollout/steps.ts";
+import { withOwnData } from "../../test/fixtures/own-data.ts";
 
 const DATA = {
   kind: "named",
@@ -170,7 +171,9 @@ describe("a volume that exists already", () => {
       fc.property(...cases, (holders, down, replicas) => {
         const cluster = clusterWith(Object.fromEntries(holders.map((name) => [name, HAS])));
         for (const name of down) cluster.liveness(name, "down");
-        const used = run(cluster, database({ replicas })).filter((place) => nodes.includes(place));
+        const used = run(cluster, withOwnData(database({ replicas }))).filter((place) =>
+          nodes.includes(place),
+        );
         expect(new Set(used).size).toBe(used.length);
         const hasEmpty = used.some((name) => !holders.includes(name));
         expect(hasEmpty && holders.some((name) => !used.includes(name))).toBe(false);
@@ -189,7 +192,7 @@ test("a restored job runs on the machines with its data, and waits for those tha
     readOnly: false,
     shared: false,
   } as const;
-  const service = database({ volumes: [path], replicas: 2 });
+  const service = withOwnData(database({ volumes: [path], replicas: 2 }));
   const old = clusterWith({});
   expect(run(old, service)).toEqual(["a", "b"]);
   const cluster = new TestCluster();

@@ -39,7 +39,8 @@ test.each<[string, Changes, string]>([
   ],
   ["a constraint", { constraints: [onC] }, "cc"],
   ["no data", { volumes: [] }, "ab"],
-  ["replicas", { replicas: 3 }, "abca"],
+  ["replicas", { replicas: 3 }, "abbb"],
+  ["one replica per node", { replicas: 3, maxPerNode: 1 }, "abca"],
 ])("a database and a service with %s, placed in one pass", (_, changes, nodes) => {
   const services = [withData("db"), withData("web", changes)];
   expect(run(cluster(), ...services)).toBe(nodes);

@@ -12,10 +12,12 @@ import {
 } from "../../state/tasks/volume.ts";
 import { isLive } from "../../state/tasks/task.ts";
 import type { DataPlaces } from "./data-places.ts";
+import { machineTies } from "../../state/data/ties.ts";
 
 /**
  * The single services of a job that have data. They prefer one node, so that only one machine can
- * take the job down, and their data is lost or saved together.
+ * take the job down, and their data is lost or saved together. Services that need things of their
+ * machine belong to them, and begin where the job was submitted.
  */
 export interface JobHome {
   readonly services: ReadonlyMap<string, ServiceSpec>;
@@ -36,15 +38,21 @@ export class JobHomes {
 
   /** Null if the service has no such company. */
   of(job: Job, service: ServiceSpec): JobHome | null {
-    if (service.volumes.length === 0 || !isSingle(service)) return null;
+    if (!isSingle(service)) return null;
+    if (service.volumes.length === 0 && !this.#isTied(job, service)) return null;
     const home = this.#homes.get(job) ?? this.#find(job);
     this.#homes.set(job, home);
-    return home.services.size > 1 && home.services.has(service.name) ? home : null;
+    const hasCompany = home.services.size > 1 || job.caller !== undefined;
+    return hasCompany && home.services.has(service.name) ? home : null;
+  }
+
+  #isTied(job: Job, service: ServiceSpec): boolean {
+    return this.#state.featureLevel >= 5 && machineTies(job, service).length > 0;
   }
 
   #find(job: Job): JobHome {
     const singles = job.spec.services.filter(
-      (each) => isSingle(each) && this.#dataOf(job, each) !== "",
+      (each) => isSingle(each) && (this.#dataOf(job, each) !== "" || this.#isTied(job, each)),
     );
     // Services that are alike but for their data, as db1 and db2, are replicas of each other.
     const services = [...Map.groupBy(singles, likenessOf).values()]
@@ -52,7 +60,9 @@ export class JobHomes {
       .flat();
     return {
       services: new Map(services.map((each) => [each.name, each])),
-      nodes: new Set(services.flatMap((each) => this.#nodesOf(job, each))),
+      nodes: new Set(
+        [job.caller ?? [], ...services.map((each) => this.#nodesOf(job, each))].flat(),
+      ),
     };
   }
 

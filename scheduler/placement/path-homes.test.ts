@@ -4,6 +4,7 @@ import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, jobPut, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import { bind, mounting, onNode, threeNodes } from "../../test/fixtures/host-paths.ts";
 import { planRebalance } from "../maintenance/rebalance.ts";
+import { withOwnData } from "../../test/fixtures/own-data.ts";
 
 function found(path: string, kind: FoundPath["kind"], ...names: readonly string[]): FoundPath {
   return { path, kind, nodes: names.map(idOf) };
@@ -55,7 +56,7 @@ describe("a path that was found", () => {
 
   test("gets every reader, but only one writer", () => {
     expect(run(threeNodes(), [{ ...viewer, replicas: 3 }], ON_C)).toBe("ccc");
-    expect(run(threeNodes(), [{ ...db, replicas: 3 }], ON_C)).toBe("cab");
+    expect(run(threeNodes(), [withOwnData({ ...db, replicas: 3 })], ON_C)).toBe("cab");
   });
 
   test("gets the services that share a volume with its service", () => {
@@ -133,7 +134,7 @@ describe("services that see each other's files", () => {
   });
 
   test("share a node slot by slot", () => {
-    for (const order of orders([one, copier].map((each) => ({ ...each, replicas: 2 }))))
+    for (const order of orders([one, copier].map((each) => withOwnData({ ...each, replicas: 2 }))))
       expect(run(threeNodes(), order)).toBe("abab");
   });
 

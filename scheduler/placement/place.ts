@@ -25,6 +25,7 @@ import { Replicas } from "./replicas.ts";
 import { primariesOf } from "../../state/schemas/services/sidecar.ts";
 import { Primaries } from "./primaries.ts";
 import { isAvoided } from "../../state/nodes/degradation.ts";
+import type { TiedNode } from "../../state/data/ties.ts";
 
 /** Places tasks during one pass. It keeps track of how the nodes fill up. */
 export class Placer {
@@ -285,6 +286,7 @@ export class ServicePlacer {
     if (isGlobal(this.#service)) return false;
     if (this.#isSidecar || this.#data?.group.isOnOneNode === true) return false;
     const data = this.#data;
+    if (data?.tieOf(slot)) return false;
     const isTied =
       from === null ? data?.placesOf(slot).length !== 0 : data?.mayLeave(slot) !== true;
     if (data !== null && (isTied || data.foundFor(slot).length > 0)) return false;
@@ -363,6 +365,8 @@ export class ServicePlacer {
     }
     const atFound = this.#placeAtFound(data, slot, found, failed);
     if (atFound !== null) return atFound;
+    const tie = data.tieOf(slot);
+    if (tie !== null) return this.#placeAtTie(tie);
     const shared = data.group.isOnOneNode ? this.#primaries.nodeOfAny(data.group.services) : null;
     if (shared !== null) return this.#placeOnly((node) => node === shared, "network");
     const good = this.#knownGood(earlier);
@@ -497,6 +501,14 @@ export class ServicePlacer {
       this.#placeOnBest((node) => (nodes.includes(node) ? this.#rate(node, failed) : null)) ??
       this.#placeAtData({ volume, node: id, nodeName: name, isUsed: true }, undefined)
     );
+  }
+
+  #placeAtTie({ node, ties }: TiedNode): Placement | Reason {
+    const draft = present(this.#pool.draftOf(node.id), "each node has a draft");
+    const exclusion = this.#choice.exclusionOf(draft);
+    return exclusion === null
+      ? this.#choice.take(draft, "earlier")
+      : { code: "tied", ties, nodeName: node.name, exclusion };
   }
 
   #placeAtData(place: DataPlace, other: DataPlace | undefined): Placement | Reason {

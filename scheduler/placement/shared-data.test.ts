@@ -2,13 +2,14 @@ import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { withOwnData } from "../../test/fixtures/own-data.ts";
 
 function volume(name: string, readOnly: boolean): VolumeSpec {
   return { kind: "named", name, target: `/${name}`, readOnly, driver: null, shared: false };
 }
 
 function writer(replicas: number): ServiceSpec {
-  return serviceSpec("db", { replicas, volumes: [volume("data", false)] });
+  return withOwnData(serviceSpec("db", { replicas, volumes: [volume("data", false)] }));
 }
 
 function reader(replicas: number, ...others: readonly VolumeSpec[]): ServiceSpec {

@@ -24,6 +24,7 @@ import { compete } from "../placement/claim-filter.ts";
 import { FutureNode, type Waiting } from "./future-node.ts";
 import { Primaries } from "../placement/primaries.ts";
 import { byService } from "../../state/jobs/service-index.ts";
+import { waitsForItsNode } from "../../state/tasks/reason.ts";
 
 /** A mistyped priority must not empty a large cluster before somebody can react. */
 export const PREEMPTIONS_PER_MINUTE = 100;
@@ -141,7 +142,8 @@ class ClaimPlanner implements Claims {
   #optionOf(claimant: Claimant): Option | null {
     const { task, job, service, mayPreempt, isStarving } = claimant;
     const data = this.#data.of(job, service);
-    const isTied = isGlobal(service) || (data?.placesOf(task.slot).length ?? 0) > 0;
+    const isTied =
+      isGlobal(service) || (data?.tieOf(task.slot) ?? data?.placesOf(task.slot)[0]) !== undefined;
     const isSpecial = data !== null || service.maxPerNode !== undefined;
     const kind = isSpecial ? `${job.name}.${service.name}` : classOf(service);
     const key = isTied ? task.id : `${mayPreempt} ${kind}`;
@@ -223,7 +225,7 @@ class ClaimPlanner implements Claims {
 
 function lacksRoom({ message }: Task): boolean {
   if (typeof message === "string") return false;
-  return message.code === "no-node-fits" || message.code === "data-elsewhere";
+  return message.code === "no-node-fits" || waitsForItsNode(message);
 }
 
 /** Returns the nodes on which a task would be placed if they had room for it. */
@@ -242,7 +244,8 @@ function possibleNodes(
   if ("code" in ofPrimaries) return [];
   const ofNetwork = data.group.isOnOneNode ? primaries.nodeOfAny(data.group.services) : null;
   const ofData = data.placesOf(slot).map(({ node }) => node);
-  const ties = [...ofPrimaries, ...ofData, ofNetwork].filter((id) => id !== null);
+  const ofMachine = data.tieOf(slot)?.node.id ?? null;
+  const ties = [...ofPrimaries, ...ofData, ofNetwork, ofMachine].filter((id) => id !== null);
   const found = data.foundFor(slot);
   const mayShare = ties.length > 0 || (nodes.length === 1 && !data.isSpread());
   return nodes.filter(

@@ -4,7 +4,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import type { Reason } from "../../state/tasks/reason.ts";
+import { type Reason, waitsForItsNode } from "../../state/tasks/reason.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../state/schemas/services/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
@@ -85,7 +85,7 @@ export class Room {
   fitsInstead(old: Task, spec: ServiceSpec, reason: Reason): boolean {
     const draft = this.#placer().draftOf(old.node);
     if (draft === undefined) return false;
-    const isHome = reason.code === "data-elsewhere" && reason.nodeName === draft.record.name;
+    const isHome = waitsForItsNode(reason) && reason.nodeName === draft.record.name;
     if (!isHome && reason.code !== "no-node-fits") return false;
     const [free, replicas] = this.#without(old.service, [old], draft);
     return exclusionOf(free, spec, replicas) === null;

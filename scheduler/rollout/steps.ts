@@ -45,6 +45,7 @@ import { needsAddress } from "../../state/overlay/membership.ts";
 import { waitsForProxy } from "../../state/overlay/traefik/waiting.ts";
 import { isReplicaSet } from "../../state/data/disruption.ts";
 import { patienceMs, sparedUntilMs } from "../../state/jobs/first-start.ts";
+import { waitsForItsNode } from "../../state/tasks/reason.ts";
 
 /** How long a rollout waits for room before it fails. Other tasks may just be stopping. */
 export const ROOM_WAIT_MS = 15_000;
@@ -623,7 +624,7 @@ export function hasNoPlace({
 }: Pick<Slot, "tasks" | "current">): boolean {
   if (state !== "pending") return false;
   if (tasks.every(({ node }) => node === null)) return true;
-  if (typeof message === "string" || message.code !== "data-elsewhere") return false;
+  if (!waitsForItsNode(message)) return false;
   return message.exclusion === null || message.exclusion.filter === "down";
 }
 

@@ -126,6 +126,7 @@ const SERVICE_RULES: Rules<ServiceSpec, Neighbours, KeyedNeed> = {
   partition: FREE,
   replaceAfterMs: FREE,
   rebalance: FREE,
+  isUntied: FREE,
   labels: (labels) => at("deploy.labels", labelNeeds(labels)),
   dependsOn: FREE,
   routes: (routes, _, neighbours) =>

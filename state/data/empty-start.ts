@@ -5,7 +5,8 @@ import type { ServiceSpec } from "../spec.ts";
 import { otherReplicas } from "./disruption.ts";
 import { anonymousName, dataMounts, volumeKey, type VolumeRecord } from "../tasks/volume.ts";
 import { type Dataset, datasetOf } from "./dataset.ts";
-import { isTied, usesOf } from "./protection.ts";
+import { usesOf } from "./protection.ts";
+import { isTied } from "./ties.ts";
 import { type DataState, isOpen, replacesData, operationsOn } from "./records.ts";
 import { isAvailable, isReady } from "./verdict.ts";
 

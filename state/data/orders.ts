@@ -12,6 +12,8 @@ import {
   type DataOrder,
   type DataState,
   IN_PLACE,
+  isInPlace,
+  keptKey,
   replacesData,
   type KeptData,
   keyOf,
@@ -36,7 +38,7 @@ export function ordersOf(state: DataState, node: NodeId): readonly DataOrder[] {
 
 export function dropOrder(row: KeptData): DataOrder {
   const { generation, parts, dropped } = row;
-  const what = generation === IN_PLACE ? "left" : generation === WORK ? "work" : "generation";
+  const what = isInPlace(generation) ? "left" : generation === WORK ? "work" : "generation";
   const operation = `${dropped?.atMs}-${dropped?.index}`;
   return {
     kind: "drop",
@@ -159,7 +161,8 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
       ...order,
       ...ahead,
       kind: "stage",
-      generation: generation === IN_PLACE ? null : generation,
+      generation: isInPlace(generation) ? null : generation,
+      ...abandonedOrigins(state, operation, node),
       ...(request.kind === "recover" &&
         request.snapshot &&
         request.mayConsume && { mayConsume: true }),
@@ -174,6 +177,19 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
     return { ...order, ...ahead, kind: "download", target, snapshot: request.snapshot };
   const extra = isExtra(operation, target) && { isExtra: true as const };
   return { ...order, ...uploadOf(state, operation, node), ...extra, kind: "upload", target };
+}
+
+/** Abandoned anonymous volumes have other names than those that their slot has now. */
+function abandonedOrigins(
+  { keptData }: DataState,
+  { volumes, generation }: DataOperation,
+  node: NodeId,
+): Pick<OrderOf<"stage">, "origins"> {
+  if (generation === IN_PLACE || !isInPlace(generation)) return {};
+  const rows = volumes.flatMap(
+    (each) => keptData.get(keptKey({ ...each, node, generation })) ?? [],
+  );
+  return { origins: rows.flatMap(({ parts }) => parts.map((part) => ({ id: part.id, part }))) };
 }
 
 /** A token can cause any number of these: backups of one job, and states after that of a round. */

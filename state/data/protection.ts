@@ -226,9 +226,3 @@ export function snapshotChoice(state: DataState, record: VolumeRecord): boolean 
   if (choices.includes("required")) return "required";
   return choices.includes(true) || !choices.includes(false);
 }
-
-/** Whether the slot runs only on the record's node. Anonymous volumes are usually given up. */
-export function isTied(state: DataState, record: VolumeRecord): boolean {
-  if (record.anonymous === undefined || record.lineage?.break !== undefined) return true;
-  return record.anonymous.isTied || wantsCopies(state, record);
-}

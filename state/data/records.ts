@@ -82,6 +82,18 @@ export const BACKUP_TARGETS: TableDescriptor<string, BackupTarget> = {
 export const IN_PLACE = "in-place";
 export const WORK = "work";
 
+const ABANDONED = "abandoned-";
+
+/** The `generation` of anonymous volumes that their slot has left. They stay in the engine. */
+export function abandonedSince(sinceMs: number): string {
+  return `${ABANDONED}${sinceMs}`;
+}
+
+/** Whether kept data of this generation is a volume of the engine or a path, and not in a store. */
+export function isInPlace(generation: string): boolean {
+  return generation === IN_PLACE || generation.startsWith(ABANDONED);
+}
+
 export type VolumeId = Pick<VolumeRecord, "name" | "slot">;
 
 export function keyOf({ name, slot }: VolumeId): string {

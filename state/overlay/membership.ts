@@ -32,10 +32,16 @@ export function ingressHost({ overlay }: ServiceSpec, index: number): number | n
 }
 
 export function ingressPorts(service: ServiceSpec): readonly IngressPort[] {
-  return service.ports.flatMap(({ container, protocol }, i) => {
+  const own = service.ports.flatMap(({ container, protocol }, i) => {
     const host = ingressHost(service, i);
     return host === null ? [] : { host, container, protocol };
   });
+  return [...own, ...morePorts(service)];
+}
+
+/** Under Compose, each replica takes one port of a range. Here they all lead to the service. */
+export function morePorts({ overlay }: Pick<ServiceSpec, "overlay">): readonly IngressPort[] {
+  return overlay?.morePorts ?? [];
 }
 
 /** The port that a client probably wants: the first published one, or else the first exposed. */

@@ -32,6 +32,7 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // When tasks move to other nodes.
   "replaceAfterMs",
   "rebalance",
+  "isUntied",
   // Only the ingress reads them.
   "routes",
   // Metadata for other programs.
@@ -49,7 +50,8 @@ export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
   const keys = taskFields(a);
   const isSame = (key: string): boolean =>
     hasSameField(a, b, key) ||
-    (key === "volumes" && same(a.volumes.map(withoutOwn), b.volumes.map(withoutOwn))) ||
+    (key === "volumes" && hasSameMounts(a.volumes, b.volumes)) ||
+    (key === "overlay" && same(withoutMorePorts(a), withoutMorePorts(b))) ||
     (key === "constraints" && same(withoutRoles(a), withoutRoles(b)));
   return keys.length === taskFields(b).length && keys.every(isSame);
 }
@@ -73,11 +75,27 @@ function withoutRoles({ constraints }: ServiceSpec): ServiceSpec["constraints"] 
   return constraints.filter((each) => !isOfRole(each));
 }
 
-/** `replicas: own` only says what holds without it. */
-function withoutOwn(volume: VolumeSpec): VolumeSpec {
-  if (!("replicas" in volume) || volume.replicas !== "own") return volume;
-  const { replicas: _own, ...rest } = volume;
-  return rest;
+function hasSameMounts(a: readonly VolumeSpec[], b: readonly VolumeSpec[]): boolean {
+  return a.length === b.length && a.every((mount, i) => isSameMount(mount, b[i]));
+}
+
+/**
+ * Only a choice that parts the replicas or brings them together needs new tasks. Sharing is implied
+ * only if their data is on one node already.
+ */
+function isSameMount(a: VolumeSpec, b: VolumeSpec | undefined): boolean {
+  if (!("shared" in a) || b === undefined || !("shared" in b)) return same(a, b);
+  const [{ replicas: first, ...restOfA }, { replicas: second, ...restOfB }] = [a, b];
+  const choices = new Set([first, second]);
+  const isChanged = choices.has("share")
+    ? choices.has("own") || choices.has(undefined)
+    : choices.has("own") && choices.has("implied");
+  return !isChanged && same(restOfA, restOfB);
+}
+
+/** The overlay answers these ports, so no container has them. */
+function withoutMorePorts({ overlay }: ServiceSpec): ServiceSpec["overlay"] {
+  return overlay && { address: overlay.address, ports: overlay.ports };
 }
 
 function taskFields(service: ServiceSpec): readonly string[] {

@@ -2,6 +2,7 @@ import { narrowed } from "../jobs/home.ts";
 import { keptInPlace } from "../data/kept.ts";
 import { TAKE_OVERS } from "../data/take-overs.ts";
 import {
+  abandonedSince,
   BACKUP_TARGETS,
   type BackupTarget,
   DATA_OPERATIONS,
@@ -372,6 +373,10 @@ export class Tables {
     this.volumes.put(record);
     // Live data must never count as kept data, which a user may prune.
     if (this.keptData.rows.size > 0) this.clearPlace(record, record.node);
+    if (record.anonymous !== undefined && this.keptData.rows.size > 0) {
+      const key = keptKey({ ...record, generation: abandonedSince(record.anonymous.sinceMs) });
+      if (this.keptData.rows.has(key)) this.keptData.remove(key);
+    }
     if (message !== null) this.#volumeEvent(record, change, message);
   }
 

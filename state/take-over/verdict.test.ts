@@ -114,7 +114,7 @@ test.each<[string, CommandOf<"job-put">, RegExp]>([
   ],
   [
     "replicas that would not share",
-    put(true, undefined, { replicas: 2 }),
+    put(true, undefined, { replicas: 2, maxPerNode: 1 }),
     /only the first replica/,
   ],
   [

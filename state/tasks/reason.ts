@@ -12,3 +12,10 @@ export type Exclusion = DataOf<typeof exclusionSchema>;
 export type TaskMessage = DataOf<typeof messageSchema>;
 export type Decision = DataOf<typeof decisionSchema>;
 export type Tie = DataOf<typeof tieSchema>;
+
+/** Whether the task is pending because the only node on which it may run cannot take it. */
+export function waitsForItsNode(
+  message: TaskMessage,
+): message is Extract<Reason, { readonly code: "data-elsewhere" | "tied" }> {
+  return typeof message !== "string" && ["data-elsewhere", "tied"].includes(message.code);
+}

@@ -79,7 +79,7 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
       readOnly: isReadOnly,
       isPath: volume.kind === "bind",
       isRelative: isRelative || mounts.get(name)?.isRelative === true,
-      isCommon: isRelative || volume.replicas === "share" || mounts.get(name)?.isCommon === true,
+      isCommon: isRelative || isSharedByReplicas(volume) || mounts.get(name)?.isCommon === true,
       isExternal: volume.kind === "named" && volume.isExternal === true,
     });
   }
@@ -144,7 +144,7 @@ export function anonymousTargets(volumes: readonly VolumeSpec[]): readonly strin
 }
 
 export function isSharedByReplicas(volume: VolumeSpec): boolean {
-  return "replicas" in volume && volume.replicas === "share";
+  return "replicas" in volume && (volume.replicas === "share" || volume.replicas === "implied");
 }
 
 /** Returns the slot under which the data of a task in `slot` is recorded. */
@@ -218,7 +218,7 @@ export function newMounts(
     const isRelative = volume.relative !== undefined;
     if (volume.readOnly && !isRelative) return [];
     const name = pathName(ownerOf(job, spec), volume.source);
-    const isCommon = isRelative || volume.replicas === "share";
+    const isCommon = isRelative || isSharedByReplicas(volume);
     const record = find(volumeKey(name, dataSlot({ isCommon }, slot)));
     return record?.isUsed === false ? [volume.target] : [];
   });

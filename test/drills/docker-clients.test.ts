@@ -32,9 +32,7 @@ async function surprises(...steps: readonly Step[]): Promise<string[]> {
 }
 
 test("the Docker SDK for Python", async () => {
-  expect(await surprises(works('/usr/bin/python3 "$FILES/sdk.py"', known.SPLIT_VOLUME))).toEqual(
-    [],
-  );
+  expect(await surprises(works('/usr/bin/python3 "$FILES/sdk.py"'))).toEqual([]);
 });
 
 test("dockerode", async () => {

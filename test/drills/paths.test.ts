@@ -71,7 +71,8 @@ test("a change of labels and a drain name the anonymous volume that stays behind
   await two.sh(`docker save -o ${machines.client.folder}/cache.tar cache:1`);
   await one.sh(`docker load -i ${machines.client.folder}/cache.tar; orch node label m1 old=yes`);
   const deploy = { placement: { constraints: ["node.labels.old != yes"] } };
-  await run("cache", { cache: server(null, { image: "cache:1", deploy }) });
+  const freed = { "x-orch": { data: { copies: 0 } } };
+  await run("cache", { cache: server(null, { image: "cache:1", deploy, ...freed }) });
   const warning = "cache.cache.1 moves without its anonymous volume at /cache";
   await one.sh("orch node label m1 old-");
   expect((await one.attempt("orch node label m2 old=yes")).stderr).toContain(warning);

@@ -130,8 +130,3 @@ export const VOLUME_USER: Difference = {
   how: "The refusal to remove a volume names the job that mounts it, and not a container.",
   lines: /^(- stderr: .*volume is in use|\+ stderr: .* is in use by user)/,
 };
-
-export const SPLIT_VOLUME: Difference = {
-  how: "orch warns if the replicas of a service would each get their own volume.",
-  lines: /^- \.scale\.Warnings = null$|^\+ \.scale\.Warnings\.0 = ".* has its own volume /,
-};

@@ -16,6 +16,7 @@ import { VOLUME } from "../fixtures/maintenance.ts";
 import { NEVER, type Scene } from "../fixtures/scenes.ts";
 import { canaried } from "../fixtures/canary-cluster.ts";
 import { read } from "../fixtures/sources.ts";
+import { withOwnData } from "../fixtures/own-data.ts";
 
 // Causes each condition that has a remedy in a simulated cluster, and runs the command that
 // `orch status` prints. The drill `ingress` does so for the remedies of the ingress.
@@ -103,7 +104,7 @@ const CAUSES: Record<
   },
   "task-failed": (scene) => endOnce(scene, "exit 1", {}),
   "data-unavailable": (scene) => {
-    scene.deploy(web({ replicas: 2, volumes: [VOLUME] }));
+    scene.deploy(withOwnData(web({ replicas: 2, volumes: [VOLUME] })));
     scene.kill(
       present(scene.tasks.findLast(({ node }) => node !== idOf("a"))?.node, "it runs").slice(3),
     );

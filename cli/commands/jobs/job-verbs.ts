@@ -12,7 +12,6 @@ import { parseVersion } from "./job-history.ts";
 import { taskVerb } from "./task.ts";
 import { fullName } from "../../full-name.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { noteDataWarnings } from "../../output/data-warnings.ts";
 import type { InputOf } from "../../../contract/calls.ts";
 import { type RestoreFlags, restoreJob } from "../volumes/snapshots.ts";
 import { tell } from "../volumes/operations.ts";
@@ -158,8 +157,6 @@ async function change<Verb extends "scale" | "restart" | "rollback" | "promote">
     note(`Job ${name}: version ${version} ${cause}.`);
   } else if (progress) note(`Job ${name} has not changed, and stays at version ${version}.`);
   const now = await client.get("/v1/jobs/{name}", { name });
-  if (progress && verb === "scale")
-    noteDataWarnings(now.dataWarnings?.filter(({ code }) => code === "replicas-apart"));
   const isStopped = now.status === "stopped";
   const options = {
     name,

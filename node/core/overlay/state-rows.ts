@@ -5,7 +5,7 @@ import { isUnknown } from "../../../state/tasks/engine.ts";
 import { portsOfJob } from "../../../state/indexes.ts";
 import { type Job, mayStillServe } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
+import { carries, ingressPorts, morePorts } from "../../../state/overlay/membership.ts";
 import { takenPorts } from "../../../state/overlay/handover.ts";
 import { heirOf } from "../../../state/jobs/heirs.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
@@ -100,6 +100,12 @@ function isUnclaimed(port: IngressPort, { jobs }: ClusterState): boolean {
   return jobs.where(portsOfJob, portKey(port)).length === 1;
 }
 
+function withPortsOf(spec: ServiceSpec, service: ServiceSpec = spec): ServiceSpec {
+  const more = morePorts(service);
+  if (spec.overlay === undefined || more.length + morePorts(spec).length === 0) return spec;
+  return { ...spec, overlay: { ...spec.overlay, morePorts: more } };
+}
+
 /** `internal`: the keys of the networks that any job declares as internal. */
 export function endpointRow(
   task: Task | undefined,
@@ -135,7 +141,8 @@ export function endpointRow(
     address: task.address,
     state,
     networks: networks.map((network) => networkKey(job, network)),
-    ports: [...ingressPorts(spec), ...taken],
+    // A scaling changes the ports of a range, and keeps the tasks.
+    ports: [...ingressPorts(withPortsOf(spec, service)), ...taken],
     ...(isIsolated && { isIsolated }),
     isInternal:
       isIsolated ||

@@ -4,6 +4,7 @@ import { listInWords } from "../../../lib/words.ts";
 import type { Exclusion, Reason } from "../../../state/tasks/reason.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import type { ReasonView } from "../../../contract/reason.ts";
+import { freeingText, tiesInWords } from "../../../state/data/ties.ts";
 
 /**
  * `forget` has the arguments of the command that gives up the data of the task's own slot. `rescue`
@@ -47,6 +48,8 @@ function sentence(reason: Advised, source: ClusterDate): string {
       return replacementDelay(reason, source);
     case "data-elsewhere":
       return dataElsewhere(reason);
+    case "tied":
+      return `tied by ${tiesInWords(reason.ties)} to ${reason.nodeName}, which ${causeOf(reason.exclusion)}; ${freeingText(reason.ties)}`;
     case "data-ambiguous":
       return `a volume ${reason.volume} exists on ${listInWords(reason.nodeNames)}; choose the node with the right data with a constraint (\`node.hostname == NAME\`), or remove the other volumes`;
     case "data-held":

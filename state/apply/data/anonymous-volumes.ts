@@ -1,13 +1,13 @@
 import { partsOf } from "../../data/dataset.ts";
-import { isTied } from "../../data/protection.ts";
+import { isTied } from "../../data/ties.ts";
 import { IN_PLACE, isOpen, replacesData, operationsOn } from "../../data/records.ts";
 import { same } from "../../equal.ts";
 import type { NodeId } from "../../ids.ts";
 import { isEmptying } from "../../nodes/node-record.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
-import type { Task } from "../../tasks/task.ts";
+import { isTerminal, type Task } from "../../tasks/task.ts";
 import { anonymousName, volumeKey, type VolumeRecord } from "../../tasks/volume.ts";
-import { dropCapture, keptRow } from "./kept-data.ts";
+import { dropCapture, keptRow, noteAbandoned } from "./kept-data.ts";
 import { newRecord } from "./volumes.ts";
 import { predates } from "../../replay-rules.ts";
 
@@ -76,8 +76,7 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
   )
     return;
   if (targets.length === 0) return old && giveUp(tables, old, change);
-  const sinceMs =
-    task.volumesSinceMs ?? tables.serviceRecords.of(job, service)?.volumesSinceMs ?? 0;
+  const sinceMs = sinceMsOf(tables, task);
   const isSame = old?.node === node.id && old.anonymous?.sinceMs === sinceMs;
   if (old !== undefined && !isSame && isTied(tables.data, old)) return;
   // After a failed move, the drain must not take the task away from its data.
@@ -89,7 +88,10 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
   };
   if (isSame && old.isUsed && same(old.anonymous, anonymous)) return;
   const stored = tables.volumes.rows.get(volumeKey(anonymousName(job, service), slot));
-  if (stored && !isSame) dropCapture(tables, stored, change);
+  if (stored && !isSame) {
+    dropCapture(tables, stored, change);
+    noteAbandoned(tables, stored, change.timeMs);
+  }
   const record = isSame
     ? old
     : newRecord({ name: anonymousName(job, service), slot, job }, node, change);
@@ -127,4 +129,27 @@ export function setTied(tables: Tables, record: VolumeRecord, tied: boolean, cha
     null,
   );
   tables.jobChanges.add(record.job);
+}
+
+/**
+ * Lists the anonymous volumes that slots have left before feature level 5, as far as their ended
+ * tasks still show them.
+ */
+export function listAbandoned(tables: Tables, change: Change): void {
+  for (const task of tables.tasks.all.values()) {
+    const [record, { node, anonymous: targets = [] }] = [recordOf(tables, task), task];
+    if (!record?.anonymous || node === null || !tables.nodes.rows.has(node)) continue;
+    const sinceMs = sinceMsOf(tables, task);
+    // A move of the data keeps the names, and has listed what it has left.
+    if (sinceMs === record.anonymous.sinceMs || targets.length === 0 || !isTerminal(task.state))
+      continue;
+    const { isPartial: _isPartial, ...whole } = record;
+    const engineId = tables.nodes.rows.get(node)?.engineId ?? null;
+    const left = { ...whole, node, engineId, anonymous: { ...record.anonymous, targets, sinceMs } };
+    noteAbandoned(tables, left, task.finishedAtMs ?? change.timeMs);
+  }
+}
+
+function sinceMsOf(tables: Tables, { volumesSinceMs, job, service }: Task): number {
+  return volumesSinceMs ?? tables.serviceRecords.of(job, service)?.volumesSinceMs ?? 0;
 }

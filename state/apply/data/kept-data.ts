@@ -6,6 +6,7 @@ import { partsOf } from "../../data/dataset.ts";
 import { liveAround, nameOfKept, nodeOfKept } from "../../data/kept.ts";
 import { pathOf } from "../../data/protection.ts";
 import {
+  abandonedSince,
   type DataOperation,
   IN_PLACE,
   isOpen,
@@ -158,9 +159,27 @@ export function applyFilesAside(
   return CHANGED;
 }
 
+/** Lists the anonymous volumes that a slot leaves on their node, so that a user can recover them. */
+export function noteAbandoned(tables: Tables, record: VolumeRecord, endMs: number): void {
+  const node = tables.nodes.rows.get(record.node);
+  if (tables.cluster.featureLevel < 5 || !record.anonymous || !record.isUsed) return;
+  const content = {
+    kind: "aside",
+    generation: abandonedSince(record.anonymous.sinceMs),
+    atMs: node?.liveness === "down" ? Math.min(node.livenessAtMs, endMs) : endMs,
+    ...(record.isPartial && { isPartial: record.isPartial }),
+  } as const;
+  // Only the engine's id can tell that the machine of a removed node has joined again.
+  if (node === undefined && record.engineId === null) return;
+  const known = { nodeName: node?.name ?? record.nodeName, engineId: record.engineId };
+  for (const volume of partsOf(tables.data, [record]))
+    tables.keptData.put(keptRow(tables, volume, record.node, { ...content, ...known }));
+}
+
 /** Called when a user gives up a record. Its data stays on the node. */
 export function noteForgotten(tables: Tables, record: VolumeRecord, change: Change): void {
   dropCapture(tables, record, change);
+  noteAbandoned(tables, record, change.timeMs);
   if (
     predates(tables.cluster.featureLevel, "forgotten-data") ||
     !record.isUsed ||

@@ -9,6 +9,7 @@ import {
   type DataOperation,
   type DataResult,
   IN_PLACE,
+  isInPlace,
   isOpen,
   isRescue,
   replacesData,
@@ -78,7 +79,7 @@ export function applyDataResult(
   if (operation === undefined || !awaited(operation).includes(node)) return UNCHANGED;
   // With such a name, a worker could make the holder of a copy delete data that is no copy.
   const { generation = "" } = result;
-  if ([IN_PLACE, WORK].includes(generation) || generation.endsWith(asideOf({ id: "" })))
+  if (isInPlace(generation) || generation === WORK || generation.endsWith(asideOf({ id: "" })))
     return UNCHANGED;
   const kept = noteFindings(tables, operation, node, result);
   tables.dataOperations.put({ ...operation, results: [...operation.results, { ...kept, node }] });

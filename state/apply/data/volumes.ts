@@ -1,6 +1,6 @@
 import { isOpen, replacesData, keptKey, operationsOn } from "../../data/records.ts";
 import { inProgress, isHeld, mayBegin } from "../../data/verdict.ts";
-import { isTied } from "../../data/protection.ts";
+import { isTied } from "../../data/ties.ts";
 import { nodeOfKept } from "../../data/kept.ts";
 import { dropCapture, inheritKept, noteForgotten, outdateForgotten } from "./kept-data.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";

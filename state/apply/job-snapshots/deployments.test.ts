@@ -12,6 +12,7 @@ import { isLastResort } from "../../data/risk.ts";
 import { SNAPSHOT_MS } from "../../data/verdict.ts";
 import { AUTOMATIC, releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
+import { withOwnData } from "../../../test/fixtures/own-data.ts";
 
 type Changes = Partial<ServiceSpec>;
 const v = (image: string, changes: Changes = {}) => db({ image, ...changes });
@@ -51,7 +52,7 @@ test.each<[string, boolean, (version: string) => ServiceSpec[]]>([
   ["a writer with `snapshot: false`", false, (image) => [v(image, setting({ snapshot: false }))]],
   ["a writer with `backup: false`", false, (image) => [v(image, setting({ backup: false }))]],
   ["the writer of a folder of the machine", false, (image) => [v(image, bind({}))]],
-  ["a replicated writer", false, (image) => [v(image, { replicas: 2 })]],
+  ["a replicated writer", false, (image) => [withOwnData(v(image, { replicas: 2 }))]],
 ])("an update of %s takes a snapshot: %s", (_what, takes, job) => {
   const cluster = new DiskCluster(...job("v1")).deploy(...job("v2"));
   const snapshot = { version: 1, isAutomatic: true, isComplete: true, hasWorked: true };
@@ -280,7 +281,7 @@ test.each([
 );
 
 test("a snapshot by hand leaves replicated services alone", () => {
-  const replicas = web("web", { replicas: 2, volumes: [named("own")] });
+  const replicas = withOwnData(web("web", { replicas: 2, volumes: [named("own")] }));
   const cluster = new DiskCluster(v("v1"), replicas);
   cluster.snapshot();
   expect(cluster.snapshots).toMatchObject([{ rows: [{ name: "j_db" }], isAutomatic: false }]);

@@ -43,6 +43,8 @@ import { checkSharing, settleSharing } from "../data/common-data.ts";
 import { stopTask } from "../stop-task.ts";
 import { predates } from "../../replay-rules.ts";
 import { withKeptImages } from "./kept-images.ts";
+import { machineTies } from "../../data/ties.ts";
+import { withImpliedSharing } from "../../data/replicas.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -65,7 +67,11 @@ export function applyJobPut(
   const { added } = pinned;
   const imaged = pinImages(old, pinned.spec, withKeptImages(tables, old, command), change.timeMs);
   const { stopped, serviceVersions: kept, ...times } = recordsOfOthers(old, imaged, only);
-  const resolved = withOthers(tables, old, imaged.spec, only);
+  const resolved = withImpliedSharing(
+    tables.data,
+    command,
+    withOthers(tables, old, imaged.spec, only),
+  );
   const problem =
     checkTogether(resolved, only) ??
     checkStandalone(old, resolved) ??
@@ -104,7 +110,7 @@ export function applyJobPut(
     name: spec.name,
     version,
     spec,
-    origin,
+    ...sourceOf(tables, command, spec),
     ...times,
     stopped,
     removing: false,
@@ -124,6 +130,16 @@ export function applyJobPut(
   const started = startRollouts(tables, old, withNewestDefaults(job), { kind: "update" }, change);
   tables.putJob(started, change, null, `version ${version} was submitted`, command.stamp);
   return { kind: "done", changed: true, version };
+}
+
+/** Under Compose, a loopback port opens on the machine of the command, so its task begins there. */
+function sourceOf(
+  { cluster }: Tables,
+  { caller, origin }: CommandOf<"job-put">,
+  { services }: JobSpec,
+): Pick<Job, "origin" | "caller"> {
+  const hasTies = services.some((each) => machineTies({ origin }, each).length > 0);
+  return { origin, ...(cluster.featureLevel >= 5 && hasTies && caller && { caller }) };
 }
 
 /** Stores the origin, so that the name of a moved folder can be guessed after one submission. */

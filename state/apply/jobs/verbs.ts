@@ -12,7 +12,7 @@ import { isGlobal, mayHaveSlot } from "../../services/slots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { isTerminal, type Task } from "../../tasks/task.ts";
-import { joinOverlay } from "../overlay/job-overlay.ts";
+import { joinOverlay, withMorePorts } from "../overlay/job-overlay.ts";
 import { beingRemoved, find, noSuchTask, serviceVersions, versionMismatch } from "./jobs.ts";
 import { stopTask } from "../stop-task.ts";
 import { removedFile } from "../configs/pins.ts";
@@ -22,6 +22,7 @@ import { checkStandalone, checkSwarmNames } from "../swarm/names.ts";
 import { checkModes } from "./checks.ts";
 import { escapeFault } from "../../clones/escapes.ts";
 import { isolationOf } from "../../data/clones.ts";
+import { withImpliedSharing } from "../../data/replicas.ts";
 
 type Verb = CommandOf<"job-scale" | "job-restart" | "job-rollback">;
 
@@ -76,7 +77,8 @@ function putDraft(
   own: Verb["stamp"],
   change: Change,
 ): Outcome {
-  const { spec, stopped, kind, renewed, cause } = draft;
+  const { stopped, kind, renewed, cause } = draft;
+  const spec = withImpliedSharing(tables.data, old, draft.spec);
   const problem = checkModes(old, spec);
   if (problem !== null) return refused(problem);
   if (renewed.length === 0 && same(spec, old.spec))
@@ -129,7 +131,7 @@ function scaled(tables: Tables, job: Job, counts: ReadonlyMap<string, number>): 
   const parts = [...counts].map(([name, count]) => `${name} to ${count}`);
   const cause = `scales ${parts.length > 3 ? `${parts.length} services` : parts.join(", ")}`;
   return {
-    spec: { ...job.spec, services },
+    spec: withMorePorts(tables, job, { ...job.spec, services }, [...counts.keys()]),
     stopped: job.stopped,
     kind: "update",
     renewed: [],

@@ -4,7 +4,7 @@ import { hasDriver, neededDriver } from "../../tasks/engine.ts";
 import { same } from "../../equal.ts";
 import { jobOfVolume, portsOfJob } from "../../indexes.ts";
 import type { Job } from "../../jobs/job.ts";
-import { carries, ingressHost } from "../../overlay/membership.ts";
+import { carries, ingressHost, morePorts } from "../../overlay/membership.ts";
 import { isIngress, mayJoinOverlay, networkKey, networksOf } from "../../overlay/networks.ts";
 import { portName } from "../../overlay/rows.ts";
 import type { JobSpec, PortSpec, ServiceSpec } from "../../spec.ts";
@@ -16,7 +16,8 @@ import { withCreatedNetworks } from "./networks.ts";
 import { routeConflict } from "../ingress/job-routes.ts";
 import { checkServiceSizes } from "../size-limits.ts";
 import { isChosen } from "../../services/chosen.ts";
-import { byService } from "../../jobs/service-index.ts";
+import { MAX_NARROW_PORTS } from "../../schemas/services/service.ts";
+import { byService, serviceNamed } from "../../jobs/service-index.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };
@@ -77,7 +78,42 @@ export function joinOverlay(
     if (service.overlay === undefined || !isNew(service)) return service;
     return { ...service, overlay: { ...service.overlay, address: addresses.shift() ?? null } };
   });
-  return { ...bare, services: addressed };
+  return withMorePorts(tables, old, { ...bare, services: addressed }, only);
+}
+
+/** Publishes one number of a range of host ports for each replica, as far as they are free. */
+export function withMorePorts(
+  tables: Tables,
+  old: Job | undefined,
+  spec: JobSpec,
+  only: readonly string[] | undefined,
+): JobSpec {
+  const hasRange = ({ ports }: ServiceSpec): boolean => ports.some(({ hostRange }) => hostRange);
+  if (tables.cluster.featureLevel < 5 || !spec.services.some(hasRange)) return spec;
+  const choosePort = portChooser(tables, spec);
+  const named = new Set(claimsOf(spec, []).flatMap((it) => (it.isMore ? [] : portKey(it.port))));
+  const services = spec.services.map((service) => {
+    if (service.overlay === undefined || !isChosen(only, service.name)) return service;
+    const earlier = morePorts((old && serviceNamed(old.spec, service.name)) ?? {});
+    const more = service.ports.flatMap((port, i) => {
+      const { container, protocol, hostRange } = port;
+      if (hostRange === undefined || ingressHost(service, i) === null) return [];
+      const kept = earlier
+        .filter((it) => it.container === container && it.protocol === protocol)
+        .filter((it) => it.host >= hostRange.first && it.host <= hostRange.last)
+        .filter((it) => !named.has(portKey(it)));
+      const wanted = Math.min(service.replicas - 1, hostRange.last - hostRange.first);
+      return Array.from({ length: Math.min(wanted, MAX_NARROW_PORTS) }, (_, n) => ({
+        host: kept[n]?.host ?? choosePort(port, undefined),
+        container,
+        protocol,
+      })).filter(({ host }) => host !== 0);
+    });
+    const { morePorts: _earlier, ...overlay } = service.overlay;
+    const added = more.length > 0 && { morePorts: more.slice(0, MAX_NARROW_PORTS) };
+    return { ...service, overlay: { ...overlay, ...added } };
+  });
+  return { ...spec, services };
 }
 
 function isNew(service: ServiceSpec): boolean {
@@ -128,11 +164,19 @@ interface Claim {
   readonly service: string;
   readonly port: { readonly host: number; readonly protocol: PortSpec["protocol"] };
   readonly isEverywhere: boolean;
+  /** Set if it is one of `morePorts`. */
+  readonly isMore?: true;
 }
 
 /** The host ports that the services of a job need. */
 function claimsOf(spec: JobSpec, stopped: readonly string[]): readonly Claim[] {
-  return spec.services.flatMap((service) =>
+  const more = spec.services.flatMap((each) =>
+    (stopped.includes(each.name) ? [] : morePorts(each)).map(({ host, protocol }): Claim => {
+      const service = `${spec.name}.${each.name}`;
+      return { service, port: { host, protocol }, isEverywhere: true, isMore: true };
+    }),
+  );
+  const own = spec.services.flatMap((service) =>
     service.ports.flatMap(({ host: asked, protocol }, i) => {
       const everywhere = ingressHost(service, i);
       const host = everywhere ?? asked;
@@ -141,6 +185,7 @@ function claimsOf(spec: JobSpec, stopped: readonly string[]): readonly Claim[] {
       return { service: `${spec.name}.${service.name}`, port, isEverywhere: everywhere !== null };
     }),
   );
+  return [...own, ...more];
 }
 
 /** Returns a function that finds a number for a port without one. It returns 0 if none is free. */

@@ -7,6 +7,7 @@ import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import { swarmServiceName } from "../../swarm/names.ts";
 import type { Tables } from "../../tables/tables.ts";
 import { predates } from "../../replay-rules.ts";
+import { morePorts } from "../../overlay/membership.ts";
 
 /*
  * A command for one service applies the rules for a whole job to a part of it: the service, and
@@ -20,6 +21,7 @@ const LINKED = "linked";
 function collisionTerms({ job, spec }: JobService): readonly string[] {
   const { name, dependsOn, options, ports, overlay, routes } = spec;
   const hosts = [...ports.map(({ host }) => host), ...(overlay?.ports ?? [])];
+  hosts.push(...morePorts(spec).map(({ host }) => host));
   const isLinked =
     dependsOn.length > 0 || primariesOf(options).length > 0 || serviceOfStep(name) !== name;
   return [

@@ -4,7 +4,7 @@ import type { CommandOf } from "../../command.ts";
 import { checkConfig } from "../../config-content.ts";
 import { withoutMissing } from "../../jobs/dependencies.ts";
 import { same } from "../../equal.ts";
-import { type Job, retryVersion } from "../../jobs/job.ts";
+import { hasSwarmMeaning, type Job, retryVersion } from "../../jobs/job.ts";
 import { type Outcome, refused } from "../../outcome.ts";
 import { openRollout } from "../../jobs/rollout.ts";
 import { problemOf } from "../../schemas/data-of.ts";
@@ -29,6 +29,7 @@ import { checkGrowth } from "../size-limits.ts";
 import { checkNewName, checkSwarmNames } from "../swarm/names.ts";
 import { partOf, wholeRollouts, wholeSpec } from "./job-part.ts";
 import { serviceNamed } from "../../jobs/service-index.ts";
+import { withImpliedSharing } from "../../data/replicas.ts";
 
 /* Commands for one service. They leave the other services of its job alone. See decision 0056. */
 
@@ -134,9 +135,10 @@ export function applyServiceRemove(
 }
 
 function putService(tables: Tables, draft: Draft, change: Change): Outcome {
-  const { job: jobName, service, kind, staysStopped = false, ...times } = draft;
-  const { name } = service;
+  const { job: jobName, service: asked, kind, staysStopped = false, ...times } = draft;
+  const { name } = asked;
   const present = liveJob(tables, jobName);
+  const service = present && asked.replicas > 1 ? sharing(tables, present, asked) : asked;
   const old = present && { ...withoutDoneRollout(present, name), ...times };
   const stopped = old?.stopped.filter((other) => staysStopped || other !== name) ?? [];
   const part = old && partOf(tables, old, service);
@@ -173,6 +175,13 @@ function putService(tables: Tables, draft: Draft, change: Change): Outcome {
   const stamp = hasSameCode ? tables.history.stampFrom(jobName, old.version) : undefined;
   tables.putJob(job, change, name, `version ${version} ${cause}`, stamp);
   return { kind: "done", changed: true, version };
+}
+
+/** A job from a Compose file keeps its meaning if a client of the Docker API scales a service. */
+function sharing(tables: Tables, job: Job, service: ServiceSpec): ServiceSpec {
+  if (hasSwarmMeaning(job) || service.volumes.length === 0) return service;
+  const services = [service, ...job.spec.services.filter(({ name }) => name !== service.name)];
+  return withImpliedSharing(tables.data, job, { name: job.name, services }).services[0] ?? service;
 }
 
 /** Clients would take the result of an earlier rollout for that of their own change. */

@@ -22,6 +22,7 @@ import {
 } from "../../take-over/match.ts";
 import { conflict, refuseBeside, refuseTakeOver } from "../../take-over/refusals.ts";
 import { putTakeOver } from "./steps.ts";
+import { withImpliedSharing } from "../../data/replicas.ts";
 
 type Put = CommandOf<"job-put">;
 
@@ -54,7 +55,8 @@ export function withCompose(
   const [chosen] = found;
   if (chosen === undefined || (last?.phase === "done" && chosen.project.containers.length === 0))
     return refused(nothingToTake(spec.name, last));
-  const refusal = refuseTakeOver(spec, chosen.project, chosen.node);
+  const shared = withImpliedSharing(tables.data, command, spec);
+  const refusal = refuseTakeOver(shared, chosen.project, chosen.node);
   return refusal === null ? begin(tables, { command, ...chosen }, change, put) : refused(refusal);
 }
 

@@ -204,6 +204,8 @@ export const jobSchema = z.object({
   createdIndex: countSchema.optional(),
   /** Set if it was last submitted before the cluster rose to level 5, whose defaults differ. */
   hasEarlierDefaults: since(5, z.literal(true).optional()),
+  /** The node on whose machine `orch run` was called, if a service needs things of a machine. */
+  caller: since(5, nodeIdSchema.optional()),
 });
 
 /**

@@ -3,6 +3,7 @@ import { VOLUME_DRIVER, VOLUME_NAME } from "../../names.ts";
 import { sizeMib } from "./options.ts";
 import { keySchema, textSchema as text } from "../text.ts";
 import { imageSchema } from "./image.ts";
+import { since } from "../levels.ts";
 
 /** Linux refuses longer paths. */
 const MAX_PATH = 4096;
@@ -27,9 +28,13 @@ const shared = z.boolean();
 
 /**
  * `share`: all replicas use the data of the first, and so run on its node. `own`: each has its own.
- * That also holds if this is absent, but then users get a warning.
+ * That also holds if this is absent. The replicated state sets `implied`, which means `share`, if
+ * the file leaves the choice open. See `withImpliedSharing`.
  */
-const replicas = z.enum(["share", "own"]).optional();
+const replicas = z
+  .enum(["share", "own"])
+  .or(since(5, z.literal("implied")))
+  .optional();
 
 /** How SELinux labels the content: `z` for several containers, `Z` for this one alone. */
 const selinux = z.enum(["z", "Z"]).optional();
@@ -101,10 +106,7 @@ export const volumeSchema = z.discriminatedUnion("kind", [
     shared,
     replicas,
   }),
-  /**
-   * A volume without a name. The next container of the same slot on the same node gets it again.
-   * Unlike a named volume, it does not tie the slot to the node.
-   */
+  /** A volume without a name. The next container of the slot on the same node gets it again. */
   z.strictObject({
     kind: z.literal("anonymous"),
     target: mountTargetSchema,

@@ -30,6 +30,7 @@ import { imagePinSchema, imageSchema, pullPolicySchema } from "./image.ts";
 import { swarmFields } from "../swarm/swarm.ts";
 import { folderSchema, mountTargetSchema, pathSchema, seedSchema, volumeSchema } from "./mount.ts";
 import { portNumberSchema, protocolSchema } from "../ip.ts";
+import { since } from "../levels.ts";
 
 /*
  * These schemas describe what a user may ask for. The Compose reader, the API, the messages between
@@ -299,11 +300,25 @@ const fields = z.strictObject({
   /**
    * The replicated state sets this if the service uses the overlay. A process has no `address`.
    * `ports` has the number at which every node answers each port, or null if only one node does.
+   * `morePorts` has a further number of each range of host ports for each further replica.
    */
   overlay: z
     .strictObject({
       address: z.ipv4().nullable(),
       ports: portList(portNumberSchema.nullable()),
+      morePorts: since(
+        5,
+        z
+          .array(
+            z.strictObject({
+              host: portNumberSchema,
+              container: portNumberSchema,
+              protocol: protocolSchema,
+            }),
+          )
+          .max(MAX_NARROW_PORTS)
+          .optional(),
+      ),
     })
     .optional(),
   replicas: z.int().min(0).max(MAX_REPLICAS),
@@ -340,6 +355,8 @@ const fields = z.strictObject({
   canary: canaryConfigSchema.optional(),
   /** The command that judges a restored backup. It is written like `test` in `healthSchema`. */
   verify: activeCheckSchema.shape.test.optional(),
+  /** `tied: false`: any machine has what the service needs of one. See state/data/ties.ts. */
+  isUntied: since(5, z.literal(true).optional()),
 });
 
 type Fields = z.infer<typeof fields>;

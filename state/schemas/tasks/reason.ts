@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { countSchema, taskIdSchema } from "../ids.ts";
 import { protocolSchema } from "../ip.ts";
+import { since } from "../levels.ts";
 
 /** How many nodes this filter excludes. */
 const nodes = countSchema;
@@ -56,6 +57,15 @@ export const exclusionSchema = z.discriminatedUnion("filter", [
   z.object({ filter: z.literal("other-replica"), nodes }),
   /** The task is a sidecar, and the node does not have all its primaries. */
   z.object({ filter: z.literal("primary"), nodes }),
+]);
+
+/** What a task needs of its machine. See state/data/ties.ts. */
+export const tieKindSchema = z.enum([
+  "anonymous-volume",
+  "loopback-port",
+  "host-network",
+  "host-gateway",
+  "engine-socket",
 ]);
 
 /**
@@ -184,6 +194,16 @@ export const reasonSchema = z.discriminatedUnion("code", [
   z.object({ code: z.literal("service-stopped") }),
   /** The task was told to stop because this `version` of the job no longer has the service. */
   z.object({ code: z.literal("service-removed"), version: countSchema }),
+  /** The task is pending because the node to which it is tied cannot take it. */
+  since(
+    5,
+    z.object({
+      code: z.literal("tied"),
+      ties: z.array(tieKindSchema),
+      nodeName: z.string(),
+      exclusion: exclusionSchema,
+    }),
+  ),
 ]);
 
 /** The message of a task or an event: a reason from the scheduler, or a text. */

@@ -26,6 +26,7 @@ test.each([
       readOnly: false,
       shared: false,
       driver: null,
+      replicas: "own",
     } as const,
   ];
   cluster.put("shop", serviceSpec("db", { volumes, replicas: 2 }));

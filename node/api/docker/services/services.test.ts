@@ -408,15 +408,6 @@ test("a stack leaves a service of its own name alone, also after a restore", asy
   expect(await get(cluster, "/services")).toMatchObject([{ Spec: { Name: "web" } }]);
 });
 
-test("a client is warned once when replicas begin to split a volume", async () => {
-  const volume = { kind: "named", name: "v", target: "/v", readOnly: false } as const;
-  const cluster = running({ volumes: [{ ...volume, driver: null, shared: false }] });
-  expect((await update(cluster, scale(2))).body.Warnings).toEqual([
-    expect.stringMatching(/replicas: share.*replicas: own/),
-  ]);
-  expect((await update(cluster, scale(3))).body.Warnings).toBeNull();
-});
-
 test.each([
   ["deep", "[".repeat(200) + "]".repeat(200)],
   ["wide", `[${"0,".repeat(30_000)}0]`],

@@ -30,7 +30,6 @@ import { apparentSpec, isStopped, type Scene, sceneOf } from "./scene.ts";
 import { endpointPorts } from "./service-shape.ts";
 import { admitJob } from "../../submit/admission.ts";
 import { enginesWarning } from "../../submit/engines-warning.ts";
-import { splitWarnings } from "../../../core/views/data/warnings.ts";
 import { type JobService } from "../../../../state/jobs/service-index.ts";
 
 /** A request as the state understands it. */
@@ -62,8 +61,7 @@ const CREATION: Question<Draft> = {
   schema: draftSchema,
   answer: ({ state }, _, body) => {
     const scene = sceneOf(state);
-    const { job, service, warnings: remarks } = readSpec(scene.references, body, null);
-    const warnings = [...remarks, ...splitTexts(job, service)];
+    const { job, service, warnings } = readSpec(scene.references, body, null);
     const name = swarmServiceName(job, service);
     requireOwnPorts(scene, service, null);
     if (
@@ -107,9 +105,7 @@ const UPDATE: Question<Draft> = {
       asked.forceUpdate === old.spec.forceUpdate;
     const staysStopped = needsForce || (apparent !== old.spec && asked.replicas === 0);
     const reminder = `${old.name} stays stopped. \`docker service update --force ${old.name}\` starts it.`;
-    const known = splitTexts(job, old.spec);
-    const splits = splitTexts(job, asked).filter((each) => !known.includes(each));
-    const warnings = [...remarks, ...splits, ...(needsForce ? [reminder] : [])];
+    const warnings = [...remarks, ...(needsForce ? [reminder] : [])];
     const service = staysStopped ? { ...asked, replicas: old.spec.replicas } : asked;
     if (!staysStopped) requireOwnPorts(scene, service, old);
     const hasNewTasks = !hasSameTasks(asSubmitted(old.spec), asSubmitted(service));
@@ -117,11 +113,6 @@ const UPDATE: Question<Draft> = {
     return [{ job, service, warnings, ifNetworks, ifIndex, hasNewTasks, staysStopped }];
   },
 };
-
-function splitTexts(job: string, service: ServiceSpec): readonly string[] {
-  const warnings = splitWarnings({ name: job, services: [service] }, service);
-  return warnings.map(({ message, hint }) => `${message}. ${hint}`);
-}
 
 const identitySchema = z.object({ job: z.string(), service: z.string(), createdVersion: z.int() });
 

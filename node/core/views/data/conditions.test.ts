@@ -3,6 +3,7 @@ import type { Condition } from "../../../../contract/conditions.ts";
 import { idOf, jobPut } from "../../../../test/fixtures/cluster.ts";
 import { database, DataScene, FULL, TROUBLED } from "../../../../test/fixtures/data-scenes.ts";
 import { VOLUME } from "../../../../test/fixtures/maintenance.ts";
+import { withOwnData } from "../../../../test/fixtures/own-data.ts";
 
 const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
 const TARGET = { name: "far", repository: "/far", everyMs: 20_000, keep: KEEP };
@@ -157,7 +158,7 @@ test("a deletion that fails is a warning", () => {
 
 test("copies that only the nodes of other replicas can take are a warning", () => {
   const scene = new DataScene().startOnB(database({ copies: 1 }));
-  scene.deploy(database({ copies: 1 }, { replicas: 3 }));
+  scene.deploy(withOwnData(database({ copies: 1 }, { replicas: 3 })));
   scene.world.pass(30_000);
   expect(find(scene, "copy-late")).toMatchObject({
     summary: expect.stringContaining("cannot be recovered"),
@@ -193,7 +194,7 @@ test.each([
 test("a slot that was scaled away, and has the files of another, has no conditions", () => {
   const pin = { attribute: "node.name", operator: "==", value: "b" } as const;
   const service = (replicas: number) =>
-    database({ copies: 1, everyMs: 10_000 }, { replicas, constraints: [pin] });
+    withOwnData(database({ copies: 1, everyMs: 10_000 }, { replicas, constraints: [pin] }));
   const scene = new DataScene().startOnB(service(2));
   scene.deploy(service(1));
   scene.reports.set("capture", { result: { failure: FULL } });
@@ -226,7 +227,7 @@ test("a failed backup is a problem although the last one is recent, until one su
 test("such a slot is in no list, and in no operation's title", () => {
   const pin = { attribute: "node.name", operator: "==", value: "b" } as const;
   const service = (replicas: number) =>
-    database({ copies: 1, everyMs: 10_000 }, { replicas, constraints: [pin] });
+    withOwnData(database({ copies: 1, everyMs: 10_000 }, { replicas, constraints: [pin] }));
   const scene = new DataScene().startOnB(service(2));
   const lists = (): string => {
     scene.world.pass(30_000);

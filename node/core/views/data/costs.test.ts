@@ -9,6 +9,7 @@ import { VOLUME } from "../../../../test/fixtures/maintenance.ts";
 import { volumeFacts } from "./facts.ts";
 import { causeOf } from "../reason.ts";
 import { volumeData } from "./volume-data.ts";
+import { withOwnData } from "../../../../test/fixtures/own-data.ts";
 
 /** Counts the visits of each piece of work while a node with so many replicas is drained. */
 async function visitsOf(kind: string, replicas: number): Promise<ReadonlyMap<string, number>> {
@@ -17,7 +18,9 @@ async function visitsOf(kind: string, replicas: number): Promise<ReadonlyMap<str
   const reservations = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
   cluster.put(
     "j",
-    serviceSpec("db", { replicas, reservations, volumes: kind === "named" ? [VOLUME] : [] }),
+    withOwnData(
+      serviceSpec("db", { replicas, reservations, volumes: kind === "named" ? [VOLUME] : [] }),
+    ),
   );
   cluster.settle();
   for (const task of kind === "named" ? [] : cluster.live("j"))

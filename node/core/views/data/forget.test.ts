@@ -6,12 +6,16 @@ import { threeNodes } from "../../../../test/fixtures/host-paths.ts";
 import { eventView } from "../cluster.ts";
 import { forgetArguments } from "./forget.ts";
 import { taskView } from "../tasks/task.ts";
+import { withOwnData } from "../../../../test/fixtures/own-data.ts";
 
 const MOUNT = { kind: "named", name: "up", target: "/up", driver: null, shared: false } as const;
 
 function shop(replicas: number, readOnly = false): TestCluster {
   const cluster = threeNodes();
-  cluster.put("shop", serviceSpec("web", { replicas, volumes: [{ ...MOUNT, readOnly }] }));
+  cluster.put(
+    "shop",
+    withOwnData(serviceSpec("web", { replicas, volumes: [{ ...MOUNT, readOnly }] })),
+  );
   cluster.settle();
   return cluster;
 }

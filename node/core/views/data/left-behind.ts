@@ -6,7 +6,7 @@ import { slotName } from "../../../../state/ids.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import { isBatch, isGlobal } from "../../../../state/services/slots.ts";
 import { isLive, isTerminal, type Task } from "../../../../state/tasks/task.ts";
-import { isTied } from "../../../../state/data/protection.ts";
+import { isTied } from "../../../../state/data/ties.ts";
 import { anonymousData, anonymousName, volumeKey } from "../../../../state/tasks/volume.ts";
 import type { LeftBehindView } from "../../../../contract/maintenance.ts";
 
@@ -34,8 +34,9 @@ export function leftBehind(
         ...(stays ? [] : paths).map(({ path }) => `the files in ${path}`),
       ];
       if (data.length === 0) return [];
-      // A task with recorded data waits for its node.
-      if (obstacles.bondOf(job, task)?.code === "data") return [];
+      // A task with recorded data or a tie waits for its node.
+      const bond = obstacles.bondOf(job, task)?.code;
+      if (bond === "data" || bond === "tie") return [];
       const slot = slotName(task.job, task.service, task.slot);
       const isMisplaced = !constraintsOf(task.spec).every((each) => holds(each, node));
       return { task: task.id, slot, data, isMisplaced };

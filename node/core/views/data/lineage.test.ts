@@ -6,6 +6,7 @@ import { database, DataScene, FULL } from "../../../../test/fixtures/data-scenes
 import { DiskCluster, watchOn } from "../../../../test/fixtures/disk-cluster.ts";
 import { deploymentSnapshot } from "./snapshots.ts";
 import { dataWarnings } from "./warnings.ts";
+import { withOwnData } from "../../../../test/fixtures/own-data.ts";
 
 const VOLUME = { volume: "j_files", slot: 1 };
 const find = (scene: DataScene, code: string) =>
@@ -235,7 +236,9 @@ test.each([
   [2, true, false],
   [2, "required", true],
 ] as const)("%i replicas with `snapshot: %s` get a warning: %s", (replicas, snapshot, warns) => {
-  const { state } = new DiskCluster(db({ replicas, protection: [{ target: null, snapshot }] }));
+  const { state } = new DiskCluster(
+    withOwnData(db({ replicas, protection: [{ target: null, snapshot }] })),
+  );
   const { spec } = present(state.jobs.get("j"), "the job exists");
   const { dataWarnings: all = [] } = dataWarnings(state, spec);
   expect(all.some(({ code }) => code === "no-snapshot")).toBe(warns);

@@ -8,12 +8,12 @@ import {
   asksForBackup,
   isAbandoned,
   isHostFolder,
-  isTied,
   protectionOf,
   usesOf,
   wantsBackup,
   wantsCopies,
 } from "../../../../state/data/protection.ts";
+import { isTied } from "../../../../state/data/ties.ts";
 import {
   IN_PLACE,
   isOpen,

@@ -1,4 +1,4 @@
-import { isTied } from "../../../../state/data/protection.ts";
+import { isTied } from "../../../../state/data/ties.ts";
 import { fault } from "../../../../lib/errors.ts";
 import { didYouMean } from "../../../../lib/suggest.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";

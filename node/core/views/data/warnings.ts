@@ -10,7 +10,6 @@ import {
   wantsCopies,
 } from "../../../../state/data/protection.ts";
 import { isIrreplaceable } from "../../../../state/data/path-survey.ts";
-import { splitUnasked } from "../../../../state/data/replicas.ts";
 import { isEmptying } from "../../../../state/nodes/node-record.ts";
 import { hasSameTasks } from "../../../../state/services/service-change.ts";
 import type { JobSpec, ServiceSpec } from "../../../../state/spec.ts";
@@ -37,7 +36,6 @@ export function dataWarnings(
     ...(version === undefined ? [] : emptyPathWarnings(state, version)),
     ...(version === undefined ? [] : mountPointWarnings(state, version)),
     ...(version === undefined ? [] : requirementWarnings(state, version)),
-    ...job.services.flatMap((service) => splitWarnings(job, service)),
     ...job.services.flatMap((service) => anonymousWarning(state, job, service) ?? []),
     ...settingWarnings(state, job),
   ];
@@ -79,21 +77,6 @@ function* requirementWarnings(state: ClusterState, job: Job): Iterable<DataWarni
   }
 }
 
-export function splitWarnings(job: JobSpec, service: ServiceSpec): readonly DataWarning[] {
-  const mounts = splitUnasked(job.name, service);
-  if (mounts.length === 0 || groupsOf(job).get(service.name)?.isOnOneNode === true) return [];
-  return mounts.map((mount) => {
-    const [what, where] =
-      mount.kind === "named" ? [`volume ${mount.name}`, "volume"] : [mount.source, "mount"];
-    return {
-      code: "replicas-apart",
-      service: service.name,
-      message: `on several nodes, each replica of ${service.name} has its own ${what}, and does not see the files of the others`,
-      hint: `In a Compose file for \`orch run\`, give the ${where} \`x-orch: {replicas: share}\` to keep the replicas together on one node, or \`x-orch: {replicas: own}\` if that is what you want.`,
-    };
-  });
-}
-
 /** Only a container that has run shows which volumes its image declares. */
 function anonymousOf(state: ClusterState, job: string, service: ServiceSpec): readonly string[] {
   const task = state
@@ -122,25 +105,13 @@ function anonymousWarning(
       (each) => (each.recover ?? wide?.recover) && (each.copies ?? wide?.copies ?? 0) > 0,
     );
   });
-  if (isRecoveryWanted && (partition !== "at-most-one" || !copied.some(({ recover }) => recover)))
-    return {
-      code: "no-recovery",
-      service: name,
-      message: `${name} has an anonymous volume at ${someInWords(targets)}, which prevents an automatic recovery`,
-      hint: "Give the service `partition: at-most-one` in x-orch, and both copies and recover in x-orch.data.",
-    };
-  const open = settings.flatMap(({ target, copies }) => (copies === undefined && target) || []);
-  // The anonymous volumes of a slot are copied together.
-  if (copied.length > 0 || open.length === 0) return null;
-  const isOfImage = !anonymousTargets(service.volumes).some((each) => open.includes(each));
-  const loss = group?.mounts[0]
-    ? "has no copies"
-    : "is left behind when the task changes its node, as after a reboot";
+  if (!isRecoveryWanted || (partition === "at-most-one" && copied.some(({ recover }) => recover)))
+    return null;
   return {
-    code: "anonymous-data",
+    code: "no-recovery",
     service: name,
-    message: `${name} keeps ${someInWords(open)} only in an anonymous volume${isOfImage ? " that its image declares" : ""}, which ${loss}`,
-    hint: "To keep this data, give the service `x-orch: {data: {copies: 1}}`. If it may be lost, write `x-orch: {data: {copies: 0}}`.",
+    message: `${name} has an anonymous volume at ${someInWords(targets)}, which prevents an automatic recovery`,
+    hint: "Give the service `partition: at-most-one` in x-orch, and both copies and recover in x-orch.data.",
   };
 }
 

@@ -12,6 +12,7 @@ import { database, DataScene } from "../../../../test/fixtures/data-scenes.ts";
 import { VOLUME } from "../../../../test/fixtures/maintenance.ts";
 import { NEVER } from "../../../../test/fixtures/scenes.ts";
 import { tokenCreate, withToken } from "../../../../test/fixtures/tokens.ts";
+import { withOwnData } from "../../../../test/fixtures/own-data.ts";
 
 const STEP_MS = 500;
 
@@ -125,7 +126,7 @@ test("stopped services and finished work do not count", () => {
 test("a replica that waits for another dead node does not count", () => {
   const scene = new Watched("bcd");
   scene.write({ kind: "node-availability", node: idOf("a"), availability: "cordoned" });
-  scene.deploy(database(undefined, { replicas: 2 }));
+  scene.deploy(withOwnData(database(undefined, { replicas: 2 })));
   const [first = "", second = ""] = [1, 2].map((slot) =>
     scene.tasks.find((task) => task.slot === slot)?.node?.slice(3),
   );

@@ -19,6 +19,7 @@ import { departureSteps, failedStep, finalFailure, replacementText, type Step } 
 import { missingCopies } from "./missing-copies.ts";
 import { messageText } from "../reason.ts";
 import { holdOn, holdText } from "../../../../state/data/disruption.ts";
+import { freeingText, tiesInWords } from "../../../../state/data/ties.ts";
 
 /** Says what a drain does with each task of the node, or would do if it began now. */
 export function drainView(state: ClusterState, node: NodeRecord): DrainView {
@@ -64,6 +65,8 @@ function mayReturn(state: ClusterState, node: NodeRecord, task: Task): boolean {
 
 export function obstacleText(state: ClusterState, node: NodeRecord, obstacle: Obstacle): string {
   if (obstacle.code === "data") return `its volume ${obstacle.volume} is on ${node.name}`;
+  if (obstacle.code === "tie")
+    return `it is tied to ${node.name} by ${tiesInWords(obstacle.ties)}; ${freeingText(obstacle.ties)}`;
   if (obstacle.code === "files")
     return `no other node has ${someInWords(obstacle.paths) || "its files"}; if you have copied the files, run the job again`;
   if (obstacle.code === "group")

@@ -21,13 +21,13 @@ import { isPhantom, isScaledAway } from "../../../../state/data/scaled-away.ts";
 import {
   isAbandoned,
   isCopyable,
-  isTied,
   pathOf,
   protectionOf,
   settingOf,
   type Use,
   usesOf,
 } from "../../../../state/data/protection.ts";
+import { freeingText, isTied, tiesInWords, tiesOf } from "../../../../state/data/ties.ts";
 import { keyOf, operationsOn } from "../../../../state/data/records.ts";
 import { folderOn, isAvailable, isReady } from "../../../../state/data/verdict.ts";
 import type { NodeId } from "../../../../state/ids.ts";
@@ -253,8 +253,11 @@ export class DataAtStake {
     );
     const heir = this.#heirs.get(dataset) ?? this.#heirOf(record, dataset);
     this.#heirs.set(dataset, heir);
+    const job = dataset.records.every(({ anonymous }) => anonymous) && state.jobs.get(task.job);
+    const ties = job ? tiesOf(state, job, task.spec) : [];
     const cause = sentences(
       `The data ${volumesInWords([namesOf(state, record)])} is on this machine`,
+      ties[0] ? `It is tied by ${tiesInWords(ties)}; ${freeingText(ties)}` : null,
       tried?.failure ? `The automatic recovery fails: ${tried.failure.message}` : null,
       !tried?.failure && typeof heir === "string" ? heir : null,
     );

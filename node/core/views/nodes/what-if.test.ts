@@ -68,16 +68,15 @@ function cacheFile(keys: string): string {
   return `services: {cache: {image: redis, volumes: [/data], x-orch: {${LIKES_B}, ${keys}}}}`;
 }
 
-test("an anonymous volume is lost although its service goes on, unless it may be", () => {
+test("an anonymous volume is lost and stops its service, unless it may be lost", () => {
   const scene = sceneOf(cacheFile(""));
-  expect(summaries(scene)).toEqual(["All of j.cache is lost", "j.cache stops for a moment"]);
-  // A second replica would have other data.
-  expect(findingOf(scene, "service-pauses").prevention).toBeNull();
+  expect(summaries(scene)).toEqual(["j.cache stops until somebody acts", "All of j.cache is lost"]);
   follow(scene, "data-lost");
   expect(summaries(scene)).toContain("The latest writes to j.cache are lost");
-  expect(summaries(sceneOf(cacheFile("data: {copies: 0}")))).toEqual([
-    "j.cache stops for a moment",
-  ]);
+  const freed = sceneOf(cacheFile("data: {copies: 0}"));
+  expect(summaries(freed)).toEqual(["j.cache stops for a moment"]);
+  // A second replica would have other data.
+  expect(findingOf(freed, "service-pauses").prevention).toBeNull();
 });
 
 test("a copy on a dead node does not count, and a backup does if no copy is newer", () => {
@@ -211,7 +210,7 @@ test("after a first loss, the machine with the last backup is named", () => {
 
 function scaledBack(placement: string): LossScene {
   const scene = sceneOf(
-    `services: {web: {image: web, volumes: ["v:/v"], deploy: {replicas: 2, ${placement}}}}\nvolumes: {v: {}}`,
+    `services: {web: {image: web, volumes: ["v:/v"], deploy: {replicas: 2, ${placement}}}}\nvolumes: {v: {x-orch: {replicas: own}}}`,
   );
   const edit = { job: "j", kind: "service", name: "web", target: null } as const;
   const edits = [{ ...edit, line: "deploy: {replicas: 1}" }];

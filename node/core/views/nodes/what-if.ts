@@ -30,6 +30,8 @@ import { causeOf, messageText, reasonView } from "../reason.ts";
 import { DataAtStake } from "./what-if-data.ts";
 import { RoomAdvice, twinMachine } from "./what-if-room.ts";
 import { SpareRoom } from "./what-if-spare.ts";
+import { freeingLine, tiesInWords } from "../../../../state/data/ties.ts";
+import { serviceEdit } from "./what-if-constraints.ts";
 
 /** The fewest voters of which one may fail. */
 const SAFE_VOTERS = 3;
@@ -244,6 +246,12 @@ function obstacleOf(
   const tied = tasks.find((task) => data.holds(task));
   const ofData = tied && data.obstacleFor(tied);
   if (ofData !== undefined) return { reason, ...ofData };
+  if (reason?.code === "tied") {
+    const edits = [serviceEdit(job, service, freeingLine(reason.ties))];
+    const prevention = { purpose: "If any machine will do, free it", edits, arguments: null };
+    const cause = `It is tied to this machine by ${tiesInWords(reason.ties)}`;
+    return { cause, reason, prevention };
+  }
   if (message === undefined && isGlobal(service))
     return {
       cause: "No other node runs this global service",

@@ -18,6 +18,7 @@ import type { Measured } from "../../membership/gossip.ts";
 import { causeOf, messageText } from "../reason.ts";
 import type { WhyNotView } from "../../../../contract/tasks.ts";
 import { advantage, scoresOf, TIES } from "./why.ts";
+import { tiesInWords } from "../../../../state/data/ties.ts";
 
 interface Now {
   readonly timeMs: number;
@@ -72,6 +73,9 @@ function tieCauses(state: ClusterState, task: Task, record: NodeRecord): readonl
     return [causeOf({ filter: decision, nodes: 1 })];
   const job = state.jobs.get(task.job);
   const data = job === undefined ? null : new DataPlaces(state).of(job, spec);
+  const tie = data?.tieOf(slot);
+  if (tie && tie.node.id !== id)
+    return [`is not ${tie.node.name}, to which the task is tied by ${tiesInWords(tie.ties)}`];
   const places = data?.placesOf(slot) ?? [];
   if (places.length === 0 && data?.isTakenOn(id) === true)
     return [causeOf({ filter: "other-replica", nodes: 1 })];

@@ -13,7 +13,7 @@ export const TIES: Readonly<Record<Tie, string>> = {
   data: "its data is there",
   primary: "it uses the container of a service that runs there",
   network: "the other services of its network with `ipam` run there",
-  earlier: "its slot ran there before, and may have left anonymous volumes",
+  earlier: "its slot ran there before, and may need its anonymous volumes or that machine",
   together: "the single services of a job that have data prefer one node",
   global: "its service has one task for each node",
 };
