@@ -16,6 +16,7 @@ const CODES: Readonly<Record<Code, readonly [Consequence["severity"], string]>> 
   "quorum-lost": ["critical", "The cluster loses its quorum"],
   "ingress-lost": ["critical", "The ingress loses its only proxy"],
   "service-stops": ["critical", "# (stops|stop) until somebody acts"],
+  "port-closed": ["critical", "No client reaches a port of #"],
   "data-lost": ["critical", "All of # is lost"],
   undecided: ["critical", "# may stop"],
   "service-recovers": ["warning", "# (stops|stop) until the automatic recovery"],

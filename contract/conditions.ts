@@ -49,6 +49,8 @@ export const CONDITION_CODES = [
   "none-active",
   "replica-faltering",
   "replicas-together",
+  "port-closed",
+  "port-unfiltered",
   "on-worker",
   "dependency-failed",
   "service-ended",

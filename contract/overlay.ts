@@ -137,6 +137,18 @@ export const listenerSchema = shape("Listener", {
 });
 export interface ListenerView extends DataOf<typeof listenerSchema> {}
 
+const openPortSchema = shape("OpenPort", {
+  node: text,
+  ports: text.describe("Such as 80/tcp or 5000-5099/udp"),
+  owner: text.describe("<job>.<service>, or nodes, tunnel, discovery, api or ingress"),
+  access: z
+    .enum(["open", "passes", "limited", "closed", "unknown"])
+    .describe("`passes`: open despite the firewall. `limited`: open to some sources or interfaces"),
+  firewall: text.nullable().describe("The firewall that has no rule to admit everybody"),
+  command: text.nullable().describe("Adds such a rule, if root runs it on the node"),
+});
+export interface OpenPortView extends DataOf<typeof openPortSchema> {}
+
 export const OVERLAY_ROUTES = {
   listServices: read({
     path: "/v1/services",
@@ -147,6 +159,17 @@ export const OVERLAY_ROUTES = {
     path: "/v1/networks",
     summary: "Lists the networks of all services that are not stopped",
     answer: listOf(networkSchema),
+  }),
+  listPorts: read({
+    path: "/v1/ports",
+    summary: "Lists the ports that each node offers to other machines, and what its firewall does",
+    answer: listOf(openPortSchema),
+  }),
+  filterPorts: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/filter-ports",
+    summary: "Makes the ports that a take-over or an upgrade has kept open obey the firewall",
+    params: jobParams,
   }),
   getNetwork: read({
     path: "/v1/networks/{name}",

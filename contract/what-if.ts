@@ -40,6 +40,7 @@ const consequenceSchema = z.object({
       "work-stops",
       "preempted",
       "address-lost",
+      "port-closed",
     ])
     .describe("docs/reference/conditions.md explains them. Releases add codes"),
   severity: z.enum(["critical", "warning"]),

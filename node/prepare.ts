@@ -36,6 +36,7 @@ import { SealingKey } from "./features/secrets/sealing-key.ts";
 import { Vault } from "./features/secrets/vault.ts";
 import { SocketRelay } from "./api/docker/relay/relay.ts";
 import { rebootMachine } from "./host/systemd/power.ts";
+import { sidePorts } from "./host/doctor/ports.ts";
 
 export interface RunOptions {
   readonly log: (line: string) => void;
@@ -97,7 +98,13 @@ export async function prepare(
   const hasImages = before.some(({ container }) => container.image !== null);
   const found = await findEngines(settings.driver, dataDir.path, hasImages);
   log(found.summary);
-  const overlay = new Overlay({ node: self, dataDir: dataDir.path, settings, log });
+  const overlay = new Overlay({
+    node: self,
+    dataDir: dataDir.path,
+    settings,
+    ownPorts: sidePorts(settings),
+    log,
+  });
   await overlay.open(found.docker);
   // A machine that could not enter a cluster keeps nothing of the overlay.
   let isMember = mode.kind === "start";

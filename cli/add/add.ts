@@ -1,5 +1,6 @@
 import type { DoctorView } from "../../contract/doctor.ts";
 import type { NodeView } from "../../contract/nodes.ts";
+import type { OpenPortView } from "../../contract/overlay.ts";
 import { mapParallel } from "../../io/parallel.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { findingLines } from "../../runtime/local/doctor-report.ts";
@@ -177,6 +178,16 @@ export class Addition {
     for (const line of closed.flatMap((each) => findingLines(each, ` on ${each.node}`)))
       dialog.note(line);
     if (closed.length > 0) dialog.note("The nodes run anyway. `orch doctor` checks again.");
+    const ports = await this.#added[0]
+      ?.ask("network", "ports")
+      .then(parseAnswer<OpenPortView[]>)
+      .catch(() => null);
+    // Only services have a dot in their name. The doctor has named the nodes' own ports.
+    for (const { node, ports: port, owner, access, command } of ports ?? [])
+      if (access === "closed" && owner.includes("."))
+        dialog.note(
+          `Warning: The firewall of ${node} closes port ${port} of ${owner}. To open it, run \`${command}\` there as root.`,
+        );
   }
 
   #record(machine: Machine, outcome: Outcome, { id }: Cluster): void {

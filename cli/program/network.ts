@@ -33,6 +33,21 @@ export function addNetwork(program: Command): void {
       const { networkInspect } = await import("../commands/networks/network.ts");
       await withContext(command, (context) => networkInspect(context, name));
     });
+  network
+    .command("ports")
+    .description("list all ports that other machines can reach, and what each firewall does")
+    .action(async (_flags: unknown, command: Command) => {
+      const { networkPorts } = await import("../commands/networks/network.ts");
+      await withContext(command, networkPorts);
+    });
+  network
+    .command("filter")
+    .description("make the ports that a take-over or an upgrade kept open obey the firewall")
+    .argument("<job>")
+    .action(async (job: string, _flags: unknown, command: Command) => {
+      const { networkFilter } = await import("../commands/networks/network.ts");
+      await withContext(command, (context) => networkFilter(context, job));
+    });
   asCheck(
     network.command("check").description("check step by step whether a task reaches a service"),
   );

@@ -96,7 +96,7 @@ export function readService(
     workingDir: at("working_dir", (value) => readWorkingDir(reading, value)),
     ports:
       at("ports", (value) =>
-        readPorts(reading, listItems(reading, value, MAX_PORTS), scope.ports),
+        readPorts(reading, listItems(reading, value, MAX_PORTS), scope),
       ) ?? [],
     volumes:
       at("volumes", (value) =>

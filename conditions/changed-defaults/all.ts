@@ -8,10 +8,13 @@ import { workerNotices } from "./workers.ts";
 import { onceNotices } from "./once.ts";
 import { dataReleaseNotices, keptImageNotices } from "./versions.ts";
 import { splitNotices, tieNotices } from "./ties.ts";
+import { bindingNotices, firewallNotices } from "./ports.ts";
 
 /** One row for each default that the changelog's "Before you upgrade" changes for running jobs. */
 const CHANGED_DEFAULTS: readonly NoticesOf[] = [
   // The rows are in the order of the changelog.
+  bindingNotices,
+  firewallNotices,
   workerNotices,
   onceNotices,
   absolutePathNotices,

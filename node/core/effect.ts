@@ -37,6 +37,8 @@ export type ChangingFacts = Partial<
     | "composeProjects"
     | "diskPressure"
     | "oomKill"
+    | "firewall"
+    | "engineBindings"
     | "overlay"
   >
 >;

@@ -327,6 +327,7 @@ describe("a field", () => {
     /(?:facts\.volumes|command\.(?:caller|cause|paths|volumes(?:\.\d+\.cause)?)|container\.(?:volumesSinceMs|swarm))$/;
   const OPTIONAL_OF_SCHEDULING =
     /(?:\.hasVolumes|\.containerId|facts\.(?:devices|gpuUse))$|command\.replicas\./;
+  const OPTIONAL_OF_PORTS = /\.(?:firewall|engineBindings(?:\.\w+)?|filtering|filteredPorts)$/;
   const OPTIONAL_OF_OBJECTS = /\.(?:engineVersion|hardware)$|command\.(?:labels|network\.(?!name))/;
   const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.takenPorts|\.isIngress)$/;
   const OPTIONAL_OF_LEVEL_4 =
@@ -354,6 +355,7 @@ describe("a field", () => {
         fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OBJECTS.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OVERLAY.test(path.join(".")));
+        fc.pre(!OPTIONAL_OF_PORTS.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_LEVEL_4.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_SCHEDULING.test(path.join(".")));
         fc.pre(!/(?:facts\.(?:bootId|isShuttingDown)|isHandedOver|rebootOf)$/.test(path.join(".")));

@@ -89,6 +89,7 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "config-labels": DENIED,
   "network-create": DENIED,
   "network-remove": DENIED,
+  "ports-filter": DENIED,
   "key-rotate": DENIED,
   "member-secret-renew": DENIED,
   "sealing-step": DENIED,

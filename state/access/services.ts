@@ -52,6 +52,7 @@ const PORT_RULES: Rules<PortSpec, null, readonly [first: number, last: number]> 
   hostRange: ({ first, last }) => [[first, last]],
   protocol: FREE,
   address: FREE,
+  isWildcard: FREE,
   mode: FREE,
 };
 

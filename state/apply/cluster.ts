@@ -15,6 +15,7 @@ import { forgetSealingKey, refuseNewKey } from "./access/keys.ts";
 import { excludeWorkers } from "./jobs/workers.ts";
 import { renewPathWatches } from "./data/lineage.ts";
 import { listAbandoned } from "./data/anonymous-volumes.ts";
+import { keepWorkingPorts } from "./overlay/kept-ports.ts";
 
 export function applyInit(
   tables: Tables,
@@ -118,6 +119,7 @@ export function applyFeatureLevel(
   }
   tables.putFeatureLevel(level, change, `the cluster rose to feature level ${level}`);
   if (level >= 5) markEarlierJobs(tables);
+  if (level >= 5) keepWorkingPorts(tables);
   if (level >= 5) excludeWorkers(tables);
   if (level >= 5) listAbandoned(tables, change);
   // With a snapshot from here on, no start has to replay entries by the rules of earlier levels.

@@ -89,6 +89,7 @@ import {
 import { applyCloneStep } from "./clones/steps.ts";
 import { withWorkerRights } from "./jobs/workers.ts";
 import { applyComparison } from "./jobs/comparison.ts";
+import { applyPortsFilter } from "./overlay/kept-ports.ts";
 
 /** Applies a command by the rule for its kind. */
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
@@ -278,6 +279,8 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
       return applyNotify(tables, command, change);
     case "network-create":
       return applyNetworkCreate(tables, command, change);
+    case "ports-filter":
+      return applyPortsFilter(tables, command, change);
     case "network-remove":
       return applyNetworkRemove(tables, command, change);
     case "deployment-end":

@@ -3,6 +3,7 @@ import { needsEngine } from "./networks.ts";
 
 /* What becomes of the `driver_opts` of a network that only the overlay carries. */
 
+export const BINDING_OPTION = "com.docker.network.bridge.host_binding_ipv4";
 const MTU_OPTION = "com.docker.network.driver.mtu";
 const MTU = { min: 576, usual: 1_500 };
 /** The options that ask for what the overlay does anyway, with the values that do so. */
@@ -10,7 +11,7 @@ const ALWAYS: Readonly<Record<string, RegExp>> = {
   encrypted: /^/,
   "com.docker.network.bridge.enable_icc": /^(?:true|1)$/,
   "com.docker.network.bridge.enable_ip_masquerade": /^(?:true|1)$/,
-  "com.docker.network.bridge.host_binding_ipv4": /^0\.0\.0\.0$/,
+  [BINDING_OPTION]: /^0\.0\.0\.0$/,
 };
 
 type Options = NetworkSpec["driverOptions"];
@@ -49,9 +50,14 @@ export function ignoredOptions(network: NetworkSpec): readonly string[] {
 }
 
 /** Returns a sentence for each of these networks that has ignored options. */
-export function describeIgnoredOptions(networks: readonly NetworkSpec[]): readonly string[] {
+export function describeIgnoredOptions(
+  networks: readonly NetworkSpec[],
+  followsBinding = false,
+): readonly string[] {
   return [...Map.groupBy(networks, ({ name }) => name)].flatMap(([name, uses]) => {
-    const options = [...new Set(uses.flatMap(ignoredOptions))];
+    const options = [...new Set(uses.flatMap(ignoredOptions))].filter(
+      (option) => !followsBinding || !option.startsWith(`${BINDING_OPTION}=`),
+    );
     if (options.length === 0) return [];
     const mayExist = uses.some(({ engineName }) => engineName !== undefined);
     const unless = mayExist ? ", unless the engine has that network" : "";

@@ -1,7 +1,10 @@
 import type { DataOf } from "../schemas/data-of.ts";
 import type {
   endpointRowSchema,
+  engineBindingsSchema,
+  firewallFactsSchema,
   ingressPortSchema,
+  keptPortSchema,
   overlayChangeSchema,
   overlayFactsSchema,
   overlayUpdateSchema,
@@ -16,11 +19,16 @@ export interface ServiceRow extends DataOf<typeof serviceRowSchema> {}
 export interface EndpointRow extends DataOf<typeof endpointRowSchema> {}
 export interface IngressPort extends DataOf<typeof ingressPortSchema> {}
 export interface TakenPort extends DataOf<typeof takenPortSchema> {}
+export interface KeptPort extends DataOf<typeof keptPortSchema> {}
+export type HostPort = Pick<IngressPort, "host" | "protocol">;
+export interface FirewallFacts extends DataOf<typeof firewallFactsSchema> {}
+export type PortBarrier = FirewallFacts["barriers"][number];
+export interface EngineBindings extends DataOf<typeof engineBindingsSchema> {}
 export interface OverlayChange extends DataOf<typeof overlayChangeSchema> {}
 export interface OverlayUpdate extends DataOf<typeof overlayUpdateSchema> {}
 
 /** Identifies a published port, such as `80/tcp`. */
-export function portName({ host, protocol }: Pick<IngressPort, "host" | "protocol">): string {
+export function portName({ host, protocol }: HostPort): string {
   return `${host}/${protocol}`;
 }
 

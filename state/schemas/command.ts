@@ -346,6 +346,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   /** The `version` of the outcome is the network's `createdIndex`. */
   z.object({ kind: z.literal("network-create"), network: newNetworkSchema }),
   z.object({ kind: z.literal("network-remove"), name: text, createdIndex: countSchema }),
+  /** Makes the job's `keptPorts` obey the firewall. */
+  since(5, z.object({ kind: z.literal("ports-filter"), job: text })),
   /**
    * Replaces the join secret, so that nobody can join with an older token. `joinSecret` is 32
    * random bytes in base64url.

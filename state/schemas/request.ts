@@ -4,6 +4,7 @@ import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
 import { serviceSchema } from "./services/service.ts";
 import { jobSpecSchema } from "./jobs/job.ts";
+import { since } from "./levels.ts";
 
 const text = z.string();
 const count = countSchema;
@@ -30,6 +31,8 @@ const queries = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("secret"), secret: text }),
   z.object({ kind: z.literal("volumes"), volume: text.nullable() }),
   z.object({ kind: z.literal("networks"), network: text.nullable() }),
+  since(5, z.object({ kind: z.literal("ports") })),
+  since(5, z.object({ kind: z.literal("port-warnings"), job: text })),
   /** What the state knows about the way from a task to a service. */
   z.object({ kind: z.literal("path"), from: text, to: text, port: count.nullable() }),
   /** The services with labels for Traefik that a task may see. */

@@ -60,6 +60,7 @@ import { listChange } from "../../lib/list-change.ts";
 import { byService, passServicesOn } from "../jobs/service-index.ts";
 import { type Clone, CLONES } from "../data/clones.ts";
 import { predates } from "../replay-rules.ts";
+import { withKeptPorts } from "../ports/kept-ports.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {
@@ -314,7 +315,8 @@ export class Tables {
         : old?.createdIndex;
     const dated = createdIndex === job.createdIndex ? job : { ...job, createdIndex };
     const confinement = job.confinement ?? old?.confinement;
-    const row = confinement ? { ...dated, confinement: narrowed(job, confinement) } : dated;
+    const confined = confinement ? { ...dated, confinement: narrowed(job, confinement) } : dated;
+    const row = withKeptPorts(confined, old);
     const isPartial =
       old !== undefined && service !== null && !predates(featureLevel, "partial-hashes");
     this.jobs.put(row, isPartial ? hashedChange(old, row, service) : undefined);

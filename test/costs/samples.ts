@@ -23,6 +23,7 @@ export const EVERYTHING: readonly string[] = [
   "listNodes",
   "listServices",
   "listNetworks",
+  "listPorts",
   "listJobs",
   "listVolumes",
   "surveyVolumes",
@@ -210,7 +211,7 @@ function jobReads(round: Round): void {
   const question = { job: { compose: composeOf(number) }, offers: [], pull: false };
   round.add("adviseOnImages", { body: question });
   round.add(
-    "getJob, getJobSpec, getTakeOver, getJobHistory, getJobDiff, listListeners, getJoinToken",
+    "filterPorts, getJob, getJobSpec, getTakeOver, getJobHistory, getJobDiff, listListeners, getJoinToken",
   );
   round.add("listTasks, listTaskStats, planRebalance", { query: { job } }, "of a job");
   round.add("searchOutput", { id: "a", query: { job } });

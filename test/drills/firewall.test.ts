@@ -1,7 +1,9 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { IDLE_GRACE_MS } from "../../node/features/overlay/firewall/lost-machines.ts";
 import { nodeId } from "../../state/ids.ts";
+import { firewallFactsSchema } from "../../state/schemas/overlay/overlay.ts";
 import { cable, FirewallLab, macOf, NAMES } from "../fixtures/firewall-lab.ts";
+import { hostFirewalls } from "../fixtures/host-firewalls.ts";
 import { service, task } from "../fixtures/named-rows.ts";
 
 // Covers: node/features/overlay/firewall/
@@ -423,5 +425,105 @@ describe("building anew", () => {
     await lab.start([...rest, task("shop.db", STRANGER, { node })]);
     await answers(WEB, flow);
     expect(await lab.sh("n0", `conntrack -L -s ${WEB} -d 192.168.0.2`)).toContain("dport=81");
+  });
+});
+
+function filtered(...kept: readonly string[]): typeof ROWS {
+  return [
+    service("shop.api", TO_API, {
+      ports,
+      filtering: { except: kept.map((id) => ({ host: 81, protocol: "tcp", node: nodeId(id) })) },
+    }),
+    task("shop.web", WEB, { node, filteredPorts: [{ host: 82, protocol: "tcp" }] }),
+    ...TASKS.slice(1),
+  ];
+}
+
+async function barrierAt(to: string): Promise<{ access: string; fix: string } | undefined> {
+  const [kind = "", , port] = to.split(":");
+  const facts = firewallFactsSchema.omit({ ownPorts: true }).parse(await lab.order("n0", "facts"));
+  expect(facts.isObeyed).toBe(true);
+  return facts.barriers.find(
+    ({ protocol, first, last }) =>
+      protocol === kind.toLowerCase() && first <= Number(port) && Number(port) <= last,
+  );
+}
+
+describe("the machine's firewall", () => {
+  const [PORT, OF_ENGINE] = ["TCP:192.168.0.1:81", "TCP:192.168.0.1:82"];
+  const [FRIEND, OUTSIDER] = ["192.168.0.3", "192.168.0.2"];
+  let sh: (script: string) => Promise<string>;
+
+  beforeAll(async () => {
+    sh = await hostFirewalls(lab, "n0");
+    await lab.sh("lan", `ip address add ${FRIEND}/24 dev n0`);
+    // This is how Docker publishes a port.
+    await sh(`iptables -w -t nat -A PREROUTING -p tcp --dport 82 -j DNAT --to ${WEB}:80`);
+  }, 120_000);
+
+  /** Lets the node read its firewall. Returns who reaches the port, and what the node reports. */
+  async function reach(to: string = PORT): Promise<readonly string[]> {
+    await lab.order("n0", "repair");
+    const callers = await Promise.all(
+      [FRIEND, OUTSIDER].map((from) => lab.call("lan", `${to},bind=${from}`)),
+    );
+    return [...callers.filter(Boolean), (await barrierAt(to))?.access ?? "open"];
+  }
+
+  const FIREWALLD = `firewalld --nofork --nopid >/dev/null 2>&1 & echo $! >/run/firewalld.pid
+    until firewall-cmd --state; do kill -0 $!; done
+    firewall-cmd --zone=trusted --add-interface=orchw-+ --add-interface=orchx-+`;
+  const OF_FIREWALLD = {
+    stop: "pid=$(cat /run/firewalld.pid); kill $pid; while grep -q firewalld /proc/$pid/cmdline; do sleep 0.1; done",
+    admit: `firewall-cmd --add-rich-rule='rule family=ipv4 source address=${FRIEND} port port=81 protocol=tcp accept'`,
+  };
+  test.for([
+    {
+      name: "ufw",
+      start: "ufw --force enable",
+      stop: "ufw disable",
+      admit: `ufw allow from ${FRIEND} to any port 81 proto tcp`,
+    },
+    { name: "firewalld", start: FIREWALLD, ...OF_FIREWALLD },
+  ])("published ports obey $name", { timeout: 180_000 }, async ({ start, stop, admit }) => {
+    const saved = await lab.sh("n0", "iptables-save -t filter");
+    onTestFinished(async () => void (await lab.sh("n0", `echo '${saved}' | iptables-restore`)));
+    await sh(start);
+    // Rows of an earlier feature level, or of a Swarm service, do not ask for it.
+    expect(await reach()).toEqual([FRIEND, OUTSIDER, "closed"]);
+    await lab.start(filtered("n1"));
+    for (const to of [PORT, OF_ENGINE, "UDP:192.168.0.1:81"])
+      expect(await reach(to)).toEqual(["closed"]);
+    await answers("lan", "TCP:192.168.1.1:81", "192.168.1.2");
+    await answers(STRANGER, PORT);
+    await answers("n0", PORT, "192.168.0.1");
+    await lab.update(filtered("n0"), false);
+    expect(await lab.call("lan", PORT)).toBe(OUTSIDER);
+    await lab.update(filtered(), false);
+    expect(await lab.call("lan", PORT)).toBe("");
+    const fix = (await barrierAt(PORT))?.fix ?? "false";
+    await sh(admit);
+    expect(await reach()).toEqual([FRIEND, "limited"]);
+    await sh(fix.replaceAll("PORT", "81"));
+    expect(await reach()).toEqual([FRIEND, OUTSIDER, "open"]);
+    await sh(`iptables -w -t mangle -F
+      for table in $(nft list tables | grep -o 'orch.*_input_.*'); do nft delete table inet $table; done`);
+    expect(await reach(OF_ENGINE)).toEqual(["closed"]);
+    await sh(stop);
+    expect(await reach(OF_ENGINE)).toEqual([FRIEND, OUTSIDER, "open"]);
+    expect(await sh("iptables -w -t mangle -S; nft list tables")).not.toMatch(/-N orch|_input_/);
+  });
+
+  test("other rules count only if the engine leaves iptables alone", async () => {
+    const rules = `set friends { type ipv4_addr; elements = { ${FRIEND} }; }
+      chain input { type filter hook input priority 0; policy drop; iifname "orch*" accept; ip saddr @friends tcp dport 81 counter accept; }`;
+    onTestFinished(async () => void (await sh("nft delete table inet mine")));
+    await sh(`nft 'table inet mine { ${rules}; }'`);
+    await lab.start(filtered());
+    expect(await reach()).toEqual([FRIEND, OUTSIDER, "open"]);
+    await lab.start(filtered(), {}, true);
+    expect(await reach()).toEqual(["closed"]);
+    await sh("iptables -w -A INPUT -p tcp --dport 81 -m comment --comment 'not -j DROP' -j ACCEPT");
+    expect(await reach()).toEqual([FRIEND, "limited"]);
   });
 });

@@ -1,13 +1,14 @@
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
 import type { TaskView } from "../../contract/tasks.ts";
 import { idleServices, on, server, serverOnEach } from "../fixtures/machine-image.ts";
+import { machineFirewalls } from "../fixtures/host-firewalls.ts";
 import type { Container } from "../fixtures/machines.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 import { need } from "../needs/need.ts";
 
 // Covers: node/features/overlay/ node/features/overlay/agent/ node/features/overlay/firewall/
 // Covers: state/overlay/ state/apply/overlay/ state/schemas/overlay/ node/core/overlay/
-// Covers: state/overlay/traefik/
+// Covers: state/overlay/traefik/ state/ports/
 
 /* What the keys of a Compose file mean in a cluster of two machines. */
 
@@ -339,4 +340,40 @@ test("tasks get the DNS settings of their engine, also after its restart", async
   expect(await app.fetch("wiki")).toContain(`to ${two.host}`);
   expect(two.log("node")).toContain("--publish 127.0.0.1");
   expect(two.log("node")).not.toContain("DNS settings");
+});
+
+test("ports obey ufw, and the commands say which are closed", { timeout: 180_000 }, async () => {
+  const sh = await machineFirewalls(two);
+  onTestFinished(async () => void (await sh("ufw disable")));
+  await sh("ufw allow 7400; ufw --force enable");
+  await expect
+    .poll(() => one.sh("orch network ports"), { timeout: 30_000 })
+    .toMatch(/m2 +8080\/tcp +shop.web +nobody/);
+  const ports = ["8090:80", { target: 80, published: 8091, mode: "host" }];
+  const file = JSON.stringify({ services: { web: server(two, { ports }) } });
+  const output = await one.sh("orch run --name walled - 2>&1", file);
+  expect(output).toContain("On m2, run `ufw allow 8090/tcp");
+  await expect.poll(() => client.fetch(`${one.host}:8090`)).toContain("walled.web");
+  for (const port of [8090, 8091])
+    await expect(client.fetch(`${two.host}:${port}`)).rejects.toThrow(/timed out/);
+  const { stdout } = await one.attempt("orch status");
+  await sh(/`(ufw allow 8090.*?)`/s.exec(stdout.replaceAll(/\s+/g, " "))?.[1] ?? "false");
+  for (const port of [8090, 8091])
+    await expect
+      .poll(() => client.fetch(`${two.host}:${port}`), { timeout: 30_000 })
+      .toBe(`walled.web on m2 to ${client.host}`);
+  expect(await one.sh("orch network filter walled 2>&1")).toContain("No port of walled");
+});
+
+test("the engine's default address applies to its own bridge", { timeout: 180_000 }, async () => {
+  await two.end("engine", "TERM");
+  await two.startEngine("--ip 127.0.0.1");
+  await expect
+    .poll(() => one.sh("orch events"), { timeout: 30_000 })
+    .toContain("engine of m2 answers");
+  const ports = ["8092:80", "0.0.0.0:8093:80"];
+  await one.run("bridged", { services: { web: server(two, { ports, network_mode: "bridge" }) } });
+  await expect.poll(() => client.fetch(`${two.host}:8093`)).toContain("bridged.web");
+  expect(await two.fetch("127.0.0.1:8092")).toContain("bridged.web");
+  await expect(client.fetch(`${two.host}:8092`)).rejects.toThrow(NO_ANSWER);
 });

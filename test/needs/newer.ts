@@ -85,6 +85,19 @@ export function newestDockerCliFolder(): string {
   return cached("docker-cli", UNPACK_DOCKER_CLI, "Needs the Docker CLI of Debian's suite testing.");
 }
 
+/** Returns a folder with the `usr` and `etc` of ufw and firewalld, for the machine's own Python. */
+export function firewallsFolder(): string {
+  need("dpkg-deb", "python3");
+  const libraries =
+    "python3-nftables python3-dbus python3-gi gir1.2-glib-2.0 libgirepository-1.0-1";
+  const script = `${unpack("$VERSION_CODENAME", `ufw firewalld python3-firewall ${libraries}`)}
+    cp -a apt/files/lib/ufw apt/files/usr/lib/
+    policy=apt/files/usr/share/polkit-1/actions/org.fedoraproject.FirewallD1
+    cp "$policy.server.policy.choice" "$policy.policy"
+    mv apt/files/usr apt/files/etc bin/`;
+  return cached("firewalls", script, "Needs ufw and firewalld of Debian.");
+}
+
 /** Returns a folder with `pebble` and `pebble-challtestsrv` of Debian 13, which have ARI. */
 export function pebbleFolder(): string {
   need("dpkg-deb");

@@ -1,3 +1,4 @@
+import type { OpenPortView } from "../../../contract/overlay.ts";
 import type { CommandContext } from "../../context.ts";
 import { runningText } from "../../output/ended.ts";
 import { note, paint, print, printJson, printTable } from "../../output/output.ts";
@@ -41,6 +42,37 @@ export async function networkLs(context: CommandContext): Promise<void> {
       services.map((service) => service.name).join(", "),
     ]),
   );
+}
+
+const REACH: Readonly<Record<OpenPortView["access"], string>> = {
+  open: "everybody",
+  passes: "everybody, despite #",
+  limited: "those that # admits",
+  closed: "nobody: closed by #",
+  unknown: "unknown",
+};
+
+/** `orch network ports` */
+export async function networkPorts({ client, json }: CommandContext): Promise<void> {
+  const all = await client.get("/v1/ports");
+  if (json) return printJson(all);
+  printTable(
+    ["NODE", "PORT", "FOR", "REACHED BY", "TO OPEN IT"],
+    all.map(({ node, ports, owner, access, firewall, command }) => [
+      node,
+      ports,
+      owner,
+      REACH[access].replace("#", firewall ?? ""),
+      access === "closed" ? (command ?? "-") : "-",
+    ]),
+  );
+}
+
+/** `orch network filter JOB` */
+export async function networkFilter({ client, json }: CommandContext, name: string): Promise<void> {
+  const written = await client.write("POST /v1/jobs/{name}/filter-ports", { name });
+  if (json) return printJson(written);
+  note(`No port of ${name} is kept open. \`orch network ports\` shows who reaches them.`);
 }
 
 function printNames(items: readonly { readonly name: string }[]): void {

@@ -53,7 +53,7 @@ const WIDE_HINT = "Publish fewer, or use `network_mode: host`, which needs no pu
 export function readPorts(
   reading: Reading,
   items: readonly Field[],
-  taken: TakenPorts,
+  { ports: taken, featureLevel }: { readonly ports: TakenPorts; readonly featureLevel: number },
 ): readonly PortSpec[] {
   const ports: PortSpec[] = [];
   // As in Compose, the same entry may come twice.
@@ -65,8 +65,9 @@ export function readPorts(
     taken.count += ofItem.length;
     if (taken.count > MAX_JOB_PORTS)
       refuse(reading, item, `a job publishes at most ${String(MAX_JOB_PORTS)} ports`, WIDE_HINT);
-    for (const port of ofItem) {
-      const text = JSON.stringify(port);
+    for (const { isWildcard, ...plain } of ofItem) {
+      const port = isWildcard && featureLevel >= 5 ? { ...plain, isWildcard } : plain;
+      const text = JSON.stringify(plain);
       if (seen.has(text)) continue;
       seen.add(text);
       if (ports.length >= MAX_PORTS) {
@@ -157,7 +158,7 @@ function expand(
   text: string,
   container: Range,
   host: Range | null,
-  common: Pick<PortSpec, "protocol" | "address">,
+  common: Pick<PortSpec, "protocol" | "address" | "isWildcard">,
 ): Parsed<readonly PortSpec[]> {
   const count = container.last - container.first + 1;
   if (count > MAX_PORTS)
@@ -176,11 +177,9 @@ function expand(
   );
 }
 
-/**
- * Parses the address of a port. The result is empty for a wildcard address, which is the default.
- */
-function parseAddress(text: string): Parsed<Pick<PortSpec, "address">> {
-  if (text === "" || text === "0.0.0.0" || text === "::") return ok({});
+function parseAddress(text: string): Parsed<Pick<PortSpec, "address" | "isWildcard">> {
+  if (text === "") return ok({});
+  if (text === "0.0.0.0" || text === "::") return ok({ isWildcard: true });
   const checked = parseWith(addressSchema, text, "Write an IP address of the node.");
   return checked.kind === "bad" ? checked : ok({ address: text });
 }

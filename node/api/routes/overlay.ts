@@ -11,6 +11,8 @@ import { checkPaths } from "../submit/network-checks.ts";
 export const OVERLAY_HANDLERS = handlersOf(OVERLAY_ROUTES, {
   listServices: reads(() => ({ kind: "services" })),
   listNetworks: reads(() => ({ kind: "networks", network: null })),
+  listPorts: reads(() => ({ kind: "ports" })),
+  filterPorts: writes(({ params }) => ({ kind: "ports-filter", job: params.name })),
   getNetwork: reads(({ params: { name } }) => ({ kind: "networks", network: name })),
   restoreNetwork: writes(({ params, body }) => ({
     kind: "network-create",

@@ -80,8 +80,9 @@ const OPTIONS_HINT =
 export async function ignoredOptionsWarning(
   { name: job, services }: JobSpec,
   cluster: Pick<Cluster, "read">,
+  followsBinding = false,
 ): Promise<readonly ProblemView[]> {
-  const messages = describeIgnoredOptions(services.flatMap(networksOf));
+  const messages = describeIgnoredOptions(services.flatMap(networksOf), followsBinding);
   if (messages.length === 0 || !(await isInOverlay(job, cluster).catch(() => true))) return [];
   return messages.map((message) => problemAt("", message, OPTIONS_HINT));
 }

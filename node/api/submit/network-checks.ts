@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { problemAt, type ProblemView } from "../../../contract/common.ts";
+import { problemAt, problemSchema, type ProblemView } from "../../../contract/common.ts";
 import {
   type CheckStepView,
   type NetworkCheckView,
@@ -144,6 +144,16 @@ export async function checkNetworking(
     wildcardWarnings(spec, cluster),
   ]);
   return [...networks.flat(), ...traefikWarnings(spec), ...unchecked];
+}
+
+/** Call this once the job is stored. The read may fail, because conditions say the same. */
+export async function firewallWarnings(
+  { name: job, services }: JobSpec,
+  cluster: Pick<Cluster, "read">,
+): Promise<readonly ProblemView[]> {
+  if (services.every(({ ports }) => ports.length === 0)) return [];
+  const read = await cluster.read({ kind: "port-warnings", job }).catch(() => null);
+  return z.array(problemSchema).parse(read?.body ?? []);
 }
 
 /** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */

@@ -41,6 +41,7 @@ export const QUERY_RULES: Readonly<Partial<Record<Query["kind"], QueryRule>>> = 
   "volume-data": VIEW_LIST,
   "data-operations": VIEW_LIST,
   networks: VIEW_ALL,
+  ports: VIEW_ALL,
   drain: VIEW_ALL,
   rebalance: VIEW_ALL,
   "what-if": VIEW_ALL,
@@ -55,6 +56,7 @@ export const QUERY_RULES: Readonly<Partial<Record<Query["kind"], QueryRule>>> = 
   // `refuseEntering` checks the task's job.
   "task-access": { role: "deploy", reach: "no jobs" },
   "new-ports": SUBMISSION,
+  "port-warnings": SUBMISSION,
   architectures: SUBMISSION,
   "present-builds": SUBMISSION,
   "path-search": SUBMISSION,

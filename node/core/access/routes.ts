@@ -37,6 +37,8 @@ export const ROUTE_RULES: Readonly<Record<string, RouteRule>> = {
   removeNode: ADMIN,
   listServices: VIEW_OWN,
   listNetworks: VIEW_ALL,
+  listPorts: VIEW_ALL,
+  filterPorts: ADMIN,
   getNetwork: VIEW_ALL,
   restoreNetwork: ADMIN,
   checkNetwork: ADMIN,

@@ -16,6 +16,8 @@ export function sameFacts(
     same(facts.devices, record.devices) &&
     same(facts.oomKill, record.oomKill) &&
     same(facts.overlay, record.overlay) &&
+    same(facts.firewall ?? record.firewall, record.firewall) &&
+    same(facts.engineBindings ?? record.engineBindings, record.engineBindings) &&
     outline({ ...record, ...record.declared, name: "" }) ===
       outline({ ...facts, name: "", engineId }) &&
     isOwnName(record, facts.name)

@@ -64,6 +64,8 @@ export class ClusterRows {
   /** The keys of the internal networks, by the job that declares them, and all together. */
   readonly #declared: Map<string, readonly string[]> = new Map();
   #internal: ReadonlySet<string> = new Set();
+  /** The level for which the rows were made. A higher one may add to any of them. */
+  #featureLevel = 0;
   /** The settings of the ingress, and the content from which they were read. */
   #ingress: { readonly data?: string | undefined; readonly settings: IngressSettings | null } = {
     settings: null,
@@ -179,7 +181,8 @@ export class ClusterRows {
   /** Brings the directory up to date. Returns null if nothing has happened. */
   refresh(state: ClusterState): News | null {
     const { directory } = this;
-    if (directory.range === null) {
+    if (directory.range === null || this.#featureLevel !== state.featureLevel) {
+      this.#featureLevel = state.featureLevel;
       for (const node of state.nodes.keys()) this.#nodes.add(node);
       for (const job of state.jobs.keys()) this.#jobs.add(job);
     }

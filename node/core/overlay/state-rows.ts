@@ -27,6 +27,7 @@ import { runsProxy } from "../../../state/ingress/proxies.ts";
 import { ROUTED, topicsOfTask } from "../../../state/overlay/topics.ts";
 import { isAvoided } from "../../../state/nodes/degradation.ts";
 import { isDenied } from "../../../state/data/clones.ts";
+import { isKept, obeysFirewalls, outerNodePorts } from "../../../state/ports/kept-ports.ts";
 
 /* Derives the rows of the overlay from the replicated state. */
 
@@ -84,6 +85,8 @@ export function serviceRows(
       })),
       ports,
       ...(taken !== null && left === null && { takenPorts: taken }),
+      ...(ports.length > 0 &&
+        obeysFirewalls(job, cluster) && { filtering: { except: job.keptPorts ?? [] } }),
       ...(service.routes !== undefined &&
         left === null && { routes: servedRoutes(job, service, cluster.versionsOf(job.name)) }),
     };
@@ -143,6 +146,7 @@ export function endpointRow(
     networks: networks.map((network) => networkKey(job, network)),
     // A scaling changes the ports of a range, and keeps the tasks.
     ports: [...ingressPorts(withPortsOf(spec, service)), ...taken],
+    ...(owner && obeysFirewalls(owner, cluster) && filteredPortsOf(task, owner)),
     ...(isIsolated && { isIsolated }),
     isInternal:
       isIsolated ||
@@ -160,6 +164,13 @@ export function endpointRow(
     ...(owner && state === "unknown" && shareOf(task, owner, service)),
     ...(owner && service && releaseOf(task, owner, service, cluster)),
   };
+}
+
+function filteredPortsOf(task: Task, job: Job): Pick<EndpointRow, "filteredPorts"> {
+  const filteredPorts = outerNodePorts(task).filter(
+    (port) => !isKept(job.keptPorts, task.node, port),
+  );
+  return filteredPorts.length === 0 ? {} : { filteredPorts };
 }
 
 function releaseOf(

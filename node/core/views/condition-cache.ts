@@ -33,6 +33,8 @@ import {
 } from "../../../conditions/degraded.ts";
 import { servicesOnOneNode, togetherConditions } from "./jobs/together.ts";
 import { isVerification } from "../../../state/data/clones.ts";
+import { portConditions } from "../../../conditions/ports.ts";
+import { filteredExposures } from "./overlay/ports.ts";
 
 /**
  * Keeps the conditions of a state. It judges a job again only if the job, its tasks or data, their
@@ -58,6 +60,7 @@ export class ConditionCache {
   /** The jobs with a service whose replicas share one node. */
   readonly #crowded: Set<string> = new Set();
   #together: { readonly key: string; readonly found: readonly Condition[] } | null = null;
+  #ports: { readonly key: string; readonly found: readonly Condition[] } | null = null;
   #unblamed: Unblamed = { overloaded: new Map(), badLinks: new Map() };
   #calm: ReadonlySet<NodeId> = new Set();
   #seenData = { changes: "", targets: "" };
@@ -183,6 +186,7 @@ export class ConditionCache {
         .flatMap((node) => degradedConditions(state, node, this.#calm.has(node.id))),
       ...unblamedConditions(state, this.#unblamed),
       ...this.#ofCrowded(context.timeMs),
+      ...this.#ofPorts(),
       ...proxyConditions(this.#proxies),
       ...failoverConditions(this.#failover),
       ...pageConditions(this.#page),
@@ -198,6 +202,15 @@ export class ConditionCache {
     if (this.#together?.key !== key)
       this.#together = { key, found: togetherConditions(this.#state, this.#crowded, timeMs) };
     return this.#together.found;
+  }
+
+  /** These depend on the firewalls of all nodes, so they are not kept with their job. */
+  #ofPorts(): readonly Condition[] {
+    const state = this.#state;
+    const key = `${state.jobChanges.count} ${state.nodeChanges}`;
+    if (this.#ports?.key !== key)
+      this.#ports = { key, found: portConditions(filteredExposures(state, state.jobs.values())) };
+    return this.#ports.found;
   }
 
   all(context: QueryContext): readonly Condition[] {

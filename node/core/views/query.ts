@@ -49,6 +49,7 @@ import { presentSpec } from "./jobs/present-spec.ts";
 import { deploymentSnapshot, listSnapshots, restorePlan } from "./data/snapshots.ts";
 import { cloneView, isolationField } from "./data/clones.ts";
 import { isolationOf } from "../../../state/data/clones.ts";
+import { listPorts, portWarnings } from "./overlay/ports.ts";
 
 /** These need nothing but the state. */
 const OF_STATE = [
@@ -63,6 +64,8 @@ const OF_STATE = [
   "tasks",
   "services",
   "networks",
+  "ports",
+  "port-warnings",
   "path",
   "proxied",
   "config",
@@ -171,6 +174,10 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
       return ok(listServices(state));
     case "networks":
       return listNetworks(state, query.network);
+    case "ports":
+      return ok(listPorts(state));
+    case "port-warnings":
+      return ok(portWarnings(state, query.job));
     case "path":
       return findPath(state, query);
     case "proxied":

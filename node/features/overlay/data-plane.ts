@@ -14,6 +14,7 @@ interface Parts {
   readonly port: number;
   readonly directory: Directory;
   readonly log: (line: string) => void;
+  readonly obeysAllRules: () => boolean;
   /** Called when `sync` has work to do although no row has changed. */
   readonly onChange: () => void;
 }
@@ -52,7 +53,12 @@ export class DataPlane {
       }),
       agent: this.#lane("agent", (changed) => agent.sync(changed, tunnel.silent)),
       firewall: this.#lane("firewall", (changed) =>
-        firewall.sync(changed, { silent: tunnel.silent, heldPorts: agent.heldPorts, mtuOf }),
+        firewall.sync(changed, {
+          silent: tunnel.silent,
+          heldPorts: agent.heldPorts,
+          mtuOf,
+          obeysAllRules: parts.obeysAllRules(),
+        }),
       ),
     };
   }

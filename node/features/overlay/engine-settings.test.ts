@@ -10,7 +10,11 @@ test.for([
   ["--dns-opt ndots:2 --ip 0.0.0.0", { dns: DNS.servers, "dns-search": DNS.search, ip: null }],
 ] as const)("the DNS settings are found in %s and the file", ([flags, file]) => {
   const settings = engineSettings(`dockerd ${flags}`.split(" "), JSON.stringify(file));
-  expect(settings).toEqual({ dns: DNS, warnings: [] });
+  expect(settings).toEqual({
+    dns: DNS,
+    publishing: { bindings: {}, usesIptables: true },
+    warnings: [],
+  });
 });
 
 test("an empty file has no settings, and a broken one is an error", () => {
@@ -20,12 +24,19 @@ test("an empty file has no settings, and a broken one is an error", () => {
 
 const BINDING = "com.docker.network.bridge.host_binding_ipv4";
 test.for([
-  ["--ip=127.0.0.1", { ip: "127.0.0.1" }, /setting ip .*--publish 127\.0\.0\.1/],
+  ["--ip=127.0.0.1", { ip: "127.0.0.1" }, { bindings: { defaultBridge: "127.0.0.1" } }],
   [
     `--default-network-opt=bridge=${BINDING}=10.0.0.1`,
     { "default-network-opts": { bridge: { [BINDING]: "10.0.0.1" } } },
-    /host_binding_ipv4 .*--publish 10\.0\.0\.1/,
+    { bindings: { networks: "10.0.0.1" } },
   ],
+  ["--iptables=false", { iptables: false }, { usesIptables: false }],
+] as const)("%s is followed, also in the file", ([flag, file, publishing]) => {
+  for (const settings of [engineSettings([flag], ""), engineSettings([], JSON.stringify(file))])
+    expect(settings).toMatchObject({ publishing, warnings: [] });
+});
+
+test.for([
   [
     "--default-network-opt=bridge=com.docker.network.enable_ipv6=true",
     { "default-network-opts": { bridge: { "com.docker.network.enable_ipv6": "true" } } },
@@ -36,7 +47,6 @@ test.for([
     { "default-address-pools": [{ base: "172.30.0.0/16", size: 24 }] },
     /default-address-pools/,
   ],
-  ["--iptables=false", { iptables: false }, /iptables/],
 ] as const)("%s gets a warning, also in the file", ([flag, file, words]) => {
   for (const { warnings } of [engineSettings([flag], ""), engineSettings([], JSON.stringify(file))])
     expect(warnings).toEqual([expect.stringMatching(words)]);

@@ -1,9 +1,12 @@
 import { existsSync } from "node:fs";
 import { readFile, realpath } from "node:fs/promises";
+import { isIPv4 } from "node:net";
 import { isAbsolute } from "node:path";
 import { parseArgs } from "node:util";
 import { z } from "zod";
 import { messageOf } from "../../../lib/errors.ts";
+import { BINDING_OPTION } from "../../../state/overlay/network-options.ts";
+import type { EngineBindings } from "../../../state/overlay/rows.ts";
 import { run } from "./command.ts";
 import type { EngineDns } from "./resolv-conf.ts";
 
@@ -13,7 +16,6 @@ import type { EngineDns } from "./resolv-conf.ts";
  */
 
 const USUAL_FILE = "/etc/docker/daemon.json";
-const BINDING = "com.docker.network.bridge.host_binding_ipv4";
 const MTU = "com.docker.network.driver.mtu";
 
 const LIST = { type: "string", multiple: true } as const;
@@ -42,6 +44,7 @@ const fileSchema = z.object({
 
 export interface EngineSettings {
   readonly dns: EngineDns;
+  readonly publishing: { readonly bindings: EngineBindings; readonly usesIptables: boolean };
   /** One sentence or two for each setting that the overlay does not follow. */
   readonly warnings: readonly string[];
 }
@@ -56,23 +59,24 @@ export function engineSettings(args: readonly string[], file: string): EngineSet
   const warnings: string[] = [];
   const ignore = (setting: string, instead: string): void =>
     void warnings.push(`The engine's setting ${setting} does not apply to the overlay. ${instead}`);
-  const bindings = { ip: flag("ip").at(-1) ?? json.ip, [BINDING]: bridge.get(BINDING) };
-  for (const [setting, address] of Object.entries(bindings))
-    if (address && address !== "0.0.0.0")
-      ignore(setting, `To publish ports only there, start the node with --publish ${address}.`);
   for (const key of bridge.keys())
-    if (key !== BINDING && key !== MTU) ignore(key, "Its own firewall and addresses decide.");
+    if (key !== BINDING_OPTION && key !== MTU)
+      ignore(key, "Its own firewall and addresses decide.");
   if (flag("default-address-pool").length + (json["default-address-pools"]?.length ?? 0) > 0)
     ignore("default-address-pools", "Tasks get their addresses from the cluster's range.");
-  if (json.iptables === false || args.some((arg) => /^--iptables=(?:f|0)/i.test(arg)))
-    ignore("iptables", "It publishes ports and masquerades with its own rules in nftables.");
   // The engine does not start if a setting is both a flag and in its file.
   const dns = {
     servers: [...flag("dns").flatMap((list) => list.split(",")), ...(json.dns ?? [])],
     search: [...flag("dns-search"), ...(json["dns-search"] ?? [])],
     options: [...flag("dns-opt"), ...(json["dns-opts"] ?? [])],
   };
-  return { dns, warnings };
+  const [networks, defaultBridge] = [bridge.get(BINDING_OPTION), flag("ip").at(-1) ?? json.ip].map(
+    (address) => (address && isIPv4(address) && address !== "0.0.0.0" ? address : null),
+  );
+  const bindings = { ...(networks && { networks }), ...(defaultBridge && { defaultBridge }) };
+  const usesIptables =
+    json.iptables !== false && !args.some((arg) => /^--iptables=(?:f|0)/i.test(arg));
+  return { dns, publishing: { bindings, usesIptables }, warnings };
 }
 
 function flagsOf(args: readonly string[]): (name: keyof typeof FLAGS) => readonly string[] {
@@ -84,6 +88,7 @@ function flagsOf(args: readonly string[]): (name: keyof typeof FLAGS) => readonl
 export class EngineSettingsReader {
   /** Undefined until an engine has been read. */
   dns: EngineDns | undefined;
+  publishing: EngineSettings["publishing"] | undefined;
   readonly #log: (line: string) => void;
   /** The folder in /proc of the engine's last known process. Null if none was ever found. */
   #process: string | null = null;
@@ -121,8 +126,8 @@ export class EngineSettingsReader {
     // The engine may see other files than the node does, as in a snap.
     const file = `${folder ?? "/proc/self"}/${isAbsolute(name) ? "root" : "cwd"}/${name}`;
     const text = existsSync(file) ? await readFile(file, "utf8") : "";
-    const { dns, warnings } = engineSettings(args, text);
-    this.dns = dns;
+    const { dns, publishing, warnings } = engineSettings(args, text);
+    [this.dns, this.publishing] = [dns, publishing];
     const unseen = `No dockerd was found at ${socket}, so only ${USUAL_FILE} gives its DNS settings`;
     return folder === null ? [unseen, ...warnings] : warnings;
   }

@@ -11,8 +11,8 @@ import { onPulse, PULSE_EARLY_MS } from "../../../runtime/pulse.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import { Directory } from "../../../state/overlay/directory.ts";
-import type { OverlayFacts } from "../../../state/overlay/rows.ts";
-import type { Effect, NodeInput } from "../../core/effect.ts";
+import type { FirewallFacts, OverlayFacts } from "../../../state/overlay/rows.ts";
+import type { ChangingFacts, Effect, NodeInput } from "../../core/effect.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import { hasProgram } from "./command.ts";
 import { DataPlane } from "./data-plane.ts";
@@ -55,6 +55,7 @@ export interface OverlayParts {
   readonly node: NodeId;
   readonly dataDir: string;
   readonly settings: OverlaySettings;
+  readonly ownPorts?: FirewallFacts["ownPorts"];
   readonly log: (line: string) => void;
 }
 
@@ -104,7 +105,7 @@ export class Overlay {
   #plane: DataPlane | null = null;
   #engine: EnginePresence | null = null;
   #bridges: Bridges | null = null;
-  #told: OverlayFacts | null = null;
+  #told: ChangingFacts | null = null;
   #follower: () => Promise<void> = () => Promise.resolve();
   #received = -1;
   #applied = -1;
@@ -393,13 +394,23 @@ export class Overlay {
       await plane?.bindLinks();
     }
     if (isDue) await plane?.repair().then(() => void this.#linking.now());
-    if (!same(this.facts, this.#told)) {
-      this.#told = this.facts;
-      this.#host?.deliver({ kind: "new-facts", facts: { overlay: this.#told } });
-    }
+    this.#tell();
     if (plane !== null || this.#standing.kind === "off") this.#settled.resolve();
     if ((plane?.error ?? null) !== null) return RETRY_MS;
     return Math.max(0, this.#checkAtMs - performance.now()) + PULSE_EARLY_MS;
+  }
+
+  #tell(): void {
+    const filter = this.#plane?.firewall.filter.facts;
+    const engineBindings = this.#engineSettings.publishing?.bindings;
+    const facts = {
+      overlay: this.facts,
+      ...(filter && { firewall: { ...filter, ownPorts: this.#parts.ownPorts ?? [] } }),
+      ...(engineBindings && { engineBindings }),
+    };
+    if (same(facts, this.#told)) return;
+    this.#told = facts;
+    this.#host?.deliver({ kind: "new-facts", facts });
   }
 
   async #confirm(plane: DataPlane | null, revision: number): Promise<void> {
@@ -429,7 +440,15 @@ export class Overlay {
     }
     // A part may report a change in the middle of a round.
     const onChange = (): void => void setImmediate(() => void this.#rounds.now());
-    this.#plane = new DataPlane({ site, port: this.#port, directory, log, onChange });
+    const obeysAllRules = (): boolean => this.#engineSettings.publishing?.usesIptables === false;
+    this.#plane = new DataPlane({
+      site,
+      port: this.#port,
+      directory,
+      log,
+      onChange,
+      obeysAllRules,
+    });
   }
 
   /** Repeats work, and logs each new kind of failure. */

@@ -1,6 +1,5 @@
 import { networkInterfaces } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
-import { z } from "zod";
 import { present } from "../../../lib/assert.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { Finding } from "../../../contract/doctor.ts";
@@ -9,22 +8,25 @@ import { isRoot } from "../../machine/settings/flags.ts";
 import { ownAddresses } from "../../machine/machine.ts";
 import { MULTICAST_GROUPS } from "../../features/ingress/failover/keepalived.ts";
 import type { Blocked } from "../../features/ingress/firewall-check.ts";
-import { run } from "../../features/overlay/command.ts";
 import { firewalldRules, withoutZone } from "../../features/overlay/firewall/firewalld.ts";
+import {
+  KEEP_NFT,
+  type Listing,
+  opening,
+  readListings,
+} from "../../features/overlay/firewall/listings.ts";
+import {
+  findDrop,
+  iptablesTable,
+  nftTable,
+  type Packet,
+} from "../../features/overlay/firewall/packet-filter.ts";
 import { tunnelPort } from "../../features/overlay/requirements.ts";
 import { kernelNames, NAME_SERVER_PORT, PROBE_PORT } from "../../features/overlay/site.ts";
 import { hostsOf } from "../../features/overlay/tunnel/paths.ts";
 import { shellLine } from "../../../lib/shell.ts";
 import { note, type OpenPort, problem, type Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
-import {
-  type Drop,
-  findDrop,
-  iptablesTable,
-  nftTable,
-  type Packet,
-  VRRP_NUMBER,
-} from "./packet-filter.ts";
 import { ingressPorts, openPorts } from "./ports.ts";
 
 /** A firewall of this machine that keeps other nodes from the node's port. */
@@ -37,15 +39,8 @@ export interface Barrier {
   readonly hint: string;
 }
 
-/** The rules of one table, as its program lists them. `table` is null for iptables. */
-export interface Listing {
-  readonly table: { readonly family: string; readonly name: string } | null;
-  readonly text: string;
-}
-
 /** After a start or a reload of firewalld, the node needs this long to set the zone itself. */
 const ZONE_MS = 5_000;
-const KEEP_NFT = "To keep this after a reboot, add it to the file from which the table is loaded.";
 
 const CALLERS = {
   peers: "other nodes",
@@ -56,14 +51,6 @@ const CALLERS = {
 } as const;
 
 type Closed = Barrier & OpenPort;
-
-const chainSchema = z.object({
-  family: z.string(),
-  table: z.string(),
-  name: z.string(),
-  hook: z.string().optional(),
-});
-const chainsSchema = z.object({ nftables: z.array(z.object({ chain: chainSchema.optional() })) });
 
 /** Reads the rules that the kernel has now. This needs root. */
 export async function checkFirewall(
@@ -125,26 +112,6 @@ function devicesOf(settings: Parameters<typeof ownAddresses>[0]): string[] {
   );
 }
 
-async function readListings(): Promise<Listing[]> {
-  const [iptables, chains] = await Promise.all([
-    run("iptables", ["-w", "-S"]).catch(() => null),
-    run("nft", ["--json", "list", "chains"]).catch(() => '{"nftables":[]}'),
-  ]);
-  const tables = new Map<string, NonNullable<Listing["table"]>>();
-  for (const { chain } of chainsSchema.parse(JSON.parse(chains)).nftables) {
-    if (chain?.hook !== "input" && chain?.hook !== "forward") continue;
-    const { family, table: name } = chain;
-    const isOfIptables = iptables !== null && family === "ip" && /^[A-Z]+$/.test(chain.name);
-    if (["ip", "inet"].includes(family) && !isOfIptables && !name.startsWith("orch_"))
-      tables.set(`${family} ${name}`, { family, name });
-  }
-  const listed = [...tables.values()].map(async (table) => ({
-    table,
-    text: await run("nft", ["--json", "list", "table", table.family, table.name]),
-  }));
-  return [{ table: null, text: iptables ?? "" }, ...(await Promise.all(listed))];
-}
-
 /** The barrier is sure only if the packet is dropped on all `devices`. */
 export function barrierIn(
   listing: Listing,
@@ -157,57 +124,7 @@ export function barrierIn(
   const [drop] = [...sure, ...tables.flatMap((table) => findDrop(table, "possibly") ?? [])];
   if (drop === undefined) return null;
   const isSure = sure.length === devices.length;
-  return { isSure, ...opening(listing, drop, wanted) };
-}
-
-/** How each firewall names such packets. */
-function spellingsOf({
-  protocol,
-  port,
-}: Omit<Packet, "device">): Record<"firewalld" | "ufw" | "iptables" | "nft", string> {
-  if (protocol === "vrrp")
-    return {
-      firewalld: "--add-protocol=vrrp",
-      ufw: `to ${MULTICAST_GROUPS.ipv4}`,
-      iptables: `-p ${VRRP_NUMBER}`,
-      nft: `meta l4proto ${VRRP_NUMBER}`,
-    };
-  return {
-    firewalld: `--add-port=${port}/${protocol}`,
-    ufw: `${port}/${protocol}`,
-    iptables: `-p ${protocol} --dport ${port}`,
-    nft: `${protocol} dport ${port}`,
-  };
-}
-
-function opening(
-  { table }: Listing,
-  { input, chain, visited }: Drop,
-  wanted: Omit<Packet, "device">,
-): Pick<Barrier, "firewall" | "fix" | "hint"> {
-  const { firewalld, ufw, iptables, nft } = spellingsOf(wanted);
-  const zone = visited
-    .flatMap((name) => /^(?:filter_)?IN_(?!policy_)(.+)_allow$/.exec(name)?.[1] ?? [])
-    .at(-1);
-  if (table?.name === "firewalld" || zone !== undefined) {
-    const add = `firewall-cmd${zone === undefined ? "" : ` --zone=${shellLine([zone])}`} ${firewalld}`;
-    return { firewall: "firewalld", fix: `${add} && ${add} --permanent`, hint: "" };
-  }
-  if (visited.includes("ufw-user-input") && (chain === null || chain.startsWith("ufw-"))) {
-    // `allow` replaces a denial of the same port, but only `prepend` comes before other denials.
-    const first = chain === "ufw-user-input" ? `ufw prepend allow ${ufw} && ` : "";
-    return { firewall: "ufw", fix: `${first}ufw allow ${ufw}`, hint: "" };
-  }
-  if (table === null) {
-    const fix = `iptables -I INPUT ${iptables} -j ACCEPT`;
-    return { firewall: "iptables", fix, hint: "To keep this after a reboot, use `iptables-save`." };
-  }
-  const place = shellLine([table.family, table.name, input]);
-  return {
-    firewall: `nftables (table ${table.name})`,
-    fix: `nft insert rule ${place} ${nft} accept`,
-    hint: KEEP_NFT,
-  };
+  return { isSure, ...opening(listing, drop, { ...wanted, group: MULTICAST_GROUPS.ipv4 }) };
 }
 
 /** The ports that are surely closed, by firewall and use. */

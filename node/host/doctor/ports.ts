@@ -5,6 +5,7 @@ import { tunnelPort } from "../../features/overlay/requirements.ts";
 import { MDNS_PORT } from "../../network/libp2p/discovery/mdns.ts";
 import type { OpenPort, Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
+import type { FirewallFacts } from "../../../state/overlay/rows.ts";
 
 /**
  * Every port that orch opens to other machines. `dropsOverlay` checks the ports inside the
@@ -20,12 +21,20 @@ export function openPorts({
   const all = [...ports].map((port): OpenPort => ({ use: "peers", protocol: "tcp", port }));
   if (wantsOverlay(settings))
     all.push({ use: "peers", protocol: "udp", port: tunnelPort(settings.listen) });
-  if (settings.discovery && node === "runs" && !isAlone)
-    all.push({ use: "discovery", protocol: "udp", port: MDNS_PORT });
-  const api = settings.apiTls?.address;
-  if (api !== undefined && !isLoopbackHost(api.host))
-    all.push({ use: "api", protocol: "tcp", port: api.port });
-  return [...all, ...served].filter(({ port }) => port !== 0);
+  const discovery = settings.discovery && node === "runs" && !isAlone;
+  return [...all, ...sidePorts({ ...settings, discovery }), ...served].filter(
+    ({ port }) => port !== 0,
+  );
+}
+
+/** The ports for multicast DNS and the API, if the node opens them to other machines. */
+export function sidePorts({ discovery, apiTls }: Subject["settings"]): FirewallFacts["ownPorts"] {
+  const api = apiTls?.address;
+  const isOpen = api !== undefined && api.port !== 0 && !isLoopbackHost(api.host);
+  return [
+    ...(discovery ? [{ use: "discovery", protocol: "udp", port: MDNS_PORT } as const] : []),
+    ...(isOpen ? [{ use: "api", protocol: "tcp", port: api.port } as const] : []),
+  ];
 }
 
 /** The health address is on these too. A balancer or a tunnel on loopback needs no open port. */

@@ -45,6 +45,7 @@ import { predates } from "../../replay-rules.ts";
 import { withKeptImages } from "./kept-images.ts";
 import { machineTies } from "../../data/ties.ts";
 import { withImpliedSharing } from "../../data/replicas.ts";
+import { withBindings } from "../overlay/bindings.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -60,7 +61,8 @@ export function applyJobPut(
   const old = tables.jobs.rows.get(command.spec.name);
   const obstacle = checkReplaceable(old, command);
   if (obstacle !== null) return refused(obstacle);
-  const settled = settlePaths(tables, command.spec, command.caller, change, only);
+  const bound = withBindings(tables, old, command);
+  const settled = settlePaths(tables, bound, command.caller, change, only);
   if ("code" in settled) return refused(settled);
   const pinned = pinFiles(tables, settled.spec, chosenContents(command), false);
   if ("code" in pinned) return refused(pinned);

@@ -39,6 +39,7 @@ import { withActivity } from "../../tasks/active.ts";
 import { describeBoot, shutdownFields } from "./shutdowns.ts";
 import { noSuchNode } from "../missing-node.ts";
 import { predates } from "../../replay-rules.ts";
+import { dropAdmittedPorts } from "../overlay/kept-ports.ts";
 
 /**
  * Admits a new member, or a member that lost its log and needs a new raft id. A new member that
@@ -212,7 +213,13 @@ export function applyFacts(
   // is still valid.
   const engineId = said.engineId ?? old.engineId;
   const projects = old.composeProjects && { composeProjects: old.composeProjects };
-  const facts = withSubnet(tables, old, { ...projects, ...said, ...names, engineId });
+  const { firewall, engineBindings } = old;
+  const read = {
+    ...projects,
+    ...(firewall && { firewall }),
+    ...(engineBindings && { engineBindings }),
+  };
+  const facts = withSubnet(tables, old, { ...read, ...said, ...names, engineId });
   const first = old.firstRaftId === undefined ? {} : { firstRaftId: old.firstRaftId };
   const lives = { ...first, liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
@@ -229,6 +236,8 @@ export function applyFacts(
     ? { ...next, modifiedIndex: change.index }
     : edited(next, change);
   tables.putNode(node, change, message);
+  if (firewall === undefined && node.firewall !== undefined)
+    dropAdmittedPorts(tables, node, change);
   adoptData(tables, node, change);
   return CHANGED;
 }

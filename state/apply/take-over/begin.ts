@@ -23,6 +23,7 @@ import {
 import { conflict, refuseBeside, refuseTakeOver } from "../../take-over/refusals.ts";
 import { putTakeOver } from "./steps.ts";
 import { withImpliedSharing } from "../../data/replicas.ts";
+import { keepTakenPorts } from "../overlay/kept-ports.ts";
 
 type Put = CommandOf<"job-put">;
 
@@ -103,6 +104,8 @@ function begin(
   const images = [...ran, ...(command.images ?? [])];
   const outcome = put({ ...command, spec, images, caller: node.id });
   if (outcome.kind === "refused") return outcome;
+  const working = project.containers.flatMap(({ ports }) => ports);
+  keepTakenPorts(tables, job, node, working, change);
   const anonymous = fates.flatMap(({ kind, mount, service, container: { slot } }) =>
     kind === "anonymous"
       ? { volume: mount.source, service: service.name, slot, target: plainTarget(mount.target) }

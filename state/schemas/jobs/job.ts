@@ -8,6 +8,7 @@ import { rolloutSchema, stepFailureSchema, undoneSchema } from "./rollout.ts";
 import type { DataOf } from "../data-of.ts";
 import { confinementSchema, pathSchema } from "../services/mount.ts";
 import { comparisonSchema } from "./comparison.ts";
+import { keptPortSchema } from "../overlay/overlay.ts";
 
 export const MAX_SERVICES = 1000;
 
@@ -202,6 +203,8 @@ export const jobSchema = z.object({
   confinement: confinementSchema.optional(),
   /** Tasks from before this log index belong to an earlier job with the same name. */
   createdIndex: countSchema.optional(),
+  /** See state/ports/kept-ports.ts. */
+  keptPorts: since(5, z.array(keptPortSchema).optional()),
   /** Set if it was last submitted before the cluster rose to level 5, whose defaults differ. */
   hasEarlierDefaults: since(5, z.literal(true).optional()),
   /** The node on whose machine `orch run` was called, if a service needs things of a machine. */

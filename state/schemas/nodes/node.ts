@@ -2,10 +2,16 @@ import { z } from "zod";
 import { isLine, LABEL_KEY, NODE_NAME, UNIQUE_NODE_NAME } from "../../names.ts";
 import { countSchema, nodeIdSchema, raftIdSchema } from "../ids.ts";
 import { deviceSchema, gpuUseSchema, MAX_DEVICES } from "../services/device.ts";
-import { overlayFactsSchema, subnetSchema } from "../overlay/overlay.ts";
+import {
+  engineBindingsSchema,
+  firewallFactsSchema,
+  overlayFactsSchema,
+  subnetSchema,
+} from "../overlay/overlay.ts";
 import { driverSchema } from "../services/service.ts";
 import { rebootSchema } from "./reboot.ts";
 import { degradationSchema } from "./degradation.ts";
+import { since } from "../levels.ts";
 
 /*
  * These schemas describe what a node tells the others about itself. Operators see all of it on
@@ -86,6 +92,9 @@ export const nodeFactsSchema = z.object({
   diskPressure: diskPressureSchema.nullable(),
   /** Absent if the node has not said anything about the overlay. */
   overlay: overlayFactsSchema.optional(),
+  /** Absent until the node has read them. Its record keeps the last ones meanwhile. */
+  firewall: since(5, firewallFactsSchema.optional()),
+  engineBindings: since(5, engineBindingsSchema.optional()),
   /** Where users reach the node's published ports: an IP address or host name. */
   publishAddress: line,
   /**

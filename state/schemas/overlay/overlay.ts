@@ -5,6 +5,7 @@ import { changeSchema } from "../data-of.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "../ids.ts";
 import { routeProtocolSchema, routeSchema } from "../ingress/ingress.ts";
 import { portNumberSchema, protocolSchema } from "../ip.ts";
+import { since } from "../levels.ts";
 
 /*
  * The rows from which a node builds its part of the overlay (decision 0042). Addresses, ports and
@@ -44,6 +45,44 @@ export const overlayFactsSchema = z.discriminatedUnion("kind", [
   }),
 ]);
 
+export const MAX_BARRIERS = 200;
+
+/** What a node's firewall does with new connections from other machines, over IPv4. */
+export const firewallFactsSchema = z.object({
+  /** The ports that it keeps from strangers. `limited`: it admits some sources or interfaces. */
+  barriers: z
+    .array(
+      z.object({
+        protocol: protocolSchema,
+        first: portNumberSchema,
+        last: portNumberSchema,
+        access: z.enum(["closed", "limited"]),
+        firewall: line,
+        /** The command that opens a port, with `PORT` for its number. */
+        fix: line,
+      }),
+    )
+    .max(MAX_BARRIERS),
+  /** False if the node has failed to make its published ports obey. */
+  isObeyed: z.boolean(),
+  /** The node's own ports that do not follow from its addresses. */
+  ownPorts: z
+    .array(
+      z.object({
+        use: z.enum(["api", "discovery"]),
+        protocol: protocolSchema,
+        port: portNumberSchema,
+      }),
+    )
+    .max(2),
+});
+
+/** The addresses on which an engine publishes ports that name none, where its settings have one. */
+export const engineBindingsSchema = z.object({
+  networks: ipv4Schema.optional(),
+  defaultBridge: ipv4Schema.optional(),
+});
+
 /** A node that carries the overlay. The receiver itself is among them. */
 export const peerRowSchema = z.object({
   node: nodeIdSchema,
@@ -69,6 +108,11 @@ export const ingressPortSchema = z.object({
 /** A port that a service takes over from another program. No `nodes` means all nodes. */
 export const takenPortSchema = ingressPortSchema.extend({ nodes: z.array(z.string()) });
 
+const hostPortSchema = ingressPortSchema.omit({ container: true });
+
+/** A port that passes the firewall of one node, as it did before a take-over or an upgrade. */
+export const keptPortSchema = hostPortSchema.extend({ node: nodeIdSchema });
+
 export const serviceRowSchema = z.object({
   /** `<job>.<service>` */
   key: z.string(),
@@ -82,6 +126,8 @@ export const serviceRowSchema = z.object({
   networks: z.array(z.object({ key: z.string(), aliases: z.array(z.string()) })),
   ports: z.array(ingressPortSchema),
   takenPorts: z.array(takenPortSchema).optional(),
+  /** Set if its `ports` obey the firewall of each node. */
+  filtering: since(5, z.object({ except: z.array(keptPortSchema) }).optional()),
   routes: z.array(routeSchema).optional(),
 });
 
@@ -105,6 +151,8 @@ export const endpointRowSchema = z.object({
   /** The task's own networks and ports. During an update they may differ from the service's. */
   networks: z.array(z.string()),
   ports: z.array(ingressPortSchema),
+  /** The ports that the engine publishes for it, and that obey the firewall of its node. */
+  filteredPorts: since(5, z.array(hostPortSchema).optional()),
   /** Whether all its networks are internal, so that it has no way out of the overlay. */
   isInternal: z.boolean(),
   /** Set if it may not even reach its own machine, or a published port. */

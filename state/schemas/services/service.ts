@@ -116,6 +116,8 @@ export const portSchema = z.strictObject({
   protocol: protocolSchema,
   /** The address on which the port listens. Absent means the node's publish address. */
   address: addressSchema.optional(),
+  /** Set in a submission if the file names all addresses, which overrides a default binding. */
+  isWildcard: since(5, z.literal(true).optional()),
   /** If set, only the node of the task answers the port. */
   mode: z.literal("host").optional(),
 });

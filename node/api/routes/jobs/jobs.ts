@@ -11,6 +11,7 @@ import { enginesWarning, ignoredOptionsWarning } from "../../submit/engines-warn
 import { adviseOnImages } from "../../submit/image-advice.ts";
 import { prepareJobPut, sealContents } from "../../submit/job-put.ts";
 import { requireSnapshotRoom } from "../../submit/snapshot-check.ts";
+import { firewallWarnings } from "../../submit/network-checks.ts";
 
 export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   getTakeOver: reads(({ params: { name } }) => ({ kind: "take-over", job: name })),
@@ -25,7 +26,8 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
     const all = [
       ...warnings,
       ...(await enginesWarning(command.spec, cluster)),
-      ...(await ignoredOptionsWarning(command.spec, cluster)),
+      ...(await ignoredOptionsWarning(command.spec, cluster, backend.featureLevel >= 5)),
+      ...(backend.featureLevel >= 5 ? await firewallWarnings(command.spec, cluster) : []),
     ];
     const { name, services } = command.spec;
     const routed = services.some(({ routes }) => routes !== undefined) && { hasRoutes: true };

@@ -32,6 +32,8 @@ import { RoomAdvice, twinMachine } from "./what-if-room.ts";
 import { SpareRoom } from "./what-if-spare.ts";
 import { freeingLine, tiesInWords } from "../../../../state/data/ties.ts";
 import { serviceEdit } from "./what-if-constraints.ts";
+import { lostPorts } from "../../../../conditions/ports.ts";
+import { exposuresOf } from "../../../../state/ports/exposure.ts";
 
 /** The fewest voters of which one may fail. */
 const SAFE_VOTERS = 3;
@@ -89,6 +91,7 @@ export function answerWhatIf(
   const found = [
     ...(quorum === null ? [] : [quorum]),
     ...ofServices,
+    ...closedPorts(state, loss.after, node),
     ...data.losses(),
     ...data.lastCopies(),
   ];
@@ -103,6 +106,14 @@ export function answerWhatIf(
       .toSorted(),
   };
   return ok(view);
+}
+
+function closedPorts(state: ClusterState, after: ClusterState, dead: NodeRecord): readonly Found[] {
+  const others = [...state.nodes.values()].filter((it) => it !== dead && it.liveness === "ready");
+  if (others.every(({ firewall }) => firewall?.barriers[0] === undefined)) return [];
+  return [...state.jobs.values()].flatMap((job) =>
+    lostPorts(exposuresOf(state, job, [dead]), exposuresOf(after, job, others)),
+  );
 }
 
 function lostQuorum(

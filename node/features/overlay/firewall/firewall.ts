@@ -17,12 +17,17 @@ import { dropForwarded, Iptables, removeFromIptables } from "./iptables.ts";
 import { removeNudges } from "./nudge.ts";
 import { createTables, deleteTables, renewTables } from "./rules.ts";
 import { StaleFlows } from "./stale-flows.ts";
+import { PortFilter, writeCopies } from "./port-filter.ts";
+import { isKept } from "../../../../state/ports/kept-ports.ts";
+import { type HostPort, portName } from "../../../../state/overlay/rows.ts";
 
 const BRIDGE_SETTINGS = "/proc/sys/net/bridge";
 const FORWARDING = "/proc/sys/net/ipv4/ip_forward";
 
 interface Paths extends Local {
   readonly mtuOf: (node: NodeId) => number;
+  /** Set if the engine leaves iptables alone, so that its ports obey the rules of any program. */
+  readonly obeysAllRules?: boolean;
 }
 
 /**
@@ -30,6 +35,7 @@ interface Paths extends Local {
  * Calls must not overlap. After a call has thrown, the next `sync` must build everything anew.
  */
 export class Firewall {
+  readonly filter: PortFilter;
   readonly #site: Site;
   readonly #directory: Directory;
   readonly #table: string;
@@ -56,12 +62,18 @@ export class Firewall {
     this.#detours = new Detours(site);
     this.#iptables = new Iptables(site, log);
     this.#firewalld = new Firewalld(site.tag, log);
+    this.filter = new PortFilter(site.tag, log);
     this.#broken = new BrokenConnections(site, log);
   }
 
   /** Applies a change in one transaction. With null, builds everything anew. Connections stay. */
   async sync(changed: Changed | null, local: Paths): Promise<void> {
+    const hasOtherRules =
+      changed === null ||
+      this.#elements === null ||
+      local.obeysAllRules !== this.#local?.obeysAllRules;
     this.#local = local;
+    await (hasOtherRules ? this.#reviewFilter() : this.filter.follow(() => this.#filteredPorts()));
     const others = [...this.#directory.peers.values()].filter(
       ({ node }) => node !== this.#site.node,
     );
@@ -115,6 +127,7 @@ export class Firewall {
   async repair(): Promise<string | null> {
     if (this.#elements === null || this.#local === null) return null;
     void this.#firewalld.tend();
+    await this.#reviewFilter();
     const isIntact = await this.#isIntact(this.#elements.store.samples());
     const hadLostRoutes = await this.#detours.repair();
     if (!isIntact) {
@@ -137,6 +150,22 @@ export class Firewall {
     if (text === null) return null;
     const elements = [...text.matchAll(/([\d.]+) \. 0x\w+ : ([\d.]+)/g)];
     return elements.flatMap(([, key, target = ""]) => (key === address ? target : []));
+  }
+
+  #reviewFilter(): Promise<void> {
+    return this.filter.review(() => this.#filteredPorts(), this.#local?.obeysAllRules === true);
+  }
+
+  /** A port that the agent does not hold may belong to a container of another program. */
+  #filteredPorts(): readonly HostPort[] {
+    const [{ node }, held] = [this.#site, this.#local?.heldPorts];
+    const everywhere = [...this.#directory.services.values()].flatMap(({ ports, filtering }) =>
+      ports.filter(
+        (port) => filtering && held?.has(portName(port)) && !isKept(filtering.except, node, port),
+      ),
+    );
+    const own = this.#directory.endpointsOn(node).flatMap((row) => row.filteredPorts ?? []);
+    return [...new Map([...everywhere, ...own].map((port) => [portName(port), port])).values()];
   }
 
   async #build(local: Local, mayKeepTables: boolean): Promise<void> {
@@ -228,6 +257,7 @@ export async function removeFirewall(tag: string): Promise<void> {
   await removeFromIptables(tag);
   await removeFromFirewalld(tag);
   await removeNudges(tag);
+  await writeCopies(tag, [], []);
   await nft([], deleteTables(tag));
 }
 

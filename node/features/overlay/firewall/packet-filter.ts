@@ -42,14 +42,14 @@ export interface Drop {
 
 /**
  * Finds where a table drops its packet. `surely`: only if it does so for every sender. `possibly`:
- * also if it does so for some.
+ * also if it does so for some. `unnamed`: if it does so for a sender that no rule names.
  */
-export function findDrop(table: Table, how: "surely" | "possibly"): Drop | null {
+export function findDrop(table: Table, how: "surely" | "possibly" | "unnamed"): Drop | null {
   const visited: string[] = [];
   const walk = (chain: string): "accept" | "return" | { readonly chain: string } => {
     visited.push(chain);
     for (const { matches, action, target } of table.chains.get(chain) ?? []) {
-      if (matches === false) continue;
+      if (matches === false || (matches === null && how === "unnamed")) continue;
       const isCall = action === "jump" || action === "goto";
       const end = isCall ? walk(target) : action === "drop" ? { chain } : action;
       if (end === "return" && action === "jump") continue;
