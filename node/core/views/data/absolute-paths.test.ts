@@ -5,9 +5,9 @@ import { present } from "../../../../lib/assert.ts";
 import { fault } from "../../../../lib/errors.ts";
 import { earlyFault } from "../../../../state/clones/proofs.ts";
 import type { Survey } from "../../../../state/data/path-survey.ts";
-import type { Setting } from "../../../../state/data/protection.ts";
+import { type Setting, wantsBackup } from "../../../../state/data/protection.ts";
 import { ordersOf } from "../../../../state/data/orders.ts";
-import { idOf } from "../../../../test/fixtures/cluster.ts";
+import { idOf, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { DB, db, MOUNT, named } from "../../../../test/fixtures/data-cluster.ts";
 import { DiskCluster, watchOn } from "../../../../test/fixtures/disk-cluster.ts";
 import { listBackupTargets } from "./backup-targets.ts";
@@ -153,4 +153,23 @@ test("a node gets another watch when a mount loses its setting", () => {
   const before = watchOn(cluster, ID);
   const after = watchOn(cluster.deploy(app("v1")), ID);
   expect([before.survey, after.survey, before.id === after.id]).toEqual([undefined, null, false]);
+});
+
+test("a path is surveyed only after finalizing, which restarts no task", () => {
+  const cluster = new TestCluster(4);
+  cluster.admit("a");
+  cluster.put("j", app("v1"));
+  cluster.settle();
+  const record = () => present(cluster.state.volumes.get(ID), "it is known");
+  const [before, tasks] = [record(), cluster.live("j").map(({ id }) => id)];
+  expect(watchOn(cluster, ID).survey).toBeUndefined();
+  cluster.apply({ kind: "feature-level", level: 5 });
+  cluster.settle();
+  // Only a record that has changed gets its watch sent again.
+  expect(record()).not.toEqual(before);
+  expect([watchOn(cluster, ID).survey, wantsBackup(cluster.state, record(), "far")]).toEqual([
+    null,
+    false,
+  ]);
+  expect(cluster.live("j").map(({ id }) => id)).toEqual(tasks);
 });
