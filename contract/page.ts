@@ -28,7 +28,7 @@ const search = {
   grep: z.string().min(1).max(1_000).exactOptional(),
 };
 
-/** What the page wants to show. `reveals` asks for the values of environments. */
+/** What the page wants to show. `reveals` asks for the values that may be passwords. */
 const subjectSchema = z.discriminatedUnion("kind", [
   z.object({
     kind: z.enum(["overview", "jobs", "nodes", "events", "storage", "domains", "what-if"]),

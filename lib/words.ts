@@ -27,3 +27,6 @@ export function sentences(...parts: readonly (string | null)[]): string {
     .map((part) => (part.endsWith(".") ? part : `${part}.`))
     .join(" ");
 }
+
+/** What a diff has in place of a value that may be a password. */
+export const HIDDEN_VALUE = "(hidden)";

@@ -1,8 +1,10 @@
 import { randomBytes, scryptSync } from "node:crypto";
 import { orNull } from "../../lib/errors.ts";
 import { decodeText } from "../../lib/typed-text.ts";
+import { ask } from "../../runtime/local/prompt.ts";
 import { openBackup } from "../../runtime/local/sealing.ts";
 import { type Config, configKey } from "../../state/configs/config.ts";
+import { canAsk } from "../confirm.ts";
 import { usageError } from "../errors.ts";
 import { BACKUP_STRAY_HINT, passwordIn, readPasswordFile } from "../password.ts";
 
@@ -13,6 +15,21 @@ const KEY_BYTES = 32;
 /** Reads the first line of a file. Throws OrchError `usage`. */
 export function readPassphrase(file: string): string {
   return passphraseIn(readPasswordFile(file), file);
+}
+
+/**
+ * Reads the passphrase from `file`, or else asks for it, and twice if it is for a new backup.
+ * Throws OrchError `usage`.
+ */
+export async function getPassphrase(file: string | undefined, isNew: boolean): Promise<string> {
+  if (file !== undefined) return readPassphrase(file);
+  const plain = " Or use --plain, which leaves out the secrets and writes all else readably.";
+  const hint = `Use --passphrase-file FILE.${isNew ? plain : ""}`;
+  const typed = canAsk() ? await ask("Passphrase of the backup: ", "hidden") : "";
+  if (typed.trim() === "") throw usageError("The backup needs a passphrase", hint);
+  if (isNew && typed !== (await ask("Once more: ", "hidden")))
+    throw usageError("The two passphrases differ");
+  return typed.trim();
 }
 
 function passphraseIn(bytes: Buffer, file: string): string {
@@ -52,7 +69,7 @@ export function newSalt(): string {
   return randomBytes(16).toString("base64url");
 }
 
-/** Makes the key for the secrets of a backup, in base64url. */
+/** Makes the key of a backup, in base64url. */
 export function keyFrom(passphrase: string, salt: string): string {
   return scryptSync(passphrase, salt, KEY_BYTES, COST).toString("base64url");
 }

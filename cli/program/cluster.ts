@@ -1,4 +1,5 @@
-import { Argument, type Command } from "commander";
+import { Argument, type Command, Option } from "commander";
+import type { BackupFlags } from "../commands/cluster/backup.ts";
 import type { RestoreFlags } from "../commands/cluster/restore.ts";
 import { handToNode, withAnyRelease, withContext } from "../context.ts";
 import type { ImportFlags } from "../import/swarm.ts";
@@ -83,13 +84,17 @@ function addUpgrades(cluster: Command): void {
 function addRecovery(cluster: Command): void {
   cluster
     .command("backup")
-    .description("write all current jobs, configs and tasks to a file")
+    .description("write all current jobs, configs, secrets and tasks to an encrypted file")
     .argument("<file>", "the file to create or replace, or - for stdout")
-    .option("--passphrase-file <file>", "also write the secrets, encrypted with this passphrase")
-    .action(async (file: string, flags: { passphraseFile?: string }, command: Command) => {
+    .option("--passphrase-file <file>", "the passphrase that encrypts the backup (default: ask)")
+    .addOption(
+      new Option("--plain", "encrypt nothing, and leave out the secrets").conflicts(
+        "passphraseFile",
+      ),
+    )
+    .action(async (file: string, flags: BackupFlags, command: Command) => {
       const { clusterBackup } = await import("../commands/cluster/backup.ts");
-      const passphrase = flags.passphraseFile ?? null;
-      await withAnyRelease(command, (context) => clusterBackup(context, file, passphrase));
+      await withAnyRelease(command, (context) => clusterBackup(context, file, flags));
     });
   const restore = cluster
     .command("restore")
@@ -97,7 +102,7 @@ function addRecovery(cluster: Command): void {
     .argument("[file]", "the backup, or - for stdin")
     .option("--dry-run", "only show what would be restored")
     .option("--isolated", "as a trial: no outside connections, schedules, backups or messages")
-    .option("--passphrase-file <file>", "the passphrase of the secrets in the backup")
+    .option("--passphrase-file <file>", "the passphrase of the backup (default: ask)")
     .option(
       "--from <repository>",
       "use a repository of `orch backup`, which also has data and images",

@@ -5,6 +5,10 @@ import type { RollbackFlags } from "../commands/jobs/job-verbs.ts";
 import { addRestoreFlags } from "./snapshot.ts";
 
 const NO_WAIT = ["--no-wait", "do not wait until the job runs"] as const;
+export const SHOW_VALUES = [
+  "--show-values",
+  "show variables, commands, labels and checks, which may have passwords",
+] as const;
 
 /** Adds the commands that exist both as `orch job VERB` and as `orch VERB`. */
 export function addJobVerbs(parent: Command): void {
@@ -62,10 +66,12 @@ export function addJobHistory(job: Command): void {
     .argument("[job]", "the job (default: this folder's job)")
     .argument("[from]", "a version (default: the one before the present version)")
     .argument("[to]", "a version (default: the present version)")
+    .option(...SHOW_VALUES)
     .action(async (name?: string, from?: string, to?: string) => {
+      const { showValues } = diff.opts<{ showValues?: true }>();
       const { jobDiff } = await import("../commands/jobs/job-history.ts");
       await withTarget(diff, name, "reads", (context, full) =>
-        jobDiff(context, full, { from, to }),
+        jobDiff(context, full, { from, to }, showValues),
       );
     });
 }

@@ -1,7 +1,9 @@
 import type { Command } from "commander";
 import type { BuildFlags } from "../commands/jobs/build.ts";
+import type { PlanFlags } from "../commands/jobs/plan.ts";
 import type { RunFlags } from "../commands/jobs/run.ts";
 import { collect, withContext } from "../context.ts";
+import { SHOW_VALUES } from "./history.ts";
 
 export function addRun(program: Command): void {
   withJobOptions(program.command("run").alias("up"))
@@ -20,7 +22,8 @@ export function addRun(program: Command): void {
     .description(
       "Shows what `orch run` would change, place, restart and stop, but changes nothing in the cluster. It builds images to compare them. The exit code is 2 if there are changes.",
     )
-    .action(async (operands: string[], flags: RunFlags, command: Command) => {
+    .option(...SHOW_VALUES)
+    .action(async (operands: string[], flags: PlanFlags, command: Command) => {
       const { plan } = await import("../commands/jobs/plan.ts");
       await withContext(command, (context) => plan(context, operands, flags));
     });

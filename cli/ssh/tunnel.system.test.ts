@@ -108,7 +108,7 @@ test("the shared login serves all connections of port-forward, also beside one t
 test("a backup and the doctor's report come from the node", async () => {
   const file = join(laptop.folder, "backup");
   const [backup, doctor] = await Promise.all([
-    run(["cluster", "backup", file]),
+    run(["cluster", "backup", file, "--plain"]),
     run(["doctor", "--json"]),
   ]);
   expect(backup.code).toBe(0);

@@ -269,6 +269,7 @@ export async function submitPlan(
   given: ComposeSubmission,
   quiet: boolean,
   flags: ImageFlags,
+  values?: true,
 ): Promise<PlanView> {
   const { submission, tell } = await prepareFolders(client, given, { quiet, sends: false });
   const request = requestOf(submission);
@@ -278,7 +279,7 @@ export async function submitPlan(
     { ...flags, quiet, sends: false },
   );
   const input = { ...request, body: { ...request.body, ...images } };
-  const answer = await client.ask("/v1/jobs/{name}/plan", input);
+  const answer = await client.ask("/v1/jobs/{name}/plan", { ...input, values });
   await tell();
   return withWarnings(submission, quiet, answer);
 }

@@ -46,14 +46,19 @@ afterEach(async () => {
 /**
  * Runs a backup from a node that sends `text` and then ends the answer or breaks the connection.
  */
-async function backedUp(text: string, end: "ends" | "breaks", file: string): Promise<Finished> {
+async function backedUp(
+  text: string,
+  end: "ends" | "breaks",
+  file: string,
+  flags: readonly string[] = ["--plain"],
+): Promise<Finished> {
   api = await TestApi.start({
     "POST /v1/cluster/backup": (_seen, response) => {
       response.writeHead(200, { "content-type": "application/x-ndjson" });
       response.write(text, () => (end === "ends" ? response.end() : response.destroy()));
     },
   });
-  return orch(["cluster", "backup", file], { ORCH_HOST: api.host });
+  return orch(["cluster", "backup", file, ...flags], { ORCH_HOST: api.host });
 }
 
 test("a complete backup replaces the file, which only its owner can read", async () => {
@@ -63,6 +68,38 @@ test("a complete backup replaces the file, which only its owner can read", async
   expect(readFileSync(file, "utf8")).toBe(lines.join(""));
   expect(statSync(file).mode & 0o777).toBe(0o600);
   expect(readdirSync(folder)).toEqual(["b"]);
+});
+
+test("without a passphrase or --plain, there is no backup", async () => {
+  const refused = await backedUp(lines.join(""), "ends", join(folder, "b"), []);
+  expect(refused).toMatchObject({ code: 64, stderr: expect.stringContaining("--plain") });
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+test.for<[string, (text: string) => string, string | null, string]>([
+  ["whole", (text) => text, "words", "would restore config app"],
+  ["saved with CRLF", (text) => text.replaceAll("\n", "\r\n"), "words", "would restore config"],
+  ["whole", (text) => text, "other words", "has another passphrase"],
+  ["whole", (text) => text, null, "needs a passphrase"],
+  ["cut off after a line", (text) => text.replace(/.*\n$/, ""), "words", "is cut off after"],
+  ["changed", (text) => text.replace(/\n(.{30})./, "\n$1"), "words", "line 2 of the backup"],
+])("a restore of a sealed backup that is %s (case %#)", async ([, change, passphrase, said]) => {
+  const [file, phrase] = [join(folder, "b"), join(folder, "phrase")];
+  const flags = ["--passphrase-file", phrase];
+  writeFileSync(phrase, "words\n");
+  expect(await backedUp(lines.join(""), "ends", file, flags)).toMatchObject({ code: 0 });
+  expect(readFileSync(file, "utf8")).not.toContain('"app"');
+  await api?.stop();
+  const paths = ["jobs", "configs", "secrets"];
+  api = await TestApi.start(
+    Object.fromEntries(paths.map((path) => [`GET /v1/${path}`, sendJson([])])),
+  );
+  writeFileSync(file, change(readFileSync(file, "utf8")));
+  writeFileSync(phrase, passphrase ?? "");
+  const restore = ["cluster", "restore", file, "--dry-run", ...(passphrase === null ? [] : flags)];
+  const done = await orch(restore, { ORCH_HOST: api.host });
+  expect(done.stdout + done.stderr).toContain(said);
+  expect(done.code === 0).toBe(said.startsWith("would"));
 });
 
 test("two simultaneous backups to one file succeed, and the file is complete", async () => {
@@ -77,7 +114,7 @@ test("two simultaneous backups to one file succeed, and the file is complete", a
       if (waiting.length === 2) for (const finish of waiting) finish();
     },
   });
-  const backup = ["cluster", "backup", file];
+  const backup = ["cluster", "backup", file, "--plain"];
   const environment = { ORCH_HOST: api.host };
   const both = await Promise.all([orch(backup, environment), orch(backup, environment)]);
   expect(both.map(({ code }) => code)).toEqual([0, 0]);

@@ -66,7 +66,7 @@ test("each version has the commit of its code and its own sender, also after a r
   expect(table).toMatch(new RegExp(`^2 .* ${second.hash.slice(0, 8)}-dirty +zoë@`, "m"));
 
   const backup = join(root, "backup");
-  await as("", "cluster", "backup", backup);
+  await as("", "cluster", "backup", backup, "--plain");
   const next = await cluster();
   await next.as("fay", "cluster", "restore", backup);
   expect(await next.versions()).toMatchObject([last]);

@@ -45,12 +45,14 @@ test("the records of the ingress are hidden and safe, and a backup brings them b
   }
   const [file, phrase] = [join(old.folder, "backup"), join(old.folder, "phrase")];
   writeFileSync(phrase, "a long and secret passphrase");
-  expect((await run(old, "cluster", "backup", file)).stderr).toContain("add your own again");
-  expect((await run(old, "cluster", "backup", file, "--passphrase-file", phrase)).stderr).toMatch(
-    /0 configs and 0 secrets.*settings of the ingress and 2 certificates of your own/s,
+  expect((await run(old, "cluster", "backup", file, "--plain")).stderr).toContain(
+    "add your own again",
   );
   expect((await run(old, "cluster", "restore", file, "--dry-run")).stderr).toContain(
     "your own again",
+  );
+  expect((await run(old, "cluster", "backup", file, "--passphrase-file", phrase)).stderr).toMatch(
+    /0 configs and 0 secrets.*settings of the ingress and 2 certificates of your own/s,
   );
   expect(
     await run(fresh, "cluster", "restore", "-q", file, "--passphrase-file", phrase),
@@ -74,7 +76,7 @@ test("a dry run of a restore fails for a stopped job only if it differs", async 
   const file = join(server.folder, "backup");
   const dryRunAfter = async (domain: string): Promise<OrchFinished> => {
     await run(server, "run", "-d", "--name", "web", "--image", "web", "--domain", domain);
-    if (domain === "a.example") await run(server, "cluster", "backup", file);
+    if (domain === "a.example") await run(server, "cluster", "backup", file, "--plain");
     await run(server, "stop", "web", "--yes");
     return run(server, "cluster", "restore", file, "--dry-run");
   };
@@ -136,7 +138,7 @@ test("a restore ends with a warning that it has left out the floating address", 
   const command = { ...put, ifVersion: null };
   await old.backend.request({ kind: "write", key: "k", command }, 5_000);
   const file = join(old.folder, "backup");
-  await run(old, "cluster", "backup", file);
+  await run(old, "cluster", "backup", file, "--plain");
   expect((await run(fresh, "cluster", "restore", file)).stderr).toMatch(
     /Warning: the floating address .* --address or --hook\.\n$/,
   );

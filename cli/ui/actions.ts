@@ -7,7 +7,6 @@ import { counted, sentences, listInWords, someInWords } from "../../lib/words.ts
 import { MAX_REPLICAS } from "../../state/schemas/services/service.ts";
 import type { Client } from "../client/client.ts";
 import { requireService } from "../target.ts";
-import { withoutEnvironments } from "./hidden.ts";
 import type { Orch } from "../output/command-line.ts";
 import type { InputOf } from "../../contract/calls.ts";
 
@@ -157,7 +156,7 @@ async function rollback(client: Reader, job: JobView, wanted: number | null): Pr
       ...(job.status === "stopped" ? [`${job.name} is stopped, and stays so.`] : []),
       ...(diff.services.length > 0 ? retries(job) : []),
     ],
-    diff: withoutEnvironments(diff),
+    diff,
     words: ["rollback", job.name, "--to", String(version)],
     input: { name: job.name, body: { to: version } },
   };

@@ -12,7 +12,6 @@ import type { Client } from "../client/client.ts";
 import { noteworthy } from "../volume-data.ts";
 import { findingOf, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
 import { domainsView, routeRows } from "./domains.ts";
-import { withoutEnvironments } from "./hidden.ts";
 import { pictureOf, rowsOf, usageOf } from "./picture.ts";
 import type { Watcher } from "./watcher.ts";
 import { WhatIfWatch } from "./what-if.ts";
@@ -144,10 +143,13 @@ export class Views {
     const job = this.#jobNamed(name);
     const [versions, diff] = await Promise.all([
       this.#read("/v1/jobs/{name}/history", { name }),
-      this.#read("/v1/jobs/{name}/diff", { name, to: version ?? job.version }),
+      this.#read("/v1/jobs/{name}/diff", {
+        name,
+        to: version ?? job.version,
+        values: reveals || undefined,
+      }),
     ]);
-    const shown = diff === null || reveals ? diff : withoutEnvironments(diff);
-    return { kind: "history", job, versions, diff: shown };
+    return { kind: "history", job, versions, diff };
   }
 
   async #task(id: string): Promise<View> {

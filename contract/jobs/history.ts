@@ -5,7 +5,7 @@ import { replicaCountsSchema } from "../../state/schemas/command.ts";
 import type { DataOf } from "../../state/schemas/data-of.ts";
 import { commitSchema } from "../../state/schemas/jobs/stamp.ts";
 import { faultSchema, problemSchema, shape } from "../common.ts";
-import { jobParams, NAME_SCHEMA, READ_QUERY } from "../input.ts";
+import { flag, jobParams, NAME_SCHEMA, READ_QUERY } from "../input.ts";
 import { listOf, one, read, write } from "../route.ts";
 import { submissionParams, submissionSchema } from "./submission.ts";
 import { dataWarningsSchema } from "./jobs.ts";
@@ -97,6 +97,10 @@ const versionText = z
   .transform(Number)
   .optional();
 
+const DIFF_QUERY = READ_QUERY.extend({
+  values: flag.optional().describe("Show the values of variables, commands, labels and checks"),
+});
+
 /** The routes that show the versions of a job, and those that make a new one without a file. */
 export const HISTORY_ROUTES = {
   planJob: read({
@@ -104,6 +108,7 @@ export const HISTORY_ROUTES = {
     path: "/v1/jobs/{name}/plan",
     summary: "Shows what a submission would change, place, restart and stop; changes nothing",
     params: submissionParams,
+    query: DIFF_QUERY,
     body: submissionSchema,
     answer: one(planSchema),
     faults: ["too-large", "not-found", "conflict", "key-missing", "unreachable", "no-manager"],
@@ -118,7 +123,7 @@ export const HISTORY_ROUTES = {
     path: "/v1/jobs/{name}/diff",
     summary: "Compares two versions of a job",
     params: jobParams,
-    query: READ_QUERY.extend({
+    query: DIFF_QUERY.extend({
       from: versionText.describe("The first version (default: the one before the second)"),
       to: versionText.describe("The second version (default: the present one)"),
     }),

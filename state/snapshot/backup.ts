@@ -17,6 +17,7 @@ import { API_CA_SECRET, isBackupName } from "../names.ts";
  *   {"lines": 7, "sha256": "…"}   how many lines came before, and their hash, line ends included
  */
 
+/** Format 2 is a sealed file with these lines in it: see runtime/local/sealed-backup.ts. */
 const FORMAT = 1;
 /** No restore from a file uses these tables. */
 const LEFT_OUT: ReadonlySet<string> = new Set([

@@ -303,11 +303,11 @@ test("only a backup with a passphrase has the keys, and its restore orders nothi
   const [node, serial] = [await manager(), await served("shop.test")];
   const [file, phrase] = [join(pebble.folder, "backup"), join(pebble.folder, "phrase")];
   writeFileSync(phrase, "correct horse battery staple\n");
-  const open = await command(node, "cluster", "backup", "-");
+  const open = await command(node, "cluster", "backup", "-", "--plain");
   expect(open).toContain("ingress:settings");
   expect(open).not.toMatch(/ingress:(domain|account|own)/);
   await command(node, "cluster", "backup", file, "--passphrase-file", phrase);
-  expect(readFileSync(file, "utf8")).toContain("ingress:domain:shop.test");
+  expect(readFileSync(file, "utf8")).not.toContain("ingress:");
 
   const fourth = pebble.places.slice(3);
   const fresh = present((await start(fourth)).nodes[0], "a node");
@@ -321,7 +321,7 @@ test("only a backup with a passphrase has the keys, and its restore orders nothi
   const stored = clusters.flatMap(({ folder }) => filesUnder(folder));
   const having = (pattern: RegExp): readonly string[] =>
     [file, ...stored].filter((path) => pattern.test(openedFile(path).toString("latin1")));
-  expect(having(/ingress:domain:shop\.test/).length).toBeGreaterThan(4);
+  expect(having(/ingress:domain:shop\.test/).length).toBeGreaterThan(3);
   // The other patterns are the first in base64, at each of its three offsets.
   expect(having(/PRIVATE KEY|UFJJVkFURSBLRV|BSSVZBVEUgS0VZ|QUklWQVRFIEtFW/)).toEqual([]);
 });
@@ -334,7 +334,7 @@ test("the published page gets a certificate from the authority, and returns with
   );
   expect(await command(node, "page", "publish", "page.test")).toBe("https://page.test\n");
   await served("page.test");
-  await command(node, "cluster", "backup", file);
+  await command(node, "cluster", "backup", file, "--plain");
   await command(node, "page", "unpublish");
   await command(node, "cluster", "restore", file);
   await served("page.test");

@@ -99,7 +99,9 @@ test("another checkout, the export and a checkout on a node keep all paths", asy
   expect(planned.replace("services.web.volumes: ./plugins does not", "")).not.toMatch(
     /volumes|folders/,
   );
-  expect(await onLaptop("orch cluster backup /run/backup")).toContain("large folders of shop");
+  expect(await onLaptop("orch cluster backup /run/backup --plain")).toContain(
+    "large folders of shop",
+  );
 }, 120_000);
 
 test("edits of data are reported, and change neither the job nor the node's files", async () => {

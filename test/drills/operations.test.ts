@@ -54,7 +54,7 @@ test("backup and restore: a new cluster gets all jobs and configs, and a second 
   await asked.orch("config", "set", "app", content);
   await cluster.settled("shop", 3);
   const file = join(folder, "b.jsonl");
-  const made = await asked.orch("cluster", "backup", file);
+  const made = await asked.orch("cluster", "backup", file, "--plain");
   expect(made).toMatchObject({ code: 0, stdout: "" });
   expect(made.stderr).toContain("2 jobs, 1 config and 0 secrets of");
   expect(statSync(file).mode & 0o777).toBe(0o600);
@@ -64,7 +64,7 @@ test("backup and restore: a new cluster gets all jobs and configs, and a second 
   const secret = present(token.split("-")[2], "a token has a secret");
   expect(text.toLowerCase()).not.toContain(secret.toLowerCase());
   expect(text).toContain('"joinSecret":""');
-  const piped = await asked.orch("cluster", "backup", "-");
+  const piped = await asked.orch("cluster", "backup", "-", "--plain");
   expect(piped.code).toBe(0);
   expect(piped.stdout.split("\n").length).toBe(text.split("\n").length);
 

@@ -157,7 +157,7 @@ test(
       expect(await visit("/blog/file")).not.toContain("private");
     }
     await one.sh(
-      `orch cluster backup saved; orch down blog --yes; orch cluster restore saved || :`,
+      `orch cluster backup saved --plain; orch down blog --yes; orch cluster restore saved || :`,
     );
     await expect.poll(() => one.sh("orch ps blog"), WAIT).toContain("is a symbolic link");
     expect(await one.sh(`ls ${OUTSIDE}`)).toBe("file");

@@ -88,9 +88,9 @@ const LINES: readonly (Step | string)[] = [
   "notify mute | 1h",
   "notify ls",
   "backup ls",
-  "cluster backup | backup.jsonl",
+  "cluster backup | backup.jsonl --passphrase-file passphrase",
   "config rm | app",
-  "cluster restore | backup.jsonl",
+  "cluster restore | backup.jsonl --passphrase-file passphrase",
   "secret rm | key",
   "token revoke | ci",
   "notify rm | chat",
@@ -224,6 +224,7 @@ export async function tour(cluster: ReleasedCluster, options: TourOptions): Prom
     const failures: Record<string, string> = {};
     const backupFile = join(cluster.folder, "backup.jsonl");
     writeFileSync(backupFile, backup);
+    writeFileSync(join(cluster.folder, "passphrase"), "the passphrase of the tour");
     writeFileSync(join(cluster.folder, "compose.yaml"), COMPOSE);
     for (const step of STEPS) {
       const line = step.line.replace("RECEIVER", `http://${host}:${RECEIVER_PORT}/`);

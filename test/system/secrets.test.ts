@@ -31,6 +31,19 @@ configs: {app: {content: "${config}"}}
 secrets: {db: {external: true}, own: {content: "${OWN}"}}
 `;
 
+const CANARY = "canary-9q";
+const WITH_PASSWORDS = `
+name: vault
+services:
+  db:
+    image: ${IMAGE}
+    command: [sh, -c, "exec sleep 600 # ${CANARY}"]
+    stop_grace_period: 0s
+    environment: {STRIPE_SK: ${CANARY}}
+    labels: {key: ${CANARY}}
+    healthcheck: {test: "true ${CANARY}", interval: 1s}
+`;
+
 let engine: DockerEngine | null = null;
 let cluster: RealCluster | null = null;
 
@@ -222,4 +235,34 @@ test("secrets set on one node are files on all others, survive the manager, and 
   worker.spawn("start");
   await Promise.all([1, 2, 3].map((n) => made.node(n).restart()));
   await served(worker, PUBLIC);
+}, 240_000);
+
+test("variables, commands, labels and checks are in no plan, backup or file of a node", async () => {
+  const made = present(cluster, "the cluster runs");
+  const orch = async (...words: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await made.node(4).orch(...words);
+    expect(code, stderr).toBe(words[0] === "plan" ? 2 : 0);
+    return stdout + stderr;
+  };
+  const file = (name: string): string => join(made.folder, name);
+  const folders = made.nodes.map(({ dataDir }) => dataDir);
+  const found = (): string =>
+    spawnSync("grep", ["-rlD", "skip", CANARY, file("backup"), ...folders]).stdout.toString();
+  writeFileSync(file("vault.yaml"), WITH_PASSWORDS);
+  writeFileSync(file("phrase"), "a long passphrase");
+  const backup = [file("backup"), "--passphrase-file", file("phrase")];
+
+  const hidden = async (...words: string[]): Promise<void> => {
+    expect(await orch(...words)).not.toContain(CANARY);
+    expect((await orch(...words, "--show-values")).split(CANARY)).toHaveLength(5);
+  };
+  await hidden("plan", file("vault.yaml"));
+  expect(await orch("run", file("vault.yaml"))).not.toContain(CANARY);
+  await hidden("job", "diff", "vault");
+  await orch("cluster", "backup", ...backup);
+  expect(found()).toBe("");
+  await orch("down", "vault", "-v", "--yes");
+  expect(found()).toBe("");
+  await orch("cluster", "restore", ...backup);
+  expect(await orch("job", "export", "vault")).toContain(`STRIPE_SK: ${CANARY}`);
 }, 240_000);

@@ -198,7 +198,9 @@ test("a stopped job starts again, without its migration", async () => {
   await settled();
   expect((await tasks()).filter(({ service }) => service === "setup")).toHaveLength(1);
   const backup = join(cluster().folder, "backup");
-  expect(await cluster().node(1).orch("cluster", "backup", backup)).toMatchObject({ code: 0 });
+  expect(await cluster().node(1).orch("cluster", "backup", backup, "--plain")).toMatchObject({
+    code: 0,
+  });
   expect(await cluster().node(1).orch("stop", "shop")).toMatchObject({ code: 0 });
   const restored = await cluster().node(1).orch("cluster", "restore", backup);
   expect(restored.stdout).toMatch(/^restored job shop, version \d+\n$/u);

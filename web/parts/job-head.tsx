@@ -48,7 +48,7 @@ export function RevealButton(): VNode | null {
   if (!("reveals" in subject)) return null;
   return (
     <button type="button" onClick={() => show({ ...subject, reveals: !subject.reveals })}>
-      {subject.reveals ? "Hide" : "Show"} environment values
+      {subject.reveals ? "Hide" : "Show"} {subject.kind === "job" ? "environment values" : "values"}
     </button>
   );
 }

@@ -59,7 +59,7 @@ export function History({ job, versions, diff }: ViewOf<"history">): VNode {
       </Section>
       <Section title={title}>
         {seesSpecs ? <Diff diff={diff} /> : <p class="empty">Your token may not read them.</p>}
-        {diff?.services.some(({ keys }) => keys.some(({ key }) => key.includes("environment"))) && (
+        {diff?.services.some(({ keys }) => keys.length > 0) && (
           <p>
             <RevealButton />
           </p>

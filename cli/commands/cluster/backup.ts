@@ -4,24 +4,34 @@ import { resolve } from "node:path";
 import { replaceFileWith } from "../../../io/files.ts";
 import { counted, someInWords } from "../../../lib/words.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { backupSealer } from "../../../runtime/local/sealed-backup.ts";
 import { INGRESS_PREFIX, isIngressName } from "../../../state/names.ts";
 import { type Backup, readBackup } from "../../backup/file.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, print, printJson } from "../../output/output.ts";
-import { keyFrom, newSalt, readPassphrase } from "../../backup/passphrase.ts";
+import { getPassphrase, keyFrom, newSalt } from "../../backup/passphrase.ts";
 import { lackNotes } from "../../backup/lacks.ts";
 
-/** `orch cluster backup FILE|-`. Without a passphrase, the backup has no secrets. */
+export interface BackupFlags {
+  readonly passphraseFile?: string;
+  readonly plain?: boolean;
+}
+
+/** Turns a line of the backup into the text that is written for it. */
+type Encode = (line: string) => string;
+
+/** `orch cluster backup FILE|-`. A plain backup has no secrets. */
 export async function clusterBackup(
   { client, json, quiet }: CommandContext,
   file: string,
-  passphraseFile: string | null,
+  { passphraseFile, plain = false }: BackupFlags,
 ): Promise<void> {
   const salt = newSalt();
-  const key = passphraseFile === null ? null : keyFrom(readPassphrase(passphraseFile), salt);
+  const key = plain ? null : keyFrom(await getPassphrase(passphraseFile, true), salt);
   const sealedWith = key === null ? null : { key, salt };
   const lines = client.askLines("/v1/cluster/backup", { body: { secrets: sealedWith } });
-  const backup = file === "-" ? await toStdout(lines) : await toFile(lines, file);
+  const encode: Encode = key === null ? (line) => `${line}\n` : backupSealer(key, salt);
+  const backup = await (file === "-" ? toStdout(lines, encode) : toFile(lines, encode, file));
   const { head, state, sha256 } = backup;
   const jobs = state.jobs.size;
   const configs = [...state.configs.keys()].filter((name) => !isIngressName(name)).length;
@@ -32,15 +42,10 @@ export async function clusterBackup(
   note(
     `${file === "-" ? "The backup" : file} has ${counted(jobs, "job")}, ${counted(configs, "config")} and ${counted(secrets, "secret")} of cluster ${head.clusterId}, as of log index ${head.index}.`,
   );
-  if (key === null)
-    note(
-      "It has no secrets, because there is no passphrase. To include them, use --passphrase-file FILE.",
-    );
+  if (plain)
+    note("It lacks the secrets, and anybody who gets it can read all variables and commands.");
   for (const line of ingressNotes(backup, key !== null)) note(line);
   for (const line of lackNotes(state)) note(line);
-  note(
-    "It may contain passwords from jobs, so keep it safe. It does not contain the join token or the keys of the nodes.",
-  );
 }
 
 /** The ingress keeps its records in configs and secrets that users never see. */
@@ -63,9 +68,9 @@ function ingressNotes({ state }: Backup, hasSecrets: boolean): readonly string[]
  * Writes each line of the backup to stdout as soon as it arrives. Only the last line shows that the
  * backup is complete.
  */
-function toStdout(lines: AsyncIterable<string>): Promise<Backup> {
+function toStdout(lines: AsyncIterable<string>, encode: Encode): Promise<Backup> {
   return readBackup(lines, "The node's answer", async (line) => {
-    if (!process.stdout.write(`${line}\n`)) await once(process.stdout, "drain");
+    if (!process.stdout.write(encode(line))) await once(process.stdout, "drain");
   });
 }
 
@@ -73,9 +78,9 @@ function toStdout(lines: AsyncIterable<string>): Promise<Backup> {
  * Writes the backup to a file that only its owner can read. The old file is replaced only after the
  * whole backup has been checked and synced.
  */
-async function toFile(lines: AsyncIterable<string>, file: string): Promise<Backup> {
+async function toFile(lines: AsyncIterable<string>, encode: Encode, file: string): Promise<Backup> {
   const write = (handle: FileHandle): Promise<Backup> =>
-    readBackup(lines, "The node's answer", (line) => handle.writeFile(`${line}\n`));
+    readBackup(lines, "The node's answer", (line) => handle.writeFile(encode(line)));
   try {
     return await replaceFileWith(resolve(file), write, { sync: "folder", isShared: true });
   } catch (error) {

@@ -1,12 +1,13 @@
 import { createReadStream } from "node:fs";
 import { codeOf, messageOf } from "../../../lib/errors.ts";
+import { openedBackup } from "../../../runtime/local/sealed-backup.ts";
 import { isIngressName } from "../../../state/names.ts";
 import { restorableData } from "../../backup/data.ts";
-import { readBackup } from "../../backup/file.ts";
+import { type Backup, readBackup } from "../../backup/file.ts";
 import { type RepositoryFlags, restoreFromRepository } from "../../backup/from-repository.ts";
 import { reportItems, requireRestored, restoreItems, warnOfAddress } from "../../backup/items.ts";
 import { lackNotes, requireStartable } from "../../backup/lacks.ts";
-import { readBackupKey } from "../../backup/passphrase.ts";
+import { getPassphrase, keyFrom, readBackupKey } from "../../backup/passphrase.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { note } from "../../output/output.ts";
@@ -47,7 +48,7 @@ async function restoreFromFile(
   { dryRun = false, passphraseFile, isolated: isTrial }: RestoreFlags,
 ): Promise<void> {
   const { client, json, quiet } = context;
-  const backup = await readBackup(linesOf(file), file, () => Promise.resolve());
+  const { backup, key } = await openFile(file, passphraseFile);
   await requireOneKind(client, isTrial === true);
   const { head } = backup;
   if (!json && !quiet) {
@@ -57,12 +58,6 @@ async function restoreFromFile(
     for (const line of lackNotes(backup.state)) note(line);
   }
   const { secretsSalt } = head;
-  // A wrong passphrase is refused before anything is restored, so that a dry run notices it too.
-  const [secret] = backup.state.secrets.values();
-  const key =
-    passphraseFile === undefined || secretsSalt === null
-      ? null
-      : readBackupKey(passphraseFile, secretsSalt, secret);
   if (key === null && secretsSalt !== null)
     note("Its secrets are not restored. To restore them, use --passphrase-file FILE.");
   if (passphraseFile !== undefined && secretsSalt === null)
@@ -82,6 +77,24 @@ async function restoreFromFile(
   if (!json && !quiet && tried.length > 0)
     note("The cluster creates new tasks for these jobs. Nodes and keys are not restored.");
   if (!json && !dryRun) warnOfAddress(outcomes);
+}
+
+/** Reads the whole backup, and refuses a wrong passphrase. `key` opens its secrets. */
+async function openFile(
+  file: string,
+  passphraseFile: string | undefined,
+): Promise<{ readonly backup: Backup; readonly key: string | null }> {
+  let key: string | null = null;
+  const lines = openedBackup(linesOf(file), file, async (salt) => {
+    key = keyFrom(await getPassphrase(passphraseFile, false), salt);
+    return key;
+  });
+  const backup = await readBackup(lines, file, () => Promise.resolve());
+  // Releases up to 0.4.0 sealed only the secrets.
+  const [{ secretsSalt }, [secret]] = [backup.head, backup.state.secrets.values()];
+  if (passphraseFile !== undefined && secretsSalt !== null)
+    key ??= readBackupKey(passphraseFile, secretsSalt, secret);
+  return { backup, key };
 }
 
 async function* linesOf(file: string): AsyncGenerator<string> {

@@ -1,4 +1,5 @@
 import type { JobDiffView, VersionView } from "../../../contract/jobs/history.ts";
+import { HIDDEN_VALUE } from "../../../lib/words.ts";
 import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
 import { note, paint, print, printJson, printTable } from "../../output/output.ts";
@@ -54,11 +55,12 @@ export async function jobDiff(
   { client, json, quiet }: CommandContext,
   job: string,
   versions: Readonly<Record<"from" | "to", string | undefined>>,
+  values: true | undefined,
 ): Promise<void> {
   const [from, to] = [versions.from, versions.to].map((text) =>
     text === undefined ? undefined : parseVersion(job, text),
   );
-  const diff = await client.get("/v1/jobs/{name}/diff", { name: job, from, to });
+  const diff = await client.get("/v1/jobs/{name}/diff", { name: job, from, to, values });
   if (json) return printJson(diff);
   if (!quiet) return printDiff(diff);
   for (const { service } of diff.services) print(service);
@@ -87,4 +89,6 @@ export function printDiff({ name, from, to, services }: JobDiffView): void {
       print("    ", mark, ` ${key}: ${values.join(" → ")}`);
     }
   }
+  const all = services.flatMap(({ keys }) => keys.flatMap((each) => [each.from, each.to]));
+  if (all.includes(HIDDEN_VALUE)) print("Add --show-values to see the hidden values.");
 }

@@ -13,11 +13,15 @@ import { noteDataWarnings } from "../../output/data-warnings.ts";
 const HAS_CHANGES = 2;
 const MAX_ROWS = 50;
 
+export interface PlanFlags extends RunFlags {
+  readonly showValues?: true;
+}
+
 /** `orch plan [FILE|-]`, with the flags of `orch run`. */
 export async function plan(
   { client, json, quiet }: CommandContext,
   words: readonly string[],
-  flags: RunFlags,
+  flags: PlanFlags,
 ): Promise<void> {
   if (flags.name !== undefined) requireName("job", flags.name);
   const view = await submitPlan(
@@ -25,6 +29,7 @@ export async function plan(
     await chosenSubmission(client, words, flags),
     json || quiet,
     imageFlags(flags),
+    flags.showValues,
   );
   if (!json && !quiet) noteDataWarnings(view.dataWarnings);
   if (!json && !quiet) noteNotices(view.notices ?? []);

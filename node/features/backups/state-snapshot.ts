@@ -9,6 +9,7 @@ import { replaceFile } from "../../../io/files.ts";
 import { pollUntil } from "../../../io/waits.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Work } from "../../../runtime/data/work.ts";
+import { backupSealer, openedBackup } from "../../../runtime/local/sealed-backup.ts";
 import { KEY_BYTES, openBackup, seal } from "../../../runtime/local/sealing.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { SnapshotError } from "../../../state/collections/snapshot-error.ts";
@@ -34,7 +35,7 @@ import { signatureOf } from "./writers.ts";
 /*
  * The snapshot of the cluster's state:
  *
- *     backup.jsonl   what `orch cluster backup` writes, with the secrets
+ *     backup.jsonl   what `orch cluster backup` writes, with the secrets; sealed from level 5 on
  *     index.json     see `indexSchema`
  *     blobs/HASH     the files of the images and folders that no registry has
  */
@@ -43,7 +44,7 @@ import { signatureOf } from "./writers.ts";
 const EXPORT_MS = 600_000;
 
 const indexSchema = z.object({
-  /** It opens the secrets. The repository's password protects it. */
+  /** It opens the backup and its secrets. The repository's password protects it. */
   key: z.string(),
   /** The name of the target that has got this snapshot. */
   target: z.string(),
@@ -94,7 +95,9 @@ export async function uploadState(
         },
       );
     const index = { key, target: target.name, targets, manifests, lacking };
-    await replaceFile(join(folder, "backup.jsonl"), `${lines.join("\n")}\n`);
+    const encode =
+      state.featureLevel >= 5 ? backupSealer(key, "none") : (line: string) => `${line}\n`;
+    await replaceFile(join(folder, "backup.jsonl"), lines.map((line) => encode(line)).join(""));
     await replaceFile(join(folder, "index.json"), JSON.stringify(index));
     const about = { dateMs, jobs: state.jobs.size, volumes: [], parts: [], isExtra };
     const how = { cwd: folder, isDamaged: target.damage !== undefined };
@@ -158,9 +161,11 @@ async function stateIn(lines: readonly string[]): Promise<ClusterState> {
 export async function readState(access: Access, snapshot: Snapshot): Promise<SavedState> {
   const dump = (file: string): Promise<readonly string[]> =>
     restic(access, ["dump", "--no-lock", "--quiet", snapshot.id, file]);
-  const [index, lines] = await Promise.all([dump("/index.json"), dump("/backup.jsonl")]);
-  const state = await stateIn(lines);
-  return { ...indexSchema.parse(JSON.parse(index.join(""))), snapshot, lines, state };
+  const [text, stored] = await Promise.all([dump("/index.json"), dump("/backup.jsonl")]);
+  const index = indexSchema.parse(JSON.parse(text.join("")));
+  const opened = openedBackup(stored, `Snapshot ${snapshot.id}`, () => Promise.resolve(index.key));
+  const lines = await Array.fromAsync(opened);
+  return { ...index, snapshot, lines, state: await stateIn(lines) };
 }
 
 export function savedCredentials(

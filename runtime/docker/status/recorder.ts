@@ -11,6 +11,11 @@ import {
 } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { orNull } from "../../../lib/errors.ts";
+import { TASK_LABEL } from "../spec.ts";
+
+/** An event also has all labels of its container, which may hold passwords. */
+const KEPT_ATTRIBUTES = [TASK_LABEL, "exitCode", "signal"] as const;
 
 /**
  * Docker forgets its events when it stops, and a container that it has stopped looks like one that
@@ -26,7 +31,14 @@ while read -r line; do
   case $line in '{'*) ;; *) continue ;; esac
   state=
   [ ! -d /run/systemd/system ] || state=$(systemctl is-system-running </dev/null)
-  printf '%s %s\\n' "\${state:-unknown}" "$line"
+  kept=
+  for name in ${KEPT_ATTRIBUTES.join(" ")}; do
+    start='"'$name'":"'
+    case $line in *"$start"*) rest=\${line#*"$start"} ;; *) continue ;; esac
+    kept=$kept\${kept:+,}$start\${rest%%'"'*}'"'
+  done
+  before=\${line%%'"Attributes":'*} after=\${line##*'}}'}
+  printf '%s %s"Attributes":{%s}}%s\\n' "\${state:-unknown}" "$before" "$kept" "$after"
 done
 echo "closed $(date +%s)"
 `;
@@ -84,6 +96,7 @@ export class Recorder {
       for (const event of ["error", "exit"]) child.on(event, () => (this.#isRunning = false));
       endRecorder(this.#folder);
       writeFileSync(`${path}.pid`, String(child.pid));
+      orNull(() => blankLabels(path));
     } catch {
       this.#isRunning = false;
     } finally {
@@ -121,6 +134,19 @@ export function endRecorder(folder: string): void {
   } catch {
     // The recorder has ended with its engine.
   }
+}
+
+/**
+ * Releases up to 0.4.0 recorded all labels. Each line keeps its length and its place, because the
+ * recorder may be adding another one.
+ */
+function blankLabels(path: string): void {
+  const kept = new RegExp(`"(?:${KEPT_ATTRIBUTES.join("|")})":"[\\w-]*"`, "g");
+  const text = readFileSync(path, "latin1");
+  const blanked = text.replaceAll(/"Attributes":\{.*\}\}/g, (all) =>
+    `"Attributes":{${all.match(kept)?.join(",") ?? ""}}}`.padEnd(all.length),
+  );
+  if (blanked !== text) writeFileSync(path, blanked, { encoding: "latin1", flag: "r+" });
 }
 
 function shorten(path: string): void {

@@ -9,7 +9,7 @@ import { serviceSchema } from "../../../../state/schemas/services/service.ts";
 import { type Cluster, handlersOf, json, reads, writes } from "../../call.ts";
 import { requireFreePorts } from "../../submit/ingress-checks.ts";
 import { prepareJobPut } from "../../submit/job-put.ts";
-import { diffServices } from "./job-diff.ts";
+import { diffServices, withoutValues } from "./job-diff.ts";
 
 const side = z.object({ version: z.int(), services: z.array(serviceSchema) });
 const pairSchema = z.object({ from: side.nullable(), to: side });
@@ -20,14 +20,19 @@ export const HISTORY_HANDLERS = handlersOf(HISTORY_ROUTES, {
     const { body, headers } = await call.cluster.read({ kind: "job-plan", command });
     const snapshot = await call.cluster.inspector.forecastSnapshot(body);
     return json(
-      { ...diffOf(command.spec.name, body), ...previewSchema.parse(body), warnings, ...snapshot },
+      {
+        ...diffOf(command.spec.name, body, call.query.values),
+        ...previewSchema.parse(body),
+        warnings,
+        ...snapshot,
+      },
       headers,
     );
   },
   getJobHistory: reads(({ params: { name } }) => ({ kind: "job-history", job: name })),
-  getJobDiff: async ({ cluster, params: { name }, query: { from = null, to = null } }) => {
+  getJobDiff: async ({ cluster, params: { name }, query: { from = null, to = null, values } }) => {
     const { body, headers } = await cluster.read({ kind: "job-versions", job: name, from, to });
-    return json(diffOf(name, body), headers);
+    return json(diffOf(name, body, values), headers);
   },
   scaleJob: writes(({ params, body, ifVersion, stamped }) => ({
     kind: "job-scale",
@@ -55,9 +60,10 @@ export const HISTORY_HANDLERS = handlersOf(HISTORY_ROUTES, {
   }),
 });
 
-function diffOf(name: string, pair: unknown): JobDiffView {
+function diffOf(name: string, pair: unknown, showsValues: boolean = false): JobDiffView {
   const { from, to } = pairSchema.parse(pair);
-  const services = diffServices(from?.services ?? [], to.services);
+  const whole = diffServices(from?.services ?? [], to.services);
+  const services = showsValues ? whole : withoutValues(whole);
   return { name, from: from?.version ?? null, to: to.version, services };
 }
 

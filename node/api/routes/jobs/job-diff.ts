@@ -1,6 +1,7 @@
 import { topVolume } from "../../../../compose/export/mounts.ts";
 import { topNetwork } from "../../../../compose/export/networks.ts";
 import { serviceEntry } from "../../../../compose/export/service.ts";
+import { HIDDEN_VALUE } from "../../../../lib/words.ts";
 import { isGlobal } from "../../../../state/services/slots.ts";
 import { storedFiles } from "../../../../state/configs/stored-files.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
@@ -23,7 +24,7 @@ export function diffServices(
     if (next === undefined) return [{ service, change: "removed", keys: [] }];
     const keys = [...new Set([...next.keys(), ...(old?.keys() ?? [])])]
       .filter((key) => old?.get(key) !== next.get(key))
-      .map((key) => ({ key, from: shown(key, old?.get(key)), to: shown(key, next.get(key)) }));
+      .map((key) => ({ key, from: old?.get(key) ?? null, to: next.get(key) ?? null }));
     return keys.length === 0 ? [] : [{ service, change: old ? "changed" : "added", keys }];
   });
 }
@@ -67,12 +68,21 @@ function flatten(path: string, value: unknown): readonly (readonly [string, stri
   );
 }
 
-const SECRET_KEY =
-  /(?:environment|labels|options|driver_opts)\..*(?:pass|pwd|secret|token|key|credential|auth|salt)/i;
-const SECRET_VALUE = /:\/\/[^/@\s:]*:[^/@\s]+@|(?:pass(?:word)?|secret|token)["= ]/i;
+/** The keys with free text, which is where passwords are. Hooks and volumes have some of them. */
+const PRIVATE_KEY =
+  /(?:^|\.)(?:environment|command|entrypoint|test|verify|labels|annotations|headers|options|driver_opts)(?:\.|$)/;
+/** Below these keys are names that users choose, such as `test`, and no free text. */
+const NAMED_KEY = /^(?:configs|secrets|depends_on)\./;
 
-/** Hides what looks like a password, because plans often end up in the logs of a build server. */
-function shown(key: string, value: string | undefined): string | null {
-  if (value === undefined) return null;
-  return SECRET_KEY.test(key) || SECRET_VALUE.test(value) ? "(hidden)" : value;
+/** Says which values differ but not what they are, because plans end up in logs that many read. */
+export function withoutValues(services: readonly ServiceDiffView[]): readonly ServiceDiffView[] {
+  const hide = (value: string | null): string | null => (value === null ? null : HIDDEN_VALUE);
+  return services.map((service) => ({
+    ...service,
+    keys: service.keys.map(({ key, from, to }) =>
+      PRIVATE_KEY.test(key) && !NAMED_KEY.test(key)
+        ? { key, from: hide(from), to: hide(to) }
+        : { key, from, to },
+    ),
+  }));
 }
