@@ -157,7 +157,7 @@ test("a node gets another watch when a mount loses its setting", () => {
 
 test("a path is surveyed only after finalizing, which restarts no task", () => {
   const cluster = new TestCluster(4);
-  cluster.admit("a");
+  cluster.admitWith("a", { featureLevel: 5 });
   cluster.put("j", app("v1"));
   cluster.settle();
   const record = () => present(cluster.state.volumes.get(ID), "it is known");
