@@ -23,6 +23,7 @@ export function machineConditions(
   return [
     ...about("cluster", "", ofCluster(cluster, nodes)),
     ...nodes.flatMap((node) => about("node", node.name, ofNode(node, cluster.quorum))),
+    ...nodes.flatMap((node) => about("node", node.name, ofPorts(node))),
   ];
 }
 
@@ -141,6 +142,22 @@ function* ofNode(node: NodeFacts, hasQuorum: boolean): Iterable<Draft> {
     ...texts(`is ${status}`, cause),
     remedy: advice("Let it take tasks again", "node", "undrain", name),
     diagnosis: isMoving ? advice("See which tasks stay, and why", "node", "drain", name) : null,
+  };
+}
+
+function* ofPorts({ name, status, overlay }: NodeView): Iterable<Draft> {
+  const conflicts = status !== "down" && overlay?.status === "on" ? (overlay.conflicts ?? []) : [];
+  if (conflicts.length === 0) return;
+  const ports = someInWords(conflicts.map(({ port, job }) => `port ${port} of ${job}`));
+  const programs = someInWords([...new Set(conflicts.map(({ program }) => program))]);
+  yield {
+    code: "port-conflict",
+    severity: "warning",
+    summary: `Node ${name} does not answer ${ports}`,
+    cause: sentences(
+      `It has found ${programs} listening there, and leaves the port alone even if that ends`,
+      "Stop that program and repeat `orch run`, or publish another port, or use `mode: host`",
+    ),
   };
 }
 

@@ -17,6 +17,7 @@ export const CONDITION_CODES = [
   "node-silent",
   "node-degraded",
   "node-closed",
+  "port-conflict",
   "engine-lost",
   "disk-pressure",
   "out-of-memory",

@@ -19,6 +19,10 @@ export const nodeOverlaySchema = z.discriminatedUnion("status", [
     subnet: text,
     port: z.int().describe("The UDP port of the tunnel"),
     unreachable: texts.describe("The nodes to which the tunnel has no direct path"),
+    conflicts: z
+      .array(z.object({ port: text, program: text, job: text }))
+      .optional()
+      .describe("The published ports that the node leaves to another program"),
   }),
   z.object({ status: z.literal("off"), reason: text, hint: text }),
 ]);

@@ -35,3 +35,8 @@ function contentIn<Value>(
     return null;
   }
 }
+
+/** The ports on which the proxies listen, by `portName`. */
+export function proxyPorts(settings: IngressSettings | null): readonly string[] {
+  return settings?.isEnabled ? [`${settings.httpPort}/tcp`, `${settings.httpsPort}/tcp`] : [];
+}

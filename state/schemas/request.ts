@@ -41,6 +41,8 @@ const queries = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("why"), task: text, node: text.nullable() }),
   /** The ports that a job would newly take on every node. */
   z.object({ kind: z.literal("new-ports"), spec: jobSpecSchema }),
+  /** The ports that nodes leave to other programs: those that a job needs, or all. */
+  since(5, z.object({ kind: z.literal("yielded-ports"), job: text.nullable() })),
   /** The full members that are up and may run this service. */
   z.object({ kind: z.literal("eligible-nodes"), service: serviceSchema }),
   /** For each service, the architectures of the nodes that may ever run it. */

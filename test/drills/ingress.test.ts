@@ -151,6 +151,13 @@ test("`orch ingress enable` names a missing program and a taken port", async () 
   expect(code).toBe(1);
   await two.sh("while umount -l hide 2>/dev/null; do :; done");
   await three.end("site", "KILL");
+  await expect
+    .poll(
+      () => one.attempt("orch ingress status").then((status) => status.stdout + status.stderr),
+      SOON,
+    )
+    .toContain("Port 443 is taken by busybox, or was");
+  expect(await three.sh("ss -Hltn 'sport = :443'")).toBe("");
   await one.sh("orch ingress enable");
 });
 

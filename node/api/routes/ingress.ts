@@ -16,6 +16,7 @@ import {
   withNewerSettings,
   withReuse,
 } from "../submit/ingress-checks.ts";
+import { proxyPorts } from "../../../state/ingress/proxies.ts";
 
 async function store(
   cluster: Cluster,
@@ -40,6 +41,7 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
       throw new OrchError(fault("invalid", "HTTP and HTTPS cannot have the same port", ""));
     await checkDns(body, cluster, backend.ingress);
     await checkAuthority(body, cluster);
+    await cluster.inspector.reclaimPorts({ job: null, only: proxyPorts(body) }, cluster.left());
     return store(cluster, INGRESS_SETTINGS, await withReuse(body, cluster), key);
   },
   putFailover: async ({ cluster, body, key }, { backend }) =>

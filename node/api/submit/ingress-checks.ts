@@ -12,6 +12,7 @@ import { ingressSettingsSchema } from "../../../state/schemas/ingress/ingress.ts
 import type { JobSpec } from "../../../state/spec.ts";
 import type { Backend } from "../backend.ts";
 import type { Cluster } from "../call.ts";
+import { proxyPorts } from "../../../state/ingress/proxies.ts";
 
 /* Compares what a user submits with the present settings of the ingress. */
 
@@ -111,7 +112,7 @@ export async function requireFreePorts(
     const { message, details } = faultOf(error);
     const first = listenersSchema.safeParse(details["listeners"]).data?.[0];
     if (first?.program.startsWith("haproxy ") !== true) throw error;
-    if (!portsOf(await presentSettings(cluster)).includes(first.port)) throw error;
+    if (!proxyPorts(await presentSettings(cluster)).includes(first.port)) throw error;
     const named = message.replace(first.program, "orch's ingress");
     throw new OrchError(fault("conflict", named, PORT_HINT, details));
   }
@@ -130,14 +131,27 @@ export async function hostPortWarnings(
   const settings = wanted.length === 0 ? null : await presentSettings(cluster);
   if (settings?.constraints.length !== 0) return [];
   return wanted.flatMap(({ name, port }) => {
-    if (!portsOf(settings).includes(port)) return [];
+    if (!proxyPorts(settings).includes(port)) return [];
     const message = `orch's ingress uses port ${port} on every node, so a task cannot get it on the same address`;
     return problemAt(`services.${name}.ports`, message, PORT_HINT);
   });
 }
 
-function portsOf(settings: IngressSettings | null): readonly string[] {
-  return settings?.isEnabled ? [`${settings.httpPort}/tcp`, `${settings.httpsPort}/tcp`] : [];
+/** Has the nodes take the free ports of a job that was just stored, and warns of the others. */
+export async function reclaimPorts(
+  { name: job, services }: JobSpec,
+  cluster: Pick<Cluster, "inspector" | "left">,
+): Promise<readonly ProblemView[]> {
+  if (services.every(({ ports, routes }) => ports.length === 0 && routes === undefined)) return [];
+  const listeners = await cluster.inspector.reclaimPorts({ job }, cluster.left());
+  const hint = "Stop that program and run this again, or use another port.";
+  return listeners.flatMap(({ node, port, program }) =>
+    problemAt(
+      "",
+      `orch does not answer port ${port} on ${node}, because ${program} listens on it`,
+      hint,
+    ),
+  );
 }
 
 /** Null if the ingress was never enabled, or if a `deploy` token may not read its settings. */

@@ -73,6 +73,7 @@ const OF_STATE = [
   "secret",
   "secrets",
   "new-ports",
+  "yielded-ports",
   "eligible-nodes",
   "architectures",
   "present-builds",
@@ -191,6 +192,8 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
       return showConfig("secret", state, query.secret);
     case "new-ports":
       return ok(newPorts(state, query.spec));
+    case "yielded-ports":
+      return ok(yieldedPorts(state, query.job));
     case "eligible-nodes":
       return ok(eligibleNodes(state, query.service));
     case "architectures":

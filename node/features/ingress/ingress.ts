@@ -84,7 +84,7 @@ interface Parts {
   readonly settings: Pick<NodeSettings, "dataDir" | "publish" | "ephemeral">;
   readonly loop: LocalNode;
   readonly peers: Peers;
-  readonly overlay: Pick<Overlay, "directory" | "silent" | "follow" | "facts">;
+  readonly overlay: Pick<Overlay, "directory" | "silent" | "follow" | "facts" | "yielded">;
   readonly vault: Pick<Vault, "open" | "seal">;
   readonly listenersOf: TaskPorts;
   readonly closedPorts: ClosedPorts;

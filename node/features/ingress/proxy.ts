@@ -45,6 +45,7 @@ import type { AccessLog } from "./traffic/access-log.ts";
 import { LogReceiver } from "./traffic/log-receiver.ts";
 import { RouteCounter } from "./traffic/route-counter.ts";
 import { type PageProcess, pageReportSchema } from "./page-process.ts";
+import { proxyPorts } from "../../../state/ingress/proxies.ts";
 
 /** How often HAProxy is checked, or a failed start is repeated. Its end is noticed at once. */
 const CHECK_MS = 5_000;
@@ -96,7 +97,7 @@ export interface ProxyParts {
   readonly folder: string;
   /** The node's address for published ports. */
   readonly publish: string;
-  readonly overlay: Pick<Overlay, "directory" | "silent">;
+  readonly overlay: Pick<Overlay, "directory" | "silent"> & Partial<Pick<Overlay, "yielded">>;
   readonly accessLog: Pick<AccessLog, "take" | "noteSkipped">;
   readonly page?: Pick<PageProcess, "follow" | "report">;
   readonly log: (line: string) => void;
@@ -409,6 +410,12 @@ export class Proxy {
   }
 
   async #start(plan: Plan, setup: ProxySetup, isReload: boolean): Promise<IngressProblem | null> {
+    const { yielded } = this.#parts.overlay;
+    const ports = proxyPorts(plan.settings);
+    for (const port of ports) {
+      const program = yielded?.programs.get(port);
+      if (program !== undefined) return yieldedProblem(port, program);
+    }
     for (;;) {
       const [pairs, domains] = [new Map<string, KeyPair>(), new Map<string, string>()];
       for (const [domain, digest] of plan.domains) {
@@ -428,7 +435,8 @@ export class Proxy {
         await this.#launch(setup, { maps, pairs, weights }, isReload);
         return null;
       } catch (error) {
-        const { message, hint, details } = faultOf(error);
+        const { code, message, hint, details } = faultOf(error);
+        if (code === "port-in-use") await yielded?.note(ports);
         const digest = domains.get(String(details["domain"]));
         if (details["domain"] === undefined || digest === undefined) return { message, hint };
         this.#refused.set(digest, message);
@@ -557,6 +565,13 @@ export class Proxy {
       this.#parts.log(`The proxy fails: ${problem.message}. ${problem.hint}`);
     this.#problem = problem;
   }
+}
+
+function yieldedProblem(port: string, program: string): IngressProblem {
+  return {
+    message: `Port ${Number.parseInt(port, 10)} is taken by ${program}, or was when the proxy last tried`,
+    hint: "Stop it and run `orch ingress enable` again. That command also has --label to keep this node out, and --http-port and --https-port.",
+  };
 }
 
 function nodeEntries(

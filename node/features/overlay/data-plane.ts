@@ -13,6 +13,7 @@ interface Parts {
   readonly site: Site;
   readonly port: number;
   readonly directory: Directory;
+  readonly yielded: ReadonlyMap<string, unknown>;
   readonly log: (line: string) => void;
   readonly obeysAllRules: () => boolean;
   /** Called when `sync` has work to do although no row has changed. */

@@ -11,8 +11,9 @@ import { onPulse, PULSE_EARLY_MS } from "../../../runtime/pulse.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import { Directory } from "../../../state/overlay/directory.ts";
-import type { FirewallFacts, OverlayFacts } from "../../../state/overlay/rows.ts";
+import { type FirewallFacts, type OverlayFacts, portName } from "../../../state/overlay/rows.ts";
 import type { ChangingFacts, Effect, NodeInput } from "../../core/effect.ts";
+import { MAX_YIELDED } from "../../../state/schemas/overlay/overlay.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import { hasProgram } from "./command.ts";
 import { DataPlane } from "./data-plane.ts";
@@ -38,6 +39,8 @@ import { kernelNames, type Site, tagOf } from "./site.ts";
 import { openDevice } from "./tunnel/device.ts";
 import { loadTunnelKey } from "./tunnel/keys.ts";
 import type { PeerStatus } from "./tunnel/tunnel.ts";
+import { findListeners, type Listener } from "./listeners.ts";
+import { YieldedPorts } from "./yielded-ports.ts";
 
 /** How often damage in the kernel is repaired, or a node without the overlay tries again. */
 const CHECK_MS = 4_000;
@@ -63,6 +66,7 @@ export interface OverlayParts {
 export interface OverlayHost {
   deliver(input: NodeInput): void;
   containers(): readonly ContainerSpec[];
+  readonly node?: { readonly featureLevel: number };
 }
 
 export interface OverlayStatus {
@@ -75,7 +79,7 @@ export interface OverlayStatus {
   readonly error: string | null;
 }
 
-type Chore = "links" | "rows";
+type Chore = "links" | "rows" | "ports";
 
 type Standing =
   | Obstacle
@@ -87,6 +91,7 @@ type Standing =
  */
 export class Overlay {
   readonly directory: Directory = new Directory();
+  readonly yielded: YieldedPorts;
   readonly #parts: OverlayParts;
   readonly #tag: string;
   readonly #folder: string;
@@ -98,8 +103,12 @@ export class Overlay {
   /** The engine and the disk may be slow, so their work must not delay a change of the tables. */
   readonly #linking: Repeated = this.#chore("links", () => this.#tendLinks());
   readonly #saving: Repeated = this.#chore("rows", () => this.#save());
-  readonly #failures: Record<Chore, string | null> = { links: null, rows: null };
+  readonly #failures: Record<Chore, string | null> = { links: null, rows: null, ports: null };
   readonly #settled: PromiseWithResolvers<void> = Promise.withResolvers();
+  /** It is no part of a round, because each change waits for one. */
+  readonly #yielding: Repeated = this.#chore("ports", () =>
+    this.yielded.note([...(this.#plane?.agent.refusedPorts.keys() ?? [])]),
+  );
   #standing: Standing = obstacle("it is starting", "");
   #host: OverlayHost | null = null;
   #plane: DataPlane | null = null;
@@ -121,13 +130,25 @@ export class Overlay {
     this.#tag = tagOf(parts.node);
     this.#folder = join(parts.dataDir, "overlay", this.#tag);
     this.#port = tunnelPort(parts.settings.listen);
+    this.yielded = new YieldedPorts({
+      folder: this.#folder,
+      findListeners: (ports) => this.#lastingListeners(ports),
+      onChange: () => this.#rounds.now().then(() => this.#plane?.synced()),
+    });
   }
 
   get facts(): OverlayFacts {
     if (this.#standing.kind === "off") return this.#standing;
     const own = this.#plane?.tunnel ?? this.directory.peers.get(this.#parts.node);
     const { publicKey } = this.#standing;
-    return { kind: "on", publicKey, port: this.#port, unreachable: own?.unreachable ?? [] };
+    const yielded = [...this.yielded.programs].map(([port, program]) => ({ port, program }));
+    return {
+      kind: "on",
+      publicKey,
+      port: this.#port,
+      unreachable: own?.unreachable ?? [],
+      ...(yielded.length > 0 && { yielded: yielded.slice(-MAX_YIELDED) }),
+    };
   }
 
   /** Null while the node has no subnet, or does not carry the overlay. */
@@ -294,7 +315,7 @@ export class Overlay {
   async close(): Promise<void> {
     this.#host = null;
     this.#plane?.agent.stopStarting();
-    for (const each of [this.#rounds, this.#linking, this.#saving]) each.stop();
+    for (const each of [this.#rounds, this.#linking, this.#saving, this.#yielding]) each.stop();
     await Promise.all([this.#rounds.now(), this.#saving.now()]);
     await this.#save().catch(() => undefined);
     await this.#plane?.close();
@@ -321,6 +342,18 @@ export class Overlay {
     const engine = this.#engine;
     if (engine?.kind === "there" && engine.address.kind === "socket")
       await this.#engineSettings.refresh(engine.address.path);
+  }
+
+  /** An old task of this node gives up its host port by itself, and so does an imported Swarm. */
+  async #lastingListeners(ports: readonly string[]): Promise<readonly Listener[]> {
+    // Below this level, `orch run` could not learn which nodes to ask again.
+    if (this.#host === null || (this.#host.node?.featureLevel ?? 0) < 5) return [];
+    const passing = [
+      ...this.#host.containers().flatMap((each) => each.ports.filter((port) => !port.isIngress)),
+      ...[...this.directory.services.values()].flatMap((row) => (row.takenPorts ? row.ports : [])),
+    ].map(portName);
+    const lasting = ports.filter((port) => !passing.includes(port));
+    return lasting.length === 0 ? [] : findListeners(this, lasting);
   }
 
   #bindLinks(): Promise<void> {
@@ -388,6 +421,7 @@ export class Overlay {
     const plane = this.#plane;
     plane?.agent.useEngineDns(this.#engineSettings.dns);
     await plane?.sync(changed);
+    if (plane?.agent.refusedPorts.size) void this.#yielding.now();
     void this.#confirm(plane, revision);
     if (this.#hasNewLinks) {
       this.#hasNewLinks = false;
@@ -445,6 +479,7 @@ export class Overlay {
       site,
       port: this.#port,
       directory,
+      yielded: this.yielded.programs,
       log,
       onChange,
       obeysAllRules,

@@ -15,6 +15,7 @@ import { DataSource } from "./transfer/source.ts";
 import { placesOf } from "../../../runtime/data/places.ts";
 import { sightsOf } from "../../../runtime/data/sights.ts";
 import { compare } from "../../../runtime/data/compare.ts";
+import type { Overlay } from "../overlay/overlay.ts";
 
 export interface HandlerParts extends ServiceParts {
   readonly loop: Pick<LocalNode, "node">;
@@ -22,6 +23,7 @@ export interface HandlerParts extends ServiceParts {
   readonly engines: Partial<Pick<Engines, "images" | "dockerAddress">>;
   readonly ensureProgram: (program: Program, signal: AbortSignal) => Promise<void>;
   readonly repositories: Pick<Repositories, "perform">;
+  readonly overlay?: Pick<Overlay, "yielded">;
 }
 
 type Kind = DataOrder["kind"];
@@ -63,8 +65,13 @@ function handlersOf(
     // The watcher takes these.
     watch: () => Promise.resolve({}),
     drop: (order, work) => drop(host, order, work),
-    compose: async (order, work) =>
-      (await import("../../../runtime/data/take-over.ts")).takeOver(host, order, work),
+    compose: async (order, work) => {
+      const { takeOver } = await import("../../../runtime/data/take-over.ts");
+      const result = await takeOver(host, order, work);
+      if (order.action === "stop")
+        await parts.overlay?.yielded.forget(order.containers.flatMap(({ ports }) => ports));
+      return result;
+    },
     remove: (order) => remove(host, order),
     upload: (order, work) => parts.repositories.perform(host, order, work),
     download: (order, work) => parts.repositories.perform(host, order, work),

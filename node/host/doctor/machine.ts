@@ -4,7 +4,7 @@ import { faultOf, messageOf } from "../../../lib/errors.ts";
 import { lostChainsHint } from "../../../runtime/docker/network-options.ts";
 import { within } from "../../../io/waits.ts";
 import type { CheckName, Finding } from "../../../contract/doctor.ts";
-import { findListeners } from "../../features/overlay/inspection/listeners.ts";
+import { findListeners } from "../../features/overlay/listeners.ts";
 import { ownAddresses } from "../../machine/machine.ts";
 import { refuseTakenPorts } from "../../machine/ports.ts";
 import { isRoot } from "../../machine/settings/flags.ts";
@@ -100,7 +100,7 @@ function checkOverlay({ settings, overlay }: Subject, other: readonly Finding[])
       "ports",
       `The published port ${port} is not answered: ${reason}`,
       null,
-      "Stop that program, or publish another port.",
+      "Stop that program and repeat `orch run`, or publish another port.",
     ),
   );
   if (error !== null)

@@ -24,6 +24,7 @@ export const rangeSchema = subnetSchema.refine((text) => {
 }, "must be an IPv4 subnet from /8 to /20, such as 10.192.0.0/11");
 
 export const MAX_UNREACHABLE = 500;
+export const MAX_YIELDED = 100;
 
 /** Whether a node can carry the overlay. */
 export const overlayFactsSchema = z.discriminatedUnion("kind", [
@@ -34,6 +35,13 @@ export const overlayFactsSchema = z.discriminatedUnion("kind", [
     port: portNumberSchema,
     /** The ready nodes to which the tunnel finds no direct path, sorted. */
     unreachable: z.array(nodeIdSchema).max(MAX_UNREACHABLE),
+    /** The ports, such as `22/tcp`, that the node leaves to the programs that it has found there. */
+    yielded: since(
+      5,
+      z
+        .array(z.object({ port: z.string().regex(/^\d{1,5}\/\w{3,4}$/), program: line }))
+        .max(MAX_YIELDED),
+    ).optional(),
   }),
   z.object({
     kind: z.literal("off"),

@@ -6,7 +6,7 @@ import { configKey } from "../../../../state/configs/config.ts";
 import type { JobContent } from "../../../../state/spec.ts";
 import { handlersOf, json, reads, writes } from "../../call.ts";
 import { isLimited } from "../../own-jobs.ts";
-import { requireFreePorts } from "../../submit/ingress-checks.ts";
+import { requireFreePorts, reclaimPorts } from "../../submit/ingress-checks.ts";
 import { enginesWarning, ignoredOptionsWarning } from "../../submit/engines-warning.ts";
 import { adviseOnImages } from "../../submit/image-advice.ts";
 import { prepareJobPut, sealContents } from "../../submit/job-put.ts";
@@ -25,6 +25,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
     const done = await cluster.write({ ...command, ...call.stamped }, key);
     const all = [
       ...warnings,
+      ...(await reclaimPorts(command.spec, cluster)),
       ...(await enginesWarning(command.spec, cluster)),
       ...(await ignoredOptionsWarning(command.spec, cluster, backend.featureLevel >= 5)),
       ...(backend.featureLevel >= 5 ? await firewallWarnings(command.spec, cluster) : []),

@@ -35,6 +35,8 @@ import type {
 } from "../../../../contract/overlay.ts";
 import type { QueryResult } from "../answer.ts";
 import { byService } from "../../../../state/jobs/service-index.ts";
+import { proxyPorts, settingsIn } from "../../../../state/ingress/proxies.ts";
+import { INGRESS_SETTINGS } from "../../../../state/names.ts";
 
 /** A service with its job. `key` is `<job>.<service>`. */
 export interface JobService {
@@ -83,7 +85,11 @@ export function nodeOverlayView(state: ClusterState, node: NodeRecord): NodeOver
     return { status: "off", reason: whyNoOverlay(node) ?? "", hint };
   }
   const unreachable = overlay.unreachable.flatMap((id) => state.nodes.get(id)?.name ?? []);
-  return { status: "on", subnet, port: overlay.port, unreachable };
+  const conflicts = (overlay.yielded ?? []).flatMap((each) =>
+    state.jobs.where(ingressOfJob, each.port).map(({ name }) => ({ ...each, job: name })),
+  );
+  const more = conflicts.length > 0 && { conflicts };
+  return { status: "on", subnet, port: overlay.port, unreachable, ...more };
 }
 
 export function listServices(state: ClusterState): readonly ServiceAddressView[] {
@@ -225,6 +231,22 @@ export function newPorts(
     (node) => carries(node) && node.liveness === "ready",
   );
   return { ports, nodes: nodes.map(({ id, name }) => ({ id, name })).toSorted(byName) };
+}
+
+/** The ports that ready nodes have yielded, with those nodes. A job's routes need the ingress's. */
+export function yieldedPorts(state: ClusterState, job: string | null): ReturnType<typeof newPorts> {
+  const services = job === null ? null : (state.jobs.get(job)?.spec.services ?? []);
+  const wanted = new Set(services?.flatMap(ingressPorts).map(portName));
+  if (services?.some(({ routes }) => routes !== undefined))
+    for (const port of proxyPorts(settingsIn(state.configs.get(INGRESS_SETTINGS)?.data ?? "")))
+      wanted.add(port);
+  const found = [...state.nodes.values()].flatMap(({ id, name, liveness, overlay }) => {
+    const all = liveness === "ready" && overlay?.kind === "on" ? (overlay.yielded ?? []) : [];
+    const ports = all.map(({ port }) => port).filter((port) => job === null || wanted.has(port));
+    return ports.length === 0 ? [] : { node: { id, name }, ports };
+  });
+  const ports = [...new Set(found.flatMap((each) => each.ports))];
+  return { ports, nodes: found.map(({ node }) => node) };
 }
 
 const ingressOfJob = byService((service, _, { stopped }) =>

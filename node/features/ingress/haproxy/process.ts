@@ -194,7 +194,7 @@ async function startError(
       ? `the service ${owner.key}, which publishes it`
       : "a service that publishes it";
     const holder = words.includes("\0orch-agent\0") ? publisher : program;
-    const hint = `Stop it, keep this node out with \`orch ingress enable --label\`, or ${others}.`;
+    const hint = `Stop it and run \`orch ingress enable\`, keep this node out with \`orch ingress enable --label\`, or ${others}.`;
     return new OrchError(fault("port-in-use", `Port ${port} is taken by ${holder}`, hint));
   }
   if (port !== undefined) {

@@ -43,7 +43,8 @@ const ROWS = [
 ];
 const directory = new Directory();
 let changes = 0;
-const parts = { site, directory, log: () => {}, onChange: () => void (changes += 1) };
+const yielded = new Map<string, string>();
+const parts = { site, directory, yielded, log: () => {}, onChange: () => void (changes += 1) };
 let agent = new Agent(parts);
 
 const put = (...more: typeof ROWS) =>
@@ -153,12 +154,29 @@ test("a TCP port is taken when it is free, leads to a task that answers, and is 
   await put(service("a.b", "10.192.0.3", { ports }), task("a.b", at(20)), remote);
   expect([...agent.refusedPorts]).toEqual([["7380/tcp", "another program uses it"]]);
   other.close();
-  await expect.poll(() => [changes, ...agent.heldPorts]).toEqual([1, "7380/tcp"]);
+  await expect.poll(() => [changes, ...agent.heldPorts]).toEqual([2, "7380/tcp"]);
   for (const sent of [randomBytes(8_000_000), Buffer.alloc(0)])
     expect(sent.equals(await buffer(connect(7_380, at(1)).end(sent)))).toBe(true);
   await put();
   expect(agent.heldPorts.size).toBe(0);
   closing(await listenTcp(at(1), 7_380, () => {}));
+});
+
+test("a yielded port stays free, also under a new agent, until it is forgotten", async () => {
+  const row = service("a.b", "10.192.0.3", {
+    ports: [{ host: 7_382, container: 80, protocol: "tcp" }],
+  });
+  yielded.set("7382/tcp", "sshd");
+  await put(row);
+  expect([...agent.refusedPorts.keys()]).toEqual(["7382/tcp"]);
+  await endAgent(folder);
+  await put(row);
+  await once((await listenTcp(at(1), 7_382, () => {})).close(), "close");
+  expect(agent.heldPorts.size).toBe(0);
+  yielded.clear();
+  await agent.sync({ peers: [], services: [], endpoints: [] }, new Set());
+  expect([...agent.heldPorts]).toEqual(["7382/tcp"]);
+  await put();
 });
 
 test("a UDP client gets the local task, and another one when that drains", async () => {

@@ -14,7 +14,9 @@ interface AgentParts {
   readonly site: Site;
   readonly directory: Directory;
   readonly log: (line: string) => void;
-  /** Called when the held ports have changed, or when `sync` must start a new process. */
+  /** The ports that the process must not bind. It gets them with the next `sync`. */
+  readonly yielded?: ReadonlyMap<string, unknown>;
+  /** Called when the state of the ports has changed, or when `sync` must start a new process. */
   readonly onChange: () => void;
 }
 
@@ -33,6 +35,7 @@ export class Agent {
   #silent: readonly NodeId[] = [];
   #engineDns: EngineDns | undefined;
   #sentDns: EngineDns | undefined;
+  #yielded: readonly string[] = [];
   #held: ReadonlySet<string> = new Set();
   #refused: ReadonlyMap<string, string> = new Map();
   #isClosed = false;
@@ -51,7 +54,7 @@ export class Agent {
     return this.#held;
   }
 
-  /** The published ports that the agent cannot bind, with the reasons. It tries every second. */
+  /** The published ports that the agent does not hold, with the reasons. */
   get refusedPorts(): ReadonlyMap<string, string> {
     return this.#refused;
   }
@@ -66,10 +69,11 @@ export class Agent {
    * all rows. Throws an Error if the process or its name server cannot start.
    */
   async sync(changed: Changed | null, silent: ReadonlySet<NodeId>): Promise<void> {
-    const before = this.#silent;
+    const before = [this.#silent, this.#yielded];
     this.#silent = [...silent].toSorted();
+    this.#yielded = [...(this.#parts.yielded?.keys() ?? [])];
     const hasNoRows = changed?.services.length === 0 && changed.endpoints.length === 0;
-    const isSame = same(before, this.#silent) && this.#sentDns === this.#engineDns;
+    const isSame = same(before, [this.#silent, this.#yielded]) && this.#sentDns === this.#engineDns;
     if (hasNoRows && isSame && this.#link?.isOpen === true) return;
     if (await this.#sendRows(changed)) return;
     const isFirst = this.#link === null;
@@ -144,7 +148,14 @@ export class Agent {
       endpoints: changeOf(directory.endpoints, changed?.endpoints, ({ task }) => task),
     };
     const [silent, engineDns] = [this.#silent, this.#engineDns];
-    return { kind: "rows", change, full: changed === null, silent, engineDns };
+    return {
+      kind: "rows",
+      change,
+      full: changed === null,
+      silent,
+      engineDns,
+      yielded: this.#yielded,
+    };
   }
 
   #takePorts({ held, refused }: PortReport): void {
@@ -152,7 +163,10 @@ export class Agent {
     for (const [port, reason] of refused)
       if (!this.#refused.has(port)) log(`This node cannot publish port ${port}: ${reason}`);
     for (const port of held) if (this.#refused.has(port)) log(`Port ${port} is published now`);
-    const isSame = held.length === this.#held.size && held.every((port) => this.#held.has(port));
+    const isSame =
+      held.length === this.#held.size &&
+      held.every((port) => this.#held.has(port)) &&
+      refused.every(([port]) => this.#refused.has(port));
     this.#held = new Set(held);
     this.#refused = new Map(refused);
     if (!isSame) onChange();

@@ -63,6 +63,7 @@ function learn(rows: Rows): Changed {
   const changed = directory.apply(rows.change, rows.full);
   silent = new Set(rows.silent);
   names.follow(changed, silent);
+  ports.yielded = rows.yielded ?? [];
   nameServer.engineDns = rows.engineDns ?? nameServer.engineDns;
   return changed;
 }
@@ -105,7 +106,7 @@ async function open(inheritance: Inheritance | null): Promise<void> {
 
 function state(): Inheritance {
   const change = directory.whole();
-  const local = { silent: [...silent], engineDns: nameServer.engineDns };
+  const local = { silent: [...silent], engineDns: nameServer.engineDns, yielded: ports.yielded };
   return {
     rows: change === null ? null : { kind: "rows", change, full: true, ...local },
     withdraws: true,

@@ -21,6 +21,8 @@ export interface Rows {
   readonly silent: readonly NodeId[];
   /** Absent if the node does not know them. The agent then keeps what it has. */
   readonly engineDns?: EngineDns | undefined;
+  /** The ports that the agent must not bind, by `portName`. See `YieldedPorts`. */
+  readonly yielded?: readonly string[];
 }
 
 /** What an agent gets when it takes over from another. */

@@ -14,8 +14,12 @@ import type { PortReport } from "./protocol.ts";
 import { type Relay, relayTcp, relayUdp, type Target } from "./relay.ts";
 import { hasCode, rotated } from "./sockets.ts";
 
+const IN_USE = "another program uses it";
+
 /** Holds the ports that the services publish. Calls must not overlap. */
 export class PublishedPorts {
+  /** The ports that belong to other programs, even while they are free. */
+  yielded: readonly string[] = [];
   readonly #site: Site;
   readonly #directory: Directory;
   readonly #owners: RowIndex<ServiceRow> = new RowIndex(({ ports }) => ports.map(portName));
@@ -38,7 +42,8 @@ export class PublishedPorts {
     this.#silent = silent;
     this.#owners.follow(services);
     const rows = services.flatMap(({ before, after }) => [before, after]);
-    return this.#settle(rows.flatMap((row) => row?.ports ?? []));
+    const refused = [...this.#refused.values()].map(({ port }) => port);
+    return this.#settle([...rows.flatMap((row) => row?.ports ?? []), ...refused]);
   }
 
   /** Tries the refused ports again. Returns whether `report` has changed. */
@@ -62,7 +67,9 @@ export class PublishedPorts {
       if (this.#owners.get(name).length === 0) {
         for (const relay of this.#held.get(name) ?? []) relay.close();
         this.#held.delete(name);
-      } else if (!this.#held.has(name)) await this.#hold(port);
+      } else if (this.#held.has(name)) continue;
+      else if (this.yielded.includes(name)) this.#refused.set(name, { port, reason: IN_USE });
+      else await this.#hold(port);
       hasChanged ||= state() !== before;
     }
     return hasChanged;
@@ -80,7 +87,7 @@ export class PublishedPorts {
         // A machine may have no IPv6.
         if (relays.length > 0 && hasCode(error, "EAFNOSUPPORT", "EADDRNOTAVAIL")) break;
         for (const relay of relays) relay.close();
-        const reason = hasCode(error, "EADDRINUSE") ? "another program uses it" : messageOf(error);
+        const reason = hasCode(error, "EADDRINUSE") ? IN_USE : messageOf(error);
         this.#refused.set(name, { port, reason });
         return;
       }

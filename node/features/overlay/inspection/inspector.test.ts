@@ -7,7 +7,7 @@ import { answerOf, peersOf, silence } from "../../../../test/fixtures/peers.ts";
 import type { PortSpec } from "../../../../state/spec.ts";
 import { newPorts } from "../../../core/views/overlay/overlay.ts";
 import { LISTENERS, overlayInspector } from "./inspector.ts";
-import { parseListeners } from "./listeners.ts";
+import { parseListeners } from "../listeners.ts";
 
 const SOCKETS = `udp UNCONN 0 0 127.0.0.53%lo:53 0.0.0.0:* users:(("systemd-resolve",pid=7,fd=13))
 udp UNCONN 0 0 0.0.0.0:7400 0.0.0.0:*

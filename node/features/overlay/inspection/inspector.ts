@@ -7,8 +7,8 @@ import { liveOverlaySchema, stepsSchema, trialSchema } from "../../../../contrac
 import type { CheckStepView, LiveOverlayView, Trial } from "../../../../contract/overlay.ts";
 import { type LocalNode, readJob } from "../../../local-node.ts";
 import type { Peers } from "../../../network/peers/peers.ts";
-import { type NamedNode, namedNodesSchema } from "../../../network/peers/request.ts";
-import { findListeners } from "./listeners.ts";
+import { type Asker, type NamedNode, namedNodesSchema } from "../../../network/peers/request.ts";
+import { findListeners } from "../listeners.ts";
 import type { LocalOverlay } from "./local-overlay.ts";
 import { tryPath } from "./trial.ts";
 
@@ -53,6 +53,14 @@ export interface OverlayInspector {
       readonly isFreed: boolean;
     }[],
   ): Promise<readonly string[]>;
+  /**
+   * Has the nodes take the ports that they have yielded, if those are free now. `job` is a job's
+   * name, or null for all ports in `only`. Returns the programs that still listen.
+   */
+  reclaimPorts(
+    wanted: { readonly job: string | null; readonly only?: readonly string[] },
+    leftMs: number,
+  ): Promise<readonly { readonly node: string; readonly port: string; readonly program: string }[]>;
 }
 
 export function overlayInspector(
@@ -62,6 +70,11 @@ export function overlayInspector(
 ): OverlayInspector {
   const status = peers.question(STATUS, () => liveView(overlay));
   const trials = peers.question(TRIAL, ({ trial }) => tryPath(overlay, trial));
+  const listeners = peers.question(LISTENERS, async ({ ports }) => {
+    const found = await findListeners(overlay, ports);
+    await overlay.yielded.forget(ports.filter((port) => found.every((it) => it.port !== port)));
+    return found;
+  });
   return {
     status: (node, leftMs) => status.one(node, { kind: "status" }, AbortSignal.timeout(leftMs)),
     tryPath: (trial, leftMs) => {
@@ -69,16 +82,28 @@ export function overlayInspector(
       const sent = { ...trial, targets: [...trial.targets] };
       return trials.one(node, { kind: "trial", trial: sent }, AbortSignal.timeout(leftMs));
     },
-    requireFreePorts: portCheck(peers, local, overlay),
+    requireFreePorts: portCheck(listeners, local),
+    reclaimPorts: async ({ job, only }, leftMs) => {
+      if (local.node.featureLevel < 5) return [];
+      const limitMs = Math.min(SURVEY_MS, Math.ceil(leftMs / 4));
+      const query = { kind: "yielded-ports", job } as const;
+      const response = await local.request({ kind: "read", query, stale: false }, limitMs);
+      if (response.kind === "refused") return [];
+      const { nodes, ports: all } = newPortsSchema.parse(response.body);
+      const ports = all.filter((port) => only?.includes(port) ?? true);
+      if (ports.length === 0) return [];
+      const answers = await listeners.all(nodes, { kind: "listeners", ports }, limitMs);
+      return nodes.flatMap(
+        ({ id, name }) => answers.get(id)?.map((it) => ({ ...it, node: name })) ?? [],
+      );
+    },
   };
 }
 
 function portCheck(
-  peers: Peers,
+  ask: Asker<z.infer<typeof LISTENERS.schema>, z.infer<typeof LISTENERS.answer>>,
   local: Local,
-  overlay: LocalOverlay,
 ): OverlayInspector["requireFreePorts"] {
-  const ask = peers.question(LISTENERS, ({ ports }) => findListeners(overlay, ports));
   return async (job, runs, leftMs, compose = []) => {
     // Each of the three waits gets a quarter of the time, so that some is left for the write.
     const limitMs = Math.ceil(leftMs / 4);

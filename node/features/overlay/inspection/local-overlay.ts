@@ -1,6 +1,6 @@
 import type { Overlay } from "../overlay.ts";
 
-/** The part of a node's overlay that only reads. */
+/** The part of a node's overlay that requests of other nodes use. */
 export type LocalOverlay = Pick<
   Overlay,
   | "directory"
@@ -10,6 +10,7 @@ export type LocalOverlay = Pick<
   | "targets"
   | "probe"
   | "heldPorts"
+  | "yielded"
   | "silent"
   | "namespaceOf"
 >;

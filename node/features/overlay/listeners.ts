@@ -1,5 +1,5 @@
-import { run } from "../command.ts";
-import type { LocalOverlay } from "./local-overlay.ts";
+import { run } from "./command.ts";
+import type { Site } from "./site.ts";
 
 export interface Listener {
   /** Such as `80/tcp`. */
@@ -12,7 +12,7 @@ const WILDCARDS: ReadonlySet<string> = new Set(["*", "0.0.0.0", "::"]);
 
 /** The programs of this machine that would keep the agent from holding these ports. */
 export async function findListeners(
-  overlay: Pick<LocalOverlay, "site" | "heldPorts">,
+  overlay: { readonly site: Site | null; readonly heldPorts: ReadonlySet<string> },
   ports: readonly string[],
 ): Promise<Listener[]> {
   // The agent may take or release a port while the list is made.
