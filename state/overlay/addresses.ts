@@ -44,6 +44,14 @@ export function nodeAddress(subnet: string): string {
   return ipv4Text(blockOf(subnet).first + 2);
 }
 
+/**
+ * The address from which a node passes on the clients whose own address it cannot keep. Programs
+ * trust their own subnet and the private ranges, so it is in the reserved range 240.0.0.0/4.
+ */
+export function relayAddress(subnet: string): string {
+  return nodeAddress(subnet).replace(/^\d+/, "240");
+}
+
 /** The addresses that the tasks of a node can have. */
 export function taskBlock(subnet: string): Block {
   return { first: blockOf(subnet).first + 3, size: TASKS_PER_SUBNET };

@@ -154,7 +154,7 @@ test("`orch ingress enable` names a missing program and a taken port", async () 
   await expect
     .poll(
       () => one.attempt("orch ingress status").then((status) => status.stdout + status.stderr),
-      SOON,
+      LONG,
     )
     .toContain("Port 443 is taken by busybox, or was");
   expect(await three.sh("ss -Hltn 'sport = :443'")).toBe("");

@@ -85,20 +85,22 @@ test("UDP reaches a service and a published port with the caller's address", asy
 });
 
 test.for([one, two])("$name answers published ports over IPv6, and to itself", async (machine) => {
-  await expect.poll(() => client.fetch(`[${machine.host6}]:8080`)).toContain("shop.web");
+  // The task is on m1, and never sees an outside client in a subnet of containers.
+  await expect.poll(() => client.fetch(`[${machine.host6}]:8080`)).toMatch(/^shop.web .* to 240\./);
   for (const host of ["127.0.0.1", "[::1]", machine.host])
     expect(await machine.fetch(`${host}:8080`)).toContain("shop.web");
   expect(await web.fetch(`${machine.host}:8080`)).toContain("shop.web");
-  await expect.poll(() => client.sh(udp(`[${machine.host6}]`, 5300))).toMatch(/^10\./);
+  await expect.poll(() => client.sh(udp(`[${machine.host6}]`, 5300))).toMatch(/^240\./);
   await expect.poll(() => machine.sh(udp("127.0.0.1", 5300))).toMatch(/^10\./);
 });
 
 test("large answers fit through the tunnel", async () => {
   await web.sh("head -c 1000000 /dev/zero >/www/large");
   await expect.poll(async () => (await db.fetch("web/large")).length).toBe(1_000_000);
-  await expect
-    .poll(async () => (await client.fetch(`${two.host}:8080/large`)).length)
-    .toBe(1_000_000);
+  for (const host of [two.host, `[${two.host6}]`])
+    await expect
+      .poll(async () => (await client.fetch(`${host}:8080/large`)).length)
+      .toBe(1_000_000);
 });
 
 test("`mode: host` and `host_ip` publish a port only where they say", async () => {

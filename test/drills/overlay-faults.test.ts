@@ -225,3 +225,25 @@ test("a machine that boots has its part of the overlay again", async () => {
   await two.boot();
   await works();
 });
+
+test("a program keeps its port when it restarts and after a reboot, until `orch run`", async () => {
+  const file = { services: { forge: server(one, { ports: ["22:80"] }) } };
+  const status = async (): Promise<string> => (await one.attempt("orch status")).stdout;
+  const listeners = (): Promise<string> => two.sh("ss -Hltnp 'sport = :22'");
+  // Like a node that joins later, m2 is not asked.
+  await two.end("node", "KILL");
+  await two.daemon("sshd", "busybox httpd -f -p 0.0.0.0:22");
+  await one.put("git", file);
+  await two.startNode("start");
+  await expect.poll(status).toMatch(/m2 does not answer port 22\/tcp of git[^]*busybox/);
+  const again = await one.attempt("orch run --name git -", JSON.stringify(file));
+  expect(again.stderr).toContain("orch does not answer port 22/tcp on m2, because busybox");
+  await two.powerOff();
+  await two.boot();
+  await works();
+  expect(await listeners()).toBe("");
+  await expect.poll(status).toContain("m2 does not answer port 22/tcp");
+  await one.run("git", file);
+  await expect.poll(() => client.fetch(`${two.host}:22`)).toContain("git.forge");
+  await expect.poll(status).not.toContain("22/tcp");
+});

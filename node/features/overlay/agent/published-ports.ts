@@ -1,5 +1,6 @@
 import { messageOf } from "../../../../lib/errors.ts";
 import type { NodeId } from "../../../../state/ids.ts";
+import { relayAddress } from "../../../../state/overlay/addresses.ts";
 import type { Changed, Directory } from "../../../../state/overlay/directory.ts";
 import { RowIndex } from "../../../../state/overlay/row-index.ts";
 import {
@@ -82,7 +83,7 @@ export class PublishedPorts {
     const relays: Relay[] = [];
     for (const address of publish === null ? ["0.0.0.0", "::"] : [publish]) {
       try {
-        relays.push(await open(address, port.host, () => this.#targets(name)));
+        relays.push(await open(address, port.host, (client) => this.#targets(name, client)));
       } catch (error) {
         // A machine may have no IPv6.
         if (relays.length > 0 && hasCode(error, "EAFNOSUPPORT", "EADDRNOTAVAIL")) break;
@@ -95,7 +96,10 @@ export class PublishedPorts {
     this.#held.set(name, relays);
   }
 
-  #targets(name: string): readonly Target[] {
+  /** As under Docker, only a client on the machine's loopback comes from the task's own subnet. */
+  #targets(name: string, client: string): readonly Target[] {
+    const isLocal = client.startsWith("127.") || client === "::1";
+    const source = isLocal ? {} : { localAddress: relayAddress(this.#site.subnet) };
     const service = this.#owners.get(name).at(-1);
     if (service === undefined) return [];
     const rows = targetsOf(this.#directory.endpointsOf(service.key), this.#silent);
@@ -105,7 +109,7 @@ export class PublishedPorts {
     return [...rotated(local), ...rotated(remote)].flatMap((row) => {
       // During an update, an old task may listen on another port than the service names.
       const port = innerPort(row, name) ?? innerPort(service, name);
-      return port === undefined ? [] : { host: row.address, port };
+      return port === undefined ? [] : { host: row.address, port, ...source };
     });
   }
 }

@@ -23,10 +23,12 @@ const MAX_QUEUED_PACKETS = 256;
 export interface Target {
   readonly host: string;
   readonly port: number;
+  /** The address that the task sees. Absent means the node's address in the task's network. */
+  readonly localAddress?: string;
 }
 
-/** Returns where a new client can go now, the best target first. */
-type Targets = () => readonly Target[];
+/** Returns where a new client with this address can go now, the best target first. */
+type Targets = (client: string) => readonly Target[];
 
 export interface Relay {
   /** Frees the port. Open TCP connections go on. */
@@ -37,7 +39,11 @@ export interface Relay {
 
 /** Throws if the address cannot be bound. */
 export async function relayTcp(address: string, port: number, targets: Targets): Promise<Relay> {
-  const server = await listenTcp(address, port, (client) => void passOn(client, targets()));
+  const server = await listenTcp(
+    address,
+    port,
+    (client) => void passOn(client, targets(client.remoteAddress ?? "")),
+  );
   server.maxConnections = MAX_CONNECTIONS;
   return server;
 }
@@ -83,7 +89,7 @@ export async function relayUdp(address: string, port: number, targets: Targets):
   const flows = new Map<string, Flow>();
   listener.on("message", (bytes, client) => {
     const key = `${client.address} ${client.port}`;
-    const [known, choices] = [flows.get(key), targets()];
+    const [known, choices] = [flows.get(key), targets(client.address)];
     if (!choices.some(({ host }) => host === known?.target.host)) known?.close();
     const [best] = choices;
     if (best === undefined || client.port === 0) return;
@@ -134,6 +140,7 @@ function openFlow(
     if (address === target.host && port === target.port)
       pass(listener, bytes, client.port, client.address);
   });
+  socket.bind(0, target.localAddress);
   const send = (bytes: Buffer): void => pass(socket, bytes, target.port, target.host);
   return { target, close, send, isAnswered: () => isAnswered };
 }

@@ -1,6 +1,6 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { same } from "../../../../state/equal.ts";
-import { nodeAddress } from "../../../../state/overlay/addresses.ts";
+import { nodeAddress, relayAddress } from "../../../../state/overlay/addresses.ts";
 import { readKernel, run } from "../command.ts";
 import { hasDevice } from "../links.ts";
 import { kernelNames, type Site } from "../site.ts";
@@ -99,6 +99,7 @@ export class Detours {
         ? []
         : [`link add ${device} type vxlan external gpe dstport ${vxlanPort(range)}`]),
       `address replace ${nodeAddress(subnet)}/32 dev ${device}`,
+      `address replace ${relayAddress(subnet)}/32 dev ${device}`,
       `link set ${device} mtu 9000 alias ${range} up`,
     ];
     await run("ip", ["-batch", "-"], `${commands.join("\n")}\n`);

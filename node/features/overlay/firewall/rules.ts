@@ -1,5 +1,10 @@
 import { blockOf, blockText, ipv4Text } from "../../../../lib/net/ip-range.ts";
-import { gatewayAddress, nodeAddress, serviceBlock } from "../../../../state/overlay/addresses.ts";
+import {
+  gatewayAddress,
+  nodeAddress,
+  relayAddress,
+  serviceBlock,
+} from "../../../../state/overlay/addresses.ts";
 import { kernelNames, NAME_SERVER_PORT, PROBE_PORT, PROVIDER_PORT, type Site } from "../site.ts";
 import { CLUSTER_MASK, clusterMark, vxlanPort } from "./marks.ts";
 
@@ -116,6 +121,7 @@ function wordsOf({ tag, range, subnet, publish }: Site) {
     ingress: `"${ingress}"`,
     inside: `{ "${bridge}", "${tunnel}", "${ingress}", "lo" }`,
     gateway: gatewayAddress(subnet),
+    relay: relayAddress(subnet),
     services: blockText(serviceBlock(range)),
     mask: ipv4Text(2 ** 32 - blockOf(subnet).size),
     rangeMask: ipv4Text(2 ** 32 - blockOf(range).size),
@@ -182,6 +188,7 @@ function translation(words: Words): string {
     chain sent { type nat hook output priority -105; jump destinations; }
     chain sources {
       type nat hook postrouting priority 95
+      ip saddr ${words.relay} snat ip to ${words.relay}
       ip saddr . ip daddr @hairpins snat ip to ${gateway}
       oifname ${tunnel} ip saddr != ${range} snat ip to ${own}
       oifname ${tunnel} snat ip to ip saddr
@@ -195,12 +202,13 @@ function translation(words: Words): string {
  * VXLAN, and the answers return the same way. A client on the task's own machine is the exception:
  * that machine would deliver the answers directly.
  */
-function detours({ range, ingress, mask, mark }: Words): string {
+function detours({ range, ingress, mask, mark, relay }: Words): string {
   const isNew = `ct state new ct status dnat ip daddr ${range}`;
   const isOutside = `ip saddr != ${range} ip saddr . ip daddr & ${mask} != @machines`;
   return `
     chain detours {
       ${isNew} ct mark set 0 ${isOutside} ct mark set ip daddr & ${mask} map @peer_marks
+      ct state new ip saddr ${relay} ip daddr ${range} ct mark set ip daddr & ${mask} map @peer_marks
       ct mark & ${CLUSTER_MASK} == ${mark} meta mark set ct mark
     }
     chain detour_arriving {
