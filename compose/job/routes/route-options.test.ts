@@ -123,8 +123,10 @@ test.each([
   ["8080:80/udp", false],
 ])("the published port %s leads around a guard: %s", (port, isRefused) => {
   const text = file("port: 80, password: logins", "a:b", `ports: ['${port}']`);
-  if (isRefused) expect(refusalOf(text)).toContain("around the guard of a.example/a");
-  else expect(warningsOf(text)).toEqual([]);
+  const said = isRefused ? [refusalOf(text)] : warningsOf(text);
+  expect(said).toEqual(
+    isRefused ? [expect.stringContaining("around the guard of a.example/a")] : [],
+  );
 });
 
 test("a header's value that a comma has cut off is refused", () => {

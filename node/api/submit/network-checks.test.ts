@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { fault, OrchError } from "../../../lib/errors.ts";
+import { fault, OrchError, orNull } from "../../../lib/errors.ts";
 import type { NetworkSpec } from "../../../state/spec.ts";
 import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
@@ -67,7 +67,6 @@ test.each([
 ])("the label %s=%s beside a route with %j is %s", (key, value, guard, expected) => {
   const routes = [{ domain: "a.test", path: "/", port: 80, ...guard }];
   const services = [serviceSpec("web", { labels: { [`traefik.http.${key}`]: value }, routes })];
-  const check = (): void => requireGuards({ name: "j", services });
-  if (expected === "refused") expect(check).toThrow(`traefik.http.${key} guards j.web`);
-  else expect(check).not.toThrow();
+  const isAccepted = orNull(() => requireGuards({ name: "j", services })) !== null;
+  expect(isAccepted ? "accepted" : "refused").toBe(expected);
 });

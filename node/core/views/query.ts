@@ -26,7 +26,13 @@ import { guardedBy, overlappingJobs } from "./ingress/routes.ts";
 import { jobSpecView, jobView } from "./jobs/job.ts";
 import { drainView, rebalanceView } from "./nodes/maintenance.ts";
 import { architecturesFor, eligibleNodes, nodeView } from "./nodes/node.ts";
-import { listNetworks, listProxied, listServices, newPorts } from "./overlay/overlay.ts";
+import {
+  listNetworks,
+  listProxied,
+  listServices,
+  newPorts,
+  yieldedPorts,
+} from "./overlay/overlay.ts";
 import { findPath } from "./overlay/path.ts";
 import { answerPlan } from "./jobs/plan.ts";
 import { listTasks, newestOfSlot, taskView } from "./tasks/task.ts";
