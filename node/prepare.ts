@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import type { Fault } from "../lib/errors.ts";
+import { type Fault, messageOf } from "../lib/errors.ts";
 import { ClusterState } from "../state/cluster.ts";
 import { epochMs } from "../runtime/clock.ts";
 import { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
@@ -24,7 +24,8 @@ import { NodeLoop } from "./event-loop.ts";
 import { enter, refuseWrongMode, type StartMode } from "./host/entry/enter.ts";
 import { loadIdentityKey, nodeIdOf } from "./network/libp2p/identity.ts";
 import { recordingCopy, refuseCopy } from "./host/recovery/old-copy.ts";
-import { recordingRemoval, refuseRemoved } from "./host/recovery/removed.ts";
+import { eraseCluster } from "./host/recovery/erase.ts";
+import { hasLeft, recordingRemoval, refuseRemoved } from "./host/recovery/removed.ts";
 import { nodeFacts } from "./machine/machine.ts";
 import { refuseTakenPorts } from "./machine/ports.ts";
 import { readState } from "./storage/snapshot-transfer.ts";
@@ -167,6 +168,14 @@ async function openFolder(
   }
   const dataDir = await openDataDir(settings.dataDir, orchVersion(), options.log);
   closers.add(() => dataDir.release());
+  const hadLeft = hasLeft(dataDir.path);
+  closers.add(async () => {
+    if (hadLeft || !hasLeft(dataDir.path)) return;
+    await eraseCluster(dataDir.path, orchVersion()).then(
+      () => options.log("Deleted the cluster's log and keys from this machine"),
+      (error: unknown) => options.log(`Cannot delete the cluster's log: ${messageOf(error)}`),
+    );
+  });
   const opened = await openDisk(dataDir);
   closers.add(() => opened.disk.close());
   refuseStart(dataDir.path, mode, opened.image.identity);

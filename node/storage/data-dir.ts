@@ -120,7 +120,7 @@ async function beginMigration(
 }
 
 /** A folder that the caller's lock already protects. */
-function unlocked(path: string, version: string): DataDir {
+export function unlocked(path: string, version: string): DataDir {
   let format = readFormat(path);
   const raiseFormat = async (wanted: number): Promise<void> => {
     if (wanted <= format) return;

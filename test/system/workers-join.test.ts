@@ -129,8 +129,10 @@ test(
       expect(found(founder, [memberSecret])).toEqual([identityOf(founder).memberSecret]);
       expect(joinSecret).not.toBe("");
     }, patient);
+    const { memberSecret } = identityOf(founder);
     await run(founder, "node", "leave", "n1");
     await founder.ended();
+    expect(found(founder, [memberSecret])).toEqual([]);
     await worker.restart();
     await vi.waitFor(
       () => expect(identityOf(worker).peers).toMatchObject([{ id: second.id }]),

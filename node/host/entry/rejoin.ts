@@ -1,4 +1,5 @@
-import { rename } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { rename, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
@@ -12,14 +13,15 @@ import { peerAddresses } from "../../network/join-target.ts";
 import { loadIdentityKey } from "../../network/libp2p/identity.ts";
 import { type JoinToken, parseToken } from "../../network/libp2p/token.ts";
 import { clearCopyNote, copyNoteOf } from "../recovery/old-copy.ts";
-import { clearRemoved, wasRemoved } from "../recovery/removed.ts";
+import { clearRemoved, hasLeft, wasRemoved } from "../recovery/removed.ts";
 import { tokenSource } from "../recovery/token-source.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import { untilFree } from "../stop.ts";
 import { openDataDir, renewLog, requireNode } from "../../storage/data-dir.ts";
 import { lastIdentity, openDisk } from "../../storage/disk.ts";
-import { KEY_FILE } from "../../storage/layout.ts";
+import { KEY_FILE, SEALING_KEY_FILE } from "../../storage/layout.ts";
 import { lockDataDir } from "../../storage/lock.ts";
+import { removeOldLogs } from "../../storage/old-logs.ts";
 
 /** Holds the new key of a copied machine until the machine has joined with that key. */
 const NEW_KEY_FILE = "identity.new";
@@ -63,7 +65,7 @@ export async function joinAfresh(
   log: (line: string) => void,
 ): Promise<string> {
   const path = resolve(settings.dataDir);
-  const note = copyNoteOf(path);
+  const [note, isErased] = [copyNoteOf(path), hasLeft(path)];
   const unlock = lockDataDir(path);
   let aside: string;
   let identity: Identity;
@@ -103,6 +105,9 @@ export async function joinAfresh(
   await disk.close();
   clearCopyNote(path);
   clearRemoved(path);
+  // A node that has left with an earlier release still had its log.
+  if (isErased) await removeOldLogs(path);
+  if (isErased) return "It has nothing of its old log";
   return identity.memberKey === undefined
     ? `Its old log is in ${aside}, and nothing needs it any more`
     : "It is a worker, so its old log was deleted";
@@ -110,7 +115,7 @@ export async function joinAfresh(
 
 /**
  * If the folder's node is no longer a member, moves its log aside, so that it can create a cluster.
- * Returns the subfolder that keeps the old log, or null if nothing was changed. Throws OrchError.
+ * Returns the subfolder that keeps the old log, or null if there is none. Throws OrchError.
  */
 export async function forgetLeftCluster(dataDir: string): Promise<string | null> {
   const path = resolve(dataDir);
@@ -118,9 +123,11 @@ export async function forgetLeftCluster(dataDir: string): Promise<string | null>
   await untilFree(path);
   const unlock = lockDataDir(path);
   try {
+    const isErased = hasLeft(path) && !existsSync(join(path, SEALING_KEY_FILE));
     const aside = renewLog(path, orchVersion());
     clearRemoved(path);
-    return aside;
+    if (isErased) await rm(aside, { recursive: true });
+    return isErased ? null : aside;
   } finally {
     unlock();
   }

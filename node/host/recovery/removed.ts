@@ -8,6 +8,7 @@ import { tokenSource } from "./token-source.ts";
 
 /** The file that says why the node of a data folder is no longer a member of its cluster. */
 const REMOVED_FILE = "removed";
+const LEFT = "it left on request";
 
 interface EndHandlers {
   readonly fatal: (reason: Fault) => void;
@@ -30,7 +31,7 @@ export function recordingRemoval(
       handlers.fatal(reason);
     },
     left: () => {
-      note(dataDir, identity, "it left on request");
+      note(dataDir, identity, LEFT);
       handlers.left();
     },
   };
@@ -49,6 +50,11 @@ function note(dataDir: string, { node, clusterId }: Identity, why: string): void
 /** Whether the folder's node has left its cluster or was removed. */
 export function wasRemoved(dataDir: string): boolean {
   return existsSync(join(dataDir, REMOVED_FILE));
+}
+
+/** Whether the folder's node has left on request, and was not just refused by other nodes. */
+export function hasLeft(dataDir: string): boolean {
+  return readFileText(join(dataDir, REMOVED_FILE))?.trim().endsWith(LEFT) === true;
 }
 
 /** Removes the note, so that the folder's node can start again. */
