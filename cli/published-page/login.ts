@@ -1,4 +1,5 @@
 import { EncryptJWT, jwtDecrypt } from "jose";
+import type { TokenHolder } from "../../contract/access/tokens.ts";
 
 /*
  * A login is a cookie that holds the encrypted token, so no node keeps sessions. A later owner of
@@ -8,12 +9,14 @@ import { EncryptJWT, jwtDecrypt } from "jose";
 export const LOGIN_S = 86_400;
 
 export interface Login {
+  /** The cluster notes it when the user logs out. */
+  readonly id: string;
   readonly token: string;
   readonly untilMs: number;
 }
 
-export function sealLogin({ token, untilMs }: Login, key: Uint8Array): Promise<string> {
-  return new EncryptJWT({ token })
+export function sealLogin({ id, token, untilMs }: Login, key: Uint8Array): Promise<string> {
+  return new EncryptJWT({ token, jti: id })
     .setProtectedHeader({ alg: "dir", enc: "A256GCM" })
     .setExpirationTime(new Date(untilMs))
     .encrypt(key);
@@ -28,6 +31,10 @@ export async function openLogin(
     keyManagementAlgorithms: ["dir"],
     contentEncryptionAlgorithms: ["A256GCM"],
   }).catch(() => null);
-  const { token, exp = 0 } = opened?.payload ?? {};
-  return typeof token === "string" ? { token, untilMs: exp * 1_000 } : null;
+  const { token, exp = 0, jti: id = "none" } = opened?.payload ?? {};
+  return typeof token === "string" ? { id, token, untilMs: exp * 1_000 } : null;
+}
+
+export function hasEnded({ id }: Login, { endedLogins = [] }: TokenHolder): boolean {
+  return endedLogins.includes(id);
 }

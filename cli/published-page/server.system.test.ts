@@ -23,6 +23,7 @@ let api: TestApi;
 let app: Awaited<ReturnType<typeof pageServer>>;
 let url: string;
 let valid: Set<string>;
+let endedLogins: string[];
 const sockets: WebSocket[] = [];
 
 function newToken(): string {
@@ -31,11 +32,16 @@ function newToken(): string {
 
 beforeEach(async () => {
   valid = new Set([TOKEN]);
+  endedLogins = [];
   api = await TestApi.start({
     "GET /v1/caller": (seen, ...rest) => {
       const id = seen.headers.authorization?.slice("Bearer ".length) ?? "";
-      const token = { id, name: "anna", role: "view", jobs: [], grants: [] };
+      const token = { id, name: "anna", role: "view", jobs: [], grants: [], endedLogins };
       return (valid.has(id) ? sendJson({ token }) : sendJson(UNKNOWN_TOKEN, 401))(seen, ...rest);
+    },
+    "POST /v1/caller/logouts": (seen, ...rest) => {
+      endedLogins.push(/"login":"(.*?)"/.exec(seen.body)?.[1] ?? "");
+      return sendJson({ version: null, changed: true })(seen, ...rest);
     },
     "GET /v1/cluster": sendJson(clusterView()),
     "GET /v1/events": sendEvents("none"),
@@ -72,10 +78,10 @@ async function statusOf(token: unknown, changes: object = {}): Promise<number> {
 }
 
 /** Returns the WebSocket, or the status of its refusal. */
-async function openTab({ token = TOKEN, leftMs = 600_000, key = KEY } = {}): Promise<
+async function openTab({ token = TOKEN, leftMs = 600_000, key = KEY, id = "a" } = {}): Promise<
   WebSocket | number
 > {
-  const cookie = `__Host-orch-login=${await sealLogin({ token, untilMs: Date.now() + leftMs }, key)}`;
+  const cookie = `__Host-orch-login=${await sealLogin({ id, token, untilMs: Date.now() + leftMs }, key)}`;
   const socket = new WebSocket(`${url}/live`, { headers: { ...OWN, cookie } });
   sockets.push(socket.on("error", () => undefined));
   return new Promise((resolve) => {
@@ -95,6 +101,21 @@ test("the cookie hides the token, and only this host gets it, over HTTPS", async
   );
   const parts = cookie.split(/[=.;]/).map((part) => Buffer.from(part, "base64url").toString());
   expect([cookie, ...parts].join()).not.toContain("orchapi1");
+});
+
+test("logging out ends every copy of the cookie, but no other login with the token", async () => {
+  const [copy, other] = [await openTab(), await openTab({ id: "b" })];
+  const form = await request(`${url}/login`, { headers: OWN });
+  const { csrfToken } = parseAnswer<LoginView>(await form.body.text());
+  const login = await sealLogin({ id: "a", token: TOKEN, untilMs: Date.now() + 600_000 }, KEY);
+  const cookie = `__Host-orch-login=${login}; ${String(form.headers["set-cookie"])}`;
+  const headers = { ...OWN, cookie, "csrf-token": csrfToken };
+  await (await request(`${url}/logout`, { method: "POST", headers })).body.dump();
+  const again = await request(`${url}/login`, { headers });
+  expect(await again.body.json()).toMatchObject({ holder: null });
+  expect(await openTab()).toBe(401);
+  await expect.poll(() => stateOf(copy), { timeout: 30_000 }).toBe(WebSocket.CLOSED);
+  expect(stateOf(other)).toBe(WebSocket.OPEN);
 });
 
 test("a text that is no API token never reaches the socket, which would take it for an admin", async () => {

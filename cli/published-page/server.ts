@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import cookies from "@fastify/cookie";
 import csrf from "@fastify/csrf-protection";
 import rateLimit, { normalizeIP } from "@fastify/rate-limit";
@@ -9,7 +10,7 @@ import { ERRORS, type Fault, fault, faultOf, messageOf, OrchError } from "../../
 import { isRecord } from "../boundary.ts";
 import type { PageFiles } from "../ui/files.ts";
 import { HEADERS, MAX_REQUEST_BYTES } from "../ui/server.ts";
-import { LOGIN_S, openLogin, sealLogin } from "./login.ts";
+import { hasEnded, LOGIN_S, openLogin, sealLogin } from "./login.ts";
 import { Viewers } from "./viewers.ts";
 
 /* The HTTP side of the published page. Only this node's proxy reaches it. See decision 0138. */
@@ -85,7 +86,9 @@ function addLogin(app: FastifyInstance, viewers: Viewers, key: Uint8Array): void
       if (found.code !== "unauthorized") throw new OrchError(found);
       return { csrfToken, holder: null, fault: found };
     }
-    if (found !== null) viewers.requireRoom(found);
+    if (login === null || found === null || hasEnded(login, found))
+      return { csrfToken, holder: null, fault: null };
+    viewers.requireRoom(found);
     return { csrfToken, holder: found, fault: null };
   });
   app.post("/login", guarded, async (request, reply) => {
@@ -98,12 +101,15 @@ function addLogin(app: FastifyInstance, viewers: Viewers, key: Uint8Array): void
     checks += 1;
     await viewers.identify(token).finally(() => (checks -= 1));
     await attempts(request, { refund: true });
-    const sealed = await sealLogin({ token, untilMs: Date.now() + LOGIN_S * 1_000 }, key);
+    const id = randomBytes(12).toString("base64url");
+    const sealed = await sealLogin({ id, token, untilMs: Date.now() + LOGIN_S * 1_000 }, key);
     return reply.setCookie(LOGIN_COOKIE, sealed, { ...COOKIE, maxAge: LOGIN_S }).send({});
   });
-  app.post("/logout", guarded, (_request, reply) =>
-    reply.clearCookie(LOGIN_COOKIE, COOKIE).send({}),
-  );
+  app.post("/logout", guarded, async (request, reply) => {
+    const login = await openLogin(request.cookies[LOGIN_COOKIE], key);
+    if (login !== null) await viewers.logOut(login);
+    return reply.clearCookie(LOGIN_COOKIE, COOKIE).send({});
+  });
 }
 
 function addLive(app: FastifyInstance, viewers: Viewers, key: Uint8Array): void {
@@ -113,6 +119,7 @@ function addLive(app: FastifyInstance, viewers: Viewers, key: Uint8Array): void 
     const upgrade = upgrades.get(request.raw);
     if (login === null || upgrade === undefined) throw new OrchError(NO_LOGIN);
     const holder = await viewers.identify(login.token);
+    if (hasEnded(login, holder)) throw new OrchError(NO_LOGIN);
     viewers.requireRoom(holder);
     reply.hijack();
     const { socket, head } = upgrade;

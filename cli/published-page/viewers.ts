@@ -4,14 +4,14 @@ import type { TokenHolder } from "../../contract/access/tokens.ts";
 import { formatApiToken, parseApiToken } from "../../io/api-token.ts";
 import { Repeated } from "../../io/repeated.ts";
 import { present } from "../../lib/assert.ts";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { Client } from "../client/client.ts";
 import { parseHost } from "../client/endpoint.ts";
 import { orchWith } from "../output/command-line.ts";
 import { Session, type Shared } from "../ui/session.ts";
 import { Views } from "../ui/views.ts";
 import { Watcher } from "../ui/watcher.ts";
-import type { Login } from "./login.ts";
+import { hasEnded, type Login } from "./login.ts";
 
 /** docs/reference/monitoring.md states these limits of one node. */
 export const LIMITS = { tokens: 32, tabsPerToken: 16, messagesPerCheck: 100 } as const;
@@ -20,10 +20,15 @@ const CHECK_MS = 2_000;
 /** An election takes less. */
 const CALL_MS = 10_000;
 
+interface Tab {
+  readonly login: Login;
+  /** How many it has sent since the last check. */
+  messages: number;
+}
+
 interface Viewer {
   readonly shared: Shared;
-  /** Each with the number of its messages since the last check. */
-  readonly tabs: Map<WebSocket, number>;
+  readonly tabs: Map<WebSocket, Tab>;
   readonly checks: Repeated;
 }
 
@@ -46,6 +51,19 @@ export class Viewers {
     }
   }
 
+  /** Ends a login on all nodes. Throws OrchError if it may still work. */
+  async logOut({ id, token }: Login): Promise<void> {
+    const client = this.#clientOf(token);
+    try {
+      await client.write("POST /v1/caller/logouts", { body: { login: id } });
+    } catch (error) {
+      // A revoked token has no logins, and before its upgrade is finalized a cluster notes none.
+      if (!["unauthorized", "too-old"].includes(faultOf(error).code)) throw error;
+    } finally {
+      await client.close();
+    }
+  }
+
   /** Throws OrchError `overloaded` unless this token may open a further page. */
   requireRoom({ id }: TokenHolder): void {
     const tabs = this.#byId.get(id)?.tabs.size;
@@ -55,20 +73,21 @@ export class Viewers {
   }
 
   /** Serves a page until it closes, its login ends, or the manager does not confirm its token. */
-  serve(tab: WebSocket, { token, untilMs }: Login, holder: TokenHolder): void {
+  serve(tab: WebSocket, login: Login, holder: TokenHolder): void {
+    const { token, untilMs } = login;
     const viewer = this.#byId.get(holder.id) ?? this.#newViewer(token, holder);
     const { shared, tabs, checks } = viewer;
     this.#byId.set(holder.id, viewer);
-    tabs.set(tab, 0);
+    const own: Tab = { login, messages: 0 };
+    tabs.set(tab, own);
     const expiry = setTimeout(() => tab.terminate(), untilMs - Date.now());
     const unsubscribe = shared.watcher.subscribe(() => {
       const { link } = shared.watcher;
       if (link.kind === "unreachable" && link.fault.code === "unauthorized") tab.terminate();
     });
     tab.on("message", () => {
-      const count = (tabs.get(tab) ?? 0) + 1;
-      if (count > LIMITS.messagesPerCheck) tab.terminate();
-      tabs.set(tab, count);
+      own.messages += 1;
+      if (own.messages > LIMITS.messagesPerCheck) tab.terminate();
     });
     tab.once("close", () => {
       clearTimeout(expiry);
@@ -84,12 +103,12 @@ export class Viewers {
 
   #newViewer(token: string, holder: TokenHolder): Viewer {
     const [client, orch] = [this.#clientOf(token), orchWith(["orch"])];
-    const [watcher, tabs] = [new Watcher(client), new Map<WebSocket, number>()];
+    const [watcher, tabs] = [new Watcher(client), new Map<WebSocket, Tab>()];
     const checks = new Repeated(async () => {
-      const isValid = await holderOf(client).then(Boolean, () => false);
-      for (const tab of tabs.keys()) {
-        if (isValid) tabs.set(tab, 0);
-        else tab.terminate();
+      const confirmed = await holderOf(client).catch(() => null);
+      for (const [tab, own] of tabs) {
+        if (confirmed === null || hasEnded(own.login, confirmed)) tab.terminate();
+        own.messages = 0;
       }
       return CHECK_MS;
     });

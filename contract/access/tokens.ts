@@ -2,6 +2,7 @@ import { z } from "zod";
 import type { DataOf } from "../../state/schemas/data-of.ts";
 import {
   lifetimeMsSchema,
+  loginIdSchema,
   tokenDigestSchema,
   tokenNameSchema,
   tokenRightsSchema,
@@ -13,11 +14,18 @@ const text = z.string();
 const { role, jobs, grants } = tokenRightsSchema.shape;
 
 /** Whose token a request has. */
-export const tokenHolderSchema = tokenRightsSchema.extend({ id: text, name: text });
+export const tokenHolderSchema = tokenRightsSchema.extend({
+  id: text,
+  name: text,
+  endedLogins: z
+    .array(text)
+    .optional()
+    .describe("Its logins to the published page that have ended"),
+});
 export interface TokenHolder extends DataOf<typeof tokenHolderSchema> {}
 
 const tokenViewSchema = shape("ApiToken", {
-  ...tokenHolderSchema.shape,
+  ...tokenHolderSchema.omit({ endedLogins: true }).shape,
   status: z.enum(["active", "expired", "revoked"]),
   createdBy: text.describe("`token NAME` or `admin on NODE`"),
   createdAt: time,
@@ -49,6 +57,13 @@ export const TOKEN_ROUTES = {
     summary: "Returns the name and the rights of the token that the request has",
     answer: one(callerSchema),
     faults: ["no-manager"],
+  }),
+  endLogin: write({
+    method: "POST",
+    path: "/v1/caller/logouts",
+    summary: "Ends a login to the published page that was made with the request's token",
+    body: z.strictObject({ login: loginIdSchema }),
+    faults: ["too-old"],
   }),
   createToken: write({
     method: "PUT",

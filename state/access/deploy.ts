@@ -80,6 +80,8 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "receiver-told": DENIED,
   "token-create": DENIED,
   "token-revoke": DENIED,
+  // Each token may end its own logins, whatever its role is.
+  "token-logout": DENIED,
   "config-put": DENIED,
   "config-remove": DENIED,
   "config-restore": DENIED,

@@ -67,7 +67,7 @@ import {
   applyReceiverTold,
   withReceiver,
 } from "./receivers.ts";
-import { applyTokenCreate, applyTokenRevoke } from "./access/tokens.ts";
+import { applyTokenCreate, applyTokenLogout, applyTokenRevoke } from "./access/tokens.ts";
 import { applyHandedOver } from "./nodes/shutdowns.ts";
 import { applyReboot, applyRebootCancel, applyRebootStep } from "./nodes/reboots.ts";
 import { applyKeyRotate, applySealingStep } from "./access/keys.ts";
@@ -273,6 +273,8 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
       return applyReceiverTold(tables, command, change);
     case "token-create":
       return applyTokenCreate(tables, command, change);
+    case "token-logout":
+      return applyTokenLogout(tables, command);
     case "token-revoke":
       return applyTokenRevoke(tables, command, change);
     case "notify":

@@ -87,6 +87,7 @@ export const EVERYTHING: readonly string[] = [
   "listTokens",
   "createToken",
   "revokeToken",
+  "endLogin",
   "rotateSealingKey",
   "rotateAdminTokens",
   "getApiCa",

@@ -212,8 +212,10 @@ test("an admin drains a node, and logging out ends all tabs", async () => {
   await shows(page, "requests", `${DOMAIN}/login`);
   const second = await page.context().newPage();
   await shows(second, "storage", "Images");
+  const copies = await page.context().cookies();
   await page.getByRole("button", { name: "Log out" }).click();
   for (const tab of [page, second]) await tab.getByLabel("Token").waitFor();
+  await page.context().addCookies(copies);
   expect(await page.evaluate(opens, url)).toBe(false);
 });
 

@@ -165,6 +165,7 @@ function sampleOf(route: Route, job: string): Sample {
     searchOutput: { path: `${path}?job=${job}` },
     getUsageHistory: { path: `${path}?of=job&name=${job}` },
     removeJob: { path: `${path}?force=true` },
+    endLogin: { body: { login: "a" } },
     putJob: { body: submission },
     planJob: { body: submission },
     adviseOnImages: { body: { job: submission, offers: [], pull: false } },

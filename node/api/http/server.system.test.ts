@@ -275,6 +275,7 @@ const DATA_EXAMPLES: Record<string, unknown> = {
   createToken: { digest: "0".repeat(64), role: "view" },
   listTokens: undefined,
   revokeToken: undefined,
+  endLogin: { login: "a" },
   rotateApiCa: {},
   putReceiver: { url: "http://127.0.0.1:9/", skipsTest: true },
   listReceivers: undefined,

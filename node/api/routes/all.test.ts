@@ -8,10 +8,10 @@ test("each route has a rule in node/core/access/routes.ts, and each rule has a r
   expect(Object.keys(ROUTE_RULES).toSorted()).toEqual(ROUTES.map(({ id }) => id).toSorted());
 });
 
-test("only open routes are for anyone, and the role view only has GET", () => {
+test("only open routes are for anyone, and the role view can only read and log out", () => {
   expect(withRole("anyone")).toEqual(ROUTES.filter(({ open }) => open));
   const changing = withRole("view").filter(
     ({ method, answer }) => method !== "GET" || answer.kind === "channel",
   );
-  expect(changing).toEqual([]);
+  expect(changing.map(({ id }) => id)).toEqual(["endLogin"]);
 });

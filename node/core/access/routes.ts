@@ -146,6 +146,7 @@ export const ROUTE_RULES: Readonly<Record<string, RouteRule>> = {
   rotateApiCa: ADMIN,
   listTokens: ADMIN,
   getCaller: VIEW_CLUSTER,
+  endLogin: VIEW_CLUSTER,
   createToken: ADMIN,
   revokeToken: ADMIN,
   listRegistries: ADMIN,

@@ -21,7 +21,6 @@ import { openDataDir, renewLog, requireNode } from "../../storage/data-dir.ts";
 import { lastIdentity, openDisk } from "../../storage/disk.ts";
 import { KEY_FILE, SEALING_KEY_FILE } from "../../storage/layout.ts";
 import { lockDataDir } from "../../storage/lock.ts";
-import { removeOldLogs } from "../../storage/old-logs.ts";
 
 /** Holds the new key of a copied machine until the machine has joined with that key. */
 const NEW_KEY_FILE = "identity.new";
@@ -65,7 +64,7 @@ export async function joinAfresh(
   log: (line: string) => void,
 ): Promise<string> {
   const path = resolve(settings.dataDir);
-  const [note, isErased] = [copyNoteOf(path), hasLeft(path)];
+  const [note, isErased] = [copyNoteOf(path), wasErased(path)];
   const unlock = lockDataDir(path);
   let aside: string;
   let identity: Identity;
@@ -105,9 +104,10 @@ export async function joinAfresh(
   await disk.close();
   clearCopyNote(path);
   clearRemoved(path);
-  // A node that has left with an earlier release still had its log.
-  if (isErased) await removeOldLogs(path);
-  if (isErased) return "It has nothing of its old log";
+  if (isErased) {
+    await rm(aside, { recursive: true, force: true });
+    return "It had deleted its old log when it left";
+  }
   return identity.memberKey === undefined
     ? `Its old log is in ${aside}, and nothing needs it any more`
     : "It is a worker, so its old log was deleted";
@@ -123,7 +123,7 @@ export async function forgetLeftCluster(dataDir: string): Promise<string | null>
   await untilFree(path);
   const unlock = lockDataDir(path);
   try {
-    const isErased = hasLeft(path) && !existsSync(join(path, SEALING_KEY_FILE));
+    const isErased = wasErased(path);
     const aside = renewLog(path, orchVersion());
     clearRemoved(path);
     if (isErased) await rm(aside, { recursive: true });
@@ -131,6 +131,11 @@ export async function forgetLeftCluster(dataDir: string): Promise<string | null>
   } finally {
     unlock();
   }
+}
+
+/** A node whose process was killed while it left still has its log and key. */
+function wasErased(path: string): boolean {
+  return hasLeft(path) && !existsSync(join(path, SEALING_KEY_FILE));
 }
 
 /** Throws OrchError unless the log of the folder is damaged. */

@@ -137,3 +137,14 @@ test("a new CA revokes all tokens, but one that is refused does not", () => {
   const revoked = refusal("unauthorized", { reason: "revoked" });
   expect(cluster.apply(SHOP, null, withToken("ops"))).toMatchObject(revoked);
 });
+
+test("a token of any role ends its own logins, and those of no other token", () => {
+  const cluster = founded();
+  for (const name of ["eye", "ear"]) cluster.apply(tokenCreate(name, { role: "view" }));
+  const { token: id } = withToken("eye");
+  const logOut = (by: string, login: string) =>
+    cluster.apply({ kind: "token-logout", id, login }, null, withToken(by));
+  expect([logOut("eye", "a"), logOut("ear", "b")]).toMatchObject([DONE, refusal("forbidden")]);
+  expect(logOut("eye", "a")).toMatchObject({ changed: false });
+  expect(cluster.state.tokens.get(id)?.endedLogins).toEqual(["a"]);
+});

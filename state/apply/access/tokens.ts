@@ -69,6 +69,7 @@ function withConfinement(
 
 function refuseCommand(tables: Tables, token: Token, command: Command): Fault | null {
   if (token.role === "admin") return null;
+  if (command.kind === "token-logout" && command.id === token.id) return null;
   if (token.role === "view") return roleFault(token, "change anything");
   return refuseDeploy(tables, token, command);
 }
@@ -149,6 +150,21 @@ export function applyTokenRevoke(
   if (open.length === 0) return UNCHANGED;
   for (const row of open) tables.tokens.put({ ...row, revokedIndex: change.index });
   change.events.push({ ...blank(change, "cluster"), message: `token ${name} was revoked` });
+  return CHANGED;
+}
+
+/** A login lasts a day, and only the token's holder can begin the logins that push one out. */
+const MAX_ENDED_LOGINS = 100;
+
+/** Ends a login to the published page, on all nodes and for every copy of its cookie. */
+export function applyTokenLogout(
+  tables: Tables,
+  { id, login }: CommandOf<"token-logout">,
+): Outcome {
+  const token = tables.tokens.rows.get(id);
+  if (token === undefined || token.endedLogins?.includes(login)) return UNCHANGED;
+  const endedLogins = [...(token.endedLogins ?? []), login].slice(-MAX_ENDED_LOGINS);
+  tables.tokens.put({ ...token, endedLogins });
   return CHANGED;
 }
 

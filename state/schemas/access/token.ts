@@ -8,6 +8,7 @@ import {
   TOKEN_ROLES,
 } from "../../names.ts";
 import { countSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 
 const text = z.string();
 
@@ -26,6 +27,12 @@ export const tokenRightsSchema = z.object({
 
 export const lifetimeMsSchema = z.int().min(1_000).max(MAX_TOKEN_LIFETIME_MS);
 
+/** Names a login to the published page. */
+export const loginIdSchema = text.regex(
+  /^[\w-]{1,32}$/,
+  "must have 1 to 32 letters, digits, _ and -",
+);
+
 /** The dates are the cluster's, so that a token also expires while the cluster is off. */
 export const tokenSchema = tokenRightsSchema.extend({
   id: text,
@@ -36,6 +43,8 @@ export const tokenSchema = tokenRightsSchema.extend({
   expiryDateMs: z.int().nullable(),
   /** The log index at which it was revoked. */
   revokedIndex: countSchema.nullable(),
+  /** The last logins with this token that their users have ended, the newest last. */
+  endedLogins: since(5, z.array(loginIdSchema)).optional(),
 });
 
 export const tokenUserCommands = [
@@ -46,4 +55,5 @@ export const tokenUserCommands = [
     lifetimeMs: lifetimeMsSchema.nullable(),
   }),
   z.object({ kind: z.literal("token-revoke"), name: text }),
+  since(5, z.object({ kind: z.literal("token-logout"), id: text, login: loginIdSchema })),
 ] as const;

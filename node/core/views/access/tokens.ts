@@ -18,7 +18,9 @@ export function listTokens(state: ClusterState, dateMs: number): readonly ApiTok
 export function findHolder(state: ClusterState, digest: string, dateMs: number): QueryResult {
   const row = state.tokens.get(tokenIdOf(digest));
   const token = validToken(row?.digest === digest ? row : undefined, dateMs);
-  return "code" in token ? { kind: "refused", fault: token } : ok(holderOf(token));
+  if ("code" in token) return { kind: "refused", fault: token };
+  const { endedLogins } = token;
+  return ok({ ...holderOf(token), ...(endedLogins && { endedLogins }) });
 }
 
 function holderOf({ id, name, role, jobs, grants }: Token): TokenHolder {
