@@ -175,9 +175,14 @@ function metricsFeatures(
 function ownFigures({
   loop,
   network,
-}: FeatureParts): Pick<Backend, "local" | "counters" | "histograms" | "hasWorkers"> {
+  overlay,
+}: FeatureParts): Pick<
+  Backend,
+  "overlayRange" | "local" | "counters" | "histograms" | "hasWorkers"
+> {
   return {
     hasWorkers: () => loop.node.memberList.members.some(({ isWorker }) => isWorker),
+    overlayRange: () => overlay.site?.range ?? null,
     local: () => loop.node.local(),
     counters: () => ({
       ...network.counters(),

@@ -38,6 +38,8 @@ export interface Backend {
   readonly featureLevel: number;
   /** Whether any member is a worker. */
   hasWorkers?(): boolean;
+  /** Null if this node does not carry the overlay. */
+  overlayRange?(): string | null;
   readonly isWorker: boolean;
   /**
    * Forwards a request to the manager. If another node becomes the manager meanwhile, forwards the

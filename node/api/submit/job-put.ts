@@ -17,6 +17,7 @@ import { admitJob, type Admitted } from "./admission.ts";
 import { separated } from "../../../state/clones/separation.ts";
 import { isolationSchema } from "../../../state/schemas/data/clone.ts";
 import { withWorkerDefault } from "../../../state/services/workers.ts";
+import { addressWarnings } from "./address-warnings.ts";
 
 /** Turns a submission into its command. Changes nothing, so a plan can use the same command. */
 export async function prepareJobPut(
@@ -51,10 +52,12 @@ export async function prepareJobPut(
     resolveImages: () =>
       confined?.resolve(open) ?? cluster.registries.resolve(open, cluster.left()),
   });
+  const range = backend.overlayRange?.() ?? null;
+  const addresses = range === null ? [] : addressWarnings(spec, plain, range);
   const outages = await outageWarnings(admitted.command, cluster);
   return {
     ...admitted,
-    warnings: [...warnings, ...compose.warnings, ...admitted.warnings, ...outages],
+    warnings: [...warnings, ...compose.warnings, ...admitted.warnings, ...addresses, ...outages],
   };
 }
 
