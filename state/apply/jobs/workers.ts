@@ -25,7 +25,7 @@ export function withWorkerRights(tables: Tables, put: CommandOf<"job-put">): Com
   return { ...put, spec: { ...spec, services } };
 }
 
-/** Gives the jobs from before feature level 5 the default for workers. No task moves or restarts. */
+/** Gives the jobs from before feature level 5 the default for workers. No task moves for it. */
 export function excludeWorkers(tables: Tables): void {
   for (const job of tables.jobs.rows.values()) {
     const spec = hasSwarmMeaning(job) ? job.spec : withPresentRights(tables, job);

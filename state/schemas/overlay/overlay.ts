@@ -35,7 +35,7 @@ export const overlayFactsSchema = z.discriminatedUnion("kind", [
     port: portNumberSchema,
     /** The ready nodes to which the tunnel finds no direct path, sorted. */
     unreachable: z.array(nodeIdSchema).max(MAX_UNREACHABLE),
-    /** The ports, such as `22/tcp`, that the node leaves to the programs that it has found there. */
+    /** The ports, such as `22/tcp`, that the node leaves to the programs that it found there. */
     yielded: since(
       5,
       z
