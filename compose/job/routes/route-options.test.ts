@@ -124,9 +124,8 @@ test.each([
 ])("the published port %s leads around a guard: %s", (port, isRefused) => {
   const text = file("port: 80, password: logins", "a:b", `ports: ['${port}']`);
   const said = isRefused ? [refusalOf(text)] : warningsOf(text);
-  expect(said).toEqual(
-    isRefused ? [expect.stringContaining("around the guard of a.example/a")] : [],
-  );
+  const isOfGuard = said.map((line) => line.includes("around the guard of a.example/a"));
+  expect(isOfGuard).toEqual(isRefused ? [true] : []);
 });
 
 test("a header's value that a comma has cut off is refused", () => {

@@ -27,6 +27,5 @@ test.each<[Partial<ServiceSpec>, string | null]>([
 ])("a service with %j gets the hint %s", (changes, hint) => {
   const spec = jobSpec("j", serviceSpec("app", changes), serviceSpec("db"));
   const warnings = addressWarnings(spec, [{ kind: "config", name: "site", data: DATA }], RANGE);
-  const expected = hint === null ? [] : [expect.stringContaining(hint)];
-  expect(warnings.map((each) => each.hint)).toEqual(expected);
+  expect(warnings.map((each) => each.hint.includes(hint ?? ""))).toEqual(hint ? [true] : []);
 });

@@ -21,5 +21,6 @@ export async function eraseCluster(path: string, version: string): Promise<void>
       ? { joinSecret: unknown, memberSecret: unknown }
       : { memberKey: unknown };
   const { disk } = await openDisk(unlocked(path, version));
-  await disk.write({ ...NO_WRITE, identity: { ...old, ...secrets } }).finally(() => disk.close());
+  await disk.write({ ...NO_WRITE, identity: { ...old, ...secrets } });
+  await disk.close();
 }
