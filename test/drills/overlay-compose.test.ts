@@ -114,6 +114,11 @@ test("`mode: host` and `host_ip` publish a port only where they say", async () =
     await expect(client.fetch(url)).rejects.toThrow(NO_ANSWER);
 });
 
+test("a client of a port on an IPv6 address comes from outside the task's subnet", async () => {
+  await one.run("mail", { services: { smtp: server(two, { ports: ["[::]:8025:80"] }) } });
+  await expect.poll(() => client.fetch(`[${two.host6}]:8025`)).toMatch(/^mail.smtp .* to 240\./);
+});
+
 function answeringNodes(host: string): Promise<string> {
   return client.sh(`curl -sS -m 3 '${host}:8083/?[1-20]' 2>&1 | cut -d' ' -f3 | sort -u`);
 }

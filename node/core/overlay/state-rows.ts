@@ -147,6 +147,7 @@ export function endpointRow(
     // A scaling changes the ports of a range, and keeps the tasks.
     ports: [...ingressPorts(withPortsOf(spec, service)), ...taken],
     ...(owner && obeysFirewalls(owner, cluster) && filteredPortsOf(task, owner)),
+    ...(cluster.featureLevel >= 5 && ipv6PortsOf(spec, node)),
     ...(isIsolated && { isIsolated }),
     isInternal:
       isIsolated ||
@@ -171,6 +172,14 @@ function filteredPortsOf(task: Task, job: Job): Pick<EndpointRow, "filteredPorts
     (port) => !isKept(job.keptPorts, task.node, port),
   );
   return filteredPorts.length === 0 ? {} : { filteredPorts };
+}
+
+function ipv6PortsOf({ ports }: ServiceSpec, node: NodeRecord): Pick<EndpointRow, "ipv6Ports"> {
+  const ipv6Ports = ports.flatMap(({ container, protocol, mode, address }) => {
+    const bound = address ?? (mode === "host" ? node.publishAddress : "");
+    return bound.includes(":") && bound !== "::1" ? { container, protocol } : [];
+  });
+  return ipv6Ports.length === 0 ? {} : { ipv6Ports };
 }
 
 function releaseOf(

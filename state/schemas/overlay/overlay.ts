@@ -161,6 +161,11 @@ export const endpointRowSchema = z.object({
   ports: z.array(ingressPortSchema),
   /** The ports that the engine publishes for it, and that obey the firewall of its node. */
   filteredPorts: since(5, z.array(hostPortSchema).optional()),
+  /** Its own ports to which the engine's proxy passes IPv6 clients on. */
+  ipv6Ports: since(
+    5,
+    z.array(ingressPortSchema.pick({ container: true, protocol: true })),
+  ).optional(),
   /** Whether all its networks are internal, so that it has no way out of the overlay. */
   isInternal: z.boolean(),
   /** Set if it may not even reach its own machine, or a published port. */

@@ -106,6 +106,8 @@ export class Elements {
     if (node === self) {
       this.#groups.setCaller(after, true);
       elements.push(["hairpins", `${address} . ${address}`]);
+      for (const { protocol, container } of after.ipv6Ports ?? [])
+        elements.push(["ipv6_ports", `${address} . ${protocol} . ${container}`]);
       if (!after.isInternal) elements.push(["outbound", address]);
       if (after.isIsolated) elements.push(["isolated", address]);
     }

@@ -38,6 +38,8 @@ export const SETS = {
   isolated: ["inet", "set", "ipv4_addr"],
   /** The address of each task of this node, twice. */
   hairpins: ["inet", "set", "ipv4_addr . ipv4_addr"],
+  /** The ports of this node's tasks to which the engine's proxy, as root, passes IPv6 clients. */
+  ipv6_ports: ["inet", "set", "ipv4_addr . inet_proto . inet_service"],
   /** By the first address of a node's subnet. */
   peer_marks: ["inet", "map", "ipv4_addr : mark"],
   /** The first address of each subnet whose machine is dead. */
@@ -189,6 +191,7 @@ function translation(words: Words): string {
     chain sources {
       type nat hook postrouting priority 95
       ip saddr ${words.relay} snat ip to ${words.relay}
+      ip saddr ${gateway} meta skuid 0 ip daddr . meta l4proto . th dport @ipv6_ports snat ip to ${words.relay}
       ip saddr . ip daddr @hairpins snat ip to ${gateway}
       oifname ${tunnel} ip saddr != ${range} snat ip to ${own}
       oifname ${tunnel} snat ip to ip saddr
