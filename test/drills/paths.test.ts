@@ -74,11 +74,42 @@ test("a change of labels and a drain name the anonymous volume that stays behind
   const freed = { "x-orch": { data: { copies: 0 } } };
   await run("cache", { cache: server(null, { image: "cache:1", deploy, ...freed }) });
   const warning = "cache.cache.1 moves without its anonymous volume at /cache";
-  await one.sh("orch node label m1 old-");
+  await one.sh("orch exec cache.cache sh -c 'echo kept >/cache/file'; orch node label m1 old-");
   expect((await one.attempt("orch node label m2 old=yes")).stderr).toContain(warning);
   await expect.poll(() => nodesOf("cache"), SLOW).toEqual(["m1"]);
   expect((await one.attempt("orch node drain m1 --no-wait --json")).stderr).toContain(warning);
   await one.sh("orch node undrain m1");
+}, 180_000);
+
+test("an anonymous volume that a task has left is listed, and can be recovered", async () => {
+  await one.sh("orch node label m2 old-");
+  await run("cache", { cache: server(null, { image: "cache:1" }) });
+  expect(await one.sh("orch volume ls")).toMatch(/cache\.cache.* m2 .*aside/);
+  await one.sh("orch volume recover cache.cache --from m2 --yes");
+  expect(await one.sh("orch exec cache.cache cat /cache/file")).toBe("kept");
+  const { stdout, stderr } = await one.attempt("orch node drain m2 --timeout 10s");
+  expect(stdout + stderr).toContain("tied to m2 by an anonymous volume");
+  await one.sh("orch node undrain m2; orch volume prune cache.cache --yes");
+  await expect.poll(() => two.sh("docker volume ls -q | grep -c ^cache"), SLOW).toBe("1");
+  expect(await one.sh("orch exec cache.cache cat /cache/file")).toBe("kept");
+}, 180_000);
+
+test("replicas share a volume behind a range of ports, and a loopback port stays", async () => {
+  const httpd = { command: "httpd -f -p 80 -h /up", scale: 2, volumes: ["up:/up"] };
+  const services = {
+    web: server(null, { ...httpd, ports: ["8100-8101:80"] }),
+    local: server(null, { ports: ["127.0.0.1:8300:80"] }),
+  };
+  await two.sh("orch run --name same -", JSON.stringify({ services, volumes: { up: {} } }));
+  await one.sh("orch exec same.web.2 sh -c 'echo upload >/up/file'");
+  for (const port of [8100, 8101])
+    await expect
+      .poll(() => machines.client.sh(`curl -sf '${one.host}:${port}/file?[1-10]' | uniq -c`), SLOW)
+      .toMatch(/^ *10 upload$/);
+  const { stdout, stderr } = await one.attempt("orch node drain m2 --timeout 10s");
+  expect(stdout + stderr).toContain("tied to m2 by a loopback port");
+  expect(await two.fetch("127.0.0.1:8300")).toContain("same.local");
+  await one.sh("orch node undrain m2");
 }, 180_000);
 
 test("a service whose node was cut off before the first start runs when it is back", async () => {
