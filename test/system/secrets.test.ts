@@ -241,7 +241,7 @@ test("variables, commands, labels and checks are in no plan, backup or file of a
   const made = present(cluster, "the cluster runs");
   const orch = async (...words: string[]): Promise<string> => {
     const { code, stdout, stderr } = await made.node(4).orch(...words);
-    expect(code, stderr).toBe(words[0] === "plan" ? 2 : 0);
+    expect({ code, stderr }).toMatchObject({ code: words[0] === "plan" ? 2 : 0 });
     return stdout + stderr;
   };
   const file = (name: string): string => join(made.folder, name);

@@ -46,13 +46,16 @@ volumes:
   files: { driver_opts: { type: cifs, device: //nas/files, o: canary }, labels: { a: canary } }
 `;
 
+function canaries(text: string): ReadonlySet<string> {
+  return new Set(text.match(/canary-\d+/g));
+}
+
 test("free text is hidden whatever it looks like, and its keys and all settings stay", () => {
   const text = PRIVATE.replaceAll("canary", (word, at) => `${word}-${at}`);
   const outcome = parseText(text);
   if (outcome.kind === "invalid") throw new Error(JSON.stringify(outcome.problems));
   const whole = diffServices([], outcome.spec.services);
   const shown = withoutValues(whole).flatMap(({ keys }) => keys);
-  const canaries = (within: string): ReadonlySet<string> => new Set(within.match(/canary-\d+/g));
   expect(canaries(JSON.stringify(whole))).toEqual(canaries(text));
   expect(JSON.stringify(shown)).not.toContain("canary");
   expect(shown.map(({ key }) => key)).toEqual(

@@ -76,7 +76,6 @@ const NAMED_KEY = /^(?:configs|secrets|depends_on)\./;
 
 /** Says which values differ but not what they are, because plans end up in logs that many read. */
 export function withoutValues(services: readonly ServiceDiffView[]): readonly ServiceDiffView[] {
-  const hide = (value: string | null): string | null => (value === null ? null : HIDDEN_VALUE);
   return services.map((service) => ({
     ...service,
     keys: service.keys.map(({ key, from, to }) =>
@@ -85,4 +84,8 @@ export function withoutValues(services: readonly ServiceDiffView[]): readonly Se
         : { key, from, to },
     ),
   }));
+}
+
+function hide(value: string | null): string | null {
+  return value === null ? null : HIDDEN_VALUE;
 }
