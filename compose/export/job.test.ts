@@ -83,6 +83,7 @@ test("every field of a service has an example above, and is exported", () => {
     "overlay",
     "overlay.address",
     "overlay.ports",
+    ...["", ".host", ".container", ".protocol"].map((part) => `overlay.morePorts${part}`),
     "ports.isWildcard",
     "oneOff",
     "oneOff.job",

@@ -32,7 +32,7 @@ export async function stage(
 ): Promise<DataResult> {
   const { generation, operation } = order;
   const places = await placesOf(host, order.parts);
-  const sources: { place: Place; path: string; bytes: number }[] = [];
+  const sources: { place: Place; origin: Place; path: string; bytes: number }[] = [];
   await requireClearWay(host, places, order);
   const taken: Place[] = [];
   for (const place of places) {
@@ -42,14 +42,15 @@ export async function stage(
       taken.push(place);
     else {
       const path = await sourceOf(origin, generation);
-      sources.push({ place, path, bytes: await treeBytes(path, work.signal) });
+      sources.push({ place, origin, path, bytes: await treeBytes(path, work.signal) });
     }
   }
-  if (generation === null) await requireUnused(host, places, "write");
+  const origins = sources.map(({ origin }) => origin);
+  if (generation === null) await requireUnused(host, origins, "write");
   const totalBytes = sources.reduce((sum, { bytes }) => sum + bytes, 0);
   const copyAll = async (signal: AbortSignal): Promise<void> => {
     let doneBytes = 0;
-    for (const { place, path, bytes } of sources) {
+    for (const { place, origin, path, bytes } of sources) {
       work.progress({ doneBytes, totalBytes, leftMs: null });
       const incoming = await openIncoming(place);
       const inodes = await treeInodes(path, signal);
@@ -58,7 +59,7 @@ export async function stage(
       // The cp of a node that was killed may still write to its own draft.
       const draft = `${incoming}-${randomUUID()}`;
       const command = cloneCommand(path, draft);
-      await runTool(generation === null ? await confined(place, command) : command, signal);
+      await runTool(generation === null ? await confined(origin, command) : command, signal);
       await rename(draft, incoming);
       doneBytes += bytes;
     }
@@ -74,7 +75,7 @@ export async function stage(
     if (!order.mayConsume || generation === null || !isOutOfRoom(error)) throw error;
     consumed = generation;
   }
-  if (generation === null) await requireUnused(host, places, "write");
+  if (generation === null) await requireUnused(host, origins, "write");
   await requireClearWay(host, places, order);
   for (const place of places) {
     const own = taken.includes(place) ? generation : consumed;

@@ -18,6 +18,7 @@ import { separated } from "../../../state/clones/separation.ts";
 import { isolationSchema } from "../../../state/schemas/data/clone.ts";
 import { withWorkerDefault } from "../../../state/services/workers.ts";
 import { addressWarnings } from "./address-warnings.ts";
+import { machineTies } from "../../../state/data/ties.ts";
 
 /** Turns a submission into its command. Changes nothing, so a plan can use the same command. */
 export async function prepareJobPut(
@@ -68,13 +69,14 @@ async function isolated(spec: JobSpec, cluster: Cluster): Promise<JobSpec> {
   return terms === null ? spec : separated(spec, { name: spec.name, ...terms });
 }
 
-/** Names this node as the submitter if the job has relative paths and they are on this machine. */
+/** Names this node as the submitter if the job comes from this machine, and needs things of it. */
 function submitterOf(
   spec: JobSpec,
   submission: JobSubmission,
   backend: Pick<Backend, "local">,
 ): { readonly caller?: NodeId } {
-  const isHere = hasRelativePaths(spec) && submission.bootId === bootId();
+  const hasTies = spec.services.some((each) => machineTies({ origin: null }, each).length > 0);
+  const isHere = (hasRelativePaths(spec) || hasTies) && submission.bootId === bootId();
   return isHere ? { caller: nodeId(backend.local().id) } : {};
 }
 

@@ -47,19 +47,14 @@ function sentence(reason: Advised, source: ClusterDate): string {
     case "replacement-delay":
       return replacementDelay(reason, source);
     case "data-elsewhere":
-      return dataElsewhere(reason);
+    case "data-ambiguous":
+    case "data-held":
+    case "data-outdated":
+    case "data-missing":
+    case "data-apart":
+      return dataText(reason);
     case "tied":
       return `tied by ${tiesInWords(reason.ties)} to ${reason.nodeName}, which ${causeOf(reason.exclusion)}; ${freeingText(reason.ties)}`;
-    case "data-ambiguous":
-      return `a volume ${reason.volume} exists on ${listInWords(reason.nodeNames)}; choose the node with the right data with a constraint (\`node.hostname == NAME\`), or remove the other volumes`;
-    case "data-held":
-      return `waits until the right data is in its volume ${reason.volume}`;
-    case "data-outdated":
-      return `${reason.nodeName} has outdated data in ${reason.volume}. To start empty there, run \`orch volume prune ${reason.volume}\``;
-    case "data-missing":
-      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; ${wayOut(reason, "put it back there")}`;
-    case "data-apart":
-      return `its volume ${reason.volume} is on ${reason.nodeName}, but its volume ${reason.otherVolume} is on ${reason.otherNodeName}; \`orch volume move\` brings them together, and \`orch volume forget\` gives up one of them`;
     case "waits-for":
       return waitsFor(reason);
     case "released":
@@ -104,6 +99,25 @@ function sentence(reason: Advised, source: ClusterDate): string {
       return "told to stop: its service was stopped";
     case "service-removed":
       return `told to stop: version ${reason.version} of its job no longer has its service`;
+    default:
+      return unreachable(reason);
+  }
+}
+
+function dataText(reason: Extract<Advised, { readonly code: `data-${string}` }>): string {
+  switch (reason.code) {
+    case "data-elsewhere":
+      return dataElsewhere(reason);
+    case "data-ambiguous":
+      return `a volume ${reason.volume} exists on ${listInWords(reason.nodeNames)}; choose the node with the right data with a constraint (\`node.hostname == NAME\`), or remove the other volumes`;
+    case "data-held":
+      return `waits until the right data is in its volume ${reason.volume}`;
+    case "data-outdated":
+      return `${reason.nodeName} has outdated data in ${reason.volume}. To start empty there, run \`orch volume prune ${reason.volume}\``;
+    case "data-missing":
+      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; ${wayOut(reason, "put it back there")}`;
+    case "data-apart":
+      return `its volume ${reason.volume} is on ${reason.nodeName}, but its volume ${reason.otherVolume} is on ${reason.otherNodeName}; \`orch volume move\` brings them together, and \`orch volume forget\` gives up one of them`;
     default:
       return unreachable(reason);
   }

@@ -159,7 +159,7 @@ export function applyFilesAside(
   return CHANGED;
 }
 
-/** Lists the anonymous volumes that a slot leaves on their node, so that a user can recover them. */
+/** Lists the anonymous volumes that a slot leaves on their node, so that they can be recovered. */
 export function noteAbandoned(tables: Tables, record: VolumeRecord, endMs: number): void {
   const node = tables.nodes.rows.get(record.node);
   if (tables.cluster.featureLevel < 5 || !record.anonymous || !record.isUsed) return;

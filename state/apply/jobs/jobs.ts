@@ -66,23 +66,14 @@ export function applyJobPut(
   if ("code" in settled) return refused(settled);
   const pinned = pinFiles(tables, settled.spec, chosenContents(command), false);
   if ("code" in pinned) return refused(pinned);
-  const { added } = pinned;
   const imaged = pinImages(old, pinned.spec, withKeptImages(tables, old, command), change.timeMs);
   const { stopped, serviceVersions: kept, ...times } = recordsOfOthers(old, imaged, only);
-  const resolved = withImpliedSharing(
-    tables.data,
-    command,
-    withOthers(tables, old, imaged.spec, only),
-  );
+  const whole = withOthers(tables, old, imaged.spec, only);
+  const resolved = withImpliedSharing(tables.data, command, whole);
   const problem =
-    checkTogether(resolved, only) ??
-    checkStandalone(old, resolved) ??
-    checkSwarmNames(tables, resolved) ??
-    checkClaims(tables, old?.spec, resolved) ??
-    checkModes(old, resolved) ??
-    checkSharing(tables, old?.spec, resolved) ??
+    checkWhole(tables, old, resolved, only) ??
     checkImages(tables, old, imaged.spec) ??
-    checkAdded(tables, added);
+    checkAdded(tables, pinned.added);
   if (problem !== null) return refused(problem);
   const joined = joinOverlay(tables, old, resolved, { stopped, only, volumes: settled.records });
   if ("code" in joined) return refused(joined);
@@ -105,6 +96,7 @@ export function applyJobPut(
     return keepVersion(tables, old, { ...old, ...times, origin: origin ?? old.origin }, change);
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
   const before = old && relaxRestarts(tables, old, spec, change);
+  const renewed = [...(old?.stopped ?? []), ...steps.renewed];
   const job: Job = {
     ...(isUnchanged && withoutFailures(withoutSecondStarts(tables, old))),
     ...steps.kept,
@@ -117,10 +109,7 @@ export function applyJobPut(
     stopped,
     removing: false,
     serviceVersions: {
-      ...serviceVersions(tables, before, spec, version, [
-        ...(old?.stopped ?? []),
-        ...steps.renewed,
-      ]),
+      ...serviceVersions(tables, before, spec, version, renewed),
       ...Object.fromEntries(paused.map(({ service }) => [service, version])),
       ...kept,
     },
@@ -128,7 +117,7 @@ export function applyJobPut(
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,
   };
-  putAdded(tables, spec.name, added, change);
+  putAdded(tables, spec.name, pinned.added, change);
   const started = startRollouts(tables, old, withNewestDefaults(job), { kind: "update" }, change);
   tables.putJob(started, change, null, `version ${version} was submitted`, command.stamp);
   return { kind: "done", changed: true, version };
@@ -149,6 +138,22 @@ function keepVersion(tables: Tables, old: Job, submitted: Job, change: Change): 
   const next = withNewestDefaults(submitted);
   if (!same(old, next)) tables.putJob({ ...next, modifiedIndex: change.index }, change, null, null);
   return { kind: "done", changed: false, version: old.version };
+}
+
+function checkWhole(
+  tables: Tables,
+  old: Job | undefined,
+  spec: JobSpec,
+  only: readonly string[] | undefined,
+): Fault | null {
+  return (
+    checkTogether(spec, only) ??
+    checkStandalone(old, spec) ??
+    checkSwarmNames(tables, spec) ??
+    checkClaims(tables, old?.spec, spec) ??
+    checkModes(old, spec) ??
+    checkSharing(tables, old?.spec, spec)
+  );
 }
 
 function checkReplaceable(old: Job | undefined, command: CommandOf<"job-put">): Fault | null {

@@ -88,8 +88,8 @@ export function withMorePorts(
   spec: JobSpec,
   only: readonly string[] | undefined,
 ): JobSpec {
-  const hasRange = ({ ports }: ServiceSpec): boolean => ports.some(({ hostRange }) => hostRange);
-  if (tables.cluster.featureLevel < 5 || !spec.services.some(hasRange)) return spec;
+  const hasRange = spec.services.some(({ ports }) => ports.some(({ hostRange }) => hostRange));
+  if (tables.cluster.featureLevel < 5 || !hasRange) return spec;
   const choosePort = portChooser(tables, spec);
   const named = new Set(claimsOf(spec, []).flatMap((it) => (it.isMore ? [] : portKey(it.port))));
   const services = spec.services.map((service) => {

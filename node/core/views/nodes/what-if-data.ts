@@ -251,6 +251,8 @@ export class DataAtStake {
     const tried = operationsOn(this.#after, [record]).findLast(
       ({ id, request }) => request.kind === "recover" && !state.dataOperations.has(id),
     );
+    // The new owner may have room for only some of the replicas that share the data.
+    if (tried?.phase === "done") return undefined;
     const heir = this.#heirs.get(dataset) ?? this.#heirOf(record, dataset);
     this.#heirs.set(dataset, heir);
     const job = dataset.records.every(({ anonymous }) => anonymous) && state.jobs.get(task.job);
