@@ -8,11 +8,17 @@ import type { Job } from "../../../state/jobs/job.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { ingressSettingsSchema } from "../../../state/schemas/ingress/ingress.ts";
-import { constraintsOf, constraintText, holds } from "../../../state/services/constraint.ts";
+import {
+  constraintsOf,
+  constraintText,
+  holds,
+  isOfRole,
+} from "../../../state/services/constraint.ts";
 import type { VolumeRecord } from "../../../state/tasks/volume.ts";
 import { isLost } from "./restore-plan.ts";
 import { runsProxy } from "../../../state/ingress/proxies.ts";
 import { isRestorable } from "../../../state/data/clones.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
 
 /* What must be true before the restore of a cluster changes anything. */
 
@@ -43,11 +49,14 @@ export function requireFit(state: ClusterState, saved: ClusterState): void {
     nodes.some((node) => constraints.every((each) => holds(each, node)))
       ? "needs an engine, a device or a network that no suitable node has"
       : `needs a node with ${listInWords(constraints.map(constraintText))}`;
+  // Most services have a role that their file does not name.
+  const unmet = (service: ServiceSpec): IngressSettings["constraints"] =>
+    constraintsOf(service).filter((each) => !isOfRole(each) || !nodes.every((n) => holds(each, n)));
   const misfits = missingJobs(state, saved).flatMap(({ name, spec }) =>
     spec.services
       .filter((service) => old.some((node) => isEligible(node, service)))
       .filter((service) => !nodes.some((node) => isEligible(node, service)))
-      .map((service) => `${name}.${service.name} ${needs(constraintsOf(service))}`),
+      .map((service) => `${name}.${service.name} ${needs(unmet(service))}`),
   );
   const ingress = ingressOf(state, saved);
   if (ingress !== null && proxiesOf(state, saved).length === 0)

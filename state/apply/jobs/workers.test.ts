@@ -68,3 +68,17 @@ test("a service that runs on a worker keeps that right, until its file says othe
   submit(cluster, web, db);
   expect(onWorker(cluster)).toEqual([]);
 });
+
+test("a waiting task follows a change of the rule for workers", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  cluster.admitWith("w", { labels: { gpu: "yes" } });
+  cluster.demote("w");
+  const web = serviceSpec("web", equal("node.labels.gpu", "yes"));
+  const placeOf = (service: ServiceSpec): unknown => {
+    submit(cluster, service);
+    cluster.settle();
+    return cluster.task("j", "web", 1).node;
+  };
+  expect([placeOf(web), placeOf({ ...web, workers: "allowed" })]).toEqual([null, idOf("w")]);
+});
