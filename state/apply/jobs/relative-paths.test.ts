@@ -66,7 +66,7 @@ test.each([
   ["folder:/d", "ccc"],
   ["db:/db, ./data:/d", "ccc"],
   ["{type: bind, source: data, target: /d, x-orch: {shared: true}}", "abc"],
-  ["/shop/data:/d", "abc"],
+  ["/shop/data:/d", "aaa"],
 ])("three replicas with %s that come from node c run on %s", (volumes, nodes) => {
   const shop = new Shop();
   shop.from("c", read(web(volumes, "scale: 3")));
