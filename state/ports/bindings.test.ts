@@ -8,6 +8,7 @@ import type { CommandOf } from "../command.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { ingressPorts } from "../overlay/membership.ts";
 import { BINDING_OPTION } from "../overlay/network-options.ts";
+import { newPorts } from "../../node/core/views/overlay/overlay.ts";
 
 const NETWORKS = `
   inner: {internal: true}
@@ -68,6 +69,15 @@ test("a network that another job declares as internal publishes nothing", () => 
   const cluster = new FirewallCluster();
   run(cluster, "networks: [shared]", {}, "other");
   expect(places(run(cluster, "ports: ['80:80'], networks: [joined]"))).toBe("");
+});
+
+test("only a port that every node would answer must be free on all of them", () => {
+  const { state } = new FirewallCluster();
+  const services = ["inner", "local", "plain"].map(
+    (network, i) => `s${i}: {image: redis, ports: ['8${i}:80'], networks: [${network}]}`,
+  );
+  const { spec } = submissionOf("j", { compose: `services: {${services.join()}}\nnetworks:${NETWORKS}` });
+  expect(newPorts(state, spec).ports).toEqual(["82/tcp"]);
 });
 
 test("an address that only one engine has keeps the service there", () => {

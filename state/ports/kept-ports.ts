@@ -54,13 +54,10 @@ export function withKeptPorts(job: Job, old: Job | undefined): Job {
   const kept = job.keptPorts ?? old?.keptPorts;
   if (kept === undefined) return job;
   const published = new Set(
-    job.spec.services.flatMap((service) =>
-      service.ports.flatMap((port, i) =>
-        isLoopbackPort(port)
-          ? []
-          : `${ingressHost(service, i) ?? port.host ?? "any"}/${port.protocol}`,
-      ),
-    ),
+    job.spec.services.flatMap((service) => {
+      const own = service.ports.filter((port, i) => ingressHost(service, i) === null && !isLoopbackPort(port));
+      return [...ingressPorts(service), ...own].map(({ host, protocol }) => `${host ?? "any"}/${protocol}`);
+    }),
   );
   const keptPorts = kept.filter(
     (port) => published.has(portName(port)) || published.has(`any/${port.protocol}`),

@@ -4,7 +4,7 @@ import { nodePorts } from "../../../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { taskId } from "../../../../state/ids.ts";
 import { networksOfJob } from "../../../../state/indexes.ts";
-import type { Job } from "../../../../state/jobs/job.ts";
+import { hasSwarmMeaning, type Job } from "../../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import {
   carries,
@@ -37,6 +37,7 @@ import type { QueryResult } from "../answer.ts";
 import { byService } from "../../../../state/jobs/service-index.ts";
 import { proxyPorts, settingsIn } from "../../../../state/ingress/proxies.ts";
 import { INGRESS_SETTINGS } from "../../../../state/names.ts";
+import { bindingOf, isNarrowed } from "../../../../state/ports/bindings.ts";
 
 /** A service with its job. `key` is `<job>.<service>`. */
 export interface JobService {
@@ -224,7 +225,8 @@ export function newPorts(
   readonly nodes: readonly Pick<NodeRecord, "id" | "name">[];
 } {
   if (!state.usesOverlay(spec)) return { ports: [], nodes: [] };
-  const ports = [...new Set(spec.services.flatMap(fixedIngressPorts))].filter(
+  const services = spec.services.map((service) => withoutNarrowed(state, spec.name, service));
+  const ports = [...new Set(services.flatMap(fixedIngressPorts))].filter(
     (port) => !state.jobs.hasAny(ingressOfJob, port) && !state.tasks.hasAny(portsOfTask, port),
   );
   const nodes = [...state.nodes.values()].filter(
@@ -247,6 +249,22 @@ export function yieldedPorts(state: ClusterState, job: string | null): ReturnTyp
   });
   const ports = [...new Set(found.flatMap((each) => each.ports))];
   return { ports, nodes: found.map(({ node }) => node) };
+}
+
+/** A port that its networks keep closed or bind to one address need not be free everywhere. */
+function withoutNarrowed(state: ClusterState, name: string, service: ServiceSpec): ServiceSpec {
+  const { jobs, networks, nodes, featureLevel } = state;
+  const job = jobs.get(name);
+  if (service.ports.length === 0 || featureLevel < 5 || (job && hasSwarmMeaning(job)))
+    return service;
+  const binding = bindingOf(name, service, {
+    jobs,
+    networks,
+    nodes,
+    homes: new Set(),
+    isOpen: false,
+  });
+  return { ...service, ports: service.ports.filter((port) => !isNarrowed(port, binding)) };
 }
 
 const ingressOfJob = byService((service, _, { stopped }) =>
