@@ -18,6 +18,7 @@ import { composeDraft, type ComposeFacts } from "./take-over.ts";
 import { volumeDrafts, type VolumeFacts } from "./data.ts";
 import { firstStartDrafts } from "./first-starts.ts";
 import { routeConditions } from "./ingress.ts";
+import { type OtherImage, otherImageDraft } from "./other-image.ts";
 import { type Stray, strayDraft } from "./roles.ts";
 import { serverErrorDrafts } from "./server-errors.ts";
 import { sickTaskDrafts } from "./sick-tasks.ts";
@@ -44,6 +45,8 @@ export interface JobFacts {
   readonly vacancies?: readonly Vacancy[];
   /** At most one for each service. */
   readonly strays?: readonly Stray[];
+  /** At most one for each service. */
+  readonly otherImages?: readonly OtherImage[];
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
@@ -106,6 +109,9 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
       ),
       ...(facts.strays ?? []).flatMap((each) =>
         each.service === service.name ? strayDraft(job.name, each) : [],
+      ),
+      ...(facts.otherImages ?? []).flatMap((each) =>
+        each.service === service.name ? otherImageDraft(job.name, each) : [],
       ),
       ...ofRollout(facts, service),
       ...sickTaskDrafts(name, routes.get(service.name) ?? []),

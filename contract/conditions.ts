@@ -48,6 +48,7 @@ export const CONDITION_CODES = [
   "start-cut-off",
   "start-repeated",
   "none-active",
+  "image-replaced",
   "replica-faltering",
   "replicas-together",
   "port-closed",

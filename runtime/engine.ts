@@ -209,6 +209,8 @@ export interface ContainerStatus {
   readonly hasVolumes?: true;
   /** Where it writes to anonymous volumes of its slot, sorted. Absent if that is not known. */
   readonly anonymous?: readonly string[];
+  /** The id of its image, if another program has created it anew with another one. */
+  readonly otherImage?: string;
   /** The slot of its task. Absent if that is not known. */
   readonly slot?: string;
   /** The engine's id of the container. Absent for a process. */

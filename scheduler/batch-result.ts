@@ -1,11 +1,7 @@
 import type { ClusterState } from "../state/cluster.ts";
 import { type Job, retryVersion, serviceVersion } from "../state/jobs/job.ts";
-import {
-  hasLostOutcome,
-  hasOneStart,
-  hasUnknownOutcome,
-  isAskedAgain,
-} from "../state/tasks/one-start.ts";
+import { hasLostOutcome, hasOneStart, hasUnknownOutcome } from "../state/tasks/one-start.ts";
+import { isAskedAgain } from "../state/jobs/second-starts.ts";
 import { isTerminal, type Task } from "../state/tasks/task.ts";
 import type { Run } from "../state/services/timetable.ts";
 

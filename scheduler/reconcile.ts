@@ -4,7 +4,8 @@ import type { Millis } from "../lib/millis.ts";
 import { isPassedCheck } from "../state/tasks/check-task.ts";
 import { type Job, serviceVersion } from "../state/jobs/job.ts";
 import { homeOf, isAway as hasLeft, outlivesNode } from "../state/tasks/maintenance.ts";
-import { isSpentStep, retryVersionOf } from "../state/tasks/one-start.ts";
+import { isSpentStep } from "../state/tasks/one-start.ts";
+import { retryVersionOf } from "../state/jobs/second-starts.ts";
 import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
@@ -164,9 +165,10 @@ export function diffStopped(
     if (!isHeld)
       diff.losses.push(...tasks.filter((task) => !isTerminal(task.state) && isAway(task)));
     // The record says that the service has completed, so that it does not run again if its job is
-    // started again.
-    const isSuccess = mayStart && tasks.at(-1)?.state === "complete";
-    const keptMs = isSuccess ? NEEDED_MS : NOT_NEEDED_MS;
+    // started again. Or it keeps the container in which the service will go on.
+    const last = mayStart ? tasks.at(-1) : undefined;
+    const keptMs =
+      last?.state === "complete" || last?.keepsContainer === true ? NEEDED_MS : NOT_NEEDED_MS;
     collectHistory(diff, tasks, job.removing ? REMOVED_MS : keptMs, now);
   }
   return diff;

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { withContext, withTarget } from "../context.ts";
 import { addTaskRun } from "./daily.ts";
-import type { RollbackFlags } from "../commands/jobs/job-verbs.ts";
+import type { RestartFlags, RollbackFlags } from "../commands/jobs/job-verbs.ts";
 import { addRestoreFlags } from "./snapshot.ts";
 
 const NO_WAIT = ["--no-wait", "do not wait until the job runs"] as const;
@@ -26,14 +26,15 @@ export function addJobVerbs(parent: Command): void {
     });
   parent
     .command("restart")
-    .summary("replace the tasks of a job or service")
-    .description("Replaces the tasks of a job or service, as carefully as an update does.")
+    .summary("restart the tasks of a job or service")
+    .description("Restarts the tasks of a job or service one by one, each in its container.")
     .argument("[target]", "JOB, JOB.SERVICE or JOB.SERVICE.N (default: this folder's job)")
+    .option("--recreate", "replace the containers as an update does, and discard their own files")
     .option(...NO_WAIT)
-    .action(async (target: string | undefined, flags: { wait: boolean }, command: Command) => {
+    .action(async (target: string | undefined, flags: RestartFlags, command: Command) => {
       const { restart } = await import("../commands/jobs/job-verbs.ts");
       await withTarget(command, target, "changes", (context, full) =>
-        restart(context, full, flags.wait),
+        restart(context, full, flags),
       );
     });
   const back = parent

@@ -45,10 +45,10 @@ test.each<[Action, Scene, RegExp]>([
   ],
   [SCALE, { db: { type: "batch", failed: 1 } }, /failed work of hello\.db is tried again/],
   [RESTART, { stopped: ["web", "db"] }, /^hello is stopped$/],
-  [RESTART, { stopped: ["web"] }, /^hello\.db gets 1 new task\. They/],
+  [RESTART, { stopped: ["web"] }, /^hello\.db restarts 1 task\. They/],
   [RESTART, { db: { type: "batch", complete: 1 } }, /hello\.db has completed, and runs again/],
-  [{ ...RESTART, service: "db" }, {}, /^hello\.db gets 1 new task\. They/],
-  [{ ...RESTART, service: "db" }, { restarts: true }, /^hello\.web gets 1 new task\. hello\.db/],
+  [{ ...RESTART, service: "db" }, {}, /^hello\.db restarts 1 task\. They/],
+  [{ ...RESTART, service: "db" }, { restarts: true }, /^hello\.web restarts 1 task\. hello\.db/],
 ])("a preview says what the cluster will do: case %#", async (action, scene, expected) => {
   expect(await previewOf(action, scene)).toMatch(expected);
 });

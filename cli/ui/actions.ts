@@ -119,9 +119,9 @@ function restart(job: JobSpecView, service: string | null): Parts {
   return {
     effects: [
       ...restarted.map(
-        ({ name, desired }) => `${job.name}.${name} gets ${counted(desired, "new task")}.`,
+        ({ name, desired }) => `${job.name}.${name} restarts ${counted(desired, "task")}.`,
       ),
-      "They replace the old ones as in an update. A task that must stop first leaves a short gap.",
+      "They restart one by one, and keep their containers. A single task leaves a short gap.",
     ],
     warnings: [...repeated, ...retries(job)],
     words: ["restart", target],

@@ -242,7 +242,7 @@ function restartsAlways(field: Field, { featureLevel }: JobScope): boolean {
   return featureLevel < 5 ? valueAt(field.tree, "deploy") !== null : isForSwarm(field);
 }
 
-/** Without a policy in the file, a service for Swarm always restarts, and others after a failure. */
+/** By default, a service for Swarm always restarts, and any other only after a failure. */
 function chooseRestart(
   reading: Reading,
   fields: Fields,

@@ -1,6 +1,7 @@
-import { mayBeSilent, usualOrder } from "../../state/jobs/update-order.ts";
+import { usualOrder } from "../../state/jobs/update-order.ts";
+import { mayBeSilent } from "../../state/jobs/overlap.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { isOnceStep } from "../../state/tasks/one-start.ts";
+import { isOnceStep } from "../../state/jobs/second-starts.ts";
 import { isLive } from "../../state/tasks/task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Notice } from "./notice.ts";

@@ -141,11 +141,17 @@ export const HISTORY_ROUTES = {
   restartJob: write({
     method: "POST",
     path: "/v1/jobs/{name}/restart",
-    summary: "Replaces the tasks of a job or of one of its services in a rollout",
+    summary: "Restarts the tasks of a job or of one of its services in a rollout",
     params: jobParams,
     headers: ["if-match", "orch-sender"],
     body: z
-      .strictObject({ service: NAME_SCHEMA.nullish().describe("Restart only this service") })
+      .strictObject({
+        service: NAME_SCHEMA.nullish().describe("Restart only this service"),
+        recreate: z
+          .boolean()
+          .nullish()
+          .describe("Start new containers, without the files that the old ones have written"),
+      })
       .nullish(),
     faults: ["not-found", "conflict", "version-mismatch"],
   }),

@@ -171,10 +171,10 @@ export function reads<C extends Call>(query: (call: C) => Query): Handler<C> {
 
 /** A handler that makes one change with one command. */
 export function writes<C extends Call>(
-  command: (call: C) => UserCommand | Promise<UserCommand>,
+  command: (...given: Parameters<Handler<C>>) => UserCommand | Promise<UserCommand>,
 ): Handler<C> {
-  return async (call) => {
-    const done = await call.cluster.write(await command(call), call.key);
+  return async (call, context) => {
+    const done = await call.cluster.write(await command(call, context), call.key);
     return json(done.body, { ...done.headers, "idempotency-key": call.key });
   };
 }

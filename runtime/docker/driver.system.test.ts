@@ -436,3 +436,39 @@ test("only images that the node has pulled, and that nobody uses, are removed", 
   for (const tag of ["own", "tagged", "mine"]) await client.getImage(`${prefix}:${tag}`).remove();
   rmSync(owner.folder, { recursive: true });
 });
+
+test("a container_name passes from Compose's container to the running task, and back", async () => {
+  const client = connect(engine.address);
+  const Labels = { "com.docker.compose.project": "named" };
+  const original = await client.createContainer({
+    name: "db",
+    Image: IMAGE,
+    Cmd: ["true"],
+    Labels,
+  });
+  onTestFinished(() => original.remove());
+  const holder = async (): Promise<string | undefined> =>
+    (await client.getContainer("db").inspect()).Config.Labels["orch.task"];
+  const [next, options] = [taskId("2-0"), { containerName: "db", labels: Labels }];
+  await bench.runs(spec(FOREVER, { options }));
+  await bench.runs(spec(FOREVER, { options }, next));
+  expect(await holder()).toBe(TASK);
+  await bench.does({ kind: "stop", task: TASK, graceMs: 1_000 });
+  expect(await holder()).toBe(next);
+  await bench.does({ kind: "stop", task: next, graceMs: 1_000 });
+  expect((await original.inspect()).Name).toBe("/db");
+});
+
+test("a container that another program creates anew with another image says so", async () => {
+  const client = connect(engine.address);
+  await bench.runs(spec(FOREVER));
+  expect((await bench.status(TASK))?.otherImage).toBeUndefined();
+  const old = client.getContainer(bench.driver.containerIdOf?.(TASK) ?? "");
+  const { Config } = await old.inspect();
+  const newer: { readonly Id: string } = await old.commit({ repo: "orch-test/newer" });
+  await old.remove({ force: true });
+  await expect.poll(() => bench.states(TASK).at(-1)).toBe("gone");
+  const { Cmd, Labels } = Config;
+  await (await client.createContainer({ Image: newer.Id, Cmd, Labels })).start();
+  await expect.poll(async () => (await bench.status(TASK))?.otherImage).toBe(newer.Id);
+});

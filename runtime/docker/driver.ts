@@ -34,6 +34,7 @@ import { Interruptions } from "./status/interruptions.ts";
 import { despitePause } from "./status/paused-health.ts";
 import { Recorder } from "./status/recorder.ts";
 import { withContainerIds } from "./references.ts";
+import { Names } from "./names.ts";
 import { Networks } from "./networks.ts";
 import { isNameTaken, PodmanChecks, requirePaths } from "./podman.ts";
 import { requireKeys, requirePlatform } from "./podman-keys.ts";
@@ -44,6 +45,7 @@ import {
   isTransient,
   needsImage,
   notCreated,
+  otherImageFrom,
   ownLabels,
   platformOf,
   refusal,
@@ -97,6 +99,7 @@ export class DockerDriver implements Driver {
   readonly #options: DockerDriverOptions;
   readonly #client: Docker;
   readonly #networks: Networks;
+  readonly #names: Names;
   readonly #settings: EngineSettings;
   readonly #checks: PodmanChecks;
   readonly #survey: Survey;
@@ -118,6 +121,7 @@ export class DockerDriver implements Driver {
     this.images = new Images(this.#client, this.storage);
     this.volumes = dockerVolumes(this.#client);
     this.#networks = new Networks(this.#client, options);
+    this.#names = new Names(this.#client, options);
     this.#hooks = new Hooks(this.#closing.signal, options.folder);
     this.#settings = new EngineSettings(this.#client);
     this.#checks = new PodmanChecks(this.#client, this.#closing.signal);
@@ -303,13 +307,16 @@ export class DockerDriver implements Driver {
         await this.#create(step);
         break;
       case "start":
+        await this.#names.settle(step.task, "start");
         await this.#start(step.task, step.isOnce === true);
         break;
       case "stop":
         await this.#stop(step, step.graceMs);
+        await this.#names.settle(step.task, "stop");
         break;
       case "remove":
         await this.#remove(step);
+        await this.#names.settle(step.task, "remove");
         break;
       case "probe": {
         const ports = await this.#probe(step.task);
@@ -340,7 +347,9 @@ export class DockerDriver implements Driver {
     const { spec, pulling } = step;
     const { image } = spec;
     if (image === null) throw new OrchError(needsImage(spec));
-    if (this.#survey.ids.has(spec.task)) return;
+    // A resumed task has its container, but Compose may have started the service since its stop.
+    if (this.#survey.ids.has(spec.task))
+      return requireSoleWriter(this.#client, spec, this.#options);
     await requireNeeds(this.#client, spec);
     if (spec.isCheck === true) {
       await requireMachine(this.storage, spec);
@@ -385,6 +394,7 @@ export class DockerDriver implements Driver {
     const whole = await withImageVolumes(this.#client, { ...joined, image: spec.image });
     const options = createOptions(whole, this.#options, sources);
     await this.#hooks.prepare(spec, options.Labels);
+    this.#names.note(spec.task, options.Labels);
     const finish = await this.#settings.finisher(spec, attachment);
     const id = await this.#checks.create(options, (body) =>
       this.#networks.createContainer(spec, query, body, attachment, finish),
@@ -509,10 +519,12 @@ export class DockerDriver implements Driver {
     try {
       const container = this.#client.getContainer(containerId);
       const askedAtMs = Date.now();
-      const { Mounts, State, Config, HostConfig } = await withTimeout(CALL_MS, (abortSignal) =>
-        container.inspect({ abortSignal }),
+      const { Mounts, State, Config, HostConfig, Image } = await withTimeout(
+        CALL_MS,
+        (abortSignal) => container.inspect({ abortSignal }),
       );
       this.#hooks.note(task, Config.Labels);
+      this.#names.note(task, Config.Labels);
       this.#interruptions.noteSignal(containerId, Reflect.get(Config, "StopSignal"));
       const slot = Config.Labels?.[SLOT_LABEL];
       const last = this.#survey.statuses.get(task);
@@ -523,6 +535,7 @@ export class DockerDriver implements Driver {
         ...(isPaused && { isPaused }),
         ...(slot !== undefined && { slot }),
         ...volumesFrom(Mounts),
+        ...otherImageFrom(Config.Labels, Image),
         ...anonymousFrom(Config.Labels, Mounts, HostConfig),
       };
       if (status.health !== null)

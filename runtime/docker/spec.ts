@@ -29,6 +29,8 @@ const FOLDER_LABEL = "orch.folder";
 export const NAME_LABEL = "orch.container-name";
 /** The hooks, for the next process of the node. Their environments are in hook-files.ts. */
 export const HOOK_LABELS = { postStart: "orch.post-start", preStop: "orch.pre-stop" } as const;
+/** The id of the image from which orch has created the container. A copy keeps the label. */
+const IMAGE_LABEL = "orch.image-id";
 const GRACE_LABEL = "orch.stop-grace-ms";
 /** The stop grace of a container whose label is missing or damaged. */
 const USUAL_GRACE_MS = 10_000;
@@ -80,7 +82,7 @@ function hookLabel(hooks: readonly Hook[] = []): string {
  * the machine has each of the spec's files.
  */
 export function createOptions(
-  spec: ContainerSpec & { readonly image: string },
+  spec: ContainerSpec & { readonly image: string; readonly imageId?: string },
   owner: Owner,
   sources: readonly string[] = [],
 ): ContainerCreateOptions {
@@ -104,6 +106,7 @@ export function createOptions(
       // itself privileged hooks.
       [HOOK_LABELS.postStart]: hookLabel(spec.options.postStart),
       [HOOK_LABELS.preStop]: hookLabel(spec.options.preStop),
+      ...(spec.imageId !== undefined && { [IMAGE_LABEL]: spec.imageId }),
       [NAME_LABEL]: spec.options.containerName ?? "",
     },
     ExposedPorts: Object.fromEntries(
@@ -211,6 +214,17 @@ export function statusFrom(task: TaskId, state: EngineState): ContainerStatus {
     startedAtMs,
     finishedAtMs: timeOf(state.FinishedAt),
   };
+}
+
+/** Compares a container's image with the one that orch chose. Podman leaves out `sha256:`. */
+export function otherImageFrom(
+  labels: ListedContainer["Labels"] | undefined,
+  image: string,
+): Pick<ContainerStatus, "otherImage"> {
+  const [own, found] = [labels?.[IMAGE_LABEL] ?? "", image].map(
+    (id) => /^(?:sha256:)?([0-9a-f]{64})$/u.exec(id)?.[1],
+  );
+  return own && found && own !== found ? { otherImage: `sha256:${found}` } : {};
 }
 
 const writableVolume = z.object({ Type: z.literal("volume"), RW: z.literal(true) });

@@ -214,7 +214,7 @@ describe("the templates of Docker Swarm", () => {
       TASK: `web_front.1 ${swarm?.taskId}`,
     });
     expect(found["PLATFORM"]).toMatch(/^linux\/(?:x86_64|aarch64)$/);
-    expect(options).toEqual({ hostname: "db-1", user: "{{.Task.Slot}}" });
+    expect(options).toMatchObject({ hostname: "db-1", user: "{{.Task.Slot}}" });
     expect(volumes).toMatchObject([{ source: "/srv/a" }, { engineName: "v-1" }]);
   });
 

@@ -14,11 +14,13 @@ import { anonymousName, newMounts, volumeKey } from "../../state/tasks/volume.ts
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "../../state/tasks/templates.ts";
 import { swarmIdentity } from "../../state/tasks/swarm-identity.ts";
+import { withComposeIdentity } from "../../state/jobs/compose-identity.ts";
+import { pinnedTo } from "../../state/jobs/other-image.ts";
 import { confinementOf } from "../../state/jobs/home.ts";
 import { ownerOf } from "../../state/services/owner.ts";
 import { isolationOf } from "../../state/data/clones.ts";
 import { settingOf } from "../../state/data/protection.ts";
-import { mayBeSilent } from "../../state/jobs/update-order.ts";
+import { mayBeSilent } from "../../state/jobs/overlap.ts";
 import { isOutdated } from "../../state/jobs/rollout.ts";
 
 /**
@@ -65,6 +67,8 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       service: task.service,
       ...part,
       ...filled,
+      options: job ? withComposeIdentity(job, task, filled.options) : filled.options,
+      ...pinnedTo(task.otherImage),
       environment: {
         ...(isProcess ? serviceVariables(job?.spec.services ?? []) : {}),
         ...filled.environment,
@@ -85,11 +89,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       address: task.address ?? undefined,
       newMounts: newMounts(task, (key) => volumes.get(key)),
       ...(seeds?.[0] && { seeds }),
-      ports: task.ports.map((port, i) => {
-        if (ingressHost(spec, i) !== null) return { ...port, isIngress: true };
-        const address = spec.ports[i]?.address;
-        return address === undefined ? port : { ...port, address };
-      }),
+      ports: portsOf(task),
       publishAddress: node.publishAddress,
       ...(task.isCheck && { isCheck: true }),
       ...mountChecksOf(task, state),
@@ -103,7 +103,16 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     ...probeOf(task, state),
     ...deadlineOf(task, state),
     ...(spec.active && { active: spec.active }),
+    ...(task.resumptions !== undefined && { resumptions: task.resumptions }),
   };
+}
+
+function portsOf({ ports, spec }: Task): Assignment["container"]["ports"] {
+  return ports.map((port, i) => {
+    if (ingressHost(spec, i) !== null) return { ...port, isIngress: true };
+    const address = spec.ports[i]?.address;
+    return address === undefined ? port : { ...port, address };
+  });
 }
 
 /** Without this, the next copy or backup of an empty volume would replace the good ones. */
@@ -198,7 +207,7 @@ export interface AssignmentChange {
 
 /**
  * For each task, what was last sent in a session: its desired state, whether it was released, its
- * restart condition, its probe and its deadline. Nothing else in an assignment ever changes.
+ * restart condition, its probe and its deadline. All else changes only when it is resumed.
  */
 export type SentAssignments = Map<TaskId, string>;
 
@@ -221,7 +230,7 @@ export function assignmentChange(
     current.add(task.id);
     const { probe } = probeOf(task, state);
     const { progressDeadlineMs } = deadlineOf(task, state);
-    const sent = `${desiredOf(task)} ${task.released} ${task.spec.restart.condition}${probe ? ` ${probe} ${task.currentIndex}` : ""}${progressDeadlineMs ? ` ${progressDeadlineMs}` : ""}`;
+    const sent = `${desiredOf(task)} ${task.released} ${task.resumptions} ${task.spec.restart.condition}${probe ? ` ${probe} ${task.currentIndex}` : ""}${progressDeadlineMs ? ` ${progressDeadlineMs}` : ""}`;
     if (lastSent.get(task.id) === sent) continue;
     lastSent.set(task.id, sent);
     upsert.push(assignmentOf(task, node, state));

@@ -23,6 +23,7 @@ export function recordStart(
   seen: ContainerStatus | null = null,
 ): void {
   task.container = "running";
+  task.interruptedAtMs = null;
   setUnseen(task, false);
   endBackOff(task);
   const { report } = task;
@@ -30,6 +31,7 @@ export function recordStart(
   task.exitPending = true;
   if (report.state === "stopping") return;
   if (seen?.hasVolumes === true) updateReport(task, { hasVolumes: true });
+  if (seen?.otherImage !== undefined) updateReport(task, { otherImage: seen.otherImage });
   if (seen?.anonymous !== undefined) noteAnonymous(task, seen.anonymous);
   if (report.state === "running" && report.pause === null) {
     updateReport(task, { isFailing: false, ...conditionOf(task, seen, now) });
@@ -141,6 +143,7 @@ function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, 
     });
   } else if (assignment.desired === "running") {
     task.restarts = next.restarts;
+    if (isInterrupted && !end.isUnobserved) task.interruptedAtMs = now;
     if ((end.isUnobserved || isInterrupted) && assignment.isOrdered) {
       // The whole cluster may have restarted. The manager ends this wait when the services that the
       // task depends on are ready.

@@ -121,7 +121,11 @@ function onExited(
   const expected = task.step === "start" || mayRun(task);
   // `found` means that the container ended while orch was not running. If the task was waiting for
   // its restart, the container had ended before, and its end was already reported.
-  const found = isUnobserved && task.container !== "exited" && task.report.pause === null;
+  // The container of a resumed task has exited before the task began.
+  const { state, pause } = task.report;
+  const isResumed =
+    task.assignment?.resumptions !== undefined && ["assigned", "preparing"].includes(state);
+  const found = isUnobserved && task.container !== "exited" && pause === null && !isResumed;
   rememberEnd(task, status);
   if (!expected && !found) {
     task.container = "exited";

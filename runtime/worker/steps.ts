@@ -3,6 +3,7 @@ import { backoffMs } from "../../lib/backoff.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
+import { pinnedTo } from "../../state/jobs/other-image.ts";
 import { engineVolumeName } from "../../state/tasks/volume.ts";
 import type { ContainerSpec, EngineStep, StepOutcome } from "../engine.ts";
 import { endAttempt, endUnassigned, hasRun, isFailingAfter, recordStart } from "./attempt.ts";
@@ -17,6 +18,7 @@ import {
   goalOf,
   backOff,
   lastExplanation,
+  newTask,
   setUnseen,
   withWarning,
 } from "./task.ts";
@@ -63,6 +65,15 @@ export function applyAssignment(task: WorkerTask, assignment: Assignment, now: M
   if (before !== goalOf(task) || isReleased) endBackOff(task);
   if (isNew && task.report.state !== "assigned") task.changed = true;
   if (isNew && task.step === null) endUnassigned(task, now);
+}
+
+/** Lets an ended task begin again with its container. Only what the engine knows of it stays. */
+export function resume(task: WorkerTask, assignment: Assignment): void {
+  const { step, isProbed, testedAttempt, steppedAtMs, endedRuns, newestStartMs } = task;
+  const kept = { step, isProbed, testedAttempt, steppedAtMs, endedRuns, newestStartMs };
+  // The step `create` finds the container, and makes the checks that a new one would get.
+  const container = task.container === "exited" ? "uncertain" : task.container;
+  Object.assign(task, newTask(task.id, assignment, null), kept, { container });
 }
 
 /**
@@ -129,7 +140,8 @@ export function beginStep(task: WorkerTask, kind: StepKind, now: Millis): Engine
   if (goal === "stop") advance(task, "stopping");
   if (kind === "create") {
     const { container } = present(task.assignment, "only an assigned task is created");
-    return { kind, spec: hasRun(task) ? requiringData(container) : container };
+    if (!hasRun(task)) return { kind, spec: container };
+    return { kind, spec: { ...requiringData(container), ...pinnedTo(task.report.otherImage) } };
   }
   const of = task.isLeftover ? { task: task.id, isLeftover: true as const } : { task: task.id };
   if (kind === "stop") return { kind, ...of, graceMs: task.graceMs };
@@ -153,7 +165,9 @@ export function endStep(task: WorkerTask, kind: StepKind, outcome: StepOutcome, 
       if (task.spec?.isCheck === true) return completeCheck(task, now);
       // If the container existed already, the event stream may have reported a newer state. Keep
       // that state.
-      if (task.container === "absent" || task.container === "uncertain") task.container = "created";
+      if (task.container === "absent" || task.container === "uncertain")
+        // A stop would remove a container that has never run, but a resumed one has its files.
+        task.container = task.assignment?.resumptions === undefined ? "created" : "exited";
       return;
     case "start":
       return completeStart(task, now);

@@ -230,6 +230,8 @@ export interface WorkerTask {
   exitCode: number | null;
   /** Whether the engine or the machine ended the last run. */
   wasInterrupted: boolean;
+  /** When this process saw that the engine had stopped the container. Null once it runs again. */
+  interruptedAtMs: Millis | null;
   /**
    * The last runs whose end was observed. Late events about them are ignored. Their times are never
    * compared with those of other runs, because the engine's clock may have been set back.
@@ -301,6 +303,7 @@ export function newTask(
     exitPending: running,
     exitCode: report.exitCode,
     wasInterrupted: false,
+    interruptedAtMs: null,
     endedRuns: [],
   };
 }
@@ -386,7 +389,9 @@ export function updateReport(task: WorkerTask, fields: Partial<TaskReport>): voi
 }
 
 /** The report for the manager. A run that is in doubt has not ended, but is not known to go on. */
-export function sentReport({ report, isUnseen }: WorkerTask): TaskReport {
+export function sentReport({ report: own, isUnseen, assignment }: WorkerTask): TaskReport {
+  const resumptions = assignment?.resumptions;
+  const report = resumptions === undefined ? own : { ...own, resumptions };
   const isInDoubt = isUnseen && report.state === "running" && report.pause === null;
   if (!isInDoubt) return report;
   // The manager assumes that an unseen task still works, which an unhealthy one has not shown.

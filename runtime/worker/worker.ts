@@ -19,9 +19,11 @@ import {
   completeStop,
   beginStep,
   endStep,
+  resume,
 } from "./steps.ts";
 import { endBackOff, goalOf, newTask, nextStep, sentReport } from "./task.ts";
 import { refuseSecondStart } from "./one-start.ts";
+import { heldUntilMs } from "./outside-stop.ts";
 import { isPredecessor, mustWait } from "./predecessors.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
 import { withoutCode } from "../../state/tasks/report-code.ts";
@@ -66,7 +68,8 @@ export interface WorkerOutput {
  * - `attempts` counts all starts, including those that the engine refused. `startedAtMs` belongs to
  *   the latest attempt, and `exitCode` to the last exit. `finishedAtMs` is set when the task has
  *   ended.
- * - A terminal state is final. Only the exit code may still be added to a `stopped` report, because
+ * - A terminal state is final, until a user's start resumes the task.
+ *   Only the exit code may still be added to a `stopped` report, because
  *   the engine may report it after it has answered the stop.
  *
  * When the node's process restarts, the count of restarts in a row starts again from zero, and so
@@ -377,6 +380,12 @@ export class Worker {
   #upsert(assignment: Assignment, now: Millis): void {
     const task = this.#wake(assignment.task);
     const current = task?.assignment ?? null;
+    const resumptions = (assignment.resumptions ?? 0) - (current?.resumptions ?? 0);
+    if (resumptions < 0) return;
+    if (task !== undefined && current !== null && resumptions > 0) {
+      this.#unsaved.add(task.id);
+      return resume(task, assignment);
+    }
     const released = Math.max(current?.released ?? -1, assignment.released ?? -1);
     const { progressDeadlineMs } = assignment;
     const isDeadlineNews = progressDeadlineMs !== current?.progressDeadlineMs;
@@ -423,8 +432,12 @@ export class Worker {
       if (task.step !== null || holdsStop(task)) continue;
       refuseSecondStart(task, now);
       const kind = nextStep(task);
+      const isDue = kind === "start" || kind === "create";
+      const heldMs = isDue ? heldUntilMs(task, this.#tasks.values(), now) : null;
       if (kind === null) {
         this.#finish(task, now);
+      } else if (heldMs !== null) {
+        wakeAtMs = earlier(wakeAtMs, heldMs);
       } else if (isWaiting(task, now)) {
         wakeAtMs = earlier(wakeAtMs, task.waitUntilMs);
       } else if (kind === "start") {

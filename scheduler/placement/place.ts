@@ -8,7 +8,8 @@ import { homeOf, isGentlyDrained, mayReturnTo } from "../../state/tasks/maintena
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
-import { isLive, type Task } from "../../state/tasks/task.ts";
+import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
+import { mayResume } from "../../state/jobs/overlap.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
 import { isGlobal, slotOfNode } from "../../state/services/slots.ts";
 import { type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
@@ -168,13 +169,16 @@ export class ServicePlacer {
     return home !== undefined && mayReturnTo(home.record, earlier) ? home : undefined;
   }
 
-  /** Returns the node that has passed a check for the slot, or to which the slot returns. */
+  /** Returns the node with the slot's container or passed check, or to which the slot returns. */
   #knownGood(earlier: readonly Task[]): NodeDraft | undefined {
     const last = earlier.at(-1);
     if (last === undefined) return undefined;
+    const kept = isTerminal(last.state) && mayResume(last, this.#service) ? last.node : null;
     const checked = isLive(last) || last.hasTurn === true ? passedCheck(earlier)?.node : null;
     const isLeft = last.moving !== undefined && checked === last.node;
-    const draft = this.#pool.draftOf(homeOf(earlier) ?? (isLeft ? null : (checked ?? null)));
+    const draft = this.#pool.draftOf(
+      kept ?? homeOf(earlier) ?? (isLeft ? null : (checked ?? null)),
+    );
     return draft !== undefined && this.#choice.exclusionOf(draft) === null ? draft : undefined;
   }
 

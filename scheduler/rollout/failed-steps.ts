@@ -6,7 +6,8 @@ import { isOutdated, openRollout, type RolloutFailure } from "../../state/jobs/r
 import { stepsOf } from "../../state/jobs/steps.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isSpentStep, retryVersionOf } from "../../state/tasks/one-start.ts";
+import { isSpentStep } from "../../state/tasks/one-start.ts";
+import { retryVersionOf } from "../../state/jobs/second-starts.ts";
 import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { resultOf } from "../batch-result.ts";
 import { mayRetry, replaceAt, RETRIES } from "../reconcile.ts";

@@ -26,7 +26,7 @@ export function portWait(task: Task, slot: readonly Task[], proven?: Task): Port
   // A passive replica may open its ports only when it takes over.
   if (isPassive(task)) return null;
   const before = slot.findLast((each) => each.trial === undefined);
-  const old = before?.listens ?? [];
+  const old = task.formerListens ?? before?.listens ?? [];
   const missing = old.filter((port) => !listens.includes(port));
   const declared =
     missing.find((port) => isDeclared(task, port)) ??

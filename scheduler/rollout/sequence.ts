@@ -6,7 +6,8 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, type Task } from "../../state/tasks/task.ts";
 import { wantedSlots } from "../slots.ts";
 import { mayRollOut } from "../start-order.ts";
-import { overlaps, writesData } from "../../state/jobs/update-order.ts";
+import { writesData } from "../../state/jobs/update-order.ts";
+import { overlaps } from "../../state/jobs/overlap.ts";
 
 /*
  * An update that takes a whole service down does not overlap with other updates of its job. Their

@@ -25,7 +25,8 @@ import { isStep } from "../../state/jobs/steps.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isSuccessor, isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
-import { hasHostPort, overlaps } from "../../state/jobs/update-order.ts";
+import { hasHostPort } from "../../state/jobs/update-order.ts";
+import { mayResume, overlaps } from "../../state/jobs/overlap.ts";
 import {
   type AnswerFacts,
   awaitsBaseline,
@@ -579,7 +580,7 @@ class Replacements {
     const place = room.place(current, spec);
     const rejections = isRetry ? successor.rejections + 1 : 0;
     const stopFor = (node: NodeId | null): "started" | "stopped" | "full" => {
-      const needsCheck = spec.image !== null && isWorking(current);
+      const needsCheck = spec.image !== null && isWorking(current) && !mayResume(current, spec);
       if (!needsCheck || node === null || this.#isChecked(slot, node)) return stop();
       return add(room.check(current, node, rejections)) ? "started" : "full";
     };

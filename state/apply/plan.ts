@@ -12,7 +12,7 @@ import { needsRollout } from "../jobs/old-tasks.ts";
 import { inheritedCutOff } from "../jobs/unfinished-data.ts";
 import { hasForerunner } from "../jobs/heirs.ts";
 import { ingressHost } from "../overlay/membership.ts";
-import { isOnceStep } from "../tasks/one-start.ts";
+import { isOnceStep } from "../jobs/second-starts.ts";
 import type { Reason } from "../tasks/reason.ts";
 import { grantsOn } from "../services/devices.ts";
 import { PRIMARY_SLOT } from "../schemas/services/sidecar.ts";
@@ -36,6 +36,8 @@ import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
 import { withActivity } from "../tasks/active.ts";
 import { withoutCode } from "../tasks/report-code.ts";
 import { holdOn, isReplicaSet } from "../data/disruption.ts";
+import { resumed } from "./tasks/resume.ts";
+import { inheritedImage } from "../jobs/other-image.ts";
 import { mayRun, hasRoom, isWanted } from "./tasks/fit.ts";
 import { awaitedSnapshots } from "../job-snapshots/snapshots.ts";
 import { makeDue } from "./data/snapshot-requests.ts";
@@ -186,7 +188,7 @@ function create(
     (!version.isCheck && awaitsSnapshot(tables, job.name, service.name));
   const isFree = !isOrdered || version.version < job.version;
   const slot = tables.tasks.ofSlot(job.name, service.name, action.slot);
-  const task: Task = {
+  const fresh: Task = {
     id: taskId(`${change.index.toString(36)}-${created}`),
     job: job.name,
     service: service.name,
@@ -219,11 +221,13 @@ function create(
     ...inheritedCutOff(slot, { node: action.node, spec: service }, change.timeMs),
     ...(action.decision && { decision: action.decision }),
     ...(tables.cluster.featureLevel >= 5 && isOnceStep(job.spec, service) && { isOnce: true }),
+    ...inheritedImage(slot, service),
   };
+  const task = resumed(tables, slot.at(-1), fresh) ?? fresh;
   const current = action.previous === null ? undefined : tables.tasks.all.get(action.previous);
   if (task.trial === "beside" && current !== undefined)
     tables.putTask({ ...current, currentIndex: change.index }, change, null);
-  tables.putTask(task, change, action.reason);
+  tables.putTask(task, change, task.message);
   moveCursor(tables, task);
   recordData(tables, task, change);
   return true;

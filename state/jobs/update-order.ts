@@ -1,6 +1,6 @@
-import { hasSwarmMeaning, type Job } from "./job.ts";
+import type { Job } from "./job.ts";
 import { ingressHost } from "../overlay/membership.ts";
-import { isOutdated, type RolloutRules } from "./rollout.ts";
+import type { RolloutRules } from "./rollout.ts";
 import { primariesOf } from "../schemas/services/sidecar.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Task } from "../tasks/task.ts";
@@ -19,33 +19,6 @@ export function startsFirst(
   if (specs.some(writesData)) return false;
   // Tasks on different nodes do not compete for the things of a machine.
   return old.moving !== undefined || !(old.hasVolumes === true || specs.some(usesMachine));
-}
-
-/**
- * Like `startsFirst`, but an update also stops a single replica first if it listens on no port.
- * Nobody would miss it for a moment, and two schedulers or consumers would do their work twice.
- */
-export function overlaps(
-  job: Job,
-  old: Task,
-  next: ServiceSpec,
-  order: RolloutRules["order"],
-): boolean {
-  const isSingle = order === null && next.replicas === 1 && isOutdated(job, old);
-  const isSilent = isSingle && mayBeSilent(job, next) && listensNowhere(job, old);
-  return !isSilent && startsFirst(job, old, next, order);
-}
-
-/** Whether the file names no port of the service, so that only its sockets can show one. */
-export function mayBeSilent(job: Job, { type, ports, routes, options }: ServiceSpec): boolean {
-  const hasPort = ports.length > 0 || (routes ?? options.expose) !== undefined;
-  return type === "service" && !hasPort && !hasSwarmMeaning(job);
-}
-
-/** If the node cannot see the task's sockets, a service that others depend on counts as a server. */
-function listensNowhere({ spec }: Job, { listens, service }: Task): boolean {
-  if (listens !== null) return listens?.length === 0;
-  return !spec.services.some(({ dependsOn }) => dependsOn.some((each) => each.service === service));
 }
 
 /** The order of an update that asks for none, as far as the service's own spec tells. */

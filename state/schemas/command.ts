@@ -47,6 +47,8 @@ import {
 } from "./data/clone.ts";
 import { since } from "./levels.ts";
 
+/** Set if the tasks later go on in their containers, as under Docker Compose. */
+const keepsContainers = since(5, z.literal(true)).optional();
 const text = z.string();
 const slotNumber = z.int();
 /**
@@ -212,7 +214,7 @@ export const replicaCountsSchema = z.record(text.max(256), countSchema.max(MAX_R
 export const userCommandSchema = z.discriminatedUnion("kind", [
   jobPutSchema,
   /** Stops a job (`service` null) or one of its services. */
-  z.object({ kind: z.literal("job-stop"), job: text, service: text.nullable() }),
+  z.object({ kind: z.literal("job-stop"), job: text, service: text.nullable(), keepsContainers }),
   /** Lets a stopped job (`service` null) or one of its stopped services run again, as it was. */
   z.object({ kind: z.literal("job-start"), job: text, service: text.nullable(), stamp }),
   /**
@@ -250,6 +252,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     kind: z.literal("job-restart"),
     job: text,
     service: text.nullable(),
+    keepsContainers,
     ifVersion,
     stamp,
   }),

@@ -26,7 +26,7 @@ function isRunFolder(volume: VolumeSpec): volume is VolumeSpec & { readonly kind
 }
 
 /** Whether the service mounts the engine's socket, or the folder that has it. */
-export function mountsSocket({ volumes }: ServiceSpec): boolean {
+export function mountsSocket({ volumes }: Pick<ServiceSpec, "volumes">): boolean {
   return volumes.some((volume) => isEngineSocket(volume) || isRunFolder(volume));
 }
 

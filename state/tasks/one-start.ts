@@ -1,10 +1,8 @@
 import { isUnknown } from "./engine.ts";
 import type { NodeId } from "../ids.ts";
-import { type Job, retryVersion } from "../jobs/job.ts";
-import { isStep } from "../jobs/steps.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { isBatch } from "../services/slots.ts";
-import type { JobSpec, ServiceSpec } from "../spec.ts";
+import type { ServiceSpec } from "../spec.ts";
 import type { Task } from "./task.ts";
 
 /*
@@ -16,11 +14,6 @@ type Nodes = ReadonlyMap<NodeId, NodeRecord>;
 
 export function startsOnce(service: ServiceSpec): boolean {
   return isBatch(service) && service.restart.condition === "none";
-}
-
-/** Whether the service is a step without retries. Only its job shows that, so its tasks are marked. */
-export function isOnceStep(job: JobSpec, service: ServiceSpec): boolean {
-  return !isBatch(service) && service.restart.condition === "none" && isStep(job, service.name);
 }
 
 export function hasOneStart(task: Task): boolean {
@@ -38,21 +31,6 @@ export function isSpentStep(task: Task): boolean {
   if (isOnce !== true) return false;
   if (state === "lost" || state === "orphaned") return mayHaveBegun(task);
   return state === "failed" || (state === "stopped" && startedAtMs !== null);
-}
-
-/** Whether the job has changed since the failure. An earlier change asks for no second start. */
-export function isAskedAgain(
-  { updatedAtMs }: Job,
-  { state, desired, finishedAtMs }: Task,
-): boolean {
-  // The end time of such a task says when its node went down, and not when it failed.
-  if (state === "lost" && desired === "running") return false;
-  return updatedAtMs >= (finishedAtMs ?? 0);
-}
-
-/** Like `retryVersion`, for an ended task. 0 means that no version has asked for another try. */
-export function retryVersionOf(job: Job, task: Task): number {
-  return task.isOnce === true && !isAskedAgain(job, task) ? 0 : retryVersion(job, task.service);
 }
 
 /**

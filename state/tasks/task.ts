@@ -22,9 +22,9 @@ const ENDS = ["complete", "failed", "stopped", "lost", "rejected", "orphaned"] a
 
 /**
  * The states to which a task can change from each state. A worker may report several steps at once,
- * so each state leads to all later ones. A task never returns to an earlier state, with one
- * exception: a lost task is reinstated if its node returns and the task still runs there
- * (apply/tasks/reinstate.ts).
+ * so each state leads to all later ones. A task never returns to an earlier state, with two
+ * exceptions: a lost task is reinstated if its node returns and the task still runs there
+ * (apply/tasks/reinstate.ts), and a user's start resumes an ended one (apply/tasks/resume.ts).
  */
 export const TRANSITIONS: Readonly<Record<TaskState, readonly TaskState[]>> = {
   pending: ["assigned", "stopped"],

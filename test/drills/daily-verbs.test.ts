@@ -85,10 +85,24 @@ test("the shell completes a service's name, and a watched list shows its new tas
   expect(completed.stdout).toContain("shop.db");
   await one.daemon("watch", "orch ps shop.db --watch --json");
   await expect.poll(() => one.log("watch")).toContain("shop.db");
-  await one.sh("orch restart shop.db");
+  await one.sh("orch restart --recreate shop.db");
   const [{ id }] = JSON.parse(await one.sh("orch ps shop.db --json"));
   await expect.poll(() => one.log("watch")).toContain(id);
   await one.end("watch", "TERM");
+});
+
+async function read(): Promise<string> {
+  const script = "cat /note /run/secrets/key; wget -qO- db >/dev/null && echo ,db";
+  return (await inShop(`orch exec app sh -c '${script}'`)).stdout;
+}
+
+test("a restart, and a stop with a start, keep the container's own files", async () => {
+  await one.sh("cd shop; orch exec app sh -c 'echo mine >/note'; orch restart");
+  expect(await read()).toBe("mine\nhush,db\n");
+  await one.sh("cd shop; orch stop --wait; orch start");
+  await expect.poll(read).toBe("mine\nhush,db\n");
+  await one.sh("cd shop; orch restart --recreate app");
+  expect(await read()).toBe("hush,db\n");
 });
 
 test("a schedule runs on demand, and a command runs although its job is stopped", async () => {

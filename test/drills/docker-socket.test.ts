@@ -48,7 +48,7 @@ async function get<Body>(from: Container, path: string): Promise<Body> {
 }
 
 function askProxy(user = "0"): Promise<string> {
-  const exec = `docker exec -u ${user} $(docker ps -qf name=tools_proxy.1.)`;
+  const exec = `docker exec -u ${user} $(docker ps -qf name=tools-proxy-1)`;
   return two.sh(`${exec} ${curl("/services", "/run/other/api")}`);
 }
 
@@ -96,7 +96,7 @@ test("Portainer can take its snapshot", async () => {
     "/_ping": "OK",
     "/services": '"com.docker.stack.namespace":"tools"',
     "/nodes": "NanoCPUs",
-    "/containers/json?all=1": "/tools_proxy.1.",
+    "/containers/json?all=1": "/tools-proxy-1",
     "/images/json": "RepoTags",
     "/volumes": "Volumes",
     "/networks": "tools_default",
@@ -143,7 +143,7 @@ test("the engine's group may use the socket in a container, but not on the machi
 });
 
 test("a command's output arrives after its input has ended", async () => {
-  const exec = "docker -H unix://$HOME/orch/relay/s exec -i $(docker ps -qf name=tools_local)";
+  const exec = "docker -H unix://$HOME/orch/relay/s exec -i $(docker ps -qf name=tools-local-1)";
   expect(await two.sh(`head -c 3000000 /dev/zero | ${exec} wc -c`)).toBe("3000000");
 });
 

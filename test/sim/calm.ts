@@ -35,6 +35,7 @@ export const CALM = {
   usesVerbs: false,
   hasOrder: false,
   hasReleases: false,
+  keepsContainers: false,
   hasKinds: false,
   hasSidecars: false,
   hasDevices: false,

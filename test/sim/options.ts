@@ -110,6 +110,8 @@ export interface SimOptions {
   readonly hasReleases: boolean;
   /** Whether users also scale, restart and roll back their jobs. */
   readonly usesVerbs: boolean;
+  /** Whether the stops and restarts of users keep containers. That needs feature level 5. */
+  readonly keepsContainers: boolean;
   /** Whether users also put, roll back and remove single services. */
   readonly editsServices: boolean;
   /** Whether users also submit a job in which one service uses the container of another. */
@@ -289,6 +291,7 @@ export function drawOptions(seed: number): SimOptions {
     editsServices: new Prng(seed ^ 0x5e7c).chance(200),
     usesVerbs: new Prng(seed ^ 0x7e4b).chance(400),
     hasFiles: seed % 2 === 0,
+    keepsContainers: new Prng(seed ^ 0x4ee9).chance(600),
     hasKinds: new Prng(seed ^ 0xc407).chance(150),
     hasSidecars: new Prng(seed ^ 0x51de).chance(200),
     hasDevices: new Prng(seed ^ 0xde71).chance(200),

@@ -43,7 +43,14 @@ export class SuccessCheck {
       // The plan may be older than the report that the task works, so it had nothing to lose.
       const sinceMs = Math.max(task.startedAtMs ?? 0, this.#idleAtMs.get(task.id) ?? 0);
       const isSettled = sinceMs + PLAN_AGE_MS < state.timeMs && task.attempts === 1;
-      if (!isChecked && isSettled && task.spec.image !== null && task.healthy === null)
+      // A task that goes on in its container needs nothing that a check could find missing.
+      if (
+        !isChecked &&
+        !task.keepsContainer &&
+        isSettled &&
+        task.spec.image !== null &&
+        task.healthy === null
+      )
         throw new Violation("checked before stop", `${task.id} stops at ${index}`);
       if (task.moving !== undefined && openRollout(job, task.service) === null)
         this.#moved.add(task);

@@ -65,6 +65,7 @@ export class Workload {
   readonly #floor: Map<string, number> = new Map();
   /** Writes with an unknown result. The user retries them with the same key. */
   readonly #unsettled: { readonly request: Request; readonly written: Written }[] = [];
+  readonly #keepsContainers: boolean;
   #keys = 0;
   acknowledged = 0;
   unknown = 0;
@@ -92,6 +93,9 @@ export class Workload {
       | "hasReplicas"
       | "removesJobs"
       | "usesVerbs"
+      | "keepsContainers"
+      | "featureLevel"
+      | "mixedLevels"
       | "editsServices"
       | "hasDevices"
       | "hasProxy"
@@ -114,6 +118,8 @@ export class Workload {
     this.#removesJobs = removesJobs;
     this.#editsServices = options.editsServices;
     this.#usesVerbs = options.usesVerbs;
+    this.#keepsContainers =
+      options.keepsContainers && options.featureLevel >= 5 && !options.mixedLevels;
     this.#hasFirstStarts = options.hasFirstStarts;
     this.#rollouts = options;
     this.#releaseAtMs = options.hasReleases ? 0 : Infinity;
@@ -248,7 +254,11 @@ export class Workload {
     return { request: { kind: "write", key: `remove-${this.#keys}`, command }, done: () => {} };
   }
 
-  #write(job: string, command: Extract<Request, { kind: "write" }>["command"]): Ask {
+  #write(job: string, wanted: Extract<Request, { kind: "write" }>["command"]): Ask {
+    const command =
+      this.#keepsContainers && (wanted.kind === "job-stop" || wanted.kind === "job-restart")
+        ? { ...wanted, keepsContainers: true as const }
+        : wanted;
     this.#keys += 1;
     const written: Written = { key: `key-${this.#keys}`, job, command, version: null };
     this.#writes.push(written);

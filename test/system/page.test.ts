@@ -211,7 +211,7 @@ test("environments arrive only on request, and secrets never", async () => {
 test("scale and restart ask first, and are refused if the job has changed meanwhile", async () => {
   const job = (): Promise<JobView> => cluster.node(1).get<JobView>("/v1/jobs/shop");
   await page.getByRole("button", { name: "Restart shop.web" }).click();
-  await textOf("dialog").toContain("gets 3 new tasks");
+  await textOf("dialog").toContain("restarts 3 tasks");
   expect(await barriers(page)).toEqual([]);
   expect(await cluster.node(1).orch("scale", "shop.web=2")).toMatchObject({ code: 0 });
   const { version } = await job();
@@ -222,7 +222,7 @@ test("scale and restart ask first, and are refused if the job has changed meanwh
 
   await act("Scale shop.web", "from 2 to 3 replicas", "orch scale shop.web=3", "0.3e1");
   const before = (await cluster.settled("shop", 3)).map(({ id }) => id);
-  await act("Restart shop.web", "gets 3 new tasks", "orch restart shop.web");
+  await act("Restart shop.web", "restarts 3 tasks", "orch restart shop.web");
   await expect
     .poll(async () => (await cluster.settled("shop", 3)).filter(({ id }) => before.includes(id)))
     .toEqual([]);

@@ -59,8 +59,17 @@ async function parseScale(
     : { job: target.name, service: null, count };
 }
 
+export interface RestartFlags {
+  readonly wait: boolean;
+  readonly recreate?: boolean;
+}
+
 /** `orch restart JOB|JOB.SERVICE|SLOT` */
-export async function restart(context: CommandContext, text: string, wait: boolean): Promise<void> {
+export async function restart(
+  context: CommandContext,
+  text: string,
+  { wait, recreate }: RestartFlags,
+): Promise<void> {
   const target = await findTarget(context.client, text);
   if (target.kind === "slot") return restartSlot(context, target.job, text, wait);
   const [job, service] =
@@ -73,7 +82,12 @@ export async function restart(context: CommandContext, text: string, wait: boole
     const hint = `To run it now, use \`orch job trigger ${job}.${first.name}\`.`;
     throw new OrchError(fault("conflict", message, hint, { job, service }));
   }
-  return change(context, "restart", { name: job, body: service === null ? {} : { service } }, wait);
+  return change(
+    context,
+    "restart",
+    { name: job, body: { ...(service !== null && { service }), ...(recreate && { recreate }) } },
+    wait,
+  );
 }
 
 async function restartSlot(

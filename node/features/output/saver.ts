@@ -25,6 +25,8 @@ const MAX_REMOVED_JOBS = 1_000;
 
 const jobSchema = z.object({ createdIndex: z.number().default(0) });
 
+type SavedRun = Pick<LogOrigin, "startedAtMs"> & { readonly resumptions: number };
+
 interface SaverParts {
   readonly archive: OutputArchive;
   readonly engines: OutputEngines;
@@ -41,8 +43,8 @@ export class OutputSaver {
   readonly #parts: SaverParts;
   readonly #upkeep = new Repeated(() => this.#run().catch(() => RETRY_MS));
   readonly #stopped = new AbortController();
-  /** Ended tasks that still have a container, and that need no further look. */
-  readonly #seen = new Set<TaskId>();
+  /** Ended tasks that still have a container, with the run up to which it is saved. */
+  readonly #seen = new Map<TaskId, SavedRun>();
   readonly #failures = new Map<TaskId, number>();
   /** The jobs that may have been removed. */
   readonly #doubted = new Set<string>();
@@ -87,7 +89,7 @@ export class OutputSaver {
     let origin: LogOrigin | null = null;
     try {
       origin = await engines.logOrigin(task);
-      if (origin !== null && !this.#seen.has(task)) {
+      if (origin !== null && this.#seen.get(task)?.startedAtMs !== origin.startedAtMs) {
         await this.#checkOnce(partsOfSlot(origin.slot).job);
         await this.#save(task, origin, (error) => !mayRetry(error));
       }
@@ -161,14 +163,14 @@ export class OutputSaver {
     const { assignments, unfinished } = local.node.worker;
     const live = new Set(unfinished.map(({ task }) => task));
     const present = new Set(engines.tasks);
-    for (const task of this.#seen) if (!present.has(task)) this.#seen.delete(task);
-    for (const { task } of assignments) {
-      if (live.has(task) || this.#seen.has(task)) continue;
+    for (const task of this.#seen.keys()) if (!present.has(task)) this.#seen.delete(task);
+    for (const { task, resumptions = 0 } of assignments) {
+      if (live.has(task) || this.#seen.get(task)?.resumptions === resumptions) continue;
       try {
         const origin = await engines.logOrigin(task);
         if (origin === null) continue;
         await this.#save(task, origin, () => false);
-        this.#seen.add(task);
+        this.#seen.set(task, { startedAtMs: origin.startedAtMs, resumptions });
       } catch {
         // The container still has the output, and its removal tries again.
       }

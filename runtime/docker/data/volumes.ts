@@ -103,8 +103,8 @@ const imageSchema = z.object({ Config: z.object({ Volumes: z.record(z.string(), 
 export async function withImageVolumes<Spec extends ContainerSpec & { readonly image: string }>(
   client: Docker,
   spec: Spec,
-): Promise<Spec> {
-  const image: unknown = await withTimeout(CALL_MS, () => client.getImage(spec.image).inspect());
+): Promise<Spec & { readonly imageId: string }> {
+  const image = await withTimeout(CALL_MS, () => client.getImage(spec.image).inspect());
   const declared = Object.keys(imageSchema.safeParse(image).data?.Config.Volumes ?? {});
   const taken = [
     ...[...spec.volumes, ...spec.files].map(({ target }) => target),
@@ -114,7 +114,7 @@ export async function withImageVolumes<Spec extends ContainerSpec & { readonly i
   const added = [...new Set(declared.filter((path) => path.startsWith("/")).map(normal))]
     .filter((target) => !taken.includes(target))
     .map((target) => ({ kind: "anonymous", target, readOnly: false }) as const);
-  return { ...spec, volumes: [...spec.volumes, ...added] };
+  return { ...spec, volumes: [...spec.volumes, ...added], imageId: image.Id };
 }
 
 /** Returns the paths at which `volumes_from` mounts something. The spec must name containers. */

@@ -13,6 +13,7 @@ import type { Task } from "../../tasks/task.ts";
 import { checkSpace, putVersion } from "../configs/configs.ts";
 import { isUnknown } from "../../tasks/engine.ts";
 import { mustOutlast } from "../../jobs/dependencies.ts";
+import { markKept } from "../tasks/resume.ts";
 import { withoutSecondStarts } from "../tasks/one-start.ts";
 import {
   checkTogether,
@@ -402,6 +403,8 @@ export function applyJobStop(
   const next: Job = { ...withoutSecondStarts(tables, job), stopped, ...times };
   const message = service === null ? "stopped" : `service ${service} was stopped`;
   tables.putJob(next, change, service, message);
+  if (command.keepsContainers)
+    markKept(tables, job, service === null ? names : [service], true, change);
   const reason = `${service === null ? "its job" : "its service"} was stopped`;
   const slots = tables.tasks.services(job.name);
   const hasEnded = (task: Task): boolean =>

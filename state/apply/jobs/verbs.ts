@@ -14,6 +14,7 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import { isTerminal, type Task } from "../../tasks/task.ts";
 import { joinOverlay, withMorePorts } from "../overlay/job-overlay.ts";
 import { beingRemoved, find, noSuchTask, serviceVersions, versionMismatch } from "./jobs.ts";
+import { markKept } from "../tasks/resume.ts";
 import { stopTask } from "../stop-task.ts";
 import { removedFile } from "../configs/pins.ts";
 import { type Intent, startRollouts } from "./rollout-start.ts";
@@ -44,7 +45,17 @@ export function applyJobVerb(tables: Tables, command: Verb, change: Change): Out
   if (command.ifVersion !== null && command.ifVersion !== old.version)
     return refused(versionMismatch(old.name, command.ifVersion, old.version));
   const draft = draftOf(tables, old, command);
-  return "code" in draft ? refused(draft) : putDraft(tables, old, draft, command.stamp, change);
+  if ("code" in draft) return refused(draft);
+  const outcome = putDraft(tables, old, draft, command.stamp, change);
+  const job = tables.jobs.rows.get(old.name);
+  if (command.kind === "job-restart" && job !== undefined && job !== old) {
+    // Services that depend on these with `restart: true` restart too.
+    const names = Object.keys(job.serviceVersions).filter(
+      (name) => job.serviceVersions[name] === job.version && !job.stopped.includes(name),
+    );
+    markKept(tables, job, names, command.keepsContainers === true, change);
+  }
+  return outcome;
 }
 
 /** Returns why the job cannot return to this version, or null. */

@@ -60,6 +60,7 @@ export function applyReports(
 }
 
 function fits(task: Task, report: TaskReport): boolean {
+  if (report.resumptions !== task.resumptions) return false;
   if (report.state === task.state) return !isTerminal(task.state);
   return TRANSITIONS[task.state].includes(report.state);
 }
@@ -92,6 +93,7 @@ function merge(task: Task, report: TaskReport, change: Change): Task {
     ...(report.anonymous !== undefined && { anonymous: report.anonymous }),
     ...(report.listens !== undefined && { listens: report.listens }),
     ...(report.code !== undefined && { code: report.code }),
+    ...(report.otherImage !== undefined && { otherImage: report.otherImage }),
     ...(report.wasCutOff && { cutOffAtMs: task.cutOffAtMs ?? change.timeMs }),
   };
 }
@@ -130,6 +132,7 @@ function isEqual(a: Task, b: Task): boolean {
     a.cutOffAtMs === b.cutOffAtMs &&
     a.anonymous?.length === b.anonymous?.length &&
     a.containerId === b.containerId &&
+    a.otherImage === b.otherImage &&
     (a.listens === b.listens || String(a.listens) === String(b.listens)) &&
     a.attempts === b.attempts &&
     a.isFailing === b.isFailing &&

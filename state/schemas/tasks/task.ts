@@ -16,6 +16,7 @@ import {
 } from "../services/service.ts";
 import { portNumberSchema, protocolSchema } from "../ip.ts";
 import { swarmIdentitySchema } from "../swarm/swarm.ts";
+import { imageDigestSchema } from "../services/image.ts";
 import { confinementSchema, mountTargetSchema } from "../services/mount.ts";
 
 export const taskStateSchema = z.enum([
@@ -93,6 +94,12 @@ const anonymousSchema = z.array(z.string().max(4096)).max(100).optional();
 
 /** Set while the container runs, and its last active check has passed. */
 const isActiveSchema = z.literal(true).optional();
+
+/** How often the task was resumed after it had ended. See state/apply/tasks/resume.ts. */
+const resumptionsSchema = since(5, countSchema).optional();
+
+/** The id of the image with which another program has replaced the slot's container. */
+const otherImageSchema = since(5, imageDigestSchema).optional();
 
 /** A port of a task that was placed on a node, so its host port is known. */
 export const taskPortSchema = z.object({
@@ -219,6 +226,12 @@ export const taskSchema = z.object({
   wasFailing: z.literal(true).optional(),
   /** Set if it is a step without restarts. See state/tasks/one-start.ts. */
   isOnce: since(5, z.literal(true)).optional(),
+  /** Set if a user has stopped or restarted it, so that it goes on in the same container. */
+  keepsContainer: since(5, z.literal(true)).optional(),
+  resumptions: resumptionsSchema,
+  /** The ports on which it listened before it was resumed. Its trial waits for them. */
+  formerListens: since(5, z.array(portNumberSchema).max(MAX_LISTENS)).optional(),
+  otherImage: otherImageSchema,
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
@@ -257,6 +270,8 @@ export const taskReportSchema = z.object({
   isActive: isActiveSchema,
   /** Set once a first start was interrupted. See state/jobs/first-start.ts. */
   wasCutOff: z.literal(true).optional(),
+  resumptions: resumptionsSchema,
+  otherImage: otherImageSchema,
 });
 
 /** The fields of a service from which its containers are created. */
@@ -326,4 +341,5 @@ export const assignmentSchema = z.object({
   active: activeCheckSchema.optional(),
   /** Limits a first start. Absent if the service has the default. */
   progressDeadlineMs: countSchema.optional(),
+  resumptions: resumptionsSchema,
 });

@@ -41,10 +41,11 @@ export const HISTORY_HANDLERS = handlersOf(HISTORY_ROUTES, {
     ifVersion,
     ...stamped,
   })),
-  restartJob: writes(({ params, body, ifVersion, stamped }) => ({
+  restartJob: writes(({ params, body, ifVersion, stamped }, { backend }) => ({
     kind: "job-restart",
     job: params.name,
     service: body?.service ?? null,
+    ...(backend.featureLevel >= 5 && body?.recreate !== true && { keepsContainers: true }),
     ifVersion,
     ...stamped,
   })),

@@ -38,10 +38,11 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
     );
   },
   adviseOnImages: async (call) => json(await adviseOnImages(call)),
-  stopJob: writes(({ params, body }) => ({
+  stopJob: writes(({ params, body }, { backend }) => ({
     kind: "job-stop",
     job: params.name,
     service: body?.service ?? null,
+    ...(backend.featureLevel >= 5 && { keepsContainers: true }),
   })),
   startJob: writes(async ({ cluster, params, body, stamped }) => {
     const service = body?.service ?? null;

@@ -2,6 +2,7 @@ import { isReplicaSet } from "../../../../state/data/disruption.ts";
 import { isRescued } from "../../../../state/data/verdict.ts";
 import { Clock } from "../../../../conditions/condition.ts";
 import type { JobFacts } from "../../../../conditions/jobs.ts";
+import type { OtherImage } from "../../../../conditions/other-image.ts";
 import type { Stray } from "../../../../conditions/roles.ts";
 import { closedPort, type TaskFacts } from "../../../../conditions/tasks.ts";
 import type { Millis } from "../../../../lib/millis.ts";
@@ -22,8 +23,9 @@ import { isWorker } from "../../../../state/nodes/role.ts";
 import { constraintsOf, holds, isOfRole } from "../../../../state/services/constraint.ts";
 import { isBatch } from "../../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
-import { isSpentStep, retryVersionOf } from "../../../../state/tasks/one-start.ts";
-import { isFaltering, isTerminal, isUp, type Task } from "../../../../state/tasks/task.ts";
+import { isSpentStep } from "../../../../state/tasks/one-start.ts";
+import { retryVersionOf } from "../../../../state/jobs/second-starts.ts";
+import { isFaltering, isLive, isTerminal, isUp, type Task } from "../../../../state/tasks/task.ts";
 import { volumeFacts } from "../data/facts.ts";
 import { rescueOf } from "../data/rescue.ts";
 import { forgetArguments } from "../data/forget.ts";
@@ -103,6 +105,7 @@ export function jobFacts(
     failedRuns: failedRunsOf(state, job),
     vacancies: vacanciesOf(state, job),
     strays: straysOf(state, job),
+    otherImages: otherImagesOf(state, job),
     volumes: volumeFacts(state, job, timeMs, clock),
   };
 }
@@ -126,6 +129,13 @@ function straysOf(state: ClusterState, { spec }: Job): readonly Stray[] {
       return { service: service.name, task: task.id, nodeName: node.name, isMoving };
     }
     return [];
+  });
+}
+
+function otherImagesOf(state: ClusterState, { name }: Job): readonly OtherImage[] {
+  return [...state.slotsOfJob(name)].flatMap(([service, slots]) => {
+    const task = [...slots.values()].flat().find((each) => each.otherImage && isLive(each));
+    return task?.otherImage === undefined ? [] : { service, task: task.id, id: task.otherImage };
   });
 }
 

@@ -1,7 +1,8 @@
 import { dataGroups } from "../../../../state/data/groups.ts";
 import { replacementDelayMs } from "../../../../state/nodes/lease.ts";
 import { isGlobal } from "../../../../state/services/slots.ts";
-import { isOnceStep, startsOnce } from "../../../../state/tasks/one-start.ts";
+import { startsOnce } from "../../../../state/tasks/one-start.ts";
+import { isOnceStep } from "../../../../state/jobs/second-starts.ts";
 import type { JobSpec, ServiceSpec } from "../../../../state/spec.ts";
 import type { LossRuleView } from "../../../../contract/jobs/jobs.ts";
 

@@ -1,0 +1,31 @@
+import type { Millis } from "../../lib/millis.ts";
+import { COMPOSE_PROJECT_LABEL, usesEngine } from "../../state/jobs/compose-identity.ts";
+import { updateReport, type WorkerTask } from "./task.ts";
+
+/*
+ * A backup tool stops a container through the engine's socket, copies its files, and starts it
+ * again. An engine that shuts down stops containers in the same way, but it stops the tool too. So
+ * a stopped container waits only while a possible tool has run since before the stop.
+ */
+
+/** The tool may have failed, and would then leave the service down for good. */
+export const OUTSIDE_STOP_MS = 3_600_000;
+
+const MESSAGE =
+  "stopped through Docker; it waits up to an hour for `docker start`, or for `orch restart`";
+
+/** Returns until when the task must not start by itself, and reports why. Null if it may start. */
+export function heldUntilMs(
+  task: WorkerTask,
+  others: Iterable<WorkerTask>,
+  now: Millis,
+): Millis | null {
+  const { interruptedAtMs: sinceMs, spec } = task;
+  if (sinceMs === null || now >= sinceMs + OUTSIDE_STOP_MS) return null;
+  if (spec?.options.labels?.[COMPOSE_PROJECT_LABEL] === undefined) return null;
+  const mayBeTool = ({ container, report, spec: own }: WorkerTask): boolean =>
+    container === "running" && (report.startedAtMs ?? now) <= sinceMs && !!own && usesEngine(own);
+  if (![...others].some(mayBeTool)) return null;
+  updateReport(task, { message: MESSAGE });
+  return sinceMs + OUTSIDE_STOP_MS;
+}

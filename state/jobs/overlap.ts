@@ -1,0 +1,45 @@
+import { hasSameTasks } from "../services/service-change.ts";
+import type { ServiceSpec } from "../spec.ts";
+import type { Task } from "../tasks/task.ts";
+import { hasSwarmMeaning, type Job } from "./job.ts";
+import { isOutdated, type RolloutRules } from "./rollout.ts";
+import { startsFirst } from "./update-order.ts";
+
+/* The cases in which an update stops a task first, although two could run (decision 0144). */
+
+/**
+ * Like `startsFirst`, but an update also stops a single replica first if it listens on no port.
+ * Nobody would miss it for a moment, and two schedulers or consumers would do their work twice.
+ * A restart that keeps the container stops first too.
+ */
+export function overlaps(
+  job: Job,
+  old: Task,
+  next: ServiceSpec,
+  order: RolloutRules["order"],
+): boolean {
+  if (order === null && isOutdated(job, old)) {
+    const isSilent = next.replicas === 1 && mayBeSilent(job, next) && listensNowhere(job, old);
+    if (isSilent || mayResume(old, next)) return false;
+  }
+  return startsFirst(job, old, next, order);
+}
+
+/** Whether the task's container should run again, once the task has ended, if `next` follows it. */
+export function mayResume(task: Task, next: ServiceSpec): boolean {
+  const { keepsContainer, mustRestart, moving, state, spec } = task;
+  if (keepsContainer !== true || (mustRestart ?? moving) !== undefined) return false;
+  return !["lost", "orphaned", "rejected"].includes(state) && hasSameTasks(spec, next);
+}
+
+/** Whether the file names no port of the service, so that only its sockets can show one. */
+export function mayBeSilent(job: Job, { type, ports, routes, options }: ServiceSpec): boolean {
+  const hasPort = ports.length > 0 || (routes ?? options.expose) !== undefined;
+  return type === "service" && !hasPort && !hasSwarmMeaning(job);
+}
+
+/** If the node cannot see the sockets, a service that others depend on counts as a server. */
+function listensNowhere({ spec }: Job, { listens, service }: Task): boolean {
+  if (listens !== null) return listens?.length === 0;
+  return !spec.services.some(({ dependsOn }) => dependsOn.some((each) => each.service === service));
+}
