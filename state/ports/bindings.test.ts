@@ -76,7 +76,9 @@ test("only a port that every node would answer must be free on all of them", () 
   const services = ["inner", "local", "plain"].map(
     (network, i) => `s${i}: {image: redis, ports: ['8${i}:80'], networks: [${network}]}`,
   );
-  const { spec } = submissionOf("j", { compose: `services: {${services.join()}}\nnetworks:${NETWORKS}` });
+  const { spec } = submissionOf("j", {
+    compose: `services: {${services.join()}}\nnetworks:${NETWORKS}`,
+  });
   expect(newPorts(state, spec).ports).toEqual(["82/tcp"]);
 });
 

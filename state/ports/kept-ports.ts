@@ -55,8 +55,12 @@ export function withKeptPorts(job: Job, old: Job | undefined): Job {
   if (kept === undefined) return job;
   const published = new Set(
     job.spec.services.flatMap((service) => {
-      const own = service.ports.filter((port, i) => ingressHost(service, i) === null && !isLoopbackPort(port));
-      return [...ingressPorts(service), ...own].map(({ host, protocol }) => `${host ?? "any"}/${protocol}`);
+      const own = service.ports.filter(
+        (port, i) => ingressHost(service, i) === null && !isLoopbackPort(port),
+      );
+      return [...ingressPorts(service), ...own].map(
+        ({ host, protocol }) => `${host ?? "any"}/${protocol}`,
+      );
     }),
   );
   const keptPorts = kept.filter(

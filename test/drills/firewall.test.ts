@@ -457,8 +457,6 @@ describe("the machine's firewall", () => {
   beforeAll(async () => {
     sh = await hostFirewalls(lab, "n0");
     await lab.sh("lan", `ip address add ${FRIEND}/24 dev n0`);
-    // This is how Docker publishes a port.
-    await sh(`iptables -w -t nat -A PREROUTING -p tcp --dport 82 -j DNAT --to ${WEB}:80`);
   }, 120_000);
 
   /** Lets the node read its firewall. Returns who reaches the port, and what the node reports. */
@@ -470,9 +468,11 @@ describe("the machine's firewall", () => {
     return [...callers.filter(Boolean), (await barrierAt(to))?.access ?? "open"];
   }
 
+  // firewalld empties iptables when it starts, but leaves the policy.
   const FIREWALLD = `firewalld --nofork --nopid >/dev/null 2>&1 & echo $! >/run/firewalld.pid
     until firewall-cmd --state; do kill -0 $!; done
-    firewall-cmd --zone=trusted --add-interface=orchw-+ --add-interface=orchx-+`;
+    firewall-cmd --zone=trusted --add-interface=orchw-+ --add-interface=orchx-+
+    iptables -w -P INPUT ACCEPT`;
   const OF_FIREWALLD = {
     stop: "pid=$(cat /run/firewalld.pid); kill $pid; while grep -q firewalld /proc/$pid/cmdline; do sleep 0.1; done",
     admit: `firewall-cmd --add-rich-rule='rule family=ipv4 source address=${FRIEND} port port=81 protocol=tcp accept'`,
@@ -489,6 +489,8 @@ describe("the machine's firewall", () => {
     const saved = await lab.sh("n0", "iptables-save -t filter");
     onTestFinished(async () => void (await lab.sh("n0", `echo '${saved}' | iptables-restore`)));
     await sh(start);
+    // This is how Docker publishes a port.
+    await sh(`iptables -w -t nat -A PREROUTING -p tcp --dport 82 -j DNAT --to ${WEB}:80`);
     // Rows of an earlier feature level, or of a Swarm service, do not ask for it.
     expect(await reach()).toEqual([FRIEND, OUTSIDER, "closed"]);
     await lab.start(filtered("n1"));
