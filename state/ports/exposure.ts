@@ -51,8 +51,11 @@ export function exposuresOf(
     nodes.flatMap((node) => {
       const tasks = tasksOn.get(node.id) ?? [];
       const answers = carries(node) && (!isWorker(node) || tasks.length > 0);
+      const yielded = node.overlay?.kind === "on" ? (node.overlay.yielded ?? []) : [];
+      const isHeld = (port: HostPort): boolean =>
+        !yielded.some((each) => each.port === portName(port));
       const ports = [
-        ...(answers ? ingressPorts(service) : []),
+        ...(answers ? ingressPorts(service).filter(isHeld) : []),
         ...tasks.filter((task) => task.service === service.name).flatMap(outerNodePorts),
       ];
       const isOnHost = service.image === null || service.options.networkMode === "host";
