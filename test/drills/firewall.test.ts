@@ -452,6 +452,7 @@ async function barrierAt(to: string): Promise<{ access: string; fix: string } | 
 describe("the machine's firewall", () => {
   const [PORT, OF_ENGINE] = ["TCP:192.168.0.1:81", "TCP:192.168.0.1:82"];
   const [FRIEND, OUTSIDER] = ["192.168.0.3", "192.168.0.2"];
+  const AS_DOCKER = `iptables -w -t nat -A PREROUTING -p tcp --dport 82 -j DNAT --to ${WEB}:80`;
   let sh: (script: string) => Promise<string>;
 
   beforeAll(async () => {
@@ -468,7 +469,7 @@ describe("the machine's firewall", () => {
     return [...callers.filter(Boolean), (await barrierAt(to))?.access ?? "open"];
   }
 
-  // firewalld empties iptables when it starts, but leaves the policy.
+  // firewalld empties iptables when it starts and ends, but leaves the policy.
   const FIREWALLD = `firewalld --nofork --nopid >/dev/null 2>&1 & echo $! >/run/firewalld.pid
     until firewall-cmd --state; do kill -0 $!; done
     firewall-cmd --zone=trusted --add-interface=orchw-+ --add-interface=orchx-+
@@ -488,9 +489,7 @@ describe("the machine's firewall", () => {
   ])("published ports obey $name", { timeout: 180_000 }, async ({ start, stop, admit }) => {
     const saved = await lab.sh("n0", "iptables-save -t filter");
     onTestFinished(async () => void (await lab.sh("n0", `echo '${saved}' | iptables-restore`)));
-    await sh(start);
-    // This is how Docker publishes a port.
-    await sh(`iptables -w -t nat -A PREROUTING -p tcp --dport 82 -j DNAT --to ${WEB}:80`);
+    await sh(`${start}\n${AS_DOCKER}`);
     // Rows of an earlier feature level, or of a Swarm service, do not ask for it.
     expect(await reach()).toEqual([FRIEND, OUTSIDER, "closed"]);
     await lab.start(filtered("n1"));
@@ -511,7 +510,7 @@ describe("the machine's firewall", () => {
     await sh(`iptables -w -t mangle -F
       for table in $(nft list tables | grep -o 'orch.*_input_.*'); do nft delete table inet $table; done`);
     expect(await reach(OF_ENGINE)).toEqual(["closed"]);
-    await sh(stop);
+    await sh(`${stop}\n${AS_DOCKER}`);
     expect(await reach(OF_ENGINE)).toEqual([FRIEND, OUTSIDER, "open"]);
     expect(await sh("iptables -w -t mangle -S; nft list tables")).not.toMatch(/-N orch|_input_/);
   });
