@@ -48,9 +48,6 @@ services:
     deploy:
       placement:
         constraints: [node.labels.db == yes]
-      update_config:
-        # A rollback would bring back the old image, but not the old data.
-        failure_action: pause
 
 volumes:
   data:

@@ -109,6 +109,42 @@ test("later replicas get the first digest, until the policy follows the moved ta
   expect(await run("moving", always)).toMatch(/did not answer in time.*has not changed/su);
 });
 
+test("a service with data keeps its image, also after its job was removed", async () => {
+  const image = await registry.push("db", "one");
+  const service = { image, volumes: ["/d", `${folder}/db:/db`] };
+  await run("db", service, "--timeout 60s");
+  await registry.push("db", "two");
+  expect(await run("db", service)).toContain("has not changed");
+  expect(await cli("down db --yes")).toMatchObject({ code: 0 });
+  await run("db", service, "--timeout 60s");
+  expect(await labels("db")).toEqual(["one"]);
+  await run("db", service, "--pull --timeout 60s");
+  await expect.poll(() => labels("db")).toContain("two");
+}, 180_000);
+
+test.each([
+  ["converts", "echo new > /d/tables", /is paused.*written tables.*job again.*--with-data/su],
+  ["uploads", "echo new > /d/upload", /was rolled back/u],
+])(
+  "only an update that converts its data stays when it fails: %s",
+  async (name, write, outcome) => {
+    await engine.importBusybox("base:1");
+    const release = async (script: string): Promise<OrchFinished> => {
+      const Cmd = ["sh", "-c", script];
+      const step = await connect(engine.address).createContainer({ Image: "base:1", Cmd });
+      await step.commit({ repo: name });
+      await step.remove();
+      const s = { image: name, volumes: ["data:/d"], expose: [80], stop_signal: "SIGKILL" };
+      const services = { s: { ...s, network_mode: "none", restart: "always" } };
+      return cli("run - --timeout 90s", JSON.stringify({ name, services, volumes: { data: {} } }));
+    };
+    expect(await release("echo old > /d/tables; sleep 600")).toMatchObject({ code: 0 });
+    const { code, stderr } = await release(`${write}; exit 1`);
+    expect([code, stderr]).toEqual([1, expect.stringMatching(outcome)]);
+  },
+  240_000,
+);
+
 test("a local image never reaches the registry, and a new build is an update", async () => {
   const repo = `${registry.host}/built`;
   await engine.importBusybox("base:1");

@@ -25,6 +25,8 @@ const planSchema = z.object({
       volumes: z.array(z.string()),
       omitted: z.array(z.string()),
       isRequired: z.boolean(),
+      /** Whether its file requires it, so that no node is excused. */
+      isDemanded: z.boolean().default(true),
       nodes: z.array(needSchema.extend({ id: z.string(), name: z.string() })),
     })
     .optional(),
@@ -46,7 +48,7 @@ export function snapshotForecast(peers: Peers, host: DataHost, sizesOf: SizesOf)
   return async (plan) => {
     const { snapshot } = planSchema.parse(plan);
     if (snapshot === undefined) return {};
-    const { nodes, ...rest } = snapshot;
+    const { nodes, isDemanded, ...rest } = snapshot;
     const questions = nodes.map(async ({ id, name, ...need }) => {
       const answers = await ask.all([{ id, name }], { kind: "snapshot-room", ...need }, ASK_MS);
       const { failure, isMeasured } = answers.get(id) ?? { failure: null, isMeasured: false };
@@ -55,7 +57,9 @@ export function snapshotForecast(peers: Peers, host: DataHost, sizesOf: SizesOf)
     });
     const all = await Promise.all(questions);
     const failure = all.find((each) => each.failure)?.failure ?? null;
-    return { snapshot: { ...rest, failure, isMeasured: all.every((each) => each.isMeasured) } };
+    const isRequired = rest.isRequired && (isDemanded || failure?.code !== "invalid");
+    const measured = { isMeasured: all.every((each) => each.isMeasured) };
+    return { snapshot: { ...rest, isRequired, failure, ...measured } };
   };
 }
 

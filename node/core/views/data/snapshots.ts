@@ -44,6 +44,7 @@ import { fullNameOf, namesOf, placeOf, serviceNames } from "./names.ts";
 import type { JobFacts } from "../../../../conditions/jobs.ts";
 import type { CommandOf } from "../../../../state/command.ts";
 import type { Millis } from "../../../../lib/millis.ts";
+import { isDemanded } from "../../../../state/data/verdict.ts";
 
 type Asked = Extract<Query, { kind: "snapshot-plan" }>;
 
@@ -214,6 +215,7 @@ export function plannedSnapshot(
       volumes: names,
       omitted: omittedBy(after, job, operations),
       isRequired: request.isRequired,
+      isDemanded: operations.some((each) => isDemanded(after, each)),
       nodes,
     },
   };
