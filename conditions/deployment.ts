@@ -215,7 +215,7 @@ export function hopelessAt(
     const tries = finishedAt && parseIsoTime(finishedAt) >= startedMs ? rejections + 1 : attempts;
     return nowIf(tries >= LOOPING_ATTEMPTS);
   }
-  if (verdict === "data-unavailable" || verdict === "data-outdated")
+  if (verdict === "data-unavailable" || verdict === "data-outdated" || reason?.code === "tied")
     return sinceMs + PATIENCE_MS.machine;
   // The other reasons to wait for a node have a time limit.
   if (reason?.code !== "no-node-fits" || (isWork && isQueued(task))) return Infinity;

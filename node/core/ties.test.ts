@@ -125,6 +125,12 @@ test("a constraint moves a tied service, which then stays on its new node", () =
   expect(scene.tasks.at(-1)?.message).toMatchObject({ code: "tied", nodeName: "c" });
 });
 
+test("a deployment does not wait without end for the node of a tied service", () => {
+  const scene = new DataScene().startOnB(web());
+  scene.lose("b");
+  expect(scene.deploy(web({ environment: { A: "1" } }))).toBe("failed");
+});
+
 test("the removal of its node frees a tied service", () => {
   const scene = new DataScene().startOnB(web());
   scene.lose("b");
