@@ -10,9 +10,8 @@ import { dataReleaseNotices, keptImageNotices } from "./versions.ts";
 import { splitNotices, tieNotices } from "./ties.ts";
 import { bindingNotices, firewallNotices } from "./ports.ts";
 
-/** One row for each default that the changelog's "Before you upgrade" changes for running jobs. */
+/** One row for each default of the newest feature level that concerns particular jobs. */
 const CHANGED_DEFAULTS: readonly NoticesOf[] = [
-  // The rows are in the order of the changelog.
   bindingNotices,
   firewallNotices,
   workerNotices,
