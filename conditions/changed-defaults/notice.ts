@@ -4,11 +4,11 @@ import type { Job } from "../../state/jobs/job.ts";
 /** What a default that the newest feature level changes means for a service that exists already. */
 export interface Notice {
   readonly service: string;
-  /** What changes, such as "its port 6401 closes for other machines". It follows the service's name. */
+  /** What changes, such as "its port 6401 closes". It follows the service's name. */
   readonly message: string;
   /** The step that keeps the earlier behaviour, as a whole sentence. */
   readonly hint: string;
-  /** Set if a port that answers before finalizing is closed afterwards, so that the user is asked. */
+  /** Set if a port that answers may close, so that the user is asked before finalizing. */
   readonly closesPort?: true;
 }
 

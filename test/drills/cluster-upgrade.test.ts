@@ -273,7 +273,7 @@ test("an upgrade from a release fails no request", SLOW, async () => {
     expect(code).toBe(0);
   });
   await expectBuilds("old", "old", "old");
-  await one.sh("orch cluster finalize");
+  await one.sh("orch cluster finalize --yes");
 });
 
 test("a package that does not start goes back, and no task restarts", SLOW, async () => {

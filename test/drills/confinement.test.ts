@@ -99,7 +99,7 @@ test("an upgrade, a demotion of the manager and new keys fail no request", LONG,
   const traffic = new Traffic(lab.laptop, { targets, everyMs: 50, timeoutMs: 10_000 });
   await traffic.next(3);
   await type("orch cluster upgrade");
-  await type("orch cluster finalize && orch cluster transfer s3");
+  await type("orch cluster finalize --yes && orch cluster transfer s3");
   await expect.poll(markedFiles, SOON).toBe("");
   expect(await opensMark()).toBe(true);
   expect(await type("orch node demote s3", 1)).toContain("8080/tcp");

@@ -233,7 +233,13 @@ function upgradeTests(release: string): void {
   test(
     "finalize turns the new features on, and a restart then starts no replacement",
     async () => {
-      expect(await machines.at(2).sh(`${newer} cluster finalize --quiet`)).toBe(`${FEATURE_LEVEL}`);
+      // The database's port is answered by two nodes that do not have its task.
+      expect(await machines.at(2).attempt(`${newer} cluster finalize`)).toMatchObject({
+        code: 64,
+        stderr: expect.stringMatching(/shop\.db: its port 8081\/tcp closes on [^]*Add --yes/),
+      });
+      const finalize = `${newer} cluster finalize --yes --quiet`;
+      expect(await machines.at(2).sh(finalize)).toBe(`${FEATURE_LEVEL}`);
       expect(await machines.at(2).sh(`${newer} cluster status`)).not.toContain("finalize");
       const accepted = ["Job new runs", '"changed":true'].map((text) =>
         expect.stringContaining(text),
