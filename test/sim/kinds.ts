@@ -75,7 +75,7 @@ export function withBilling(prng: Prng): JobSpec {
     serviceSpec("invoice", { ...work(20_000), type: "batch", replicas: 4 }),
     serviceSpec("local", { ...work(20_000), type: "system-batch" }),
     serviceSpec("cron", { ...work(8000), type: "batch", replicas: 2, schedule }),
-    serviceSpec("migrate", { ...work(20_000), replicas: 3 }),
+    serviceSpec("migrate", { ...work(40_000), replicas: 4 }),
     // Without replicas it never waits, but it makes `migrate` a step.
     serviceSpec("app", { ...work(1000), replicas: 0, dependsOn: [AFTER_MIGRATE] }),
   ];

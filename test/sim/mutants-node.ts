@@ -413,7 +413,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0144",
     name: "a step without retries is replaced when its node is lost",
-    needs: (run) => run.hasKinds,
+    needs: (run) => run.hasKinds && run.featureLevel >= 5 && !run.mixedLevels && run.nodes >= 3,
+    quickSeed: 257,
     file: "state/tasks/one-start.ts",
     find: "return task.isOnce === true || startsOnce(task.spec);",
     replace: "return startsOnce(task.spec);",
