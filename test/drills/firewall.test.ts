@@ -408,6 +408,9 @@ describe("building anew", () => {
   });
 
   test("UDP flows that began without the rules find their task", async () => {
+    onTestFinished(
+      async () => void (await lab.sh("n0", "iptables -w -D INPUT -p udp --dport 81 -j ACCEPT")),
+    );
     await lab.sh(
       "n0",
       `nft delete table inet ${NAMES.table}; iptables -w -A INPUT -p udp --dport 81 -j ACCEPT`,
