@@ -15,6 +15,27 @@ export function trackedFiles(folder: string): readonly string[] | null {
   return output?.normalize().split("\0").slice(0, -1) ?? null;
 }
 
+/** The files in the folder that git does not ignore. A repository inside it counts as one file. */
+export function unignoredFiles(
+  folder: string,
+): readonly { readonly path: string; readonly isTracked: boolean }[] | null {
+  const output = git(folder, [
+    "ls-files",
+    "-z",
+    "-t",
+    "--cached",
+    "--others",
+    "--exclude-standard",
+  ]);
+  const lines = output?.normalize().split("\0").slice(0, -1);
+  return (
+    lines?.map((line) => ({
+      path: line.slice(2).replace(/\/$/, ""),
+      isTracked: line[0] !== "?",
+    })) ?? null
+  );
+}
+
 /** The commit that is checked out. New files count as changes, because they can enter a build. */
 export function commitOf(folder: string): Commit | null {
   const status = ["status", "--porcelain=v2", "--branch", "--untracked-files=normal"];
@@ -23,14 +44,16 @@ export function commitOf(folder: string): Commit | null {
   return hash === undefined ? null : { hash, isDirty: /^[12u?] /m.test(output) };
 }
 
-function mayBeInRepository(folder: string): boolean {
+/** Whether the folder, which must exist, or one above it has `.git`. It needs no git. */
+export function mayBeInRepository(given: string): boolean {
+  const folder = realpathSync(given);
   const parent = dirname(folder);
   return existsSync(join(folder, ".git")) || (parent !== folder && mayBeInRepository(parent));
 }
 
 function git(folder: string, words: readonly string[], timeoutMs?: number): string | null {
   // On a Mac without developer tools, each call of git opens a dialog.
-  if (!existsSync(folder) || !mayBeInRepository(realpathSync(folder))) return null;
+  if (!existsSync(folder) || !mayBeInRepository(folder)) return null;
   // In a hook of git, these would make the folder the top of the repository.
   const { GIT_DIR: _dir, GIT_INDEX_FILE: _index, ...env } = process.env;
   const { status, stdout } = spawnSync("git", words, {

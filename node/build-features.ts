@@ -6,6 +6,7 @@ import type { Backend } from "./api/backend.ts";
 import { type ApiTls, apiTlsFeatures } from "./features/api-tls/api-tls.ts";
 import { Artifacts } from "./features/artifacts/artifacts.ts";
 import { Catalog } from "./features/artifacts/catalog.ts";
+import { EDITS } from "./features/artifacts/edits/request.ts";
 import { Folders } from "./features/artifacts/folders.ts";
 import { Inventory } from "./features/artifacts/inventory.ts";
 import { Keeper } from "./features/artifacts/keeper.ts";
@@ -126,6 +127,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       ...overlayInspector(peers, loop, overlay),
       checkMachines: (isQuick, leftMs) => doctor.check(isQuick, leftMs),
       lookAtPaths: pathLooks(peers),
+      askEdits: images.askEdits,
       lookForCompose: composeLooks(peers, engines),
       listenersOf,
       volumes: nodeVolumes(peers, engines),
@@ -216,6 +218,7 @@ function imageFeatures(
   artifacts: Artifacts,
 ): Pick<Features, "registries" | "uploads" | "images" | "supply" | "folders" | "start"> & {
   readonly keeper: Keeper;
+  readonly askEdits: Backend["inspector"]["askEdits"];
 } {
   const { loop: local, peers, engines } = parts;
   const survey = imageSurvey(peers, local, engines);
@@ -236,6 +239,7 @@ function imageFeatures(
   return {
     keeper,
     folders,
+    askEdits: peers.question(EDITS, (asked, { signal }) => folders.checkEdits(asked, signal)),
     registries: imageResolver(peers, { ...parts, local, survey: survey.copies, artifacts }),
     uploads: new Uploads(artifacts, peers.self),
     images: new Catalog({ ...shared, keeper }),

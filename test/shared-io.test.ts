@@ -15,8 +15,9 @@ const SHARED: readonly Shared[] = [
     name: "replaceFile",
     copy: /\bwriteFile(Sync)?\([^]{0,400}?\brename(Sync)?\(/,
     example: "await writeFile(draft, text);\nawait rename(draft, path);",
-    // It links its draft, so that the first of two writers wins.
-    others: ["cli/submit/origin.ts"],
+    // The first links its draft, so that the first of two writers wins.
+    // The second also writes links and mounted files, in a folder that a task can change.
+    others: ["cli/submit/origin.ts", "node/features/artifacts/edits/live-path.ts"],
   },
   { name: "runProgram", copy: /\bexecFile\b/, example: "promisify(execFile)(program);" },
   {

@@ -16,6 +16,9 @@ function fates(volumes: string, changes: Partial<Situation>): string {
     job: "shop",
     folder: "/shop",
     isNode: false,
+    isTakeOver: false,
+    sender: "laptop",
+    elsewhere: [],
     services: [],
     recorded: [],
     lost: [],
@@ -93,4 +96,17 @@ test("a checkout on a node finds the data that came from a laptop, also after a 
   const old = { ...having(`${HOME}/data`, false), ...NODE };
   expect(fates("./data:/d, ./more:/m", old)).toBe(`${HOME}/data ${HOME}/more`);
   expect(fates("./data:/d", { ...old, services: [] })).toBe(`${HOME}/data`);
+});
+
+test("a take-over leaves a read-only folder on its server, unless the file lets it travel", () => {
+  const takeOver = { ...NODE, isTakeOver: true };
+  expect(fates("./data:/d:ro", takeOver)).toBe("here");
+  expect(fates("./huge:/d:ro", { isTakeOver: true })).toBe(`${HOME}/huge`);
+  expect(fates(marked("data", "travel: true"), takeOver)).toBe("copy");
+});
+
+test("a checkout on another node sends its files to the node that has the path", () => {
+  const old = { ...having("/shop/data", false), ...NODE };
+  expect(fates("./data:/d", old)).toBe("here");
+  expect(fates("./data:/d", { ...old, elsewhere: ["shop:/shop/data"] })).toBe("/shop/data");
 });

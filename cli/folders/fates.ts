@@ -13,13 +13,18 @@ export interface Situation {
   readonly folder: string;
   /** Whether this machine is that of the node that answers. */
   readonly isNode: boolean;
+  readonly isTakeOver: boolean;
+  /** Stands for this checkout. Null if the cluster's feature level cannot take edits. */
+  readonly sender: string | null;
   /** The services that the job has now. */
   readonly services: readonly (Pick<ServiceSpec, "name" | "volumes" | "folders" | "seeds"> & {
     readonly files: readonly { readonly target: string }[];
   })[];
   /** The names of all data whose node the cluster knows. */
   readonly recorded: readonly string[];
-  /** The paths whose first content the cluster has lost before a task could use it. */
+  /** Those of them on other machines, if this one is a node. */
+  readonly elsewhere: readonly string[];
+  /** The paths whose seed the cluster has lost, and may need. */
   readonly lost: readonly string[];
   readonly list: (path: string) => Listing;
   readonly isFile: (path: string) => boolean;
@@ -33,7 +38,7 @@ export type Fate =
   | { readonly kind: "empty" }
   /** It stays this machine's path. `reason` is set if it would otherwise have travelled. */
   | { readonly kind: "here"; readonly reason: string | null }
-  /** It is a path on a node, which does not get this machine's files. */
+  /** It is a path on a node, which gets this machine's files as a seed. */
   | { readonly kind: "away"; readonly source: string; readonly isNew: boolean }
   | { readonly kind: "refused"; readonly message: string; readonly hint: string };
 
@@ -47,32 +52,51 @@ export function fatesOf(
   mounts: readonly RelativeMount[],
   situation: Situation,
 ): ReadonlyMap<RelativeMount, Fate> {
-  const names = new Set(mounts.map(({ service }) => service));
-  const earlier = ({ service, relative: path }: RelativeMount): readonly Bind[] => {
-    const same = situation.services.filter(({ name }) => name === service);
-    // The service may have been renamed. Others may be of an included file, with another folder.
-    return (same.length > 0 ? same : situation.services.filter(({ name }) => !names.has(name)))
-      .flatMap(({ volumes }) => volumes.filter((volume) => volume.kind === "bind"))
-      .filter((volume) => volume.relative === path && !volume.shared);
-  };
   return new Map(
-    mounts.map((mount) => {
-      const before = mounts.filter(({ path }) => path === mount.path).flatMap(earlier);
-      return [mount, fateOf(mount, before, situation)];
-    }),
+    mounts.map((mount) => [mount, fateOf(mount, earlierOf(mount, mounts, situation), situation)]),
   );
 }
 
-/** `before` are the mounts of the same path in the job's present version. */
+/** Returns the read-only mounts that a copy must not replace. */
+export function liveMounts(
+  mounts: readonly RelativeMount[],
+  situation: Situation,
+): readonly RelativeMount[] {
+  return mounts.filter((mount) => isLive(mount, earlierOf(mount, mounts, situation), situation));
+}
+
+/** The machine or another job may write to a path that Compose or the job reads on a node. */
+function isLive(mount: RelativeMount, before: readonly Bind[], { isTakeOver }: Situation): boolean {
+  return (isTakeOver || before.some(({ readOnly }) => readOnly)) && !mount.mustTravel;
+}
+
+/** Returns the mounts of the same path in the job's present version. */
+function earlierOf(
+  mount: RelativeMount,
+  mounts: readonly RelativeMount[],
+  { services }: Situation,
+): readonly Bind[] {
+  const names = new Set(mounts.map(({ service }) => service));
+  return mounts
+    .filter(({ path }) => path === mount.path)
+    .flatMap(({ service, relative: path }) => {
+      const same = services.filter(({ name }) => name === service);
+      // The service may have been renamed. Others may be of an included file, with another folder.
+      return (same.length > 0 ? same : services.filter(({ name }) => !names.has(name)))
+        .flatMap(({ volumes }) => volumes.filter((volume) => volume.kind === "bind"))
+        .filter((volume) => volume.relative === path && !volume.shared);
+    });
+}
+
 function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situation): Fate {
   const { job, isNode, recorded } = situation;
-  // The machine or another job may write to a path that the job reads on a node already.
-  const isLive = before.some(({ readOnly }) => readOnly) && !mount.mustTravel;
-  const listing = mount.stays === null && !isLive ? situation.list(mount.path) : null;
+  const mayTravel = mount.stays === null && !isLive(mount, before, situation);
+  const listing = mayTravel ? situation.list(mount.path) : null;
   if (listing?.kind === "entries") return { kind: "copy", entries: listing.entries };
   const known = before[0]?.source;
   const homed = known === undefined ? recorded : [pathName(job, known)];
-  const isHere = isNode && !homed.some((name) => isInHome(job, name));
+  const isElsewhere = known !== undefined && situation.elsewhere.includes(pathName(job, known));
+  const isHere = isNode && !isElsewhere && !homed.some((name) => isInHome(job, name));
   if (listing !== null && (mount.mustTravel || (!isHere && known === undefined))) {
     if (!mount.mustExist && listing.isMissing === true) return missingFate(mount, situation);
     const message = `${mount.written} cannot travel to the nodes, because ${listing.reason}`;

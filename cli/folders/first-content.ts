@@ -1,40 +1,71 @@
-import { statSync } from "node:fs";
-import { posix } from "node:path";
+import { existsSync, statSync } from "node:fs";
+import { join, posix } from "node:path";
 import { orNull } from "../../lib/errors.ts";
 import type { FolderEntry } from "../../runtime/folder-archive.ts";
-import { trackedFiles } from "../git.ts";
+import { mayBeInRepository, unignoredFiles } from "../git.ts";
 import { type Listing, listEntries } from "./listing.ts";
 
-/* Chooses the files with which a new path of data begins. See decision 0100. */
+/* Chooses the files that a path of data gets. See decisions 0100 and 0149. */
 
 export interface FirstContent {
-  readonly listing: Listing;
-  /** What stays on this machine. A folder stands for all that is in it. */
+  /** Null if the mount asks for no files. */
+  readonly listing: Listing | null;
+  /** What git keeps on this machine. A folder stands for all that is in it. */
   readonly leftOut: readonly string[];
-  /** False if git is missing, or knows no repository here. */
-  readonly hasGit: boolean;
+  /** Whether git tracks all that is listed. */
+  readonly isTracked: boolean;
 }
 
-/**
- * Lists a file, or the files of a folder that git tracks, as they are on the disk. `whole` are
- * paths in the folder that count with all their content. The empty path is the folder itself.
- */
-export function firstContent(root: string, whole: readonly string[]): FirstContent {
-  const tracked = isFolder(root) ? trackedFiles(root) : [];
-  const wanted = new Set<string>();
-  for (const path of [...(tracked ?? []), ...whole])
-    for (let each = path; each !== "." && each !== ""; each = posix.dirname(each)) wanted.add(each);
+/** `all` and `none` are paths in the folder, with their content. The empty one is the folder. */
+interface Choice extends Readonly<Record<"all" | "none", readonly string[]>> {
+  readonly onlyTracked: boolean;
+}
+
+/** Lists a file, or the files of a folder that git does not ignore, as they are on the disk. */
+export function firstContent(root: string, { all, none, onlyTracked }: Choice): FirstContent {
+  const isInGit = isFolder(root) && mayBeInRepository(root);
+  const isWhole = all.includes("");
+  if (none.includes("") || (onlyTracked && isFolder(root) && !isInGit))
+    return { listing: null, leftOut: [], isTracked: false };
+  const [repositories, tracked, others] = [
+    new Array<string>(),
+    new Set<string>(),
+    new Set<string>(),
+  ];
+  const enter = (folder: string): void => {
+    const files = unignoredFiles(join(root, folder));
+    // To send everything instead would send what the repository ignores.
+    if (files === null) throw new Error(`\`git ls-files\` fails in ${join(root, folder)}`);
+    repositories.push(folder);
+    for (const file of files)
+      for (let at = posix.join(folder, file.path); at !== "."; at = posix.dirname(at))
+        (file.isTracked ? tracked : others).add(at);
+  };
   const leftOut: string[] = [];
+  let isTracked = isInGit;
   const listing = listEntries(root, undefined, (path) => {
-    const isWanted =
-      wanted.has(path.normalize()) ||
-      whole.some((each) => each === "" || path.startsWith(`${each}/`));
-    if (!isWanted && posix.basename(path) !== ".git") leftOut.push(path);
-    return isWanted;
+    const isIn = (folder: string): boolean => folder === "" || `${path}/`.startsWith(`${folder}/`);
+    if (none.some(isIn)) return false;
+    if (isInGit && !isWhole && repositories.length === 0) enter("");
+    const name = path.normalize();
+    const isAsked = all.some((each) => isIn(each) || each.startsWith(`${path}/`));
+    if (!isAsked && posix.basename(path) === ".git") return false;
+    const isPlain =
+      !repositories.some(isIn) || tracked.has(name) || (!onlyTracked && others.has(name));
+    if (!isAsked && !isPlain) {
+      leftOut.push(path);
+      return false;
+    }
+    isTracked &&= tracked.has(name);
+    if (!all.some(isIn) && existsSync(join(root, path, ".git"))) enter(name);
+    return true;
   });
-  if (listing.kind !== "entries") return { listing, leftOut, hasGit: tracked !== null };
-  const entries = listing.entries.map(withoutSetId);
-  return { listing: { ...listing, entries }, leftOut, hasGit: tracked !== null };
+  if (listing.kind !== "entries") return { listing, leftOut, isTracked };
+  return {
+    listing: { ...listing, entries: listing.entries.map(withoutSetId) },
+    leftOut,
+    isTracked,
+  };
 }
 
 function isFolder(path: string): boolean {

@@ -10,7 +10,9 @@ import {
   withPlaces,
 } from "../../compose/document/relative-mounts.ts";
 import { stayingFileWarnings } from "../../compose/document/staying-files.ts";
+import { withTravellingFiles } from "../../compose/document/travelling-files.ts";
 import { textAt, type Tree } from "../../compose/document/tree.ts";
+import type { VolumeView } from "../../contract/data/volumes.ts";
 import { OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
@@ -30,6 +32,7 @@ import type { Start } from "./seeds.ts";
 
 interface Submission {
   readonly content: { readonly document: DocumentData } | { readonly compose: string };
+  readonly mounted?: Tree;
   readonly file: string;
   readonly name: string | null;
   readonly defaultName: string;
@@ -54,14 +57,15 @@ export async function prepareFolders<S extends Submission>(
   const unchanged = { submission, tell: () => Promise.resolve() };
   const read = "document" in submission.content && readDocumentData(submission.content.document);
   if (read === false || read.kind === "invalid") return unchanged;
-  const mounts = relativeMounts(read.document);
-  const withStaying = (here: readonly RelativeMount[]): S => ({
-    ...submission,
-    warnings: [...submission.warnings, ...stayingFileWarnings(read.document, here, lookAtPath)],
-  });
-  const situation = mounts.length === 0 ? null : await survey(client, submission, read.document);
-  if (situation === null) return { ...unchanged, submission: withStaying(mounts) };
-  const { fatesOf } = await import("./fates.ts");
+  const written = submission.mounted ?? read.document;
+  const named = relativeMounts(written);
+  const situation = named.length === 0 ? null : await survey(client, submission, written);
+  if (situation === null) return unchanged;
+  const { fatesOf, liveMounts } = await import("./fates.ts");
+  const live = liveMounts(named, situation).map(({ tree }) => tree);
+  const document =
+    live.length === 0 ? read.document : withTravellingFiles(written, lookAtPath, live);
+  const mounts = relativeMounts(document);
   // A path that several services mount is judged as in a deploy of all of them.
   const all = [...fatesOf(mounts, situation)];
   const isDeployed = ({ service }: RelativeMount): boolean => isChosen(submission.only, service);
@@ -69,8 +73,6 @@ export async function prepareFolders<S extends Submission>(
   const problems = fates.flatMap(([mount, fate]) =>
     fate.kind === "refused" ? problemAtMount(mount, fate.message, fate.hint) : [],
   );
-  if (submission.compose?.takeOver && !situation.isNode)
-    problems.push(...fates.flatMap(lackedByTakeOver));
   if (problems.length > 0) throw new OrchError(invalidFault(submission.file, problems));
   const away = awayOf(fates);
   const { startsOf } = await import("./seeds.ts");
@@ -81,7 +83,8 @@ export async function prepareFolders<S extends Submission>(
   );
   const here = fates.flatMap(([mount, { kind }]) => (kind === "here" ? mount : []));
   const warnings = [
-    ...withStaying(here).warnings,
+    ...submission.warnings,
+    ...stayingFileWarnings(document, here, lookAtPath),
     ...fates.flatMap(stayWarning),
     ...emptyWarnings(fates),
   ];
@@ -89,25 +92,15 @@ export async function prepareFolders<S extends Submission>(
   const unsent = all.filter(([mount, { kind }]) => !isDeployed(mount) && kind !== "here");
   const dropped = new Map(unsent.map(([mount]) => [mount, null]));
   const content = {
-    document: documentData(withPlaces(read.document, new Map([...places, ...dropped]))),
+    document: documentData(withPlaces(document, new Map([...places, ...dropped]))),
   };
   const tell = async (): Promise<void> => {
     // A take-over says itself where the folders are.
     if (quiet || away.length === 0 || submission.compose?.takeOver) return;
-    const { awayNotes, readRecords, usersOf } = await import("./notes.ts");
-    const { job, services } = situation;
-    const [records, nodes] = await Promise.all([
-      readRecords(client, job, sends ? away : []),
-      client.get("/v1/nodes").catch(() => []),
-    ]);
-    const logins = client.endpoints.flatMap(({ ssh }) => ssh?.target ?? []);
-    const mounted = awayOf(all).filter(
-      ([mount]) => isDeployed(mount) || services.some(({ name }) => name === mount.service),
-    );
-    for (const each of new Map(away.map((one) => [one[1].source, one])).values()) {
-      const access = { nodes, logins, users: usersOf(job, each[1].source, mounted) };
-      for (const line of awayNotes(job, each, records, starts, access)) note(line);
-    }
+    const { awayNotes, readRecords } = await import("./notes.ts");
+    const records = await readRecords(client, situation.job, sends ? away : []);
+    for (const each of new Map(away.map((one) => [one[1].source, one])).values())
+      for (const line of awayNotes(situation.job, each, records, starts)) note(line);
   };
   return { submission: { ...submission, content, warnings }, tell };
 }
@@ -119,7 +112,7 @@ function awayOf(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Aw
 /** Returns null if the job has no name, which the node then refuses. */
 async function survey(
   client: Client,
-  { name, defaultName, origin, file }: Submission,
+  { name, defaultName, origin, file, compose }: Submission,
   document: Tree,
 ): Promise<Situation | null> {
   const job = name ?? jobNameFrom(textAt(document, "name") ?? defaultName);
@@ -133,14 +126,21 @@ async function survey(
   const { lostPaths } = await import("./seeds.ts");
   const recorded = records.map((record) => record.name);
   const services = present?.spec.services ?? (await takenOver(client, job, recorded));
+  const checkout =
+    origin?.kind === "file" ? `${origin.machine} ${dirname(origin.path)}` : process.cwd();
+  const sender = machine.featureLevel >= 5 ? checkout : null;
+  const isNode = machine.bootId === bootId();
   const listings = new Map<string, Listing>();
   return {
     job,
     folder: origin === null ? process.cwd() : dirname(resolve(file)),
-    isNode: machine.bootId === bootId(),
+    isNode,
+    elsewhere: isNode ? await onOtherMachines(client, job, records) : [],
+    isTakeOver: Boolean(compose?.takeOver),
+    sender,
     services,
     recorded,
-    lost: await lostPaths(client, { job, services }, records),
+    lost: await lostPaths(client, { job, services, sender }, records),
     list: (path) => {
       const listing = listings.get(path) ?? listEntries(path);
       listings.set(path, listing);
@@ -149,6 +149,19 @@ async function survey(
     isFile: (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true,
     emptyKey: await keyOf("", EMPTY_FOLDER),
   };
+}
+
+async function onOtherMachines(
+  client: Client,
+  job: string,
+  records: readonly VolumeView[],
+): Promise<readonly string[]> {
+  const paths = records.filter(({ name }) => name.startsWith(`${job}:`));
+  if (paths.length === 0) return [];
+  const { engineKey } = await import("../../state/tasks/volume.ts");
+  const [{ id }, nodes] = await Promise.all([client.get("/healthz"), client.get("/v1/nodes")]);
+  const machines = new Map(nodes.map((node) => [node.id, engineKey(node)]));
+  return paths.flatMap(({ name, node }) => (machines.get(node) === machines.get(id) ? [] : name));
 }
 
 /** After `orch down`, a job gets the folders again that it has taken over from Compose. */
@@ -166,7 +179,7 @@ async function takenOver(
   return folders.map(({ service: name, ...folder }) => ({
     name,
     files: [],
-    volumes: [{ kind: "bind", ...folder, readOnly: false, shared: false }],
+    volumes: [{ kind: "bind", ...folder, readOnly: true, shared: false }],
   }));
 }
 
@@ -197,16 +210,20 @@ async function placesOf(
   return places;
 }
 
-/** Sends the first content of a new path. Another path keeps the seed that it has, if any. */
+/** Sends the files for a path, unless the job keeps the seed that it has. */
 async function seedOf(
   client: Client | null,
-  { mount, path, state, entries, fingerprint, earlier }: Start,
+  { mount, path, state, entries, fingerprint, sender, earlier }: Start,
   progress: Progress,
 ): Promise<readonly Seed[]> {
-  if (state !== "new" || entries.length === 0) return earlier === null ? [] : [earlier];
+  if (state !== "new" && state !== "edited") return earlier === null ? [] : [earlier];
+  if (entries.length === 0) return [];
   const { sendFolder } = await import("./send.ts");
-  const content = await sendFolder(client, mount, entries, progress, "new data begins with it");
-  return [{ source: mount.written, path, content, fingerprint }];
+  const use = state === "new" ? "new data begins with it" : "its node takes your edits from it";
+  const content = await sendFolder(client, mount, entries, progress, use);
+  return [
+    { source: mount.written, path, content, fingerprint, ...(sender !== null && { sender }) },
+  ];
 }
 
 function emptyWarnings(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Problem[] {
@@ -215,12 +232,6 @@ function emptyWarnings(fates: readonly (readonly [RelativeMount, Fate])[]): read
   const message = `${someInWords(names)} ${names.length === 1 ? "does" : "do"} not exist, so tasks get an empty folder instead`;
   const hint = "Check the path, or create the folder.";
   return mounts.map((mount) => problemAtMount(mount, message, hint));
-}
-
-function lackedByTakeOver([mount, { kind }]: readonly [RelativeMount, Fate]): readonly Problem[] {
-  if (kind !== "empty") return [];
-  const message = `${mount.written} does not exist here, so the job would lack the files that Compose has there`;
-  return [problemAtMount(mount, message, "Copy it from the server, or run this command there.")];
 }
 
 function stayWarning([mount, fate]: readonly [RelativeMount, Fate]): readonly Problem[] {

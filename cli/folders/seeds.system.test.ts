@@ -8,7 +8,7 @@ import { present } from "../../lib/assert.ts";
 import { loadFolder } from "../../test/fixtures/document.ts";
 import { type Away, fatesOf, type Situation } from "./fates.ts";
 import { listEntries } from "./listing.ts";
-import { awayNotes, usersOf } from "./notes.ts";
+import { awayNotes } from "./notes.ts";
 import { type Start, startsOf } from "./seeds.ts";
 
 const PATH = "/var/lib/orch-data/shop/data";
@@ -22,7 +22,8 @@ function sh(script: string): void {
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), "orch-seeds-"));
   sh(`mkdir -p data/bin data/db; cd data; echo a >bin/run; chmod 4755 bin/run; ln -s /etc link
-    echo b >deleted; git init -q ..; git add .; rm deleted; echo c >db/rows; echo d >own.conf`);
+    echo b >deleted; git init -q ..; git add .; rm deleted; echo c >db/rows; echo d >own.conf
+    printf "db/\\nown.conf\\n" >../.gitignore`);
 });
 
 afterEach(() => {
@@ -33,6 +34,7 @@ afterEach(() => {
 async function run(
   volumes: string,
   before?: Start,
+  sender: string | null = "laptop",
 ): Promise<Start & { paths: string; said: string }> {
   const text = `services: {web: {image: a, volumes: [${volumes}]}}`;
   const mounts = relativeMounts(
@@ -46,11 +48,14 @@ async function run(
     job: "shop",
     folder,
     isNode: false,
+    isTakeOver: false,
+    sender,
+    elsewhere: [],
     services: seeds ? [{ name: "web", volumes: [], files: [], seeds }] : [],
     recorded: before ? [`shop:${PATH}`] : [],
     lost: [],
     list: listEntries,
-    isFile: (path) => statSync(path).isFile(),
+    isFile: (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true,
     emptyKey: "",
   };
   const away = [...fatesOf(mounts, situation)].flatMap(([mount, fate]): Away[] =>
@@ -59,8 +64,7 @@ async function run(
   const starts = await startsOf(away, situation, "compose.yaml", () => true);
   expect(starts).toHaveLength(1);
   const start = present(starts[0], "there is one");
-  const access = { nodes: [], logins: [], users: usersOf("shop", start.path, away) };
-  const said = away.flatMap((each) => awayNotes("shop", each, [], starts, access)).join("\n");
+  const said = away.flatMap((each) => awayNotes("shop", each, [], starts)).join("\n");
   return {
     ...start,
     said,
@@ -71,14 +75,14 @@ async function run(
   };
 }
 
-test("a new folder gets what git tracks, with modes and links, and the rest is named", async () => {
+test("a new folder gets what git does not ignore, with modes and links, and the rest is named", async () => {
   const { entries, said } = await run("./data:/d");
   expect(entries.slice(1)).toMatchObject([
     { path: "bin" },
     { path: "link", linkname: "/etc" },
     { path: "bin/run", mode: 0o755 },
   ]);
-  expect(said).toContain("git does not track them: db and own.conf.");
+  expect(said).toContain("git ignores them: db and own.conf.");
 });
 
 test.each([
@@ -90,26 +94,51 @@ test.each([
   expect(await run(volumes)).toMatchObject({ path: PATH, paths });
 });
 
-test.each([
-  ["a repository", () => sh("rm -rf .git")],
-  ["git", () => void vi.stubEnv("PATH", folder)],
-])("without %s, a folder begins empty, and all of it is named", async (_, remove) => {
-  remove();
-  const { paths, said } = await run("./data:/d");
-  expect(paths).toBe("");
-  expect(said).toContain("no repository there: bin, db, link and own.conf.");
+function copying(choice: string): string {
+  return ALL.replace("all", choice);
+}
+
+test("a new file travels before it is committed, unless the mount asks for tracked ones", async () => {
+  expect((await run("./data:/d")).sender).toMatch(/^git:/);
+  sh("echo e >data/new");
+  const { paths, sender } = await run("./data:/d");
+  expect([paths, sender?.startsWith("git:")]).toEqual(["bin link new bin/run", false]);
+  expect((await run(copying("tracked"))).paths).toBe("bin link bin/run");
+  expect((await run(copying("none"))).paths).toBe("");
 });
 
-test("only an edit of a tracked file counts as a change, and the job keeps its seed", async () => {
+test("outside git all travels, except what a repository inside ignores", async () => {
+  sh("rm -rf .git; git init -q data/db; echo rows >data/db/.git/info/exclude; echo e >data/db/e");
+  expect((await run("./data:/d")).paths).toBe("bin db link own.conf bin/run db/e");
+});
+
+test("a folder that git ignores as a whole sends nothing", async () => {
+  sh("git rm -qrf --cached data; echo data >.gitignore");
+  expect((await run("./data:/d")).paths).toBe("");
+});
+
+test("a repository without git is refused, because nothing says what it ignores", async () => {
+  vi.stubEnv("PATH", folder);
+  await expect(run("./data:/d")).rejects.toThrow("`git ls-files` fails");
+});
+
+test("only an edit of a file that travels is sent, and only at feature level 5", async () => {
   const first = await run("./data:/d");
   sh("chmod g+w data/bin/run; echo more >data/db/rows");
-  expect((await run("./data:/d", first)).state).toBe("same");
-  expect((await run(ALL, first)).said).toContain("copies none of your files");
+  expect(await run("./data:/d", first)).toMatchObject({
+    state: "same",
+    earlier: { content: "key" },
+  });
   sh("echo edited >data/bin/run");
-  const { earlier, said } = await run("./data:/d", first);
-  expect(earlier?.content).toBe("key");
-  expect(said).toMatch(
-    /\.\/data has changed.*--dry-run .* && orch stop --wait shop\..*ls-files -z \| rsync/s,
-  );
-  await expect(run("./data:/d, ./data/own.conf:/c", first)).rejects.toThrow("not filled again");
+  expect((await run("./data:/d", first)).state).toBe("edited");
+  expect((await run("./data:/d", first, null)).said).toContain("not sent before `orch cluster");
+  expect((await run(copying("none"), first)).state).toBe("same");
+});
+
+test("an emptied folder is an edit, and a missing one deletes nothing", async () => {
+  const first = await run("./data:/d");
+  sh("rm -r data/*");
+  expect(await run("./data:/d", first)).toMatchObject({ state: "edited", paths: "" });
+  sh("rmdir data");
+  expect((await run("./data:/d", first)).state).toBe("missing");
 });

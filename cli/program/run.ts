@@ -66,6 +66,7 @@ function withJobOptions(command: Command): Command {
     .option("--take-over", "replace the same project under Docker Compose, and keep its data")
     .option("--from <node>", "the node that has the project (with --take-over)")
     .option("--ignore-compose", "start without the folders and anonymous volumes of that project")
+    .option("--overwrite", "let your edits replace mounted files that a task has changed too")
     .option("--build", "build also if the inputs are unchanged, or the image could be pulled")
     .option("--no-build", "build nothing, and use the earlier builds")
     .option("--pull [always]", "use the newest image of every tag, also for the bases of builds")

@@ -43,6 +43,10 @@ import type { InputOf } from "../../contract/calls.ts";
 export interface ComposeSubmission {
   /** The document made from the Compose files, or the text of a self-contained file. */
   readonly content: { readonly document: DocumentData } | { readonly compose: string };
+  /** The document before its small read-only paths became configs. */
+  readonly mounted?: Tree;
+  /** Whether edits replace the files that a task has changed too. */
+  readonly overwrite?: boolean;
   /** The name of the file, for messages. */
   readonly file: string;
   /** The name that the user gave to the job. It replaces the name in the file. */
@@ -96,6 +100,7 @@ export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubm
     ...job,
     jobName,
     images: imagesOf(document),
+    ...(job.mounted && { mounted: withInactive(job.mounted, inactive) }),
     content: { document: documentData(withInactive(document, inactive)) },
   };
 }
@@ -123,7 +128,7 @@ function imagesOf(document: Tree): ReadonlyMap<string, string> {
  */
 export async function readJob(choice: ComposeChoice): Promise<ReadJob> {
   const job = await withBuilds(await readComposeFiles(choice));
-  return { ...job, document: withTravellingFiles(job.document, lookAtPath) };
+  return { ...job, mounted: job.document, document: withTravellingFiles(job.document, lookAtPath) };
 }
 
 type ReadProject = Omit<ReadJob, "builds"> & Project;
@@ -286,9 +291,10 @@ export async function submitPlan(
 
 /** The name of a job in the API, and the body that describes it. */
 export function requestOf(submission: ComposeSubmission): InputOf<"PUT /v1/jobs/{name}"> {
-  const { name, content, file, defaultName, origin, only, compose } = submission;
+  const { name, content, file, defaultName, origin, only, compose, skipSnapshot, overwrite } =
+    submission;
   const body = { ...content, file, defaultName, origin, bootId: bootId(), only, ...compose };
-  return { name: name ?? "-", body: { ...body, skipSnapshot: submission.skipSnapshot } };
+  return { name: name ?? "-", body: { ...body, skipSnapshot, overwrite } };
 }
 
 function withWarnings<Answer extends Pick<JobPutView, "warnings">>(

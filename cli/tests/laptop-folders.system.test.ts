@@ -89,15 +89,30 @@ test.each([
   expect(sent()).toEqual(["./other", "./data"]);
   const running = live("used");
   expect(running).toMatchObject([{ state: "running" }]);
-  sh(`echo new >other/c; ${edit}`);
-  expect(await cli("plan")).toMatchObject({ code: 0 });
+  sh(edit);
   sh(`rm -r ${server.folder}/artifacts`);
 
-  const { stderr } = await cli("run", "-d");
-  expect(stderr).toContain("./other has changed since it was copied");
-  expect(sent().slice(2)).toEqual(["./data"]);
+  expect(await cli("run", "-d")).toMatchObject({ code: 0 });
+  expect(sent().slice(2)).toEqual(["./other", "./data"]);
   const keys = live("web").flatMap(({ spec }) => spec.seeds?.map(({ content }) => content) ?? []);
   expect(keys).toEqual([services()[2]?.seeds?.[0]?.content]);
   expect((await server.backend.uploads.find({ keys, blobs: [] }, null)).manifests).toHaveLength(1);
   expect(live("used")).toEqual(running);
+});
+
+test("a new job with a database as one file is refused, unless that has no journal", async () => {
+  const { cli, sh } = await laptop(`web: {image: a, volumes: ["./app.db:/app.db"]}`);
+  sh("echo rows >app.db");
+  const refused = await cli("run", "-d");
+  expect(refused.stderr).toMatch(/mounted as one file.*Mount a folder/s);
+  expect(refused.code).not.toBe(0);
+  const bolt = "{type: bind, source: ./app.db, target: /app.db, x-orch: {journal: false}}";
+  sh(`cp compose.yaml first; sed -i 's|"./app.db:/app.db"|${bolt}|' compose.yaml`);
+  expect(await cli("run", "-d")).toMatchObject({ code: 0 });
+  // A job that has the mount can still be updated.
+  sh("cp first compose.yaml");
+  expect(await cli("run", "-d")).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("one file"),
+  });
 });

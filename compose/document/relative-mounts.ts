@@ -21,8 +21,8 @@ export interface RelativeMount {
   readonly mustTravel: boolean;
   /** Whether the file says `create_host_path: false`. */
   readonly mustExist: boolean;
-  /** Whether the file says `x-orch: {copy: all}`. */
-  readonly copiesAll: boolean;
+  /** The value of `x-orch.copy`. */
+  readonly copy: string | null;
   readonly tree: Tree;
 }
 
@@ -58,7 +58,7 @@ export function relativeMounts(root: Tree): readonly RelativeMount[] {
         path: source.source,
         stays,
         mustTravel,
-        copiesAll: textAt(valueAt(tree, "x-orch") ?? source, "copy") === "all",
+        copy: textAt(valueAt(tree, "x-orch") ?? source, "copy"),
         mustExist: creates?.kind === "scalar" && String(creates.value) === "false",
         tree,
       };
@@ -88,8 +88,8 @@ export function withPlaces(root: Tree, places: ReadonlyMap<RelativeMount, Place>
       if (place === null) return [];
       const text = (value: string): Tree => textTree(value, tree.at);
       if ("source" in place) {
-        const fields = Object.entries(place.seed ?? {}).map(
-          ([key, value]) => [key, text(value)] as const,
+        const fields = Object.entries(place.seed ?? {}).flatMap(([key, value]) =>
+          value === undefined ? [] : [[key, text(value)] as const],
         );
         if (place.seed) seeds.set(place.seed.path, mapTree(tree.at, Object.fromEntries(fields)));
         const source = { ...textTree(place.source, tree.at), relative: mount.written };

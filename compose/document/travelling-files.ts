@@ -54,11 +54,12 @@ interface Travelling extends Owned {
  * every node. This applies only to paths that were relative in the Compose file. Content that is
  * not world-readable, such as a private key, becomes a secret. All other mounts stay unchanged. A
  * path that any service writes to also stays a mount, because a copy would never get the changes.
+ * So do the mounts in `live`.
  */
-export function withTravellingFiles(root: Tree, lookAt: LookAt): Tree {
+export function withTravellingFiles(root: Tree, lookAt: LookAt, live: readonly Tree[] = []): Tree {
   const cargo = new Cargo(root, lookAt);
   const changed = withEntries(root, (section, value) =>
-    section === "services" ? withEntries(value, (_, service) => cargo.load(service)) : value,
+    section === "services" ? withEntries(value, (_, service) => cargo.load(service, live)) : value,
   );
   if (changed.kind !== "map") return changed;
   return SECTIONS.reduce<MapTree>(
@@ -84,12 +85,12 @@ class Cargo {
     );
   }
 
-  load(service: Tree): Tree {
+  load(service: Tree, live: readonly Tree[]): Tree {
     const volumes = valueAt(service, "volumes");
     if (service.kind !== "map" || volumes?.kind !== "list") return service;
     const grants: Readonly<Record<Section, Tree[]>> = { configs: [], secrets: [] };
     const staying = volumes.items.filter((mount) => {
-      const file = this.#fileOf(mount);
+      const file = live.includes(mount) ? null : this.#fileOf(mount);
       if (file !== null) grants[file.section].push(grantOf(file, mount));
       return file === null;
     });

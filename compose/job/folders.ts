@@ -26,7 +26,7 @@ export function readFolders(
   return { ...(folders.length > 0 && { folders }), ...(seeds.length > 0 && { seeds }) };
 }
 
-function readItems<Shape extends Record<string, z.ZodString>>(
+function readItems<Shape extends Record<string, z.ZodType<string | undefined>>>(
   reading: Reading,
   field: Field | undefined,
   keys: SectionKeys,
@@ -34,7 +34,10 @@ function readItems<Shape extends Record<string, z.ZodString>>(
 ): z.output<typeof schema>[] {
   return (field ? listItems(reading, field, MAX_VOLUMES) : []).flatMap((item) => {
     const fields = readSection(reading, item, keys);
-    const entries = Object.entries(schema.shape).map(([key, rule]) => {
+    const rules = Object.entries(schema.shape).filter(
+      ([key, rule]) => fields.get(key) !== undefined || !rule.safeParse(undefined).success,
+    );
+    const entries = rules.map(([key, rule]) => {
       const value = fields.get(key);
       if (value === undefined) return [key, refuse(reading, item, `a folder needs a ${key}`, HINT)];
       return [key, readParsed(reading, value, (text) => parseWith(rule, text, HINT))];

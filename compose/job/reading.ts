@@ -32,7 +32,11 @@ export function bad(
 }
 
 /** Validates a text with the schema of its field. All other parts of orch use the same schema. */
-export function parseWith(schema: SchemaOf<string>, text: string, hint: string): Parsed<string> {
+export function parseWith(
+  schema: SchemaOf<string | undefined>,
+  text: string,
+  hint: string,
+): Parsed<string> {
   const problem = problemOf(schema, text);
   return problem === null ? ok(text) : bad(`${quote(text)} ${problem}`, hint);
 }

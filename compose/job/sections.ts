@@ -308,12 +308,12 @@ export const ROUTE: SectionKeys = {
 export const FOLDER: SectionKeys = { supported: ["source", "target", "content"], refused: {} };
 
 export const SEED: SectionKeys = {
-  supported: ["source", "path", "content", "fingerprint"],
+  supported: ["source", "path", "content", "fingerprint", "edition", "sender"],
   refused: {},
 };
 
 export const VOLUME_X_ORCH: SectionKeys = {
-  supported: ["shared", "relative", "travel", "copy", "replicas", ...PROTECTION_KEYS],
+  supported: ["shared", "relative", "travel", "copy", "journal", "replicas", ...PROTECTION_KEYS],
   refused: {},
   mistaken: {
     data: "Write its keys directly in x-orch.",

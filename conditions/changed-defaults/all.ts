@@ -3,6 +3,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { hasSwarmMeaning, type Job } from "../../state/jobs/job.ts";
 import { absolutePathNotices } from "./absolute-paths.ts";
+import { editNotices } from "./edits.ts";
 import type { NoticesOf } from "./notice.ts";
 import { workerNotices } from "./workers.ts";
 import { onceNotices } from "./once.ts";
@@ -14,6 +15,7 @@ import { bindingNotices, firewallNotices } from "./ports.ts";
 const CHANGED_DEFAULTS: readonly NoticesOf[] = [
   bindingNotices,
   firewallNotices,
+  editNotices,
   workerNotices,
   onceNotices,
   absolutePathNotices,

@@ -104,6 +104,10 @@ export const submissionSchema = z
       .boolean()
       .nullish()
       .describe("Lets this release go on without a snapshot of the job's data"),
+    overwrite: z
+      .boolean()
+      .nullish()
+      .describe("Lets edited files replace those that were changed on their node too"),
     spec: specInputSchema.nullish().describe("The job as data, instead of a Compose file"),
   })
   .refine(

@@ -13,10 +13,11 @@ import type { Catalog } from "../features/artifacts/catalog.ts";
 import type { Uploads } from "../features/artifacts/uploads.ts";
 import type { ImageResolver } from "../features/images/resolver.ts";
 import type { Ingress } from "../features/ingress/ingress.ts";
+import type { EditsAnswer, EditsAsked } from "../features/artifacts/edits/request.ts";
 import type { LookAtPaths } from "../features/volumes/path-looks.ts";
 import type { ClusterMetrics } from "../features/metrics/cluster-metrics.ts";
 import type { OverlayInspector } from "../features/overlay/inspection/inspector.ts";
-import type { NamedNode } from "../network/peers/request.ts";
+import type { Asker, NamedNode } from "../network/peers/request.ts";
 import type { BackupSecrets } from "../features/streams/backup.ts";
 import type { FedEvent } from "../features/streams/events.ts";
 import type { OpenFiles } from "../features/files/volume-files.ts";
@@ -94,6 +95,7 @@ export interface Inspector extends OverlayInspector {
   /** What `orch doctor` reports. */
   checkMachines(isQuick: boolean, leftMs: number): Promise<DoctorView>;
   readonly lookAtPaths: LookAtPaths;
+  readonly askEdits: Asker<EditsAsked, EditsAnswer>;
   readonly lookForCompose: LookForCompose;
   readonly listenersOf: TaskPorts;
   readonly volumes: NodeVolumes;

@@ -3,6 +3,7 @@ import type Docker from "dockerode";
 import { codeOf, type Fault, fault, OrchError } from "../../lib/errors.ts";
 import { INTERFACE_OPTION } from "../../state/schemas/overlay/network.ts";
 import { engineVolumeName } from "../../state/tasks/volume.ts";
+import { closeHomes } from "../private-homes.ts";
 import type { ContainerSpec, EngineStorage } from "../engine.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, isPodman, statusOf, withTimeout } from "./client.ts";
@@ -109,6 +110,7 @@ export async function createFolders(address: EngineAddress, spec: ContainerSpec)
   for (const volume of spec.volumes) {
     if (volume.kind !== "bind" || !spec.newMounts.includes(volume.target)) continue;
     await mkdir(volume.source, { recursive: true }).catch(() => undefined);
+    await closeHomes();
   }
 }
 

@@ -68,6 +68,7 @@ describe("the assignments that a worker gets", () => {
           isOfClone: true,
           isCheck: true,
           seeds: true,
+          edits: true,
           usedAnonymous: true,
         }).shape,
       ).toSorted(),

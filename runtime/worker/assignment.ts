@@ -33,7 +33,7 @@ function concernsWorker(task: Task): boolean {
 
 type Known = Pick<
   ClusterState,
-  "volumes" | "jobs" | "serviceRecord" | "tasksOfSlot" | "clones" | "featureLevel"
+  "volumes" | "jobs" | "serviceRecord" | "tasksOfSlot" | "clones" | "versionsOf" | "featureLevel"
 >;
 
 /** Builds the assignment of a task, including the ORCH_* variables that its program can read. */
@@ -51,7 +51,6 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
   const job = jobs.get(owner);
   const record = state.serviceRecord(task.job, task.service);
   const part = containerPartOf(spec);
-  const seeds = spec.seeds && dueSeeds(task, (key) => volumes.get(key));
   const filled = fillTemplates(
     { ...part, options: withDeviceIds(withHostname(task), task), usedVolumes: task.usedVolumes },
     { task, node, state },
@@ -88,7 +87,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       ...usedAnonymous(task, state),
       address: task.address ?? undefined,
       newMounts: newMounts(task, (key) => volumes.get(key)),
-      ...(seeds?.[0] && { seeds }),
+      ...seedsOf(task, state),
       ports: portsOf(task),
       publishAddress: node.publishAddress,
       ...(task.isCheck && { isCheck: true }),
@@ -113,6 +112,28 @@ function portsOf({ ports, spec }: Task): Assignment["container"]["ports"] {
     const address = spec.ports[i]?.address;
     return address === undefined ? port : { ...port, address };
   });
+}
+
+/** A node that has no record of a path compares it with this many earlier contents. */
+const MAX_EARLIER = 3;
+
+function seedsOf(task: Task, state: Known): Pick<Assignment["container"], "seeds" | "edits"> {
+  const { job, spec } = task;
+  if (spec.seeds === undefined) return {};
+  const seeds = dueSeeds(task, (key) => state.volumes.get(key));
+  const due = seeds.length > 0 ? { seeds } : {};
+  // A one-off task uses the files as they are.
+  if (spec.oneOff !== undefined || state.featureLevel < 5) return due;
+  const sent = state
+    .versionsOf(job)
+    .flatMap(({ services }) => services.find(({ name }) => name === spec.name)?.seeds ?? [])
+    .toReversed();
+  const edits = spec.seeds.map((seed) => {
+    const others = sent.filter((s) => s.path === seed.path && s.fingerprint !== seed.fingerprint);
+    const earlier = [...new Set(others.map(({ content }) => content))].slice(0, MAX_EARLIER);
+    return Object.assign({ earlier }, seed);
+  });
+  return { ...due, edits };
 }
 
 /** Without this, the next copy or backup of an empty volume would replace the good ones. */

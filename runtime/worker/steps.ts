@@ -295,7 +295,8 @@ function withHint(message: string, { hint }: Fault): string {
  * Returns the container of a task that has run before, changed so that its data must already exist.
  * The manager requires this only for the data of earlier tasks.
  */
-function requiringData({ seeds: _seeds, ...container }: ContainerSpec): ContainerSpec {
+function requiringData(given: ContainerSpec): ContainerSpec {
+  const { seeds: _seeds, edits: _edits, ...container } = given;
   const usedVolumes = container.volumes.flatMap((volume) =>
     volume.kind === "named" && !volume.shared ? engineVolumeName(container.job, volume) : [],
   );

@@ -3,6 +3,7 @@ import { networksOf } from "../overlay/networks.ts";
 import { PRIORITIES } from "../schemas/services/device.ts";
 import { isBatch } from "../services/slots.ts";
 import type { JobSpec, NetworkSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
+import type { Seed } from "../tasks/seeds.ts";
 import { dataHome, hostPath, plainTarget } from "../tasks/volume.ts";
 import { describesMachine, leadsToMachine } from "./escapes.ts";
 import type { ClonePlan } from "../data/clones.ts";
@@ -36,9 +37,7 @@ export function separated(spec: JobSpec, clone: Separation): JobSpec {
       volumes: [...service.volumes, ...coversOf(service, clone, written)].map((mount) =>
         ownMount(mount, clone, written),
       ),
-      ...(service.seeds && {
-        seeds: service.seeds.map((seed) => ({ ...seed, path: rehomed(seed.path, clone) })),
-      }),
+      ...(service.seeds && { seeds: service.seeds.map((seed) => ownSeed(seed, clone)) }),
     };
     return clone.purpose === "rename" ? moved : ownService(moved, clone, main);
   });
@@ -102,6 +101,13 @@ function ownNetwork(network: NetworkSpec, further: readonly string[]): NetworkSp
 }
 
 /** `written`: the mounts through which the job writes to the machine. */
+/** A seed follows its mount, so that no edit of a clone reaches the original's folder. */
+function ownSeed(seed: Seed, clone: Separation): Seed {
+  const [path, home] = [rehomed(seed.path, clone), dataHome(clone.name)];
+  const stays = clone.purpose === "rename" || isWithin(path, home);
+  return { ...seed, path: stays ? path : inHome(home, seed.source) };
+}
+
 function ownMount(mount: VolumeSpec, clone: Separation, written: readonly Bind[]): VolumeSpec {
   if (mount.kind === "bind" && clone.purpose === "rename")
     return { ...mount, source: rehomed(mount.source, clone) };

@@ -10,7 +10,7 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   "maxConcurrent",
   // Only later tasks get it.
   "deadlineMs",
-  // Only a path that does not exist yet gets them.
+  // Only their editions count.
   "seeds",
   // Only the manager reads them.
   "protection",
@@ -47,6 +47,7 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
 /** Whether a task of one service can stay when the service becomes the other. */
 export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
   if (a === b) return true;
+  if (editionsOf(a) !== editionsOf(b)) return false;
   const keys = taskFields(a);
   const isSame = (key: string): boolean =>
     hasSameField(a, b, key) ||
@@ -56,11 +57,19 @@ export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
   return keys.length === taskFields(b).length && keys.every(isSame);
 }
 
+/** A program reads its settings when it starts, so an edit of its files replaces its tasks. */
+function editionsOf({ seeds = [] }: ServiceSpec): string {
+  return seeds
+    .flatMap(({ edition }) => edition ?? [])
+    .toSorted()
+    .join();
+}
+
 /** Changes with all that the service's tasks get, for when the earlier service is not kept. */
 export function digestOfTasks(service: ServiceSpec): string {
   const hash = new RollingHash();
   const fields = Object.entries(service).filter(([key]) => !RESTARTS_NOTHING.has(key));
-  hash.add(JSON.stringify(Object.fromEntries(fields), inKeyOrder));
+  hash.add(JSON.stringify(Object.fromEntries(fields), inKeyOrder) + editionsOf(service));
   return hash.digest();
 }
 

@@ -27,11 +27,21 @@ test.each([
   expect(dueSeeds({ job: "shop", spec }, (each) => ({ isUsed: each === key }))).toHaveLength(count);
 });
 
-test("a seed restarts no task", () => {
-  const { seeds: _seeds, ...without } = spec;
+test("a seed restarts no task, but a new edition does", () => {
+  const { seeds = [], ...without } = spec;
   expect(hasSameTasks(spec, without)).toBe(true);
+  const edited = seeds.map((seed) => Object.assign({ edition: seed.fingerprint }, seed));
+  expect(hasSameTasks(spec, { ...spec, seeds: edited })).toBe(false);
 });
 
-test.each(["/etc/app", "/var/lib/orch-data", `${PATH}/../../..`])("%s can have no seed", (path) => {
-  expect(parsed(path).kind).toBe("invalid");
+test.each(["/etc/../app", "/var/lib/orch-data", `${PATH}/../../..`])(
+  "%s can have no seed",
+  (path) => {
+    expect(parsed(path).kind).toBe("invalid");
+  },
+);
+
+test("a path outside the home is never filled", () => {
+  const seeds = spec.seeds?.map((seed) => Object.assign({}, seed, { path: "/var/lib" }));
+  expect(dueSeeds({ job: "shop", spec: { ...spec, seeds } }, () => undefined)).toEqual([]);
 });

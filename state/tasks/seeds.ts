@@ -1,7 +1,7 @@
 import { ownerOf } from "../services/owner.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Task } from "./task.ts";
-import { pathName, type VolumeRecord, volumeKey } from "./volume.ts";
+import { isInHome, pathName, type VolumeRecord, volumeKey } from "./volume.ts";
 
 export type Seed = NonNullable<ServiceSpec["seeds"]>[number];
 
@@ -10,19 +10,33 @@ export function isSeeded(path: string, seed: Pick<Seed, "path">): boolean {
   return `${path}/`.startsWith(`${seed.path}/`);
 }
 
+export const CONFLICT_HINT =
+  "No file was changed. To keep the node's version, copy it into your folder with `orch cp`. To replace it, run this again with --overwrite. If the path holds data that your files must not change, give its mount `x-orch: {copy: none}`.";
+
+/** The paths that are mounted of the seed's path. */
+export function sourcesIn(
+  seed: Seed,
+  { volumes }: Pick<ServiceSpec, "volumes">,
+): readonly string[] {
+  return volumes.flatMap((each) =>
+    each.kind === "bind" && isSeeded(each.source, seed) ? each.source : [],
+  );
+}
+
 /**
- * Returns the seeds whose path no task has used yet. Later, a missing path means that a disk is not
- * mounted, and a new copy would hide that. `find` looks up a record by key.
+ * Returns the seeds in the home whose path no task has used yet. Later, a missing path means that a
+ * disk is not mounted, and a new copy would hide that. `find` looks up a record by key.
  */
 export function dueSeeds(
   { job, spec }: Pick<Task, "job" | "spec">,
   find: (key: string) => Pick<VolumeRecord, "isUsed"> | undefined,
 ): readonly Seed[] {
-  const sources = spec.volumes.flatMap((volume) => (volume.kind === "bind" ? volume.source : []));
+  const owner = ownerOf(job, spec);
   const isUsed = (path: string): boolean =>
-    find(volumeKey(pathName(ownerOf(job, spec), path), 1))?.isUsed === true;
+    find(volumeKey(pathName(owner, path), 1))?.isUsed === true;
   return (spec.seeds ?? []).filter((seed) => {
-    const own = sources.filter((source) => isSeeded(source, seed));
-    return own.length > 0 && ![seed.path, ...own].some(isUsed);
+    const own = sourcesIn(seed, spec);
+    const isHomed = isInHome(owner, pathName(owner, seed.path));
+    return isHomed && own.length > 0 && ![seed.path, ...own].some(isUsed);
   });
 }

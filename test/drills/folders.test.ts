@@ -49,7 +49,8 @@ beforeAll(async () => {
   const script = `mkdir /run/shop; cd /run/shop; cat >compose.yaml; mkdir site data
     head -c 3000000 /dev/urandom >site/large; echo one >site/page; ln -s page site/link
     echo key >site/key; chown 1234:5678 site/key; chmod 640 site/key; echo mine >data/file
-    echo green >app.conf; echo schema >data/tracked; git init -q; git add data/tracked`;
+    echo green >app.conf; echo schema >data/tracked; git init -q; git add data/tracked
+    echo file >.gitignore`;
   await machines.client.sh(script, JSON.stringify({ name: "shop", services: SERVICES }));
 });
 
@@ -72,11 +73,8 @@ test("a plan sends nothing, and a run brings the folder to every node", async ()
   expect(await one.sh("ls orch/artifacts/blobs 2>/dev/null || true")).toBe("");
   const said = await onLaptop("orch run --timeout 60s");
   expect(said).toContain(`./data will live in ${HOME}/data on node m2.`);
-  expect(said).toContain("left out, because git does not track them: file.");
-  expect(said).toMatch(
-    /orch stop --wait shop\.\w+ && rsync -a -e 'ssh -p \d+' '\/run\/shop\/data\/' 'root@/,
-  );
-  expect(said).toContain(`:${HOME}/data/' && orch start shop.`);
+  expect(said).toContain("left out, because git ignores them: file.");
+  expect(await two.sh("stat -c %a /var/lib/orch-data")).toBe("700");
   expect(await pages()).toEqual(["one", "one"]);
   const [web] = await machines.containers("shop.web", 2);
   expect(said).toContain("./plugins does not exist");
@@ -104,13 +102,25 @@ test("another checkout, the export and a checkout on a node keep all paths", asy
   );
 }, 120_000);
 
-test("edits of data are reported, and change neither the job nor the node's files", async () => {
+test("edits of data arrive, unless a task has changed the same file", async () => {
+  const read = (): Promise<string> =>
+    onLaptop("orch exec shop.db sh -c 'cat /app.conf /data/*'").catch(String);
   await onLaptop("orch run");
-  const said = await onLaptop("echo red >app.conf; echo other >data/tracked; orch run");
-  expect(said).toContain("has not changed, and stays");
-  for (const name of ["app.conf", "data"]) expect(said).toContain(`./${name} has changed since`);
-  expect(await two.sh(`cd ${HOME}; cat app.conf data/tracked`)).toBe("green\nblue\nschema");
-}, 120_000);
+  const refused = await onLaptop(
+    "echo red >app.conf; echo other >data/tracked; orch run || echo no",
+  );
+  expect(refused).toMatch(/own version of app\.conf.*--overwrite.*no$/s);
+  expect(await read()).toBe("green\nblue\ngreen\nschema");
+  const kept = await onLaptop("echo added >data/new; orch run --overwrite --timeout 60s");
+  expect(kept).toContain(".orch-sent/replaced/shop");
+  expect(await read()).toBe("red\nadded\ngreen\nother");
+  await onLaptop("rm data/new; orch run --timeout 60s");
+  expect(await read()).toBe("red\ngreen\nother");
+  await onLaptop("orch rollback shop");
+  await expect.poll(read, WAIT).toBe("red\nadded\ngreen\nother");
+  await onLaptop("orch down; echo last >data/tracked; orch run --timeout 60s");
+  expect(await read()).toBe("red\ngreen\nlast");
+}, 240_000);
 
 test("a path that a node has without a record is reported", async () => {
   await two.sh("mkdir -p /var/lib/orch-data/copy/data");

@@ -43,7 +43,7 @@ function site(port: number): object {
     stop_signal: "SIGKILL",
     depends_on: ["db"],
     ports: [`${port}:80`],
-    volumes: ["pages:/site/pages", "./uploads:/site/uploads"],
+    volumes: ["pages:/site/pages", "./uploads:/site/uploads", "./certs:/site/certs:ro"],
   };
   return { services: { db, web }, volumes: { pages: {} } };
 }
@@ -170,6 +170,14 @@ test("its snapshot is from after the clean stop, and can be restored", SLOW, asy
     orch snapshot restore blog ${snapshot?.id} --yes`);
   await expectFiles(8080);
   expect(await three.sh("orch exec blog.db cat /data/row")).toBe("row");
+});
+
+test("its folders stay live on the server, and get the laptop's edits", SLOW, async () => {
+  await one.sh("echo renewed >/var/lib/sites/blog/certs/a");
+  expect(await three.sh("orch exec blog.web cat /site/certs/a")).toBe("renewed");
+  const run = "mkdir certs; echo sent >certs/b; orch run --only web";
+  expect(await onLaptop("blog", run)).toMatchObject({ code: 0 });
+  expect(await three.sh("orch exec blog.web sh -c 'cat /site/certs/*'")).toBe("renewed\nsent");
 });
 
 test(

@@ -34,6 +34,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/api-tls/relay.ts": ["API_CHANNEL"],
   "node/features/artifacts/artifacts.ts": ["HOLDINGS", "TAKE"],
   "node/features/artifacts/catalog.ts": ["CATALOG"],
+  "node/features/artifacts/edits/request.ts": ["EDITS"],
   "node/features/artifacts/forwarding.ts": ["BLOB_ARRIVES"],
   "node/features/artifacts/keeper.ts": ["PROVIDE"],
   "node/features/artifacts/orders.ts": ["ORDER"],

@@ -37,6 +37,7 @@ export interface RunFlags {
   readonly takeOver?: boolean;
   readonly from?: string;
   readonly ignoreCompose?: boolean;
+  readonly overwrite?: boolean;
   readonly image?: string;
   readonly type?: string;
   readonly replicas?: string;
@@ -167,7 +168,13 @@ export async function chosenSubmission(
 ): Promise<ComposeSubmission> {
   const compose = composeWish(flags);
   const skip = flags.snapshot === false && ({ skipSnapshot: true } as const);
-  const submission = { ...(await submissionOf(client, words, flags)), compose, ...skip };
+  const overwrite = flags.overwrite && { overwrite: true };
+  const submission = {
+    ...(await submissionOf(client, words, flags)),
+    compose,
+    ...skip,
+    ...overwrite,
+  };
   return flags.only === undefined ? submission : { ...submission, only: flags.only };
 }
 

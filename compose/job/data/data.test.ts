@@ -51,7 +51,7 @@ test("a mount overrides its volume key by key, and the job's keys have no target
 test.each([
   [file("copies: 6"), /^3:.*at most 5/],
   [file("copies: all"), /^3:.*number of other nodes/],
-  [file("copy: 2"), /^3:.*tracked or all/],
+  [file("copy: 2"), /^3:.*tracked, all or none/],
   [file("replicas: 2"), /^3:.*share or own/],
   [file("", { job: "copy: 2" }), /^4:.*unknown key "copy"/],
   [file("copies: 1, every: 15"), /^3:.*not a duration/],

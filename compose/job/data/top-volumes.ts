@@ -127,8 +127,10 @@ export function readOrch(
   if (travel !== undefined && readBoolean(reading, travel) === true)
     refuse(reading, travel, "only a read-only mount of a relative path can travel", "Remove it.");
   const copy = keys?.get("copy");
-  if (copy !== undefined && !refusesCount(reading, copy, "must be tracked or all"))
-    readChoice(reading, copy, ["tracked", "all"]);
+  if (copy !== undefined && !refusesCount(reading, copy, "must be tracked, all or none"))
+    readChoice(reading, copy, ["tracked", "all", "none"]);
+  const journal = keys?.get("journal");
+  if (journal !== undefined) readBoolean(reading, journal);
   const written = path?.kind === "scalar" ? path.relative : undefined;
   const relative = written ?? (given === undefined ? null : readWord(reading, given));
   return {

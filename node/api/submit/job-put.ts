@@ -1,3 +1,10 @@
+import { z } from "zod";
+import { invalidFault } from "../../../compose/document/problem.ts";
+import { isNewDatabaseFile } from "../../../compose/job/data/database-files.ts";
+import type { ProblemView } from "../../../contract/common.ts";
+import { faultOf, OrchError } from "../../../lib/errors.ts";
+import { serviceSchema } from "../../../state/schemas/services/service.ts";
+import { checkEdits } from "./edit-checks.ts";
 import type { JobSubmission } from "../../../contract/jobs/submission.ts";
 import { searchCompose } from "./compose-search.ts";
 import { bootId } from "../../../runtime/local/boot-id.ts";
@@ -5,7 +12,7 @@ import { chosenServices } from "../../../state/apply/jobs/only.ts";
 import { hasRelativePaths } from "../../../state/apply/jobs/relative-paths.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { configKey } from "../../../state/configs/config.ts";
-import type { JobContent, JobSpec } from "../../../state/spec.ts";
+import type { JobContent, JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import type { Backend } from "../backend.ts";
 import type { Call, Cluster } from "../call.ts";
 import { withChosenImages } from "./chosen-images.ts";
@@ -20,10 +27,11 @@ import { withWorkerDefault } from "../../../state/services/workers.ts";
 import { addressWarnings } from "./address-warnings.ts";
 import { machineTies } from "../../../state/data/ties.ts";
 
-/** Turns a submission into its command. Changes nothing, so a plan can use the same command. */
+/** Turns a submission into its command. Changes no job, so a plan can use the same command. */
 export async function prepareJobPut(
   { cluster, params, body, ifVersion }: Call<{ readonly name: string }, unknown, JobSubmission>,
   backend: Backend,
+  use: "plan" | "run",
 ): Promise<Admitted> {
   const name = params.name === "-" ? null : params.name;
   const facts = { hasWorkers: backend.hasWorkers?.(), featureLevel: backend.featureLevel };
@@ -31,6 +39,8 @@ export async function prepareJobPut(
   const hasDefaults = backend.featureLevel >= 5 && !body.spec;
   const meant = hasDefaults ? withWorkerDefault(given.spec) : given.spec;
   const read = { ...given, spec: await isolated(meant, cluster) };
+  const present = await presentServices(read.spec, cluster);
+  refuseDatabaseFiles(warnings, present, body);
   const chosen = body.images ?? [];
   const only = onlyOf(read.spec, body) ?? (await allBut(inactive, read.spec, cluster));
   const confined = await TokenImages.admit(cluster, read.spec, only);
@@ -56,10 +66,53 @@ export async function prepareJobPut(
   const range = backend.overlayRange?.() ?? null;
   const addresses = range === null ? [] : addressWarnings(spec, plain, range);
   const outages = await outageWarnings(admitted.command, cluster);
+  const edits =
+    backend.featureLevel >= 5 && !body.takeOver
+      ? await checkEdits(
+          admitted.command,
+          present,
+          { use, overwrites: body.overwrite === true },
+          cluster,
+        )
+      : { command: admitted.command, warnings: [] };
   return {
-    ...admitted,
-    warnings: [...warnings, ...compose.warnings, ...admitted.warnings, ...addresses, ...outages],
+    command: edits.command,
+    warnings: [
+      ...warnings,
+      ...compose.warnings,
+      ...admitted.warnings,
+      ...addresses,
+      ...outages,
+      ...edits.warnings,
+    ],
   };
+}
+
+const presentSchema = z.object({ spec: z.object({ services: z.array(serviceSchema) }) });
+
+/** The services that the job has. None for a submission without paths, which does not need them. */
+async function presentServices(spec: JobSpec, cluster: Cluster): Promise<readonly ServiceSpec[]> {
+  if (!spec.services.some(({ volumes }) => volumes.some(({ kind }) => kind === "bind"))) return [];
+  try {
+    const { body } = await cluster.read({ kind: "job-spec", job: spec.name });
+    return presentSchema.parse(body).spec.services;
+  } catch (error) {
+    if (faultOf(error).code === "not-found") return [];
+    throw error;
+  }
+}
+
+/** A job that has such a mount already only gets the warning, so that it can still be updated. */
+function refuseDatabaseFiles(
+  warnings: readonly ProblemView[],
+  present: readonly ServiceSpec[],
+  { file }: JobSubmission,
+): void {
+  const known = present.flatMap(({ volumes }) =>
+    volumes.flatMap((v) => (v.kind === "bind" ? v.target : [])),
+  );
+  const problems = warnings.filter((warning) => isNewDatabaseFile(warning, known));
+  if (problems.length > 0) throw new OrchError(invalidFault(file ?? "compose.yaml", problems));
 }
 
 /** The state separates a clone too, but the checks before that must not see its ports. */

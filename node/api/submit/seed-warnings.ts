@@ -39,8 +39,8 @@ export async function seedWarnings(
       ["content", "empty"].includes(looks.get(id)?.[i]?.kind ?? ""),
     );
     if (having.length === 0) return [];
-    const message = `${path} exists already on ${someInWords(having.map(({ name }) => name))}, so a task there does not get your files of ${source}`;
-    const hint = "Stop the job, and copy them there yourself.";
+    const message = `${path} exists already on ${someInWords(having.map(({ name }) => name))}, so a task there does not begin with your files of ${source} alone`;
+    const hint = "To begin anew, remove it there first.";
     return problemAt(`services.${service}.volumes`, message, hint);
   });
 }

@@ -73,6 +73,7 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
     "Reads the files of a volume. The source needs an order that names the caller.",
   ],
   paths: ["full-members", "Asks whether paths exist on a node."],
+  edits: ["full-members", "Asks what edited files would change in a path of a job."],
   "compose-project": ["full-members", "Asks what a node has of a Docker Compose project."],
   "volume-list": ["full-members", "Lists a node's volumes."],
   "volume-sizes": ["full-members", "Measures a node's volumes."],

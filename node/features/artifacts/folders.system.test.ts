@@ -55,7 +55,7 @@ beforeEach(() => {
       },
     },
     keeper: { provide: async () => ({ isComing: false, message: "" }) },
-    containers: () => (world.isUsed ? [{ folders: [FOLDER] }] : []),
+    containers: () => (world.isUsed ? [{ folders: [FOLDER], volumes: [] }] : []),
     knowsTasks: () => true,
     log: () => undefined,
   });

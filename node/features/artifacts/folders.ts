@@ -3,12 +3,17 @@ import { existsSync, renameSync } from "node:fs";
 import { mkdir, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
+import { HOMES } from "../../../runtime/data/paths.ts";
+import { closeHomes } from "../../../runtime/private-homes.ts";
 import { FetchProgress } from "../../../runtime/docker/images/pull-progress.ts";
 import type { ContainerSpec, PullContext } from "../../../runtime/engine.ts";
 import { TOP, unpackEntries } from "../../../runtime/folder-archive.ts";
+import type { Seed } from "../../../state/tasks/seeds.ts";
 import { dataHome } from "../../../state/tasks/volume.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import { type Artifacts, REPORT_MS } from "./artifacts.ts";
+import { Edits, type WithContent } from "./edits/edits.ts";
+import type { EditsAnswer, EditsAsked } from "./edits/request.ts";
 import type { Keeper } from "./keeper.ts";
 import { fillOnce, flush } from "./seeds.ts";
 
@@ -25,7 +30,7 @@ export interface FolderParts {
   };
   readonly keeper: Pick<Keeper, "provide">;
   /** The containers that run on this node, or may still start. */
-  readonly containers: () => readonly Pick<ContainerSpec, "folders">[];
+  readonly containers: () => readonly Pick<ContainerSpec, "folders" | "volumes">[];
   /** False while tasks may run that `containers` leaves out. */
   readonly knowsTasks: () => boolean;
   readonly log: (line: string) => void;
@@ -39,14 +44,20 @@ export class Folders {
   readonly #parts: FolderParts;
   /** By the name of the folder, or the path of a seed. */
   readonly #arriving = new Map<string, { waiters: Set<Waiter>; done: Promise<void> }>();
+  /** The names of the seeds that are unpacked for a comparison. */
+  readonly #opened = new Set<string>();
+  readonly #edits: Edits;
 
   constructor(parts: FolderParts) {
     this.#parts = parts;
+    this.#edits = new Edits(HOMES, parts.containers);
   }
 
   /** Begins to delete unused folders. Returns a function that ends this. */
   start(): () => void {
     const sweeps = new Repeated(async () => {
+      // A move, a restore or an earlier release may have created the first home.
+      await closeHomes();
       await this.sweep().catch((error: unknown) =>
         this.#parts.log(`Cannot tidy ${this.#parts.folder}: ${messageOf(error)}`),
       );
@@ -65,19 +76,53 @@ export class Folders {
     return path;
   }
 
-  /** Creates those paths of the container's seeds that are missing. Throws OrchError. */
+  /** Creates the missing paths of a container's seeds, and applies its edits. Throws OrchError. */
   async fill(
-    { job, seeds = [] }: Pick<ContainerSpec, "job" | "seeds">,
+    container: Pick<ContainerSpec, "job" | "service" | "volumes" | "seeds" | "edits">,
     waiter: Waiter,
   ): Promise<void> {
-    for (const seed of seeds) {
+    const { job, seeds = [], edits } = container;
+    const create = async (seed: Seed): Promise<boolean> => {
       const { path } = seed;
+      const isMissing = !existsSync(path);
       await this.#share(path, waiter, (waiters) =>
         fillOnce(path, dataHome(job), (into) => this.#unpack(seed, waiters, into)).catch(
           (error: unknown) => fail(seed, dirname(path), error),
         ),
       );
+      await closeHomes();
+      return isMissing;
+    };
+    if (edits === undefined) for (const seed of seeds) await create(seed);
+    for (const edit of edits ?? []) {
+      const fill = seeds.some(({ path }) => path === edit.path) ? () => create(edit) : null;
+      await this.#edits
+        .apply(container, edit, this.#opener(waiter), fill)
+        .catch((error: unknown) => {
+          if (faultOf(error).code.startsWith("engine-")) throw error;
+          fail(edit, edit.path, error);
+        });
     }
+  }
+
+  /** Answers the request `EDITS`. */
+  checkEdits(asked: EditsAsked, signal: AbortSignal): Promise<EditsAnswer> {
+    const waiter = { progress: () => undefined, isWanted: () => !signal.aborted };
+    return this.#edits.check(asked, this.#opener(waiter));
+  }
+
+  #opener(waiter: Waiter): WithContent {
+    return async (folder, use) => {
+      const name = randomUUID();
+      const part = join(this.#parts.folder, name);
+      this.#opened.add(name);
+      try {
+        await this.#unpack(folder, new Set([waiter]), part);
+        return await use(join(part, TOP));
+      } finally {
+        await rm(part, { recursive: true, force: true }).finally(() => this.#opened.delete(name));
+      }
+    };
   }
 
   /** Lets all tasks that need `name` wait for one run of `work`. */
@@ -101,7 +146,9 @@ export class Folders {
     const { folder, containers, knowsTasks } = this.#parts;
     if (!knowsTasks()) return;
     for (const name of existsSync(folder) ? await readdir(folder) : []) {
-      const isUsed = containers().some(({ folders = [] }) => folders.map(nameOf).includes(name));
+      const isUsed =
+        this.#opened.has(name) ||
+        containers().some(({ folders = [] }) => folders.map(nameOf).includes(name));
       const path = join(folder, name);
       if (isUsed || this.#arriving.has(name.split(".")[0] ?? "") || !existsSync(path)) continue;
       // A task that comes now must not find half a folder.

@@ -90,7 +90,7 @@ export class EngineSteps {
       (checking !== null ||
         container.files.length > 0 ||
         container.folders !== undefined ||
-        container.seeds !== undefined ||
+        (container.seeds ?? container.edits) !== undefined ||
         container.dockerApi !== undefined ||
         overlay.concerns(container));
     if (!isGuarded && !waits) {
@@ -140,7 +140,9 @@ export class EngineSteps {
   #containerOf(step: EngineStep): ContainerSpec | undefined {
     if (step.kind === "create") return step.spec;
     if (step.kind !== "start") return undefined;
-    return this.#parts.containers().find(({ task }) => task === step.task);
+    const container = this.#parts.containers().find(({ task }) => task === step.task);
+    // A newer task may have brought newer edits since this container was created.
+    return container?.edits === undefined ? container : { ...container, edits: undefined };
   }
 
   async #prepare(
@@ -155,7 +157,7 @@ export class EngineSteps {
     const waiter = container?.image === null ? { ...pulling, progress: () => undefined } : pulling;
     for (const folder of container?.folders ?? [])
       sources.push(await folders.provide(folder, waiter));
-    if (container?.seeds !== undefined) await folders.fill(container, waiter);
+    if ((container?.seeds ?? container?.edits) && container) await folders.fill(container, waiter);
     const attachment = container === undefined ? undefined : await overlay.prepare(container);
     if (container !== undefined) this.#waiting.delete(container.task);
     if (container?.dockerApi !== undefined) await relay.prepare(container.task);

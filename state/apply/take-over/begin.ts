@@ -9,6 +9,7 @@ import type { NodeRecord } from "../../nodes/node-record.ts";
 import { type Outcome, refused } from "../../outcome.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
+import { sourcesIn } from "../../tasks/seeds.ts";
 import { anonymousName, dataMounts, plainTarget, volumeKey } from "../../tasks/volume.ts";
 import { newOperation, queue, volumesOf } from "../data/requests.ts";
 import { newRecord } from "../data/volumes.ts";
@@ -138,9 +139,15 @@ function asUnderCompose(
     const folder = folders.find((f) => f.service === service.name && f.target === volume.target);
     return folder && volume.kind === "bind" ? { ...volume, source: folder.source } : volume;
   });
-  const due = seeds.filter(({ path }) =>
-    volumes.some((each) => each.kind === "bind" && `${each.source}/`.startsWith(`${path}/`)),
-  );
+  const due = seeds.flatMap((seed) => {
+    if (sourcesIn(seed, { volumes }).length > 0) return seed;
+    // Only a seed of feature level 5 has a sender. Later edits are compared with it.
+    const at = service.volumes.findIndex((v) => v.kind === "bind" && v.source === seed.path);
+    const moved = volumes[at];
+    return seed.sender !== undefined && moved?.kind === "bind"
+      ? { ...seed, path: moved.source }
+      : [];
+  });
   // Without a digest, a node with such a policy would pull the tag.
   const pin = pairs.find((pair) => pair.service.name === service.name)?.container.pin;
   const mayPull = pin?.digest !== null || pull?.kind === "never";

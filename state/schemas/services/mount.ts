@@ -1,9 +1,9 @@
 import { z } from "zod";
 import { VOLUME_DRIVER, VOLUME_NAME } from "../../names.ts";
+import { since } from "../levels.ts";
 import { sizeMib } from "./options.ts";
 import { keySchema, textSchema as text } from "../text.ts";
 import { imageSchema } from "./image.ts";
-import { since } from "../levels.ts";
 
 /** Linux refuses longer paths. */
 const MAX_PATH = 4096;
@@ -54,7 +54,10 @@ export const folderSchema = z.strictObject({
   content: z.string().regex(/^sha256:[0-9a-f]{64}$/, "must be a SHA-256 hash"),
 });
 
-/** What a path in the job's home begins with, if its node does not have it. See decision 0100. */
+const PATH_OUTSIDE_HOMES =
+  /^(?!\/var\/lib\/orch-data(?:\/|$))(?:\/(?:\.?[^/\0.]|\.\.[^/\0])[^/\0]*)+$/;
+
+/** The sender's files for a path that stays on a node. See decisions 0100 and 0149. */
 export const seedSchema = z.strictObject({
   source: folderSchema.shape.source,
   path: z
@@ -63,10 +66,15 @@ export const seedSchema = z.strictObject({
     .regex(
       /^\/var\/lib\/orch-data(?:\/(?:\.?[^/\0.]|\.\.[^/\0])[^/\0]*)+$/,
       "must be in the home of a job",
-    ),
+    )
+    .or(since(5, z.string().max(MAX_PATH).regex(PATH_OUTSIDE_HOMES, "must be a plain path"))),
   content: folderSchema.shape.content,
   /** A hash that is equal for all checkouts with the same files. It lets clients notice edits. */
   fingerprint: folderSchema.shape.content,
+  /** The fingerprint at the last edit of what this service mounts. A new one replaces its tasks. */
+  edition: since(5, folderSchema.shape.content.optional()),
+  /** Stands for the checkout and its choice of files. It begins with `git:` if all are tracked. */
+  sender: since(5, z.string().max(64).optional()),
 });
 
 export const volumeSchema = z.discriminatedUnion("kind", [

@@ -17,7 +17,7 @@ import {
 import { portNumberSchema, protocolSchema } from "../ip.ts";
 import { swarmIdentitySchema } from "../swarm/swarm.ts";
 import { imageDigestSchema } from "../services/image.ts";
-import { confinementSchema, mountTargetSchema } from "../services/mount.ts";
+import { confinementSchema, mountTargetSchema, seedSchema } from "../services/mount.ts";
 
 export const taskStateSchema = z.enum([
   "pending",
@@ -296,6 +296,8 @@ export const containerSchema = containerPartSchema.extend({
   newMounts: z.array(mountTargetSchema),
   /** The paths that get their first content if they are missing. */
   seeds: seedsSchema,
+  /** The paths that get the sender's edits. `earlier` has the keys of the contents before. */
+  edits: since(5, z.array(seedSchema.extend({ earlier: z.array(z.string()) })).optional()),
   /** The container's address in the overlay. Absent if it has none. */
   address: ipv4Schema.optional(),
   /**

@@ -16,7 +16,7 @@ const pairSchema = z.object({ from: side.nullable(), to: side });
 
 export const HISTORY_HANDLERS = handlersOf(HISTORY_ROUTES, {
   planJob: async (call, { backend }) => {
-    const { command, warnings } = await prepareJobPut(call, backend);
+    const { command, warnings } = await prepareJobPut(call, backend, "plan");
     const { body, headers } = await call.cluster.read({ kind: "job-plan", command });
     const snapshot = await call.cluster.inspector.forecastSnapshot(body);
     return json(

@@ -20,7 +20,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   getJobSpec: reads(({ params: { name } }) => ({ kind: "job-spec", job: name })),
   putJob: async (call, { backend }) => {
     const { cluster, key } = call;
-    const { command, warnings } = await prepareJobPut(call, backend);
+    const { command, warnings } = await prepareJobPut(call, backend, "run");
     await requireSnapshotRoom(command, cluster);
     const done = await cluster.write({ ...command, ...call.stamped }, key);
     const all = [
