@@ -95,3 +95,13 @@ test("a job of the Docker API follows its tag", () => {
   const swarm = { origin: { kind: "docker-api" } } as const;
   expect(put(running([DB], {}, swarm), [DB], ["registry", NEW], swarm)).toEqual([NEW]);
 });
+
+test("services with images of one name get their own again after their job was removed", () => {
+  const services = [DB, serviceSpec("second", { image: "db", volumes: [named("other")] })];
+  const cluster = running(services);
+  put(cluster, services, ["engine", NEW], { only: ["second"] });
+  cluster.apply({ kind: "job-remove", job: "j", force: true });
+  for (const task of cluster.state.tasksOfJob("j")) cluster.report(task, "stopped");
+  cluster.pass();
+  expect(put(cluster, services, ["registry", NEW])).toEqual([OLD, NEW]);
+});

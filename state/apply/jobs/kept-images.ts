@@ -1,11 +1,13 @@
 import type { CommandOf } from "../../command.ts";
 import { hasData } from "../../data/has-data.ts";
+import { usesOf } from "../../data/protection.ts";
 import { recordsOfJob } from "../../job-snapshots/snapshots.ts";
 import { hasSwarmMeaning, type Job } from "../../jobs/job.ts";
 import { serviceNamed } from "../../jobs/service-index.ts";
-import { type ImagePin, isSameName, type ResolvedImage } from "../../services/image.ts";
+import { type ImagePin, parseImage, type ResolvedImage } from "../../services/image.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import type { Tables } from "../../tables/tables.ts";
+import type { VolumeRecord } from "../../tasks/volume.ts";
 
 /* A service with data keeps its pulled image, because a newer one may convert the data. */
 
@@ -32,20 +34,44 @@ export function withKeptImages(
   const present = (old?.spec.services ?? [])
     .filter((each) => each.pull?.kind !== "never" && !serviceNamed(spec, each.name)?.pull)
     .flatMap((each) => (hasData(tables.data, spec.name, each) ? imageOf(each) : []));
-  const remembered = recordsOfJob(tables.data, { spec }).flatMap((each) => each.lastImages ?? []);
+  const records = recordsOfJob(tables.data, { spec });
+  const [running, remembered] = [byName(present), byName(records.flatMap(imagesOf))];
+  // Two services may have had different images of one name, each with its own data.
+  const lastOf = (service: ServiceSpec): ReadonlyMap<string, KeptImage> =>
+    byName(
+      recordsOfJob(tables.data, { spec: { ...spec, services: [service] } })
+        .filter((record) => usesOf(tables.data, record).length === 0)
+        .flatMap(imagesOf),
+    );
   return spec.services.flatMap((service): ResolvedImage | readonly [] => {
     const found = images.find((each) => each.service === service.name);
     if (service.pull !== undefined || (found && isAskedFor(found))) return found ?? [];
     const isNew = old === undefined || serviceNamed(old.spec, service.name) === undefined;
-    const kept = [...present, ...(isNew ? remembered : [])].find(
-      ({ image, platform }) =>
-        isSameName(image, service.image ?? "") && platform === service.options.platform,
-    );
+    const name = nameOf({ image: service.image ?? "", platform: service.options.platform });
+    const kept =
+      isNew && remembered.has(name)
+        ? (lastOf(service).get(name) ?? running.get(name) ?? remembered.get(name))
+        : running.get(name);
     // An image without a digest was built, so a newer one in an engine is a newer build.
     if (kept === undefined || (kept.pin?.digest === null && found?.source === "engine"))
       return found ?? [];
     return kept.pin ? { service: service.name, source: "job", pin: kept.pin } : [];
   });
+}
+
+/** Equal for names that differ only in Docker's defaults, as `app` and `app:latest` do. */
+function nameOf({ image, platform = "" }: KeptImage): string {
+  const { repository, tag } = parseImage(image);
+  return `${repository}:${tag} ${platform}`;
+}
+
+/** The first image of each name counts. */
+function byName(images: readonly KeptImage[]): ReadonlyMap<string, KeptImage> {
+  return new Map(images.map((each) => [nameOf(each), each] as const).toReversed());
+}
+
+function imagesOf({ lastImages = [] }: VolumeRecord): readonly KeptImage[] {
+  return lastImages;
 }
 
 /**
