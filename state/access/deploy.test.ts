@@ -300,3 +300,8 @@ test("a wildcard grant takes no requests from another job, but a grant of the na
     ["domain=a.com"],
   ]);
 });
+
+test("a token cannot give its job Swarm's meaning, whose ports pass all firewalls", () => {
+  const origin = { kind: "docker-api" } as const;
+  expect(new Pipeline().send({ ...put("shop"), origin })).toBe("forbidden");
+});

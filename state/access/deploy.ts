@@ -18,12 +18,14 @@ import { jobOfVolume } from "../indexes.ts";
 import { byService, type JobIndex } from "../jobs/service-index.ts";
 import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
 import { homePaths, nestedPaths } from "../jobs/home.ts";
+import { hasSwarmMeaning } from "../jobs/job.ts";
 import { predates } from "../replay-rules.ts";
 
 /* What a token with the role `deploy` may do. See decision 0121. */
 
 type Deployer = Pick<Token, "name" | "role" | "jobs" | "grants">;
-export type Submission = Pick<CommandOf<"job-put">, "spec" | "only" | "compose">;
+export type Submission = Pick<CommandOf<"job-put">, "spec" | "only" | "compose"> &
+  Partial<Pick<CommandOf<"job-put">, "origin">>;
 
 type Rule<C> = (state: AccessState, token: Deployer, command: C) => Fault | null;
 type Commands = { readonly [Kind in Command["kind"]]: CommandOf<Kind> };
@@ -157,11 +159,13 @@ function refuseCommand<Kind extends keyof Commands>(
 export function refuseSubmission(
   state: AccessState,
   token: Deployer,
-  { spec: { name: job, services }, only, compose }: Submission,
+  { spec: { name: job, services }, only, compose, origin = null }: Submission,
 ): Fault | null {
   const foreign = refuseForeign(state, token, { job });
   if (foreign !== null) return foreign;
   if (compose?.isTakeOver === true) return roleFault(token, "take a Compose project over");
+  // The ports of such a job pass all firewalls.
+  if (hasSwarmMeaning({ origin })) return roleFault(token, "submit a job as the Docker API");
   const present = state.jobs.get(job)?.spec.services ?? [];
   if (present[0]?.oneOff !== undefined) return roleFault(token, "replace a one-off command");
   // The first names another job's secrets. An admin's Docker client would submit the second.
