@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { FEATURE_LEVEL, OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 import { hasSwarmMeaning } from "../../state/jobs/job.ts";
-import { TestCluster } from "../../test/fixtures/cluster.ts";
+import { jobPut, TestCluster } from "../../test/fixtures/cluster.ts";
 import { db, MOUNT } from "../../test/fixtures/data-cluster.ts";
 import { noticesOf } from "./all.ts";
 
@@ -57,4 +57,14 @@ test("only the jobs that the Docker API has created keep Swarm's meaning", () =>
   const jobs = ["earlier", "later", "j"];
   expect(jobs.map((name) => hasSwarmMeaning(jobOf(cluster, name)))).toEqual([true, true, false]);
   expect(jobs.map((name) => isNamed(cluster, name))).toEqual([false, false, true]);
+});
+
+test("a job of the Docker API from an earlier release's backup keeps Swarm's meaning", () => {
+  const cluster = new TestCluster();
+  const meanings = [{ spelling: "{}" }, {}].map((keys, at) => {
+    const { spec } = jobPut(`j${at}`, { ...AFFECTED, ...keys });
+    cluster.apply({ kind: "job-restore", spec, stopped: [], version: 1, origin: null });
+    return hasSwarmMeaning(jobOf(cluster, spec.name));
+  });
+  expect(meanings).toEqual([true, false]);
 });

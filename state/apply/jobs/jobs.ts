@@ -32,7 +32,7 @@ import { dueSeeds, type Seed } from "../../tasks/seeds.ts";
 import { isChosen } from "../../services/chosen.ts";
 import { hasSameTasks } from "../../services/service-change.ts";
 import { isBatch } from "../../services/slots.ts";
-import { withNewestDefaults } from "./earlier-defaults.ts";
+import { restoredOrigin, withNewestDefaults } from "./earlier-defaults.ts";
 import { relaxRestarts } from "./restart-policy.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { stepRetries } from "./step-records.ts";
@@ -216,7 +216,7 @@ export function applyJobRestore(
     name: spec.name,
     version,
     spec: joined,
-    origin: command.origin,
+    origin: restoredOrigin(tables, command),
     stopped: names.filter((name) => command.stopped.includes(name)),
     removing: false,
     serviceVersions: Object.fromEntries(names.map((name) => [name, version])),
