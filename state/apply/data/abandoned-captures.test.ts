@@ -35,3 +35,12 @@ test("a capture stays if the live data is missing", () => {
   cluster.apply(COPY);
   expect(hasCapture(cluster.run(1))).toBe(true);
 });
+
+test("a schedule keeps the capture whose pause was too long, because it soon goes on from it", () => {
+  const cluster = new DiskCluster(copied(1));
+  cluster.answers.set("capture", fault("conflict", "Too long", "", { maxPauseMs: 5_000 }));
+  cluster.apply({ ...COPY, isScheduled: true });
+  expect(hasCapture(cluster.run(1))).toBe(true);
+  cluster.apply(COPY);
+  expect(hasCapture(cluster.run(1))).toBe(false);
+});

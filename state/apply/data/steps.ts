@@ -412,6 +412,8 @@ function abandonsCapture(
   if (state.featureLevel < 5 || (phase !== "precopy" && phase !== "capture")) return false;
   // A schedule gives way to a snapshot, which is queued next and goes on from this capture.
   if (end === "cancelled") return !isScheduled || request.kind === "snapshot";
+  // Its repetition would have to write all data again, which makes another overrun likelier.
+  if (isScheduled && request.kind !== "snapshot" && "maxPauseMs" in end.details) return false;
   // These failures come before the capture is touched, and it may be the last good data.
   return (end.details["break"] ?? end.details["missingPart"]) === undefined;
 }

@@ -173,3 +173,11 @@ test("a path is surveyed only after finalizing, which restarts no task", () => {
   ]);
   expect(cluster.live("j").map(({ id }) => id)).toEqual(tasks);
 });
+
+test("a backup that also fails without the path is not repeated at once", () => {
+  const cluster = addTarget(surveyed({ kind: "data" }), DAY_MS);
+  cluster.answers.set("capture", fault("too-large", "No room", ""));
+  const { lastIndex } = cluster.run(2).state;
+  const later = [...cluster.run(60).state.dataOperations.values()];
+  expect(later.filter(({ index }) => index > lastIndex)).toEqual([]);
+});
