@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import type { ImagePin } from "../../../state/services/image.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
+import { db } from "../../../test/fixtures/data-cluster.ts";
 import { NodeWorld } from "../../../test/fixtures/node-world.ts";
 import { ImageResolver } from "./resolver.ts";
 
@@ -216,3 +217,38 @@ test.each([
     expect(found.remarks).toHaveLength(expected.length);
   },
 );
+
+test.each([
+  ["built", null, hash("2")],
+  ["pulled", hash("2"), hash("1")],
+])("a service with data and an image %s into the containerd store", async (_, remote, id) => {
+  const stored = (digit: string) => ({ digest: hash(digit), id: hash(digit) });
+  const [before, after] = [
+    { ...stored("1"), content: hash("a") },
+    { ...stored("2"), content: hash("b") },
+  ];
+  const cluster = new TestCluster();
+  const put = jobPut("j", db({ image: "app" }));
+  cluster.apply({ ...put, images: [{ service: "db", source: "engine", pin: before }] });
+  const images = {
+    ...UNUSED,
+    local: async () => ({ ...after, createdMs: 2 }),
+    pinned: async () => ({ ...before, createdMs: 1 }),
+    remote: async () => remote ?? Promise.reject(new Error("denied")),
+  };
+  const resolver = new ImageResolver({
+    local: NodeWorld.founded().a,
+    job: async (name) => cluster.state.jobs.get(name),
+    network: { isConnected: () => false },
+    engines: { images },
+    vault: { login: async () => null },
+    ask: unused,
+    survey: async () => [],
+    artifacts: { find: async () => ({ held: [], blobs: [] }) },
+  });
+  const submit = async () =>
+    cluster.apply({ ...put, images: (await resolver.resolve(put.spec, 10_000)).images });
+  await submit();
+  expect(cluster.state.jobs.get("j")?.spec.services[0]?.imagePin?.id).toBe(id);
+  expect(await submit()).toMatchObject({ changed: false });
+});

@@ -5,11 +5,12 @@ import { mapParallel } from "../../../io/parallel.ts";
 import { architectureOf } from "../../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import type { Engines } from "../../../runtime/engines.ts";
-import { presentPin } from "../../../state/apply/jobs/images.ts";
+import { isSameImage, presentPin } from "../../../state/apply/jobs/images.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import {
   imageKeyOf,
   type ImagePin,
+  isPublished,
   isSameName,
   type LocalImage,
   type Login,
@@ -295,10 +296,24 @@ export class ImageResolver {
 
   async #choose(service: Tagged, round: Round): Promise<Choice | null> {
     const { digest } = parseImage(service.image);
-    if (digest === null) return chooseImage(service, await this.#sources(service, round));
+    if (digest === null) return this.#chooseForTag(service, round);
     const answer = await round.ask(service.image);
     if (answer.kind === "failed") return answer;
     return answer.kind === "digest" && answer.digest === digest ? null : UNCONFIRMED;
+  }
+
+  /**
+   * The containerd store gives a digest to a build too. A new build loses it here, because a
+   * service with data takes a new build, but no image that was only pulled.
+   */
+  async #chooseForTag(service: Tagged, round: Round): Promise<Choice | null> {
+    const sources = await this.#sources(service, round);
+    const [{ present }, choice] = [sources, await chooseImage(service, sources)];
+    if (choice?.kind !== "found" || present === undefined || isPublished(present)) return choice;
+    const { pin } = choice;
+    if (pin.digest === null || isPublished(pin) || isSameImage(present, pin)) return choice;
+    const isPulled = await this.#isInRegistry(service.image, pin.digest, round);
+    return isPulled ? choice : { ...choice, pin: { ...pin, digest: null } };
   }
 
   async #sources(service: Tagged, round: Round): Promise<Sources> {
