@@ -137,7 +137,7 @@ test("a pipeline builds and deploys the shop with a token alone", LONG, async ()
     `orch token create -q ci --role deploy --job shop --allow domain=${DOMAIN} >/root/token`,
   );
   await lab.laptop.sh("mkdir /root/ci; ln -s /bin/false /root/ci/ssh");
-  await inPipeline("orch run");
+  await inPipeline(String.raw`sed -i 's/^x-orch:$/&\n  workers: true/' compose.yaml; orch run`);
   expect(await one.get<TaskView[]>("/v1/tasks?job=shop&node=s3")).not.toEqual([]);
   const visitors = new Visitors(lab.laptop, [one, two]);
   const visits = await visitors.during(async () => {

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import type { BackupTargetView, SnapshotView } from "../../contract/data/backups.ts";
+import { filesUnder, openedFile } from "../fixtures/opened-files.ts";
 import { installS3, REPOSITORY, SECRETS, startS3 } from "../fixtures/shop/s3.ts";
 import { testShop } from "../fixtures/shop/test-shop.ts";
 import { isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
@@ -95,10 +96,16 @@ test("a backup fails while S3 is down, and otherwise disturbs no visitor", SLOW,
   expect(await sh("orch cluster backup file --passphrase-file password")).toMatch(
     /not have the data of .*shop_db/,
   );
-  for (const server of old)
+  for (const server of old) {
     expect(
       await server.sh("journalctl | grep hush- || grep -rlE 'hush-(key|pass)' /var/lib/orch || :"),
     ).toBe("");
+    const opened = ["log", "snapshots"]
+      .flatMap((folder) => filesUnder(server.path(`/var/lib/orch/${folder}`)))
+      .map((path) => openedFile(path));
+    const has = (word: string): boolean => opened.some((bytes) => bytes.includes(word));
+    expect(["shop_db", "hush-key", "hush-pass"].filter(has)).toEqual(["shop_db"]);
+  }
 });
 
 test("one volume returns to an earlier time, and the others stay", SLOW, async () => {

@@ -20,7 +20,7 @@ let engine: PrivateEngine;
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  need("docker-registry");
+  need("docker-registry", "rsync");
   registry = new Registry(folder);
   await registry.listen();
   return () => {

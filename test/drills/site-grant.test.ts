@@ -26,7 +26,7 @@ let laptop: Laptop;
 let host: string;
 
 beforeAll(async () => {
-  need("haproxy", "openssl", "restic");
+  need("haproxy", "openssl", "restic", "rsync");
   laptop = new Laptop();
   await machines.start();
   for (const machine of machines.all) await machine.sh("mount -t tmpfs tmpfs /var/lib");
