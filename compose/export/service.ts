@@ -19,6 +19,8 @@ import type { StoredFile } from "../../state/configs/stored-files.ts";
 import { dataKeys } from "./protection.ts";
 import { routeEntry } from "./routes.ts";
 
+const WORKERS = { allowed: true, kept: true, denied: false, excluded: null } as const;
+
 /** Writes a service with the keys of Compose. `allFiles`: the configs and secrets of its job. */
 export function serviceEntry(service: ServiceSpec, allFiles: readonly StoredFile[]): Section {
   const { image, pull, entrypoint, command, health } = service;
@@ -65,7 +67,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly StoredFile
           service.canary &&
           section({ share: `${service.canary.percent}%`, for: durationText(service.canary.forMs) }),
         rebalance: service.rebalance,
-        workers: service.workers === "allowed" || service.workers === "kept" ? true : null,
+        workers: service.workers && WORKERS[service.workers],
         replace_after: durationText(service.replaceAfterMs ?? null),
         tied: service.isUntied ? false : null,
         partition: unless(DEFAULTS.partition, service.partition),

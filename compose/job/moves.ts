@@ -18,12 +18,13 @@ export function readMoveRules(reading: Reading, field: Field, ofJob: MoveRules =
   const replaceAfterMs =
     (after && readParsed(reading, after, parseComposeDurationMs)) ?? ofJob.replaceAfterMs ?? 0;
   const workers = below(field, "x-orch", "workers");
-  const allowsWorkers = (workers && readBoolean(reading, workers)) ?? ofJob.workers === "allowed";
+  const allows = (workers && readBoolean(reading, workers)) ?? null;
+  const rule = allows === null ? ofJob.workers : allows ? "allowed" : "denied";
   const tied = below(field, "x-orch", "tied");
   const isTied = (tied && readBoolean(reading, tied)) ?? ofJob.isUntied !== true;
   return {
     ...(!isTied && { isUntied: true }),
-    ...(allowsWorkers && { workers: "allowed" }),
+    ...(rule && { workers: rule }),
     ...(rebalance === "planned" ? {} : { rebalance }),
     ...(replaceAfterMs === 0 ? {} : { replaceAfterMs }),
   };

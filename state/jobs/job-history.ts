@@ -213,6 +213,16 @@ export class JobHistory {
     this.#store({ job, versions: this.of(job), deployment });
   }
 
+  /** Changes the services of all versions for a new feature level. Their files must stay. */
+  migrate(job: string, change: (services: Services) => Services): void {
+    let last: Services = [];
+    const versions = this.of(job).map((each) => {
+      last = sharing(last, change(each.services));
+      return { ...each, services: last };
+    });
+    if (versions.length > 0) this.#put(job, versions);
+  }
+
   /** Records whether the versions from `first` to `last` have failed. */
   mark(job: string, first: number, last: number, hasFailed: boolean): void {
     const changes = (each: JobVersion): boolean =>

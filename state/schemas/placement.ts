@@ -39,11 +39,11 @@ export const placementFields = {
   /** A node gets tasks of the service only if it meets all constraints. */
   constraints: z.array(constraintSchema.or(roleConstraintSchema)).max(MAX_CONSTRAINTS),
   /**
-   * Whether workers get its tasks. The file says `allowed`, and `excluded` is the default of a file
-   * that does not ask. `kept` replaces that default for a service that already ran on a worker.
+   * Whether workers get its tasks. The file says `allowed` or `denied`, and `excluded` is the
+   * default. `kept` replaces that default for a service that already ran on a worker.
    * Absent, as in Swarm, only the constraints count.
    */
-  workers: since(5, z.enum(["allowed", "excluded", "kept"])).optional(),
+  workers: since(5, z.enum(["allowed", "denied", "excluded", "kept"])).optional(),
   /** The most tasks of the service that one node may have. Absent if there is no limit. */
   maxPerNode: z.int().min(1).optional(),
   /** Tasks spread evenly over the values of the first attribute, and within each over the next. */

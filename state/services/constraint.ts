@@ -15,6 +15,7 @@ export function constraintsOf(service: ServiceSpec): readonly Constraint[] {
   const { constraints, architectures, dockerApi, spelling = "" } = service;
   const needsFullMember =
     service.workers === "excluded" ||
+    service.workers === "denied" ||
     (dockerApi !== undefined && !isGlobal(service)) ||
     SPELLED_ROLE.test(spelling);
   const all =

@@ -1,8 +1,10 @@
 import { expect, test } from "vitest";
+import { parseCompose } from "../../../compose/job/parse.ts";
 import { workerNotices } from "../../../conditions/changed-defaults/workers.ts";
 import { isEligible } from "../../../scheduler/placement/filter.ts";
 import { idOf, jobPut, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { present } from "../../../lib/assert.ts";
+import type { Job } from "../../jobs/job.ts";
 import { withWorkerDefault } from "../../services/workers.ts";
 import type { ServiceSpec } from "../../spec.ts";
 
@@ -81,4 +83,39 @@ test("a waiting task follows a change of the rule for workers", () => {
     return cluster.task("j", "web", 1).node;
   };
   expect([placeOf(web), placeOf({ ...web, workers: "allowed" })]).toEqual([null, idOf("w")]);
+});
+
+test("the versions from before the default get it too, so that no rollback opens a worker", () => {
+  const cluster = new TestCluster(4);
+  cluster.admitWith("a", { featureLevel: 5 });
+  for (const image of ["db:1", "db:2"]) {
+    cluster.apply(jobPut("j", serviceSpec("db", { image })));
+    cluster.settle();
+  }
+  cluster.apply(jobPut("j", serviceSpec("db", { image: "db:3" })));
+  cluster.admitWith("w", { featureLevel: 5 });
+  cluster.demote("w");
+  cluster.apply({ kind: "feature-level", level: 5 });
+  const job = (): Job => present(cluster.state.jobs.get("j"), "the job");
+  expect(job().rollouts?.map(({ from }) => from?.spec.workers)).toEqual(["excluded"]);
+  cluster.apply({ kind: "job-restart", job: "j", service: null, ifVersion: null });
+  cluster.apply({ kind: "job-rollback", job: "j", to: null, ifVersion: null });
+  expect(job().spec.services).toMatchObject([{ image: "db:2" }]);
+  expect(onWorker(cluster)).toEqual([]);
+});
+
+test("`workers: false` keeps a global service off the workers, and gives up a kept right", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a", "w");
+  cluster.demote("w");
+  submit(cluster, serviceSpec("web", { workers: "kept" }));
+  const file = `
+    x-orch: {workers: false}
+    services:
+      web: {image: web}
+      agent: {image: agent, deploy: {mode: global}}
+      render: {image: render, x-orch: {workers: true}}`;
+  const outcome = parseCompose(file, { file: "compose.yaml", defaultName: "j", environment: {} });
+  submit(cluster, ...(outcome.kind === "invalid" ? [] : outcome.spec.services));
+  expect(onWorker(cluster)).toEqual(["render"]);
 });

@@ -2,7 +2,8 @@ import type { CommandOf } from "../../command.ts";
 import { same } from "../../equal.ts";
 import type { NodeId } from "../../ids.ts";
 import { nodeOfVolume } from "../../indexes.ts";
-import { hasSwarmMeaning, type Job } from "../../jobs/job.ts";
+import { hasSwarmMeaning } from "../../jobs/job.ts";
+import { primariesOf } from "../../schemas/services/sidecar.ts";
 import { withWorkerDefault } from "../../services/workers.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import type { Tables } from "../../tables/tables.ts";
@@ -15,7 +16,10 @@ export function withWorkerRights(tables: Tables, put: CommandOf<"job-put">): Com
   const old = tables.jobs.rows.get(spec.name);
   const isTakenOver =
     compose?.isTakeOver === true && compose.projects.some(({ node }) => isConfined(tables, node));
-  const before = old === undefined ? [] : withPresentRights(tables, old).services;
+  const before =
+    old === undefined
+      ? []
+      : withWorkerDefault(old.spec, (each) => isOnWorker(tables, old.name, each)).services;
   const kept = new Set(before.flatMap(({ name, workers }) => (workers === "kept" ? name : [])));
   const services = spec.services.map((service): ServiceSpec =>
     service.workers === "excluded" && (isTakenOver || kept.has(service.name))
@@ -25,27 +29,43 @@ export function withWorkerRights(tables: Tables, put: CommandOf<"job-put">): Com
   return { ...put, spec: { ...spec, services } };
 }
 
-/** Gives the jobs from before feature level 5 the default for workers. No task moves for it. */
+/**
+ * Gives the jobs from before feature level 5 the default for workers, also in the versions to which
+ * a rollback returns. No task moves for it.
+ */
 export function excludeWorkers(tables: Tables): void {
   for (const job of tables.jobs.rows.values()) {
-    const spec = hasSwarmMeaning(job) ? job.spec : withPresentRights(tables, job);
-    if (!same(spec, job.spec)) tables.jobs.put({ ...job, spec });
+    if (hasSwarmMeaning(job)) continue;
+    const there = job.spec.services.filter((service) => isOnWorker(tables, job.name, service));
+    const kept = new Set(there.map(({ name }) => name));
+    const ruled = (services: JobSpec["services"]): JobSpec["services"] =>
+      withWorkerDefault({ name: job.name, services }, ({ name }) => kept.has(name)).services;
+    const rollouts = job.rollouts?.map((rollout) => {
+      const { from } = rollout;
+      if (from === null) return rollout;
+      const primaries = primariesOf(from.spec.options);
+      const others = job.spec.services.filter(({ name }) => primaries.includes(name));
+      const [spec = from.spec] = ruled([from.spec, ...others]);
+      return { ...rollout, from: { ...from, spec } };
+    });
+    const spec = { ...job.spec, services: ruled(job.spec.services) };
+    const next = { ...job, spec, ...(rollouts && { rollouts }) };
+    if (!same(next, job)) tables.jobs.put(next);
+    tables.history.migrate(job.name, ruled);
   }
 }
 
 /** A service from before the default keeps the workers if one has a task or data of it. */
-function withPresentRights(tables: Tables, { name: job, spec }: Job): JobSpec {
-  return withWorkerDefault(spec, (service) => {
-    const tasks = [...(tables.tasks.services(job).get(service.name)?.values() ?? [])].flat();
-    if (tasks.some(({ node, desired }) => desired !== "stopped" && isConfined(tables, node)))
-      return true;
-    const mounts = dataMounts(job, service);
-    if (mounts.length === 0) return false;
-    const workers = [...tables.nodes.rows.keys()].filter((id) => isConfined(tables, id));
-    return tables.volumes.rows
-      .where(nodeOfVolume, ...workers)
-      .some((volume) => mounts.some(({ name }) => name === volume.name));
-  });
+function isOnWorker(tables: Tables, job: string, service: ServiceSpec): boolean {
+  const tasks = [...(tables.tasks.services(job).get(service.name)?.values() ?? [])].flat();
+  if (tasks.some(({ node, desired }) => desired !== "stopped" && isConfined(tables, node)))
+    return true;
+  const mounts = dataMounts(job, service);
+  if (mounts.length === 0) return false;
+  const workers = [...tables.nodes.rows.keys()].filter((id) => isConfined(tables, id));
+  return tables.volumes.rows
+    .where(nodeOfVolume, ...workers)
+    .some((volume) => mounts.some(({ name }) => name === volume.name));
 }
 
 function isConfined({ nodes }: Tables, id: NodeId | null): boolean {
