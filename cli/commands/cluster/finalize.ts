@@ -9,7 +9,8 @@ export async function clusterFinalize(
   { yes = false }: { readonly yes?: boolean },
 ): Promise<void> {
   const { upgrade, notices = [] } = await client.get("/v1/cluster");
-  const isReady = upgrade?.outdated.length === 0 && upgrade.unheard.length === 0;
+  // A new manager waits for the nodes that it has not heard yet, and then finalizes.
+  const isReady = upgrade?.outdated.length === 0;
   if (isReady) noteNotices(notices);
   const closesPorts = isReady && notices.some(({ closesPort }) => closesPort);
   if (closesPorts && !yes) {

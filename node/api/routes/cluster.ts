@@ -1,12 +1,12 @@
 import { z } from "zod";
-import { CLUSTER_ROUTES, clusterSchema } from "../../../contract/cluster.ts";
+import { CLUSTER_ROUTES, clusterSchema, type ClusterView } from "../../../contract/cluster.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { momentMs } from "../../../lib/moment.ts";
 import { someInWords } from "../../../lib/words.ts";
 import { SCRAPE_MS } from "../../features/metrics/cluster-metrics.ts";
 import type { FedEvent } from "../../features/streams/events.ts";
 import { seesJob } from "../own-jobs.ts";
-import { type Cluster, handlersOf, json, metricsAnswer, reads, writes } from "../call.ts";
+import { handlersOf, json, metricsAnswer, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { backupStream, eventStream } from "./streams.ts";
 
@@ -57,7 +57,8 @@ export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
     return json({ from, manager, changed }, done.headers);
   },
   finalizeUpgrade: async ({ cluster, body: given }) => {
-    if (given?.closePorts !== true) await requireNoPortCloses(cluster);
+    if (given?.closePorts !== true)
+      requireNoPortCloses(clusterSchema.parse((await cluster.read({ kind: "cluster" })).body));
     const { body, headers } = await cluster.finalize();
     return json(body, headers);
   },
@@ -72,13 +73,14 @@ export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
   },
 });
 
-/** Throws OrchError `conflict` if the cluster could be finalized, and that would close a port. */
-async function requireNoPortCloses(cluster: Cluster): Promise<void> {
-  const { body } = await cluster.read({ kind: "cluster" });
-  const { upgrade, notices = [] } = clusterSchema.parse(body);
+/**
+ * Throws OrchError `conflict` if the cluster may be finalized, and that would close a port. An
+ * unheard node is no exception, because a new manager waits for it and then finalizes.
+ */
+export function requireNoPortCloses(view: Pick<ClusterView, "upgrade" | "notices">): void {
+  const { upgrade, notices = [] } = view;
   const closing = notices.filter(({ closesPort }) => closesPort);
-  if (closing.length === 0 || !upgrade || upgrade.outdated.length + upgrade.unheard.length > 0)
-    return;
+  if (closing.length === 0 || upgrade?.outdated.length !== 0) return;
   const services = someInWords([...new Set(closing.map((it) => `${it.job}.${it.service}`))]);
   const message = `Nothing was changed, because finalizing closes ports of ${services}`;
   const hint = "`orch cluster finalize` of the new release lists them, and --yes closes them.";
