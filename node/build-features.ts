@@ -216,7 +216,8 @@ function startingAll(...parts: readonly Pick<Features, "start">[]): Features["st
 function imageFeatures(
   parts: FeatureParts,
   artifacts: Artifacts,
-): Pick<Features, "registries" | "uploads" | "images" | "supply" | "folders" | "start"> & {
+): Pick<Features, "registries" | "uploads" | "images" | "supply" | "start"> & {
+  readonly folders: Folders;
   readonly keeper: Keeper;
   readonly askEdits: Backend["inspector"]["askEdits"];
 } {

@@ -3,8 +3,8 @@ import { captureOrder, dataDisk, shell, WORK } from "../../test/fixtures/data-di
 import { capture } from "./capture/client.ts";
 import { compare } from "./compare.ts";
 
-const FILES = `mkdir up cache; ln -s up current; echo 16 > PG_VERSION; echo old > app.db
-  for name in up/a.jpg up/notes cache/page server.pid access.log 1.aof; do echo old > $name; done`;
+const FILES = `mkdir up cache __pycache__; ln -s up current; echo 16 > PG_VERSION; echo old > app.db
+  for name in up/a.jpg up/notes cache/page server.pid access.log 1.aof sent.py __pycache__/a; do echo old > $name; done`;
 
 /** Takes a snapshot of a folder and of a file, changes them by `script`, and compares. */
 async function changesAfter(script: string, operation = "s") {
@@ -13,13 +13,15 @@ async function changesAfter(script: string, operation = "s") {
   const order = captureOrder("s", await place("live"), await place("file"));
   await capture(host, { ...order, snapshot: "keep" }, WORK);
   shell(`${root}/live`, script);
-  return compare(host, { kind: "compare", id: "c", operation, parts: order.parts }, WORK);
+  const asked = { kind: "compare", id: "c", operation, parts: order.parts } as const;
+  return compare(host, asked, WORK, async (path) => path === `${root}/live/sent.py`);
 }
 
 test.each([
   ["owners, modes and times", "chown -R 70 .; chmod 700 .; touch app.db ../file; mkdir 18", {}],
   ["the same content", "echo 16 > PG_VERSION; touch app.db-wal.lock", {}],
   ["notes of a run", "echo 7 > server.pid; echo new | tee log access.log; rm cache/page", {}],
+  ["an edit of the release", "echo new | tee sent.py __pycache__/a", {}],
   ["an upload", "echo new > 'up/é b.bin'", { added: "up/é b.bin" }],
   ["a replaced picture", "echo new > up/a.jpg", { added: "up/a.jpg" }],
   ["a longer file", "echo more >> up/notes", { added: "up/notes" }],

@@ -11,7 +11,8 @@ import type { DataHost, Work } from "./work.ts";
 /* Tells a conversion of data from ordinary writes. docs/reference/updates.md states the rule. */
 
 /** No program keeps its data in these. */
-const INCIDENTAL = /(?:^|\/)(?:tmp|cache|sessions)\/|(?:^|[/.])(?:pid|lock|log)$|-shm$/u;
+const INCIDENTAL =
+  /(?:^|\/)(?:tmp|cache|sessions|__pycache__)\/|(?:^|[/.])(?:pid|lock|log)$|-shm$/u;
 /** A database changes by adding to its journal, and a new version file announces a new format. */
 const DECISIVE = /[-.](?:wal|journal|aof)$|(?:^|[/._])(?:format|version)$/iu;
 /** Visitors and builds replace these, and every version of a program can serve them. */
@@ -22,24 +23,32 @@ const DRY_RUN = ["rsync", "-rln8", "--delete", "--modify-window=-1", "--out-form
 const VANISHED_EXIT = 24;
 
 type Changes = Pick<DataResult, "rewritten" | "added">;
+/** Whether the sender of the release has changed the file at this path, and no task since. */
+type IsEdited = (path: string) => Promise<boolean>;
 
 /** Names a file whose content in the snapshot is gone, or else one that has only gained content. */
 export async function compare(
   host: DataHost,
   { parts, operation }: OrderOf<"compare">,
   { signal }: Work,
+  isEdited: IsEdited,
 ): Promise<Changes> {
   let found: Changes = {};
   for (const place of await placesOf(host, parts)) {
     await requireData(generationFolder(place, operation));
     const saved = dataIn(generationFolder(place, operation));
-    found = { ...found, ...(await changesOf(place, saved, signal)) };
+    found = { ...found, ...(await changesOf(place, saved, isEdited, signal)) };
     if (found.rewritten !== undefined) break;
   }
   return found;
 }
 
-async function changesOf(place: Place, saved: string, signal: AbortSignal): Promise<Changes> {
+async function changesOf(
+  place: Place,
+  saved: string,
+  isEdited: IsEdited,
+  signal: AbortSignal,
+): Promise<Changes> {
   const kind = await requireSource(place);
   const command = await confined(place, [...DRY_RUN, rsyncSource(place.live, kind), saved]);
   const lines = await runTool(command, signal, [0, VANISHED_EXIT]);
@@ -49,6 +58,9 @@ async function changesOf(place: Place, saved: string, signal: AbortSignal): Prom
   )) {
     signal.throwIfAborted();
     if (INCIDENTAL.test(name)) continue;
+    const { part } = place;
+    if (part.kind === "path" && (await isEdited(join(part.path, kind === "file" ? "" : name))))
+      continue;
     const file = name.slice(-MAX_FILE_CHARACTERS);
     const [before, after] =
       kind === "file" ? [saved, place.live] : [join(saved, name), join(place.live, name)];

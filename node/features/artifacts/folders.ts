@@ -111,6 +111,11 @@ export class Folders {
     return this.#edits.check(asked, this.#opener(waiter));
   }
 
+  /** Whether the file is as an edit has left it. */
+  isEdited(path: string): Promise<boolean> {
+    return this.#edits.isEdited(path);
+  }
+
   #opener(waiter: Waiter): WithContent {
     return async (folder, use) => {
       const name = randomUUID();

@@ -15,6 +15,7 @@ import { DataSource } from "./transfer/source.ts";
 import { placesOf } from "../../../runtime/data/places.ts";
 import { sightsOf } from "../../../runtime/data/sights.ts";
 import { compare } from "../../../runtime/data/compare.ts";
+import type { Folders } from "../artifacts/folders.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 
 export interface HandlerParts extends ServiceParts {
@@ -23,6 +24,7 @@ export interface HandlerParts extends ServiceParts {
   readonly engines: Partial<Pick<Engines, "images" | "dockerAddress">>;
   readonly ensureProgram: (program: Program, signal: AbortSignal) => Promise<void>;
   readonly repositories: Pick<Repositories, "perform">;
+  readonly folders: ServiceParts["folders"] & Pick<Folders, "isEdited">;
   readonly overlay?: Pick<Overlay, "yielded">;
 }
 
@@ -54,7 +56,7 @@ function handlersOf(
   });
   return {
     capture: (order, work) => capture(host, order, work),
-    compare: (order, work) => compare(host, order, work),
+    compare: (order, work) => compare(host, order, work, (path) => parts.folders.isEdited(path)),
     serve: (order, work) => source.serve(order, work),
     fetch: (order, work) => fetcher.fetch(order, work),
     stage: (order, work) => stage(host, order, work),

@@ -76,6 +76,15 @@ test("added, edited and deleted files arrive in a path without a record, beside 
   expect(sh("stat -c %a a")).toBe("700");
 });
 
+test("a file counts as edited until a task writes it", async () => {
+  const v2 = version("v2", "echo 2 >a; rm b; echo 2 >d");
+  await check(v2, v1);
+  await start(v2);
+  sh("chmod 600 a; echo own >d; echo own >sub/c");
+  const answers = ["a", "b", "d", "sub/c"].map((name) => edits.isEdited(join(v2.path, name)));
+  expect(await Promise.all(answers)).toEqual([true, true, false, false]);
+});
+
 test.each([
   ["edited", "echo own >a", "echo 2 >a"],
   ["deleted", "rm a", "echo 2 >a"],

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { mkdir, readFile } from "node:fs/promises";
+import { lstat, mkdir, readFile } from "node:fs/promises";
 import { join, posix, resolve } from "node:path";
 import { z } from "zod";
 import { replaceFile } from "../../../../io/files.ts";
@@ -62,6 +62,8 @@ export class Edits {
   readonly #containers: () => readonly Pick<ContainerSpec, "volumes">[];
   /** By job, because the paths of two versions may contain each other. */
   readonly #turns = new Map<string, Promise<unknown>>();
+  /** By the path of a seed: its last content that has changed files, and how it has left them. */
+  readonly #merged = new Map<string, { content: string; stamps: Map<string, string> }>();
 
   /** `homes` is the folder with the homes of all jobs. `containers` are those of this node. */
   constructor(homes: string, containers: () => readonly Pick<ContainerSpec, "volumes">[]) {
@@ -161,6 +163,12 @@ export class Edits {
     });
   }
 
+  /** Whether an edit has written or deleted the file last. After the node's restart, none has. */
+  async isEdited(path: string): Promise<boolean> {
+    const stamps = [...this.#merged.values()].flatMap((each) => each.stamps.get(path) ?? []);
+    return stamps.length > 0 && stamps.includes(await stampOf(path));
+  }
+
   async #merge(
     work: { container: Start; edit: Edit; live: LivePath; top: string; wanted: Files },
     record: SentRecord,
@@ -220,6 +228,11 @@ export class Edits {
     for (const { name } of steps)
       if (wanted.has(name)) await live.write(name, join(top, name), mounted.has(name));
     await flush(edit.path);
+    const earlier = this.#merged.get(edit.path);
+    const stamps = earlier?.content === edit.content ? earlier.stamps : new Map<string, string>();
+    for (const path of steps.map(({ name }) => join(edit.path, name)))
+      stamps.set(path, await stampOf(path));
+    this.#merged.set(edit.path, { content: edit.content, stamps });
   }
 
   #live(job: string, { path, source }: Seed): LivePath {
@@ -254,6 +267,12 @@ export class Edits {
     await mkdir(join(this.#homes, RECORDS), { recursive: true, mode: 0o700 });
     await replaceFile(this.#fileOf(job, seed), JSON.stringify(record), { sync: "folder" });
   }
+}
+
+/** Changes with each write, but not with the owner, which many images set when they start. */
+async function stampOf(path: string): Promise<string> {
+  const stats = await lstat(path, { bigint: true }).catch(() => null);
+  return stats === null ? "" : `${stats.ino} ${stats.size} ${stats.mtimeNs}`;
 }
 
 function blank(identity: string, files: Files, applied: string[]): SentRecord {
