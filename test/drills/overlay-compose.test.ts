@@ -334,9 +334,10 @@ test("tasks get the DNS settings of their engine, also after its restart", async
     });`;
   await client.sh(`ip address add ${nameServer}/24 dev eth0; cat >names.mjs`, script);
   await client.daemon("names", "node names.mjs");
+  const pools = [{ base: "172.27.0.0/16", size: 24 }];
   await two.sh(
     "cat >etc/daemon.json",
-    JSON.stringify({ "dns-opts": ["ndots:2"], ip: "127.0.0.1" }),
+    JSON.stringify({ "dns-opts": ["ndots:2"], "default-address-pools": pools }),
   );
   await two.end("engine", "TERM");
   await two.startEngine(`--dns ${nameServer} --dns-search corp.test`);
@@ -345,7 +346,7 @@ test("tasks get the DNS settings of their engine, also after its restart", async
   expect(await app.sh("tail -n 2 /etc/resolv.conf")).toBe("search corp.test\noptions ndots:2");
   expect(await app.lookup("wiki.corp.test")).toEqual([client.host]);
   expect(await app.fetch("wiki")).toContain(`to ${two.host}`);
-  expect(two.log("node")).toContain("--publish 127.0.0.1");
+  expect(two.log("node")).toContain("setting default-address-pools does not apply");
   expect(two.log("node")).not.toContain("DNS settings");
 });
 
@@ -359,7 +360,8 @@ test("ports obey ufw, and the commands say which are closed", { timeout: 180_000
   const ports = ["8090:80", { target: 80, published: 8091, mode: "host" }];
   const file = JSON.stringify({ services: { web: server(two, { ports }) } });
   const output = await one.sh("orch run --name walled - 2>&1", file);
-  expect(output).toContain("On m2, run `ufw allow 8090/tcp");
+  // The host port is named too if the task has its node by then.
+  expect(output).toMatch(/On m2, run `ufw allow 8090(?::8091)?\/tcp/);
   await expect.poll(() => client.fetch(`${one.host}:8090`)).toContain("walled.web");
   for (const port of [8090, 8091])
     await expect(client.fetch(`${two.host}:${port}`)).rejects.toThrow(/timed out/);
@@ -375,11 +377,13 @@ test("ports obey ufw, and the commands say which are closed", { timeout: 180_000
 test("the engine's default address applies to its own bridge", { timeout: 180_000 }, async () => {
   await two.end("engine", "TERM");
   await two.startEngine("--ip 127.0.0.1");
-  await expect
-    .poll(() => one.sh("orch events"), { timeout: 30_000 })
-    .toContain("engine of m2 answers");
   const ports = ["8092:80", "0.0.0.0:8093:80"];
-  await one.run("bridged", { services: { web: server(two, { ports, network_mode: "bridge" }) } });
+  const file = { services: { web: server(two, { ports, network_mode: "bridge" }) } };
+  // Only a plan shows that the manager has learned the setting.
+  const plan = async (): Promise<string> =>
+    (await one.attempt("orch plan --json --name bridged -", JSON.stringify(file))).stdout;
+  await expect.poll(plan, { timeout: 60_000 }).toContain("127.0.0.1");
+  await one.run("bridged", file);
   await expect.poll(() => client.fetch(`${two.host}:8093`)).toContain("bridged.web");
   expect(await two.fetch("127.0.0.1:8092")).toContain("bridged.web");
   await expect(client.fetch(`${two.host}:8092`)).rejects.toThrow(NO_ANSWER);
