@@ -15,7 +15,7 @@ import { say } from "./runtime/machine.ts";
  *
  * - copy: a first copy of `--copy-mb`, beside rsync over ssh.
  * - pause: the pauses of a Postgres of `--small-mb` under pgbench, on ext4 and XFS.
- * - move: its downtime at `--small-mb` and at `--large-mb`, beside `orch restart`.
+ * - move: its downtime at `--small-mb` and at `--large-mb`, beside `orch restart --recreate`.
  * - snapshot: the downtime and disk that a snapshot adds to its update, at both sizes.
  * - clone: the time until its clone takes clients, beside `cp -a` and `docker run`.
  * - files: a move of so many small `--files`.

@@ -194,7 +194,8 @@ export class Postgres {
   }
 
   async #restart(): Promise<void> {
-    await orch(this.#lab, `restart ${JOB}`);
+    // A move needs a new container too.
+    await orch(this.#lab, `restart --recreate ${JOB}`);
     await this.#ready();
   }
 
