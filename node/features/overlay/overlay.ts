@@ -133,6 +133,8 @@ export class Overlay {
     this.yielded = new YieldedPorts({
       folder: this.#folder,
       findListeners: (ports) => this.#lastingListeners(ports),
+      subnet: () => this.site?.subnet,
+      endingContainers: () => this.#endingContainers().catch(() => []),
       onChange: () => this.#rounds.now().then(() => this.#plane?.synced()),
     });
   }
@@ -354,6 +356,18 @@ export class Overlay {
     ].map(portName);
     const lasting = ports.filter((port) => !passing.includes(port));
     return lasting.length === 0 ? [] : findListeners(this, lasting);
+  }
+
+  /** A task in the host's network ends if it is not assigned, or its service publishes ports. */
+  async #endingContainers(): Promise<readonly string[]> {
+    const running = [...((await this.#bridges?.running()) ?? [])];
+    const { services } = this.directory;
+    const staying = new Set<string>(
+      (this.#host?.containers() ?? [])
+        .filter(({ job, service }) => !services.get(`${job}.${service}`)?.ports.length)
+        .map(({ task }) => task),
+    );
+    return running.flatMap(([task, id]) => (staying.has(task) ? [] : id));
   }
 
   #bindLinks(): Promise<void> {

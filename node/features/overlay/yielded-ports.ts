@@ -2,18 +2,25 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
 import { readJsonFile, replaceFile } from "../../../io/files.ts";
+import { isInRange } from "../../../lib/net/ip-range.ts";
 import { plain } from "../../../lib/plain.ts";
+import type { Listener } from "./listeners.ts";
 
 /** The command lines of an agent and of the ingress's HAProxy. */
 const OWN_PROCESS = /orch-agent|\0-C\0[^\0]*-proxy\0$/;
+/** The container's address in the command line of docker-proxy. */
+const PROXY_TARGET = /\0-container-ip\0([\d.]+)\0/;
 const savedSchema = z.array(z.tuple([z.string(), z.string()]));
 
 interface Parts {
   readonly folder: string;
+  readonly procFolder?: string;
   /** The programs that listen on these ports, except those that orch is about to replace. */
-  readonly findListeners: (
-    ports: readonly string[],
-  ) => Promise<readonly { port: string; program: string; pid?: string | undefined }[]>;
+  readonly findListeners: (ports: readonly string[]) => Promise<readonly Listener[]>;
+  /** The subnet of the node's tasks. */
+  readonly subnet: () => string | undefined;
+  /** The ids of the node's containers that are about to end. Never throws. */
+  readonly endingContainers: () => Promise<readonly string[]>;
   /** Resolves when the agent has the change. */
   readonly onChange: () => Promise<void>;
 }
@@ -47,19 +54,62 @@ export class YieldedPorts {
    */
   async note(ports: readonly string[]): Promise<void> {
     const unknown = ports.filter((port) => !this.#programs.has(port));
-    const listeners = unknown.length === 0 ? [] : await this.#parts.findListeners(unknown);
-    const { size } = this.#programs;
-    for (const { port, program, pid } of listeners) {
-      const words = await readFile(`/proc/${pid}/cmdline`, "latin1").catch(() => "");
-      if (!OWN_PROCESS.test(words))
-        this.#programs.set(port, plain(program.replace(/ \(pid \d+\)$/, "")));
-    }
-    await this.#settle(this.#programs.size > size);
+    const foreign = await this.#foreign(await this.#listeners(unknown));
+    // A process that starts or ends shows no pid, and may be orch's own. So it must be found twice.
+    const again = await this.#listeners(foreign.map(({ port }) => port));
+    const programs = new Map(foreign.map(({ port, program }) => [port, program]));
+    const lasting = again.filter(({ port, program }) => programs.get(port) === program);
+    for (const { port, program } of lasting)
+      this.#programs.set(port, plain(program.replace(/ \(pid \d+\)$/, "")));
+    await this.#settle(lasting.length > 0);
+  }
+
+  /**
+   * Lets the node take the ports of the containers that `stop` ends: those that they publish, and
+   * those that become free meanwhile, because a container in the host's network publishes none.
+   */
+  async takeOver<T>(published: readonly string[], stop: () => Promise<T>): Promise<T> {
+    const inUse = (ports: readonly string[]): Promise<readonly string[]> =>
+      this.#listeners(ports).then(
+        (found) => found.map(({ port }) => port),
+        () => ports,
+      );
+    const before = await inUse([...this.#programs.keys()]);
+    const result = await stop();
+    const after = new Set(await inUse(before));
+    await this.forget([...published, ...before.filter((port) => !after.has(port))]);
+    return result;
   }
 
   /** Lets the node take these ports. */
   async forget(ports: readonly string[]): Promise<void> {
     await this.#settle(ports.filter((port) => this.#programs.delete(port)).length > 0);
+  }
+
+  async #listeners(ports: readonly string[]): Promise<readonly Listener[]> {
+    return ports.length === 0 ? [] : this.#parts.findListeners(ports);
+  }
+
+  /** Leaves out orch's daemons, the engine's proxies for its tasks, and tasks that will end. */
+  async #foreign(listeners: readonly Listener[]): Promise<readonly Listener[]> {
+    if (listeners.length === 0) return [];
+    const [subnet = "", ending] = [this.#parts.subnet(), await this.#parts.endingContainers()];
+    const foreign: Listener[] = [];
+    for (const listener of listeners) {
+      const read = (name: string): Promise<string> =>
+        readFile(`${this.#parts.procFolder ?? "/proc"}/${listener.pid}/${name}`, "latin1").catch(
+          () => "",
+        );
+      const [words, group] = await Promise.all([read("cmdline"), read("cgroup")]);
+      const [, target] = PROXY_TARGET.exec(words) ?? [];
+      const isOwn =
+        OWN_PROCESS.test(words) ||
+        (target !== undefined && isInRange(target, subnet)) ||
+        ending.some((id) => group.includes(id));
+      const hasEnded = listener.pid !== undefined && words === "";
+      if (!isOwn && !hasEnded) foreign.push(listener);
+    }
+    return foreign;
   }
 
   /** If the disk is full, the next call writes the file. */

@@ -69,10 +69,10 @@ function handlersOf(
     drop: (order, work) => drop(host, order, work),
     compose: async (order, work) => {
       const { takeOver } = await import("../../../runtime/data/take-over.ts");
-      const result = await takeOver(host, order, work);
-      if (order.action === "stop")
-        await parts.overlay?.yielded.forget(order.containers.flatMap(({ ports }) => ports));
-      return result;
+      const perform = (): Promise<DataResult> => takeOver(host, order, work);
+      if (order.action !== "stop" || parts.overlay === undefined) return perform();
+      const published = order.containers.flatMap(({ ports }) => ports);
+      return parts.overlay.yielded.takeOver(published, perform);
     },
     remove: (order) => remove(host, order),
     upload: (order, work) => parts.repositories.perform(host, order, work),
