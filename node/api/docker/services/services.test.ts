@@ -3,6 +3,7 @@ import type { ServiceSpec } from "../../../../state/spec.ts";
 import type { TaskReport, TaskState } from "../../../../state/tasks/task.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import {
+  backendOf,
   type DockerAnswer,
   dockerRequest,
   type Surroundings,
@@ -10,6 +11,7 @@ import {
 import { OVERLAY_ON } from "../../../../test/fixtures/overlay-facts.ts";
 import { RollingCluster } from "../../../../test/fixtures/rolling-cluster.ts";
 import type { Resolution } from "../../../features/images/resolver.ts";
+import type { Backend } from "../../backend.ts";
 import { loginIn } from "./registry-auth.ts";
 
 type Json = DockerAnswer["body"];
@@ -413,4 +415,16 @@ test.each([
   ["wide", `[${"0,".repeat(30_000)}0]`],
 ])("a header with too %s JSON is not parsed, and so has no login", (_, more) => {
   expect(loginIn(btoa(`{"username":"u","password":"p","more":${more}}`))).toBeNull();
+});
+
+test("a service with a port has the nodes take it, if another program has left it", async () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  const inspector: Backend["inspector"] = {
+    ...backendOf(cluster).inspector,
+    reclaimPorts: async () => [{ node: "a", port: "80/tcp", program: "nginx" }],
+  };
+  const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 80 }] };
+  const { body } = await create(cluster, "j_web", { EndpointSpec }, { backend: { inspector } });
+  expect(body.Warnings).toContainEqual(expect.stringContaining("port 80/tcp on a, because nginx"));
 });

@@ -30,6 +30,7 @@ import { apparentSpec, isStopped, type Scene, sceneOf } from "./scene.ts";
 import { endpointPorts } from "./service-shape.ts";
 import { admitJob } from "../../submit/admission.ts";
 import { enginesWarning } from "../../submit/engines-warning.ts";
+import { reclaimPorts } from "../../submit/ingress-checks.ts";
 import { type JobService } from "../../../../state/jobs/service-index.ts";
 
 /** A request as the state understands it. */
@@ -182,7 +183,11 @@ async function submit(
     ? { kind: "service-rollback", job, service: service.name, ifIndex }
     : { kind: "service-put", job, service, ifIndex, ifNetworks, images, ...more };
   const version = await write(call, command, question, input);
-  const problems = [...admitted.warnings, ...(await enginesWarning(spec, cluster))];
+  const problems = [
+    ...admitted.warnings,
+    ...(await reclaimPorts(spec, cluster)),
+    ...(await enginesWarning(spec, cluster)),
+  ];
   const texts = problems.map(({ message, hint }) => `${message}. ${hint}`);
   return { version, warnings: [...warnings, ...texts] };
 }

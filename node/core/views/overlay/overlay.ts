@@ -237,13 +237,18 @@ export function newPorts(
 
 /** The ports that ready nodes have yielded, with those nodes. A job's routes need the ingress's. */
 export function yieldedPorts(state: ClusterState, job: string | null): ReturnType<typeof newPorts> {
+  const yielding = [...state.nodes.values()].flatMap(({ id, name, liveness, overlay }) =>
+    liveness === "ready" && overlay?.kind === "on" && overlay.yielded !== undefined
+      ? { id, name, all: overlay.yielded }
+      : [],
+  );
+  if (yielding.length === 0) return { ports: [], nodes: [] };
   const services = job === null ? null : (state.jobs.get(job)?.spec.services ?? []);
   const wanted = new Set(services?.flatMap(ingressPorts).map(portName));
   if (services?.some(({ routes }) => routes !== undefined))
     for (const port of proxyPorts(settingsIn(state.configs.get(INGRESS_SETTINGS)?.data ?? "")))
       wanted.add(port);
-  const found = [...state.nodes.values()].flatMap(({ id, name, liveness, overlay }) => {
-    const all = liveness === "ready" && overlay?.kind === "on" ? (overlay.yielded ?? []) : [];
+  const found = yielding.flatMap(({ id, name, all }) => {
     const ports = all.map(({ port }) => port).filter((port) => job === null || wanted.has(port));
     return ports.length === 0 ? [] : { node: { id, name }, ports };
   });
