@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { shellLine } from "../../../../lib/shell.ts";
-import { readKernel, run } from "../command.ts";
+import { readKernel, run as runOnMachine } from "../command.ts";
 import { type Drop, type Packet, VRRP_NUMBER } from "./packet-filter.ts";
 
 /* The machine's own firewalls: their rules, and the commands that open them. */
@@ -29,14 +29,22 @@ const chainSchema = z.object({
 });
 const chainsSchema = z.object({ nftables: z.array(z.object({ chain: chainSchema.optional() })) });
 
-/** Reads the tables that filter packets, of those in nftables only the wanted. This needs root. */
+/**
+ * Reads the tables that filter packets, of those in nftables only the wanted. This needs root. A
+ * program that fails has no rules, unless it has listed some of `known`. Then this throws.
+ */
 export async function readListings(
   isWanted: (table: string) => boolean = () => true,
+  known: readonly Listing[] = [],
+  run: typeof runOnMachine = runOnMachine,
 ): Promise<Listing[]> {
   const [iptables, chains] = await Promise.all([
     readKernel(() => run("iptables", ["-w", "-S"])),
     readKernel(() => run("nft", ["--json", "list", "chains"])),
   ]);
+  for (const { table } of known)
+    if ((table === null ? iptables : chains) === null)
+      throw new Error(`${table === null ? "iptables" : "nft"} does not list its rules`);
   const tables = new Map<string, NonNullable<Listing["table"]>>();
   for (const { chain } of chainsSchema.parse(JSON.parse(chains ?? '{"nftables":[]}')).nftables) {
     if (chain?.hook !== "input" && chain?.hook !== "forward") continue;

@@ -70,8 +70,8 @@ export function iptablesCopy(
 function iptablesChains(name: string, filter: string, ports: readonly HostPort[]): string[] {
   const own = new Set(filter.match(/(?<=^-N )\S+/gm));
   const rules = Map.groupBy(
-    // A quoted comment may contain anything.
-    filter.matchAll(/^-A (\S+)((?:"(?:\\.|[^"\\\n])*"|[^"\n])*?) -([jg]) (\S+)(.*)/gm),
+    // A quoted comment may contain anything. The rule that counts for `ufw limit` has no target.
+    filter.matchAll(/^-A (\S+)((?:"(?:\\.|[^"\\\n])*"|[^"\n])*?)(?: -([jg]) (\S+)(.*))?$/gm),
     ([, chain]) => chain,
   );
   const chains = reachable(["INPUT"], (chain) =>
@@ -80,6 +80,7 @@ function iptablesChains(name: string, filter: string, ports: readonly HostPort[]
   const copyOf = (chain: string): string => `${name}-${chains.indexOf(chain)}`;
   const copies = chains.flatMap((chain) =>
     (rules.get(chain) ?? []).map(([, , matches, kind, target = "", options]) => {
+      if (kind === undefined) return `-A ${copyOf(chain)}${matches}`;
       // Only the table filter can reject.
       const end =
         target === "REJECT" ? "DROP" : `${own.has(target) ? copyOf(target) : target}${options}`;
