@@ -61,12 +61,18 @@ test("a job is accepted if its present version cannot be read", async () => {
 
 test.each([
   ["routers.a.middlewares", "auth@file", {}, "refused"],
-  ["middlewares.a.ipAllowList.sourceRange", "10.0.0.0/8", {}, "refused"],
+  ["routers.a.middlewares", "gzip, office@docker", {}, "refused"],
+  ["routers.auth.middlewares", "gzip", {}, "accepted"],
+  ["middlewares.authelia.forwardauth.address", "http://web/verify", {}, "accepted"],
   ["routers.a.middlewares", "auth@file", { allow: ["::1"] }, "accepted"],
   ["routers.auth.rule", "Host(`auth.test`)", {}, "accepted"],
 ])("the label %s=%s beside a route with %j is %s", (key, value, guard, expected) => {
   const routes = [{ domain: "a.test", path: "/", port: 80, ...guard }];
-  const services = [serviceSpec("web", { labels: { [`traefik.http.${key}`]: value }, routes })];
+  const office = { "traefik.http.middlewares.office.ipAllowList.sourceRange": "10.0.0.0/8" };
+  const services = [
+    serviceSpec("web", { labels: { [`traefik.http.${key}`]: value }, routes }),
+    serviceSpec("traefik", { labels: office }),
+  ];
   const isAccepted = orNull(() => requireGuards({ name: "j", services })) !== null;
   expect(isAccepted ? "accepted" : "refused").toBe(expected);
 });

@@ -16,7 +16,7 @@ import { isGuarded } from "../../../state/ingress/routes.ts";
 import { traefikLabels } from "../../../state/overlay/traefik/labels.ts";
 import { labelWarning, proxiedService } from "../../../state/overlay/traefik/configuration.ts";
 import { networkSchema as joinedSchema } from "../../../state/schemas/overlay/network.ts";
-import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
+import type { JobSpec, NetworkSpec, ServiceSpec } from "../../../state/spec.ts";
 import type { Cluster } from "../call.ts";
 import { isLimited } from "../own-jobs.ts";
 import { type ComposePorts, hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
@@ -181,14 +181,26 @@ function traefikWarnings({ name, services }: JobSpec): readonly ProblemView[] {
   });
 }
 
+const GUARD_DEFINITION = /\.middlewares\.([^.]+)\.(?:\w+auth|ip(?:allow|white)list)\./i;
+const ROUTER_MIDDLEWARES = /\.routers\.[^.]+\.middlewares\b/i;
+
+function labelsOf(service: ServiceSpec): readonly (readonly [string, string])[] {
+  return Object.entries(traefikLabels(service));
+}
+
 /** Throws OrchError `invalid` if a service would lose its guard on the way from Traefik. */
 export function requireGuards({ name: job, services }: JobSpec): void {
+  const guards = new Set(
+    services.flatMap(labelsOf).flatMap(([key]) => GUARD_DEFINITION.exec(key)?.[1] ?? []),
+  );
+  // A middleware from elsewhere shows its kind only by its name.
+  const isGuard = (name: string): boolean =>
+    guards.has(name.trim().replace(/@.*/, "")) || /auth|(?:allow|white)list/i.test(name);
   for (const service of services) {
     if (service.routes === undefined || service.routes.some(isGuarded)) continue;
     const [label] =
-      Object.entries(traefikLabels(service)).find(
-        ([key, value]) =>
-          /\.middlewares\b/i.test(key) && /auth|(?:allow|white)list/i.test(`${key} ${value}`),
+      labelsOf(service).find(
+        ([key, value]) => ROUTER_MIDDLEWARES.test(key) && value.split(",").some(isGuard),
       ) ?? [];
     if (label === undefined) continue;
     const message = `The label ${label} guards ${job}.${service.name} behind Traefik, but its \`x-orch.domain\` would be open to all`;
