@@ -107,11 +107,15 @@ export function lostPorts(before: readonly Exposure[], after: readonly Exposure[
   const others = Map.groupBy(after, keyOf);
   const lost = before.flatMap((port) => {
     const rest = others.get(keyOf(port)) ?? [];
-    return port.access !== "closed" && rest.every(({ access }) => access === "closed") ? rest : [];
+    // One rule for a private network or a VPN makes all of a firewall's other ports `limited`.
+    const isWorse = ({ access }: Exposure): boolean =>
+      access === "closed" || (access === "limited" && ["open", "passes"].includes(port.access));
+    return port.access !== "closed" && rest.every(isWorse) ? rest : [];
   });
   return [...Map.groupBy(lost, ({ owner }) => owner)].map(([owner, own]) => {
     const { ports, opening } = wordsOf(own);
-    const cause = sentences(`The firewalls of the other nodes close ${ports}`, opening);
+    const whom = own.some(({ access }) => access === "limited") ? " to strangers" : "";
+    const cause = sentences(`The firewalls of the other nodes close ${ports}${whom}`, opening);
     return { code: "port-closed", cause, services: [owner] };
   });
 }

@@ -12,6 +12,7 @@ import type { SshTarget } from "../ssh/target.ts";
 import { askCluster, askMember, type Cluster } from "./cluster.ts";
 import { type Destination, lockCreation, remember } from "./destination.ts";
 import { Machine, type Outcome, type Wishes } from "./machine.ts";
+import { portWarnings } from "./port-warnings.ts";
 import { RootShell } from "./root-shell.ts";
 
 export interface Named {
@@ -182,12 +183,7 @@ export class Addition {
       ?.ask("network", "ports")
       .then(parseAnswer<OpenPortView[]>)
       .catch(() => null);
-    // Only services have a dot in their name. The doctor has named the nodes' own ports.
-    for (const { node, ports: port, owner, access, command } of ports ?? [])
-      if (access === "closed" && owner.includes("."))
-        dialog.note(
-          `Warning: The firewall of ${node} closes port ${port} of ${owner}. To open it, run \`${command}\` there as root.`,
-        );
+    for (const line of portWarnings(ports ?? [], (await this.nodes()) ?? [])) dialog.note(line);
   }
 
   #record(machine: Machine, outcome: Outcome, { id }: Cluster): void {

@@ -96,6 +96,12 @@ test("the loss of a node matters if only its firewall admits a port", () => {
   expect(withoutA()).toEqual([]);
   site.tell("c", { firewall: ufw() });
   expect(withoutA()).toMatchObject([{ code: "port-closed", services: ["j.web"] }]);
+  site.tell("bc", { firewall: ufw("limited") });
+  expect(withoutA()).toEqual([]);
+  site.tell("a", { firewall: NO_FIREWALL });
+  expect(withoutA()[0]?.cause).toContain("close port 8080/tcp to strangers");
+  site.tell("a", { firewall: ufw("limited") });
+  expect(withoutA()).toEqual([]);
 });
 
 function upgraded(): Site {
