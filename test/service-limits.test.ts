@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { withImpliedSharing } from "../state/data/replicas.ts";
 import { decodeMessage, encodeMessage } from "../node/network/wire.ts";
 import { ROUTES } from "../node/api/routes/all.ts";
 import type { Command } from "../state/command.ts";
@@ -163,13 +164,13 @@ function stored(spec: JobSpec): readonly (JobSpec | undefined)[] {
   ];
 }
 
-/** The job as the state has it: with the versions of its configs. */
+/** The job as the state has it: with the versions of its configs, and its replicas' sharing. */
 function pinned(spec: JobSpec): JobSpec {
   const services = spec.services.map((service) => ({
     ...service,
     files: service.files.map((file) => ({ ...file, version: 1 })),
   }));
-  return { ...spec, services };
+  return withImpliedSharing(new TestCluster().state, { origin: null }, { ...spec, services });
 }
 
 function isRestorable(spec: JobSpec): boolean {

@@ -163,6 +163,17 @@ test("a capture that needs too long a pause is discarded", async () => {
   expect(sealOf(captureFolder(place))).toBeNull();
 });
 
+test("a capture outlasts one pause that a stall of the machine has made too long", async () => {
+  const writer = await start(["stalled:/a"]);
+  const place = await volume("stalled");
+  const { reached, open } = gate();
+  const taking = capture(host, { ...captureOrder("a", place), maxPauseMs: 8_000 }, WORK);
+  await reached();
+  await expect.poll(() => statesOf(writer), { timeout: 30_000 }).toEqual(["running"]);
+  open();
+  expect(await taking).toMatchObject({ generation: "a" });
+});
+
 test("a container runs again although a pause may catch a health check at its start", async () => {
   const container = await client.createContainer({
     Image: IMAGE,

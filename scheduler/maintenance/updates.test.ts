@@ -54,7 +54,8 @@ describe.each([
   [{}, 3],
   [{ partition: "at-most-one" }, 3],
   [{ type: "system", replicas: 1 }, 2],
-  [{ type: "system", replicas: 1, volumes: [VOLUME] }, 2],
+  // No snapshot has the volume of a global service, so only its file can ask to go back.
+  [{ type: "system", replicas: 1, volumes: [VOLUME], update: { failureAction: "rollback" } }, 2],
 ] as const)("a drain during an update of %j", (changes, count) => {
   it.each(["v2", "dies"])("to %s empties the node, and the update ends", (image) => {
     for (const availability of ["draining", "forced"] as const) {

@@ -100,7 +100,7 @@ async function update(
   for (let tries = 0; tries < TRIES; tries++) {
     // A writer may come and go, and a pause is short enough to fall between its writes.
     const idle = tries === 0 ? await withoutWriters(capturing, parts) : [];
-    const pauseMs = await copyAll(capturing, parts, idle, signal);
+    const pauseMs = await copyAll(capturing, parts, { idle, mayRepeat: tries === 0 }, signal);
     if (pauseMs !== null) {
       await each(parts, async ({ place }) => order.expected && advanceMark(place, order.expected));
       return finish(order.operation, pauseMs);
@@ -137,11 +137,11 @@ async function withoutWriters({ host }: Capturing, parts: Parts): Promise<Parts>
   return parts.filter((_, i) => writers[i]?.length === 0);
 }
 
-/** Returns the length of the pause, or null if the data has changed meanwhile. */
+/** Returns the length of the pause, or null if another try is needed. */
 async function copyAll(
   capturing: Capturing,
   parts: Parts,
-  idle: Parts,
+  { idle, mayRepeat }: { readonly idle: Parts; readonly mayRepeat: boolean },
   signal: AbortSignal,
 ): Promise<number | null> {
   // A stopped database may be large, and the other services need not stand still for it.
@@ -155,16 +155,22 @@ async function copyAll(
   } catch (error) {
     const cause = faultOf(error);
     if (cause.details["maxPauseMs"] === undefined) throw error;
-    throw new OrchError({ ...cause, hint: await pauseHint(capturing, busy, signal) });
+    const [workMs, { maxPauseMs }] = [await measureWork(busy, signal), capturing.order];
+    // If the work fits, the machine was only busy for a moment. That must not call a release off.
+    if (workMs < maxPauseMs && mayRepeat) return null;
+    throw new OrchError({ ...cause, hint: pauseHint(Math.max(maxPauseMs, workMs)) });
   }
 }
 
-/** Measures the work of a pause while the services run, so that the advice is enough. */
-async function pauseHint({ order }: Capturing, parts: Parts, signal: AbortSignal): Promise<string> {
+/** Measures the work of a pause while the services run. */
+async function measureWork(parts: Parts, signal: AbortSignal): Promise<number> {
   const beganMs = performance.now();
   await each(parts, (part) => part.look(signal));
   await each(parts, (part) => part.prepare(signal));
-  const neededMs = Math.max(order.maxPauseMs, performance.now() - beganMs);
+  return performance.now() - beganMs;
+}
+
+function pauseHint(neededMs: number): string {
   const limitS = 5 * Math.ceil((3 * neededMs) / 5_000);
   const reflinks =
     "If large files change, a file system with reflinks, such as XFS or btrfs, shortens the pause.";

@@ -11,7 +11,7 @@ export interface Listing {
   readonly text: string;
 }
 
-/** The port may be a placeholder. `group` is the address to which VRRP is sent. */
+/** The port may be a word to replace. `group` is the address to which VRRP is sent. */
 interface Wanted {
   readonly protocol: Packet["protocol"];
   readonly port: number | string;
