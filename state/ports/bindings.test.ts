@@ -95,6 +95,8 @@ test("the setting of a node closes an open port only if the job runs there", () 
   run(cluster, keys);
   cluster.tell("c", { engineBindings: LOOPBACK });
   expect(places(run(cluster, keys))).toBe("every node");
+  const more = keys.replace("'80:80'", "'80:80', '81:81'");
+  expect(places(run(cluster, more))).toBe("every node,every node");
   cluster.tell("a", { engineBindings: LOOPBACK });
   expect(places(run(cluster, keys))).toBe("127.0.0.1");
 });

@@ -21,7 +21,7 @@ export function withBindings(
   const services = spec.services.map((service) => {
     if (service.ports.length === 0) return service;
     const earlier = (old && serviceNamed(old.spec, service.name))?.ports ?? [];
-    const isOpen = isTakeOver || service.ports.every((port) => wasOpen(port, earlier));
+    const isOpen = isTakeOver || service.ports.some((port) => wasOpen(port, earlier));
     const isSwarm = hasSwarmMeaning({ origin: origin ?? old?.origin ?? null });
     return bound(
       service,
@@ -34,7 +34,7 @@ export function withBindings(
 function wasOpen(port: PortSpec, earlier: readonly PortSpec[]): boolean {
   const isSame = ({ host, protocol, address }: PortSpec): boolean =>
     host === port.host && protocol === port.protocol && address === undefined;
-  return port.address !== undefined || port.isWildcard === true || earlier.some(isSame);
+  return port.address === undefined && port.isWildcard !== true && earlier.some(isSame);
 }
 
 function bound(service: ServiceSpec, binding: Binding): ServiceSpec {
