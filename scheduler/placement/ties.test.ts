@@ -73,3 +73,15 @@ test("a tied task is not preempted, and claims room only on its own node", () =>
   runFor(cluster, 100);
   expect([places(cluster), cluster.task("k", "high", 1).state]).toEqual(["a", "pending"]);
 });
+
+test("a tied task that is resumed in its container still waits for its node", () => {
+  const cluster = startedOnA(serviceSpec("p", TIED));
+  cluster.apply({ kind: "job-stop", job: "j", service: null, keepsContainers: true });
+  runFor(cluster, 30);
+  cluster.apply({ kind: "job-start", job: "j", service: null });
+  cluster.pass();
+  expect(cluster.task("j", "p", 1)).toMatchObject({ state: "assigned", resumptions: 1 });
+  cluster.liveness("a", "down");
+  runFor(cluster, 100);
+  expect(cluster.task("j", "p", 1)).toMatchObject({ node: null, message: { code: "tied" } });
+});

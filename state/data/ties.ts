@@ -65,7 +65,11 @@ export function isTied(state: DataState, record: VolumeRecord): boolean {
 export function anchorOf(state: DataState, job: Job, service: ServiceSpec): Task | undefined {
   if (state.featureLevel < 5 || machineTies(job, service).length === 0) return undefined;
   const tasks = state.slotsOfJob(job.name).get(service.name)?.get(1);
-  return tasks?.findLast(({ startedAtMs, trial }) => startedAtMs !== null && trial === undefined);
+  // A resumed task has replaced the record of its own earlier run.
+  return tasks?.findLast(
+    ({ startedAtMs, trial, resumptions }) =>
+      resumptions !== undefined || (startedAtMs !== null && trial === undefined),
+  );
 }
 
 export interface TiedNode {

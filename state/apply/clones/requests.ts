@@ -20,6 +20,7 @@ import { beginRemoval, CANCELLED } from "./steps.ts";
 import { commandsOf, otherUsers, overlapFault } from "../../clones/overlaps.ts";
 import { jobOfVolume } from "../../indexes.ts";
 import { mayJoinOverlay } from "../../overlay/networks.ts";
+import { anchorOf } from "../../data/ties.ts";
 import { isTerminal } from "../../tasks/task.ts";
 
 /* What users ask of clones. steps.ts takes them from there. */
@@ -52,7 +53,12 @@ export function applyCloneCreate(
   if (outcome.kind === "refused" || job === undefined) return outcome;
   const { foundPaths } = original;
   const verifies = plan.purpose === "verify" && { verifies: plan.of };
-  tables.putJob({ ...job, ...(foundPaths && { foundPaths }), ...verifies }, change, null, null);
+  // Under its new name, a tied service begins on the machine that it needs.
+  const [caller] = (isRename ? original.spec.services : []).flatMap(
+    (each) => anchorOf(tables.data, original, each)?.node ?? [],
+  );
+  const places = { ...(foundPaths && { foundPaths }), ...(caller && { caller }) };
+  tables.putJob({ ...job, ...places, ...verifies }, change, null, null);
   if (isRename) applyJobStop(tables, { kind: "job-stop", job: plan.of, service: null }, change);
   tables.clones.put(newClone(tables, plan, change));
   return outcome;

@@ -320,3 +320,13 @@ test.each([
   const applied = state.copy().apply(1e6, { ...envelope, command: cloneCreate(state) });
   expect(applied.outcome.kind).toBe(outcome);
 });
+
+test.each(["a", "b", "c"])("a renamed job's loopback port stays on %s", (name) => {
+  const scene = new CloneScene();
+  const web = serviceSpec("web", { ports: [{ ...PORT, address: "127.0.0.1" }] });
+  scene.write({ ...jobPut("j", web), caller: idOf(name) });
+  scene.world.pass(10_000);
+  scene.begin({ purpose: "rename" }).reach();
+  scene.world.pass(10_000);
+  expect(scene.state.tasksOfSlot("k", "web", 1).at(-1)?.node).toBe(idOf(name));
+});

@@ -207,7 +207,7 @@ export const jobSchema = z.object({
   keptPorts: since(5, z.array(keptPortSchema).optional()),
   /** Set if it was last submitted before the cluster rose to level 5, whose defaults differ. */
   hasEarlierDefaults: since(5, z.literal(true).optional()),
-  /** The node on whose machine `orch run` was called, if a service needs things of a machine. */
+  /** Where tied services begin: the node of `orch run`, or theirs from before a rename. */
   caller: since(5, nodeIdSchema.optional()),
 });
 
