@@ -15,8 +15,10 @@ export function inheritedImage(
 ): Pick<Task, "otherImage"> {
   const last = slot.findLast(({ otherImage, spec }) => otherImage && hasSameImage(spec, service));
   if (last?.otherImage === undefined) return {};
-  // Without data, it is better to run the job's image, which any node can get.
-  return last.hasVolumes === true || writesData(service) ? { otherImage: last.otherImage } : {};
+  // Without data, it is better to run the job's image, which any node can get. A task that has not
+  // started shows no volumes yet, but has inherited the image for their sake.
+  const hasData = last.hasVolumes === true || last.startedAtMs === null || writesData(service);
+  return hasData ? { otherImage: last.otherImage } : {};
 }
 
 function hasSameImage(a: ServiceSpec, b: ServiceSpec): boolean {

@@ -153,3 +153,17 @@ test("data keeps the image that another program has given it, until the job has 
   site.rest();
   expect(seen()).toEqual([undefined, false]);
 });
+
+test("the volume of an image keeps the other image, even after a task that never started", () => {
+  const site = new Site(serviceSpec("web"));
+  const otherImage = `sha256:${"a".repeat(64)}`;
+  const ran = { otherImage, hasVolumes: true, startedAtMs: site.now } as const;
+  site.report(site.task("j", "web", 1), "running", ran);
+  site.apply(STOP);
+  site.rest();
+  site.apply(START);
+  site.pass();
+  site.report(site.task("j", "web", 1), "rejected");
+  site.rest();
+  expect([site.resumptions, site.container?.imagePin?.id]).toEqual([[null], otherImage]);
+});
