@@ -143,7 +143,7 @@ function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, 
     });
   } else if (assignment.desired === "running") {
     task.restarts = next.restarts;
-    if (isInterrupted && !end.isUnobserved) task.interruptedAtMs = now;
+    if (isInterrupted && !end.isUnobserved) task.interruptedAtMs = end.finishedAtMs;
     if ((end.isUnobserved || isInterrupted) && assignment.isOrdered) {
       // The whole cluster may have restarted. The manager ends this wait when the services that the
       // task depends on are ready.

@@ -7,10 +7,15 @@ import { OUTSIDE_STOP_MS } from "./outside-stop.ts";
 const TOOL = taskId("b-0");
 const PATH = "/var/run/docker.sock";
 const SOCKET = { kind: "bind", source: PATH, target: PATH, readOnly: false, shared: true } as const;
-const STOP = { exitCode: 0, isInterrupted: true, startedAtMs: T0, finishedAtMs: T0 + 1 } as const;
+const STOP = {
+  exitCode: 0,
+  isInterrupted: true,
+  startedAtMs: T0,
+  finishedAtMs: T0 + 20_000,
+} as const;
 
-/** Two tasks run, and then somebody stops the first one through the engine. */
-function stoppedBeside(volumes: readonly (typeof SOCKET)[], project: string | null = "job") {
+/** Two tasks run until the time of `STOP`. */
+function runningBeside(volumes: readonly (typeof SOCKET)[], project: string | null = "job") {
   const { container } = assignment();
   const labels: Record<string, string> =
     project === null ? {} : { [COMPOSE_PROJECT_LABEL]: project };
@@ -18,7 +23,12 @@ function stoppedBeside(volumes: readonly (typeof SOCKET)[], project: string | nu
   bench.assign(assignment({ task: TOOL, container: { ...container, task: TOOL, volumes } }));
   bench.worker.stepDone(TOOL, "create", { kind: "done" }, bench.now);
   bench.worker.stepDone(TOOL, "start", { kind: "done" }, bench.now);
-  return bench.after(20_000).seen("exited", STOP);
+  return bench.after(20_000);
+}
+
+/** Somebody stops the first task through the engine. */
+function stoppedBeside(...given: Parameters<typeof runningBeside>) {
+  return runningBeside(...given).seen("exited", STOP);
 }
 
 test("a container that a tool may have stopped waits for its start, for an hour at most", () => {
@@ -37,4 +47,11 @@ test("it starts at once without a tool, in a job of the Docker API, or if the to
   const bench = stoppedBeside([SOCKET]);
   const { steps } = bench.worker.observed(status("exited", { ...STOP, task: TOOL }), bench.now);
   expect(steps.map(({ kind }) => kind)).toEqual(["start", "start"]);
+});
+
+test("it starts at once if the engine has restarted, and the tool was back before its end was seen", () => {
+  const bench = runningBeside([SOCKET]);
+  bench.worker.observed(status("exited", { ...STOP, task: TOOL }), bench.now);
+  bench.after(5_000).worker.stepDone(TOOL, "start", { kind: "done" }, bench.now);
+  expect(bench.after(100).seen("exited", STOP).steps).toEqual(["start"]);
 });

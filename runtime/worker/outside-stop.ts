@@ -14,18 +14,21 @@ export const OUTSIDE_STOP_MS = 3_600_000;
 const MESSAGE =
   "stopped through Docker; it waits up to an hour for `docker start`, or for `orch restart`";
 
+/** Returns since when the oldest possible tool has run. Infinity if none runs. */
+export function toolStartMs(tasks: Iterable<WorkerTask>): Millis {
+  let oldestMs = Infinity;
+  for (const { container, report, spec } of tasks)
+    if (container === "running" && spec !== null && usesEngine(spec))
+      oldestMs = Math.min(oldestMs, report.startedAtMs ?? Infinity);
+  return oldestMs;
+}
+
 /** Returns until when the task must not start by itself, and reports why. Null if it may start. */
-export function heldUntilMs(
-  task: WorkerTask,
-  others: Iterable<WorkerTask>,
-  now: Millis,
-): Millis | null {
+export function heldUntilMs(task: WorkerTask, toolMs: () => Millis, now: Millis): Millis | null {
   const { interruptedAtMs: sinceMs, spec } = task;
   if (sinceMs === null || now >= sinceMs + OUTSIDE_STOP_MS) return null;
-  if (spec?.options.labels?.[COMPOSE_PROJECT_LABEL] === undefined) return null;
-  const mayBeTool = ({ container, report, spec: own }: WorkerTask): boolean =>
-    container === "running" && (report.startedAtMs ?? now) <= sinceMs && !!own && usesEngine(own);
-  if (![...others].some(mayBeTool)) return null;
+  if (spec?.options.labels?.[COMPOSE_PROJECT_LABEL] === undefined || toolMs() > sinceMs)
+    return null;
   updateReport(task, { message: MESSAGE });
   return sinceMs + OUTSIDE_STOP_MS;
 }

@@ -34,3 +34,10 @@ test("after a restart of the node, the earlier exit is no success of the resumed
   bench.list(status("exited", { exitCode: 0, startedAtMs: 1, finishedAtMs: 2 }));
   expect(bench.steps).toEqual(["start"]);
 });
+
+test("a cluster that was recovered from before the resumption still controls the task", () => {
+  const bench = stopped().assign(AGAIN).ended("create").ended("start");
+  const [report] = bench.full(assignment({ restart: ON_FAILURE })).last.reports;
+  expect([report?.state, report?.resumptions, bench.steps]).toEqual(["running", undefined, []]);
+  expect(bench.assign(assignment({ desired: "stopped" })).steps).toEqual(["stop"]);
+});

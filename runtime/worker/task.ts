@@ -230,7 +230,7 @@ export interface WorkerTask {
   exitCode: number | null;
   /** Whether the engine or the machine ended the last run. */
   wasInterrupted: boolean;
-  /** When this process saw that the engine had stopped the container. Null once it runs again. */
+  /** When the engine stopped the container, if this process saw that. Null once it runs again. */
   interruptedAtMs: Millis | null;
   /**
    * The last runs whose end was observed. Late events about them are ignored. Their times are never

@@ -23,7 +23,7 @@ import {
 } from "./steps.ts";
 import { endBackOff, goalOf, newTask, nextStep, sentReport } from "./task.ts";
 import { refuseSecondStart } from "./one-start.ts";
-import { heldUntilMs } from "./outside-stop.ts";
+import { heldUntilMs, toolStartMs } from "./outside-stop.ts";
 import { isPredecessor, mustWait } from "./predecessors.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
 import { withoutCode } from "../../state/tasks/report-code.ts";
@@ -178,7 +178,10 @@ export class Worker {
     now: Millis,
   ): WorkerOutput {
     this.#lease.apply(this.#activeTasks(), now);
-    for (const assignment of change.upsert) this.#upsert(assignment, now);
+    for (const assignment of change.upsert) {
+      if (change.full) this.#rewind(assignment);
+      this.#upsert(assignment, now);
+    }
     const named = change.full ? new Set(change.upsert.map((assignment) => assignment.task)) : null;
     if (change.full) this.#hasFullSet = true;
     const remove =
@@ -377,6 +380,14 @@ export class Worker {
     this.#add(task);
   }
 
+  /** A recovered cluster may have lost a resumption, and would then ignore the task's reports. */
+  #rewind({ task: id, resumptions }: Assignment): void {
+    const task = this.#wake(id);
+    if (!task?.assignment || (task.assignment.resumptions ?? 0) <= (resumptions ?? 0)) return;
+    task.assignment = { ...task.assignment, resumptions };
+    task.changed = true;
+  }
+
   #upsert(assignment: Assignment, now: Millis): void {
     const task = this.#wake(assignment.task);
     const current = task?.assignment ?? null;
@@ -423,6 +434,9 @@ export class Worker {
     const active = this.#activeTasks();
     this.#lease.apply(active, now);
     let wakeAtMs = this.#lease.endsAtMs(active);
+    // After a restart of the engine, every task asks for this.
+    let toolMs: Millis | undefined;
+    const findTool = (): Millis => (toolMs ??= toolStartMs(this.#tasks.values()));
     for (const task of this.#listed ? active : []) {
       wakeAtMs = earlier(wakeAtMs, judgeStart(task, now));
       reportCutOff(task);
@@ -433,7 +447,7 @@ export class Worker {
       refuseSecondStart(task, now);
       const kind = nextStep(task);
       const isDue = kind === "start" || kind === "create";
-      const heldMs = isDue ? heldUntilMs(task, this.#tasks.values(), now) : null;
+      const heldMs = isDue ? heldUntilMs(task, findTool, now) : null;
       if (kind === null) {
         this.#finish(task, now);
       } else if (heldMs !== null) {
