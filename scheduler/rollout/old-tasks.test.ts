@@ -62,7 +62,12 @@ function release(cluster: RollingCluster, image: string): void {
 
 describe.each<[string, Partial<ServiceSpec>, number]>([
   ["start-first", {}, 3],
-  ["a replica set", { active: ACTIVE, volumes: [VOLUME], update: { parallelism: 0 } }, 2],
+  // No snapshot has a replica set's data, so only its file can ask to go back.
+  [
+    "a replica set",
+    { active: ACTIVE, volumes: [VOLUME], update: { parallelism: 0, failureAction: "rollback" } },
+    2,
+  ],
 ])("with %s", (_, base, fewest) => {
   test.each(
     Object.entries(ABSENCES).flatMap(

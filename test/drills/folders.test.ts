@@ -4,6 +4,7 @@ import { Laptop } from "../fixtures/sshd.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 
 // Covers: cli/folders/ cli/artifacts/ cli/ssh/ compose/export/ runtime/folder-archive
+// Covers: node/features/artifacts/edits/
 
 /* A user on a machine without a node deploys relative folders through ssh. */
 

@@ -164,6 +164,7 @@ function sampleOf(route: Route, job: string): Sample {
     listOutput: { path: `${path}?job=${job}` },
     searchOutput: { path: `${path}?job=${job}` },
     getUsageHistory: { path: `${path}?of=job&name=${job}` },
+    getJobDiff: { path: `${path}?values=true` },
     removeJob: { path: `${path}?force=true` },
     endLogin: { body: { login: "a" } },
     putJob: { body: submission },

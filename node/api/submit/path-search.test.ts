@@ -153,7 +153,9 @@ test("a task that cannot go to its files gets a warning", async () => {
   cluster.apply({ kind: "node-availability", node: idOf("c"), availability: "draining" });
   const warnings = ["the files in /srv/db are on c, but a task starts without them on a"];
   expect((await submit(cluster, "--F", db)).warnings).toEqual(warnings);
-  expect((await submit(threeNodes(), "--F", { ...db, replicas: 2 })).warnings).toEqual(warnings);
+  const apart = { ...db, replicas: 2, maxPerNode: 1 };
+  expect((await submit(threeNodes(), "--F", apart)).warnings).toEqual(warnings);
+  expect((await submit(threeNodes(), "--F", { ...db, replicas: 2 })).warnings).toEqual([]);
 });
 
 test("a reader that cannot be with all its writers gets a warning", async () => {

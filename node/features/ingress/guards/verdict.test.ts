@@ -97,7 +97,7 @@ test("a node that is down fails only the guards that it may have missed", () => 
 test.each([
   { from: ALLOW, to: OPEN, image: "v2", end: OPEN },
   { from: ALLOW, to: OPEN, image: "dies", end: ALLOW },
-  { from: OPEN, to: ALLOW, image: "dies", end: OPEN },
+  { from: OPEN, to: ALLOW, image: "dies", end: ALLOW },
 ])("a guard lasts as long as a task that came with it: %j", ({ from, to, image, end }) => {
   const site = new Site(from);
   site.update(image, { routes: [to] });
