@@ -3,10 +3,12 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Entry, Message } from "../../consensus/message.ts";
 import { nodeId } from "../../state/ids.ts";
+import { messageSchema } from "../../state/schemas/message.ts";
 import { serviceSchema } from "../../state/schemas/services/service.ts";
 import { TRANSITIONS } from "../../state/tasks/task.ts";
 import { jsonSchemaOf, optionalFields } from "../../test/fixtures/from-schema.ts";
 import { anyJson, anyMessage, anyRaft, JSON_KINDS, RAFT } from "../../test/fixtures/messages.ts";
+import { schemaLines } from "../../test/releases/shapes.ts";
 import type { NodeMessage } from "../core/message.ts";
 import { decodeMessage, encodeMessage } from "./wire.ts";
 
@@ -327,7 +329,20 @@ describe("a field", () => {
     /(?:facts\.volumes|command\.(?:caller|cause|paths|volumes(?:\.\d+\.cause)?)|container\.(?:volumesSinceMs|swarm))$/;
   const OPTIONAL_OF_SCHEDULING =
     /(?:\.hasVolumes|\.containerId|facts\.(?:devices|gpuUse))$|command\.replicas\./;
-  const OPTIONAL_OF_PORTS = /\.(?:firewall|engineBindings(?:\.\w+)?|filtering|filteredPorts)$/;
+  const lines = new Set(schemaLines("", messageSchema, 5));
+  /** The fields that came with level 5 and are not required, each after the name of its parent. */
+  const optionalOfLevel5 = new Set(
+    [...lines.difference(new Set(schemaLines("", messageSchema, 4)))]
+      .flatMap((line) => /^(\S+): /.exec(line)?.[1] ?? [])
+      .filter((place) => !lines.has(`${place} is required`))
+      .map((place) =>
+        place
+          .replaceAll(/<.*?>|\[\]/g, "")
+          .split(".")
+          .slice(-2)
+          .join("."),
+      ),
+  );
   const OPTIONAL_OF_OBJECTS = /\.(?:engineVersion|hardware)$|command\.(?:labels|network\.(?!name))/;
   const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.takenPorts|\.isIngress)$/;
   const OPTIONAL_OF_LEVEL_4 =
@@ -355,7 +370,8 @@ describe("a field", () => {
         fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OBJECTS.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OVERLAY.test(path.join(".")));
-        fc.pre(!OPTIONAL_OF_PORTS.test(path.join(".")));
+        const names = path.filter((key) => !/^\d+$/.test(key));
+        fc.pre(!optionalOfLevel5.has(names.slice(-2).join(".")));
         fc.pre(!OPTIONAL_OF_LEVEL_4.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_SCHEDULING.test(path.join(".")));
         fc.pre(!/(?:facts\.(?:bootId|isShuttingDown)|isHandedOver|rebootOf)$/.test(path.join(".")));
