@@ -173,3 +173,14 @@ test("a service that is deployed alone from another node shares the folder of on
   const shared = { volumes: [{ source: "/shop/data" }] };
   expect(shop.state.jobs.get("shop")?.spec.services).toMatchObject([shared, shared]);
 });
+
+test("a renamed service keeps its folder beside a service of an inactive profile", () => {
+  const shop = new Shop();
+  shop.from("c", read(`${web()}, tool: {image: t}`));
+  const { services } = read("renamed: {image: a, volumes: [./data:/d]}", "/copy");
+  shop.apply({ ...jobPut("shop", ...services), caller: idOf("a"), only: ["renamed", "web"] });
+  expect(shop.state.jobs.get("shop")?.spec.services).toMatchObject([
+    { name: "tool" },
+    { name: "renamed", volumes: [{ source: "/shop/data" }] },
+  ]);
+});

@@ -12,6 +12,7 @@ import {
   type VolumeRecord,
   volumeKey,
 } from "../../tasks/volume.ts";
+import { isChosen } from "../../services/chosen.ts";
 import { chosenServices } from "./only.ts";
 import { newRecord } from "../data/volumes.ts";
 import { predates } from "../../replay-rules.ts";
@@ -109,7 +110,9 @@ function earlierPaths(
   );
   // A service may have been renamed, so also try the paths of services that are gone. Ignore the
   // other services, because included files can use the same relative path for different folders.
-  const left = [...known].flatMap(([name, paths]) => (names.has(name) || only ? [] : paths));
+  const isGone = (name: string): boolean =>
+    !names.has(name) && (tables.cluster.featureLevel < 5 ? !only : isChosen(only, name));
+  const left = [...known].flatMap(([name, paths]) => (isGone(name) ? paths : []));
   const found = new Map<string, Earlier>();
   for (const service of next.services) {
     for (const { relative, target, source } of service.volumes.filter(isRelative)) {
