@@ -36,6 +36,21 @@ export function unignoredFiles(
   );
 }
 
+/** The paths in the folder that a rule of git ignores, each with its content. `.` is the folder. */
+export function ignoredPaths(folder: string): readonly string[] | null {
+  const words = ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"];
+  const paths = git(folder, words)?.normalize().split("\0").slice(0, -1);
+  return (
+    paths?.filter((path, i) => !isAbove(path, paths[i + 1])).map((p) => p.replace(/\/$/, "")) ??
+    null
+  );
+}
+
+/** Git also lists a folder that merely has nothing but ignored files. Those follow it then. */
+function isAbove(path: string, next: string | undefined): boolean {
+  return next !== undefined && (path === "./" || (path.endsWith("/") && next.startsWith(path)));
+}
+
 /** The commit that is checked out. New files count as changes, because they can enter a build. */
 export function commitOf(folder: string): Commit | null {
   const status = ["status", "--porcelain=v2", "--branch", "--untracked-files=normal"];

@@ -2,7 +2,8 @@ import { existsSync, statSync } from "node:fs";
 import { join, posix } from "node:path";
 import { orNull } from "../../lib/errors.ts";
 import type { FolderEntry } from "../../runtime/folder-archive.ts";
-import { mayBeInRepository, unignoredFiles } from "../git.ts";
+import { isSpared } from "../../state/tasks/seeds.ts";
+import { ignoredPaths, mayBeInRepository, unignoredFiles } from "../git.ts";
 import { type Listing, listEntries } from "./listing.ts";
 
 /* Chooses the files that a path of data gets. See decisions 0100 and 0149. */
@@ -12,6 +13,8 @@ export interface FirstContent {
   readonly listing: Listing | null;
   /** What git keeps on this machine. A folder stands for all that is in it. */
   readonly leftOut: readonly string[];
+  /** What does not travel although nobody has deleted it, so the node must keep it. */
+  readonly spared: readonly string[];
   /** Whether git tracks all that is listed. */
   readonly isTracked: boolean;
 }
@@ -26,7 +29,7 @@ export function firstContent(root: string, { all, none, onlyTracked }: Choice): 
   const isInGit = isFolder(root) && mayBeInRepository(root);
   const isWhole = all.includes("");
   if (none.includes("") || (onlyTracked && isFolder(root) && !isInGit))
-    return { listing: null, leftOut: [], isTracked: false };
+    return { listing: null, leftOut: [], spared: [], isTracked: false };
   const [repositories, tracked, others] = [
     new Array<string>(),
     new Set<string>(),
@@ -60,12 +63,35 @@ export function firstContent(root: string, { all, none, onlyTracked }: Choice): 
     if (!all.some(isIn) && existsSync(join(root, path, ".git"))) enter(name);
     return true;
   });
-  if (listing.kind !== "entries") return { listing, leftOut, isTracked };
+  if (listing.kind !== "entries") return { listing, leftOut, spared: [], isTracked };
   return {
     listing: { ...listing, entries: listing.entries.map(withoutSetId) },
     leftOut,
+    spared: [...none, ...ignoredOf(root, repositories, leftOut, all.length === 0)],
     isTracked,
   };
+}
+
+/** A folder is also left out if its files were deleted, and only ignored ones have remained. */
+function ignoredOf(
+  root: string,
+  repositories: readonly string[],
+  leftOut: readonly string[],
+  isAllByGit: boolean,
+): readonly string[] {
+  if (leftOut.length === 0) return [];
+  // Git fails for this question in a folder that lies in an ignored one.
+  const ignored = new Set(
+    repositories.flatMap((at) =>
+      (ignoredPaths(join(root, at)) ?? ["."]).map((path) => posix.join(at, path)),
+    ),
+  );
+  if (ignored.has(".") && isAllByGit && repositories.length === 1) return ["."];
+  const left = new Set(leftOut);
+  return [
+    ...leftOut.filter((path) => isSpared(path.normalize(), ignored)),
+    ...[...ignored].filter((path) => isSpared(posix.dirname(path), left)),
+  ];
 }
 
 function isFolder(path: string): boolean {

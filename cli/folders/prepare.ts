@@ -213,17 +213,21 @@ async function placesOf(
 /** Sends the files for a path, unless the job keeps the seed that it has. */
 async function seedOf(
   client: Client | null,
-  { mount, path, state, entries, fingerprint, sender, earlier }: Start,
+  { mount, path, state, entries, fingerprint, sender, spared, earlier }: Start,
   progress: Progress,
 ): Promise<readonly Seed[]> {
   if (state !== "new" && state !== "edited") return earlier === null ? [] : [earlier];
   if (entries.length === 0) return [];
   const { sendFolder } = await import("./send.ts");
+  const { MAX_SPARED_CHARS } = await import("../../state/schemas/services/mount.ts");
   const use = state === "new" ? "new data begins with it" : "its node takes your edits from it";
   const content = await sendFolder(client, mount, entries, progress, use);
-  return [
-    { source: mount.written, path, content, fingerprint, ...(sender !== null && { sender }) },
-  ];
+  const seed = { source: mount.written, path, content, fingerprint };
+  if (sender === null) return [seed];
+  // The shallow paths come first, and only whole lines stay.
+  const lines = `${spared.join("\n")}\n`.slice(0, MAX_SPARED_CHARS);
+  const fitting = lines.slice(0, lines.lastIndexOf("\n"));
+  return [{ ...seed, sender, ...(state === "edited" && fitting !== "" && { spared: fitting }) }];
 }
 
 function emptyWarnings(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Problem[] {

@@ -117,6 +117,37 @@ test("a folder that git ignores as a whole sends nothing", async () => {
   expect((await run("./data:/d")).paths).toBe("");
 });
 
+test.each([
+  ["what git ignores", ":", "./data:/d", "db own.conf"],
+  [
+    "a folder that git ignores",
+    "git rm -qrf --cached data; echo data >.gitignore",
+    "./data:/d",
+    ".",
+  ],
+  [
+    "a mount with `none`",
+    ":",
+    `./data:/e, ${copying("none").replace("data", "data/bin")}`,
+    "bin db own.conf",
+  ],
+  [
+    "of a deleted folder only its ignored rest",
+    "mkdir -p data/old/db data/empty; touch data/old/db/x",
+    "./data:/d",
+    "db own.conf old/db",
+  ],
+  [
+    "nothing of a folder that travels whole",
+    ":",
+    `./data:/e, ${ALL.replace("data", "data/db")}`,
+    "own.conf",
+  ],
+])("the node must not delete %s", async (_, script, volumes, expected) => {
+  sh(script);
+  expect((await run(volumes)).spared.join(" ")).toBe(expected);
+});
+
 test("a repository without git is refused, because nothing says what it ignores", async () => {
   vi.stubEnv("PATH", folder);
   await expect(run("./data:/d")).rejects.toThrow("`git ls-files` fails");

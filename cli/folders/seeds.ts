@@ -16,7 +16,7 @@ import { keyOf } from "./send.ts";
 /* Decides which of this machine's files each path on a node gets. See decisions 0100 and 0149. */
 
 /** A path on a node that lies in no other mounted path. */
-export interface Start extends Pick<FirstContent, "leftOut"> {
+export interface Start extends Pick<FirstContent, "leftOut" | "spared"> {
   readonly mount: RelativeMount;
   readonly path: string;
   /**
@@ -73,7 +73,7 @@ async function startOf(
     onlyTracked: inner.some(([each, { source }]) => source === path && each.copy === "tracked"),
   };
   const files = named((each) => isFile(each.path));
-  const { listing, leftOut, isTracked } = firstContent(mount.path, {
+  const { listing, leftOut, spared, isTracked } = firstContent(mount.path, {
     ...choice,
     all: [...choice.all, ...files],
   });
@@ -95,7 +95,7 @@ async function startOf(
     .update(JSON.stringify([checkout, choice]))
     .digest("base64url");
   const sender = checkout && `${isTracked ? "git:" : ""}${id}`;
-  const common = { mount, path, leftOut, entries, fingerprint, sender };
+  const common = { mount, path, leftOut, spared, entries, fingerprint, sender };
   if (!exists) return { ...common, state: "new", earlier: null };
   const same = seeds.find((seed) => seed.fingerprint === fingerprint);
   const earlier = same ?? seeds[0] ?? null;

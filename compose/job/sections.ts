@@ -308,7 +308,7 @@ export const ROUTE: SectionKeys = {
 export const FOLDER: SectionKeys = { supported: ["source", "target", "content"], refused: {} };
 
 export const SEED: SectionKeys = {
-  supported: ["source", "path", "content", "fingerprint", "edition", "sender"],
+  supported: ["source", "path", "content", "fingerprint", "edition", "sender", "spared"],
   refused: {},
 };
 

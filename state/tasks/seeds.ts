@@ -10,6 +10,12 @@ export function isSeeded(path: string, seed: Pick<Seed, "path">): boolean {
   return `${path}/`.startsWith(`${seed.path}/`);
 }
 
+/** Whether a name inside a seed's path is one of `spared`, or lies in one. `.` is that path. */
+export function isSpared(name: string, spared: ReadonlySet<string>): boolean {
+  const parts = name.split("/");
+  return spared.has(".") || parts.some((_, i) => spared.has(parts.slice(0, i + 1).join("/")));
+}
+
 export const CONFLICT_HINT =
   "No file was changed. To keep the node's version, copy it into your folder with `orch cp`. To replace it, run this again with --overwrite. If the path holds data that your files must not change, give its mount `x-orch: {copy: none}`.";
 

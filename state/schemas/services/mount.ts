@@ -57,6 +57,8 @@ export const folderSchema = z.strictObject({
 const PATH_OUTSIDE_HOMES =
   /^(?!\/var\/lib\/orch-data(?:\/|$))(?:\/(?:\.?[^/\0.]|\.\.[^/\0])[^/\0]*)+$/;
 
+export const MAX_SPARED_CHARS = 8192;
+
 /** The sender's files for a path that stays on a node. See decisions 0100 and 0149. */
 export const seedSchema = z.strictObject({
   source: folderSchema.shape.source,
@@ -75,6 +77,8 @@ export const seedSchema = z.strictObject({
   edition: since(5, folderSchema.shape.content.optional()),
   /** Stands for the checkout and its choice of files. It begins with `git:` if all are tracked. */
   sender: since(5, z.string().max(64).optional()),
+  /** Paths inside it, one on each line, that do not travel and that the node must not delete. */
+  spared: since(5, z.string().max(MAX_SPARED_CHARS).optional()),
 });
 
 export const volumeSchema = z.discriminatedUnion("kind", [

@@ -155,6 +155,29 @@ test("a service that was not deployed returns nothing, and starts again when it 
   expect((await check(v2, v1)).changed).toEqual(["db"]);
 });
 
+test.each(["a\nsub", "."])("files that no longer travel (%j) stay on the node", async (spared) => {
+  await start(v1);
+  sh("echo own >a");
+  const v2 = { ...version("v2", "rm -r a b sub"), spared };
+  expect((await check(v2, v1)).conflict).toBeNull();
+  await start(v2);
+  expect(files()).toBe(spared === "." ? "a:own b:1 sub/c:1" : "a:own sub/c:1");
+});
+
+test("a file replaces a folder only if no task has added anything to that", async () => {
+  const v2 = version("v2", "mkdir sub/deep; echo 2 >sub/deep/d");
+  await start(v1);
+  await start(v2);
+  sh("echo own >sub/deep/upload");
+  const v3 = version("v3", "rm -r sub; echo 3 >sub");
+  expect((await check(v3, v2)).conflict).toContain("its own version of sub,");
+  await expect(start(v3)).rejects.toThrow("its own version");
+  expect(files()).toBe("a:1 b:1 sub/c:1 sub/deep/d:2 sub/deep/upload:own");
+  sh("rm sub/deep/upload");
+  await start(v3);
+  expect(files()).toBe("a:1 b:1 sub:3");
+});
+
 test("only its own checkout deletes an untracked file", async () => {
   await start(v1);
   const v2 = version("v2", "echo 2 >d", "alice");

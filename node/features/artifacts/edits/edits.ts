@@ -99,9 +99,7 @@ export class Edits {
       // A plan has sent nothing, and a worker gets only its tasks' seeds. `apply` compares again.
       const wanted = await filesOf(seed, open);
       const scopes = after.flatMap(({ sources }) => scopesOf(seed, sources));
-      const steps = wanted
-        ? await stepsOf({ base, wanted, sender: seed.sender }, scopes, live.read)
-        : [];
+      const steps = wanted ? await stepsOf({ base, wanted, seed }, scopes, live) : [];
       const changed = after.filter(({ name, sources }) => {
         if (wanted === null) return true;
         const [own, { digest }] = [scopesOf(seed, sources), started(seed, sources, wanted)];
@@ -176,7 +174,7 @@ export class Edits {
     const { container, edit, live, top, wanted } = work;
     const [base, sources] = [new Map(record.files), sourcesIn(edit, container)];
     const scopes = scopesOf(edit, sources);
-    const all = await stepsOf({ base, wanted, sender: edit.sender }, scopes, live.read);
+    const all = await stepsOf({ base, wanted, seed: edit }, scopes, live);
     const overwrites = record.overwrites === edit.fingerprint;
     const open = all.filter(
       ({ name, conflict }) => conflict && !overwrites && base.get(name)?.content !== UNFINISHED,

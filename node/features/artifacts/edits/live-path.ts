@@ -66,6 +66,13 @@ export class LivePath {
 
   read = (name: string): Promise<string | null> => this.#at(name, contentAt).catch(asAbsent);
 
+  list = async (name: string): Promise<readonly string[]> => {
+    const names = await this.#at(join(name, "any"), (path) => fs.readdir(dirname(path))).catch(
+      asAbsent,
+    );
+    return (names ?? []).map((each) => join(name, each));
+  };
+
   /** Leaves a folder that still has content. */
   remove(name: string): Promise<unknown> {
     return this.#at(name, async (path) => {
@@ -105,6 +112,8 @@ export class LivePath {
           if (sent.isDirectory()) await fs.mkdir(path, 0o700);
           const flags = isInPlace ? constants.O_WRONLY | constants.O_TRUNC | PLAIN : "wx";
           await using file = await fs.open(draft, sent.isFile() ? flags : OPEN_FOLDER, 0o600);
+          // A container may create a device, and put it in the file's place at any moment.
+          if (sent.isFile() && !(await file.stat()).isFile()) throw new Error(`${name} is no file`);
           if (sent.isFile()) await fs.writeFile(file, createReadStream(from));
           if (process.getuid?.() === 0) await file.chown(uid, gid);
           await file.chmod(((mode & ~EXECUTABLE) | (sent.mode & EXECUTABLE)) & 0o777);

@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import { isSpared, type Seed } from "../../../../state/tasks/seeds.ts";
 
 /* Compares the files that were sent before, those sent now and the node's. See decision 0149. */
 
@@ -27,28 +28,44 @@ export function isWithin(name: string, folder: string): boolean {
   return folder === "" || `${name}/`.startsWith(`${folder}/`);
 }
 
+interface Live {
+  /** Returns the node's content, or null if it has none or it lies behind a link. */
+  readonly read: (name: string) => Promise<string | null>;
+  /** Returns the names in a folder, or none if it is no folder. */
+  readonly list: (name: string) => Promise<readonly string[]>;
+}
+
 /**
  * Returns what must change on the node, each folder before its content. Only names in `scopes`
- * count. `read` returns the node's content, or null if it has none or it lies behind a link.
+ * count.
  */
 export async function stepsOf(
-  { base, wanted, sender }: { base: Files; wanted: Files; sender: string | undefined },
+  { base, wanted, seed }: { base: Files; wanted: Files; seed: Seed },
   scopes: readonly string[],
-  read: (name: string) => Promise<string | null>,
+  { read, list }: Live,
 ): Promise<readonly Step[]> {
+  const [{ sender }, spared] = [seed, new Set(seed.spared?.split("\n"))];
   const steps = new Map<string, Step["conflict"]>();
   const folders = new Set<string>();
+  const hasOwnFiles = async (folder: string): Promise<boolean> => {
+    for (const name of await list(folder))
+      if (!base.has(name) || (await hasOwnFiles(name))) return true;
+    return false;
+  };
   for (const name of new Set([...base.keys(), ...wanted.keys()])) {
     const [from, to] = [base.get(name), wanted.get(name)];
     const isSame = from?.content === to?.content;
     if (isSame && from?.isExecutable === to?.isExecutable) continue;
     if (!scopes.some((scope) => isWithin(name, scope))) continue;
+    if (to === undefined && isSpared(name, spared)) continue;
     const live = (await read(name)) ?? undefined;
     if (live === to?.content && !isSame) continue;
     // A folder goes only if it is empty, so nothing of a task is lost with it.
     if (to === undefined && from?.content === FOLDER && live !== FOLDER) continue;
     const isForeign = to === undefined && live !== FOLDER && !mayDelete(from?.sender, sender);
-    steps.set(name, live === from?.content ? (isForeign ? "foreign" : null) : "changed");
+    const isFilled = to !== undefined && live === FOLDER && (await hasOwnFiles(name));
+    const isAsSent = live === from?.content && !isFilled;
+    steps.set(name, isAsSent ? (isForeign ? "foreign" : null) : "changed");
     if (to === undefined) continue;
     for (let above = name; above !== ""; folders.add(above))
       above = posix.dirname(above).replace(/^\.$/, "");
