@@ -91,6 +91,23 @@ export function coveredRecords(state: DataState, job: Job): readonly VolumeRecor
   });
 }
 
+/**
+ * Returns those that the snapshot of a release or take-over covers. No release can change data that
+ * its job only reads, such as a server's films or certificates, and an undo must not take it back.
+ */
+export function endangeredRecords(state: DataState, job: Job): readonly VolumeRecord[] {
+  return coveredRecords(state, job).filter(
+    (record) =>
+      state.featureLevel < 5 ||
+      snapshotSetting(state, record) === "required" ||
+      usesOf(state, record).some(isWriter),
+  );
+}
+
+export function isWriter({ mount }: Use): boolean {
+  return !(mount && "readOnly" in mount && mount.readOnly);
+}
+
 /** Returns the open snapshots for which new tasks of the service must wait. */
 export function awaitedSnapshots(
   state: DataState,

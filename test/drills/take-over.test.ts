@@ -162,7 +162,7 @@ test("a take-over outlasts its client, the manager and its node", SLOW, async ()
 
 test("its snapshot is from after the clean stop, and can be restored", SLOW, async () => {
   const [snapshot] = await three.get<readonly JobSnapshotView[]>("/v1/jobs/blog/snapshots");
-  expect(snapshot).toMatchObject({ isComplete: true, volumes: { length: 4 } });
+  expect(snapshot).toMatchObject({ isComplete: true, volumes: { length: 3 } });
   expect(await one.sh(`cat docker/${STORES}/*anonymous*/generations/*/data/stops`)).toBe(
     "clean\nclean",
   );

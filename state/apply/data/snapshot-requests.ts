@@ -12,7 +12,13 @@ import {
   snapshotOperations,
   takesTurn,
 } from "../../data/records.ts";
-import { coveredRecords, MAX_SNAPSHOTS, snapshotsOf } from "../../job-snapshots/snapshots.ts";
+import {
+  coveredRecords,
+  endangeredRecords,
+  isWriter,
+  MAX_SNAPSHOTS,
+  snapshotsOf,
+} from "../../job-snapshots/snapshots.ts";
 import { inProgress, obstacleOf } from "../../data/verdict.ts";
 import { type Job, serviceVersion } from "../../jobs/job.ts";
 import { differing } from "../../jobs/job-history.ts";
@@ -96,14 +102,12 @@ interface Release {
 /** Called after a user has given a job a new version. Its risky tasks then wait for a snapshot. */
 export function beginSnapshot(tables: Tables, release: Release, change: Change): void {
   const [state, { job, isRollback }] = [tables.data, release];
-  const records = coveredRecords(state, job);
+  const records = endangeredRecords(state, job);
   const last = records.find(({ lastJob }) => lastJob)?.lastJob;
   const old = last?.isSnapshotOwed ? undefined : release.old;
   if (last?.isSnapshotOwed) clearSnapshotOwed(tables, records);
   if (records.length === 0 || (old ?? last) === undefined) return;
-  const writers = records
-    .flatMap((record) => usesOf(state, record))
-    .filter(({ mount }) => !(mount && "readOnly" in mount && mount.readOnly));
+  const writers = records.flatMap((record) => usesOf(state, record)).filter(isWriter);
   const isRisky = (each: ServiceSpec): boolean => {
     const isMigration = isStep(job.spec, each.name);
     if (!isMigration && !writers.some(({ service }) => service === each)) return false;

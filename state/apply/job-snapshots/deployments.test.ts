@@ -633,3 +633,13 @@ test.each([false, true])(
     expect(cluster.deploy(...gated("g2", "v2")).data()).toBe("v1");
   },
 );
+
+test("the snapshot of a release leaves out data that the job only reads", () => {
+  const [films] = bind({ relative: "./up", readOnly: true }).volumes;
+  const volumes = [named("db"), present(films, "it has a mount")];
+  const cluster = new DiskCluster(v("1", { volumes }));
+  expect(cluster.state.volumes.size).toBe(2);
+  cluster.put("j", v("2", { volumes }));
+  const operations = [...cluster.state.dataOperations.values()];
+  expect(operations.flatMap((each) => each.volumes.map(({ name }) => name))).toEqual(["j_db"]);
+});

@@ -3,7 +3,7 @@ import { type Fault, fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { provenanceOf } from "../../data/provenance.ts";
 import type { Part, TakeOver } from "../../data/records.ts";
-import { coveredRecords } from "../../job-snapshots/snapshots.ts";
+import { endangeredRecords } from "../../job-snapshots/snapshots.ts";
 import { reachedFrom } from "../../jobs/steps.ts";
 import type { NodeRecord } from "../../nodes/node-record.ts";
 import { type Outcome, refused } from "../../outcome.ts";
@@ -198,7 +198,7 @@ function queueSnapshot(
   change: Change,
 ): string | null {
   const job = present(tables.jobs.rows.get(name), "the job was created");
-  const records = coveredRecords(tables.data, job).filter((record) => record.node === node);
+  const records = endangeredRecords(tables.data, job).filter((record) => record.node === node);
   if (records.length === 0) return null;
   // Until the stop, anonymous data is in Compose's volumes. The id of a part names its capture.
   const underCompose = (part: Part): Part => {
