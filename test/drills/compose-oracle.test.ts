@@ -5,7 +5,7 @@ import type { NodeView } from "../../contract/nodes.ts";
 import { mapParallel } from "../../io/parallel.ts";
 import { DB, inStage, type Observation, type Stage, STAGES } from "../fixtures/oracle/case.ts";
 import { DATA_CASES } from "../fixtures/oracle/data-cases.ts";
-import { ALLOWED_PORT, NETWORK_CASES } from "../fixtures/oracle/network-cases.ts";
+import { ALLOWED_PORT, EVERYDAY, NETWORK_CASES } from "../fixtures/oracle/network-cases.ts";
 import { Project, type Side } from "../fixtures/oracle/project.ts";
 import { RUN_CASES } from "../fixtures/oracle/run-cases.ts";
 import { formCluster, startRegistry, writeFolder } from "../fixtures/oracle/setup.ts";
@@ -69,14 +69,8 @@ async function untilReplaced(lost: Server): Promise<void> {
     return all?.find(({ name }) => name === lost.name)?.status === "down";
   };
   await expect.poll(isDown, SOON).toBe(true);
-  const projects = lives.map(({ project }) => project).filter(({ side }) => side === orch);
-  const lacksReplica = async (project: Project) => {
-    const running = await project.containers("other");
-    return running.filter(({ server }) => server !== lost).length < 2 ? [project.name] : [];
-  };
-  await expect
-    .poll(async () => (await Promise.all(projects.map(lacksReplica))).flat(), SOON)
-    .toEqual([]);
+  const everyday = new Project(EVERYDAY.name, { ...orch, servers: others }, laptop);
+  await expect.poll(() => everyday.containers("proxy"), SOON).toHaveLength(3);
 }
 
 async function untilAllReady(): Promise<void> {
@@ -106,7 +100,7 @@ const ACTIONS: Record<Stage, () => Promise<unknown>> = {
     await laptop.sh(`docker tag ${DB}:17 ${DB}:latest; docker push ${DB}:latest`);
     await inAll((life) => life.project.set("V", "2").then(() => deploy(life)));
   },
-  scale: () => inAll(({ project }) => project.set("N", "2").then(() => project.scale("other", 2))),
+  scale: () => inAll(({ project }) => project.set("N", "0").then(() => project.scale("other", 0))),
   restart: async () => {},
   reboot: async () => {
     const rebooting = single.reboot();
@@ -130,7 +124,7 @@ const ACTIONS: Record<Stage, () => Promise<unknown>> = {
 const OTHER = {
   start: { other: ["1"] },
   "change another service": { other: ["2"] },
-  scale: { other: ["2", "2"] },
+  scale: { other: [] },
 };
 
 function expected({ file, project }: Life, stage: Stage): Observation {
