@@ -68,7 +68,15 @@ const own = {
 };
 const directory = new Directory();
 const site = { node, tag, folder, range, subnet, publish: null };
-const plane = new DataPlane({ site, port, directory, log: () => {}, onChange: () => {} });
+const plane = new DataPlane({
+  site,
+  port,
+  directory,
+  log: () => {},
+  onChange: () => {},
+  yielded: new Map(),
+  obeysAllRules: () => false,
+});
 
 async function apply(services: ServiceRow[], endpoints: EndpointRow[]): Promise<number> {
   const startMs = performance.now();

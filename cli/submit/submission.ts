@@ -141,7 +141,7 @@ async function withBuilds({ secrets, variables, ...job }: ReadProject): Promise<
   const { takeBuilds } = await import("../../compose/build/read.ts");
   const reading = { problems: new ProblemList(), warnings: new ProblemList() };
   const jobName = name ?? jobNameFrom(textAt(document, "name") || defaultName);
-  const taken = takeBuilds({ document, secrets, variables }, jobName, reading);
+  const taken = takeBuilds({ ...job, secrets, variables }, jobName, reading);
   if (reading.problems.size > 0) throw new OrchError(invalidFault(file, reading.problems.list()));
   return { ...job, ...taken, warnings: [...job.warnings, ...reading.warnings.list()] };
 }

@@ -27,9 +27,15 @@ const NOTATIONS: readonly (readonly [string, object])[] = [
   ["deploy: {restart_policy: {condition: always}}", { restart: { condition: "any" } }],
   ["deploy: {restart_policy: {condition: 'no'}}", { restart: { condition: "none" } }],
   // Ports.
-  ["ports: ['0.0.0.0:80:81']", { ports: [{ host: 80, container: 81, protocol: "tcp", isWildcard: true }] }],
+  [
+    "ports: ['0.0.0.0:80:81']",
+    { ports: [{ host: 80, container: 81, protocol: "tcp", isWildcard: true }] },
+  ],
   ["ports: [':80:81']", { ports: [{ host: 80, container: 81, protocol: "tcp" }] }],
-  ["ports: ['[::]:80:81']", { ports: [{ host: 80, container: 81, protocol: "tcp", isWildcard: true }] }],
+  [
+    "ports: ['[::]:80:81']",
+    { ports: [{ host: 80, container: 81, protocol: "tcp", isWildcard: true }] },
+  ],
   ["ports: ['127.0.0.1:80:81']", { ports: [{ host: 80, container: 81, address: "127.0.0.1" }] }],
   ["ports: ['[::1]:80:81/udp']", { ports: [{ host: 80, protocol: "udp", address: "::1" }] }],
   ["ports: ['127.0.0.1::81']", { ports: [{ host: null, container: 81, address: "127.0.0.1" }] }],

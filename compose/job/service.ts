@@ -95,9 +95,7 @@ export function readService(
     environment: at("environment", (value) => readEnvironment(reading, value)) ?? {},
     workingDir: at("working_dir", (value) => readWorkingDir(reading, value)),
     ports:
-      at("ports", (value) =>
-        readPorts(reading, listItems(reading, value, MAX_PORTS), scope),
-      ) ?? [],
+      at("ports", (value) => readPorts(reading, listItems(reading, value, MAX_PORTS), scope)) ?? [],
     volumes:
       at("volumes", (value) =>
         readVolumes(reading, listItems(reading, value, MAX_VOLUMES), scope.volumes),

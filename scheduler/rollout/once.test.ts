@@ -152,7 +152,7 @@ describe("the update of a service", () => {
     cluster.settle();
     const old = cluster.task("j", "s", 1);
     if (toldOf(cluster, old)?.probe) cluster.report(old, "running", { listens });
-    if (listens !== null) expect(noticesOf(cluster).length).toBe(Number(first === "stops"));
+    expect(noticesOf(cluster)).toHaveLength(Number(listens !== null && first === "stops"));
     put("v2");
     cluster.passWithChecks();
     const isStopped = cluster.state.tasks.get(old.id)?.desired === "stopped";

@@ -74,14 +74,10 @@ async function untilReplaced(lost: Server): Promise<void> {
 }
 
 async function untilAllReady(): Promise<void> {
-  const states = async () =>
-    (
-      await lab
-        .server(1)
-        .get<NodeView[]>("/v1/nodes")
-        .catch(() => [])
-    ).map((it) => it.status);
-  await expect.poll(states, SOON).toEqual(["ready", "ready", "ready"]);
+  const ready = { status: "ready" };
+  await expect
+    .poll(() => lab.server(1).get("/v1/nodes"), SOON)
+    .toMatchObject([ready, ready, ready]);
 }
 
 async function enableFirewall(server: Server): Promise<void> {
@@ -183,7 +179,7 @@ test.for(STAGES)("%s", SLOW, async (stage, { onTestFailed }) => {
   await ACTIONS[stage]();
   await inAll(({ file, project }) => file.after?.[stage]?.(project));
   const lines = (await Promise.all(lives.map((life) => surprises(life, stage)))).flat();
-  expect(lines, lines.join("\n")).toHaveLength(0);
+  expect(lines).toEqual([]);
   // Only the release that converts its data may fail, because orch waits for its outcome.
   expect([...outputs.keys()].filter((name) => name !== "orch conversion")).toEqual([]);
 });

@@ -12,6 +12,8 @@ import { orch } from "../fixtures/api.ts";
 import { every } from "../fixtures/calendar.ts";
 import { idOf, jobPut, serviceSpec } from "../fixtures/cluster.ts";
 import { database, DataScene, FULL } from "../fixtures/data-scenes.ts";
+import { ufw } from "../fixtures/firewall-cluster.ts";
+import { tcpPort } from "../fixtures/overlay-shop.ts";
 import { VOLUME } from "../fixtures/maintenance.ts";
 import { NEVER, type Scene } from "../fixtures/scenes.ts";
 import { canaried } from "../fixtures/canary-cluster.ts";
@@ -92,6 +94,12 @@ const CAUSES: Record<
       scene.world.machines.get(idOf("b"))?.deliver({ kind: "vitals", sample });
       scene.world.pass(1_000);
     }
+  },
+  "port-unfiltered": (scene) => {
+    scene.deploy(web({ ports: [tcpPort(8080)] }));
+    scene.finalize();
+    for (const machine of scene.world.machines.values())
+      machine.deliver({ kind: "new-facts", facts: { firewall: ufw() } });
   },
   "replicas-together": (scene) => {
     const set = (availability: "cordoned" | "active") => {
@@ -218,7 +226,8 @@ test("the manual has every code, and each of its remedies has a test", () => {
 test.each(Object.entries(CAUSES))(
   "the remedy of %s ends it, and harms no task",
   async (code, cause) => {
-    const scene = new DataScene("bcde");
+    // Only an upgrade or a take-over keeps a port open.
+    const scene = new DataScene("bcde", false, code === "port-unfiltered" ? 4 : undefined);
     const server = await ApiServer.of(scene.world, scene.a);
     const ticks = setInterval(() => server.pass(100), 50);
     onTestFinished(() => {

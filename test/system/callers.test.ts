@@ -20,7 +20,7 @@ import { nodeId } from "../../state/ids.ts";
 import { everyRequest, nameOf } from "../fixtures/forwarded-requests.ts";
 import { HostileMember } from "../fixtures/hostile-member.ts";
 import { LocalNetworks } from "../fixtures/local-network.ts";
-import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
+import { patient, RealCluster, type RealNode, sleepers } from "../fixtures/real-cluster.ts";
 
 /* Compares real nodes with the tables in node/core/access/, for each kind of caller. */
 
@@ -244,7 +244,8 @@ test("a worker's own API serves only what is about its machine", async () => {
 });
 
 test("a full member inspects a worker, and reads the output of its tasks", async () => {
-  const tasks = await cluster.runAnew("shop", 2);
+  await cluster.put(manager, "shop", `x-orch: {workers: true}\n${sleepers(2)}`);
+  const tasks = await cluster.settled("shop", 2);
   const task = present(
     tasks.find(({ node }) => node === realWorker.id),
     "the worker has a task",

@@ -3,13 +3,15 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
+async function tokenOf(node: RealNode): Promise<string> {
+  return (await node.orch("node", "token")).stdout.trim();
+}
+
 test("a node that leaves deletes its keys, and the last one cannot leave", async () => {
   const flags = ["--driver", "process", "--no-discovery"];
   const cluster = await RealCluster.start({ nodes: 1, spare: 1, flags, isEphemeral: false });
   onTestFinished(() => cluster.stop());
   const [first, second] = [cluster.node(1), cluster.node(2)];
-  const tokenOf = async (node: RealNode): Promise<string> =>
-    (await node.orch("node", "token")).stdout.trim();
   second.spawn("join", first.listen, "--token", await tokenOf(first));
   await second.ready();
   const hasKey = (): boolean[] =>
