@@ -105,6 +105,7 @@ test("a worker's data is backed up, restored onto a full member, and moved back"
       web: server(null, { image: "own:1", pull_policy: undefined, volumes: ["files:/files"] }),
     },
     volumes: { files: {} },
+    "x-orch": { workers: true },
   });
   await member.sh("orch volume restore own_files --yes; orch volume move own_files m2");
   const moved = await machines.container("own.web");
