@@ -84,6 +84,9 @@ describe("a step without retries", () => {
     cluster.apply({ kind: "task-restart", task: cluster.first.id });
     cluster.after();
     expect(cluster.starts).toBe(2);
+    cluster.report(cluster.task("j", "migrate", 1), "complete", { exitCode: 0 });
+    cluster.after();
+    expect(cluster.task("j", "app", 1).released).not.toBeNull();
   });
 
   test("lets its dependents start when its node returns with a success", () => {

@@ -126,21 +126,29 @@ function waitsInVain({ released, spec }: Task, job: Job): boolean {
   });
 }
 
-/** Whether the task waits for a failed step, and no task of its version is known to have run. */
-function lacksStep(state: ClusterState, job: Job, task: Task): boolean {
+/** The steps that the task waits for, unless a task of its version is known to have run. */
+export function awaitedSteps(state: ClusterState, job: Job, task: Task): readonly Task[] {
+  if (task.released !== null) return [];
   const hasRun = state
     .tasksOfJob(job.name)
     .some(
       (each) =>
         each.service === task.service && each.startedAtMs !== null && !isOutdated(job, each),
     );
-  if (task.released !== null || hasRun) return false;
-  return task.spec.dependsOn.some(({ service, condition }) => {
-    const step = state.tasksOfSlot(job.name, service, 1).at(-1);
-    if (condition !== "completed" || step?.state !== "failed") return false;
-    // Otherwise the step must run again.
-    return step.mustRestart !== true && step.version >= retryVersion(job, service);
-  });
+  if (hasRun) return [];
+  return task.spec.dependsOn.flatMap(({ service, condition }) =>
+    condition === "completed" ? state.tasksOfSlot(job.name, service, 1).slice(-1) : [],
+  );
+}
+
+/** Whether the task waits for a failed step that need not run again. */
+function lacksStep(state: ClusterState, job: Job, task: Task): boolean {
+  return awaitedSteps(state, job, task).some(
+    (step) =>
+      step.state === "failed" &&
+      step.mustRestart !== true &&
+      step.version >= retryVersion(job, step.service),
+  );
 }
 
 /** Whether the slot's task stays down, and so keeps an old task that serves from stopping first. */

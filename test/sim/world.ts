@@ -30,6 +30,7 @@ import { FEATURE_LEVEL, OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts
 import { SimNetwork } from "./network.ts";
 import type { SimOptions } from "./options.ts";
 import { convergence } from "./convergence.ts";
+import { restartLostSteps } from "./lost-steps.ts";
 import { runCommands } from "./commands.ts";
 import { checkOnce, StartCount, submitBilling } from "./once.ts";
 import { DataCheck, oldData } from "./data-check.ts";
@@ -538,6 +539,7 @@ export class SimWorld implements HostWorld {
       this.until(this.queue.nowMs + 500);
       missing = convergence(this.hosts) ?? "";
       if (missing === "") break;
+      restartLostSteps(this);
     }
     if (missing !== "") throw new Violation("liveness", missing);
   }
