@@ -1,4 +1,4 @@
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { installedRelease } from "../fixtures/releases.ts";
@@ -60,12 +60,12 @@ export function describeOldCli(commit: string): void {
 
     testDeployments(commit, "CLI", () => cluster);
 
-    test("works with this build's nodes, and both CLIs restore its backup", async () => {
+    // The changelog says that only this build's CLI makes and restores backups after finalizing.
+    test("works with this build's nodes, except for backups", async () => {
       const options = { cliBuild: release, commands: commandsOf(commit), json: false };
-      const { failures, backup } = await tour(cluster, options);
+      const { failures, backup } = await tour(cluster, { ...options, backupBuild: CHECKOUT });
       expect(failures).toEqual({});
-      for (const cliBuild of [release, CHECKOUT])
-        expect(await restoreFailures(backup, cliBuild)).toEqual({});
+      expect(await restoreFailures(backup, CHECKOUT)).toEqual({});
     });
   });
 }
@@ -118,9 +118,12 @@ function testDeployments(
     ]);
     expect([await deploy("site", "exec sleep 301"), await status()]).toEqual([0, [0]]);
     expect([await deploy("other", "exit 1"), await status()]).toEqual([1, [1, "keeps-failing"]]);
-    // A released CLI checks the backup, so it must be able to read what this one has stored.
+    // A released CLI checks the backup. It reads all that this CLI stores at the earlier level, and
+    // leaves no file if the cluster has newer fields.
     await cluster.run(CHECKOUT, ["run", "--env-file", "variables", "--no-wait"]);
-    expect(await cluster.run(release, ["cluster", "backup", "file"])).toMatchObject({ code: 0 });
+    const { code } = await cluster.run(release, ["cluster", "backup", "file"]);
+    const hasFile = existsSync(join(cluster.folder, "file"));
+    expect([code, hasFile]).toEqual(older === "nodes" ? [0, true] : [1, false]);
     await cluster.orch(["job", "rm", "site", "other", "--force"]);
   });
 }

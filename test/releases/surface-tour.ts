@@ -212,11 +212,13 @@ interface TourOptions {
   readonly json: boolean;
   /** The backup to restore if the tour writes none. */
   readonly backup?: string;
+  /** The build that writes and restores the backup, if that is not `cliBuild`. */
+  readonly backupBuild?: string;
 }
 
 /** A whole tour needs three nodes, and leaves only the first one in the cluster. */
 export async function tour(cluster: ReleasedCluster, options: TourOptions): Promise<Tour> {
-  const { cliBuild, commands, json, backup = "" } = options;
+  const { cliBuild, commands, json, backup = "", backupBuild = cliBuild } = options;
   const host = ownHost();
   const receiver = createServer((_, answer) => answer.end()).listen(RECEIVER_PORT, host);
   try {
@@ -231,7 +233,8 @@ export async function tour(cluster: ReleasedCluster, options: TourOptions): Prom
       const [command = "", rest = ""] = line.replace("FOLDER", cluster.folder).split(" | ");
       if (!commands.includes(`orch ${command}`)) continue;
       const words = `--timeout=30s ${json ? "--json" : ""} ${command} ${rest}`.trim().split(/ +/);
-      const { code, stdout, stderr } = await cluster.run(cliBuild, words, step.isEndless);
+      const build = rest.startsWith("backup.jsonl") ? backupBuild : cliBuild;
+      const { code, stdout, stderr } = await cluster.run(build, words, step.isEndless);
       const isExpected = step.isEndless ? stdout !== "" : code === (step.exit ?? 0);
       if (!isExpected) failures[command] = `exit ${code}: ${stderr}`;
       else if (json) fields.add(`json orch ${command}`, ...fieldsOf(stdout));

@@ -150,7 +150,10 @@ test("a token does not enter a job to which an admin has given more", async () =
     JSON.stringify({ services: { web: more } }),
   );
   expect(answer.status).toBe(200);
-  expect(await pipeline("exec", "shop.web.1", "true")).toMatchObject({
-    stderr: expect.stringContaining("capability=SYS_NICE for web.cap_add, which the job has now"),
-  });
+  // The old task stops first, so the slot has no task to enter for a moment.
+  await expect
+    .poll(() => pipeline("exec", "shop.web.1", "true"))
+    .toMatchObject({
+      stderr: expect.stringContaining("capability=SYS_NICE for web.cap_add, which the job has now"),
+    });
 });
