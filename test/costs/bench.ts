@@ -35,7 +35,10 @@ const ROOMY = {
   featureLevel: FEATURE_LEVEL,
 };
 
-/** A job with one of everything. `number` makes its port unique. */
+/**
+ * A job with one of everything. `number` makes its port unique. Both services name a port, because
+ * a young task without one is probed, and that work would count for every request.
+ */
 export function composeOf(number: number, image = "nginx:1"): string {
   return `
 services:
@@ -46,6 +49,7 @@ services:
     deploy: { placement: { constraints: [node.name == a] } }
   db:
     image: redis:1
+    expose: [6379]
     volumes: ["data:/data"]
     deploy: { placement: { constraints: [node.name == a] } }
 volumes: { data: }
