@@ -105,7 +105,7 @@ export class Overlay {
   readonly #saving: Repeated = this.#chore("rows", () => this.#save());
   readonly #failures: Record<Chore, string | null> = { links: null, rows: null, ports: null };
   readonly #settled: PromiseWithResolvers<void> = Promise.withResolvers();
-  /** It is no part of a round, because each change waits for one. */
+  /** Saves the ports left to other programs. Inside a round, that would delay every change. */
   readonly #yielding: Repeated = this.#chore("ports", () =>
     this.yielded.note([...(this.#plane?.agent.refusedPorts.keys() ?? [])]),
   );
