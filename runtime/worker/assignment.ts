@@ -9,7 +9,7 @@ import { deviceVariables, withDeviceIds } from "./devices.ts";
 import { containerPartSchema } from "../../state/schemas/tasks/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isSuccessor, isTerminal, type Task } from "../../state/tasks/task.ts";
-import { dueSeeds } from "../../state/tasks/seeds.ts";
+import { dueSeeds, laterUsers } from "../../state/tasks/seeds.ts";
 import { anonymousName, newMounts, volumeKey } from "../../state/tasks/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "../../state/tasks/templates.ts";
@@ -124,14 +124,15 @@ function seedsOf(task: Task, state: Known): Pick<Assignment["container"], "seeds
   const due = seeds.length > 0 ? { seeds } : {};
   // A one-off task uses the files as they are.
   if (spec.oneOff !== undefined || state.featureLevel < 5) return due;
-  const sent = state
-    .versionsOf(job)
+  const versions = state.versionsOf(job);
+  const sent = versions
     .flatMap(({ services }) => services.find(({ name }) => name === spec.name)?.seeds ?? [])
     .toReversed();
   const edits = spec.seeds.map((seed) => {
     const others = sent.filter((s) => s.path === seed.path && s.fingerprint !== seed.fingerprint);
     const earlier = [...new Set(others.map(({ content }) => content))].slice(0, MAX_EARLIER);
-    return Object.assign({ earlier }, seed);
+    const later = laterUsers(spec.name, seed, versions);
+    return Object.assign({ earlier }, later.length > 0 && { later }, seed);
   });
   return { ...due, edits };
 }

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { parseText } from "../../test/fixtures/compose.ts";
 import { hasSameTasks } from "../services/service-change.ts";
-import { dueSeeds } from "./seeds.ts";
+import { dueSeeds, laterUsers } from "./seeds.ts";
 import { volumeKey } from "./volume.ts";
 
 const PATH = "/var/lib/orch-data/shop/data";
@@ -44,4 +44,26 @@ test.each(["/etc/../app", "/var/lib/orch-data", `${PATH}/../../..`])(
 test("a path outside the home is never filled", () => {
   const seeds = spec.seeds?.map((seed) => Object.assign({}, seed, { path: "/var/lib" }));
   expect(dueSeeds({ job: "shop", spec: { ...spec, seeds } }, () => undefined)).toEqual([]);
+});
+
+test.each([
+  ["web alone was deployed", "11 21", ["cron"]],
+  ["both were deployed", "11 21 22", []],
+  ["web alone was deployed, and then neither", "11 22 32 32", ["cron"]],
+  ["web was rolled back", "11 22 12", ["cron"]],
+  ["both went back to different files", "11 21 33 21", ["cron"]],
+  ["the history is too short", "21", ["web", "cron"]],
+])("if %s, %s, these yield to the other service: %j", (_, history, expected) => {
+  const [names, seed] = [["web", "cron"], present(spec.seeds?.[0], "it has one")];
+  const versions = history.split(" ").map((digits) => ({
+    services: names.map((name, i) => ({
+      ...spec,
+      name,
+      seeds: [{ ...seed, fingerprint: digits.charAt(i) }],
+    })),
+  }));
+  const yielding = present(versions.at(-1), "there is one").services.filter(({ name, seeds }) =>
+    seeds.some((each) => laterUsers(name, each, versions).length > 0),
+  );
+  expect(yielding.map(({ name }) => name)).toEqual(expected);
 });

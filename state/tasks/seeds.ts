@@ -46,3 +46,34 @@ export function dueSeeds(
     return isHomed && own.length > 0 && ![seed.path, ...own].some(isUsed);
   });
 }
+
+/**
+ * Returns the services that were deployed with other files for the seed's path after `service` got
+ * its own, as with --only. `versions` are those of the job, the oldest first.
+ */
+export function laterUsers(
+  service: string,
+  seed: Seed,
+  versions: readonly { readonly services: readonly ServiceSpec[] }[],
+): readonly { service: string; edition: string | null; sources: string[] }[] {
+  const seedIn = (spec: ServiceSpec | undefined): Seed | undefined =>
+    spec?.seeds?.find(({ path }) => path === seed.path);
+  /** The last version without these files, and then the first one with them. */
+  const rankOf = (name: string, { fingerprint }: Seed): number => {
+    const has = versions.map(
+      ({ services }) =>
+        seedIn(services.find((each) => each.name === name))?.fingerprint === fingerprint,
+    );
+    return has.lastIndexOf(false) * versions.length + has.indexOf(true);
+  };
+  const rank = rankOf(service, seed);
+  return (versions.at(-1)?.services ?? []).flatMap((other) => {
+    const its = seedIn(other);
+    if (its === undefined || other.name === service || its.fingerprint === seed.fingerprint)
+      return [];
+    // If the history does not show the order, neither service replaces the files of the other.
+    if (rankOf(other.name, its) < rank) return [];
+    const sources = [...sourcesIn(seed, other)];
+    return { service: other.name, edition: its.edition ?? null, sources };
+  });
+}

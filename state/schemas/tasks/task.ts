@@ -277,6 +277,21 @@ export const taskReportSchema = z.object({
 /** The fields of a service from which its containers are created. */
 export const containerPartSchema = z.object(containerFields);
 
+const editSchema = seedSchema.extend({
+  /** The keys of the contents before. */
+  earlier: z.array(z.string()),
+  /** The services that were deployed with other files for the path since, and what they mount. */
+  later: z
+    .array(
+      z.object({
+        service: z.string(),
+        edition: z.string().nullable(),
+        sources: z.array(z.string()),
+      }),
+    )
+    .optional(),
+});
+
 /** Everything that a driver needs to create the container of one task. */
 export const containerSchema = containerPartSchema.extend({
   task: taskIdSchema,
@@ -296,8 +311,8 @@ export const containerSchema = containerPartSchema.extend({
   newMounts: z.array(mountTargetSchema),
   /** The paths that get their first content if they are missing. */
   seeds: seedsSchema,
-  /** The paths that get the sender's edits. `earlier` has the keys of the contents before. */
-  edits: since(5, z.array(seedSchema.extend({ earlier: z.array(z.string()) })).optional()),
+  /** The paths that get the sender's edits. */
+  edits: since(5, z.array(editSchema).optional()),
   /** The container's address in the overlay. Absent if it has none. */
   address: ipv4Schema.optional(),
   /**

@@ -34,10 +34,19 @@ const open: WithContent = async ({ content }, use) => {
   return use(join(base, "sent", content));
 };
 
-function start(seed: Seed, { service = "web", inner = "", earlier = [] as string[] } = {}) {
+/** `after` is the seed with which web was deployed later, and what web mounts of it. */
+function start(
+  seed: Seed,
+  { service = "web", inner = "", earlier = [] as string[], after = [] as [Seed, string][] } = {},
+) {
+  const later = after.map(([{ edition = null, path }, part]) => ({
+    service: "web",
+    edition,
+    sources: [join(path, part)],
+  }));
   const source = join(seed.path, inner);
   const volumes = [{ kind: "bind", source, target: "/d", readOnly: false, shared: false } as const];
-  return edits.apply({ job: "shop", service, volumes }, { ...seed, earlier }, open, null);
+  return edits.apply({ job: "shop", service, volumes }, { ...seed, earlier, later }, open, null);
 }
 
 const users = (each: Seed): EditsAsked["after"] => [
@@ -153,6 +162,34 @@ test("a service that was not deployed returns nothing, and starts again when it 
   await start(v1, { service: "db", inner: "sub" });
   expect(sh("cat sub/c")).toBe("2");
   expect((await check(v2, v1)).changed).toEqual(["db"]);
+});
+
+test.each([
+  ["", true, "a:3 b:2 sub/d:3"],
+  ["sub", true, "a:2 b:2 sub/d:3"],
+  ["", false, "a:2 b:2 sub/c:2"],
+])(
+  "a service that starts late undoes no later edit in %j that has arrived (%s)",
+  async (inner, hasArrived, expected) => {
+    await start(v1);
+    const v2 = version("v2", "echo 2 >a; echo 2 >b; echo 2 >sub/c");
+    const v3 = version("v3", "echo 3 >a; echo 2 >b; rm sub/c; echo 3 >sub/d");
+    if (hasArrived) await start(v3, { inner });
+    await start(v2, { service: "cron", after: [[v3, inner]] });
+    expect(files()).toBe(expected);
+    await start(v3, { service: "cron" });
+    expect(files()).toBe("a:3 b:2 sub/d:3");
+  },
+);
+
+test("a service that was left out undoes no edit after a move", async () => {
+  await start(v1, { service: "cron" });
+  const v2 = version("v2", "echo 2 >a");
+  await start(v2);
+  sh("cp -a data new; mv data old; mv new data", "homes/shop");
+  await start(v2, { earlier: ["v1"] });
+  await start(v1, { service: "cron", after: [[v2, ""]] });
+  expect(files()).toBe("a:2 b:1 sub/c:1");
 });
 
 test.each(["a\nsub", "."])("files that no longer travel (%j) stay on the node", async (spared) => {

@@ -153,7 +153,8 @@ export class Edits {
           const closest = (await closestOf(versions, live.read)) ?? wanted;
           record = blank(identity, closest, [...edit.earlier, edit.content]);
         }
-        await this.#merge({ container, edit, live, top, wanted }, record);
+        const due = withoutSuperseded(wanted, edit, record);
+        await this.#merge({ container, edit, live, top, wanted: due }, record);
       }).catch((error: unknown) => {
         // Data that has moved or was restored must start, also if the cluster has lost the seed.
         if (isOpened || known !== null) throw error;
@@ -265,6 +266,19 @@ export class Edits {
     await mkdir(join(this.#homes, RECORDS), { recursive: true, mode: 0o700 });
     await replaceFile(this.#fileOf(job, seed), JSON.stringify(record), { sync: "folder" });
   }
+}
+
+/** What a service of a later deployment has brought stays, because older files would undo it. */
+function withoutSuperseded(wanted: Files, edit: Edit, record: SentRecord): Files {
+  const scopes = (edit.later ?? [])
+    .filter(({ service, edition }) => record.services[service]?.edition === edition)
+    .flatMap(({ sources }) => scopesOf(edit, sources));
+  const isSuperseded = ([name]: readonly [string, unknown]): boolean =>
+    scopes.some((scope) => isWithin(name, scope));
+  return new Map([
+    ...[...wanted].filter((each) => !isSuperseded(each)),
+    ...record.files.filter(isSuperseded),
+  ]);
 }
 
 /** Changes with each write, but not with the owner, which many images set when they start. */
