@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import type { Commit } from "../state/jobs/job-history.ts";
 
 /* Asks git about a folder. Each function returns null without git or without a repository. */
@@ -44,6 +44,12 @@ export function ignoredPaths(folder: string): readonly string[] | null {
     paths?.filter((path, i) => !isAbove(path, paths[i + 1])).map((p) => p.replace(/\/$/, "")) ??
     null
   );
+}
+
+/** Whether git ignores all that is in the folder. It need not be able to read the folder. */
+export function ignoresFolder(folder: string): boolean {
+  // With the slash, a rule such as `data/*` matches too. A folder with tracked files never does.
+  return git(dirname(folder), ["check-ignore", "-q", `./${basename(folder)}/`]) !== null;
 }
 
 /** Git also lists a folder that merely has nothing but ignored files. Those follow it then. */

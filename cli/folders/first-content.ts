@@ -3,13 +3,13 @@ import { join, posix } from "node:path";
 import { orNull } from "../../lib/errors.ts";
 import type { FolderEntry } from "../../runtime/folder-archive.ts";
 import { isSpared } from "../../state/tasks/seeds.ts";
-import { ignoredPaths, mayBeInRepository, unignoredFiles } from "../git.ts";
+import { ignoredPaths, ignoresFolder, mayBeInRepository, unignoredFiles } from "../git.ts";
 import { type Listing, listEntries } from "./listing.ts";
 
 /* Chooses the files that a path of data gets. See decisions 0100 and 0149. */
 
 export interface FirstContent {
-  /** Null if the mount asks for no files. */
+  /** Null if the mount asks for no files, or if git ignores a folder that cannot be read. */
   readonly listing: Listing | null;
   /** What git keeps on this machine. A folder stands for all that is in it. */
   readonly leftOut: readonly string[];
@@ -63,6 +63,9 @@ export function firstContent(root: string, { all, none, onlyTracked }: Choice): 
     if (!all.some(isIn) && existsSync(join(root, path, ".git"))) enter(name);
     return true;
   });
+  // Under Compose, a database leaves a folder that only its own user can read.
+  if (listing.kind !== "entries" && isInGit && all.length === 0 && ignoresFolder(root))
+    return { listing: null, leftOut: ["all its files"], spared: [], isTracked: false };
   if (listing.kind !== "entries") return { listing, leftOut, spared: [], isTracked };
   return {
     listing: { ...listing, entries: listing.entries.map(withoutSetId) },

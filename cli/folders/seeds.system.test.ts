@@ -173,3 +173,43 @@ test("an emptied folder is an edit, and a missing one deletes nothing", async ()
   sh("rmdir data");
   expect((await run("./data:/d", first)).state).toBe("missing");
 });
+
+/** Root reads every folder, so another user does the work. */
+async function withClosed<T>(path: string, work: () => Promise<T>): Promise<T> {
+  const isRoot = process.getuid?.() === 0;
+  sh(`${isRoot ? "chown -R 65534 .;" : ""} chmod 0 ${path}`);
+  vi.stubEnv("HOME", folder);
+  if (isRoot) process.seteuid?.(65_534);
+  try {
+    return await work();
+  } finally {
+    if (isRoot) process.seteuid?.(0);
+    sh(`chmod 700 ${path}`);
+  }
+}
+
+test.each(["data", "/data/", "data/*"])(
+  "an unreadable folder that the rule %s ignores sends nothing",
+  async (rule) => {
+    sh(`git rm -qrf --cached data; echo '${rule}' >.gitignore`);
+    await withClosed("data", async () => {
+      const first = await run("./data:/d");
+      expect(first).toMatchObject({ state: "new", paths: "" });
+      expect(first.said).toContain("git ignores them: all its files.");
+      expect((await run("./data:/d", first)).state).toBe("same");
+      await expect(run(ALL)).rejects.toThrow("cannot be read");
+    });
+  },
+);
+
+test("an unreadable folder inside another one is no obstacle if git ignores it", async () => {
+  expect((await withClosed("data/db", () => run("./data:/d"))).paths).toBe("bin link bin/run");
+});
+
+test.each([":", "echo data >.gitignore"])(
+  "an unreadable folder with tracked files is refused (%s)",
+  async (script) => {
+    sh(script);
+    await expect(withClosed("data", () => run("./data:/d"))).rejects.toThrow("cannot be read");
+  },
+);
