@@ -37,3 +37,19 @@ test.each([
     expect(JSON.stringify(identity)).not.toContain(SECRET);
   },
 );
+
+test("an erasure that ends after it has moved the log aside leaves no key", async () => {
+  const path = mkdtempSync(join(tmpdir(), "orch-erase-"));
+  onTestFinished(() => rmSync(path, { recursive: true }));
+  const folder = await openDataDir(path, "1.0.0");
+  onTestFinished(() => folder.release());
+  mkdirSync(join(path, "old-log-1"));
+  for (const name of ["sealing.key", "log.key", "old-log-1/sealing.key"])
+    writeFileSync(join(path, name), "key");
+  // The new log cannot be completed, because a folder is in the place of this file.
+  rmSync(join(path, "format.json"));
+  mkdirSync(join(path, "format.json"));
+  await expect(eraseCluster(path, "1.0.0")).rejects.toThrow("cannot create the log");
+  const names = readdirSync(path, { recursive: true, encoding: "utf8" });
+  expect(names.filter((name) => name.endsWith(".key"))).toEqual([]);
+});

@@ -1,7 +1,12 @@
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { syncFolderNow } from "../../../io/files.ts";
 import { newSecret } from "../../network/cluster-id.ts";
 import { NO_WRITE } from "../../core/ports/disk.ts";
 import { renewLog, unlocked } from "../../storage/data-dir.ts";
 import { lastIdentity, openDisk } from "../../storage/disk.ts";
+import { trying } from "../../storage/errors.ts";
+import { LOG_KEY_FILE, SEALING_KEY_FILE } from "../../storage/layout.ts";
 import { removeOldLogs } from "../../storage/old-logs.ts";
 
 /**
@@ -11,6 +16,12 @@ import { removeOldLogs } from "../../storage/old-logs.ts";
  */
 export async function eraseCluster(path: string, version: string): Promise<void> {
   const old = lastIdentity(path);
+  // The keys go first, so that an interruption leaves none in the folder of an old log.
+  await removeOldLogs(path);
+  trying(path, "cannot delete the cluster's keys", () => {
+    for (const name of [SEALING_KEY_FILE, LOG_KEY_FILE]) rmSync(join(path, name), { force: true });
+    syncFolderNow(path);
+  });
   renewLog(path, version);
   await removeOldLogs(path);
   if (old === null) return;
