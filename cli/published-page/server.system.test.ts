@@ -24,6 +24,7 @@ let app: Awaited<ReturnType<typeof pageServer>>;
 let url: string;
 let valid: Set<string>;
 let endedLogins: string[];
+let hasManager: boolean;
 const sockets: WebSocket[] = [];
 
 function newToken(): string {
@@ -33,6 +34,7 @@ function newToken(): string {
 beforeEach(async () => {
   valid = new Set([TOKEN]);
   endedLogins = [];
+  hasManager = true;
   api = await TestApi.start({
     "GET /v1/caller": (seen, ...rest) => {
       const id = seen.headers.authorization?.slice("Bearer ".length) ?? "";
@@ -40,6 +42,8 @@ beforeEach(async () => {
       return (valid.has(id) ? sendJson({ token }) : sendJson(UNKNOWN_TOKEN, 401))(seen, ...rest);
     },
     "POST /v1/caller/logouts": (seen, ...rest) => {
+      const lack = { code: "no-manager", message: "There is no manager", hint: "", details: {} };
+      if (!hasManager) return sendJson(lack, 503)(seen, ...rest);
       endedLogins.push(/"login":"(.*?)"/.exec(seen.body)?.[1] ?? "");
       return sendJson({ version: null, changed: true })(seen, ...rest);
     },
@@ -103,13 +107,25 @@ test("the cookie hides the token, and only this host gets it, over HTTPS", async
   expect([cookie, ...parts].join()).not.toContain("orchapi1");
 });
 
-test("logging out ends every copy of the cookie, but no other login with the token", async () => {
-  const [copy, other] = [await openTab(), await openTab({ id: "b" })];
+async function loggedIn(): Promise<Record<string, string>> {
   const form = await request(`${url}/login`, { headers: OWN });
   const { csrfToken } = parseAnswer<LoginView>(await form.body.text());
   const login = await sealLogin({ id: "a", token: TOKEN, untilMs: Date.now() + 600_000 }, KEY);
   const cookie = `__Host-orch-login=${login}; ${String(form.headers["set-cookie"])}`;
-  const headers = { ...OWN, cookie, "csrf-token": csrfToken };
+  return { ...OWN, cookie, "csrf-token": csrfToken };
+}
+
+test("without a manager, logging out deletes the cookie, and says that a copy may work", async () => {
+  hasManager = false;
+  const answer = await request(`${url}/logout`, { method: "POST", headers: await loggedIn() });
+  expect(answer.statusCode).toBe(503);
+  expect(await answer.body.text()).toContain("a copy of its cookie may still work");
+  expect(String(answer.headers["set-cookie"])).toMatch(/^__Host-orch-login=;/);
+});
+
+test("logging out ends every copy of the cookie, but no other login with the token", async () => {
+  const [copy, other] = [await openTab(), await openTab({ id: "b" })];
+  const headers = await loggedIn();
   await (await request(`${url}/logout`, { method: "POST", headers })).body.dump();
   const again = await request(`${url}/login`, { headers });
   expect(await again.body.json()).toMatchObject({ holder: null });

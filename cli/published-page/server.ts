@@ -107,8 +107,10 @@ function addLogin(app: FastifyInstance, viewers: Viewers, key: Uint8Array): void
   });
   app.post("/logout", guarded, async (request, reply) => {
     const login = await openLogin(request.cookies[LOGIN_COOKIE], key);
+    // Whoever uses this browser next must not be logged in, even if the cluster has no manager.
+    reply.clearCookie(LOGIN_COOKIE, COOKIE);
     if (login !== null) await viewers.logOut(login);
-    return reply.clearCookie(LOGIN_COOKIE, COOKIE).send({});
+    return reply.send({});
   });
 }
 

@@ -58,7 +58,12 @@ export class Viewers {
       await client.write("POST /v1/caller/logouts", { body: { login: id } });
     } catch (error) {
       // A revoked token has no logins, and before its upgrade is finalized a cluster notes none.
-      if (!["unauthorized", "too-old"].includes(faultOf(error).code)) throw error;
+      const { code, message: why } = faultOf(error);
+      if (code === "unauthorized" || code === "too-old") return;
+      const message = `This browser is logged out, but a copy of its cookie may still work: ${why}`;
+      const hint =
+        "If somebody may have a copy, end all logins of the token with `orch token revoke`.";
+      throw new OrchError(fault(code, message, hint), error);
     } finally {
       await client.close();
     }
