@@ -87,7 +87,7 @@ import {
   applyIsolatedRestore,
 } from "./clones/requests.ts";
 import { applyCloneStep } from "./clones/steps.ts";
-import { withWorkerRights } from "./jobs/workers.ts";
+import { withRestoredRights, withWorkerRights } from "./jobs/workers.ts";
 import { applyComparison } from "./jobs/comparison.ts";
 import { applyPortsFilter } from "./overlay/kept-ports.ts";
 
@@ -175,7 +175,7 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "job-remove":
       return applyJobRemove(tables, command, change);
     case "job-restore":
-      return applyIsolatedRestore(tables, command, change);
+      return applyIsolatedRestore(tables, withRestoredRights(tables, command), change);
     case "job-scale":
     case "job-restart":
     case "job-rollback":

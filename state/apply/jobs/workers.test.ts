@@ -119,3 +119,19 @@ test("`workers: false` keeps a global service off the workers, and gives up a ke
   submit(cluster, ...(outcome.kind === "invalid" ? [] : outcome.spec.services));
   expect(onWorker(cluster)).toEqual(["render"]);
 });
+
+test.each([
+  [5, null, ["asks"]],
+  [5, { kind: "docker-api" } as const, ["web", "asks"]],
+  [4, null, ["web", "asks"]],
+])("at level %i, a job of an old backup from %j may use workers for %j", (level, origin, names) => {
+  const cluster = new TestCluster(level);
+  cluster.admit("a", "w");
+  cluster.demote("w");
+  const services = [serviceSpec("web"), serviceSpec("asks", equal("node.name", "w"))];
+  const job = { spec: { name: "j", services }, version: 7, origin };
+  cluster.apply({ kind: "job-restore", ...job, stopped: ["web", "asks"] });
+  expect(onWorker(cluster)).toEqual(names);
+  const again = cluster.apply({ kind: "job-restore", ...job, stopped: [] });
+  expect(again).toMatchObject({ kind: "done" });
+});

@@ -29,6 +29,22 @@ export function withWorkerRights(tables: Tables, put: CommandOf<"job-put">): Com
   return { ...put, spec: { ...spec, services } };
 }
 
+/** The restored job with the default for workers, which a backup from before level 5 lacks. */
+export function withRestoredRights(
+  tables: Tables,
+  restore: CommandOf<"job-restore">,
+): CommandOf<"job-restore"> {
+  if (tables.cluster.featureLevel < 5 || hasSwarmMeaning(restore)) return restore;
+  const { name } = restore.spec;
+  const old = tables.jobs.rows.get(name)?.spec.services;
+  // A stopped job is restored only if it is the same, so it decides.
+  if (old?.every(({ workers }) => workers !== "excluded" && workers !== "kept")) return restore;
+  const isThere = (service: ServiceSpec): boolean =>
+    old?.some((each) => each.name === service.name && each.workers === "kept") ??
+    isOnWorker(tables, name, service);
+  return { ...restore, spec: withWorkerDefault(restore.spec, isThere) };
+}
+
 /**
  * Gives the jobs from before feature level 5 the default for workers, also in the versions to which
  * a rollback returns. No task moves for it.
