@@ -3,6 +3,7 @@ import { headline } from "../overview.ts";
 import { isAway } from "../../conditions/machines.ts";
 import type { ImageView } from "../../contract/artifacts.ts";
 import type { EventView } from "../../contract/cluster.ts";
+import { withoutValues } from "../../contract/jobs/hidden-values.ts";
 import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { Badged, EventRow, Finding, Subject, View } from "../../contract/page.ts";
 import type { NodeView } from "../../contract/nodes.ts";
@@ -149,7 +150,9 @@ export class Views {
         values: reveals || undefined,
       }),
     ]);
-    return { kind: "history", job, versions, diff };
+    // A node of the previous release sends the values unasked.
+    const shown = diff && !reveals ? { ...diff, services: withoutValues(diff.services) } : diff;
+    return { kind: "history", job, versions, diff: shown };
   }
 
   async #task(id: string): Promise<View> {

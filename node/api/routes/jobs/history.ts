@@ -9,7 +9,8 @@ import { serviceSchema } from "../../../../state/schemas/services/service.ts";
 import { type Cluster, handlersOf, json, reads, writes } from "../../call.ts";
 import { requireFreePorts } from "../../submit/ingress-checks.ts";
 import { prepareJobPut } from "../../submit/job-put.ts";
-import { diffServices, withoutValues } from "./job-diff.ts";
+import { withoutValues } from "../../../../contract/jobs/hidden-values.ts";
+import { diffServices } from "./job-diff.ts";
 
 const side = z.object({ version: z.int(), services: z.array(serviceSchema) });
 const pairSchema = z.object({ from: side.nullable(), to: side });

@@ -2,7 +2,8 @@ import { expect, test } from "vitest";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { parseText } from "../../../../test/fixtures/compose.ts";
-import { diffServices, withoutValues } from "./job-diff.ts";
+import { withoutValues } from "../../../../contract/jobs/hidden-values.ts";
+import { diffServices } from "./job-diff.ts";
 
 const web = serviceSpec("web");
 

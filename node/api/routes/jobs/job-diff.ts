@@ -1,7 +1,6 @@
 import { topVolume } from "../../../../compose/export/mounts.ts";
 import { topNetwork } from "../../../../compose/export/networks.ts";
 import { serviceEntry } from "../../../../compose/export/service.ts";
-import { HIDDEN_VALUE } from "../../../../lib/words.ts";
 import { isGlobal } from "../../../../state/services/slots.ts";
 import { storedFiles } from "../../../../state/configs/stored-files.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
@@ -66,26 +65,4 @@ function flatten(path: string, value: unknown): readonly (readonly [string, stri
   return entries.flatMap(([key, each]) =>
     flatten(path === "" ? String(key) : `${path}.${String(key)}`, each),
   );
-}
-
-/** The keys with free text, which is where passwords are. Hooks and volumes have some of them. */
-const PRIVATE_KEY =
-  /(?:^|\.)(?:environment|command|entrypoint|test|verify|labels|annotations|headers|options|driver_opts)(?:\.|$)/;
-/** Below these keys are names that users choose, such as `test`, and no free text. */
-const NAMED_KEY = /^(?:configs|secrets|depends_on)\./;
-
-/** Says which values differ but not what they are, because plans end up in logs that many read. */
-export function withoutValues(services: readonly ServiceDiffView[]): readonly ServiceDiffView[] {
-  return services.map((service) => ({
-    ...service,
-    keys: service.keys.map(({ key, from, to }) =>
-      PRIVATE_KEY.test(key) && !NAMED_KEY.test(key)
-        ? { key, from: hide(from), to: hide(to) }
-        : { key, from, to },
-    ),
-  }));
-}
-
-function hide(value: string | null): string | null {
-  return value === null ? null : HIDDEN_VALUE;
 }
