@@ -125,6 +125,12 @@ function describeProblem(file: string, problem: Problem): string {
   return `${where === "" && subject === "" ? `${file}: ` : where}${subject}${message}`;
 }
 
+/** A database that is mounted as one file. Only a job that has the mount already may keep it. */
+export interface DatabaseFile {
+  readonly target: string;
+  readonly problem: Problem;
+}
+
 /**
  * The problems and warnings found while reading a document. A function that refuses a value adds a
  * problem here and returns null.
@@ -132,6 +138,7 @@ function describeProblem(file: string, problem: Problem): string {
 export interface Reading {
   /** What `node.role` can demand in this cluster. Without it, the constraint excludes no node. */
   readonly roles?: readonly ("manager" | "worker")[] | undefined;
+  readonly databaseFiles?: DatabaseFile[];
   readonly problems: ProblemList;
   readonly warnings: ProblemList;
 }

@@ -8,7 +8,7 @@ import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { NO_FILES } from "../document/files.ts";
 import { loadProject } from "../document/load.ts";
 import { inactiveOf, withInactive } from "../document/profiles.ts";
-import { type Problem, ProblemList, type Reading } from "../document/problem.ts";
+import { type DatabaseFile, type Problem, ProblemList, type Reading } from "../document/problem.ts";
 import { readTopNetworks } from "./networks/networks.ts";
 import { keyOf, settleDependencies } from "./depends-on.ts";
 import { settleLinks } from "./networks/links.ts";
@@ -67,6 +67,8 @@ export type ParseOutcome =
       readonly warnings: readonly Problem[];
       /** The services whose profiles are not active. Absent if there are none. */
       readonly inactive?: readonly string[];
+      /** Absent if there are none. */
+      readonly databaseFiles?: readonly DatabaseFile[];
     }
   | { readonly kind: "invalid"; readonly problems: readonly Problem[] };
 
@@ -94,7 +96,8 @@ export function parseDocument(
   earlier: Reading = newReading(),
 ): ParseOutcome {
   const roles = demandableRoles(options.hasWorkers ?? false);
-  const reading = { ...earlier, roles };
+  const databaseFiles: DatabaseFile[] = [];
+  const reading = { ...earlier, roles, databaseFiles };
   const root: Field = { path: "", at: tree.at, tree };
   if (isNothing(root)) refuse(reading, root, `${options.file} is empty`, "Add services.");
   const fields = readSection(reading, root, TOP);
@@ -124,7 +127,12 @@ export function parseDocument(
   if (outcome.kind === "invalid") return outcome;
   const inactive = inactiveOf(tree);
   const contents = contentsOf(specs, scope.files);
-  return { ...outcome, contents, ...(inactive.length > 0 && { inactive }) };
+  return {
+    ...outcome,
+    contents,
+    ...(inactive.length > 0 && { inactive }),
+    ...(databaseFiles.length > 0 && { databaseFiles }),
+  };
 }
 
 function newReading(): Reading {

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { parseCompose } from "../parse.ts";
 
 const WARNING = { hint: expect.stringContaining("Mount a folder") };
+const FILE = { target: expect.stringMatching(/^\/a/), problem: WARNING };
 
 test.each([
   ["/srv/app.db:/app/app.db", true],
@@ -17,5 +18,8 @@ test.each([
   const text = `services: {s: {image: a, restart: always, volumes: [${mounts}]}}`;
   expect(parseCompose(text, { file: "f", defaultName: "j", environment: {} })).toMatchObject({
     warnings: isWarned ? [WARNING] : [],
+    ...(isWarned && {
+      databaseFiles: [FILE],
+    }),
   });
 });

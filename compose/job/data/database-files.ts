@@ -1,21 +1,11 @@
 import { posix } from "node:path";
 import type { VolumeSpec } from "../../../state/spec.ts";
 import { quote, valueAt } from "../../document/tree.ts";
-import type { Problem, Reading } from "../../document/problem.ts";
+import type { Reading } from "../../document/problem.ts";
 import { type Field, warn } from "../reading.ts";
 
 /** Neo4j's graph.db is a folder. */
 const DATABASE_FILE = /(?<!\/graph)\.(?:db3?|s3db|sqlite[23]?|sqlitedb|duckdb)$/i;
-
-const REASON = "looks like a database that is mounted as one file";
-
-/** Whether a warning is about such a mount, and its target is none of `known`. */
-export function isNewDatabaseFile(
-  { message }: Pick<Problem, "message">,
-  known: readonly string[],
-): boolean {
-  return message.includes(REASON) && !known.some((target) => message.startsWith(quote(target)));
-}
 
 /** Warns of a database that is mounted without the journal that it keeps beside its file. */
 export function noteDatabaseFiles(reading: Reading, items: ReadonlyMap<VolumeSpec, Field>): void {
@@ -29,11 +19,10 @@ export function noteDatabaseFiles(reading: Reading, items: ReadonlyMap<VolumeSpe
     const journal = orch && valueAt(orch, "journal");
     if (journal?.kind === "scalar" && String(journal.value) === "false") continue;
     const file = posix.basename(mount.target);
-    warn(
-      reading,
-      item,
-      `${quote(mount.target)} ${REASON}, so an update, a move or a backup loses the writes that are still in a journal beside it`,
-      `Mount a folder instead, such as \`./data:/data\`. Stop the program, put the file there, and let the program open /data/${file}. If it is a folder, or a database without a journal, such as Bolt, give the mount \`x-orch: {journal: false}\`.`,
-    );
+    const message = `${quote(mount.target)} looks like a database that is mounted as one file, so an update, a move or a backup loses the writes that are still in a journal beside it`;
+    const hint = `Mount a folder instead, such as \`./data:/data\`. Stop the program, put the file there, and let the program open /data/${file}. If it is a folder, or a database without a journal, such as Bolt, give the mount \`x-orch: {journal: false}\`.`;
+    warn(reading, item, message, hint);
+    const problem = { path: item.path, ...item.at, message, hint };
+    reading.databaseFiles?.push({ target: mount.target, problem });
   }
 }

@@ -1,7 +1,5 @@
 import { z } from "zod";
-import { invalidFault } from "../../../compose/document/problem.ts";
-import { isNewDatabaseFile } from "../../../compose/job/data/database-files.ts";
-import type { ProblemView } from "../../../contract/common.ts";
+import { type DatabaseFile, invalidFault } from "../../../compose/document/problem.ts";
 import { faultOf, OrchError } from "../../../lib/errors.ts";
 import { serviceSchema } from "../../../state/schemas/services/service.ts";
 import { checkEdits } from "./edit-checks.ts";
@@ -35,12 +33,18 @@ export async function prepareJobPut(
 ): Promise<Admitted> {
   const name = params.name === "-" ? null : params.name;
   const facts = { hasWorkers: backend.hasWorkers?.(), featureLevel: backend.featureLevel };
-  const { warnings, contents: plain, inactive, ...given } = submissionOf(name, body, facts);
+  const {
+    warnings,
+    contents: plain,
+    inactive,
+    databaseFiles = [],
+    ...given
+  } = submissionOf(name, body, facts);
   const hasDefaults = backend.featureLevel >= 5 && !body.spec;
   const meant = hasDefaults ? withWorkerDefault(given.spec) : given.spec;
   const read = { ...given, spec: await isolated(meant, cluster) };
   const present = await presentServices(read.spec, cluster);
-  refuseDatabaseFiles(warnings, present, body);
+  refuseDatabaseFiles(databaseFiles, present, body);
   const chosen = body.images ?? [];
   const only = onlyOf(read.spec, body) ?? (await allBut(inactive, read.spec, cluster));
   const confined = await TokenImages.admit(cluster, read.spec, only);
@@ -104,14 +108,14 @@ async function presentServices(spec: JobSpec, cluster: Cluster): Promise<readonl
 
 /** A job that has such a mount already only gets the warning, so that it can still be updated. */
 function refuseDatabaseFiles(
-  warnings: readonly ProblemView[],
+  files: readonly DatabaseFile[],
   present: readonly ServiceSpec[],
   { file }: JobSubmission,
 ): void {
   const known = present.flatMap(({ volumes }) =>
     volumes.flatMap((v) => (v.kind === "bind" ? v.target : [])),
   );
-  const problems = warnings.filter((warning) => isNewDatabaseFile(warning, known));
+  const problems = files.flatMap(({ target, problem }) => (known.includes(target) ? [] : problem));
   if (problems.length > 0) throw new OrchError(invalidFault(file ?? "compose.yaml", problems));
 }
 

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { readDocumentData } from "../../../compose/document/data.ts";
-import { invalidFault } from "../../../compose/document/problem.ts";
+import { type DatabaseFile, invalidFault } from "../../../compose/document/problem.ts";
 import { timingProblem } from "../../../compose/job/calendar.ts";
 import {
   type DocumentOptions,
@@ -39,6 +39,7 @@ interface SubmittedJob {
   readonly warnings: readonly ProblemView[];
   /** The services whose profiles are not active. Absent if there are none. */
   readonly inactive?: readonly string[];
+  readonly databaseFiles?: readonly DatabaseFile[];
 }
 
 /**
@@ -71,6 +72,7 @@ export function submissionOf(
     contents: outcome.contents,
     warnings: outcome.warnings,
     ...(outcome.inactive && { inactive: outcome.inactive }),
+    ...(outcome.databaseFiles && { databaseFiles: outcome.databaseFiles }),
   };
 }
 
