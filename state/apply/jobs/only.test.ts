@@ -66,6 +66,8 @@ test("a changed config is deployed to all services that use it, or to none", () 
   const run = (data: string, ...only: string[]) =>
     cluster.apply({ ...put, contents: [{ ...conf, data }], only }).kind;
   expect(run("YQ", "db", "web")).toBe("done");
+  const changed = cluster.apply({ ...put, contents: [{ ...conf, data: "Yg" }], only: ["web"] });
+  expect(JSON.stringify(changed)).toMatch(/Cannot change the config .*because db uses.*--profile/);
   expect([run("YQ", "web"), run("Yg", "web"), run("Yg", "db", "web")]).toEqual([
     "done",
     "refused",

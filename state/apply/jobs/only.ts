@@ -55,8 +55,8 @@ export function checkTogether({ name, services }: JobSpec, only: Only): Fault | 
   const isMiscounted = services.length === 0 || services.length > MAX_SERVICES;
   const [problem] = isMiscounted
     ? [{ path: [], message: `it must have 1 to ${MAX_SERVICES} services` }]
-    : [...jobProblems(services), ...outdatedFiles(services, only)];
-  if (problem === undefined) return null;
+    : jobProblems(services);
+  if (problem === undefined) return checkSharedFiles({ name, services }, only);
   const where = services[Number(problem.path[0])]?.name ?? name;
   return fault(
     "invalid",
@@ -67,20 +67,26 @@ export function checkTogether({ name, services }: JobSpec, only: Only): Fault | 
 }
 
 /** Backups and exports have one content for each config and secret of a job, so a job has too. */
-function* outdatedFiles(
-  services: JobSpec["services"],
-  only: readonly string[],
-): Iterable<{ readonly path: readonly number[]; readonly message: string }> {
+function checkSharedFiles({ name: job, services }: JobSpec, only: readonly string[]): Fault | null {
   const chosen = services.flatMap((each) => (isChosen(only, each.name) ? storedFiles(each) : []));
-  for (const [at, files] of services.map(storedFiles).entries()) {
-    for (const { kind, name, version } of files.filter(({ external }) => !external)) {
+  for (const service of services) {
+    for (const { kind, name, version } of storedFiles(service).filter(
+      ({ external }) => !external,
+    )) {
       const next = chosen.find(
         (each) => !each.external && each.kind === kind && each.name === name,
       );
-      if (next !== undefined && next.version !== version)
-        yield { path: [at], message: `it uses the ${kind} "${name}" too, whose content changes` };
+      if (next === undefined || next.version === version) continue;
+      const user = serviceOfStep(service.name);
+      return fault(
+        "invalid",
+        `Cannot change the ${kind} "${name}" of job "${job}", because ${user} uses it too and is left out of this deployment`,
+        `If ${user} has a profile, name that with --profile. If you use --only, add \`--only ${user}\`.`,
+        { job },
+      );
     }
   }
+  return null;
 }
 
 /** What the job records about the services that stay. */
