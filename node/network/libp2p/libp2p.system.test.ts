@@ -13,6 +13,11 @@ import { LIMITS, type Limits } from "./network-limits.ts";
 import { CLUSTER_SECRETS } from "../../../test/fixtures/secrets.ts";
 
 const patient = { timeout: 20_000, interval: 10 };
+/**
+ * Only the node with the smaller id dials. On a busy machine, a dial of the other one could arrive
+ * so late that it replaces the connection, and that ends all transfers.
+ */
+const ONE_DIAL: Limits = { ...LIMITS, inboundWaitMs: 3_600_000 };
 const networks = new LocalNetworks();
 
 afterEach(() => networks.close());
@@ -57,7 +62,7 @@ function portOf(network: Network): number {
 test("a bulk stream of 100 MB never gets far ahead of a slow reader", async () => {
   const chunk = Buffer.alloc(1_000_000, "x");
   let sent = 0;
-  const [a, b] = await pair(LIMITS, async function* () {
+  const [a, b] = await pair(ONE_DIAL, async function* () {
     for (let i = 0; i < 100; i++) {
       sent += chunk.byteLength;
       yield chunk;
@@ -85,7 +90,7 @@ test("a bulk stream of 100 MB never gets far ahead of a slow reader", async () =
 
 test("a bulk chunk that is larger than a frame arrives in pieces", async () => {
   const whole = randomBytes(5 << 20);
-  const [a, b] = await pair(LIMITS, async function* () {
+  const [a, b] = await pair(ONE_DIAL, async function* () {
     yield await Promise.resolve(whole);
   });
   const pieces: Uint8Array[] = [];
@@ -103,7 +108,7 @@ test("many bulk streams can run at once, and one more is refused until they have
   const length = LIMITS.bulkStreamsPerPeer;
   const release = Promise.withResolvers<void>();
   let begun = 0;
-  const [a, b] = await pair(LIMITS, async function* (_from, request) {
+  const [a, b] = await pair(ONE_DIAL, async function* (_from, request) {
     begun++;
     await release.promise;
     yield request;
