@@ -93,7 +93,7 @@ export function portConditions(all: readonly Exposure[]): readonly Condition[] {
   );
 }
 
-/** A port that admits some sources is often meant so. Therefore only a deployment mentions it. */
+/** A port that admits some sources is often meant so. So only its first deployment mentions it. */
 export function limitedText(all: readonly Exposure[]): Pick<Draft, "summary" | "cause"> | null {
   const limited = all.filter(({ access }) => access === "limited");
   if (limited.length === 0) return null;

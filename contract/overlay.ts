@@ -143,11 +143,17 @@ export interface ListenerView extends DataOf<typeof listenerSchema> {}
 
 const openPortSchema = shape("OpenPort", {
   node: text,
-  ports: text.describe("Such as 80/tcp or 5000-5099/udp"),
-  owner: text.describe("<job>.<service>, or nodes, tunnel, discovery, api or ingress"),
+  ports: text.describe(
+    "Such as 80/tcp or 5000-5099/udp. `any` if the node has not named its programs",
+  ),
+  owner: text.describe(
+    "<job>.<service>, `program: <name>`, or nodes, tunnel, discovery, api or ingress",
+  ),
   access: z
-    .enum(["open", "passes", "limited", "closed", "unknown"])
-    .describe("`passes`: open despite the firewall. `limited`: open to some sources or interfaces"),
+    .enum(["open", "passes", "limited", "closed", "taken", "unknown"])
+    .describe(
+      "`passes`: open despite the firewall. `limited`: open to some sources or interfaces. `taken`: another program has the ingress's port",
+    ),
   firewall: text.nullable().describe("The firewall that has no rule to admit everybody"),
   command: text.nullable().describe("Adds such a rule, if root runs it on the node"),
 });

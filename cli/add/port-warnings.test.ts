@@ -23,3 +23,10 @@ test("a port that a program of the node has is named", () => {
     expect.stringContaining("b does not answer port 22/tcp of git, because sshd listens on it"),
   ]);
 });
+
+test("a taken port of the ingress is named, but no closed port of another program", () => {
+  const program = { ...port("b", "closed"), owner: "program: python3.11" };
+  expect(portWarnings([{ ...port("b", "taken"), owner: "ingress" }, program], [])).toEqual([
+    expect.stringContaining("The ingress does not answer port 80/tcp on b"),
+  ]);
+});

@@ -1,13 +1,13 @@
 import type { NodeView } from "../../contract/nodes.ts";
 import type { OpenPortView } from "../../contract/overlay.ts";
 
-/** Names the published ports that a node does not offer, for its firewall or another program. */
+/** Names the ports that a node does not offer, for its firewall or another program. */
 export function portWarnings(
   all: readonly OpenPortView[],
   nodes: readonly Pick<NodeView, "name" | "overlay">[],
 ): readonly string[] {
-  // Only services have a dot in their name. The doctor names the nodes' own ports.
-  const published = all.filter(({ owner }) => owner.includes("."));
+  // Only a service is named by two words with a dot. The doctor names the nodes' own ports.
+  const published = all.filter(({ owner }) => /^\S+\.\S+$/.test(owner));
   const open = new Set(
     published.flatMap(({ ports, access }) => (["open", "passes"].includes(access) ? ports : [])),
   );
@@ -22,5 +22,11 @@ export function portWarnings(
         `Warning: ${name} does not answer port ${port} of ${job}, because ${program} listens on it. Stop that program and repeat \`orch run\`, or publish another port.`,
     ),
   );
-  return [...closed, ...taken];
+  const ofIngress = all
+    .filter(({ access }) => access === "taken")
+    .map(
+      ({ node, ports }) =>
+        `Warning: The ingress does not answer port ${ports} on ${node}, because another program has it. \`orch network ports\` names it. Stop it, and run \`orch ingress enable\`.`,
+    );
+  return [...closed, ...taken, ...ofIngress];
 }

@@ -3,7 +3,8 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { bindingOf, isNarrowed } from "../../state/ports/bindings.ts";
 import { exposuresOf } from "../../state/ports/exposure.ts";
-import { workingPorts } from "../../state/ports/kept-ports.ts";
+import { listensOnHost, workingPorts } from "../../state/ports/kept-ports.ts";
+import { carries } from "../../state/overlay/membership.ts";
 import { portName } from "../../state/overlay/rows.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
 import type { Notice } from "./notice.ts";
@@ -17,10 +18,11 @@ export function firewallNotices(job: Job, state: ClusterState): readonly Notice[
       .flatMap(workingPorts)
       .map((port) => `${port.node} ${portName(port)}`),
   );
-  const all = exposuresOf(state, job, [...state.nodes.values()]);
-  return job.spec.services.flatMap(({ name, overlay }): readonly Notice[] => {
+  const all = exposuresOf(state, job, [...state.nodes.values()].filter(carries));
+  return job.spec.services.flatMap((service): readonly Notice[] => {
+    const { name } = service;
     const own = all.filter(({ owner }) => owner === `${job.name}.${name}`);
-    if (own.length === 0 || (overlay?.address ?? null) === null) return [];
+    if (own.length === 0 || listensOnHost(service)) return [];
     const { stays = [], obeys = [] } = Object.groupBy(own, (port) =>
       kept.has(`${port.node.id} ${portName(port)}`) ? "stays" : "obeys",
     );

@@ -49,7 +49,12 @@ export function nodeAddress(subnet: string): string {
  * trust their own subnet and the private ranges, so it is in the reserved range 240.0.0.0/4.
  */
 export function relayAddress(subnet: string): string {
-  return nodeAddress(subnet).replace(/^\d+/, "240");
+  return nodeAddress(relayRange(subnet));
+}
+
+/** The subnet that has the relay addresses of all nodes in a range. */
+export function relayRange(range: string): string {
+  return range.replace(/^\d+/, "240");
 }
 
 /** The addresses that the tasks of a node can have. */

@@ -2,17 +2,22 @@ import type { Job } from "../jobs/job.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { isWorker } from "../nodes/role.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
-import { isKept, obeysFirewalls, outerNodePorts } from "./kept-ports.ts";
+import { isKept, listensOnHost, obeysFirewalls, outerNodePorts } from "./kept-ports.ts";
 import { carries, ingressPorts } from "../overlay/membership.ts";
 import { type HostPort, type PortBarrier, portName } from "../overlay/rows.ts";
+
+/** The programs that listen on the outer addresses of each node that has answered, by its id. */
+export type OuterListeners = Readonly<
+  Record<string, readonly { readonly port: string; readonly program: string }[]>
+>;
 
 /** A port that a node answers, and whether strangers reach it. */
 export interface Exposure extends HostPort {
   readonly node: NodeRecord;
-  /** `<job>.<service>`, or the purpose of one of orch's own ports. */
+  /** `<job>.<service>`, the purpose of one of orch's own ports, or `program: <name>`. */
   readonly owner: string;
-  /** `passes`: it is open, although the firewall has a barrier. */
-  readonly access: "open" | "passes" | "limited" | "closed" | "unknown";
+  /** `passes`: it is open despite a barrier. `taken`: another program has the ingress's port. */
+  readonly access: "open" | "passes" | "limited" | "closed" | "taken" | "unknown";
   readonly barrier: PortBarrier | null;
 }
 
@@ -58,13 +63,10 @@ export function exposuresOf(
         ...(answers ? ingressPorts(service).filter(isHeld) : []),
         ...tasks.filter((task) => task.service === service.name).flatMap(outerNodePorts),
       ];
-      const isOnHost = service.image === null || service.options.networkMode === "host";
-      const isFiltered =
-        obeysFirewalls(job, state) &&
-        service.overlay !== undefined &&
-        node.firewall?.isObeyed === true;
+      const isFiltered = obeysFirewalls(job, state) && node.firewall?.isObeyed === true;
       return [...new Map(ports.map((port) => [portName(port), port])).values()].map((port) => {
-        const obeys = isOnHost || (isFiltered && !isKept(job.keptPorts, node.id, port));
+        const obeys =
+          listensOnHost(service) || (isFiltered && !isKept(job.keptPorts, node.id, port));
         return exposure(node, `${job.name}.${service.name}`, port, obeys);
       });
     }),

@@ -1,7 +1,7 @@
 import { isLoopbackHost } from "../../lib/net/loopback.ts";
 import type { NodeId } from "../ids.ts";
 import { hasSwarmMeaning, type Job } from "../jobs/job.ts";
-import type { PortSpec } from "../spec.ts";
+import type { PortSpec, ServiceSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { ingressHost, ingressPorts } from "../overlay/membership.ts";
 import { type HostPort, type KeptPort, portName } from "../overlay/rows.ts";
@@ -27,10 +27,15 @@ export function outerNodePorts({ spec, ports }: Task): readonly HostPort[] {
   );
 }
 
-/** The ports that other machines reach on the node of a task in the overlay. */
+/** Whether a service listens on the machine itself, so that its ports obey without orch's help. */
+export function listensOnHost({ image, options }: ServiceSpec): boolean {
+  return image === null || options.networkMode === "host";
+}
+
+/** The ports that other machines reach on the node of a task, and that are translated there. */
 export function workingPorts(task: Task): readonly KeptPort[] {
-  const { node, address, state, spec } = task;
-  if (node === null || address === null || isTerminal(state)) return [];
+  const { node, state, spec } = task;
+  if (node === null || listensOnHost(spec) || isTerminal(state)) return [];
   const ports = [...ingressPorts(spec), ...outerNodePorts(task)];
   return ports.map(({ host, protocol }) => ({ host, protocol, node }));
 }
@@ -49,7 +54,10 @@ export function isKept(
   return keys.has(`${node} ${portName(port)}`);
 }
 
-/** A job's next record keeps the ports that it still publishes, unless it names its own. */
+/**
+ * A job's next record keeps the ports that it still publishes, unless it names its own. During an
+ * update it keeps all, because a failure may take any of its services back.
+ */
 export function withKeptPorts(job: Job, old: Job | undefined): Job {
   const kept = job.keptPorts ?? old?.keptPorts;
   if (kept === undefined) return job;
@@ -63,8 +71,10 @@ export function withKeptPorts(job: Job, old: Job | undefined): Job {
       );
     }),
   );
+  const mayGoBack = job.rollouts?.some(({ kind, state }) => kind === "update" && state !== "done");
   const keptPorts = kept.filter(
-    (port) => published.has(portName(port)) || published.has(`any/${port.protocol}`),
+    (port) =>
+      mayGoBack === true || published.has(portName(port)) || published.has(`any/${port.protocol}`),
   );
   const { keptPorts: _own, ...rest } = job;
   return keptPorts.length === 0 ? rest : { ...rest, keptPorts };

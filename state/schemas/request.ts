@@ -31,7 +31,14 @@ const queries = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("secret"), secret: text }),
   z.object({ kind: z.literal("volumes"), volume: text.nullable() }),
   z.object({ kind: z.literal("networks"), network: text.nullable() }),
-  since(5, z.object({ kind: z.literal("ports") })),
+  /** `listeners`: see `OuterListeners`. */
+  since(
+    5,
+    z.object({
+      kind: z.literal("ports"),
+      listeners: z.record(text, z.array(z.object({ port: text, program: text }))).optional(),
+    }),
+  ),
   since(5, z.object({ kind: z.literal("port-warnings"), job: text })),
   /** What the state knows about the way from a task to a service. */
   z.object({ kind: z.literal("path"), from: text, to: text, port: count.nullable() }),

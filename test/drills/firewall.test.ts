@@ -86,6 +86,13 @@ describe("paths", () => {
     expect(await lab.order("n0", "repair")).toBeNull();
   });
 
+  test.for(["TCP", "UDP"])("a relayed %s client needs no default route", async (kind) => {
+    onTestFinished(async () => void (await lab.sh("n1", "ip route add default via 192.168.1.2")));
+    await lab.sh("n1", "ip route del default");
+    const relay = "240.65.0.2";
+    await expect.poll(() => lab.call("n0", `${kind}:${API}:80,bind=${relay}`)).toBe(relay);
+  });
+
   // wg-quick sets the first, and systemd sets the second on each new interface.
   test.for(["all.src_valid_mark", `${NAMES.ingress}.rp_filter`])(
     "a published port works with %s",

@@ -371,6 +371,18 @@ test("ports obey ufw, and the commands say which are closed", { timeout: 180_000
     await expect
       .poll(() => client.fetch(`${two.host}:${port}`), { timeout: 30_000 })
       .toBe(`walled.web on m2 to ${client.host}`);
+  const outside = { web: server(two, { ports: ["8094:80"], network_mode: "bridge" }) };
+  await one.run("outside", { services: outside });
+  await expect.poll(() => two.fetch("127.0.0.1:8094")).toContain("outside.web");
+  await expect(client.fetch(`${two.host}:8094`)).rejects.toThrow(/timed out/);
+  await sh("ufw allow 8094/tcp");
+  await expect
+    .poll(() => client.fetch(`${two.host}:8094`), { timeout: 30_000 })
+    .toContain("outside.web");
+  await two.daemon("other", `node -e 'net.createServer().listen(8095)'`);
+  await expect
+    .poll(() => one.sh("orch network ports"), { timeout: 30_000 })
+    .toMatch(/m2 +8095\/tcp +program: .+ nobody/);
   expect(await one.sh("orch network filter walled 2>&1")).toContain("No port of walled");
 });
 

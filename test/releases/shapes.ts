@@ -56,7 +56,12 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/volumes/sizes.ts": ["VOLUME_SIZES"],
   "node/features/volumes/snapshot-forecast.ts": ["SNAPSHOT_ROOM"],
   "node/features/volumes/node-volumes.ts": ["VOLUME_LIST"],
-  "node/features/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
+  "node/features/overlay/inspection/inspector.ts": [
+    "STATUS",
+    "TRIAL",
+    "LISTENERS",
+    "OUTER_LISTENERS",
+  ],
   "node/features/metrics/cluster-metrics.ts": ["CENSUS"],
   "node/features/metrics/page.ts": ["TASK_METRICS"],
   "node/features/backups/requests.ts": ["BACKUP_TASK", "BACKUP_CREDENTIALS", "BACKUP_PROBE"],

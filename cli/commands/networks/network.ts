@@ -49,6 +49,7 @@ const REACH: Readonly<Record<OpenPortView["access"], string>> = {
   passes: "everybody, despite #",
   limited: "those that # admits",
   closed: "nobody: closed by #",
+  taken: "nobody: another program has it",
   unknown: "unknown",
 };
 
@@ -66,6 +67,10 @@ export async function networkPorts({ client, json }: CommandContext): Promise<vo
       access === "closed" ? (command ?? "-") : "-",
     ]),
   );
+  if (all.some(({ access }) => access === "unknown"))
+    note(
+      "Unknown: the node does not answer, or it has no overlay, so that the ports of containers pass its firewall.",
+    );
 }
 
 /** `orch network filter JOB` */

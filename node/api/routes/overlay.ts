@@ -5,13 +5,19 @@ import { taskSchema } from "../../../contract/tasks.ts";
 import { isUnchecked, portsToWatch } from "../../../lib/net/watched-ports.ts";
 import { traefikConfiguration } from "../../../state/overlay/traefik/configuration.ts";
 import { MAX_PROBED } from "../../features/streams/task-ports.ts";
+import { namedNodesSchema } from "../../network/peers/request.ts";
 import { handlersOf, json, reads, writes } from "../call.ts";
 import { checkPaths } from "../submit/network-checks.ts";
 
 export const OVERLAY_HANDLERS = handlersOf(OVERLAY_ROUTES, {
   listServices: reads(() => ({ kind: "services" })),
   listNetworks: reads(() => ({ kind: "networks", network: null })),
-  listPorts: reads(() => ({ kind: "ports" })),
+  listPorts: async ({ cluster }) => {
+    const nodes = namedNodesSchema.parse((await cluster.read({ kind: "nodes" })).body);
+    const listeners = await cluster.inspector.outerListeners(nodes, cluster.left());
+    const { body, headers } = await cluster.read({ kind: "ports", listeners });
+    return json(body, headers);
+  },
   filterPorts: writes(({ params }) => ({ kind: "ports-filter", job: params.name })),
   getNetwork: reads(({ params: { name } }) => ({ kind: "networks", network: name })),
   restoreNetwork: writes(({ params, body }) => ({

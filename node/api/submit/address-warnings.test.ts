@@ -12,7 +12,7 @@ const FILE = {
   isFolder: false,
 } as const;
 const DATA = Buffer.from("set_real_ip_from 172.18.0.0/16;").toString("base64url");
-const VPN = { options: { capAdd: ["NET_ADMIN"] } };
+const VPN = { image: "qmcgaw/gluetun", options: { capAdd: ["NET_ADMIN"] } };
 
 test.each<[Partial<ServiceSpec>, string | null]>([
   [{}, null],
@@ -22,6 +22,8 @@ test.each<[Partial<ServiceSpec>, string | null]>([
   [{ environment: { TRUSTED_PROXIES: "10.0.0.0/8 172.16.0.0/12" } }, null],
   [{ environment: { LAN: "172.20.5.0/24 999.0.0.0/99" } }, null],
   [{ environment: { A: "172.16.0.0/12" }, options: { networkMode: "host" } }, null],
+  [{ ...VPN, image: "pihole/pihole" }, null],
+  [{ ...VPN, image: "x", environment: { VPN_ENABLED: "true" } }, "FIREWALL_OUTBOUND_SUBNETS"],
   [VPN, `FIREWALL_OUTBOUND_SUBNETS=${RANGE}`],
   [{ ...VPN, environment: { FIREWALL_OUTBOUND_SUBNETS: RANGE } }, null],
 ])("a service with %j gets the hint %s", (changes, hint) => {

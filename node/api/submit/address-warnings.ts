@@ -15,7 +15,8 @@ export function addressWarnings(
   contents: readonly JobContent[],
   range: string,
 ): readonly ProblemView[] {
-  return services.filter(mayJoinOverlay).flatMap((service) => {
+  const members = services.filter(mayJoinOverlay);
+  return members.flatMap((service) => {
     const subnets = subnetsOf(service, contents);
     // A default route says nothing about the overlay.
     if (subnets.some((each) => !each.endsWith("/0") && overlap(each, range))) return [];
@@ -25,12 +26,17 @@ export function addressWarnings(
       const message = `its settings name Docker's range ${ofDocker}, but containers and proxies have addresses in ${range}`;
       return problemAt(path, message, `If it trusts or allows that range, add ${range}.`);
     }
-    const mayFilter = service.options.capAdd?.some((name) => /^(?:CAP_)?NET_ADMIN$/i.test(name));
-    if (mayFilter !== true || services.length === 1) return [];
+    if (members.length === 1 || !seemsVpnClient(service)) return [];
     const message = `if it has its own firewall or VPN, it cannot reach the other services, because their addresses in ${range} are outside its subnet`;
     const hint = `Let it reach that range. For gluetun, set FIREWALL_OUTBOUND_SUBNETS=${range}.`;
     return problemAt(path, message, hint);
   });
+}
+
+/** NET_ADMIN alone says little, because Pi-hole, Tailscale and servers of WireGuard have it too. */
+function seemsVpnClient({ name, image, environment, options }: ServiceSpec): boolean {
+  const mayFilter = options.capAdd?.some((each) => /^(?:CAP_)?NET_ADMIN$/i.test(each)) === true;
+  return mayFilter && /vpn|gluetun/i.test([name, image, ...Object.keys(environment)].join());
 }
 
 function subnetsOf(service: ServiceSpec, contents: readonly JobContent[]): readonly string[] {

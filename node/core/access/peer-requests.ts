@@ -104,6 +104,10 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   status: ["full-members", "Reads the state of a node's overlay."],
   trial: ["full-members", "Makes a node try a path through the overlay."],
   listeners: ["full-members", "Asks which programs listen on a node's ports."],
+  "outer-listeners": [
+    "full-members",
+    "Lists the programs that listen on a node's outer addresses.",
+  ],
 
   checkup: ["full-members", "Runs the doctor on a node."],
   program: ["full-members", "Asks for a program on a node, or installs it."],

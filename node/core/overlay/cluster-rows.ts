@@ -6,7 +6,7 @@ import type { StateEvent } from "../../../state/outcome.ts";
 import { type Changed, Directory } from "../../../state/overlay/directory.ts";
 import { internalKeys } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
-import { endpointRow, peerRow, serviceRows } from "./state-rows.ts";
+import { endpointRow, peerRow, publishesOutside, serviceRows } from "./state-rows.ts";
 import { type ChangedRow, TopicIndex } from "./topics.ts";
 import { EVERYWHERE, topicsOfRow } from "../../../state/overlay/topics.ts";
 import { settingsIn } from "../../../state/ingress/proxies.ts";
@@ -103,18 +103,23 @@ export class ClusterRows {
       if (networks.some((key) => changed.has(key))) this.#tasks.add(task);
   }
 
-  /** Notes the workers whose `workerTopics` may have changed. */
-  #followWorkers(state: ClusterState): void {
+  /** Notes the nodes whose `workerTopics` or `filteredPorts` may have changed. */
+  #followHosts(state: ClusterState): void {
     const [old, data] = [this.#ingress, state.configs.get(INGRESS_SETTINGS)?.data];
     if (data !== old.data) {
       this.#ingress = { data, settings: settingsIn(data ?? "") };
       for (const { settings } of [old, this.#ingress])
         for (const id of settings?.workers ?? []) this.#nodes.add(id);
     }
-    for (const id of this.#hosts) {
-      const known = this.directory.peers.get(id)?.workerTopics;
-      if (known === undefined) continue;
-      const present = peerRow(state.nodes.get(id), state, this.#ingress.settings)?.workerTopics;
+    const tasks = [
+      ...[...this.#tasks].flatMap((id) => state.tasks.get(id) ?? []),
+      ...[...this.#jobs].flatMap((job) => state.tasksOfJob(job)),
+    ];
+    const publishing = new Set(tasks.filter(publishesOutside).flatMap(({ node }) => node ?? []));
+    for (const id of this.#hosts.union(publishing)) {
+      const known = this.directory.peers.get(id);
+      if (!known || !(known.workerTopics || known.filteredPorts || publishing.has(id))) continue;
+      const present = peerRow(state.nodes.get(id), state, this.#ingress.settings);
       if (!same(known, present)) this.#nodes.add(id);
     }
     this.#hosts.clear();
@@ -186,7 +191,7 @@ export class ClusterRows {
       for (const node of state.nodes.keys()) this.#nodes.add(node);
       for (const job of state.jobs.keys()) this.#jobs.add(job);
     }
-    this.#followWorkers(state);
+    this.#followHosts(state);
     const parts = this.#parts(state);
     if (this.#nodes.size + this.#jobs.size + this.#tasks.size + parts.length === 0) return null;
     const [nodes, jobs] = [[...this.#nodes], [...this.#jobs]];

@@ -27,9 +27,19 @@ import { runsProxy } from "../../../state/ingress/proxies.ts";
 import { ROUTED, topicsOfTask } from "../../../state/overlay/topics.ts";
 import { isAvoided } from "../../../state/nodes/degradation.ts";
 import { isDenied } from "../../../state/data/clones.ts";
-import { isKept, obeysFirewalls, outerNodePorts } from "../../../state/ports/kept-ports.ts";
+import {
+  isKept,
+  listensOnHost,
+  obeysFirewalls,
+  outerNodePorts,
+} from "../../../state/ports/kept-ports.ts";
 
 /* Derives the rows of the overlay from the replicated state. */
+
+/** Whether the engine publishes ports for a task that has no row, as in `network_mode: bridge`. */
+export function publishesOutside({ address, ports, spec }: Task): boolean {
+  return address === null && ports.length > 0 && !listensOnHost(spec);
+}
 
 /** `ingress`: the present settings of the ingress. */
 export function peerRow(
@@ -41,7 +51,26 @@ export function peerRow(
   const { id, name, subnet, addresses } = node;
   const { publicKey, port, unreachable } = node.overlay;
   const isDown = node.liveness === "down";
-  const row = { node: id, name, subnet, publicKey, port, addresses, isDown, unreachable };
+  const outside = cluster
+    .tasksOfNode(id)
+    .filter(publishesOutside)
+    .flatMap((task) => {
+      const job = cluster.jobs.get(task.job);
+      if (job === undefined || isTerminal(task.state) || !obeysFirewalls(job, cluster)) return [];
+      return filteredPortsOf(task, job).filteredPorts ?? [];
+    });
+  const filteredPorts = outside.toSorted((a, b) => (portKey(a) < portKey(b) ? -1 : 1));
+  const row = {
+    node: id,
+    name,
+    subnet,
+    publicKey,
+    port,
+    addresses,
+    isDown,
+    unreachable,
+    ...(filteredPorts.length > 0 && { filteredPorts }),
+  };
   if (!isWorker(node)) return row;
   // A process has no row of its own, from which other nodes could tell what it may reach.
   const processes = cluster.tasksOfNode(id).filter(({ address }) => address === null);

@@ -182,7 +182,7 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
     case "networks":
       return listNetworks(state, query.network);
     case "ports":
-      return ok(listPorts(state));
+      return ok(listPorts(state, query.listeners));
     case "port-warnings":
       return ok(portWarnings(state, query.job));
     case "path":

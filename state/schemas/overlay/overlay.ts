@@ -91,6 +91,8 @@ export const engineBindingsSchema = z.object({
   defaultBridge: ipv4Schema.optional(),
 });
 
+const hostPortSchema = z.object({ host: portNumberSchema, protocol: protocolSchema });
+
 /** A node that carries the overlay. The receiver itself is among them. */
 export const peerRowSchema = z.object({
   node: nodeIdSchema,
@@ -104,6 +106,8 @@ export const peerRowSchema = z.object({
   unreachable: z.array(nodeIdSchema),
   /** Set for a worker: the topics that it follows besides the networks of its containers. */
   workerTopics: z.array(z.string()).optional(),
+  /** The ports of its containers outside the overlay that obey its firewall. */
+  filteredPorts: since(5, z.array(hostPortSchema).optional()),
 });
 
 /** A port that every node answers. */
@@ -115,8 +119,6 @@ export const ingressPortSchema = z.object({
 
 /** A port that a service takes over from another program. No `nodes` means all nodes. */
 export const takenPortSchema = ingressPortSchema.extend({ nodes: z.array(z.string()) });
-
-const hostPortSchema = ingressPortSchema.omit({ container: true });
 
 /** A port that passes the firewall of one node, as it did before a take-over or an upgrade. */
 export const keptPortSchema = hostPortSchema.extend({ node: nodeIdSchema });

@@ -8,6 +8,7 @@ import { isKept } from "../../../../state/ports/kept-ports.ts";
 import type { PortSpec, ServiceSpec } from "../../../../state/spec.ts";
 import { idOf, jobPut, serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { FirewallCluster, NO_FIREWALL, ufw } from "../../../../test/fixtures/firewall-cluster.ts";
+import { ENABLE_INGRESS } from "../../../../test/fixtures/ingress.ts";
 import { tcpPort } from "../../../../test/fixtures/overlay-shop.ts";
 import { ClusterRows } from "../../overlay/cluster-rows.ts";
 import { filteredExposures, listPorts, portWarnings } from "./ports.ts";
@@ -44,11 +45,13 @@ class Site extends FirewallCluster {
 
   /** The ports that the rows make `a` filter. One object follows the state, as on a manager. */
   filtered(rows = this.#rows): readonly number[] {
+    if (rows === this.#rows) rows.note(this.events.splice(0));
     rows.refresh(this.state);
     const { ports = [], filtering } = rows.directory.services.get("j.web") ?? {};
     return [
       ...ports.filter((port) => filtering && !isKept(filtering.except, idOf("a"), port)),
       ...rows.directory.endpointsOn(idOf("a")).flatMap((row) => row.filteredPorts ?? []),
+      ...(rows.directory.peers.get(idOf("a"))?.filteredPorts ?? []),
     ].map(({ host }) => host);
   }
 }
@@ -176,4 +179,86 @@ test("the ports of the Docker API pass, which only the list says", () => {
   site.apply({ ...jobPut("j", web(tcpPort(8080))), origin: { kind: "docker-api" } });
   expect([site.filtered(), site.conditions]).toEqual([[], []]);
   expect(site.shown).toContain("a 8080/tcp passes");
+});
+
+test("a kept port outlasts an update that drops it and goes back", () => {
+  const site = upgraded();
+  site.tell("a", { firewall: ufw() });
+  site.put("j", web(tcpPort(9000)));
+  const step = { cause: "no-room", slot: 1, detail: "" } as const;
+  const failure = { kind: "rollout", job: "j", service: "web", slots: 1, step } as const;
+  site.apply({ kind: "plan", actions: [{ ...failure, version: site.job.version }] });
+  site.settle();
+  expect(site.job.undone).toBeDefined();
+  expect(site.shown).toContain("a 8080/tcp passes, a 8081/tcp passes");
+});
+
+const BRIDGED = { ...web(tcpPort(8080)), options: { networkMode: "bridge" } };
+
+test("the port of a container outside the overlay obeys the firewall while it has a task", () => {
+  const site = new Site();
+  site.tell("a", { firewall: ufw() });
+  expect(site.filtered()).toEqual([]);
+  site.put("j", BRIDGED);
+  site.settle();
+  expect([site.filtered(), site.shown]).toEqual([[8080], "a 8080/tcp closed"]);
+  site.put("j", { ...BRIDGED, replicas: 0 });
+  site.settle();
+  expect(site.filtered()).toEqual([]);
+});
+
+test("an upgrade keeps the port of a container outside the overlay open", () => {
+  const site = new Site(4);
+  site.put("j", BRIDGED);
+  site.settle();
+  expect(firewallNotices(site.job, site.state)[0]?.message).toContain("stays open on a");
+  site.apply({ kind: "feature-level", level: 5 });
+  site.tell("a", { firewall: ufw() });
+  expect([site.filtered(), site.shown]).toEqual([[], "a 8080/tcp passes"]);
+  site.apply({ kind: "ports-filter", job: "j" });
+  expect(site.filtered()).toEqual([8080]);
+});
+
+test("the list has the other programs of each node, and says where it lacks them", () => {
+  const site = new Site();
+  site.tell("a", { firewall: ufw() });
+  site.run(tcpPort(8080));
+  site.apply(ENABLE_INGRESS);
+  const programs = {
+    22: "sshd",
+    80: "nginx",
+    443: "haproxy",
+    5432: "postgres",
+    6379: "docker-proxy",
+    8080: "orch",
+  };
+  const found = Object.entries(programs).map(([port, program]) => ({
+    port: `${port}/tcp`,
+    program,
+  }));
+  const rows = listPorts(site.state, { [idOf("a")]: [...found, ...found], [idOf("b")]: [] })
+    .filter(
+      ({ node, owner, ports }) => ports === "any" || (node === "a" && !/nodes|tunnel/.test(owner)),
+    )
+    .map(({ node, ports, owner, access }) => `${node} ${ports} ${owner} ${access}`);
+  expect(rows).toEqual([
+    "a 22/tcp program: sshd open",
+    "a 80/tcp ingress taken",
+    "a 80/tcp program: nginx open",
+    "a 443/tcp ingress open",
+    "a 5432/tcp program: postgres closed",
+    "a 6379/tcp program: docker-proxy passes",
+    "a 8080/tcp j.web closed",
+    "c any other programs unknown",
+  ]);
+});
+
+test("a port that admits some sources is mentioned only when it is new", () => {
+  const site = new Site();
+  site.tell("a", { firewall: ufw("limited") });
+  site.run(tcpPort(8080));
+  site.put("j", { ...web(tcpPort(8080)), command: ["next"] });
+  expect(portWarnings(site.state, "j")).toEqual([]);
+  site.run(tcpPort(8080), tcpPort(9000));
+  expect(portWarnings(site.state, "j")).toHaveLength(1);
 });

@@ -1,6 +1,6 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { same } from "../../../../state/equal.ts";
-import { nodeAddress, relayAddress } from "../../../../state/overlay/addresses.ts";
+import { nodeAddress, relayAddress, relayRange } from "../../../../state/overlay/addresses.ts";
 import { readKernel, run } from "../command.ts";
 import { hasDevice } from "../links.ts";
 import { kernelNames, type Site } from "../site.ts";
@@ -101,6 +101,8 @@ export class Detours {
       `address replace ${nodeAddress(subnet)}/32 dev ${device}`,
       `address replace ${relayAddress(subnet)}/32 dev ${device}`,
       `link set ${device} mtu 9000 alias ${range} up`,
+      // Even a loose rp_filter needs a route to the source, and a machine may have no default one.
+      `route replace ${relayRange(range)} dev ${device}`,
     ];
     await run("ip", ["-batch", "-"], `${commands.join("\n")}\n`);
     await this.#loosenPathFilter();

@@ -164,7 +164,8 @@ export class Firewall {
         (port) => filtering && held?.has(portName(port)) && !isKept(filtering.except, node, port),
       ),
     );
-    const own = this.#directory.endpointsOn(node).flatMap((row) => row.filteredPorts ?? []);
+    const rows = [this.#directory.peers.get(node), ...this.#directory.endpointsOn(node)];
+    const own = rows.flatMap((row) => row?.filteredPorts ?? []);
     return [...new Map([...everywhere, ...own].map((port) => [portName(port), port])).values()];
   }
 

@@ -10,7 +10,8 @@ import { copyPrefixes, iptablesCopy, nftCopy } from "./rule-copies.ts";
 
 /** These chains exist while ufw is active, or firewalld with its backend for iptables. */
 const ACTIVE = /^-N (?:ufw-user-input|INPUT_ZONES|INPUT_POLICIES)$/m;
-const INNER_DEVICE = /^(?:lo$|orch|docker|br-[\da-f]{12}$)/;
+/** The interfaces on which no other machine calls. */
+export const INNER_DEVICE: RegExp = /^(?:lo$|orch|docker|br-[\da-f]{12}$)/;
 
 type Run = typeof runOnMachine;
 

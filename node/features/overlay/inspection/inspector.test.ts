@@ -17,7 +17,7 @@ tcp LISTEN 0 511 10.0.0.1:8080 *:* users:(("node",pid=11,fd=4))
 
 test("a listener counts if it covers the address of the published ports", () => {
   expect(parseListeners(SOCKETS, null)).toHaveLength(4);
-  expect(parseListeners(SOCKETS, "10.0.0.1").map(({ port }) => port)).toEqual([
+  expect(parseListeners(SOCKETS, ["10.0.0.1"]).map(({ port }) => port)).toEqual([
     "7400/udp",
     "22/tcp",
     "8080/tcp",

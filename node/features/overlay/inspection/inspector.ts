@@ -2,13 +2,15 @@ import { z } from "zod";
 import { fault, OrchError } from "../../../../lib/errors.ts";
 import { takenPorts } from "../../../../state/overlay/handover.ts";
 import { fixedIngressPorts } from "../../../../state/overlay/networks.ts";
+import type { OuterListeners } from "../../../../state/ports/exposure.ts";
+import { since } from "../../../../state/schemas/levels.ts";
 import type { JobSpec } from "../../../../state/spec.ts";
 import { liveOverlaySchema, stepsSchema, trialSchema } from "../../../../contract/overlay.ts";
 import type { CheckStepView, LiveOverlayView, Trial } from "../../../../contract/overlay.ts";
 import { type LocalNode, readJob } from "../../../local-node.ts";
 import type { Peers } from "../../../network/peers/peers.ts";
 import { type Asker, type NamedNode, namedNodesSchema } from "../../../network/peers/request.ts";
-import { findListeners } from "../listeners.ts";
+import { findListeners, outerListeners } from "../listeners.ts";
 import type { LocalOverlay } from "./local-overlay.ts";
 import { tryPath } from "./trial.ts";
 
@@ -27,6 +29,10 @@ export const LISTENERS = {
   schema: z.object({ kind: z.literal("listeners"), ports: z.array(z.string()) }),
   answer: z.array(z.object({ port: z.string(), program: z.string() })),
 } as const;
+export const OUTER_LISTENERS = {
+  schema: since(5, z.object({ kind: z.literal("outer-listeners") })),
+  answer: LISTENERS.answer,
+} as const;
 
 const newPortsSchema = z.object({ ports: z.array(z.string()), nodes: namedNodesSchema });
 
@@ -38,6 +44,8 @@ export interface OverlayInspector {
   status(node: NamedNode, leftMs: number): Promise<LiveOverlayView>;
   /** Throws OrchError `unreachable`. */
   tryPath(trial: Trial, leftMs: number): Promise<readonly CheckStepView[]>;
+  /** Never throws, and leaves out the nodes that do not answer. */
+  outerListeners(nodes: readonly NamedNode[], leftMs: number): Promise<OuterListeners>;
   /**
    * Throws OrchError `conflict` if a program on any node listens on a port that a job would newly
    * publish. `job` is a spec, or the name of a known job. Returns the nodes that did not answer.
@@ -75,7 +83,12 @@ export function overlayInspector(
     await overlay.yielded.forget(ports.filter((port) => found.every((it) => it.port !== port)));
     return found;
   });
+  const outer = peers.question(OUTER_LISTENERS, () => outerListeners(overlay.site));
   return {
+    outerListeners: async (nodes, leftMs) => {
+      const limitMs = Math.min(SURVEY_MS, Math.ceil(leftMs / 2));
+      return Object.fromEntries(await outer.all(nodes, { kind: "outer-listeners" }, limitMs));
+    },
     status: (node, leftMs) => status.one(node, { kind: "status" }, AbortSignal.timeout(leftMs)),
     tryPath: (trial, leftMs) => {
       const node = { id: trial.node, name: trial.nodeName };
