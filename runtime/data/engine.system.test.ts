@@ -79,8 +79,8 @@ function statesOf(...containers: readonly Docker.Container[]): Promise<string[]>
 function gate(): { reached: () => Promise<number>; open: () => void } {
   const folder = mkdtempSync(join(host.folder, "gate-"));
   const script = `#!/bin/sh
-    case "$*" in */after/*)
-      echo $PPID > ${folder}/draft; mv ${folder}/draft ${folder}/pid
+    case "$*" in *" -printf "*)
+      cut -d ' ' -f 4 /proc/$PPID/stat > ${folder}/draft; mv ${folder}/draft ${folder}/pid
       while [ -e ${folder}/find ]; do sleep 0.05; done
     esac
     exec ${pathOf("find")} "$@"`;

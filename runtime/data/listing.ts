@@ -1,5 +1,5 @@
-import { rm, statfs, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { rm, stat, statfs, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { z } from "zod";
 import { readJsonFile } from "../../io/files.ts";
 import { machineUptimeMs } from "../clock.ts";
@@ -12,10 +12,15 @@ import { flush, runTool } from "./tools.ts";
 /*
  * A listing is a folder that describes live data. `all` has a sorted entry for each file, and
  * `settled` has those that are sure to be different after any later write.
+ *
+ * Each step is one script, because the steps run while a database is paused, and on a busy machine
+ * Node.js needs a tenth of a second to start a program.
  */
 
 /** The type, inode, ctime and name. No program can set a ctime. */
 const ENTRY = String.raw`%y %i %C@ %P\0`;
+/** In a script whose `$0` is the folder of a listing. */
+const SORT = 'sort -z -S 32M -T "$0"';
 /** Two writes within this time may leave the same ctime. */
 const SETTLE_MS = 2_000;
 const CLOCK_JUMP_MS = 1_000;
@@ -59,9 +64,9 @@ export async function list(
   await rm(moment, { force: true });
   const isOld = ["!", "-newerct", `@${(flushed.dateMs - SETTLE_MS) / 1000}`];
   const prints = ["-fprintf", all, ENTRY, ...isOld, "-fprintf", settled, ENTRY];
-  await runTool(["find", place.live, ...prints], signal, goodExits);
-  for (const file of [all, settled])
-    await runTool(["sort", "-z", "-S", "32M", "-T", folder, "-o", file, file], signal);
+  const script = `find "$@"; found=$?
+    for file in "$0/all" "$0/settled"; do ${SORT} -o "$file" "$file" || exit 2; done; exit $found`;
+  await runTool(["sh", "-c", script, folder, place.live, ...prints], signal, goodExits);
   await writeFile(moment, JSON.stringify(flushed));
 }
 
@@ -84,6 +89,19 @@ export async function writeChanges(
 ): Promise<void> {
   const files = [join(older, "settled"), join(newer, "all")];
   await runTool(["sh", "-c", 'exec comm -z -13 "$1" "$2" > "$0"', output, ...files], signal);
+}
+
+/** Whether the live data still has exactly the entries of the listing. */
+export async function isCurrent(
+  place: Place,
+  folder: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  // If find or sort fails, entries are missing, and so they differ.
+  const script = `find "$1" -printf "$2" | ${SORT} | comm -z -3 - "$0/all" > "$3"`;
+  const differences = join(dirname(folder), "differences");
+  await runTool(["sh", "-c", script, folder, place.live, ENTRY, differences], signal);
+  return (await stat(differences)).size === 0;
 }
 
 /** Whether two listings exist, and have the same entries. */

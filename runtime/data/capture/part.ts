@@ -4,6 +4,7 @@ import { listingOf } from "../changes.ts";
 import { requireSource } from "../checks.ts";
 import {
   areAlike,
+  isCurrent,
   isReliable,
   list,
   listRunning,
@@ -38,6 +39,14 @@ import { replaceFile, syncFolder } from "../../../io/files.ts";
 
 /** A peer with an older generation than these compares all files. */
 const KEPT_LISTINGS = 4;
+
+/**
+ * Settles a folder's copy. The patched files, which `$0` lists, get their times first, or rsync
+ * would copy them again. The second rsync repairs whatever the first has left.
+ */
+const LAST_PASS = `sed -zn "s|^f [^ ]* [^ ]* |./|p" "$0" |
+  rsync -t --modify-window=-1 --size-only --existing --from0 --files-from=- "$@" 2>/dev/null
+  exec rsync ${RSYNC_FLAGS.join(" ")} --delete "$@"`;
 
 /** The steps that capture one part. steps.ts takes all parts through them together. */
 export class PartCapture {
@@ -134,20 +143,14 @@ export class PartCapture {
     await patchFiles(await this.#trees(isIdle), changes, signal);
     if ((await requireSource(this.place)) === "file")
       return this.#rsync([...RSYNC_FLAGS, "--size-only"], signal);
-    // The patched files get their times first, or the last pass would copy them again.
-    const names = join(this.#scratch, "names");
-    const script = 'exec sed -zn "s|^f [^ ]* [^ ]* |./|p" "$0" > "$1"';
-    await runTool(["sh", "-c", script, changes, names], signal);
-    const onlyTimes = ["-t", "--modify-window=-1", "--size-only", "--existing"];
-    await this.#rsync([...onlyTimes, "--from0", `--files-from=${names}`], signal, LIVE_EXITS);
-    await this.#rsync([...RSYNC_FLAGS, "--delete"], signal);
+    const source = rsyncSource(this.place.live, "folder");
+    const command = ["sh", "-c", LAST_PASS, changes, source, this.#copy] as const;
+    await runTool(await confined(this.place, command), signal);
   }
 
   /** Whether nothing has changed since `listPaused`. This notices writers outside containers. */
-  async isUndisturbed(signal: AbortSignal): Promise<boolean> {
-    const after = join(this.#scratch, "after");
-    await list(this.place, after, this.#flushed, signal, [0, 1]);
-    return areAlike(this.#latest, after, signal);
+  isUndisturbed(signal: AbortSignal): Promise<boolean> {
+    return isCurrent(this.place, this.#latest, signal);
   }
 
   /** Makes the next `prepare` compare all files. */
