@@ -8,6 +8,7 @@ import { isConfirmed, type Visit, Visitors } from "../fixtures/shop/visitors.ts"
 // Covers: state/schemas/jobs/ node/api/ node/api/http/ node/api/routes/ node/api/routes/data/
 // Covers: node/api/routes/access/ node/api/routes/jobs/ node/core/manager/
 // Covers: node/core/ports/ test/fixtures/servers/boot
+// Alone: an order waits 3 s for the database, which a starved server pauses longer for a snapshot.
 
 /* examples/shop on three servers, judged by what its visitors get. The tests run in order. */
 

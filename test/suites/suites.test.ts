@@ -114,7 +114,8 @@ test("a drill's source says whether it boots servers, and whether it runs alone"
   expect(loads).toMatchObject({
     "drill availability": "exclusive",
     "drill postgres": "exclusive",
-    "drill shop": "lab",
+    "drill shop": "exclusive",
+    "drill undo": "lab",
     "drill node-add": "lab",
     "drill recover": undefined,
   });

@@ -90,7 +90,7 @@ function ciPhases(change: Change): readonly Phase[] {
   const certain = drills.filter(({ name }) => names.has(name));
   const chosen = chosenSteps(rankDrills(drills, certain, change));
   const { alone = [], shared = [] } = byLoad(certain.map(drillStep));
-  return [alone, [...LINT, ...SYSTEM, OPEN_SHOP, ...shared, ...chosen]];
+  return [[OPEN_SHOP, ...LINT], alone, [...SYSTEM, ...shared, ...chosen]];
 }
 
 function changedPhases(change: Change): readonly Phase[] {
