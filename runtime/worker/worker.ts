@@ -28,6 +28,7 @@ import { isPredecessor, mustWait } from "./predecessors.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
 import { withoutCode } from "../../state/tasks/report-code.ts";
 import { beginTest, endTest, testAtMs } from "./active.ts";
+import { Timers } from "./timers.ts";
 import { judgeStart, reportCutOff } from "./first-start.ts";
 
 const UNCHECKED = "nobody has seen its container since its node started";
@@ -80,6 +81,8 @@ export class Worker {
   readonly #tasks = new IndexedMap<TaskId, WorkerTask>();
   /** The tasks that are not at rest. Each call looks only at these, and at those that it names. */
   readonly #active = new Set<TaskId>();
+  /** When each task's next probe is due. It is at rest until then. */
+  readonly #probes = new Timers();
   #listed = false;
   /**
    * Whether a full set of assignments has arrived since this process started. Containers without an
@@ -431,6 +434,7 @@ export class Worker {
     const steps: EngineStep[] = [];
     const starts: WorkerTask[] = [];
     const creates: WorkerTask[] = [];
+    for (const id of this.#probes.takeDue(now)) this.#wake(id);
     const active = this.#activeTasks();
     this.#lease.apply(active, now);
     let wakeAtMs = this.#lease.endsAtMs(active);
@@ -442,7 +446,7 @@ export class Worker {
       reportCutOff(task);
       if ((probeAtMs(task) ?? Infinity) <= now) steps.push(beginProbe(task, now));
       steps.push(...beginTest(task, now));
-      wakeAtMs = earlier(earlier(wakeAtMs, probeAtMs(task)), testAtMs(task, now));
+      wakeAtMs = earlier(wakeAtMs, testAtMs(task, now));
       if (task.step !== null || holdsStop(task)) continue;
       refuseSecondStart(task, now);
       const kind = nextStep(task);
@@ -476,8 +480,11 @@ export class Worker {
     }
     const lease = this.#lease.changed(left);
     const reports = this.#changedReports(left);
-    for (const task of this.#listed ? left : [])
+    for (const task of this.#listed ? active : []) {
+      this.#probes.set(task.id, probeAtMs(task));
       if (isAtRest(task, now)) this.#active.delete(task.id);
+    }
+    wakeAtMs = earlier(wakeAtMs, this.#probes.nextAtMs);
     return { steps, lease, reports, checkpoint: this.#changedCheckpoint(), wakeAtMs };
   }
 
@@ -531,9 +538,9 @@ export class Worker {
   }
 }
 
-/** Whether only a call that names the task can change it. The lease changes without such a call. */
+/** Whether only its probe, or a call that names it, can change the task. A lease needs neither. */
 function isAtRest(task: WorkerTask, now: Millis): boolean {
-  const isWatched = (probeAtMs(task) ?? testAtMs(task, now) ?? task.slowStart) !== null;
+  const isWatched = (testAtMs(task, now) ?? task.slowStart) !== null;
   const needsStep = task.step !== null || nextStep(task) !== null || isWatched || task.owesCutOff;
   return !needsStep && !task.leased && !task.lacksLease && !isPredecessor(task);
 }
