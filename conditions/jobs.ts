@@ -273,7 +273,8 @@ export function explain(task: Judged): Omit<Draft, "code" | "severity" | "summar
   const { id, job, service, slot, state, verdict, forget, rescue, startedAt } = task;
   const attempts = advice("See its attempts", "ps", "--all", `${job}.${service}`);
   const placed = state === "unknown" ? DOCTOR : startedAt === null ? attempts : logsOf(id);
-  const again = verdict === "task-failed" ? advice("Start it again", "restart", slot) : null;
+  const isDown = verdict === "task-failed" || verdict === "stopped-outside";
+  const again = isDown ? advice("Start it again", "restart", slot) : null;
   return {
     cause: taskText(task, verdict),
     task: id,

@@ -1,7 +1,7 @@
 import type { TaskView } from "../contract/tasks.ts";
 import { parseIsoTime } from "../lib/time.ts";
 import { PORT_WAIT_MS, portsToWatch } from "../lib/net/watched-ports.ts";
-import { reportCode } from "../state/tasks/report-code.ts";
+import { reportCode, STOPPED_OUTSIDE } from "../state/tasks/report-code.ts";
 import { isTerminal, lastsAt, type Run } from "../state/tasks/task.ts";
 import type { Clock } from "./condition.ts";
 import type { Rescue } from "./data.ts";
@@ -35,6 +35,7 @@ export interface TaskFacts extends TaskView {
 /** What can be wrong with a task. Causes come before their effects. */
 export const TROUBLES = [
   "task-failed",
+  "stopped-outside",
   "keeps-failing",
   "cannot-start",
   "data-unavailable",
@@ -85,6 +86,7 @@ export function verdictOf(task: TaskFacts, clock: Clock): Verdict {
     if (reason.code === "data-outdated") return reason.code;
     return task.rescue || reason.code.startsWith("data-") ? "data-unavailable" : "no-node";
   }
+  if (pause !== null && task.message === STOPPED_OUTSIDE) return "stopped-outside";
   if (pause === "restart") return hasLooped(task) ? "keeps-failing" : "unproven";
   if (state !== "running")
     return (task.rejections ?? 0) > 0 || hasLooped(task) ? "cannot-start" : "starting";

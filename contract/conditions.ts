@@ -22,6 +22,7 @@ export const CONDITION_CODES = [
   "disk-pressure",
   "out-of-memory",
   "task-failed",
+  "stopped-outside",
   "keeps-failing",
   "cannot-start",
   "data-unavailable",

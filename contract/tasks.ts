@@ -59,6 +59,7 @@ export const taskSchema = shape("Task", {
   previous: z.string().nullable().describe("The previous task of the slot"),
   version: count,
   createdAt: time,
+  resumptions: z.int().optional().describe("How often it has ended and gone on in its container"),
   startedAt: time.nullable(),
   finishedAt: time.nullable(),
 });
@@ -166,9 +167,16 @@ export const TASK_ROUTES = {
   restartTask: write({
     method: "POST",
     path: "/v1/tasks/{id}/restart",
-    summary: "Stops a task, and gives its slot a new one whatever its restart policy says",
+    summary: "Stops a task, and lets its slot run again whatever its restart policy says",
     params: taskParams,
-    body: EMPTY_BODY,
+    body: z
+      .strictObject({
+        keepContainer: z
+          .boolean()
+          .nullish()
+          .describe("Start the task again in its container, which keeps its own files"),
+      })
+      .nullish(),
     faults: ["not-found", "conflict"],
   }),
   stopTask: write({

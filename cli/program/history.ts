@@ -80,7 +80,7 @@ export function addJobHistory(job: Command): void {
 const TASK_VERBS = [
   ["inspect", "show a task as JSON"],
   ["stop", "stop a task; its restart policy decides whether a new one follows"],
-  ["restart", "stop a task, and start a new one in its slot"],
+  ["restart", "stop a task, and start it again"],
 ] as const;
 
 export function addTask(program: Command): void {

@@ -64,6 +64,13 @@ test.each([
   expect(assess(...onlySlot(job, tasks, earlier)).kind).toBe(kind);
 });
 
+test("a restarted slot runs when its task has gone on in its container", () => {
+  const earlier = [taskView({ state: "running" })];
+  const kindOf = (tasks: typeof earlier) => assess(...onlySlot(jobView(), tasks, earlier)).kind;
+  expect(kindOf(earlier)).toBe("waiting");
+  expect(kindOf([taskView({ state: "running", resumptions: 1 })])).toBe("running");
+});
+
 test("a job has failed if a task waits for a service that will never be ready", () => {
   const reason = { code: "waits-for", service: "db", condition: "healthy" } as const;
   const waiting = taskView({ state: "preparing", reason: { ...reason, trouble: "" } });

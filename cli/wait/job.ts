@@ -156,7 +156,7 @@ export function onlySlot(
   earlier: readonly TaskView[],
 ): [JobView, readonly TaskView[]] {
   const tasks = all.filter(
-    ({ id, slot }) => slot === earlier[0]?.slot && earlier.every((each) => each.id !== id),
+    (task) => task.slot === earlier[0]?.slot && !earlier.some((each) => isSameRun(each, task)),
   );
   const count = (wanted: TaskView["state"]): number =>
     tasks.filter(({ state, healthy }) => state === wanted && healthy !== false).length;
@@ -171,6 +171,11 @@ export function onlySlot(
       Object.assign(service, counts, { desired: 1, outdated: 0, runsOnce: true } as const),
     );
   return [{ ...job, status: "running", services }, tasks];
+}
+
+/** A task that starts again in its container keeps its id, so its resumptions count too. */
+function isSameRun(earlier: TaskView, task: TaskView): boolean {
+  return earlier.id === task.id && earlier.resumptions === task.resumptions;
 }
 
 /** Reads the job and all its tasks, including those that have ended. */

@@ -7,7 +7,7 @@ import { parseStat } from "../process/shim.ts";
 import { engineAddresses } from "./address.ts";
 import { textOf } from "./client.ts";
 import { demultiplex } from "./logs.ts";
-import { createOptions, isTransient, refusal, statusFrom, TASK_LABEL } from "./spec.ts";
+import { createOptions, isBroken, isTransient, refusal, statusFrom, TASK_LABEL } from "./spec.ts";
 import { LastStatuses } from "./status/last-statuses.ts";
 import { parseEvent } from "./status/events.ts";
 
@@ -363,4 +363,15 @@ test("the start time of a process is found after any program name", () => {
   });
   expect(parseStat(`77 (sh) Z ${rest}`)).toMatchObject({ dead: true, startTicks: "22" });
   expect(parseStat("77 (sh)")).toBeNull();
+});
+
+test.each([
+  ["RWLayer of container 4f2 is unexpectedly nil", true],
+  ["error creating overlay mount to /var/lib/docker/overlay2/4f2/merged: invalid argument", true],
+  ["failed to set up container networking: network 9c1 not found", true],
+  ["error creating overlay mount to /var/lib/docker/4f2/merged: no space left on device", false],
+  ["Bind for 0.0.0.0:80 failed: port is already allocated", false],
+  ["bind source path does not exist: /mnt/nas", false],
+])("a container is given up only if it is damaged: %s", (text, isGivenUp) => {
+  expect(isBroken(text)).toBe(isGivenUp);
 });

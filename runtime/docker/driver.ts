@@ -42,6 +42,7 @@ import { createFolders, createLabelled, isOlder, requireMachine, requireNeeds } 
 import type { Owner } from "../owner.ts";
 import {
   createOptions,
+  isBroken,
   isTransient,
   needsImage,
   notCreated,
@@ -414,10 +415,13 @@ export class DockerDriver implements Driver {
       const isNew = isDue && (await this.#ignoring(304, start, CALL_MS * 4));
       if (isNew) void this.#hooks.afterStart(task, container);
       await this.#survey.started(container.id, task, before);
+    }).catch((error: unknown) => {
+      if (isBroken(textOf(error))) return false;
+      throw error;
     });
     if (!isThere) {
-      // The container may still exist, with one of its networks removed. Remove it, so that the
-      // next container gets a new network.
+      // The container may still exist, without one of its networks or layers. It can never start,
+      // so it makes way for a new one.
       await this.#remove({ task });
       throw new OrchError(notCreated(task));
     }

@@ -346,6 +346,16 @@ export function isTransient(status: number | null, text: string): boolean {
   );
 }
 
+/**
+ * Whether a refused start shows that the container itself is damaged, as after a power cut. Other
+ * causes, such as a port in use, would stop a new container too, and are not worth its files.
+ */
+export function isBroken(text: string): boolean {
+  return /RWLayer of container|creating overlay mount.*(?:no such file|invalid argument)|marked for removal|snapshot \S+ does not exist|network \S+ not found/iu.test(
+    text,
+  );
+}
+
 export function needsImage(spec: ContainerSpec): Fault {
   return fault(
     "engine-refused",
@@ -358,7 +368,7 @@ export function needsImage(spec: ContainerSpec): Fault {
 export function notCreated(task: TaskId): Fault {
   return fault(
     "engine-refused",
-    `The container of task ${task}, or one of its networks, was removed before it could start`,
+    `The container of task ${task}, or one of its networks, was removed or damaged before it could start`,
     "",
     { task },
   );

@@ -1,5 +1,6 @@
 import type { Millis } from "../../lib/millis.ts";
 import { COMPOSE_PROJECT_LABEL, usesEngine } from "../../state/jobs/compose-identity.ts";
+import { STOPPED_OUTSIDE } from "../../state/tasks/report-code.ts";
 import { updateReport, type WorkerTask } from "./task.ts";
 
 /*
@@ -10,9 +11,6 @@ import { updateReport, type WorkerTask } from "./task.ts";
 
 /** The tool may have failed, and would then leave the service down for good. */
 export const OUTSIDE_STOP_MS = 3_600_000;
-
-const MESSAGE =
-  "stopped through Docker; it waits up to an hour for `docker start`, or for `orch restart`";
 
 /** Returns since when the oldest possible tool has run. Infinity if none runs. */
 export function toolStartMs(tasks: Iterable<WorkerTask>): Millis {
@@ -29,6 +27,6 @@ export function heldUntilMs(task: WorkerTask, toolMs: () => Millis, now: Millis)
   if (sinceMs === null || now >= sinceMs + OUTSIDE_STOP_MS) return null;
   if (spec?.options.labels?.[COMPOSE_PROJECT_LABEL] === undefined || toolMs() > sinceMs)
     return null;
-  updateReport(task, { message: MESSAGE });
+  updateReport(task, { message: STOPPED_OUTSIDE });
   return sinceMs + OUTSIDE_STOP_MS;
 }

@@ -173,7 +173,8 @@ export class ServicePlacer {
   #knownGood(earlier: readonly Task[]): NodeDraft | undefined {
     const last = earlier.at(-1);
     if (last === undefined) return undefined;
-    const kept = isTerminal(last.state) && mayResume(last, this.#service) ? last.node : null;
+    const ran = last.state === "pending" ? earlier.at(-2) : last;
+    const kept = ran && isTerminal(ran.state) && mayResume(ran, this.#service) ? ran.node : null;
     const checked = isLive(last) || last.hasTurn === true ? passedCheck(earlier)?.node : null;
     const isLeft = last.moving !== undefined && checked === last.node;
     const draft = this.#pool.draftOf(

@@ -1,5 +1,5 @@
 import { staysWithAnonymous, volumesOn } from "./data/anonymous-volumes.ts";
-import { unreachable } from "../../lib/assert.ts";
+import { present, unreachable } from "../../lib/assert.ts";
 import { isFromNodeRange } from "../jobs/allocation.ts";
 import { checkSpec } from "../tasks/check-task.ts";
 import type { CommandOf, PlanAction } from "../command.ts";
@@ -36,7 +36,7 @@ import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
 import { withActivity } from "../tasks/active.ts";
 import { withoutCode } from "../tasks/report-code.ts";
 import { holdOn, isReplicaSet } from "../data/disruption.ts";
-import { resumed } from "./tasks/resume.ts";
+import { asSidecar, resumed } from "./tasks/resume.ts";
 import { inheritedImage } from "../jobs/other-image.ts";
 import { mayRun, hasRoom, isWanted } from "./tasks/fit.ts";
 import { awaitedSnapshots } from "../job-snapshots/snapshots.ts";
@@ -106,7 +106,7 @@ function applyToTask(
         return stopTask(tables, { ...task, isOverdue: true }, action.reason, change);
       if (isDisplaced(tables, task, action.reason))
         return stopTask(tables, { ...task, mustRestart: true }, action.reason, change);
-      return stopTask(tables, task, action.reason, change);
+      return stopTask(tables, asSidecar(tables, task, action.reason), action.reason, change);
     case "promote":
       return promote(tables, task, action, change);
     case "retire":
@@ -286,9 +286,16 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
     message: action.reason,
     modifiedIndex: change.index,
   };
-  tables.putTask(placed, change, action.reason);
-  moveCursor(tables, placed);
-  recordData(tables, placed, change);
+  const kept = slot.at(-1) === task ? resumed(tables, slot.at(-2), placed) : null;
+  // The pending task has only stood in for the one that goes on.
+  if (kept !== null) {
+    stopTask(tables, task, `${kept.id} starts again in its place`, change);
+    tables.removeTask(present(tables.tasks.all.get(task.id), "a stopped task is kept"), change);
+  }
+  const next = kept ?? placed;
+  tables.putTask(next, change, next.message);
+  moveCursor(tables, next);
+  recordData(tables, next, change);
   return true;
 }
 

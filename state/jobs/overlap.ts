@@ -10,7 +10,7 @@ import { startsFirst } from "./update-order.ts";
 /**
  * Like `startsFirst`, but an update also stops a single replica first if it listens on no port.
  * Nobody would miss it for a moment, and two schedulers or consumers would do their work twice.
- * A restart that keeps the container stops first too.
+ * A restart that keeps the container stops first whatever the order.
  */
 export function overlaps(
   job: Job,
@@ -18,17 +18,17 @@ export function overlaps(
   next: ServiceSpec,
   order: RolloutRules["order"],
 ): boolean {
-  if (order === null && isOutdated(job, old)) {
+  if (isOutdated(job, old)) {
     const isSilent = next.replicas === 1 && mayBeSilent(job, next) && listensNowhere(job, old);
-    if (isSilent || mayResume(old, next)) return false;
+    if ((isSilent && order === null) || mayResume(old, next)) return false;
   }
   return startsFirst(job, old, next, order);
 }
 
 /** Whether the task's container should run again, once the task has ended, if `next` follows it. */
 export function mayResume(task: Task, next: ServiceSpec): boolean {
-  const { keepsContainer, mustRestart, moving, state, spec } = task;
-  if (keepsContainer !== true || (mustRestart ?? moving) !== undefined) return false;
+  const { keepsContainer, moving, state, spec } = task;
+  if (keepsContainer !== true || moving !== undefined) return false;
   return !["lost", "orphaned", "rejected"].includes(state) && hasSameTasks(spec, next);
 }
 

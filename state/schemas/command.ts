@@ -288,12 +288,13 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     service: text,
     createdVersion: countSchema,
   }),
-  /** Stops one task. Its slot gets a new task, whatever the restart policy says. */
+  /** Stops one task. Its slot runs again, whatever the restart policy says. */
   z.object({
     kind: z.literal("task-restart"),
     task: text.brand<"task">(),
     /** Absent if a user asks for it. */
     cause: z.literal("relay-ended").optional(),
+    keepsContainers,
   }),
   /** Stops one task. Its slot gets a new task if the service still needs it. */
   z.object({ kind: z.literal("task-stop"), task: text.brand<"task">() }),

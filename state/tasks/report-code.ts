@@ -38,6 +38,10 @@ export function reportCode(task: Reported): ReportCode | null {
   return task.usedVolumes?.some((name) => message.includes(name)) ? "volume-missing" : null;
 }
 
+/** This message is its own code, because feature level 4 has none for it. It must not change. */
+export const STOPPED_OUTSIDE =
+  "stopped through Docker; it waits up to an hour for `docker start`, or for `orch restart`";
+
 /** Call this before replacing a message, because the old code would not describe the new one. */
 export function withoutCode<T extends Pick<TaskReport, "code">>(reported: T): Omit<T, "code"> {
   const { code: _dropped, ...rest } = reported;

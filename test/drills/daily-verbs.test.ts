@@ -99,6 +99,8 @@ async function read(): Promise<string> {
 test("a restart, and a stop with a start, keep the container's own files", async () => {
   await one.sh("cd shop; orch exec app sh -c 'echo mine >/note'; orch restart");
   expect(await read()).toBe("mine\nhush,db\n");
+  await one.sh("orch restart shop.app.1");
+  expect(await read()).toBe("mine\nhush,db\n");
   await one.sh("cd shop; orch stop --wait; orch start");
   await expect.poll(read).toBe("mine\nhush,db\n");
   await one.sh("cd shop; orch restart --recreate app");

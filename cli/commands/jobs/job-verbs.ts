@@ -68,10 +68,11 @@ export interface RestartFlags {
 export async function restart(
   context: CommandContext,
   text: string,
-  { wait, recreate }: RestartFlags,
+  flags: RestartFlags,
 ): Promise<void> {
+  const { wait, recreate } = flags;
   const target = await findTarget(context.client, text);
-  if (target.kind === "slot") return restartSlot(context, target.job, text, wait);
+  if (target.kind === "slot") return restartSlot(context, target.job, text, flags);
   const [job, service] =
     target.kind === "service" ? [target.job, target.service] : [target.name, null];
   const { services } = await context.client.get("/v1/jobs/{name}", { name: job });
@@ -94,7 +95,7 @@ async function restartSlot(
   context: CommandContext,
   name: string,
   slot: string,
-  wait: boolean,
+  { wait, recreate }: RestartFlags,
 ): Promise<void> {
   const { client, json, quiet, timeoutMs } = context;
   const [, all] = await readJob(client, name);
@@ -103,7 +104,7 @@ async function restartSlot(
   const earlier = all.filter((task) => task.slot === slot && (task.id === id || isOver(task)));
   const ports = new PortWatch();
   if (wait) await ports.look(client, earlier);
-  await taskVerb(context, "restart", slot);
+  await taskVerb(context, "restart", slot, recreate);
   const options = { timeoutMs: timeoutMs ?? WAIT_MS, progress: !json && !quiet, signal: null };
   if (wait) await waitForJob(client, { name, earlier, ports, ...options });
 }

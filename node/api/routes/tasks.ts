@@ -13,9 +13,10 @@ export const TASK_HANDLERS = handlersOf(TASK_ROUTES, {
     all,
   })),
   getTask: reads(({ params: { id } }) => ({ kind: "task", task: id })),
-  restartTask: writes(async ({ cluster, params }) => ({
+  restartTask: writes(async ({ cluster, params, body }, { backend }) => ({
     kind: "task-restart",
     task: taskId((await readTask(cluster, params.id)).task.id),
+    ...(backend.featureLevel >= 5 && body?.keepContainer === true && { keepsContainers: true }),
   })),
   stopTask: writes(async ({ cluster, params }) => {
     const id = isSlot(params.id) ? (await readTask(cluster, params.id)).task.id : params.id;

@@ -63,3 +63,26 @@ test.each([
   }
   expect(running().map((id) => id === first)).toEqual([row.stays]);
 });
+
+test.each([
+  { pause: "order", mayMove: false },
+  { pause: "restart", mayMove: false },
+  { pause: "order", mayMove: true },
+] as const)("a task that is about to start again returns unless it has moved: %j", (row) => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  cluster.put("j", serviceSpec("s"));
+  cluster.settle();
+  const { id } = cluster.task("j", "s", 1);
+  if (row.mayMove) cluster.admit("b");
+  cluster.liveness("a", "down");
+  cluster.pass();
+  const sessions = new SessionTable(cluster.now);
+  const reports = [taskReport(id, "running", { healthy: false, pause: row.pause })];
+  sessions.open(idOf("a"), 1, { reports, membersRevision: -1 }, cluster.now);
+  expect(sessions.isRunning(idOf("a"), id)).toBe(false);
+  expect(sessions.isUnready(idOf("a"), id, cluster.state)).toBe(true);
+  cluster.liveness("a", "ready", sessions.stillRunning(idOf("a"), cluster.state));
+  cluster.settle();
+  expect(cluster.live("j").map((task) => task.id === id)).toEqual([!row.mayMove]);
+});

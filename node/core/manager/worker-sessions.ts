@@ -54,7 +54,7 @@ interface WorkerSession {
   /** Whether rows for this node may have changed since the last update. */
   dirty: boolean;
   readonly members: SentMembers;
-  /** The tasks that the worker reports as running or unseen, unless it was told to remove them. */
+  /** The tasks that the worker reports as running, also with a pause, unless they are removed. */
   readonly running: Map<TaskId, Pick<TaskReport, "healthy" | "pause" | "attempts">>;
   /** Those of them that were reported since the last update, and have no assignment. */
   readonly strays: Set<TaskId>;
@@ -181,8 +181,7 @@ export class SessionTable {
         // The report may have crossed the update that removes the task, so it cannot reinstate it.
         if (isDamped) continue;
       }
-      if (state === "running" && (pause === null || pause === "unseen"))
-        running?.set(task, { healthy, pause, attempts });
+      if (state === "running") running?.set(task, { healthy, pause, attempts });
       else running?.delete(task);
     }
   }
@@ -194,18 +193,20 @@ export class SessionTable {
 
   /**
    * Returns the lost tasks that the node's worker still reports as running. Skips an unhealthy task
-   * if its slot has a healthy task. An unseen task may run too, so it is skipped only if its
-   * replacement has a node.
+   * if its slot has a healthy task. A task with a pause is skipped only if its replacement has a
+   * node. It is unseen or about to start again, as after a reboot, and its container has its files.
    */
   stillRunning(node: NodeId, state: ClusterState): readonly TaskId[] {
-    const mayStay = ({ id, job, service, slot, attempts }: Task): boolean => {
+    const mayStay = ({ id, job, service, slot, attempts, trial }: Task): boolean => {
       const report = this.#sessions.get(node)?.running.get(id);
       if (report === undefined) return false;
+      // A rollout would blame the new version for an end that the node's absence has caused.
+      if (trial !== undefined && report.pause !== null && report.pause !== "unseen") return false;
       // After a reboot, the task would bring back anonymous volumes that its slot has given up.
       const home = state.volumes.get(volumeKey(anonymousName(job, service), slot))?.node ?? node;
-      if (home !== node && (report.attempts > attempts || report.pause === "unseen")) return false;
+      if (home !== node && (report.attempts > attempts || report.pause !== null)) return false;
       const rivals = state.tasksOfSlot(job, service, slot).filter(isLive);
-      if (report.pause === "unseen") return rivals.every((rival) => rival.node === null);
+      if (report.pause !== null) return rivals.every((rival) => rival.node === null);
       return report.healthy !== false || !rivals.some(isUp);
     };
     return state
@@ -220,7 +221,8 @@ export class SessionTable {
    */
   isUnready(node: NodeId, id: TaskId, state: ClusterState): boolean {
     const [report, task] = [this.#sessions.get(node)?.running.get(id), state.tasks.get(id)];
-    if (task === undefined || report?.pause !== null) return false;
+    if (task === undefined || report === undefined || report.pause === "unseen") return false;
+    if (report.pause !== null) return true;
     if (report.healthy !== null) return !report.healthy;
     const hasRestarted = report.attempts > Math.max(1, task.attempts);
     return hasRestarted && !state.tasksOfSlot(task.job, task.service, task.slot).some(isUp);

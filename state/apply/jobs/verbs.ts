@@ -11,10 +11,10 @@ import { serviceOfStep } from "../../services/pre-start.ts";
 import { isGlobal, mayHaveSlot } from "../../services/slots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
-import { isTerminal, type Task } from "../../tasks/task.ts";
+import { isSuccessor, isTerminal, type Task } from "../../tasks/task.ts";
 import { joinOverlay, withMorePorts } from "../overlay/job-overlay.ts";
 import { beingRemoved, find, noSuchTask, serviceVersions, versionMismatch } from "./jobs.ts";
-import { markKept } from "../tasks/resume.ts";
+import { keeping, markKept } from "../tasks/resume.ts";
 import { stopTask } from "../stop-task.ts";
 import { removedFile } from "../configs/pins.ts";
 import { type Intent, startRollouts } from "./rollout-start.ts";
@@ -240,7 +240,8 @@ export function applyTaskRestart(
   if (job?.stopped.includes(task.service) === true)
     return refused(isStopped(task.job, task.service));
   const service = job?.spec.services.find(({ name }) => name === task.service);
-  const isNewest = tables.tasks.ofSlot(task.job, task.service, task.slot).at(-1) === task;
+  const slot = tables.tasks.ofSlot(task.job, task.service, task.slot);
+  const isNewest = slot.at(-1) === task;
   const isPastRun = service?.schedule !== undefined && isTerminal(task.state);
   if (service === undefined || !mayHaveSlot(service, task.slot) || !isNewest || isPastRun) {
     const message = `Task ${task.id} is not the current task of ${slotName(task.job, task.service, task.slot)}`;
@@ -254,7 +255,10 @@ export function applyTaskRestart(
     if (!same(job, next))
       tables.putJob({ ...next, modifiedIndex: change.index }, change, null, null);
   }
-  const marked: Task = { ...task, mustRestart: true };
+  // A move or an update that is under way knows its tasks by their ids.
+  const isSettled = task.movedFrom === undefined && !slot.some(isSuccessor);
+  const isKept = command.keepsContainers === true && isSettled;
+  const marked: Task = { ...(job ? keeping(job, task, isKept) : task), mustRestart: true };
   const reason =
     command.cause === undefined
       ? "restarted by a user"

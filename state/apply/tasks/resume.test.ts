@@ -7,6 +7,7 @@ import { assignmentChange } from "../../../runtime/worker/assignment.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { same } from "../../equal.ts";
 import type { ServiceSpec } from "../../spec.ts";
+import { STOPPED_OUTSIDE } from "../../tasks/report-code.ts";
 import type { Task } from "../../tasks/task.ts";
 
 const TARGET = { job: "j", service: null } as const;
@@ -79,6 +80,88 @@ test.each([
   site.apply(command);
   site.rest();
   expect(site.resumptions).toEqual(resumptions);
+});
+
+test("a restart keeps the containers although updates start first", () => {
+  const site = new Site({ ...WEB, update: { order: "start-first" } });
+  site.apply(RESTART);
+  site.rest();
+  expect(site.resumptions).toEqual([1, 1]);
+});
+
+test.each([
+  ["running", true, [1, 0]],
+  ["failed", true, [1, 0]],
+  ["running", undefined, [0, null]],
+] as const)(
+  "one %s task is restarted, with keepsContainers %s",
+  (state, keepsContainers, counts) => {
+    const site = new Site();
+    const task = site.task("j", "web", 1);
+    if (state === "failed") site.report(task, state);
+    site.apply({ kind: "task-restart", task: task.id, keepsContainers });
+    site.rest();
+    expect(site.resumptions).toEqual(counts);
+  },
+);
+
+test("a task that has to wait for its node still gets its container", () => {
+  const constraints = [{ attribute: "node.name", operator: "==", value: "b" }] as const;
+  const site = new Site({ ...WEB, constraints });
+  site.apply(STOP);
+  site.rest();
+  site.liveness("b", "down");
+  site.apply(START);
+  site.rest();
+  expect(site.task("j", "web", 1).state).toBe("pending");
+  site.liveness("b", "ready");
+  site.rest();
+  expect(site.resumptions).toEqual([1, 1]);
+  expect(site.state.tasksOfJob("j")).toHaveLength(2);
+});
+
+test("a task with anonymous volumes keeps its container through several restarts", () => {
+  const site = new Site(serviceSpec("web"));
+  for (const count of [1, 2]) {
+    site.report(site.task("j", "web", 1), "running", { hasVolumes: true, anonymous: ["/data"] });
+    site.apply(RESTART);
+    site.rest();
+    expect(site.resumptions).toEqual([count]);
+  }
+});
+
+test("a sidecar keeps its container as long as its primary does", () => {
+  const needs = { service: "vpn", condition: "started", isRequired: true, restarts: true } as const;
+  const options = { networkMode: "service:vpn" };
+  const web = serviceSpec("web", { options, dependsOn: [needs] });
+  const site = new Site(web, jobPut("j", serviceSpec("vpn"), web));
+  const { id } = site.task("j", "vpn", 1);
+  site.report(site.task("j", "web", 1), "running", { attempts: 2, startedAtMs: site.now - 1 });
+  site.report(site.task("j", "vpn", 1), "running", { attempts: 2, startedAtMs: site.now });
+  site.rest();
+  expect(site.resumptions).toEqual([0, 1]);
+  site.report(site.task("j", "web", 1), "running", { attempts: 2, startedAtMs: site.now - 1 });
+  site.apply({ kind: "task-restart", task: id });
+  site.rest();
+  site.report(site.task("j", "vpn", 1), "running", { attempts: 2, startedAtMs: site.now });
+  site.rest();
+  expect(site.resumptions).toEqual([null, null]);
+});
+
+test("a task that waits for `docker start` is a problem", () => {
+  const site = new Site(serviceSpec("web"));
+  const waiting = { healthy: false, pause: "order", message: STOPPED_OUTSIDE } as const;
+  site.report(site.task("j", "web", 1), "running", waiting);
+  const facts = jobFacts(site.state, present(site.state.jobs.get("j"), "the job"), site.now);
+  expect(jobConditions({ ...facts, routes: [] }, new Clock(site.now))).toMatchObject([
+    {
+      code: "stopped-outside",
+      severity: "critical",
+      summary: "j.web is down",
+      cause: expect.stringContaining("docker start"),
+      remedy: { arguments: ["restart", "j.web.1"] },
+    },
+  ]);
 });
 
 test("a late report of the stop does not end the resumed task", () => {

@@ -226,7 +226,7 @@ export const taskSchema = z.object({
   wasFailing: z.literal(true).optional(),
   /** Set if it is a step without restarts. See state/tasks/one-start.ts. */
   isOnce: since(5, z.literal(true)).optional(),
-  /** Set if a user has stopped or restarted it, so that it goes on in the same container. */
+  /** Set if it is stopped or restarted unchanged, so that it goes on in the same container. */
   keepsContainer: since(5, z.literal(true)).optional(),
   resumptions: resumptionsSchema,
   /** The ports on which it listened before it was resumed. Its trial waits for them. */

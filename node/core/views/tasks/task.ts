@@ -54,6 +54,7 @@ export function taskView(state: ClusterState, task: Task): TaskView {
     previous: task.previous,
     version: task.version,
     createdAt: dateOf(task.createdAtMs, state),
+    ...(task.resumptions !== undefined && { resumptions: task.resumptions }),
     startedAt: dateOrNull(task.startedAtMs, state),
     finishedAt: dateOrNull(task.finishedAtMs, state),
   };
