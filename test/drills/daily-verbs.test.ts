@@ -107,6 +107,15 @@ test("a restart, and a stop with a start, keep the container's own files", async
   expect(await read()).toBe("hush,db\n");
 });
 
+test("a power cut keeps the container of a task that waits for its node", async () => {
+  const slowly = { timeout: 120_000, interval: 1_000 };
+  await one.sh("cd shop; orch exec app sh -c 'echo ours >/note'");
+  await two.powerOff();
+  await expect.poll(() => one.sh("orch ps --all shop.app"), slowly).toContain("lost");
+  await two.boot();
+  await expect.poll(read, slowly).toBe("ours\nhush,db\n");
+}, 300_000);
+
 test("a schedule runs on demand, and a command runs although its job is stopped", async () => {
   expect(await inShop("orch restart backup")).toMatchObject({ code: 1 });
   expect((await inShop("orch job trigger backup; orch logs -q backup")).stdout).toBe("saved\n");
