@@ -43,40 +43,42 @@ export async function requireInstallable(host: DataHost, place: Place): Promise<
 
 /** Throws OrchError `invalid` if more than the part's own data would go with the place. */
 export async function requireExpendable(host: DataHost, place: Place): Promise<void> {
-  const { name, live } = place;
+  const { live } = place;
   const own = await withoutLinks(host.folder);
   const hasStores =
     (await mountPoints()).includes(live) && (await statOrNull(join(live, STORES))) !== null;
   if (isSystemPath(live) || isWithin(own, live) || isWithin(live, own) || hasStores)
-    throw refusal(name, `the node itself needs ${live}`, "Keep the data in a folder of its own.");
+    throw refusal(place, `the node itself needs ${live}`, "Keep the data in a folder of its own.");
   if (await isNetworkPath(live))
-    throw refusal(name, "other machines may share its file system", "Keep it on a local disk.");
+    throw refusal(place, "other machines may share its file system", "Keep it on a local disk.");
   await requireNoInnerMount(place);
 }
 
 export async function requireReplaceable(host: DataHost, place: Place): Promise<void> {
-  const { name, live, store } = place;
+  const { live, store } = place;
   await requireExpendable(host, place);
   const points = await mountPoints();
   const mount = mountOf(live, points);
   if (mount !== mountOf(store, points)) {
     const hint = "Mount that disk at a folder further up, or choose another node.";
-    throw refusal(name, `${mount} is a mount point`, hint);
+    throw refusal(place, `${mount} is a mount point`, hint);
   }
   await liveKind(place);
 }
 
-async function requireNoInnerMount({ name, live }: Place): Promise<void> {
+async function requireNoInnerMount(place: Place): Promise<void> {
+  const { live } = place;
   const inner = (await mountPoints()).find((point) => point !== live && isWithin(point, live));
-  if (inner !== undefined) throw refusal(name, `it contains the mount point ${inner}`, MOUNT_HINT);
+  if (inner !== undefined) throw refusal(place, `it contains the mount point ${inner}`, MOUNT_HINT);
 }
 
-async function liveKind({ name, live, anchor }: Place): Promise<DataKind | null> {
+async function liveKind(place: Place): Promise<DataKind | null> {
+  const { live, anchor } = place;
   for (let path = live; path !== "/"; path = dirname(path)) {
     const stats = await statOrNull(path);
     if (stats === null || stats.isDirectory() || (path === live && stats.isFile())) continue;
     const isLink = stats.isSymbolicLink() && isWithin(path, anchor);
-    throw refusal(name, `${path} is ${isLink ? "a link" : "not a folder"}`, MOUNT_HINT);
+    throw refusal(place, `${path} is ${isLink ? "a link" : "not a folder"}`, MOUNT_HINT);
   }
   const stats = await statOrNull(live);
   return stats === null ? null : stats.isFile() ? "file" : "folder";

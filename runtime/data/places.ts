@@ -24,6 +24,8 @@ export interface Place {
   readonly isSpare?: true | undefined;
 }
 
+type Named = Pick<Place, "name" | "part">;
+
 export type DataKind = "folder" | "file";
 
 export const STORES = ".orch-store";
@@ -35,16 +37,23 @@ export const STORES = ".orch-store";
 export async function placeOf(host: DataHost, part: Part): Promise<Place> {
   const name = nameOf(part);
   if (process.platform !== "linux" || process.getuid?.() !== 0)
-    throw refusal(name, "the node does not run as root on Linux", "Run the node as root.");
+    throw refusal(
+      { name, part },
+      "the node does not run as root on Linux",
+      "Run the node as root.",
+    );
   if (part.kind === "path") return pathPlace(part, part.path);
   const engine = await engineOf(host);
   const [folder, found] = await Promise.all([engine.folder(), engine.volume(name)]);
   if (folder === null || (await statOrNull(folder)) === null) {
     const hint = "Run the node directly on the machine of its engine.";
-    throw refusal(name, "the node cannot reach the folder of its engine", hint);
+    throw refusal({ name, part }, "the node cannot reach the folder of its engine", hint);
   }
   // As in the engine, the settings of an existing volume win over those of the job.
-  const device = deviceOf(name, found?.driver ?? (part.kind === "volume" ? part.driver : null));
+  const device = deviceOf(
+    { name, part },
+    found?.driver ?? (part.kind === "volume" ? part.driver : null),
+  );
   if (device !== null) return pathPlace(part, device);
   const volumes = await withoutLinks(join(folder, "volumes"));
   const live = await withoutLinks(found?.folder ?? join(volumes, name, "_data"));
@@ -81,21 +90,25 @@ function nameOf(part: Part): string {
       ? part.name
       : anonymousVolumeName({ slot: part.slot, volumesSinceMs: part.sinceMs }, part.target);
   if (/^\w[\w.-]*$/u.test(name)) return name;
-  throw refusal(name, "that is not the name of one volume", "Give the volume a fixed name.");
+  throw refusal(
+    { name, part },
+    "that is not the name of one volume",
+    "Give the volume a fixed name.",
+  );
 }
 
 /** Returns the folder that the volume binds, or null for a plain volume. */
-function deviceOf(name: string, driver: VolumeDriver | null): string | null {
+function deviceOf(named: Named, driver: VolumeDriver | null): string | null {
   if (driver === null) return null;
   const hint = "Use a local volume, or the tools of that storage.";
   if (driver.name !== "" && driver.name !== "local")
-    throw refusal(name, `it has the driver ${driver.name}`, hint);
+    throw refusal(named, `it has the driver ${driver.name}`, hint);
   const { device, o = "", size } = driver.options;
   // XFS refuses a rename into a folder with a quota.
-  if (size !== undefined) throw refusal(name, "it has a quota", "Use a volume without `size`.");
+  if (size !== undefined) throw refusal(named, "it has a quota", "Use a volume without `size`.");
   if (device === undefined) return null;
   if (device.startsWith("/") && /(?:^|,)r?bind(?:,|$)/u.test(o)) return device;
-  throw refusal(name, `the engine mounts it from ${device}`, hint);
+  throw refusal(named, `the engine mounts it from ${device}`, hint);
 }
 
 async function pathPlace(part: Part, given: string): Promise<Place> {
@@ -108,7 +121,11 @@ async function pathPlace(part: Part, given: string): Promise<Place> {
   const isMountInData = isWithin(mount, top);
   const store = storeIn(isMountInData || mount === mountOf(homes, points) ? homes : mount, part);
   if (isWithin(store, live) || live.split("/").includes(STORES))
-    throw refusal(name, "orch keeps its copies there", "Mount a folder with only the job's data.");
+    throw refusal(
+      { name, part },
+      "orch keeps its copies there",
+      "Mount a folder with only the job's data.",
+    );
   return { part, name, live, anchor: isMountInData ? mount : top, store };
 }
 
@@ -117,8 +134,8 @@ function storeIn(folder: string, { id }: Part): string {
   return join(folder, STORES, `${id.replaceAll(/\W+/gu, "-").slice(0, 64)}-${hash}`);
 }
 
-/** The error for data that orch cannot handle where it is. */
-export function refusal(name: string, reason: string, hint: string): OrchError {
+/** The error for data that orch cannot handle where it is. A snapshot goes on without that part. */
+export function refusal({ name, part }: Named, reason: string, hint: string): OrchError {
   const message = `Cannot copy or replace ${name}, because ${reason}`;
-  return new OrchError(fault("invalid", message, hint, { reason }));
+  return new OrchError(fault("invalid", message, hint, { reason, refusedPart: part.id }));
 }

@@ -74,6 +74,8 @@ function snapshotLine(snapshot: NonNullable<PlanView["snapshot"]>): string {
     );
   const effect = isRequired
     ? "the update would fail for lack of a snapshot, unless you add --no-snapshot"
-    : "the update would go on without a snapshot, so no rollback could return its data";
+    : failure.code === "invalid"
+      ? "the update would go on, although no rollback could return all of its data"
+      : "the update would go on without a snapshot, so no rollback could return its data";
   return `Warning: ${effect}. ${sentences(failure.message, failure.hint)}`;
 }

@@ -88,7 +88,7 @@ async function placeFor({ host, settings }: FilesParts, order: FilesOrder): Prom
   await requireReplaceable(host, place);
   if ((await requireSource(place)) === "folder") return place;
   const hint = "Get it with --to DIR, or restore the volume without --path.";
-  throw refusal(name, "running containers would keep the old file", hint);
+  throw refusal({ name, part }, "running containers would keep the old file", hint);
 }
 
 /** The archive has one member at its top, which is called `data`. */

@@ -1,6 +1,7 @@
 import { present } from "../../../lib/assert.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
+import { recordsOf } from "../../data/orders.ts";
 import { isRequiredByFile, usesOf } from "../../data/protection.ts";
 import { provenanceOf } from "../../data/provenance.ts";
 import {
@@ -9,8 +10,10 @@ import {
   isOpen,
   keyOf,
   operationsOn,
+  siblingsOf,
   snapshotOperations,
   takesTurn,
+  type VolumeParts,
 } from "../../data/records.ts";
 import {
   coveredRecords,
@@ -175,6 +178,36 @@ function share(
   const hasWorked = open.every(([{ provenance }]) => provenance?.hasWorked);
   const isDue = awaiting.every((name) => job.stopped.includes(name));
   queueAll(tables, { ...(old ?? job), version }, records, { ...terms, isDue, hasWorked }, change);
+}
+
+/** Begins a failed snapshot anew, without the data that a node has refused to capture. */
+export function saveTheRest(
+  tables: Tables,
+  failed: DataOperation,
+  request: Request,
+  change: Change,
+): void {
+  const rests = [failed, ...siblingsOf(tables.data, failed)].map((each) => {
+    const volumes = each.volumes.filter((volume) => !isRefused(each, volume));
+    const rest = recordsOf(tables.data, { ...each, volumes });
+    return { ...each, rest, isSmaller: volumes.length < each.volumes.length };
+  });
+  // Each try has less data than the one before, so the tries end.
+  if (!rests.some(({ isSmaller }) => isSmaller)) return;
+  const snapshot = { ...request.snapshot, id: change.index };
+  const asked = { request: { ...request, snapshot }, isScheduled: failed.isScheduled };
+  for (const { source, provenance, rest } of rests.filter((each) => each.rest.length > 0)) {
+    const volumes = volumesOf(tables.data, rest, true);
+    const scope = { source, volumes, ...(provenance && { provenance }) };
+    queue(tables, newOperation(tables, asked, scope, change), change);
+  }
+}
+
+/** A refusal that names no part holds for all data of its node. */
+function isRefused({ results: [result] }: DataOperation, { parts }: VolumeParts): boolean {
+  if (result?.failure?.code !== "invalid") return false;
+  const { refusedPart } = result.failure.details;
+  return refusedPart === undefined || parts.some(({ id }) => id === refusedPart);
 }
 
 /** Whether a rollback leaves a service at the new version that waits for the snapshot. */

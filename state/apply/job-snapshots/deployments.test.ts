@@ -10,6 +10,7 @@ import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { ON_NETWORK } from "../../data/lineage.ts";
 import { isLastResort } from "../../data/risk.ts";
 import { SNAPSHOT_MS } from "../../data/verdict.ts";
+import { restoreScope } from "../../job-snapshots/restore-scope.ts";
 import { AUTOMATIC, releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import { withOwnData } from "../../../test/fixtures/own-data.ts";
@@ -182,6 +183,37 @@ test.each([
   const cluster = new DiskCluster(v("v1", keys));
   cluster.answers.set("prepare", fault("invalid", "The node does not run as root", ""));
   expect(cluster.deploy(v("v2", keys)).images).toBe(image);
+});
+
+test.each(
+  ["prepare", "keep"].flatMap((step) => [
+    [step, "a", "j_logs.1", ["j_db", "j_up"], "j_logs"] as const,
+    [step, "b", "j_up.1", ["j_db", "j_logs"], "j_up"] as const,
+    [step, "b", undefined, ["j_db", "j_logs"], "j_up"] as const,
+  ]),
+)("if %s on %s refuses the part %s, the release saves %j", (step, node, part, saved, lacking) => {
+  const other = web("web", { volumes: [named("up")], ...pinnedTo("b") });
+  const volumes = [named("db"), named("logs")];
+  const cluster = new DiskCluster(v("v1", { volumes }), other);
+  const details = part === undefined ? {} : { refusedPart: part };
+  const refusal = fault("invalid", "It contains a mount point", "", details);
+  cluster.answers.set(`${step} ${node}`, refusal);
+  cluster.deploy(v("v2", { volumes }), other);
+  const snapshot = present(cluster.snapshots[0], "the rest has a snapshot");
+  expect(snapshot).toMatchObject({ version: 1, isAutomatic: true, hasWorked: true });
+  expect(snapshot.rows.map(({ name }) => name).toSorted()).toEqual(saved);
+  expect([cluster.images, cluster.saved.join().includes("v2")]).toEqual(["v2 web", false]);
+  const job = present(cluster.state.jobs.get("j"), "it runs");
+  const scope = restoreScope(cluster.state, job, snapshot, []);
+  expect(scope).toMatchObject({ lacking: [{ name: lacking }] });
+});
+
+test("a release is called off if the rest of its data cannot be saved either", () => {
+  const other = web("web", { volumes: [named("up")], ...pinnedTo("b") });
+  const cluster = new DiskCluster(v("v1"), other);
+  cluster.answers.set("prepare b", fault("invalid", "The node does not run as root", ""));
+  cluster.answers.set("keep a", FULL);
+  expect([cluster.deploy(v("v2"), other).images, cluster.data()]).toEqual(["v1 web", "v1"]);
 });
 
 test("a snapshot fails on all nodes if it fails on one, and leaves nothing", () => {

@@ -18,6 +18,7 @@ import {
   heldBackTask,
   identitiesOf,
   makeDue,
+  saveTheRest,
   skipSnapshot,
 } from "../data/snapshot-requests.ts";
 import { advanceAll, endOperation } from "../data/steps.ts";
@@ -122,8 +123,9 @@ function followRequired(tables: Tables, id: string, change: Change): void {
   if (operation === undefined) return;
   const { request, phase, failure, provenance } = operation;
   if (request.kind !== "snapshot" || (phase !== "failed" && phase !== "cancelled")) return;
-  // A node that is not root, for example, can never take one. Its jobs must still get updates.
-  if (failure?.code === "invalid" && !isDemanded(tables.data, operation)) return;
+  // Some data can never be captured, such as that of a node without root. Its job must get updates.
+  if (failure?.code === "invalid" && !isDemanded(tables.data, operation))
+    return saveTheRest(tables, operation, request, change);
   const why = failure ?? fault("conflict", "It was cancelled", "");
   callOff(tables, request, why, provenance?.hasWorked === true, change);
 }
