@@ -179,6 +179,13 @@ test("the job gets the project's node, folder and image, and a snapshot of all i
   expect(() => site.write(put(true))).toThrow(/taken over already/);
 });
 
+test("with --no-snapshot, a take-over needs no room for one", () => {
+  const site = new Site();
+  site.reports.set("capture", { result: { failure: FULL } });
+  site.write({ ...put(true), skipsSnapshot: true });
+  expect([site.reach("done", "failed"), snapshotsOf(site.state, "j")]).toEqual(["done", []]);
+});
+
 const PHASES = ["prepare", "stop", "snapshot", "start", "undo", "resume"];
 test.each(PHASES.flatMap((phase) => ["a", "b"].map((node) => [node, phase])))(
   "a take-over ends although the node %s dies in the phase %s",

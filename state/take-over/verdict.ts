@@ -68,7 +68,10 @@ function judgeSnapshot(state: DataState, { snapshot, phase, node }: TakeOver): V
   if (operation?.phase === "done" && phase === "snapshot") return GO;
   if (operation === undefined || !isOpen(operation)) {
     const { message = "It was cancelled", hint = "" } = operation?.failure ?? {};
-    const without = "`x-orch: {data: {snapshot: false}}` at the top of the file goes without one";
+    const without =
+      state.featureLevel < 5
+        ? "`x-orch: {data: {snapshot: false}}` at the top of the file goes without one"
+        : "To go on without a snapshot, add `--no-snapshot`";
     return failed(sentences(`The snapshot has failed: ${message}`, hint, without));
   }
   return goIf(mayStop && isStandingBy(operation) && operation.results[0]?.failure === undefined);

@@ -124,7 +124,7 @@ function begin(
   });
   const work = { job, containers, anonymous, folders, node: node.id, nodeName: node.name };
   const times = { startedAtMs: change.timeMs, phaseAtMs: change.timeMs };
-  const snapshot = queueSnapshot(tables, work, change);
+  const snapshot = command.skipsSnapshot ? null : queueSnapshot(tables, work, change);
   putTakeOver(tables, { ...work, ...times, snapshot, phase: "prepare", failure: null }, change);
   return outcome;
 }
