@@ -3,14 +3,14 @@ import { hasData } from "../data/has-data.ts";
 import { isOfSystem } from "../data/path-survey.ts";
 import { isHostFolder, pathOf } from "../data/protection.ts";
 import { type DataState, keyOf } from "../data/records.ts";
-import { isReplicated } from "../data/replicas.ts";
+import { isReplicated, isTogether } from "../data/replicas.ts";
 import type { JobVersion } from "../jobs/job-history.ts";
 import { hasSwarmMeaning, type Job } from "../jobs/job.ts";
 import { haveSameImage } from "../services/image.ts";
 import { isGlobal } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isLive, type Task } from "../tasks/task.ts";
-import { recordsOfTask, type VolumeRecord } from "../tasks/volume.ts";
+import { hostPath, recordsOfTask, type VolumeRecord } from "../tasks/volume.ts";
 import { isWithin } from "./restore-scope.ts";
 import { snapshotsOf } from "./snapshots.ts";
 
@@ -18,13 +18,18 @@ import { snapshotsOf } from "./snapshots.ts";
 
 /**
  * Whether the service's earlier image must not start unasked on data that a later one has changed.
- * With start-first, or replicas that share their data, both images use it at once anyway.
+ * With start-first, the earlier task has not stopped.
  */
 export function guardsData(state: DataState, job: Job, service: ServiceSpec): boolean {
   const { failureAction, order } = service.update ?? {};
   if (state.featureLevel < 5 || hasSwarmMeaning(job)) return false;
   if (failureAction === "rollback" || order === "start-first") return false;
-  return (service.replicas <= 1 || isReplicated(service)) && hasData(state, job.name, service);
+  return (ownsData(service) || isTogether(service)) && hasData(state, job.name, service);
+}
+
+/** Other replicas come and go with their anonymous volumes, and may write on several nodes. */
+function ownsData(service: ServiceSpec): boolean {
+  return service.replicas <= 1 || isReplicated(service);
 }
 
 /** The report of a start may still be on its way. */
@@ -67,6 +72,7 @@ export function baselinesOf(
   const isServer = hasClients(state, task);
   const recorded = recordsWith(written)
     .filter((record) => known.includes(record) && !isOfMachine(state, record))
+    .filter(({ anonymous }) => anonymous === undefined || ownsData(task.spec))
     .map((record) => {
       const row = rows.find((each) => {
         const outer = state.volumes.get(keyOf(each));
@@ -76,10 +82,14 @@ export function baselinesOf(
       const { name, slot, node, generation } = row;
       return { name, slot, node, generation, isServer };
     });
-  // Shared volumes and those of a global service have no records, and so no snapshots.
-  const others = written.flatMap((mount) =>
-    mount.kind === "named" && (mount.shared || isGlobal(task.spec)) ? mount.name : [],
-  );
+  // Shared storage and the data of a global service have no records, and so no snapshots.
+  const others = (ownsData(task.spec) ? written : []).flatMap((mount) => {
+    if (mount.kind !== "named" && mount.kind !== "bind") return [];
+    if (!mount.shared && (!isGlobal(task.spec) || mount.relative !== undefined)) return [];
+    if (mount.kind === "named") return mount.name;
+    const path = hostPath(mount.source);
+    return path === null || isOfSystem(path) ? [] : path;
+  });
   return [...recorded, ...others];
 }
 

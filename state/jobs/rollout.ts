@@ -6,6 +6,7 @@ import type { rolloutFailureSchema, rolloutSchema } from "../schemas/jobs/rollou
 import { hasSameTasks } from "../services/service-change.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isUp, type Task } from "../tasks/task.ts";
+import { dataMounts } from "../tasks/volume.ts";
 import { haveSameImage } from "../services/image.ts";
 
 /* The rules of rollouts that both the scheduler and the replicated state follow. */
@@ -110,6 +111,9 @@ function hasTried(job: Job, { kind, from, conversion }: Rollout, last: Task): bo
   // A user may restore the data that this version needs, and the other one would convert it again.
   if (kind === "rollback")
     return last.trial === "alone" && !isOutdated(job, last) && last.state !== "rejected";
+  // One replica converts the data of all.
+  const sharesData = dataMounts(job.name, last.spec).some((it) => it.isCommon && !it.readOnly);
+  if (conversion !== undefined && sharesData) return true;
   const mayHaveWritten = last.startedAtMs !== null || conversion !== undefined;
   return mayHaveWritten && from !== null && !haveSameImage(last.spec, from.spec);
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { fault } from "../../../lib/errors.ts";
 import { jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
-import { db, named } from "../../../test/fixtures/data-cluster.ts";
+import { db, MOUNT, named } from "../../../test/fixtures/data-cluster.ts";
 import { DiskCluster } from "../../../test/fixtures/disk-cluster.ts";
 import { NEVER } from "../../../test/fixtures/scenes.ts";
 import type { DataResult } from "../../data/records.ts";
@@ -42,6 +42,38 @@ test.each<[string, DataResult, Changes, boolean]>([
   expect(hasGoneBack(cluster)).toBe(goesBack);
   expect(rolloutOf(cluster)?.state).toBe(goesBack ? undefined : "paused");
   expect(cluster.data()).toBe("v1 bad");
+});
+
+const REPLICAS = { replicas: 3, ...SERVER };
+
+test.each<[string, DataResult, string]>([
+  ["has taken uploads", { added: "cat.jpg" }, "v1 v1 v1"],
+  ["has rewritten a file", { rewritten: "gitea.db" }, "v1 v1"],
+])("replicas that share a volume go back unless it is converted: %s", (_what, writes, images) => {
+  const cluster = new DiskCluster(v("v1", REPLICAS));
+  cluster.writes.set("bad", writes);
+  expect(cluster.deploy(v("bad", REPLICAS)).run().images).toBe(images);
+  expect(hasGoneBack(cluster)).toBe(writes.rewritten === undefined);
+});
+
+test.each([1, 3])("replica %i gets no earlier image on data that another has converted", (slot) => {
+  const cluster = new DiskCluster(v("v1", REPLICAS)).deploy(v("spoils", REPLICAS));
+  cluster.apply({ kind: "task-stop", task: cluster.task("j", "db", slot).id });
+  expect(hasGoneBack(cluster.run())).toBe(false);
+  expect(cluster.task("j", "db", slot).spec.image).toBe("spoils");
+});
+
+const path = (source: string, shared = false) =>
+  ({ kind: "bind", source, target: "/d", ...MOUNT, shared }) as const;
+
+test.each<[string, Changes, string | undefined]>([
+  ["a shared path", { volumes: [path("/nfs/db", true)] }, "paused"],
+  ["a global service's path", { type: "system", volumes: [path("/srv/db")] }, "paused"],
+  ["a global service's logs", { type: "system", volumes: [path("/var/log")] }, undefined],
+  ["replicas on shared storage", { replicas: 2, volumes: [path("/nfs/up", true)] }, undefined],
+])("no snapshot has %s: %j leaves the update %s", (_what, changes, state) => {
+  const cluster = new DiskCluster(v("v1", changes)).deploy(v("bad", changes));
+  expect(rolloutOf(cluster.run())?.state).toBe(state);
 });
 
 test("a conversion is not interrupted, and the user can return to the snapshot", () => {

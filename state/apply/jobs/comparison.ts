@@ -31,9 +31,11 @@ export function holdRollback(
   const writers = [...rollbackScope(tables, job, cause, failed).values()].flatMap(({ spec }) =>
     laterWriters(tables.data, job, spec).map((task) => ({ task, spec })),
   );
-  const baselines = writers.flatMap(({ task, spec }) =>
+  const all = writers.flatMap(({ task, spec }) =>
     baselinesOf(tables.data, tables.history.of(job.name), task, spec),
   );
+  // Replicas that share their data need one comparison.
+  const baselines = [...new Map(all.map((each) => [JSON.stringify(each), each])).values()];
   if (baselines.length === 0) return false;
   const names = failed.map(({ spec, version }) => ({ service: spec.name, version }));
   const unsaved = baselines.find((each) => typeof each === "string");
