@@ -3,6 +3,7 @@ import type { TaskView } from "../../contract/tasks.ts";
 import { server } from "../fixtures/machine-image.ts";
 import type { OrchFinished } from "../fixtures/orch-process.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
+import { need } from "../needs/need.ts";
 
 // Covers: node/features/volumes/path node/api/submit/ scheduler/placement/ state/jobs/host-paths
 
@@ -128,4 +129,96 @@ test("a volume that was removed is shown as missing, and its service waits", asy
   await one.attempt("orch start late --timeout 5s");
   await expect.poll(() => one.sh("orch ps late"), SLOW).toContain("late_data is no longer on m2");
   expect(await one.sh("orch volume ls")).toMatch(/late_data +1 +m2 +missing/);
+}, 180_000);
+
+/** The client is a cluster of one for the remaining tests, with small disks of its own. */
+const small = machines.client;
+const SPOILS = "IMAGE=redis orch run";
+const UNDO = "orch rollback absolute --with-data";
+
+/** Deploys a file whose images `busybox` and `redis` are in the engine, and asks no registry. */
+async function deployFile(job: string, service: string, file: string): Promise<void> {
+  const override = JSON.stringify({ services: { [service]: { pull_policy: "never" } } });
+  await small.sh(
+    `mkdir ${job}; cd ${job}; cat >compose.yaml; echo '${override}' >compose.override.yaml
+    orch run`,
+    file,
+  );
+}
+
+async function outcome(script: string): Promise<{ code: number | null; text: string }> {
+  const { code, stdout, stderr } = await small.attempt(script);
+  return { code, text: stdout + stderr };
+}
+
+function saying(code: number, words: RegExp): object {
+  return { code, text: expect.stringMatching(words) };
+}
+
+test("a backup and an undo have the absolute path", async () => {
+  need("restic", "rsync");
+  await small.sh(`mkdir docker; mount -t tmpfs -o size=200m tmpfs docker
+    mount -t tmpfs -o size=50m tmpfs /srv`);
+  await small.startEngine();
+  for (const image of ["busybox", "redis"])
+    await small.sh(`docker import -c 'ENV NAME=${image}' image.tar ${image}`);
+  await small.startNode("init");
+  const file = `
+services:
+  app:
+    image: \${IMAGE:-busybox}
+    init: true
+    restart: always
+    volumes: ["/srv/db:/db", "files:/files"]
+    command: sh -c '[ \${IMAGE:-busybox} != redis ] || echo spoilt | tee /db/f /files/f; sleep 1d'
+volumes:
+  files:`;
+  await deployFile("absolute", "app", file);
+  await small.sh(`orch exec absolute.app sh -c 'echo good | tee /db/f /files/f'; echo secret >word
+    orch backup add far $HOME/far --password-file word --every never`);
+  // The node has to measure the path first.
+  await expect.poll(() => outcome("orch backup run"), SLOW).toMatchObject({ code: 0 });
+  expect(await outcome("orch backup verify")).toEqual(saying(0, /Proven/));
+  expect(await outcome("orch backup ls")).toEqual(saying(0, / 2\/2 /));
+  expect(await outcome(`cd absolute; ${SPOILS}`)).toMatchObject({ code: 0 });
+  const read = (): Promise<string> => small.sh("orch exec absolute.app cat /db/f /files/f");
+  expect(await read()).toBe("spoilt\nspoilt");
+  expect((await outcome(UNDO)).code).not.toBe(0);
+  expect(await outcome(`${UNDO} --yes`)).toEqual(saying(0, /It replaces \/srv\/db on m0/));
+  expect(await read()).toBe("good\ngood");
+}, 300_000);
+
+test("a release saves the rest of its data if one volume cannot be captured", async () => {
+  const inner = "docker/volumes/absolute_files/_data/inner";
+  await small.sh(`mkdir ${inner}; mount -t tmpfs tmpfs ${inner}`);
+  expect(await outcome(`cd absolute; ${SPOILS}`)).toEqual(
+    saying(0, /before this update, except absolute_files/),
+  );
+  expect(await outcome(`${UNDO} --yes`)).toEqual(saying(1, /would not return/));
+  expect(await outcome(`${UNDO} --yes --partial`)).toMatchObject({ code: 0 });
+  expect(await small.sh("orch exec absolute.app cat /db/f /files/f")).toBe("good\nspoilt");
+}, 180_000);
+
+test("a release without room for its snapshot is refused, and nothing stops", async () => {
+  const file = `
+services:
+  db:
+    image: \${IMAGE:-busybox}
+    init: true
+    restart: always
+    volumes: ["data:/d"]
+    command: sh -c '[ \${IMAGE:-busybox} != redis ] || echo spoilt > /d/f; sleep 1d'
+volumes:
+  data:`;
+  await deployFile("no-room", "db", file);
+  await small.sh(
+    "orch exec no-room.db sh -c 'head -c 110000000 /dev/urandom >/d/big; echo good >/d/f'",
+  );
+  const observe = (): Promise<string> =>
+    small.sh("docker ps -q -f label=orch.slot=no-room.db.1; orch exec no-room.db cat /d/f");
+  const before = await observe();
+  expect(await outcome(`cd no-room; ${SPOILS}`)).toEqual(saying(1, /no room.*--no-snapshot/s));
+  expect(await observe()).toBe(before);
+  expect(await outcome(`cd no-room; ${SPOILS} --no-snapshot`)).toMatchObject({ code: 0 });
+  expect(await observe()).toMatch(/\nspoilt$/);
 }, 180_000);
