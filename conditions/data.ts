@@ -55,7 +55,9 @@ export interface VolumeFacts {
   /** A step that has completed after the moment to which the data has gone back. */
   readonly undoneStep: string | undefined;
   /** Set for an absolute path that needs its user's choice. `reason` completes "because". */
-  readonly gap?: { readonly lacking: string; readonly reason: string } | undefined;
+  readonly gap?:
+    | { readonly lacking: string; readonly reason: string; readonly hint?: string }
+    | undefined;
 }
 
 /** What a task that waits for its data can expect. */
@@ -135,7 +137,10 @@ function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
       code: "path-unsaved",
       severity: "warning",
       summary: `${title} is in no ${volume.gap.lacking}`,
-      cause: sentences(`It needs your choice, because ${volume.gap.reason}`, CHOICE_HINT),
+      cause: sentences(
+        `It needs your choice, because ${volume.gap.reason}`,
+        volume.gap.hint ?? CHOICE_HINT,
+      ),
       diagnosis: SEE_VOLUMES,
     };
   yield* ofLoss(volume);

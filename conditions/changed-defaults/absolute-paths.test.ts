@@ -22,3 +22,13 @@ test.each<[string, object, readonly Setting[], number]>([
   const job = present(cluster.state.jobs.get("j"), "it was accepted");
   expect(absolutePathNotices(job, cluster.state)).toHaveLength(count);
 });
+
+test("a global service's path is named, because it makes backups incomplete", () => {
+  const cluster = new TestCluster();
+  const volumes = [{ kind: "bind", source: "/srv/db", target: "/p", ...MOUNT }] as const;
+  cluster.put("j", db({ volumes, type: "system" }));
+  const job = present(cluster.state.jobs.get("j"), "it was accepted");
+  expect(absolutePathNotices(job, cluster.state)).toMatchObject([
+    { message: expect.stringContaining("complete without /srv/db") },
+  ]);
+});

@@ -1,7 +1,8 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
-import { backupGap, gapFault } from "../data/gaps.ts";
+import { gapFault } from "../data/gaps.ts";
+import { globalFault, globalPaths } from "../data/global-paths.ts";
 import { wantsBackup } from "../data/protection.ts";
 import { type BackupTarget, type DataState, repositoryOf } from "../data/records.ts";
 import { recordsOfJob } from "../job-snapshots/snapshots.ts";
@@ -35,8 +36,17 @@ export function backedUp(state: DataState, job: Job, target: string): readonly V
 }
 
 /** Returns the data for want of which no backup of the job in the target is complete. */
-export function gapsOf(state: DataState, job: Job, target: string): readonly VolumeRecord[] {
-  return recordsOfJob(state, job).filter((each) => backupGap(state, each, target) !== null);
+export function gapsOf(
+  state: DataState,
+  job: Job,
+  target: string,
+): readonly { readonly name: string; readonly failure: Fault }[] {
+  const recorded = recordsOfJob(state, job).flatMap((each) => {
+    const failure = gapFault(state, each, target);
+    return failure === null ? [] : { name: each.name, failure };
+  });
+  const paths = globalPaths(state, job, "backup");
+  return recorded.concat(paths.map((it) => ({ name: it.name, failure: globalFault(it, target) })));
 }
 
 /** Returns the last proof, unless it has lacked data that the file does not exclude. */
@@ -57,7 +67,7 @@ export function awaitsFirstBackup(state: DataState, job: Job, target: string): b
 export function earlyFault(state: DataState, job: Job, target: BackupTarget): Fault | null {
   const { name, everyMs, roundAtMs, restoring } = target;
   const [gap] = gapsOf(state, job, name);
-  if (gap !== undefined) return gapFault(state, gap, name);
+  if (gap !== undefined) return gap.failure;
   const isDue = everyMs !== null && roundAtMs === null && !restoring;
   const index = state.dataOperations.where(repositoryOf, name)[0]?.index ?? null;
   if ((!isDue && index === null) || !awaitsFirstBackup(state, job, name)) return null;

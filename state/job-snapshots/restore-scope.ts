@@ -6,17 +6,20 @@ import type { VolumeRecord } from "../tasks/volume.ts";
 import { pathOf, snapshotChoice, usesOf } from "../data/protection.ts";
 import { type DataState, type KeptData, keyOf } from "../data/records.ts";
 import { isOfReplicas, recordsOfJob, type Snapshot, snapshotsOf } from "./snapshots.ts";
+import { globalPaths } from "../data/global-paths.ts";
 import { isPhantom } from "../data/scaled-away.ts";
 import { type PathUser, usersOfPath } from "../data/path-users.ts";
 
 /* Decides which data the restore of a snapshot returns. The plan and `apply` share this. */
+
+type Lacking = Pick<VolumeRecord, "name" | "slot" | "job">;
 
 export interface RestoreScope {
   readonly returning: readonly { readonly row: KeptData; readonly record: VolumeRecord }[];
   /** The job's data that stays as it is. `jobs` are the others that use it. */
   readonly staying: readonly { readonly record: VolumeRecord; readonly jobs: readonly string[] }[];
   /** The part of that which its file does not exclude. With any, the restore is only partial. */
-  readonly lacking: readonly VolumeRecord[];
+  readonly lacking: readonly Lacking[];
 }
 
 export function findSnapshot(state: DataState, job: string, id: number): Snapshot | Fault {
@@ -80,8 +83,8 @@ export function lackingData(
   job: Job,
   atMs: Millis,
   saved: readonly VolumeRecord[],
-): readonly VolumeRecord[] {
-  return (state.featureLevel < 5 ? [] : recordsOfJob(state, job)).filter((record) => {
+): readonly Lacking[] {
+  const recorded = (state.featureLevel < 5 ? [] : recordsOfJob(state, job)).filter((record) => {
     if (record.createdAtMs > atMs || saved.some((each) => isWithin(record, each))) return false;
     // Replicas come and go with their anonymous volumes, and no task writes to what is read-only.
     const isWritten = usesOf(state, record).some((use) =>
@@ -89,6 +92,7 @@ export function lackingData(
     );
     return isWritten && !isPhantom(state, record) && snapshotChoice(state, record) !== false;
   });
+  return [...recorded, ...globalPaths(state, job, "snapshot")];
 }
 
 /** Returns the users of a path and of all inside it. Each job has its own record of a path. */

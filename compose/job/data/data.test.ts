@@ -30,6 +30,19 @@ function mount(keys: string, orch: string): { readonly db: string } {
   return { db: `volumes: [{target: /m, ${keys}, x-orch: {${orch}}}]` };
 }
 
+function globalFile(orch: string, job = ""): string {
+  const db = `${mount("type: bind, source: /srv/agent", orch).db}, deploy: {mode: global}`;
+  return file("", { db, job });
+}
+
+test("a global service's absolute path can be left out, but not saved", () => {
+  expect(dbOf(globalFile("backup: false")).protection).toEqual([{ target: "/m", backup: false }]);
+  expect(dbOf(globalFile("", "backup: false")).protection).toEqual([
+    { target: null, backup: false },
+  ]);
+  expect(() => dbOf(globalFile("backup: true"))).toThrow(/global service/);
+});
+
 test("a mount overrides its volume key by key, and the job's keys have no target", () => {
   const keys =
     "copies: 2, every: 1d, max_pause: 2s, bandwidth: 40MB/s, backup: far, recover: {max_age: 2d}";

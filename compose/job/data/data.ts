@@ -50,7 +50,9 @@ export function withData(
           readDataKeys(reading, mount.kind === "tmpfs" ? null : below(item, "x-orch")),
         ),
       );
-      const obstacle = obstacleOf(job, service, mount);
+      // A global service's path is a gap in backups until its file leaves it out.
+      const isExcluded = isGlobal(service) && isWrittenPath(mount) && onlyExcludes(own);
+      const obstacle = isExcluded ? null : obstacleOf(job, service, mount);
       const isCovered = obstacle === null && (!isHostPath(mount) || own.fields.size > 0);
       const [data] = dataMounts(job, { ...service, volumes: [mount] });
       return {
@@ -61,7 +63,7 @@ export function withData(
         obstacle,
         own,
         wide,
-        all: isCovered ? overridden(wide, own) : NO_KEYS,
+        all: isExcluded ? own : isCovered ? overridden(wide, own) : NO_KEYS,
       };
     });
     checkEmptyStart(reading, service, wide, uses);
@@ -92,8 +94,9 @@ function withProtection(
   wide: DataKeys,
   uses: readonly DataUse[],
 ): ServiceSpec {
+  const excludes = wide.setting.backup === false || wide.setting.snapshot === false;
   const mayHaveData = isGlobal(service)
-    ? uses.some(({ data }) => data !== undefined)
+    ? uses.some(({ data, mount }) => data !== undefined || (excludes && isWrittenPath(mount)))
     : service.image !== null;
   const protection: Setting[] =
     mayHaveData && wide.fields.size > 0 ? [{ target: null, ...wide.setting }] : [];
@@ -164,6 +167,14 @@ function itemOf(service: Field, { target }: VolumeSpec): Field {
 
 function isHostPath(mount: VolumeSpec): boolean {
   return mount.kind === "bind" && mount.relative === undefined;
+}
+
+function isWrittenPath(mount: VolumeSpec): boolean {
+  return isHostPath(mount) && writtenData({ job: "", volumes: [mount] }).length > 0;
+}
+
+function onlyExcludes({ fields, setting }: DataKeys): boolean {
+  return fields.size > 0 && Object.values(setting).every((value) => value === false);
 }
 
 function obstacleOf(job: string, service: ServiceSpec, mount: VolumeSpec): string | null {

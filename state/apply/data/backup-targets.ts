@@ -37,7 +37,8 @@ export function applyBackupRound(
     );
   for (const each of waiting) endOperation(tables, each, "cancelled", change);
   tables.backupTargets.put({ ...row, roundAtMs: change.timeMs });
-  if (!isScheduled) failGaps(tables, [...state.volumes.values()], target, change);
+  const all = { records: [...state.volumes.values()], jobs: [...state.jobs.values()] };
+  if (!isScheduled) failGaps(tables, all, target, change);
   const wanted = [...state.volumes.values()].filter((each) => wantsBackup(state, each, target));
   for (const [record] of datasetsOf(state, wanted)) {
     const request = { kind: "backup", volume: record.name, slot: record.slot, target } as const;

@@ -16,7 +16,8 @@ export function applyJobBackup(
   change: Change,
 ): Outcome {
   const state = tables.data;
-  if (!state.jobs.has(job)) return refused(missingJob(job, state.jobs));
+  const found = state.jobs.get(job);
+  if (found === undefined) return refused(missingJob(job, state.jobs));
   if (chosen !== null && !state.backupTargets.has(chosen)) return noSuchTarget(tables, chosen);
   const own = state.volumes.where(jobOfVolume, job);
   const plans = [...state.backupTargets.values()]
@@ -31,7 +32,7 @@ export function applyJobBackup(
   const obstacle = plans.map(({ row }) => obstacleOf(tables, row, job, change)).find(Boolean);
   if (obstacle) return refused(obstacle);
   for (const { row, wanted } of plans) {
-    failGaps(tables, own, row.name, change);
+    failGaps(tables, { records: own, jobs: [found] }, row.name, change);
     for (const [record] of datasetsOf(state, wanted)) {
       const { name: volume, slot } = record;
       const request = { kind: "backup", volume, slot, target: row.name } as const;

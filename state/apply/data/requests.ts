@@ -4,6 +4,8 @@ import { didYouMean } from "../../../lib/suggest.ts";
 import type { CommandOf } from "../../command.ts";
 import { datasetOf, datasetsOf, partsOf } from "../../data/dataset.ts";
 import { gapFault } from "../../data/gaps.ts";
+import { globalFault, globalPaths } from "../../data/global-paths.ts";
+import type { Job } from "../../jobs/job.ts";
 import { keptOf } from "../../data/kept.ts";
 import { hasFilesOf, movedWith, pathsToName } from "../../data/path-users.ts";
 import {
@@ -293,10 +295,16 @@ export function queueOrFail(
 /** Records a failed backup of each gap, so that the user's request does not count as complete. */
 export function failGaps(
   tables: Tables,
-  records: Iterable<VolumeRecord>,
+  { records, jobs }: { readonly records: Iterable<VolumeRecord>; readonly jobs: readonly Job[] },
   target: string,
   change: Change,
 ): void {
+  for (const path of jobs.flatMap((job) => globalPaths(tables.data, job, "backup"))) {
+    const request = { kind: "backup", volume: path.name, slot: path.slot, target } as const;
+    const scope = { source: null, volumes: [{ ...path, parts: [], isCovered: true }] };
+    const operation = newOperation(tables, { request, isScheduled: false }, scope, change);
+    endOperation(tables, operation, globalFault(path, target), change);
+  }
   for (const record of records) {
     const failure = gapFault(tables.data, record, target);
     if (failure === null) continue;

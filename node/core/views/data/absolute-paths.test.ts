@@ -7,11 +7,12 @@ import { earlyFault } from "../../../../state/clones/proofs.ts";
 import type { Survey } from "../../../../state/data/path-survey.ts";
 import { type Setting, wantsBackup } from "../../../../state/data/protection.ts";
 import { ordersOf } from "../../../../state/data/orders.ts";
-import { idOf, TestCluster } from "../../../../test/fixtures/cluster.ts";
+import { idOf, serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { DB, db, MOUNT, named } from "../../../../test/fixtures/data-cluster.ts";
 import { DiskCluster, watchOn } from "../../../../test/fixtures/disk-cluster.ts";
 import { listBackupTargets } from "./backup-targets.ts";
 import { volumeFacts } from "./facts.ts";
+import { operationViews } from "./operations.ts";
 
 const ID = "j:/srv/db.1";
 const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
@@ -79,6 +80,25 @@ test.each([
 ] as const)("a backup with a path %s", (_what, survey, protection, expected) => {
   for (const job of [undefined, "j"] as const)
     expect(backUp(addTarget(surveyed(survey, protection)), job)).toEqual(expected);
+});
+
+test.each([
+  ["/srv/agent", [], LACKING],
+  ["/srv/agent", [{ target: "/p", backup: false }], complete("1/1")],
+  ["/srv/agent", [{ target: null, backup: false }], complete("1/1")],
+  ["/var/log", [], complete("1/1")],
+] as const)("a backup and an undo with a global service's %s and %j", (source, keys, expected) => {
+  const agent = serviceSpec("agent", {
+    type: "system",
+    volumes: [{ kind: "bind", source, target: "/p", ...MOUNT }],
+    ...(keys.length > 0 && { protection: keys }),
+  });
+  const cluster = addTarget(new DiskCluster(db({ image: "v1" }), agent));
+  for (const job of [undefined, "j"] as const) expect(backUp(cluster, job)).toEqual(expected);
+  const viewOf = operationViews(cluster.state, { manager: null, timeMs: cluster.now });
+  const views = JSON.stringify(Array.from(cluster.state.dataOperations.values(), viewOf));
+  expect(views.includes("far lacks /srv/agent of j")).toBe(!expected.isDone);
+  expect(cluster.restore(cluster.snapshot()).kind).toBe(expected.isDone ? "done" : "refused");
 });
 
 test("a backup is not complete before the survey, which is no problem yet", () => {

@@ -2,6 +2,7 @@ import type { BackupTargetView } from "../../../../contract/data/backups.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { uncoveredBy } from "../../../../state/data/coverage.ts";
 import { backupGap } from "../../../../state/data/gaps.ts";
+import { globalPaths } from "../../../../state/data/global-paths.ts";
 import { wantsBackup } from "../../../../state/data/protection.ts";
 import { placeOf, shortNameFor } from "./names.ts";
 import { dateOrNull } from "../date.ts";
@@ -18,6 +19,9 @@ export function listBackupTargets(state: ClusterState): readonly BackupTargetVie
         const atMs = backups?.find(({ target }) => target === name)?.atMs ?? null;
         return { volume, slot, savedAt: dateOrNull(atMs, state) };
       });
+    const unsaved = [...state.jobs.values()]
+      .flatMap((job) => globalPaths(state, job, "backup"))
+      .map((path) => ({ volume: path.name, slot: path.slot, savedAt: null }));
     return {
       name,
       repository,
@@ -25,7 +29,7 @@ export function listBackupTargets(state: ClusterState): readonly BackupTargetVie
       keep,
       isRestoring: Boolean(row.restoring),
       savedAt: dateOrNull(row.savedAtMs, state),
-      volumes,
+      volumes: [...volumes, ...unsaved],
       uncovered: uncoveredBy(state, name).map((each) => ({
         name: shortNameFor(state, each.name),
         reason: each.reason,

@@ -17,6 +17,7 @@ import type { ClusterState } from "../../../../state/cluster.ts";
 import { datasetOf } from "../../../../state/data/dataset.ts";
 import { copiesOf, keptOf, nodeOfDropped } from "../../../../state/data/kept.ts";
 import { backupGap, snapshotGap } from "../../../../state/data/gaps.ts";
+import { GLOBAL_HINT, GLOBAL_REASON, globalPaths } from "../../../../state/data/global-paths.ts";
 import { isOnNetwork } from "../../../../state/data/path-survey.ts";
 import { isPhantom } from "../../../../state/data/scaled-away.ts";
 import { dropOrder, orderId } from "../../../../state/data/orders.ts";
@@ -56,7 +57,7 @@ export function volumeFacts(
 ): readonly VolumeFacts[] {
   const hasSettings = job.spec.services.some(({ protection }) => protection !== undefined);
   const viewOf = operationViews(state, { manager: null, timeMs });
-  return recordsOfJob(state, job).flatMap((record) => {
+  const recorded = recordsOfJob(state, job).flatMap((record) => {
     if (isPhantom(state, record)) return [];
     const past = operationsOn(state, [record]);
     const replacement = past.filter(isOpen).findLast(replacesData) ?? past.findLast(replacesData);
@@ -111,6 +112,23 @@ export function volumeFacts(
       returned: returned && { ...momentOf(state, returned), hasGoneBack: returned.hasGoneBack },
     };
   });
+  return [...recorded, ...globalPathFacts(state, job)];
+}
+
+/** No snapshot is taken for such a path, so it is a problem only with a backup target. */
+function globalPathFacts(state: ClusterState, job: Job): readonly VolumeFacts[] {
+  return (state.backupTargets.size === 0 ? [] : globalPaths(state, job, "backup")).map((path) => ({
+    title: volumesInWords([namesOf(state, path)]),
+    words: [path.name],
+    copies: null,
+    backups: [],
+    replacement: undefined,
+    returned: undefined,
+    missing: undefined,
+    replaced: undefined,
+    undoneStep: undefined,
+    gap: { lacking: "backup", reason: GLOBAL_REASON, hint: GLOBAL_HINT },
+  }));
 }
 
 /** A path that its node has yet to survey needs no choice so far. */

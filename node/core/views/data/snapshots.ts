@@ -68,7 +68,10 @@ function snapshotView(state: ClusterState, snapshot: Snapshot): JobSnapshotView 
   };
 }
 
-function shortNames(state: ClusterState, records: readonly VolumeRecord[]): readonly string[] {
+function shortNames(
+  state: ClusterState,
+  records: readonly Pick<VolumeRecord, "name" | "slot" | "job">[],
+): readonly string[] {
   return [...new Set(records.map((record) => namesOf(state, record).shortName))];
 }
 
