@@ -2,6 +2,8 @@ import { expect, test, vi } from "vitest";
 import { ENDPOINTS } from "../../node/api/docker/endpoints.ts";
 import { ROUTES } from "../../node/api/routes/all.ts";
 import { RecentEvents } from "../../node/core/recent-events.ts";
+import { taskId } from "../../state/ids.ts";
+import { assignment, WorkerBench } from "../fixtures/worker-bench.ts";
 import { Bench } from "./bench.ts";
 import { EVERYTHING, LIST_SECRETS, STATELESS, storyOf } from "./samples.ts";
 import { countVisits } from "./visits.ts";
@@ -65,4 +67,32 @@ test("a request about one thing visits no more records in a larger cluster", asy
     return grows ? `${request}: ${few.at(-1)} and ${many.at(-1)} visits` : [];
   });
   expect(grown).toEqual([]);
+});
+
+/** Returns the visits of one probe and its answer, on a node with so many young tasks. */
+function visitsOfProbe(tasks: number): Promise<number> {
+  const bench = new WorkerBench().list();
+  const { worker } = bench;
+  const answer = { kind: "done", ports: [] } as const;
+  let dueMs = Infinity;
+  for (let n = 0; n < tasks; n++) {
+    const [task, now] = [taskId(`1-${n}`), bench.now + n];
+    const container = { ...assignment().container, task, ports: [] };
+    worker.assign(
+      { full: false, upsert: [assignment({ task, container, probe: "young" })], remove: [] },
+      now,
+    );
+    worker.stepDone(task, "create", { kind: "done" }, now);
+    worker.stepDone(task, "start", { kind: "done" }, now);
+    dueMs = worker.stepDone(task, "probe", answer, now).wakeAtMs ?? Infinity;
+  }
+  return countVisits(async () => {
+    expect(worker.tick(dueMs).steps).toEqual([{ kind: "probe", task: "1-0" }]);
+    worker.stepDone(taskId("1-0"), "probe", answer, dueMs);
+  }, EVENTS);
+}
+
+test("a probe visits no more records beside many young tasks", async () => {
+  const large = await visitsOfProbe(LARGE);
+  expect(large - (await visitsOfProbe(SMALL))).toBeLessThan(TOLERANCE);
 });
