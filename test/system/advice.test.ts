@@ -111,6 +111,26 @@ const CAUSES: Record<
     set("active");
   },
   "task-failed": (scene) => endOnce(scene, "exit 1", {}),
+  "stopped-outside": (scene) => {
+    const path = "/var/run/docker.sock";
+    const socket = {
+      kind: "bind",
+      source: path,
+      target: path,
+      readOnly: false,
+      shared: true,
+    } as const;
+    const constraints = [{ attribute: "node.name", operator: "==", value: "a" }] as const;
+    const tool = serviceSpec("tool", { constraints, volumes: [socket] });
+    scene.deploy(web({ replicas: 1, constraints }), tool);
+    scene.world.pass(15_000);
+    scene.a.interrupt(
+      present(
+        scene.tasks.find(({ service }) => service === "web"),
+        "it runs",
+      ).id,
+    );
+  },
   "data-unavailable": (scene) => {
     scene.deploy(withOwnData(web({ replicas: 2, volumes: [VOLUME] })));
     scene.kill(
