@@ -3,6 +3,7 @@ import type { Reading } from "./problem.ts";
 import { valueText } from "./scalar.ts";
 import {
   describeTree,
+  describeUnquoted,
   emptyTree,
   isEmpty,
   quote,
@@ -21,7 +22,7 @@ export function settingsOf(reading: Reading, tree: Tree, path: string): MapTree 
   const entries = new Map<string, MapEntry>();
   if (tree.kind === "scalar") {
     if (tree.value !== null) {
-      const message = `must be a map or a list, not ${describeTree(tree)}`;
+      const message = `must be a map or a list, not ${describeUnquoted(tree)}`;
       reading.problems.addUnreadable(path, tree.at, message, "Write one `key: value` per line.");
     }
     return { kind: "map", entries, at: tree.at };

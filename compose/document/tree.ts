@@ -132,6 +132,11 @@ export function describeTree(tree: Tree): string {
   return Number.isInteger(value) ? `the number ${tree.source}` : `the fraction ${tree.source}`;
 }
 
+/** Describes a value that may hold passwords, such as a whole file, without showing it. */
+export function describeUnquoted(tree: Tree): string {
+  return tree.kind === "scalar" && tree.value !== null ? "a single value" : describeTree(tree);
+}
+
 /**
  * Returns how many characters a tree would have with all its aliases expanded. Aliases share their
  * tree, so each distinct subtree is measured only once. `known` caches the sizes.

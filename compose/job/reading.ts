@@ -3,7 +3,14 @@ import { isNearMiss, warnOfNearMiss } from "../document/near-miss.ts";
 import type { Position, Reading } from "../document/problem.ts";
 import { closest, type SectionKeys } from "./sections.ts";
 import { valueText } from "../document/scalar.ts";
-import { describeTree, quote, type ScalarTree, type Tree, valueAt } from "../document/tree.ts";
+import {
+  describeTree,
+  describeUnquoted,
+  quote,
+  type ScalarTree,
+  type Tree,
+  valueAt,
+} from "../document/tree.ts";
 
 /** A value in the file, with the path and position that messages about it need. */
 export interface Field {
@@ -148,7 +155,7 @@ export function mapEntries(
     refuse(
       reading,
       field,
-      `must be a map, not ${describeTree(field.tree)}`,
+      `must be a map, not ${describeUnquoted(field.tree)}`,
       `Write one \`key: value\` per line.${section ? ` ${validKeys(section)}` : ""}`,
     );
     return [];

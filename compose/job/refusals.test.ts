@@ -64,7 +64,7 @@ x-more: [{"__proto__": 1}]
 
 image: a
 environment: A=b
-=> 4:18 services.web.environment: must be a map or a list, not the text "A=b"
+=> 4:18 services.web.environment: must be a map or a list, not a single value
 
 image: a
 working_dir: srv
@@ -361,6 +361,12 @@ const FILES = `
 - a
 => 1:1 : must be a map, not a list
 
+DB_PASSWORD=secret
+=> 1:1 : must be a map, not a single value
+
+123456
+=> 1:1 : must be a map, not a single value
+
 name: a
 => 1:1 : the file has no services
 
@@ -387,7 +393,7 @@ networks: {'n n': }
 => 2:12 networks.n n: name: must have letters, digits, _, . and -
 
 services: {web: nginx}
-=> 1:17 services.web: must be a map, not the text "nginx"
+=> 1:17 services.web: must be a map, not a single value
 
 services: {web: {image: !new a}}
 => 1:30 services.web.image: the tag "!new" is not supported

@@ -113,6 +113,7 @@ const lossRuleSchema = z
       .int()
       .min(0)
       .describe("How long a task waits first, because of replace_after, its lease or recover"),
+    because: z.string().optional().describe("Why the rule applies, if not for its usual reason"),
   })
   .describe("What happens to a task whose node is lost");
 export interface LossRuleView extends DataOf<typeof lossRuleSchema> {}

@@ -4,6 +4,7 @@ import { present } from "../../lib/assert.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { DataScene } from "../../test/fixtures/data-scenes.ts";
+import { jobView } from "./views/jobs/job.ts";
 
 const PORT = { container: 80, host: 8300, protocol: "tcp", address: "127.0.0.1" } as const;
 const SOCKET = {
@@ -44,6 +45,12 @@ function drainB(scene: DataScene): void {
   scene.world.pass(30_000);
 }
 
+function whenLost(scene: DataScene): readonly object[] {
+  const { state } = scene.a.node.replica;
+  const { services } = jobView(state, present(state.jobs.get("j"), "it runs"));
+  return services.map((each) => each.whenLost);
+}
+
 describe.each(CASES)("a service with $words", ({ words, needs, key, freed }) => {
   const service = serviceSpec("web", needs);
 
@@ -55,6 +62,17 @@ describe.each(CASES)("a service with $words", ({ words, needs, key, freed }) => 
     expect(scene.places).toBe("b");
     expect(scene.deploy({ ...service, environment: { A: "1" } })).toBe("succeeded");
     expect(scene.places).toBe("b");
+  });
+
+  test("is said to wait for a lost node only while the tie holds", () => {
+    const moves = [{ rule: "moves", afterMs: 0 }];
+    const scene = new DataScene("bc", false, 4).startOnB(service);
+    expect(whenLost(scene)).toEqual(moves);
+    scene.finalize();
+    const because = `they are tied by ${words}`;
+    expect(whenLost(scene)).toEqual([{ rule: "waits-for-data", afterMs: 0, because }]);
+    scene.deploy({ ...service, ...freed });
+    expect(whenLost(scene)).toEqual(moves);
   });
 
   test("stays in a drain, until the key that all plans name frees it", () => {
@@ -147,6 +165,7 @@ test("the tie of a sidecar holds its primary", () => {
     options: { networkMode: "service:web" },
   });
   const scene = new DataScene().startOnB(serviceSpec("web"), agent);
+  expect(whenLost(scene)).toMatchObject([{ rule: "waits-for-data" }, { rule: "waits-for-data" }]);
   drainB(scene);
   expect(scene.places).toBe("bb");
 });
@@ -158,4 +177,19 @@ test.each<[string, Partial<ServiceSpec>]>([
   const scene = new DataScene().startOnB(serviceSpec("web", changes));
   drainB(scene);
   expect(scene.places).toMatch(/^[ac]+$/);
+});
+
+test("a step starts once, and the volume of its image is no loss", () => {
+  const restart = { ...serviceSpec("migrate").restart, condition: "none" } as const;
+  const migrate = serviceSpec("migrate", { image: "volume:1", restart });
+  const dependsOn = [
+    { service: "migrate", condition: "completed", isRequired: true, restarts: false },
+  ] as const;
+  const scene = new DataScene().startOnB(migrate);
+  const loss = (): string => JSON.stringify(scene.read({ kind: "what-if", node: idOf("b") }));
+  expect(loss()).toContain("All of j.migrate is lost");
+  scene.write(jobPut("j", migrate, serviceSpec("web", { dependsOn })));
+  expect(scene.a.node.replica.state.volumes.size).toBe(1);
+  expect(loss()).not.toContain("All of j.migrate is lost");
+  expect(whenLost(scene)[0]).toMatchObject({ because: "they have no retries" });
 });

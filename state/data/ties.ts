@@ -44,13 +44,15 @@ export function machineTies(job: Pick<Job, "origin">, service: ServiceSpec): rea
   return ties;
 }
 
-/** A step that uses the image of a database has its volume too, but only a sidecar can read it. */
 function isKept(use: Use): boolean {
-  const { job, service } = use;
-  if (hasSwarmMeaning(job) || settingOf(use)?.copies === 0) return false;
+  return !hasSwarmMeaning(use.job) && settingOf(use)?.copies !== 0 && !isUnread(use);
+}
+
+/** A step that uses the image of a database has its volume too, but only a sidecar can read it. */
+export function isUnread({ job, service }: Use): boolean {
   return (
-    !isStep(job.spec, service.name) ||
-    job.spec.services.some(({ options }) => primariesOf(options).includes(service.name))
+    isStep(job.spec, service.name) &&
+    !job.spec.services.some(({ options }) => primariesOf(options).includes(service.name))
   );
 }
 

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { parseText } from "../../test/fixtures/compose.ts";
 import { hasSameTasks } from "../services/service-change.ts";
-import { dueSeeds, laterUsers } from "./seeds.ts";
+import { CONFLICT_HINT, dueSeeds, laterUsers } from "./seeds.ts";
 import { volumeKey } from "./volume.ts";
 
 const PATH = "/var/lib/orch-data/shop/data";
@@ -66,4 +66,8 @@ test.each([
     seeds.some((each) => laterUsers(name, each, versions).length > 0),
   );
   expect(yielding.map(({ name }) => name)).toEqual(expected);
+});
+
+test("the hint for a conflict says that a merged file needs --overwrite", () => {
+  expect(CONFLICT_HINT).toMatch(/merges both versions[^.]* --overwrite\./);
 });

@@ -17,7 +17,7 @@ export function isSpared(name: string, spared: ReadonlySet<string>): boolean {
 }
 
 export const CONFLICT_HINT =
-  "No file was changed. To keep the node's version, copy it into your folder with `orch cp`. To replace it, run this again with --overwrite. If the path holds data that your files must not change, give its mount `x-orch: {copy: none}`.";
+  "No file was changed. To keep the node's version, copy it into your folder with `orch cp`. To replace it, also with a file that merges both versions, run this again with --overwrite. If the path holds data that your files must not change, give its mount `x-orch: {copy: none}`.";
 
 /** The paths that are mounted of the seed's path. */
 export function sourcesIn(

@@ -76,12 +76,13 @@ function lossRuleLines({ services }: JobView): readonly string[] {
   );
 }
 
-function ruleText({ type, whenLost: { rule, afterMs } }: ServiceView): string {
-  if (rule === "waits-for-data") return "wait for it, because it has their data";
+function ruleText({ type, whenLost: { rule, afterMs, because } }: ServiceView): string {
+  if (rule === "waits-for-data") return `wait for it, because ${because ?? "it has their data"}`;
   if (rule === "starts-empty")
     return `start empty on another node after ${Math.ceil(afterMs / 1_000)} s`;
   if (rule === "not-replaced" && type === "batch")
     return "are not replaced, because they have no retries";
-  if (rule === "not-replaced") return "are not replaced, because each node has its own";
+  if (rule === "not-replaced")
+    return `are not replaced, because ${because ?? "each node has its own"}`;
   return afterMs === 0 ? "move at once" : `move after ${Math.ceil(afterMs / 1_000)} s`;
 }

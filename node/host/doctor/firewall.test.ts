@@ -25,7 +25,11 @@ test.for([
   ["-p udp -m udp --dport 7400 -j ACCEPT", true, "ufw allow 7400/tcp"],
   ["! -i eth+ -j ACCEPT", true, "ufw allow 7400/tcp"],
   ["-s 10.0.0.0/8 -j ACCEPT", false, "ufw allow 7400/tcp"],
-  ["-p tcp -j REJECT", true, "ufw prepend allow 7400/tcp && ufw allow 7400/tcp"],
+  [
+    "-p tcp -j REJECT",
+    true,
+    "ufw allow 7400/tcp && ufw delete allow 7400/tcp && ufw prepend allow 7400/tcp",
+  ],
   ["-p tcp -m multiport --dports 22,7000:8000 -j ACCEPT", undefined, undefined],
 ] as const)("ufw with the rule %s", ([rule, isSure, fix]) => {
   const barrier = barrierIn({ table: null, text: ufw(rule) }, TCP, ["eth0"]);

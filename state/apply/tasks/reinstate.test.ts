@@ -45,7 +45,7 @@ describe("a lost at-least-one task, when its node comes back", () => {
     const told = cluster.events.slice(-3).map(({ message }) => message);
     expect(told).toEqual([
       "a is back",
-      `reinstated: it kept running while its node a was away; ${rival.id}, which took its place, is stopped`,
+      `reinstated: its node a is back and still has it; ${rival.id}, which took its place, is stopped`,
       `told to stop: the slot's older task ${task.id} is back with its node a`,
     ]);
     cluster.settle();

@@ -72,7 +72,7 @@ function reinstateTask(tables: Tables, node: NodeRecord, task: Task, change: Cha
   tables.putTask(
     taken,
     change,
-    `reinstated: it kept running while its node ${node.name} was away${instead}`,
+    `reinstated: its node ${node.name} is back and still has it${instead}`,
   );
   followAnonymous(tables, taken, change);
   if (active === undefined) return;

@@ -39,7 +39,9 @@ export function rescueHint(state: ClusterState, task: Task): string | null {
   if (isAvailable(state, record)) return `\`orch volume move ${words} NODE\` moves the data`;
   if (!isReady(state, record.node) && replicaOf(state, record) !== null)
     return "its service has `recover: empty`";
-  if (keptOf(state, record).some(({ isPartial }) => !isPartial))
+  // What the data's own node has set aside is out of reach while that node is down.
+  const away = isReady(state, record.node) ? null : record.node;
+  if (keptOf(state, record).some(({ isPartial, node }) => !isPartial && node !== away))
     return `\`orch volume recover ${words}\` starts it from a copy`;
   if (newestBackup(state, record))
     return `\`orch volume restore ${words}\` starts it from a backup`;

@@ -59,7 +59,7 @@ type Slots = ReadonlyMap<number, readonly Task[]>;
 /** `timeMs`: the time by the cluster clock. */
 export function jobView(state: ClusterState, job: Job, timeMs: Millis = state.timeMs): JobView {
   const slots = state.slotsOfJob(job.name);
-  const lossRule = lossRules(job.spec);
+  const lossRule = lossRules(state, job);
   const stopped = new Set(job.stopped);
   const total = { desired: 0, healthy: 0, complete: 0, failed: 0, starting: 0, troubled: 0 };
   const services: ServiceView[] = [];

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { present } from "../../../../lib/assert.ts";
-import { jobSpec, serviceSpec } from "../../../../test/fixtures/cluster.ts";
+import { serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { allOnA, setAvailability, VOLUME } from "../../../../test/fixtures/maintenance.ts";
 import { drainView } from "./maintenance.ts";
 import { lossRules } from "../jobs/loss-rules.ts";
@@ -27,7 +27,8 @@ it("a drain says of each task what happens to it, and why it stays", () => {
 });
 
 it("each service has its rule for a lost node", () => {
-  expect(SERVICES.map(lossRules(jobSpec("j", ...SERVICES)))).toEqual([
+  const { state } = allOnA(...SERVICES);
+  expect(SERVICES.map(lossRules(state, present(state.jobs.get("j"), "the job")))).toEqual([
     { rule: "moves", afterMs: 30_000 },
     { rule: "waits-for-data", afterMs: 0 },
     { rule: "moves", afterMs: 0 },

@@ -27,7 +27,7 @@ import {
   type Use,
   usesOf,
 } from "../../../../state/data/protection.ts";
-import { freeingText, isTied, tiesInWords, tiesOf } from "../../../../state/data/ties.ts";
+import { freeingText, isTied, isUnread, tiesInWords, tiesOf } from "../../../../state/data/ties.ts";
 import { keyOf, operationsOn } from "../../../../state/data/records.ts";
 import { folderOn, isAvailable, isReady } from "../../../../state/data/verdict.ts";
 import type { NodeId } from "../../../../state/ids.ts";
@@ -116,6 +116,7 @@ export class DataAtStake {
       const { name, slot, bytes = null } = record;
       if (replicaOf(state, record) !== null && this.#hasSibling(record)) return [];
       const uses = usesOf(state, record);
+      if (!isTied(state, record) && uses.length > 0 && uses.every(isUnread)) return [];
       const services = uses.map(({ job, service }) => `${job.name}.${service.name}`);
       const about = { subject: volumesInWords([namesOf(state, record)]), services };
       const saved = this.#newestElsewhere(record);

@@ -101,9 +101,14 @@ export function opening(
     return { firewall: "firewalld", fix: `${add} && ${add} --permanent`, hint: "" };
   }
   if (visited.includes("ufw-user-input") && (chain === null || chain.startsWith("ufw-"))) {
-    // `allow` replaces a denial of the same port, but only `prepend` comes before other denials.
-    const first = chain === "ufw-user-input" ? `ufw prepend allow ${ufw} && ` : "";
-    return { firewall: "ufw", fix: `${first}ufw allow ${ufw}`, hint: "" };
+    // Only `prepend` comes before other denials, but it skips a port that has any rule. `allow`
+    // replaces such a rule, so that `delete` finds it.
+    const verbs = [
+      "allow",
+      ...(chain === "ufw-user-input" ? ["delete allow", "prepend allow"] : []),
+    ];
+    const fix = verbs.map((verb) => `ufw ${verb} ${ufw}`).join(" && ");
+    return { firewall: "ufw", fix, hint: "" };
   }
   if (table === null) {
     const fix = `iptables -I INPUT ${iptables} -j ACCEPT`;
