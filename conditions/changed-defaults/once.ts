@@ -21,7 +21,7 @@ export function onceNotices(job: Job, state: ClusterState): readonly Notice[] {
     if (isSingle && task?.listens?.length === 0 && usualOrder(spec) === "start-first")
       notices.push({
         service,
-        message: "its updates stop it first, because it listens on no port",
+        message: "its updates and moves stop it first, because it listens on no port",
         hint: "To let two run at once, write `order: start-first` in `deploy.update_config`.",
       });
     // The state does not show whether the file has `restart`. A task that keeps ending shows more.

@@ -164,6 +164,26 @@ describe("the update of a service", () => {
   });
 });
 
+test.each([
+  ["no port", [], "stopped"],
+  ["a port", [9000], "running"],
+] as const)("a drain finds a single replica with %s, and wants it %s", (_, listens, desired) => {
+  const cluster = new TestCluster();
+  cluster.admit("a", "b");
+  cluster.put("j", serviceSpec("s", { image: "v1" }));
+  cluster.settle();
+  const old = cluster.task("j", "s", 1);
+  cluster.report(old, "running", { listens });
+  const node = present(old.node, "it is placed");
+  cluster.apply({ kind: "node-availability", node, availability: "draining" });
+  cluster.pass();
+  cluster.passWithChecks();
+  expect(cluster.state.tasks.get(old.id)?.desired).toBe(desired);
+  expect(cluster.live("j").some((task) => task.node !== node)).toBe(desired === "running");
+  cluster.settle();
+  expect(cluster.live("j").map((task) => task.node === node)).toEqual([false]);
+});
+
 test("a service that is to restart only after failures keeps its tasks, which learn that", () => {
   const cluster = new TestCluster();
   cluster.admit("a");

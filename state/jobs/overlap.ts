@@ -5,11 +5,11 @@ import { hasSwarmMeaning, type Job } from "./job.ts";
 import { isOutdated, type RolloutRules } from "./rollout.ts";
 import { startsFirst } from "./update-order.ts";
 
-/* The cases in which an update stops a task first, although two could run (decision 0144). */
+/* When an update or a move stops a task first, although two could run (decision 0144). */
 
 /**
- * Like `startsFirst`, but an update also stops a single replica first if it listens on no port.
- * Nobody would miss it for a moment, and two schedulers or consumers would do their work twice.
+ * Like `startsFirst`, but an update or a planned move also stops a single replica first if it
+ * listens on no port. Nobody would miss it for a moment, and two schedulers would work twice.
  * A restart that keeps the container stops first whatever the order.
  */
 export function overlaps(
@@ -18,11 +18,15 @@ export function overlaps(
   next: ServiceSpec,
   order: RolloutRules["order"],
 ): boolean {
-  if (isOutdated(job, old)) {
-    const isSilent = next.replicas === 1 && mayBeSilent(job, next) && listensNowhere(job, old);
-    if ((isSilent && order === null) || mayResume(old, next)) return false;
-  }
+  const isUpdate = isOutdated(job, old);
+  if (isUpdate && mayResume(old, next)) return false;
+  const isSilent = next.replicas === 1 && mayBeSilent(job, next) && listensNowhere(job, old);
+  if (isSilent && order === null && (isUpdate || isPlannedMove(old))) return false;
   return startsFirst(job, old, next, order);
+}
+
+function isPlannedMove({ moving }: Task): boolean {
+  return moving?.code === "moves" && moving.cause !== "sick" && moving.cause !== "degraded";
 }
 
 /** Whether the task's container should run again, once the task has ended, if `next` follows it. */

@@ -13,7 +13,7 @@ import { waitsForBoot } from "../../../../scheduler/maintenance/shutdown.ts";
 import { NodePool } from "../../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { rulesOf } from "../../../../state/jobs/rollout.ts";
-import { startsFirst } from "../../../../state/jobs/update-order.ts";
+import { overlaps } from "../../../../state/jobs/overlap.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import { hasOpenReboot } from "../../../../state/nodes/reboots.ts";
 import { isBatch, isGlobal } from "../../../../state/services/slots.ts";
@@ -101,7 +101,7 @@ function whyPaused(
   if (waitsForBoot(job, task))
     return task.hasVolumes === true ? `it has volumes on ${node.name}` : "it has `replace_after`";
   const moving = { code: "moves", cause: "shutdown", nodeName: node.name } as const;
-  return startsFirst(job, { ...task, moving }, task.spec, rulesOf(task.spec, null).order)
+  return overlaps(job, { ...task, moving }, task.spec, rulesOf(task.spec, null).order)
     ? null
     : "it stops before its replacement starts";
 }
