@@ -28,6 +28,7 @@ import { differing } from "../../jobs/job-history.ts";
 import { missingJob } from "../../jobs/missing-job.ts";
 import { openRollout } from "../../jobs/rollout.ts";
 import { isStep } from "../../jobs/steps.ts";
+import { completedSteps } from "./completed-steps.ts";
 import { type Outcome, refused } from "../../outcome.ts";
 import { haveSameImage, imageKeyOf } from "../../services/image.ts";
 import { digestOfTasks } from "../../services/service-change.ts";
@@ -343,7 +344,9 @@ function* drafts(
   { hasWorked, ...terms }: Terms,
   change: Change,
 ): Iterable<DataOperation> {
-  const snapshot = { id: change.index, job: job.name, version: job.version };
+  const steps = completedSteps(tables, job);
+  const done = steps.length > 0 && { completedSteps: steps };
+  const snapshot = { id: change.index, job: job.name, version: job.version, ...done };
   const request = { kind: "snapshot", snapshot, ...terms } as const;
   for (const [source, own] of Map.groupBy(records, ({ node }) => node)) {
     const volumes = volumesOf(tables.data, own, true);

@@ -161,6 +161,46 @@ test.each(["v2", "bad"])(
   },
 );
 
+const withStep = (image: string, replicas = 1) => [
+  v("db"),
+  serviceSpec("step", { image, replicas, ...NEVER }),
+  serviceSpec("web", {
+    image: image === "bad" ? "web" : image,
+    dependsOn: [{ service: "step", condition: "completed", isRequired: true, restarts: false }],
+  }),
+];
+const stepsOf = ({ trace }: DiskCluster) => trace.filter((line) => line.startsWith("start step"));
+
+test.each([
+  ["v2", 1],
+  ["v2", 2],
+  ["bad", 1],
+])("an undo of %s repeats no completed step with %i replicas, also the second time", (next, n) => {
+  const cluster = new DiskCluster(...withStep("v1", n));
+  for (let round = 0; round < 2; round++) {
+    expect(stepsOf(cluster.deploy(...withStep(next, n)))).toContain(`start step ${next}`);
+    undo(cluster).run();
+    expect([stepsOf(cluster), cluster.images]).toEqual([[], "db v1"]);
+  }
+  expect(stepsOf(cluster.deploy(...withStep("v1", n)))).toEqual([]);
+  cluster.apply({ kind: "job-restart", job: "j", service: "step", ifVersion: null });
+  expect(stepsOf(cluster.run())).toHaveLength(n);
+});
+
+test("a restore brings back a removed step as completed", () => {
+  const cluster = new DiskCluster(...withStep("v1"));
+  const id = cluster.snapshot();
+  cluster.deploy(v("db")).skip(86_400_000).restore(id);
+  expect([stepsOf(cluster.run()), cluster.images]).toEqual([[], "db v1"]);
+});
+
+test("a restore runs a step that had not completed at the snapshot", () => {
+  const cluster = new DiskCluster(...withStep("bad")).deploy(...withStep("v2"));
+  cluster.trace.length = 0;
+  cluster.restore(present(cluster.snapshots[0], "it has one").id);
+  expect(stepsOf(cluster.run())).toEqual(["start step bad"]);
+});
+
 test("version and data return together on two nodes, however late one of them is", () => {
   const cluster = undo(updated());
   cluster.answers.set("stage b", null);

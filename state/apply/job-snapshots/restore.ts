@@ -20,6 +20,7 @@ import { checkAgain } from "../jobs/deployments.ts";
 import { beingRemoved, versionMismatch } from "../jobs/jobs.ts";
 import { returnFault, returnTo } from "../jobs/verbs.ts";
 import { clonesAtWork } from "../../data/clones.ts";
+import { completeSteps } from "../data/completed-steps.ts";
 
 /* A restore is a recovery on each node. The job gets its version when all tasks have stopped. */
 
@@ -70,11 +71,12 @@ function isOfJob(tables: Tables, { job, version }: SnapshotId): boolean {
 /** Each gets its id when it is read, so read the next one only after this one is queued. */
 function* drafts(
   tables: Tables,
-  { id, job, version }: Snapshot,
+  { id, job, version, completedSteps }: Snapshot,
   { returning }: RestoreScope,
   change: Change,
 ): Iterable<DataOperation> {
-  const [state, snapshot] = [tables.data, { id, job, version }];
+  const state = tables.data;
+  const snapshot = { id, job, version, ...(completedSteps && { completedSteps }) };
   const { spec, stopped = [] } = state.jobs.get(job) ?? {};
   // Otherwise the release that has spoiled the data could start on its only good copy.
   const mayConsume = isOfJob(tables, snapshot) || stopped.length === spec?.services.length;
@@ -139,6 +141,8 @@ export function switchVersion(
   );
   if (outcome.kind === "refused") return outcome.fault;
   const next = tables.jobs.rows.get(job.name) ?? job;
+  if (version === snapshot.version)
+    completeSteps(tables, next, snapshot.completedSteps ?? [], change);
   if (next.stopped.length < next.spec.services.length)
     checkAgain(tables, next, change, outcome.changed);
   return null;

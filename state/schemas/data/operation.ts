@@ -17,7 +17,13 @@ const text = z.string();
 const volume = z.object({ volume: text, slot: z.int().min(1) });
 
 /** A snapshot of a job's data. Its `id` is the log index of its request. */
-const snapshotSchema = z.object({ id: countSchema, job: text, version: countSchema });
+const snapshotSchema = z.object({
+  id: countSchema,
+  job: text,
+  version: countSchema,
+  /** The steps of that version whose work the data has. */
+  completedSteps: since(5, z.array(text)).optional(),
+});
 
 /** What a user or a schedule asks for. If `node` is null, the manager chooses. */
 export const dataRequestSchema = z.discriminatedUnion("kind", [

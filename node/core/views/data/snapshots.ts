@@ -56,7 +56,7 @@ export function listSnapshots(state: ClusterState, job: string): QueryResult {
 }
 
 function snapshotView(state: ClusterState, snapshot: Snapshot): JobSnapshotView {
-  const { atMs, rows, ...rest } = snapshot;
+  const { atMs, rows, completedSteps: _steps, ...rest } = snapshot;
   const job = state.jobs.get(snapshot.job);
   const saved = rows.flatMap((row) => state.volumes.get(keyOf(row)) ?? []);
   return {
