@@ -108,6 +108,8 @@ export class DockerDriver implements Driver {
   readonly #interruptions: Interruptions;
   readonly #closing = new AbortController();
   readonly #hooks: Hooks;
+  /** The first process of each probed task. Young tasks are probed often; inspecting is slow. */
+  readonly #pids = new Map<TaskId, number>();
   #listener: ((status: ContainerStatus) => void) | null = null;
   #watching: Promise<void> = Promise.resolve();
 
@@ -337,10 +339,13 @@ export class DockerDriver implements Driver {
   async #probe(task: TaskId): Promise<readonly number[] | null> {
     const id = this.#survey.ids.get(task) ?? (await this.#lookUp(task));
     if (id === null) return [];
+    const pid = this.#pids.get(task) ?? 0;
+    if (hasProcess({ id, pid })) return listeningPorts(pid);
     const { State } = await withTimeout(CALL_MS, (abortSignal) =>
       this.#client.getContainer(id).inspect({ abortSignal }),
     );
     if (!State.Running) return [];
+    this.#pids.set(task, State.Pid);
     return hasProcess({ id, pid: State.Pid }) ? listeningPorts(State.Pid) : null;
   }
 
@@ -453,6 +458,7 @@ export class DockerDriver implements Driver {
       else await this.#untilGone(task);
     });
     this.#survey.unlistedIds.delete(task);
+    this.#pids.delete(task);
     this.#networks.sweepSoon();
   }
 
