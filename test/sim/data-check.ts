@@ -1,5 +1,7 @@
+import type { ContainerSpec } from "../../runtime/engine.ts";
 import { type NodeId, nodeId, type TaskId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
+import { isSharedByReplicas } from "../../state/tasks/volume.ts";
 import { checkFiles } from "./files-check.ts";
 import type { SimHost } from "./host.ts";
 import { checkKinds } from "./kinds.ts";
@@ -60,7 +62,7 @@ export class DataCheck {
         running.set(spec.slot, [...others, spec.task]);
         if (spec.slot.endsWith(".1") && !this.#homes.has("1"))
           this.#homes.set("1", oldHome(hosts) ?? machineName);
-        this.#checkHome(spec.slot, spec.service === "reader", machineName);
+        this.#checkHome(spec, machineName);
       }
     }
   }
@@ -88,8 +90,11 @@ export class DataCheck {
     }
   }
 
-  #checkHome(slotName: string, isReader: boolean, host: string): void {
-    const slot = slotName.split(".").at(-1) ?? "";
+  #checkHome({ slot: slotName, service, volumes }: ContainerSpec, host: string): void {
+    const [number = "", isReader] = [slotName.split(".").at(-1), service === "reader"];
+    // A replica that has shared the first one's data has none of its own yet. It gets some if the
+    // Docker API creates the job anew, because such services "keep Swarm's volume for each node".
+    const slot = number !== "1" && volumes.some(isSharedByReplicas) ? `${number} shares` : number;
     // A reader without data of its own reads the first replica's data.
     // Until that slot has run, nothing shows which of the two it reads.
     if (isReader && (this.#homes.get("1") ?? host) === host) return;
