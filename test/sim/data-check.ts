@@ -1,5 +1,5 @@
-import type { ContainerSpec } from "../../runtime/engine.ts";
 import { type NodeId, nodeId, type TaskId } from "../../state/ids.ts";
+import { hasSwarmMeaning } from "../../state/jobs/job.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { isSharedByReplicas } from "../../state/tasks/volume.ts";
 import { checkFiles } from "./files-check.ts";
@@ -28,6 +28,10 @@ function oldHome(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
   return isKnown && !states.some((state) => state.isRetired(1)) ? first.machineName : null;
 }
 
+function numberOf(slotName: string): string {
+  return slotName.split(".").at(-1) ?? "";
+}
+
 /**
  * Checks that each slot with data always runs on the machine that has the data, and that two tasks
  * of a slot never write the data at the same time. Also checks configs and devices.
@@ -35,6 +39,8 @@ function oldHome(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
 export class DataCheck {
   /** For each slot number, the name of the machine that has the data. */
   readonly #homes: Map<string, string> = new Map();
+  /** The numbers of the slots that have used the first one's data. */
+  readonly #sharing: Set<string> = new Set();
   /** The pairs of tasks that began to run together while the node could not know of one of them. */
   readonly #excused: Set<string> = new Set();
   /** The machines on which the job with data has had a container. */
@@ -43,6 +49,7 @@ export class DataCheck {
 
   check(hosts: ReadonlyMap<NodeId, SimHost>): void {
     this.#checkRequired(hosts);
+    if (this.#sharing.size > 0) this.#forgetSharing(hosts);
     checkFiles(hosts);
     for (const host of hosts.values()) checkDevices(host, (a, b) => this.#isExcused(host, a, b));
     for (const { node } of hosts.values())
@@ -62,9 +69,20 @@ export class DataCheck {
         running.set(spec.slot, [...others, spec.task]);
         if (spec.slot.endsWith(".1") && !this.#homes.has("1"))
           this.#homes.set("1", oldHome(hosts) ?? machineName);
-        this.#checkHome(spec, machineName);
+        if (spec.volumes.some(isSharedByReplicas)) this.#sharing.add(numberOf(spec.slot));
+        this.#checkHome(spec.slot, spec.service === "reader", machineName);
       }
     }
+  }
+
+  /** If the Docker API creates the job anew, its services "keep Swarm's volume for each node". */
+  #forgetSharing(hosts: ReadonlyMap<NodeId, SimHost>): void {
+    const jobs = [...hosts.values()].flatMap(
+      ({ node }) => node?.replica.state.jobs.get(DATA) ?? [],
+    );
+    if (!jobs.some(hasSwarmMeaning)) return;
+    for (const slot of this.#sharing) if (slot !== "1") this.#homes.delete(slot);
+    this.#sharing.clear();
   }
 
   /** orch cannot end a container that the engine leaves out of its list (decision 0032). */
@@ -90,11 +108,8 @@ export class DataCheck {
     }
   }
 
-  #checkHome({ slot: slotName, service, volumes }: ContainerSpec, host: string): void {
-    const [number = "", isReader] = [slotName.split(".").at(-1), service === "reader"];
-    // A replica that has shared the first one's data has none of its own yet. It gets some if the
-    // Docker API creates the job anew, because such services "keep Swarm's volume for each node".
-    const slot = number !== "1" && volumes.some(isSharedByReplicas) ? `${number} shares` : number;
+  #checkHome(slotName: string, isReader: boolean, host: string): void {
+    const slot = numberOf(slotName);
     // A reader without data of its own reads the first replica's data.
     // Until that slot has run, nothing shows which of the two it reads.
     if (isReader && (this.#homes.get("1") ?? host) === host) return;
