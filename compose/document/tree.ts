@@ -1,4 +1,4 @@
-import { withVisible } from "./invisible.ts";
+import { invisibleName, misplacedIn, withVisible } from "./invisible.ts";
 import type { Position } from "./problem.ts";
 
 /** A value of a Compose file. Every part of it has its position in its file. */
@@ -134,7 +134,11 @@ export function describeTree(tree: Tree): string {
 
 /** Describes a value that may hold passwords, such as a whole file, without showing it. */
 export function describeUnquoted(tree: Tree): string {
-  return tree.kind === "scalar" && tree.value !== null ? "a single value" : describeTree(tree);
+  if (tree.kind !== "scalar" || tree.value === null) return describeTree(tree);
+  const text = String(tree.value);
+  // Such a character after a colon turns a map into a text.
+  const misplaced = text[misplacedIn(text)];
+  return misplaced ? `a single value with the ${invisibleName(misplaced)}` : "a single value";
 }
 
 /**
