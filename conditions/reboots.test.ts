@@ -77,7 +77,9 @@ test("the plan names the services that pause", () => {
 });
 
 test.for([
-  [{}, []],
+  [{ options: { expose: ["80/tcp"] } }, []],
+  [{}, ["it stops before its replacement starts"]],
+  [{ update: { order: "start-first" } }, []],
   [{ update: { order: "stop-first" } }, ["it stops before its replacement starts"]],
   [{ partition: "at-most-one" }, ["it stops before its replacement starts"]],
 ] as const)("the plan agrees with the shutdown about a task with %j", ([keys, reasons]) => {
