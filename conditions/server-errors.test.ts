@@ -2,33 +2,45 @@ import { expect, test } from "vitest";
 import type { DomainView } from "../contract/ingress.ts";
 import { domainView } from "../test/fixtures/views.ts";
 import {
+  type ErrorWatch,
   judgeErrors,
-  NO_ERRORS,
   recentErrors,
   serverErrorDrafts,
   type Step,
+  stepOf,
 } from "./server-errors.ts";
 
 const ROUTE = { domain: "shop.test", path: "/" };
 
-type Traffic = (second: number) => readonly [requests: number, errors: number];
+const NO_ERRORS: ErrorWatch = { failing: new Map(), unservedAtMs: new Map() };
+
+type Traffic = (
+  second: number,
+) => readonly [requests: number, errors: number, abandoned?: number, timedOut?: number];
 
 /** Looks every five seconds for 20 minutes. Returns the seconds at which the verdict changes. */
 function changes(
   traffic: Traffic,
   stateAt: (second: number) => DomainView["state"] = () => "serving",
   newManagerAt = -1,
+  newProxyAt = -1,
 ): readonly number[] {
   const steps: Step[] = [];
   const seconds: number[] = [];
   let watch = NO_ERRORS;
   for (let second = 0; second < 1_200; second += 5) {
-    const [[requests, errors], atMs] = [traffic(second), second * 1_000];
-    steps.push({ atMs, requests, errors });
+    const [[requests, errors, abandoned = 0, timedOut = 0], atMs] = [
+      traffic(second),
+      second * 1_000,
+    ];
+    if (second === newProxyAt) steps.length = 0;
+    const step = stepOf({ atMs, requests, errors }, abandoned, timedOut);
+    if (step.requests > 0) steps.push(step);
     const recent = recentErrors("shop.test", steps, atMs);
     const views = [domainView({ ...ROUTE, state: stateAt(second) })];
+    const working = steps.slice(-1).map((last) => ["shop.test", atMs - last.atMs] as const);
     const before = second === newManagerAt ? NO_ERRORS : watch;
-    const judged = judgeErrors(before, views, recent ? [recent] : [], atMs);
+    const judged = judgeErrors(before, views, recent ? { errors: [recent] } : { working }, atMs);
     watch = judged.watch;
     const isFailing = judged.routes[0]?.serverErrors !== undefined;
     if (isFailing !== (seconds.length % 2 === 1)) seconds.push(second);
@@ -38,6 +50,8 @@ function changes(
 
 const TRICKLE: Traffic = (second) => (second % 20 === 0 && second <= 400 ? [1, 1] : [0, 0]);
 const OUTAGE: Traffic = (second) => [100, second >= 100 && second < 200 ? 100 : 0];
+const HANG: Traffic = (second) => (second < 200 ? [16, 0, 15, 13] : [3, 0, 3, 0]);
+const DESERTED: Traffic = (second) => (second >= 150 && second < 600 ? [0, 0] : OUTAGE(second));
 const RELAPSE: Traffic = (second) => (second === 220 ? [100, 1] : OUTAGE(second));
 
 test.each<[string, Traffic]>([
@@ -45,6 +59,9 @@ test.each<[string, Traffic]>([
   ["one burst, as when a task dies", (second) => [100, second >= 100 && second < 110 ? 100 : 0]],
   ["a burst among rare errors", (second) => [100, second >= 100 && second < 110 ? 100 : 1]],
   ["a scanner that finds an error now and then", () => [200, 6]],
+  ["one impatient visitor", () => [4, 0, 4, 0]],
+  ["long polls that their clients end", () => [30, 0, 30, 2]],
+  ["pages that each abandon a long poll", () => [40, 0, 20, 20]],
 ])("%s is no condition", (_name, traffic) => {
   expect(changes(traffic)).toEqual([]);
 });
@@ -64,8 +81,18 @@ test("neither a stray error nor a new manager reports an outage that has ended",
   ]);
 });
 
-test("a quiet route stays failing between its visitors, and ends without them", () => {
-  expect(changes(TRICKLE)).toEqual([180, 705]);
+test("a quiet route stays failing between its visitors, and until one succeeds", () => {
+  expect(changes((second) => (second === 900 ? [1, 0] : TRICKLE(second)))).toEqual([180, 900]);
+});
+
+test("requests without an answer are a condition, which a last impatient visitor keeps", () => {
+  expect(changes((second) => (second >= 100 && second < 800 ? HANG(second) : [16, 0]))).toEqual([
+    115, 800,
+  ]);
+});
+
+test("the loss of the proxy ends nothing, until another one has seen the route work", () => {
+  expect(changes(DESERTED, undefined, -1, 150)).toEqual([115, 600]);
 });
 
 test("a share that wavers around the threshold does not flap", () => {

@@ -2,12 +2,13 @@ import type { DomainView } from "../contract/ingress.ts";
 import type { RecentErrors } from "../contract/requests.ts";
 import { sum } from "../lib/collections.ts";
 import type { Millis } from "../lib/millis.ts";
+import { answerText } from "../state/ingress/answers.ts";
 import { routeName } from "../state/ingress/routes.ts";
-import { advice, type Draft } from "./condition.ts";
+import { advice, type Draft, logsOf } from "./condition.ts";
 
 /*
- * Decides when a route answers with too many 5xx. Each proxy remembers its last minutes, so a new
- * manager comes to the same verdict. See decision 0109.
+ * Decides when too many requests for a route get a 5xx or no answer. The problem then lasts until
+ * requests succeed, even if the proxy that saw it is lost. See decision 0109.
  */
 
 /** A verdict rests on the last minute. On a quiet route it looks back until it has enough. */
@@ -27,6 +28,18 @@ export interface Step {
   readonly atMs: Millis;
   readonly requests: number;
   readonly errors: number;
+  readonly unanswered?: number;
+}
+
+/**
+ * Abandoned requests are errors if they are two thirds of all, and a third of them `timedOut`. A
+ * page that abandons its long poll reaches half. Otherwise they are no sign for or against a route.
+ */
+export function stepOf(counted: Step, abandoned: number, timedOut: number): Step {
+  const { atMs, requests, errors } = counted;
+  return 3 * abandoned >= 2 * requests && 3 * timedOut >= abandoned
+    ? { atMs, requests, errors: errors + abandoned, unanswered: abandoned }
+    : { atMs, requests: requests - abandoned, errors };
 }
 
 /** Sums up the steps of a route on one proxy, oldest first. Null if it has no recent error. */
@@ -36,12 +49,13 @@ export function recentErrors(
   nowMs: Millis,
 ): RecentErrors | null {
   const slots = new Set<number>();
-  let [requests, errors, quietMs, clean] = [0, 0, Infinity, 0];
+  let [requests, errors, unanswered, quietMs, clean] = [0, 0, 0, Infinity, 0];
   for (const step of steps.toReversed()) {
     const ageMs = nowMs - step.atMs;
     if (ageMs > (requests < ENOUGH_REQUESTS ? RECENT_MS.most : RECENT_MS.least)) break;
     requests += step.requests;
     errors += step.errors;
+    unanswered += step.unanswered ?? 0;
     if (errors === 0) clean = requests;
     if (step.errors === 0) continue;
     if (isBad(step)) slots.add(Math.floor(step.atMs / SLOT_MS));
@@ -49,37 +63,53 @@ export function recentErrors(
   }
   const isBadNow = steps.slice(-1).some((step) => isBad(step));
   if (errors === 0) return null;
-  return { route, requests, errors, slots: slots.size, quietMs, clean, isBadNow };
+  return { route, requests, errors, unanswered, slots: slots.size, quietMs, clean, isBadNow };
 }
 
 function isBad({ requests, errors }: Step): boolean {
   return errors > 0 && errors >= BEGIN.share * requests;
 }
 
+type Counts = Required<Pick<Step, "requests" | "errors" | "unanswered">>;
+
 /** The routes that have the condition, and when others were last seen not to be served. */
 export interface ErrorWatch {
-  readonly failing: ReadonlySet<string>;
+  readonly failing: ReadonlyMap<string, Counts & { readonly lastErrorMs: Millis }>;
   readonly unservedAtMs: ReadonlyMap<string, Millis>;
 }
 
-export const NO_ERRORS: ErrorWatch = { failing: new Set(), unservedAtMs: new Map() };
+/** From all proxies. `working`: routes without a recent error, with the time since an answer. */
+export interface Traffic {
+  readonly errors?: readonly RecentErrors[] | undefined;
+  readonly working?: readonly (readonly [string, number])[] | undefined;
+}
 
-/** Sets `serverErrors` in the routes that have too many. `reported` comes from all proxies. */
+/** Sets `serverErrors` in the routes that have too many. */
 export function judgeErrors(
   before: ErrorWatch,
   views: readonly DomainView[],
-  reported: readonly RecentErrors[],
+  { errors: reported = [], working = [] }: Traffic,
   nowMs: Millis,
 ): { readonly watch: ErrorWatch; readonly routes: readonly DomainView[] } {
   const byRoute = Map.groupBy(reported, ({ route }) => route);
-  const [failing, unservedAtMs] = [new Set<string>(), new Map<string, Millis>()];
+  const failing = new Map<string, Counts & { lastErrorMs: Millis }>();
+  const unservedAtMs = new Map<string, Millis>();
   const routes = views.map((view) => {
     if (view.state === "off") return view;
     const name = routeName(view);
     const outageMs = view.state === "serving" ? before.unservedAtMs.get(name) : nowMs;
     if (outageMs !== undefined) unservedAtMs.set(name, outageMs);
-    const own = byRoute.get(name);
-    if (own === undefined || view.state === "stopped") return view;
+    if (view.state === "stopped") return view;
+    const [own, known] = [byRoute.get(name), before.failing.get(name)];
+    if (own === undefined) {
+      if (known === undefined) return view;
+      const { lastErrorMs, ...counts } = known;
+      const quietMs = Math.round(nowMs - lastErrorMs);
+      if (working.some(([route, agoMs]) => route === name && quietMs - agoMs >= MENDED_MS))
+        return view;
+      failing.set(name, known);
+      return { ...view, serverErrors: { ...counts, quietMs, isStale: true as const } };
+    }
     const errors = sum(own.map((each) => each.errors));
     const requests = sum(own.map((each) => each.requests));
     const isMended =
@@ -90,10 +120,14 @@ export function judgeErrors(
       errors >= Math.max(BEGIN.errors, BEGIN.share * requests) &&
       own.some(({ slots, isBadNow }) => isBadNow && slots >= BEGIN.slots) &&
       own.some(({ quietMs }) => nowMs - quietMs > (outageMs ?? -Infinity) + AFTERMATH_MS);
-    if (!(before.failing.has(name) ? errors >= END_SHARE * requests : begins)) return view;
-    failing.add(name);
+    if (!(known ? errors >= END_SHARE * requests : begins)) return view;
+    const counts = { errors, requests, unanswered: sum(own.map((each) => each.unanswered ?? 0)) };
     const quietMs = Math.min(...own.map((each) => each.quietMs));
-    return { ...view, serverErrors: { errors, requests, quietMs } };
+    failing.set(name, {
+      ...counts,
+      lastErrorMs: Math.max(nowMs - quietMs, known?.lastErrorMs ?? 0),
+    });
+    return { ...view, serverErrors: { ...counts, quietMs } };
   });
   return { watch: { failing, unservedAtMs }, routes };
 }
@@ -104,18 +138,35 @@ export function* serverErrorDrafts(name: string, routes: readonly DomainView[]):
     view.serverErrors ? { ...view.serverErrors, route: routeName(view), domain: view.domain } : [],
   );
   const [worst] = failing.toSorted((a, b) => b.errors - a.errors);
-  if (worst === undefined) return;
-  const { errors, requests, route, domain } = worst;
+  if (worst === undefined) return yield* probeDrafts(name, routes);
+  const { errors, unanswered = 0, requests, route, domain, isStale } = worst;
+  const [what, got, status] =
+    2 * unanswered > errors
+      ? ["no answer", "no answer before their clients left", "499"]
+      : ["server errors", "a 5xx status", "5xx"];
   const others = failing.length === 1 ? "" : `. ${failing.length} of its routes have such errors`;
   // After a repair, the condition stays until enough requests have proved it.
   const quietMs = Math.min(...failing.map((each) => each.quietMs));
   const pause =
     quietMs < SLOT_MS ? "" : `. The last error was ${Math.floor(quietMs / 1_000)} s ago`;
+  const end = isStale ? ". The problem ends when a visitor's request succeeds" : pause;
   yield {
     code: "server-errors",
     severity: "warning",
-    summary: `Visitors of ${name} get server errors`,
-    cause: `${errors} of the last ${requests} requests for ${route} got a 5xx status${others}${pause}`,
-    diagnosis: advice("See the requests", "domain", "logs", domain, "--status", "5xx"),
+    summary: `Visitors of ${name} get ${what}`,
+    cause: `${errors} of the last ${requests} requests for ${route} got ${got}${others}${end}`,
+    diagnosis: advice("See the requests", "domain", "logs", domain, "--status", status),
+  };
+}
+
+function* probeDrafts(name: string, routes: readonly DomainView[]): Iterable<Draft> {
+  const view = routes.find(({ failedProbe }) => failedProbe !== undefined);
+  if (view?.failedProbe === undefined) return;
+  yield {
+    code: "server-errors",
+    severity: "warning",
+    summary: `${name} fails the probes of ${routeName(view)}`,
+    cause: `The last one got ${answerText(view.failedProbe)}. If that is intended, give the route \`check: false\``,
+    diagnosis: logsOf(name),
   };
 }

@@ -17,17 +17,17 @@ export function worstReports(reports: readonly SickTask[]): readonly SickTask[] 
   return [...byTask.values()].toSorted((a, b) => a.slot - b.slot);
 }
 
+export function isNamed({ siblings, status, forMs }: SickTask): boolean {
+  const isToBlame = siblings !== "unknown" && (siblings !== "fail" || status === NO_ANSWER);
+  return isToBlame && forMs >= SHOWN_AFTER_MS;
+}
+
 /** `routes` are those of the service `name`. If all its tasks give errors, none is to blame. */
 export function* sickTaskDrafts(
   name: string,
   routes: readonly Pick<DomainView, "sickTasks">[],
 ): Iterable<Draft> {
-  const sick = worstReports(routes.flatMap(({ sickTasks = [] }) => sickTasks)).filter(
-    ({ siblings, status, forMs }) =>
-      forMs >= SHOWN_AFTER_MS &&
-      siblings !== "unknown" &&
-      (siblings !== "fail" || status === NO_ANSWER),
-  );
+  const sick = worstReports(routes.flatMap(({ sickTasks = [] }) => sickTasks)).filter(isNamed);
   const [first] = sick;
   if (first === undefined) return;
   const { task, slot, status, siblings } = first;

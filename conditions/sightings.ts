@@ -9,6 +9,8 @@ import { TROUBLES } from "./tasks.ts";
 export const GAP_MS = 30_000;
 /** How long an ended problem is remembered. */
 export const MEMORY_MS = 3_600_000;
+/** For at most this long, a problem has not ended while its subject is only on its way. */
+const PENDING_MS = 120_000;
 
 interface Sighting {
   /** How long it has lasted, and how long as a critical one. Gaps and planned work add nothing. */
@@ -22,14 +24,17 @@ export interface Problem extends Sighting {
   readonly condition: Condition;
 }
 
-const TASK_CODES: ReadonlySet<string> = new Set(TROUBLES);
+const FAMILIES: ReadonlyMap<string, string> = new Map([
+  ...[...TROUBLES, "starting"].map((code) => [code, "tasks"] as const),
+  ["task-sick", "server-errors"],
+]);
 
 /** A problem stays the same one while its code moves within a family. */
 export function problemKey({
   subject,
   code,
 }: Pick<Condition, "subject"> & { code: string }): string {
-  const family = isAwayCode(code) ? "away" : TASK_CODES.has(code) ? "tasks" : code;
+  const family = isAwayCode(code) ? "away" : (FAMILIES.get(code) ?? code);
   return `${subject.kind} ${subject.name} ${family}`;
 }
 
@@ -38,6 +43,8 @@ export class Sightings {
   readonly #seen: Map<string, Sighting> = new Map();
   readonly #beganMs: Millis;
   #lookedMs: Millis | null = null;
+  /** The keys of what is no problem yet, such as an outage in its first seconds. */
+  #pending: ReadonlySet<string> = new Set();
 
   constructor(timeMs: Millis) {
     this.#beganMs = timeMs;
@@ -72,6 +79,7 @@ export class Sightings {
     for (const [key, { lastMs }] of this.#seen)
       if (timeMs - lastMs > MEMORY_MS) this.#seen.delete(key);
     this.#lookedMs = timeMs;
+    this.#pending = new Set(conditions.filter((it) => it.severity === "progress").map(problemKey));
     return [...problems.values()];
   }
 
@@ -81,6 +89,7 @@ export class Sightings {
    */
   goneForMs(key: string, patienceMs: number): number {
     const lastMs = this.#seen.get(key)?.lastMs ?? this.#beganMs + patienceMs;
-    return Math.max(0, (this.#lookedMs ?? 0) - lastMs);
+    const goneMs = Math.max(0, (this.#lookedMs ?? 0) - lastMs);
+    return this.#pending.has(key) && goneMs < PENDING_MS ? 0 : goneMs;
   }
 }

@@ -144,13 +144,22 @@ export const domainSchema = shape("Domain", {
   problem: problem.describe("Why it is not served, or why its certificate is not renewed"),
   nextAttemptAt: time.nullable().describe("When the manager orders again after a failure"),
   serverErrors: z
-    .object({ errors: count, requests: count, quietMs: count.describe("Since the last error") })
+    .object({
+      errors: count,
+      unanswered: count.optional().describe("The errors that are requests without an answer"),
+      requests: count,
+      quietMs: count.describe("Since the last error"),
+      isStale: z.literal(true).optional().describe("No proxy has seen the route work since then"),
+    })
     .optional()
-    .describe("Present while many of its recent requests get a 5xx"),
+    .describe("Present while many of its recent requests get a 5xx or no answer"),
   sickTasks: z.array(sickTaskSchema).optional().describe("The tasks of its service that fail"),
   probeStatus: count
     .optional()
     .describe("Present while orch's probes get a 5xx from all its tasks"),
+  failedProbe: count
+    .optional()
+    .describe("The last probe's status, from a steady failure until one passes. 0 is no answer"),
 });
 export interface DomainView extends DataOf<typeof domainSchema> {}
 

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data-of.ts";
 import { STATUS_LIST } from "../state/names.ts";
+import { since } from "../state/schemas/levels.ts";
 import { count, faultSchema, named, shape, time } from "./common.ts";
 import { QUERY, READ_QUERY } from "./input.ts";
 import { route } from "./route.ts";
@@ -30,6 +31,8 @@ export const recentErrorsSchema = z.object({
   route: z.string(),
   requests: z.number(),
   errors: z.number(),
+  /** The errors that are requests without an answer. */
+  unanswered: since(5, z.number()).optional(),
   /** How many spans of five seconds had a large share of errors. */
   slots: z.number(),
   /** The time since the last error. */

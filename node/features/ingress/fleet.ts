@@ -123,6 +123,7 @@ export class Fleet {
     const isUnused = this.#parts.records.settings() === null;
     const proxies: ProxyView[] = [];
     const errors: RecentErrors[] = [];
+    const working: (readonly [string, number])[] = [];
     const sick: SickTask[] = [];
     const pages = new Map<string, PageReport>();
     const tallies: (readonly [string, Tally])[] = [];
@@ -137,6 +138,7 @@ export class Fleet {
         isUnused || isOutsider || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
       proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
       errors.push(...(report?.errors ?? []));
+      working.push(...(report?.working ?? []));
       if (wish !== null && report?.applied) this.#applied.set(node.id, new Map(report.applied));
       else if (wish === null || report) this.#applied.delete(node.id);
       if (report?.page) pages.set(node.id, report.page);
@@ -153,6 +155,7 @@ export class Fleet {
       offers: [...offers],
       refused,
       errors,
+      working,
       applied: this.#applied,
       tallies,
       sick,

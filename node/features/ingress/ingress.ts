@@ -1,7 +1,6 @@
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
-import { type ErrorWatch, judgeErrors, NO_ERRORS } from "../../../conditions/server-errors.ts";
 import {
   type CertificateView,
   certificateSchema,
@@ -46,6 +45,7 @@ import { RouteProbes } from "./probes/route-probes.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
 import { sumTallies } from "../../../state/jobs/canary.ts";
 import { IngressRecords } from "./records.ts";
+import { RouteProblems } from "./route-problems.ts";
 import { type Survey, Surveyor } from "./surveyor.ts";
 import { AccessLog } from "./traffic/access-log.ts";
 import {
@@ -114,12 +114,12 @@ export class Ingress {
   readonly #issuer: Issuer;
   readonly #probes: RouteProbes;
   readonly #releases: ReleaseProbes;
+  readonly #problems: RouteProblems;
   readonly #askProxy: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   readonly #askManager: Asker<Asked, { body: unknown }>;
   readonly #looks: Repeated = new Repeated(() => this.#look(), onPulse);
   readonly #surveyor: Surveyor;
   #led: { readonly term: number; readonly fleet: Fleet } | null = null;
-  #errors: ErrorWatch = NO_ERRORS;
   #logged = "";
 
   constructor(parts: Parts) {
@@ -129,11 +129,13 @@ export class Ingress {
     this.#parts = parts;
     this.#records = records;
     this.#probes = new RouteProbes(probeAsker(parts));
-    this.#releases = new ReleaseProbes({
+    const probing = {
       ask: statusAsker(parts),
       nowMs: () => performance.now(),
       onNews: () => this.#surveyor.wake(),
-    });
+    };
+    this.#releases = new ReleaseProbes(probing);
+    this.#problems = new RouteProblems({ ...probing, records });
     this.#offers = new Offers(() => local.node.replica.state, records);
     const source = new PlanSource(peers, local, records, this.#offers);
     const accessLog = new AccessLog(join(settings.dataDir, "access-log"));
@@ -315,9 +317,8 @@ export class Ingress {
     const fleet = await this.#fleet.survey();
     const facts = this.#factsOf(fleet);
     const [views, page] = [domainViews(facts), pageView(facts)];
-    const { proxies, errors = [], tallies = [] } = fleet;
-    const { watch, routes } = judgeErrors(this.#errors, views, errors, performance.now());
-    this.#errors = watch;
+    const { proxies, tallies = [] } = fleet;
+    const routes = this.#problems.judge(replica.state, views, fleet);
     const summed = sumTallies(tallies);
     return {
       index: replica.raft.appliedIndex,
@@ -350,7 +351,7 @@ export class Ingress {
     const { term } = replica.raft;
     if (this.#led?.term !== term) {
       this.#offers.outdate();
-      this.#errors = NO_ERRORS;
+      this.#problems.reset();
       const fleet = new Fleet({
         state: () => replica.state,
         records: this.#records,

@@ -112,6 +112,7 @@ export class PlanSource {
       isHealthy,
       thumbprint: offer.thumbprint,
       domains: [...offer.domains],
+      ...(offer.routes && { routes: offer.routes }),
       ...(offer.awaited && { awaited: offer.awaited }),
       ...(offer.guarding && { guards: offer.guarding.guards }),
       ...(offer.page && { page: offer.page }),

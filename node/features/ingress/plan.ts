@@ -11,7 +11,9 @@ import {
   floatingAddressSchema,
   ingressSettingsSchema,
   routeDomainSchema,
+  routeSchema,
 } from "../../../state/schemas/ingress/ingress.ts";
+import { since } from "../../../state/schemas/levels.ts";
 import { certificateChooser, thumbprintOf } from "./certificates/choice.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { type GuardOffer, guardOffer, guardsSchema } from "./guards/offer.ts";
@@ -38,6 +40,8 @@ export const planSchema = z.object({
     .nullable(),
   /** Each domain, with the digest of its certificate. */
   domains: z.array(z.tuple([routeDomainSchema, digestSchema.nullable()])),
+  /** The routes of all jobs. Those of stopped services have no rows. */
+  routes: since(5, z.array(routeSchema.pick({ domain: true, path: true }))).optional(),
   /** The domains that need a stand-in until an ACME authority has issued their certificate. */
   awaited: z.array(routeDomainSchema).optional(),
   /** The floating address. With a hook, a provider routes it, so nobody announces it. */
@@ -56,6 +60,7 @@ export interface Plan extends DataOf<typeof planSchema> {}
 export interface Offer {
   readonly thumbprint: string | null;
   readonly domains: ReadonlyMap<string, string | null>;
+  readonly routes?: Plan["routes"];
   readonly awaited?: readonly string[];
   /** By digest. */
   readonly pairs: ReadonlyMap<string, KeyPair>;
@@ -96,6 +101,7 @@ export class Offers {
     const isKept =
       old?.thumbprint === next.thumbprint &&
       same([...old.domains], [...next.domains]) &&
+      same(old.routes, next.routes) &&
       same(old.awaited, next.awaited) &&
       same(old.page, next.page) &&
       same(old.guarding, next.guarding);
@@ -126,6 +132,9 @@ function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
   return {
     thumbprint: thumbprintOf(records),
     domains,
+    routes: [...state.jobs.values()]
+      .flatMap(({ spec }) => spec.services.flatMap(({ routes = [] }) => routes))
+      .map(({ domain, path }) => ({ domain, path })),
     ...(awaited.length > 0 && { awaited }),
     pairs,
     guarding,

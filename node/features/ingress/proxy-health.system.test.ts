@@ -9,7 +9,14 @@ import { Directory } from "../../../state/overlay/directory.ts";
 import { ownHost } from "../../../test/fixtures/loopback.ts";
 import { allRows, service, task } from "../../../test/fixtures/named-rows.ts";
 import { launchBrowser } from "../../../test/fixtures/page.ts";
-import { curlVia, HTTPS, NO_LOG, selfSigned, supplyOf } from "../../../test/fixtures/proxy.ts";
+import {
+  curlVia,
+  HTTP,
+  HTTPS,
+  NO_LOG,
+  selfSigned,
+  supplyOf,
+} from "../../../test/fixtures/proxy.ts";
 import { need } from "../../../test/needs/need.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { Admin } from "./haproxy/admin.ts";
@@ -44,6 +51,8 @@ function answer({ url = "", socket }: IncomingMessage, response: ServerResponse)
   if (hasHints && act !== "waits") response.writeEarlyHints({ link: "</a.css>; rel=preload" });
   if (act === "kills" || (act === "idle" && uses.get(socket) !== 1)) socket.destroy();
   else if (act === "uses") response.end(String(uses.get(socket)));
+  else if (act === "late") setTimeout(() => response.writeHead(400).end(), 1_200);
+  else if (act === "streams") response.write("a");
   else if (act !== "waits") response.end(socket.localAddress);
 }
 
@@ -191,6 +200,52 @@ test.for([
     expect((await proxy.report()).sick).toBeUndefined();
   },
 );
+
+test("only requests that several clients abandon without an answer are errors", async () => {
+  const kinds = ["h1", "h2", "post", "one", "hasty", "late", "streams", "unchecked"];
+  const routes = kinds.map((kind) => ({
+    domain: "shop.test",
+    path: `/${kind}`,
+    port: PORT,
+    stripsPrefix: true as const,
+    ...(kind === "unchecked" && { isChecked: false as const }),
+  }));
+  await setRows([service("shop.web", SERVICE, { routes }), task("shop.web", A)]);
+  const many = ["-Z", "--parallel-immediate", "-m", "3"];
+  const alone = async () => {
+    for (let i = 0; i < 3; i++) await visit("/one/waits", "-m", "1.5");
+  };
+  await Promise.all([
+    visit("/h1/waits?[1-6]", ...many, "--http1.1"),
+    visit("/h2/waits?[1-6]", ...many, "--http2"),
+    visit("/post/waits?[1-6]", ...many, "-d", "a=1"),
+    visit("/hasty/waits?[1-6]", ...many, "-m", "0.6"),
+    visit("/late/late?[1-6]", ...many),
+    visit("/streams/streams?[1-6]", ...many),
+    visit("/unchecked/waits?[1-6]", ...many),
+    alone(),
+  ]);
+  const failing = async () => {
+    await proxy.freshCounts();
+    const { errors = [] } = await proxy.report();
+    return errors.filter(({ route, unanswered }) => unanswered && route.includes("/"));
+  };
+  const names = async () => (await failing()).map(({ route }) => route).toSorted();
+  await expect.poll(names).toEqual(["shop.test/h1", "shop.test/h2", "shop.test/post"]);
+  const working = (await proxy.report()).working?.map(([route]) => route);
+  expect(working).toEqual(expect.arrayContaining(["shop.test/late", "shop.test/streams"]));
+  expect(working).not.toContain("shop.test/one");
+});
+
+test("the routes of a stopped service answer 503, and other paths 404", async () => {
+  const routes = ["shop.test", "new.test"].map((domain) => ({ domain, path: "/api" }));
+  await proxy.supply(supplyOf({ "shop.test": pair, "new.test": null }, {}, { routes }));
+  await setRows([]);
+  for (const origin of [SHOP, `http://new.test:${HTTP}`])
+    expect(await curlVia(HOST, `${origin}/{api,api/a,apix,}`)).toBe(
+      "The service is stopped.\n 503".repeat(2) + "No service has this address.\n 404".repeat(2),
+    );
+});
 
 const statuses = (client: string, ...words: string[]) =>
   visit("/?[1-4]", "-o", "/dev/null", "-H", `X-Forwarded-For: ${client}`, ...words);

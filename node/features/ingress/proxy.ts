@@ -5,9 +5,10 @@ import { recentErrorsSchema, type RouteCounts } from "../../../contract/requests
 import { faultOf, messageOf } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { makeOwnFolder } from "../../../runtime/file-store.ts";
-import type { Route } from "../../../state/ingress/routes.ts";
+import { type Route, routeName } from "../../../state/ingress/routes.ts";
 import { sickTaskSchema } from "../../../state/schemas/ingress/answers.ts";
 import { talliesSchema } from "../../../state/schemas/services/canary.ts";
+import { since } from "../../../state/schemas/levels.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import { Repeated } from "../../../io/repeated.ts";
@@ -18,9 +19,11 @@ import { secretId } from "./guards/offer.ts";
 import { Admin, type Counted, type Running } from "./haproxy/admin.ts";
 import type { ProxySetup } from "./haproxy/setup.ts";
 import {
+  DECLARED_KEY,
   mapCommands,
   type Maps,
   NO_CERTIFICATE,
+  prefixOf,
   routesOf,
   type Routing,
   routingOf,
@@ -85,6 +88,8 @@ export const proxyReportSchema = z.object({
   refused: z.array(z.tuple([z.string(), z.string()])),
   floating: floatingSchema.optional(),
   errors: z.array(recentErrorsSchema).optional(),
+  /** The routes without a recent error, each with the milliseconds since its last answer. */
+  working: since(5, z.array(z.tuple([z.string(), z.number()]))).optional(),
   /** Absent if no HAProxy runs. */
   applied: appliedSchema.optional(),
   tallies: talliesSchema.optional(),
@@ -258,6 +263,7 @@ export class Proxy {
     const version = this.#process?.version ?? null;
     const shortage = this.#shortage && { shortage: this.#shortage };
     const errors = this.#counter.recentErrors(performance.now());
+    const working = this.#counter.working(performance.now());
     const sick = this.#process === null ? [] : this.#pools.sick;
     const page = this.#parts.page?.report;
     const rest = {
@@ -265,6 +271,7 @@ export class Proxy {
       ...shortage,
       ...(sick.length > 0 && { sick }),
       ...(errors.length > 0 && { errors }),
+      ...(working.length > 0 && { working }),
       ...(this.#applied && { applied: this.#applied }),
     };
     return { version, problem: this.#problem, refused: [...this.#refused], ...rest };
@@ -498,7 +505,10 @@ export class Proxy {
 
   #count(counted: Counted): Running {
     const { pid, version, mark, table, skipped } = counted;
-    this.#counter.take(pid, table, performance.now());
+    const unchecked = this.#routes().flatMap(({ route }) =>
+      route.isChecked === false ? routeName(route) : [],
+    );
+    this.#counter.take(pid, table, performance.now(), new Set(unchecked));
     this.#parts.accessLog.noteSkipped(this.#counter.takeSkipped(skipped));
     return { pid, version, mark };
   }
@@ -575,14 +585,15 @@ function yieldedProblem(port: string, program: string): IngressProblem {
 }
 
 function nodeEntries(
-  { isHealthy, thumbprint }: Plan,
+  { isHealthy, thumbprint, routes = [] }: Plan,
   headerNames: ReadonlySet<string>,
   backends: number,
 ): Maps["node"] {
   const health = isHealthy ? "up" : "down";
   const headers = Object.fromEntries([...headerNames].map((name) => [HEADER_KEY + name, "1"]));
   const all = { health, thumbprint: thumbprint ?? "none", backends: String(backends), ...headers };
-  return renewed(new Map(Object.entries(all)));
+  const declared = routes.map((route) => [DECLARED_KEY + prefixOf(route), "1"] as const);
+  return renewed(new Map([...Object.entries(all), ...declared]));
 }
 
 function unusualHeaders({ headers = {} }: Route): readonly string[] {

@@ -54,6 +54,7 @@ export interface FleetFacts extends OptionFacts {
   /** Why a node's HAProxy refuses a certificate, by its digest. */
   readonly refused: ReadonlyMap<string, string>;
   readonly errors?: readonly RecentErrors[];
+  readonly working?: ProxyReport["working"];
   readonly tallies?: readonly (readonly [string, Tally])[];
   readonly sick?: readonly SickTask[];
   /** By the id of the node. */

@@ -1,7 +1,7 @@
 import { SCHEME_HEADER } from "../../../../state/ingress/routes.ts";
 import { TO_BACKEND } from "./backends.ts";
 import { logRules, rateRules } from "./logging.ts";
-import { NO_CERTIFICATE, STAND_IN } from "./maps.ts";
+import { DECLARED_KEY, NO_CERTIFICATE, STAND_IN } from "./maps.ts";
 import { pageRoute, toPage } from "./page.ts";
 import { reuseRules } from "./reuse.ts";
 import { hasOption } from "./route-options.ts";
@@ -21,7 +21,13 @@ import { visitorRules } from "./visitor.ts";
 
 export const HEALTH_PATH = "/.well-known/orch/health";
 const CHALLENGE = "^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$";
-const UNKNOWN = `http-request return status 404 ${text("No service has this address.")}`;
+
+/** Answers requests without a route. A 404 would make search engines forget a stopped service. */
+function unrouted(condition: string): string {
+  const isDeclared = `{ str(${DECLARED_KEY}),concat(,txn.domain),concat(,txn.path,/),map_beg(node.map) -m found }`;
+  return `http-request return status 503 ${text("The service is stopped.")} if ${condition} known ${isDeclared}
+      http-request return status 404 ${text("No service has this address.")} if ${condition}`;
+}
 
 export function frontends(setup: ProxySetup): string {
   const { httpPort, httpsPort, maxConnections, trustedProxies } = setup;
@@ -77,7 +83,7 @@ function requireHttps(setup: ProxySetup): string {
       ${trustedProxies.length === 0 ? "" : `${redirect} if insecure trusted relayed`}
       acl uncertified var(txn.domain),map(domains.map) -m str ${NO_CERTIFICATE} ${STAND_IN}
       http-request return status 503 ${text("This domain has no certificate yet.")} if insecure uncertified routed
-      ${UNKNOWN} if insecure uncertified
+      ${unrouted("insecure uncertified")}
       ${redirect}${httpsPort === 443 ? "" : `:${httpsPort}`} if insecure`;
 }
 
@@ -86,7 +92,7 @@ function passOn(setup: ProxySetup): string {
   return `${ifLogged(setup, rateRules("http-request", "!routed"))}
       http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].%[str(thumbprint),map(node.map)]" hdr ${SCHEME_HEADER} %[var(txn.scheme)] if !routed challenge known
       http-request deny deny_status 400 if !routed crooked
-      ${UNKNOWN} unless routed
+      ${unrouted("!routed")}
       # CGI and its heirs read an underscore in a name as a dash.
       http-request del-header ^(x.forwarded|forwarded$|x.(real|client).ip$) -m reg
       http-request add-header x-forwarded-for %[var(txn.client)]

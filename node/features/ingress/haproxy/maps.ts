@@ -26,7 +26,8 @@ import { stickyEntries } from "./sticky.ts";
  * - `domains`: a domain has the digest of its certificate, or `none`, or `stand-in`.
  * - `node`: `health` is `up` or `down`, and counts before the Unix time `until`. `thumbprint` is
  *   that of the ACME account. `header:<name>` is a key for each of `ProxySetup.headerNames`.
- *   `backends` is that field of the setup.
+ *   `backends` is that field of the setup. `route:<key of routes>` is a key for each route of a
+ *   job, also of a stopped one.
  */
 export const MAP_NAMES = [
   "names",
@@ -60,6 +61,12 @@ export interface Routing {
 
 export const NO_CERTIFICATE = "none";
 export const STAND_IN = "stand-in";
+export const DECLARED_KEY = "route:";
+
+/** What the domain and path of a route's requests begin with. */
+export function prefixOf({ domain, path }: Pick<Route, "domain" | "path">): string {
+  return `${domain}${path === "/" ? "" : path}/`;
+}
 
 /** No such word can end a command of the socket or a line of a file, or begin a comment. */
 const WORD = /^[\w.~%@:+=/,|*-]+$/;
@@ -99,7 +106,7 @@ export function routingOf(
     const rows = [...tasks, ...canaries];
     for (const route of service.routes ?? []) {
       const { domain, path, port, protocol } = route;
-      const key = `${domain}${path === "/" ? "" : path}/`;
+      const key = prefixOf(route);
       const pool = `${service.address}:${port}${protocol === undefined ? "" : `:${protocol}`}`;
       const more = {
         strict: guarded.has(domain),

@@ -1,10 +1,15 @@
 import { join } from "node:path";
 import { z } from "zod";
-import { RECENT_MS, recentErrors, type Step } from "../../../../conditions/server-errors.ts";
+import {
+  RECENT_MS,
+  recentErrors,
+  type Step,
+  stepOf,
+} from "../../../../conditions/server-errors.ts";
 import type { RecentErrors, RouteCounts } from "../../../../contract/requests.ts";
 import { readJsonFile, replaceFileNow } from "../../../../io/files.ts";
 import { sum } from "../../../../lib/collections.ts";
-import type { Table } from "../haproxy/counters.ts";
+import { ABANDONED, type Table, TIMED_OUT } from "../haproxy/counters.ts";
 
 const FILE = "counts.json";
 const WRAP = 2 ** 32;
@@ -50,8 +55,15 @@ export class RouteCounter {
     return [...this.#steps].flatMap(([route, steps]) => recentErrors(route, steps, nowMs) ?? []);
   }
 
-  /** Takes what the process `pid` has counted since its start. */
-  take(pid: number, table: Table, nowMs: number): void {
+  /** The routes without a recent error, each with the time since its last answer. */
+  working(nowMs: number): readonly (readonly [string, number])[] {
+    return [...this.#steps].flatMap(([route, steps]) =>
+      recentErrors(route, steps, nowMs) ? [] : [[route, nowMs - (steps.at(-1)?.atMs ?? 0)]],
+    );
+  }
+
+  /** Takes what the process `pid` has counted since its start. `unchecked` are names of routes. */
+  take(pid: number, table: Table, nowMs: number, unchecked: ReadonlySet<string>): void {
     this.takenAtMs = nowMs;
     // Nobody knows when the requests came that the node finds at its start.
     const isFirst = this.#pid === null;
@@ -61,15 +73,20 @@ export class RouteCounter {
     for (const [route, row] of table) {
       const [seen, totals] = [this.#seen.get(route), this.#totals.get(route)];
       const added = row.map((value, at) => growth(seen?.[at] ?? 0, value));
-      const [errors = 0, ...buckets] = added;
+      const [errors = 0, ...buckets] = added.slice(0, ABANDONED);
       if (sum(added) === 0) continue;
       this.#seen.set(route, row);
       this.#totals.set(
         route,
-        added.map((value, at) => value + (totals?.[at] ?? 0)),
+        [errors, ...buckets].map((value, at) => value + (totals?.[at] ?? 0)),
       );
-      const step = { atMs: nowMs, requests: sum(buckets), errors };
-      if (!isFirst) this.#steps.set(route, [...(this.#steps.get(route) ?? []), step]);
+      const step = stepOf(
+        { atMs: nowMs, requests: sum(buckets), errors },
+        added[ABANDONED] ?? 0,
+        unchecked.has(route) ? 0 : (added[TIMED_OUT] ?? 0),
+      );
+      if (!isFirst && step.requests > 0)
+        this.#steps.set(route, [...(this.#steps.get(route) ?? []), step]);
     }
     for (const [route, steps] of this.#steps) {
       while ((steps[0]?.atMs ?? Infinity) < nowMs - RECENT_MS.most) steps.shift();
