@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { serviceSpec } from "../test/fixtures/cluster.ts";
+import { idOf, serviceSpec } from "../test/fixtures/cluster.ts";
 import { Scene } from "../test/fixtures/scenes.ts";
 import { oomConditions } from "./machines.ts";
 
@@ -30,4 +30,14 @@ test("a kill in a container names its task", () => {
   );
   const kill = { program: "php", cgroup: "/system.slice/docker-0web0.scope", isAtLimit: false };
   expect(oomConditions("a", kill, tasks)[0]?.cause).toContain('"php" of j.web.1,');
+});
+
+test.for([
+  ["cordoned", "uncordon"],
+  ["draining", "undrain"],
+] as const)("a node that is %s is opened with %s", ([availability, verb]) => {
+  const scene = new Scene();
+  scene.write({ kind: "node-availability", node: idOf("a"), availability });
+  const closed = scene.conditions().find(({ code }) => code === "node-closed");
+  expect(closed?.remedy?.arguments).toEqual(["node", verb, "a"]);
 });

@@ -140,7 +140,12 @@ function* ofNode(node: NodeFacts, hasQuorum: boolean): Iterable<Draft> {
     code: "node-closed",
     severity: isMoving ? "progress" : "info",
     ...texts(`is ${status}`, cause),
-    remedy: advice("Let it take tasks again", "node", "undrain", name),
+    remedy: advice(
+      "Let it take tasks again",
+      "node",
+      status === "cordoned" ? "uncordon" : "undrain",
+      name,
+    ),
     diagnosis: isMoving ? advice("See which tasks stay, and why", "node", "drain", name) : null,
   };
 }

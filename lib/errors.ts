@@ -81,6 +81,9 @@ export class OrchError extends Error {
 
 /** Returns the message of anything that was thrown. */
 export function messageOf(error: unknown): string {
+  // A connection that has failed at several addresses has no message of its own.
+  if (error instanceof AggregateError && error.message === "")
+    return error.errors.map(messageOf).join(", ");
   return error instanceof Error ? error.message : String(error);
 }
 

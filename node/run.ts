@@ -1,5 +1,6 @@
 import { fstatSync } from "node:fs";
 import { flushCompileCache } from "node:module";
+import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { isatty } from "node:tty";
 import { protectSelf } from "../io/oom-score.ts";
 import { ERRORS, type Fault, faultOf } from "../lib/errors.ts";
@@ -131,6 +132,8 @@ async function runHere(
   onManaged?: () => Promise<void>,
 ): Promise<void> {
   if (!settings.ephemeral) protectSelf();
+  // Node.js gives each address of a name but the last 250 ms, and another continent needs more.
+  setDefaultAutoSelectFamilyAttemptTimeout(2_000);
   // The node starts other processes, which must not inherit the token.
   delete process.env["ORCH_JOIN_TOKEN"];
   // The operator's shell may point Docker's tools at this node, which is not an engine.

@@ -33,7 +33,7 @@ fi`;
 export const SURVEY: string = `${FIND_NODE}
 echo "orch=$orch"
 echo "node=$node"
-echo "processor=$(uname -m)"
+echo "processor=$(uname -m)$([ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] || echo ' with a 32-bit system')"
 [ ! -d /run/systemd/system ] || echo systemd=yes
 ! command -v apt-get >/dev/null || echo apt=yes
 ! command -v tar >/dev/null || echo tar=yes

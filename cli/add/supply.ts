@@ -4,7 +4,7 @@ import { listInWords } from "../../lib/words.ts";
 import { type Architecture, type PackageFile, readPackage } from "../packages/package-file.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
 
-/** By the output of `uname -m`. */
+/** By the output of `uname -m`. A Raspberry Pi may run a 32-bit system on a 64-bit kernel. */
 const ARCHITECTURES: Readonly<Record<string, Architecture>> = { x86_64: "amd64", aarch64: "arm64" };
 
 export interface Parcel extends PackageFile {
@@ -35,7 +35,7 @@ export class Supply {
     const architecture = ARCHITECTURES[processor];
     if (architecture === undefined) {
       const message = `${machine} has the architecture ${processor}, where orch does not run`;
-      throw new OrchError(fault("invalid", message, "Use a machine with amd64 or arm64."));
+      throw new OrchError(fault("invalid", message, "Use a 64-bit system on amd64 or arm64."));
     }
     if (this.#named.length === 0) return (this.#copies[architecture] ??= copy(architecture));
     const fitting = this.#named.filter((each) => each.architecture === architecture);

@@ -51,13 +51,23 @@ function obstacle(reason: string): Listing {
   return { kind: "obstacle", reason };
 }
 
+/** Windows has no modes, and reports 0666 even for a folder. */
+export function modeOf({ mode }: { readonly mode: number }): number {
+  return process.platform === "win32" ? 0o755 : mode & PERMISSIONS;
+}
+
 /** As in a mount, the root may be a link, and links below it stay links. */
 function entryAt(root: string, path: string): FolderEntry | null {
   const whole = join(root, path);
   const stats = path === "" ? statSync(whole) : lstatSync(whole);
-  // Windows has no modes.
-  const mode = process.platform === "win32" ? 0o755 : stats.mode & PERMISSIONS;
-  const common = { path, mode, uid: stats.uid, gid: stats.gid, size: 0, linkname: null };
+  const common = {
+    path,
+    mode: modeOf(stats),
+    uid: stats.uid,
+    gid: stats.gid,
+    size: 0,
+    linkname: null,
+  };
   if (stats.isDirectory()) return { ...common, type: "directory" };
   if (stats.isSymbolicLink())
     return { ...common, type: "symlink", mode: 0o777, linkname: readlinkSync(whole) };

@@ -211,3 +211,13 @@ test("a restarted node does not claim that it has never had a manager", async ()
   const { stderr } = await orch(["node", "ls", "--timeout", "1s"], { ORCH_HOST: host });
   expect(stderr).toContain("It has not heard from a manager since it started.");
 });
+
+test("`orch status` counts a cordoned node as ready", async () => {
+  api = await TestApi.start({
+    "GET /v1/cluster": sendJson(clusterView()),
+    "GET /v1/nodes": sendJson([nodeView({ status: "cordoned" }), nodeView({ status: "down" })]),
+    "GET /v1/jobs": sendJson([]),
+    "GET /v1/conditions": sendJson([]),
+  });
+  expect((await orch(["status"], { ORCH_HOST: api.host })).stdout).toContain("1 of 2 nodes ready");
+});

@@ -82,6 +82,8 @@ export function requireDone(all: readonly OperationView[], ...further: readonly 
   );
   const hints = new Set(operations.flatMap(({ failure }) => failure?.hint || []));
   const cause = operations[0]?.failure?.code ?? "conflict";
+  if (cause === "unreachable" && !/again|repeat/i.test([...hints, ...further].join()))
+    hints.add("Repeat the command when the node is back.");
   // Other exit codes would say that the command has not reached the cluster, or may yet succeed.
   const code = cause === "bug" || ERRORS[cause].exit === 1 ? cause : "conflict";
   throw new OrchError(

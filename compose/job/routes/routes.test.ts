@@ -34,6 +34,10 @@ test.each([
   expect(routesOf(domain)).toEqual([route]);
 });
 
+test("a route takes a port of another protocol if it names it", () => {
+  expect(routesOf("{name: a.example, port: 2222}", "expose: [2222]")).toEqual(["a.example 2222"]);
+});
+
 test("a list gives several routes, and an empty one gives none", () => {
   expect(routesOf("[a.example, {name: b.example, port: 81}]")).toEqual([
     "a.example 80",
@@ -100,6 +104,8 @@ test.each([
 
 test.each([
   [body("a.example", "expose: [81]\nports: ['82']"), "Choose one: {name: a.example, port: 81}"],
+  [body("a.example", "ports: ['222:22']"), "only port is 22, which is usually not for HTTP"],
+  [body("a.example", "expose: [5432]"), "{name: a.example, port: PORT}"],
   [body("a.example", "expose: [81-83]"), "several ports (81-83)"],
   [body("a.example", "network_mode: host"), "Remove network_mode"],
   [body("a.example", "network_mode: none"), "Remove network_mode"],

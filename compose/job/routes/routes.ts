@@ -22,6 +22,10 @@ import { ROUTE } from "../sections.ts";
 import type { TopFiles } from "../files.ts";
 
 const USUAL_PORT = 80;
+/** The ports of SSH, mail, DNS, databases and brokers. */
+const OTHER_PROTOCOLS: ReadonlySet<string> = new Set(
+  "21 22 25 53 143 465 587 993 1433 1883 2222 3306 5432 5672 6379 11211 27017".split(" "),
+);
 
 /**
  * Gives the services the routes of their `x-orch.domain`. `fields` are the services in the file, in
@@ -104,8 +108,18 @@ function readRoute(
   const route = { domain: address.domain, path: path ?? address.path };
   const options = readRouteOptions(reading, fields, route, secrets);
   const [first = String(USUAL_PORT), ...others] = portsOf(service);
-  if (given !== null || options.redirect || (others.length === 0 && !first.includes("-")))
+  const isOnly = others.length === 0 && !first.includes("-");
+  if (given !== null || options.redirect || (isOnly && !OTHER_PROTOCOLS.has(first)))
     return { ...route, port: given ?? Number.parseInt(first, 10), ...options };
+  if (isOnly) {
+    const message = `the service's only port is ${first}, which is usually not for HTTP`;
+    return refuse(
+      reading,
+      item,
+      message,
+      `Name its HTTP port: {name: ${routeName(route)}, port: PORT}.`,
+    );
+  }
   const shown = [first, ...others.slice(0, 4), ...(others.length > 4 ? ["…"] : [])].join(", ");
   return refuse(
     reading,

@@ -10,7 +10,7 @@ import { ROOT_DATA_DIR } from "../systemd/unit.ts";
 import { type NodeSettings, SETTINGS_FILE } from "../../machine/settings/settings.ts";
 import { runningPid } from "../stop.ts";
 import { doctorView, problem, type Subject } from "./finding.ts";
-import { nodeCommand } from "./host.ts";
+import { doctorAsRoot, nodeCommand } from "./host.ts";
 
 /** A node that needs longer for the simplest answer hangs. */
 const ALIVE_MS = 5_000;
@@ -73,7 +73,7 @@ function silentNode(settings: NodeSettings, detach: string): [Subject["node"], F
     return ["stopped", [problem("node", "The node does not run", start)]];
   if (isRoot() || !isHidden(dataDir)) return ["none", []];
   const message = `Only root can check the node in ${ROOT_DATA_DIR}`;
-  return ["runs", [problem("node", message, "sudo orch doctor")]];
+  return ["runs", [problem("node", message, doctorAsRoot())]];
 }
 
 /** Whether root's node exists, and the person has not named a folder of their own. */

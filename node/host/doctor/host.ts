@@ -1,5 +1,5 @@
 import { constants, existsSync } from "node:fs";
-import { open, stat, statfs } from "node:fs/promises";
+import { open, readFile, stat, statfs } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { messageOf } from "../../../lib/errors.ts";
 import type { EnginePresence } from "../../../runtime/docker/presence.ts";
@@ -25,6 +25,18 @@ const DAY_MS = 86_400_000;
 export function nodeCommand(words: string, { dataDir }: NodeSettings): string {
   const folder = resolve(dataDir);
   return `orch node ${words}${folder === ROOT_DATA_DIR ? "" : ` --data-dir ${shellLine([folder])}`}`;
+}
+
+/** On Rocky and Alma, the path of sudo lacks /usr/local/bin. */
+export function doctorAsRoot(): string {
+  return shellLine(["sudo", existsSync("/usr/bin/orch") ? "orch" : launcherFile(), "doctor"]);
+}
+
+export async function checkPressure(path: string = "/proc/pressure/memory"): Promise<Finding[]> {
+  if (await readFile(path).catch(() => null)) return [];
+  const message =
+    "The kernel has no pressure figures, so a lack of memory or a stalling disk may be missed";
+  return [note("kernel", message, null, "Add psi=1 to the kernel's command line, and reboot.")];
 }
 
 export async function checkDataDisk({ settings }: Subject): Promise<Finding[]> {

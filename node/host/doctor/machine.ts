@@ -19,6 +19,8 @@ import {
   checkClock,
   checkDataDisk,
   checkEngineDisk,
+  checkPressure,
+  doctorAsRoot,
   isClockSynchronized,
 } from "./host.ts";
 import { checkKernel, checkRange, checkTools, wantsOverlay } from "./overlay.ts";
@@ -69,6 +71,7 @@ export async function checkMachine(
     ["tools", wantsOverlay(settings), checkTools],
     ["kernel", wantsOverlay(settings), () => checkKernel(subject)],
     ["kernel", isFull, async () => checkDockerModule(await engine)],
+    ["kernel", isFull, checkPressure],
     ["firewall", isRoot(), firewall],
     ["firewall", isFull, () => checkZone(subject)],
     ["ports", subject.node !== "runs", () => checkOwnPorts(subject)],
@@ -91,7 +94,7 @@ function checkOverlay({ settings, overlay }: Subject, other: readonly Finding[])
     if (isRoot() || !wantsOverlay(settings)) return [note("node", message, null, chosen.hint)];
     const without =
       "Without root, a node has no overlay, and the kernel and the firewall cannot be checked";
-    return [note("node", without, "sudo orch doctor")];
+    return [note("node", without, doctorAsRoot())];
   }
   if (overlay === null) return [];
   const { facts, error, refusedPorts } = overlay;

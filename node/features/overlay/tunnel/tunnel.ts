@@ -229,7 +229,7 @@ export class Tunnel {
       return `The tunnel cannot reach ${row.name} at ${hosts}, because the overlay itself uses ${range}. Give that machine another address.`;
     const cause = isAliveOutside
       ? "That node answers over TCP, so a firewall probably drops the packets"
-      : "A firewall may drop the packets, or both nodes are behind NAT";
+      : "That node may be off, or one of the two may have been removed. Otherwise a firewall drops the packets, or both are behind NAT";
     return `The tunnel to ${row.name} at ${hosts} gets no answer on UDP port ${row.port}. ${cause}. Allow UDP port ${row.port} there, and UDP port ${this.#parts.port} on this machine.`;
   }
 
