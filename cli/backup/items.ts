@@ -15,8 +15,9 @@ import type { Backup } from "./file.ts";
 import type { Client } from "../client/client.ts";
 import { note, print, printJson } from "../output/output.ts";
 import type { InputOf } from "../../contract/calls.ts";
-import { isDenied, isRestorable, isVerification } from "../../state/data/clones.ts";
+import { isDenied, isRestorable, isVerification, namesOfJob } from "../../state/data/clones.ts";
 import { restoredIsolation, trialConfig } from "./trial.ts";
+import type { ClusterState } from "../../state/cluster.ts";
 
 /* Restores the jobs, networks, configs and secrets of a backup. */
 
@@ -156,6 +157,7 @@ function itemsOf({ backup: { state }, key, records, isTrial }: Source): Item[] {
         ...dataOf(records, spec),
         ...restoredIsolation(state, name, isTrial),
         confinement: state.jobs.get(name)?.confinement,
+        otherName: otherNameOf(state, name),
       },
     },
     stamp: state.versionsOf(name).at(-1)?.stamp ?? {},
@@ -166,6 +168,12 @@ function itemsOf({ backup: { state }, key, records, isTrial }: Source): Item[] {
   const settings = configs.filter(({ name }) => isIngressName(name) && name !== INGRESS_FAILOVER);
   const others = configs.filter(({ name }) => !isIngressName(name));
   return [...others, ...sharedSecrets, ...networks, ...jobs, ...settings];
+}
+
+/** All jobs of a chain of renames name the same one, so they stay connected if others are gone. */
+function otherNameOf(state: ClusterState, job: string): string | undefined {
+  const names = state.featureLevel < 5 ? [] : [...namesOfJob(state, job)];
+  return names.toSorted().find((name) => name !== job);
 }
 
 /** Returns the job's volume records, so that its services do not start without their data. */

@@ -43,6 +43,7 @@ export const cloneViewSchema = shape("Clone", {
   version: count.describe("The version of the original"),
   dataAt: time.nullable().describe("The data has all writes before this time"),
   empty: z.array(text).describe("The original's data that the clone starts without"),
+  common: z.array(text).optional().describe("The data that a rename leaves to both jobs"),
   without: z.array(text).describe("The services that are left out"),
   domain: text.nullable(),
   denied: permissions,

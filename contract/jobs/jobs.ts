@@ -301,6 +301,7 @@ export const JOB_ROUTES = {
         .nullish()
         .describe("The configs and secrets that came with the job, as they are in the backup"),
       isolation: isolationSchema.optional().describe("Set if the job comes back isolated"),
+      otherName: NAME_SCHEMA.optional().describe("An earlier or later name of a renamed job"),
       confinement: confinementSchema.optional().describe("Set if it follows no link in its home"),
       key: backupKeySchema.nullish().describe("The key that opens the secrets in contents"),
     }),

@@ -7,7 +7,7 @@ import { awayFault, DROP_MS, fails, isReady } from "../data/verdict.ts";
 import { type NodeId, nodeId } from "../ids.ts";
 import { jobOfVolume } from "../indexes.ts";
 import { isTerminal } from "../tasks/task.ts";
-import { type Clone, supersedes } from "../data/clones.ts";
+import { type Clone, namesOfJob, supersedes } from "../data/clones.ts";
 import { commandsOf } from "./overlaps.ts";
 
 /* Decides whether a clone may leave its phase. */
@@ -85,6 +85,7 @@ function isObsolete(state: DataState, clone: Clone, now: Millis): boolean {
   const { name, of, purpose, source, phase, phaseAtMs } = clone;
   if (purpose === "verify" && source.kind === "backup")
     return !state.jobs.has(of) || !state.backupTargets.has(source.target);
+  if (clone.isPast) return ![...namesOfJob(state, name)].some((each) => state.jobs.has(each));
   if (phase === "gone" || purpose === "rename")
     return now > phaseAtMs + FOLLOWED_MS && !supersedes(state, clone);
   return !state.jobs.has(name) && !state.volumes.hasAny(jobOfVolume, name);

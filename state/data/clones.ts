@@ -35,12 +35,26 @@ export function isolationOf({ clones }: WithClones, job: string): Clone | undefi
 /** Whether this rename has left the old job stopped, with data that the new one has outdated. */
 export function supersedes(
   { jobs }: { readonly jobs: Pick<Rows<string, Job>, "get"> },
-  { name, of, purpose, phase, index }: Clone,
+  { name, of, purpose, phase, index, isPast }: Clone,
 ): boolean {
+  if (isPast) return false;
   if (purpose !== "rename" || phase !== "done" || jobs.get(name) === undefined) return false;
   const old = jobs.get(of);
   if (old === undefined || (old.createdIndex ?? 0) > index) return false;
   return old.stopped.length === old.spec.services.length;
+}
+
+/** Returns the job's name, and all that renames connect with it. Their jobs may be gone. */
+export function namesOfJob({ clones }: WithClones, job: string): ReadonlySet<string> {
+  const names = new Set([job]);
+  // A set also visits the names that are added during the loop.
+  for (const each of clones.size === 0 ? [] : names)
+    for (const { name, of } of clones.where(namesOfRename, each)) names.add(name).add(of);
+  return names;
+}
+
+function namesOfRename({ name, of, purpose, phase }: Clone): readonly string[] {
+  return purpose === "rename" && phase !== "gone" ? [name, of] : [];
 }
 
 export function isDenied(state: WithClones, job: string, permission: Permission): boolean {

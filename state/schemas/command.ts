@@ -236,6 +236,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     volumes: z.array(volumeRecordSchema).optional(),
     /** Set if the job comes back isolated, and may do only this. */
     isolation: isolationSchema.optional(),
+    /** A name that a rename connects with this job. */
+    otherName: since(5, text.optional()),
     confinement: confinementSchema.optional(),
     contents,
     stamp,

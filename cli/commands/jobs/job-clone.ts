@@ -84,12 +84,17 @@ export async function jobRename(
   const lines = client.askLines("/v1/jobs/{name}/rename", { name: of, body: { name } });
   const clone = await followClone(context, await resultOf(context, lines));
   if (clone.failure !== null) throw new OrchError(failureOf(`${of} keeps its name`, clone.failure));
-  const done = `Job ${of} is now ${name}. Write \`name: ${name}\` into its file.\n${of} stays stopped with its old data, until you run \`orch down -v ${of}\`.`;
+  const { common = [] } = clone;
+  const rest =
+    common.length === 0
+      ? `${of} stays stopped with its old data, until you run \`orch down -v ${of}\`.`
+      : `${of} stays stopped until you run \`orch down -v ${of}\`. It has no old copy of ${listInWords(common)}, which ${name} now writes to, so it cannot run beside ${name}.`;
+  const done = `Job ${of} is now ${name}. Write \`name: ${name}\` into its file.\n${rest}`;
   await finish(
     context,
     clone,
     done,
-    `To go back, run \`orch stop ${name}\` and \`orch start ${of}\`.`,
+    `To go back, run \`orch stop --wait ${name}\` and \`orch start ${of}\`.`,
   );
 }
 

@@ -62,7 +62,7 @@ function renamedFault({ data }: Tables, job: string): Fault | null {
   if (rename === undefined) return null;
   const { name } = rename;
   const message = `Job "${job}" was renamed to ${name}, which has its present data`;
-  const hint = `Write \`name: ${name}\` into the file. To go back to the old data, run \`orch stop ${name}\` and \`orch start ${job}\`.`;
+  const hint = `Write \`name: ${name}\` into the file. To go back to the old job, run \`orch stop --wait ${name}\` and \`orch start ${job}\`.`;
   return fault("conflict", message, hint, { job, renamedTo: name });
 }
 

@@ -100,8 +100,15 @@ export function applyIsolatedRestore(
   command: CommandOf<"job-restore">,
   change: Change,
 ): Outcome {
-  const { spec, isolation } = command;
-  if (isolation === undefined) return applyJobRestore(tables, command, change);
+  const { spec, isolation, otherName: of } = command;
+  if (isolation === undefined) {
+    const outcome = applyJobRestore(tables, command, change);
+    if (outcome.kind === "done" && of !== undefined && !tables.clones.rows.has(spec.name)) {
+      const rename = newClone(tables, barePlan({ name: spec.name, of, purpose: "rename" }), change);
+      tables.clones.put({ ...rename, phase: "done", isPast: true });
+    }
+    return outcome;
+  }
   if (tables.jobs.rows.has(spec.name) && isolationOf(tables.data, spec.name) === undefined) {
     const message = `Job "${spec.name}" already exists, and is not isolated`;
     return refused(fault("conflict", message, "Try the restore in a new cluster."));

@@ -61,6 +61,8 @@ function advance(tables: Tables, clone: Clone, change: Change): Fault | null {
     return enter("remove");
   }
   if (phase === "remove") return enter("gone");
+  const isRenamed = clone.purpose === "rename" && phase === "done" && !clone.isPast;
+  if (isRenamed && tables.cluster.featureLevel >= 5) return enter("done", { isPast: true });
   tables.clones.remove(name);
   return null;
 }

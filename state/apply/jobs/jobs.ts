@@ -47,6 +47,7 @@ import { withKeptImages } from "./kept-images.ts";
 import { machineTies } from "../../data/ties.ts";
 import { withImpliedSharing } from "../../data/replicas.ts";
 import { withBindings } from "../overlay/bindings.ts";
+import { writerConflict } from "../../clones/writers.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -360,7 +361,9 @@ export function startJob(
     return { kind: "done", changed: false, version: job.version };
   }
   const conflict =
-    portConflict(tables, job.spec, stopped) ?? routeConflict(tables, job.spec, stopped);
+    writerConflict(tables.data, job.spec, stopped) ??
+    portConflict(tables, job.spec, stopped) ??
+    routeConflict(tables, job.spec, stopped);
   if (conflict !== null) return refused(conflict);
   const version = job.version + 1;
   // A failed step that is started gets another try.

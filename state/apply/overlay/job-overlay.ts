@@ -18,6 +18,7 @@ import { checkServiceSizes } from "../size-limits.ts";
 import { isChosen } from "../../services/chosen.ts";
 import { MAX_NARROW_PORTS } from "../../schemas/services/service.ts";
 import { byService, serviceNamed } from "../../jobs/service-index.ts";
+import { writerConflict } from "../../clones/writers.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };
@@ -44,7 +45,10 @@ export function joinOverlay(
   { stopped, volumes = [], only, staysOutside = false }: Circumstances,
 ): JobSpec | Fault {
   const bare = withCreatedNetworks(tables, withoutOverlay(submitted, only));
-  const refusal = checkServiceSizes(bare) ?? routeConflict(tables, bare, stopped);
+  const refusal =
+    checkServiceSizes(bare) ??
+    writerConflict(tables.data, bare, stopped) ??
+    routeConflict(tables, bare, stopped);
   if (refusal !== null) return refusal;
   const settled = only === undefined ? undefined : old?.spec.services.find(mayJoinOverlay);
   const isUsed = settled ? settled.overlay !== undefined : usesOverlay(tables, old, bare, volumes);

@@ -3,6 +3,7 @@ import { faultSchema } from "../fault.ts";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { domainSchema } from "../ingress/ingress.ts";
 import { nameSchema } from "../services/service.ts";
+import { since } from "../levels.ts";
 
 /* A job that has the data of another one, and is kept from the real world. See decision 0136. */
 
@@ -83,6 +84,8 @@ export const cloneSchema = clonePlanSchema.extend({
   /** The id of the temporary snapshot of the original, from which the clone gets its data. */
   snapshot: countSchema.optional(),
   failure: faultSchema.nullable(),
+  /** Set if the record of a rename stays only to keep its jobs from writing to the same data. */
+  isPast: since(5, z.literal(true).optional()),
   /** The last verification that has passed. */
   proof: z
     .object({

@@ -6,6 +6,7 @@ import { type Clone, deniedTo, isolationOf } from "../../../../state/data/clones
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { dateOrNull } from "../date.ts";
 import { shortNameFor } from "./names.ts";
+import { commonData } from "../../../../state/clones/writers.ts";
 
 const PHASE_TEXTS: Readonly<Record<Clone["phase"], string>> = {
   queued: "waiting for the original",
@@ -21,6 +22,7 @@ const PHASE_TEXTS: Readonly<Record<Clone["phase"], string>> = {
 export function cloneView(state: ClusterState, clone: Clone): CloneView {
   const { name, of, purpose, index, phase, phaseIndex, source, version, without, domain } = clone;
   const hasPassed = clone.proof !== undefined && clone.proof.atMs > clone.createdAtMs;
+  const [own, old] = purpose === "rename" ? [state.jobs.get(name), state.jobs.get(of)] : [];
   return {
     job: name,
     of,
@@ -33,6 +35,7 @@ export function cloneView(state: ClusterState, clone: Clone): CloneView {
     version,
     dataAt: dateOrNull(clone.dataAtMs, state),
     empty: clone.empty.map((each) => shortNameFor(state, each)),
+    ...(own && old && { common: commonData(own.spec, old.spec) }),
     without,
     domain,
     denied: purpose === "rename" ? [] : deniedTo(clone),
