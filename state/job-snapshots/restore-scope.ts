@@ -2,8 +2,8 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { Job } from "../jobs/job.ts";
-import type { VolumeRecord } from "../tasks/volume.ts";
-import { pathOf, snapshotChoice, usesOf } from "../data/protection.ts";
+import { engineVolumeName, hostPath, pathName, type VolumeRecord } from "../tasks/volume.ts";
+import { isCopyable, pathOf, snapshotChoice, usesOf } from "../data/protection.ts";
 import { type DataState, type KeptData, keyOf } from "../data/records.ts";
 import { isOfReplicas, recordsOfJob, type Snapshot, snapshotsOf } from "./snapshots.ts";
 import { globalPaths } from "../data/global-paths.ts";
@@ -67,8 +67,8 @@ export function restoreScope(
       jobs: rows.some((row) => keyOf(row) === keyOf(record)) ? otherJobs(state, job, record) : [],
     }));
   const saved = returning.map(({ record }) => record);
-  if (saved.length > 0)
-    return { returning, staying, lacking: lackingData(state, job, atMs, saved) };
+  const lacking = [...lackingData(state, job, atMs, saved), ...foreignData(state, job)];
+  if (saved.length > 0) return { returning, staying, lacking };
   const flags = rows.map(({ name }) => `--volume ${name}`).join(" ");
   const message = `Other jobs use all data of snapshot ${id}, so it returns only if you name it`;
   return fault("conflict", message, `Add \`${flags}\`.`);
@@ -93,6 +93,18 @@ export function lackingData(
     return isWritten && !isPhantom(state, record) && snapshotChoice(state, record) !== false;
   });
   return [...recorded, ...globalPaths(state, job, "snapshot")];
+}
+
+/** Returns what the job writes to shared storage or through a driver. No snapshot can have it. */
+function foreignData(state: DataState, { name: job, spec }: Job): readonly Lacking[] {
+  const mounts = state.featureLevel < 5 ? [] : spec.services.flatMap(({ volumes }) => volumes);
+  return mounts.flatMap((mount) => {
+    if (!("shared" in mount) || mount.readOnly || (!mount.shared && isCopyable(mount))) return [];
+    if (mount.kind === "bind")
+      return hostPath(mount.source) ? { name: pathName(job, mount.source), slot: 1, job } : [];
+    const isScratch = mount.driver?.options["type"] === "tmpfs";
+    return isScratch ? [] : { name: engineVolumeName(job, mount), slot: 1, job };
+  });
 }
 
 /** Returns the users of a path and of all inside it. Each job has its own record of a path. */

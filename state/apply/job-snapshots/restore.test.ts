@@ -432,3 +432,35 @@ test("a refusal during a restore names the snapshot", () => {
     fault: { message: "j_db is being restored from a snapshot" },
   });
 });
+
+const OTHER = { kind: "named", name: "sql", target: "/sql", driver: null, ...MOUNT } as const;
+const TMPFS = { name: "local", options: { type: "tmpfs", device: "tmpfs" } };
+
+test.each<[string, Partial<ServiceSpec>, readonly string[]]>([
+  ["replicas", { replicas: 2, volumes: [{ ...OTHER, replicas: "own" }] }, ["j_sql", "j_sql"]],
+  ["a share", { volumes: [{ ...OTHER, shared: true }] }, ["j_sql"]],
+  [
+    "a shared path",
+    { volumes: [{ kind: "bind", source: "/nfs", target: "/a", readOnly: false, shared: true }] },
+    ["j:/nfs"],
+  ],
+  ["a plugin", { volumes: [{ ...OTHER, driver: { name: "cloud", options: {} } }] }, ["j_sql"]],
+  ["a share that is only read", { volumes: [{ ...OTHER, shared: true, readOnly: true }] }, []],
+  ["memory", { volumes: [{ ...OTHER, driver: TMPFS }] }, []],
+])("an undo beside the data of %s is whole, or needs a flag", (_what, keys, lacking) => {
+  const other = serviceSpec("sql", keys);
+  const cluster = new DiskCluster(v("v1"), other).deploy(v("v2"), other);
+  const { id } = present(cluster.snapshots[0], "it has one");
+  const outcome = cluster.restore(id);
+  expect(outcome.kind === "done" ? [] : outcome.fault.details["lacking"]).toEqual(lacking);
+  expect(cluster.run().data()).toBe(lacking.length > 0 ? "v1 v2" : "v1");
+  cluster.apply({
+    kind: "snapshot-restore",
+    job: "j",
+    id,
+    shared: [],
+    ifVersion: null,
+    isPartial: true,
+  });
+  expect(cluster.run().data()).toBe("v1");
+});
