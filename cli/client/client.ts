@@ -424,8 +424,9 @@ export class Client {
       // Like a node that has left, a worker cannot speak for the cluster, but another node may.
       if (refusal.code === "removed" || refusal.details["isWorker"] === true)
         return { kind: "left", fault: refusal };
-      // The call needs another node, which is down. All endpoints would give the same answer.
-      if (refusal.details["isDown"] === true) return { kind: "refused", fault: refusal };
+      // A node that the call needs is down, or the log has refused it. A repeat would not help.
+      if (refusal.details["isDown"] === true || refusal.details["isFinal"] === true)
+        return { kind: "refused", fault: refusal };
       if (![429, 503, 504].includes(response.statusCode))
         return { kind: "refused", fault: refusal };
       const retryAfterMs = Number(response.headers["retry-after"] ?? 0) * 1_000;

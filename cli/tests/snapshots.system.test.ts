@@ -152,3 +152,19 @@ test("a release without room for its snapshot is refused, unless the user goes w
   await run(`run --no-snapshot ${path}`);
   expect(image()).toContain("v2");
 });
+
+test("whatever needs a node that is down is refused at once, and works after its return", async () => {
+  const { scene, run, image } = await serve();
+  scene.deploy(NEXT);
+  scene.lose("b");
+  const commands = [
+    "rollback j --with-data --yes",
+    "snapshot restore j --yes",
+    "snapshot create j",
+  ];
+  for (const command of [...commands, "volume move j_files c"])
+    expect(await run(`${command} --timeout 1h`, 69)).toMatch(/b is down.*Nothing was changed/s);
+  scene.revive("b");
+  await run("rollback j --with-data --yes");
+  expect(image()).not.toBe("v2");
+});

@@ -1,7 +1,7 @@
 import type { ConditionCache } from "../views/condition-cache.ts";
 import { isLogHolder } from "../../../consensus/membership.ts";
 import { present } from "../../../lib/assert.ts";
-import { type Fault, fault } from "../../../lib/errors.ts";
+import { ERRORS, type Fault, fault } from "../../../lib/errors.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { refuseRemoval } from "../../../state/apply/nodes/nodes.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
@@ -206,7 +206,7 @@ export class UserRequests implements ManagerPart {
   }
 
   #writeResponse(outcome: Outcome, command: UserCommand | null): Response {
-    if (outcome.kind === "refused") return outcome;
+    if (outcome.kind === "refused") return { kind: "refused", fault: asFinal(outcome.fault) };
     const { replica, self } = this.#context;
     const { state } = replica;
     const body =
@@ -312,4 +312,18 @@ function admissionFor(
   const verdict = liveness.settle(predecessor, now);
   if (verdict === "open") return null;
   return verdict === "down" ? { ...plain, replaces: predecessor.id } : plain;
+}
+
+/**
+ * The log remembers a refusal under the write's key, so a client would repeat it in vain until its
+ * time is up. Only a forgotten key and a change of the sealing key are not remembered.
+ */
+function asFinal(refusal: Fault): Fault {
+  const { code, details, hint } = refusal;
+  if (!ERRORS[code].retryable || code === "unknown" || details["isKeyChanging"]) return refusal;
+  return {
+    ...refusal,
+    hint: `Nothing was changed. ${hint}`,
+    details: { ...details, isFinal: true },
+  };
 }

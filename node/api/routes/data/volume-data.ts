@@ -1,7 +1,6 @@
 import { writeSchema } from "../../../../contract/common.ts";
 import { nodeSchema } from "../../../../contract/nodes.ts";
 import { VOLUME_DATA_ROUTES, volumeDataSchema } from "../../../../contract/data/volume-data.ts";
-import { OrchError } from "../../../../lib/errors.ts";
 import type { DataRequest } from "../../../../state/data/records.ts";
 import { type NodeId, nodeId } from "../../../../state/ids.ts";
 import { hostPath } from "../../../../state/tasks/volume.ts";
@@ -52,15 +51,7 @@ async function memberId({ cluster }: Call, node: string): Promise<NodeId> {
 }
 
 async function start({ cluster, key }: Call, request: DataRequest): Promise<HttpResult> {
-  try {
-    const { body, headers } = await cluster.write(
-      { kind: "data-request", request, isScheduled: false },
-      key,
-    );
-    return json({ index: writeSchema.parse(body).version }, { ...headers, "idempotency-key": key });
-  } catch (error) {
-    if (!(error instanceof OrchError) || error.fault.code !== "unreachable") throw error;
-    // Without this mark, a client would repeat the call until its time is up.
-    throw new OrchError({ ...error.fault, details: { ...error.fault.details, isDown: true } });
-  }
+  const command = { kind: "data-request", request, isScheduled: false } as const;
+  const { body, headers } = await cluster.write(command, key);
+  return json({ index: writeSchema.parse(body).version }, { ...headers, "idempotency-key": key });
 }
