@@ -29,16 +29,28 @@ function reserveOf({ blocks, bsize, files }: StatsFs, { maxBytes, share }: Reser
 }
 
 /** Negative if the disk is cramped for bytes or inodes. Zero if it cannot be measured. */
-export async function bytesUntilCramped({ store }: Place, wasCramped: boolean): Promise<number> {
-  // The store may not exist yet.
-  const disk = await statfs(store)
-    .catch(() => statfs(dirname(dirname(store))))
-    .catch(() => null);
+export async function bytesUntilCramped(place: Place, wasCramped: boolean): Promise<number> {
+  const disk = await diskOf(place);
   if (disk === null) return 0;
   const { bytes, inodes } = reserveOf(disk, wasCramped ? ROOMY : CRAMPED);
   return Math.floor(
     Math.min(disk.bavail * disk.bsize - bytes, (disk.ffree - inodes) * INODE_BYTES),
   );
+}
+
+/** How much a cramped disk lacks. Zero if it lacks inodes, of which a snapshot's size says nothing. */
+export async function shortageBytesOf(place: Place): Promise<number> {
+  const disk = await diskOf(place);
+  if (disk === null) return 0;
+  const { bytes, inodes } = reserveOf(disk, ROOMY);
+  return disk.ffree < inodes ? 0 : Math.max(0, Math.ceil(bytes - disk.bavail * disk.bsize));
+}
+
+/** The store may not exist yet. */
+function diskOf({ store }: Place): Promise<StatsFs | null> {
+  return statfs(store)
+    .catch(() => statfs(dirname(dirname(store))))
+    .catch(() => null);
 }
 
 /** Throws OrchError `too-large` unless the store can take this much more, and keep its reserve. */

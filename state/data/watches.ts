@@ -44,6 +44,7 @@ export function watchOf(state: DataState, record: VolumeRecord): Watch | null {
     mayMark: !isHostFolder(state, record),
     wasCaptured: isCaptured,
     isCramped: record.lineage?.isCramped === true,
+    ...(state.featureLevel >= 5 && { shortageBytes: record.lineage?.shortageBytes ?? 0 }),
     ...(isSurveyed && { survey: record.survey ?? null }),
   };
 }

@@ -72,8 +72,11 @@ function hashedVersion({
   undone,
   isMixed,
   by,
+  lostSnapshot,
 }: JobVersion): string {
-  const extras = [stamp, undone, isMixed, by].map((each) => (each ? JSON.stringify(each) : ""));
+  const extras = [stamp, undone, isMixed, by, lostSnapshot?.id].map((each) =>
+    each ? JSON.stringify(each) : "",
+  );
   return `${version} ${hasFailed} ${ownBytes}${extras.join("")}`;
 }
 
@@ -232,6 +235,17 @@ export class JobHistory {
       job,
       this.of(job).map((each) => (changes(each) ? { ...each, hasFailed } : each)),
     );
+  }
+
+  /** Records why a version has lost its snapshot, for the rollback that will miss it. */
+  noteLostSnapshot(
+    job: string,
+    version: number,
+    lostSnapshot: { id: number; cause: string },
+  ): void {
+    const at = this.of(job).findIndex((each) => each.version === version);
+    const own = this.of(job)[at];
+    if (own !== undefined) this.#put(job, this.of(job).with(at, { ...own, lostSnapshot }));
   }
 
   /** Removes all versions of a job, and returns their services. */

@@ -133,6 +133,21 @@ test("a node says when its disk is almost full, and when it has room again", asy
     .toMatchObject({ order: "2", result: { isCramped: false } });
 });
 
+test("a node says how much a full disk lacks, and when that has fallen", async () => {
+  const { watch, reports, start, container, change } = await setUp();
+  const watcher = start();
+  watcher.update([{ ...watch, shortageBytes: 0 }]);
+  await watcher.check(container);
+  change("fallocate -l 7500K disk/filler");
+  await expect.poll(() => reports.at(-1)?.result?.shortageBytes).toBeGreaterThan(102_400);
+  const shortageBytes = reports.at(-1)?.result?.shortageBytes ?? 0;
+  watcher.update([{ ...watch, id: "2", isCramped: true, shortageBytes }]);
+  change("truncate -s 7400K disk/filler");
+  await expect
+    .poll(() => reports.at(-1)?.result)
+    .toMatchObject({ isCramped: true, shortageBytes: shortageBytes - 102_400 });
+});
+
 test("a node says that its disk fills fast, before it is almost full", async () => {
   const { watch, reports, start, container, change } = await setUp();
   const watcher = start();

@@ -4,7 +4,7 @@ import { readJsonFile, replaceFile } from "../../../io/files.ts";
 import { pause, within } from "../../../io/waits.ts";
 import { messageOf, OrchError } from "../../../lib/errors.ts";
 import { type Place, possiblePlaces } from "../../../runtime/data/places.ts";
-import { bytesUntilCramped } from "../../../runtime/data/room.ts";
+import { bytesUntilCramped, shortageBytesOf } from "../../../runtime/data/room.ts";
 import { sightsOf, writeMark } from "../../../runtime/data/sights.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";
 import type { ContainerSpec } from "../../../runtime/engine.ts";
@@ -137,7 +137,8 @@ export class Watcher {
         const isChanged = isMeasured && rooms.some(([, bytes]) => bytes < 0) !== watch.isCramped;
         const isFilling =
           !watch.isCramped && rooms.map((room) => this.#isFilling(...room)).includes(true);
-        if (entry.isDue || isChanged || isFilling || watch.expected.break !== undefined)
+        const hasEased = isMeasured && watch.isCramped && isEased(watch, await shortageOf(entry));
+        if (entry.isDue || isChanged || hasEased || isFilling || watch.expected.break !== undefined)
           await this.#look(entry, isFilling);
       }
       await pause(LOOK_MS, signal, { ref: false });
@@ -183,11 +184,25 @@ export class Watcher {
     }
     const latest = this.#surveys.latest(parts[0]);
     const survey = latest && !same(latest, entry.watch.survey) && { survey: latest };
-    const result = { sights, isCramped: isFull, ...(isFilling && { isFilling }), ...survey };
-    if (isNews(expected, sights) || isFilling || survey || isFull !== entry.watch.isCramped)
+    const shortageBytes = isFull ? await shortageOf(entry) : 0;
+    const room = { isCramped: isFull, ...(shortageBytes > 0 && { shortageBytes }) };
+    const result = { sights, ...room, ...(isFilling && { isFilling }), ...survey };
+    const isOtherRoom = isFull !== entry.watch.isCramped || isEased(entry.watch, shortageBytes);
+    if (isNews(expected, sights) || isFilling || survey || isOtherRoom)
       this.#parts.report({ order: id, result });
     return sights;
   }
+}
+
+/** Zero unless the watch asks for it. */
+async function shortageOf({ watch, places = [] }: Entry): Promise<number> {
+  if (watch.shortageBytes === undefined) return 0;
+  return Math.max(0, ...(await Promise.all(places.map(shortageBytesOf))));
+}
+
+/** Only a clear fall is news, so that a busy disk does not fill the log. */
+function isEased({ shortageBytes: known = 0 }: Watch, shortageBytes: number): boolean {
+  return shortageBytes < known * 0.95;
 }
 
 function isFollowed(watch: Watch): boolean {

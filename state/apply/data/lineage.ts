@@ -40,12 +40,14 @@ export function putLineage(
 export function followSights(
   tables: Tables,
   record: VolumeRecord,
-  { sights = {}, isCramped }: DataResult,
+  { sights = {}, isCramped, shortageBytes }: DataResult,
   change: Change,
   capture?: DataOperation,
 ): boolean {
-  const { break: before, isCramped: wasCramped, ...rest } = lineageOf(record);
-  const known = { ...rest, ...((isCramped ?? wasCramped) && ({ isCramped: true } as const)) };
+  const { break: before, isCramped: wasCramped, shortageBytes: last, ...rest } = lineageOf(record);
+  const bytes = isCramped === undefined ? last : shortageBytes;
+  const room = { isCramped: true, ...(bytes && { shortageBytes: bytes }) } as const;
+  const known = { ...rest, ...((isCramped ?? wasCramped) && room) };
   const own = ownSights(record, sights);
   const found = breakOf(lineageOf(record), own);
   if (found !== null) {

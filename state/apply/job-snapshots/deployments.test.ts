@@ -14,6 +14,7 @@ import { restoreScope } from "../../job-snapshots/restore-scope.ts";
 import { AUTOMATIC, releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import { withOwnData } from "../../../test/fixtures/own-data.ts";
+import { restorePlan } from "../../../node/core/views/data/snapshots.ts";
 
 type Changes = Partial<ServiceSpec>;
 const v = (image: string, changes: Changes = {}) => db({ image, ...changes });
@@ -419,6 +420,44 @@ test("a snapshot gives way to a full disk only when its deployment has ended", (
   cluster.run().see({ mark: 1_000 }, { isCramped: true });
   expect(cluster.run().saved).toEqual(["db"]);
   expect(cluster.endDeployment().run().saved).toEqual([]);
+});
+
+test("snapshots stay unless all of them together can end the shortage", () => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2")).deploy(v("v3")).endDeployment();
+  const leftAt = (shortageBytes: number): number => {
+    cluster.see({ mark: 1_000 }, { isCramped: true, shortageBytes });
+    return cluster.run().saved.length;
+  };
+  expect([201, 200, 100].map(leftAt)).toEqual([2, 1, 0]);
+});
+
+test.each<[string, (cluster: DiskCluster) => unknown]>([
+  ["the disk of a was almost full", (cluster) => cluster.see({ mark: 99 }, { isCramped: true })],
+  ["automatic snapshots expire after 7 days", (cluster) => cluster.skip(AUTOMATIC.ageMs)],
+  [
+    "a job keeps its last 2 automatic snapshots",
+    (cluster) => cluster.deploy(v("v3")).deploy(v("v4")),
+  ],
+  [
+    "a newer snapshot needed its room",
+    (cluster) => {
+      cluster.answers.set("prepare", LACKS_A_BYTE);
+      cluster.deploy(v("v3"));
+    },
+  ],
+])("the event and the undo say that a snapshot had to go, because %s", (cause, press) => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2")).endDeployment();
+  const id = cluster.snapshots[0]?.id ?? 0;
+  press(cluster);
+  const messages = cluster.run().events.map(({ message }) => message);
+  expect(messages).toContain(`snapshot ${id} was deleted, because ${cause}`);
+  for (const choice of [
+    { snapshot: id, to: null },
+    { snapshot: null, to: 1 },
+  ])
+    expect(
+      restorePlan(cluster.state, { kind: "snapshot-plan", job: "j", shared: [], ...choice }),
+    ).toMatchObject({ fault: { hint: expect.stringContaining(`was deleted, because ${cause}.`) } });
 });
 
 test("a snapshot gives way to a copy only after an hour", () => {

@@ -26,7 +26,7 @@ import { takeStep } from "../step.ts";
 import { deployedJob, endDeployment } from "../jobs/deployments.ts";
 import { returnTo } from "../jobs/verbs.ts";
 import { stopTask } from "../stop-task.ts";
-import { switchVersion } from "./restore.ts";
+import { noteDeletion, switchVersion } from "./restore.ts";
 import { sum } from "../../../lib/collections.ts";
 import { sentences } from "../../../lib/words.ts";
 import { applyJobStop } from "../jobs/jobs.ts";
@@ -169,6 +169,8 @@ function makesRoom(
   const last = earlier.at(-1);
   if (last === undefined || !mayFitInstead(operation, earlier)) return false;
   for (const row of last.rows) drop(tables, row, change);
+  if (tables.cluster.featureLevel >= 5)
+    noteDeletion(tables, last, "a newer snapshot needed its room", change);
   tables.dataOperations.put({
     ...operation,
     phase: "queued",

@@ -150,7 +150,7 @@ export function switchVersion(
 
 export function applySnapshotRemove(
   tables: Tables,
-  { job, id }: CommandOf<"snapshot-remove">,
+  { job, id, cause }: CommandOf<"snapshot-remove">,
   change: Change,
 ): Outcome {
   const snapshot = findSnapshot(tables.data, job, id);
@@ -162,7 +162,18 @@ export function applySnapshotRemove(
     generation,
   }));
   const outcome = applyDataPrune(tables, { kind: "data-prune", kept }, change);
-  if (outcome.kind === "done")
-    change.events.push({ ...blank(change, "job"), job, message: `snapshot ${id} was deleted` });
+  if (outcome.kind === "done") noteDeletion(tables, snapshot, cause, change);
   return outcome;
+}
+
+/** `cause` completes "because". There is none if a user has asked for the deletion. */
+export function noteDeletion(
+  tables: Tables,
+  { job, id, version }: SnapshotId,
+  cause: string | undefined,
+  change: Change,
+): void {
+  const message = `snapshot ${id} was deleted${cause === undefined ? "" : `, because ${cause}`}`;
+  change.events.push({ ...blank(change, "job"), job, message });
+  if (cause !== undefined) tables.history.noteLostSnapshot(job, version, { id, cause });
 }

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 
 /** Where a capture comes from. Its copies, backups and snapshots keep this. */
 export const provenanceSchema = z.object({
@@ -57,6 +58,8 @@ export const dataLineageSchema = expectationSchema.extend({
   branchMs: countSchema.optional(),
   /** Set while its disk is so full that captures and automatic snapshots must give way. */
   isCramped: z.literal(true).optional(),
+  /** How much must become free to end that. Absent if that is not known, as for inodes. */
+  shortageBytes: since(5, countSchema.optional()),
   /** Set from a branch without copies until a user accepts it, if backups or snapshots exist. */
   isReplaced: z.literal(true).optional(),
   /** The writes that an automatic recovery has left on `nodeName`, until a user accepts that. */

@@ -198,7 +198,13 @@ export const dataUserCommands = [
   volume.extend({ kind: z.literal("data-accept") }),
   /** The `version` of the outcome is the id of the snapshot, and the `index` of its operations. */
   z.object({ kind: z.literal("snapshot-create"), job: text }),
-  z.object({ kind: z.literal("snapshot-remove"), job: text, id: countSchema }),
+  /** The manager gives a `cause`, which completes "because". */
+  z.object({
+    kind: z.literal("snapshot-remove"),
+    job: text,
+    id: countSchema,
+    cause: since(5, text.optional()),
+  }),
   /**
    * Returns a job's data and version to those of a snapshot. `shared` names the volumes that return
    * although other jobs use them. The `version` of the outcome is the `index` of the operations.

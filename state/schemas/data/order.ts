@@ -82,6 +82,8 @@ export const watchSchema = order.extend({
   /** If so, the node also says when `isCramped` changes. */
   wasCaptured: z.boolean(),
   isCramped: z.boolean(),
+  /** If set, the node says how much a cramped disk lacks, and when that falls. 0: not known. */
+  shortageBytes: since(5, countSchema.optional()),
   /** Set if the node must survey the path. It reports a result that differs from this one. */
   survey: since(5, surveySchema.nullable()).optional(),
 });
@@ -193,6 +195,7 @@ export const dataResultSchema = z.object({
   sights: sightsSchema.optional(),
   survey: since(5, surveySchema).optional(),
   isCramped: z.boolean().optional(),
+  shortageBytes: since(5, countSchema.optional()),
   /** Set if the disk fills so fast that it is cramped within seconds. */
   isFilling: z.literal(true).optional(),
   /** Set if an install has put the generation itself in place. */

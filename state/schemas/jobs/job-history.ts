@@ -4,6 +4,7 @@ import { countSchema } from "../ids.ts";
 import { undoneSchema } from "./rollout.ts";
 import { nameSchema } from "../services/service.ts";
 import { stampSchema } from "./stamp.ts";
+import { since } from "../levels.ts";
 
 /** A version of a job in a snapshot. Its services are numbers, like those of a job. */
 export const versionRowSchema = z.object({
@@ -22,6 +23,8 @@ export const versionRowSchema = z.object({
   isMixed: z.literal(true).optional(),
   /** The user who made it, as the cluster has checked. The stamp is only a claim. */
   by: z.string().optional(),
+  /** The last snapshot of its data that the cluster has deleted. `cause` completes "because". */
+  lostSnapshot: since(5, z.object({ id: countSchema, cause: z.string() }).optional()),
 });
 
 export const historyRowSchema = z.object({

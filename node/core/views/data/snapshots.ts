@@ -21,6 +21,7 @@ import {
   restoreScope,
 } from "../../../../state/job-snapshots/restore-scope.ts";
 import {
+  areAlike,
   recordsOfJob,
   releasesSince,
   replaceable,
@@ -34,6 +35,7 @@ import {
   automaticRollback,
   differing,
   findVersion,
+  type JobVersion,
   rollbackTarget,
 } from "../../../../state/jobs/job-history.ts";
 import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
@@ -126,20 +128,37 @@ function protectionText(services: Job["spec"]["services"]): string {
 }
 
 function choose(state: ClusterState, job: Job, { snapshot, to }: Asked): Snapshot | Fault {
-  if (snapshot !== null) return findSnapshot(state, job.name, snapshot);
   const versions = state.versionsOf(job.name);
+  if (snapshot !== null) {
+    const found = findSnapshot(state, job.name, snapshot);
+    const own = versions.filter(({ lostSnapshot }) => lostSnapshot?.id === snapshot);
+    return "code" in found ? withLoss(found, own) : found;
+  }
   const named = to === null ? undefined : findVersion(job.name, versions, to);
   if (named !== undefined && "code" in named) return named;
   const found = rollbackSnapshot(state, job, versions, named);
   if (found !== undefined) return found;
-  const version = (named ?? rollbackTarget(versions, job))?.version;
-  const what = version === undefined ? "an earlier version" : `version ${version}`;
+  const target = named ?? rollbackTarget(versions, job);
+  const what = target === undefined ? "an earlier version" : `version ${target.version}`;
   const hint =
     snapshotsOf(state, job.name).length > 0
       ? `\`orch snapshot ls ${job.name}\` lists the others, and \`orch snapshot restore\` returns to one.`
       : "`orch volume restore` uses a backup, and `orch volume recover` a copy.";
   const message = `Job "${job.name}" has no snapshot from ${what}, so nothing was changed`;
-  return fault("not-found", message, hint, { job: job.name, snapshot: null });
+  // Without `to`, the code may have gone back already, and only the data is to follow it.
+  const wanted = [target, named ?? versions.at(-1)];
+  return withLoss(
+    fault("not-found", message, hint, { job: job.name, snapshot: null }),
+    versions.filter(({ services }) => wanted.some((it) => it && areAlike(it.services, services))),
+  );
+}
+
+/** Adds why the cluster has deleted the last snapshot of these versions. */
+function withLoss(missing: Fault, versions: readonly JobVersion[]): Fault {
+  const { version, lostSnapshot: lost } = versions.findLast((each) => each.lostSnapshot) ?? {};
+  if (lost === undefined) return missing;
+  const loss = `Snapshot ${lost.id} of version ${version} was deleted, because ${lost.cause}.`;
+  return { ...missing, hint: `${loss} ${missing.hint}` };
 }
 
 /** Says what has become of the snapshot of the job's last deployment. */
