@@ -160,24 +160,34 @@ function beforeBadRelease(
   return snapshots.find((each) => each.isAutomatic && wasReturnedTo(versions, each));
 }
 
-/** Returns the last snapshot from before a branch of the data, until a user accepts that. */
-export function beforeBranch(
+/** Returns the times of the last and the first branch of the data that no user has accepted. */
+export function openBranches(state: DataState, volume: VolumeId): readonly Millis[] {
+  const { branchMs, firstBranchMs, isReplaced } = state.volumes.get(keyOf(volume))?.lineage ?? {};
+  if (branchMs === undefined) return [];
+  if (!isReplaced && !keptOf(state, volume).some(({ remade }) => remade)) return [];
+  return [branchMs, firstBranchMs ?? branchMs];
+}
+
+/** Returns the last snapshot from before each of those branches. */
+export function beforeBranches(
   state: DataState,
   snapshots: readonly Snapshot[],
   volume: VolumeId,
-): Snapshot | undefined {
-  const { branchMs, isReplaced } = state.volumes.get(keyOf(volume))?.lineage ?? {};
-  if (branchMs === undefined) return undefined;
-  if (!isReplaced && !keptOf(state, volume).some(({ remade }) => remade)) return undefined;
-  return snapshots.find(
-    ({ isComplete, rows }) =>
-      isComplete && rows.some((row) => keyOf(row) === keyOf(volume) && row.atMs < branchMs),
+): readonly Snapshot[] {
+  return openBranches(state, volume).flatMap(
+    (branchMs) =>
+      snapshots.find(
+        ({ isComplete, rows }) =>
+          isComplete && rows.some((row) => keyOf(row) === keyOf(volume) && row.atMs < branchMs),
+      ) ?? [],
   );
 }
 
 /** Leaves out those that no later snapshot descends from, and that nothing may replace. */
 function withoutBranched(state: DataState, all: readonly Snapshot[]): readonly Snapshot[] {
-  return all.filter((each) => !each.rows.some((row) => beforeBranch(state, all, row) === each));
+  return all.filter(
+    (each) => !each.rows.some((row) => beforeBranches(state, all, row).includes(each)),
+  );
 }
 
 /** Whether the job has left the services of the snapshot's version, and got them again. */
@@ -282,8 +292,8 @@ function isLaterWayBack(
 }
 
 /**
- * Whether the job has returned to the snapshot's version, and has since had another update that
- * took no snapshot. A failure of that update is no reason to give up the writes since this one.
+ * Whether the job has returned to the snapshot's version, wholly or in part, and has since had an
+ * update that took no snapshot. Its failure is no reason to give up the writes since this one.
  */
 export function isOfEarlierUpdate(
   state: DataState,
@@ -296,11 +306,12 @@ export function isOfEarlierUpdate(
     snapshotsOf(state, snapshot.job).find((each) => each.isAutomatic && each.isComplete) ??
     snapshot;
   const back = later.findIndex(
-    ({ version, hasFailed, services }) =>
-      version > newest.version && !hasFailed && areAlike(services, own.services),
+    ({ version, hasFailed, isMixed, services }) =>
+      version > newest.version && !hasFailed && (isMixed ?? areAlike(services, own.services)),
   );
   // A retry may fail because the first attempt has changed the data.
-  const isNew = ({ services }: JobVersion): boolean =>
+  const isNew = ({ services, isMixed }: JobVersion): boolean =>
+    !isMixed &&
     !areAlike(services, own.services) &&
     !(guarded.hasFailed && areAlike(services, guarded.services));
   return back >= 0 && later.slice(back).some(isNew);

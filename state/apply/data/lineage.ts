@@ -11,6 +11,7 @@ import { isUp } from "../../tasks/task.ts";
 import type { VolumeRecord } from "../../tasks/volume.ts";
 import { stopTask } from "../stop-task.ts";
 import { setCopiesAside } from "./lost-data.ts";
+import { openBranches } from "../../job-snapshots/snapshots.ts";
 
 /* Keeps the lineage of each record. See decision 0131. */
 
@@ -67,12 +68,14 @@ export function followSights(
     return [id, { ...place, ...scratch, ...(counted !== undefined && { mark: counted }) }] as const;
   });
   const isReplaced = isBranch && isSavedWithoutCopies(tables, record);
+  const branchMs = capture?.dataAtMs ?? change.timeMs;
+  const firstBranchMs = openBranches(tables.data, record).at(-1) ?? branchMs;
   if (isBranch) setCopiesAside(tables, record, change);
   const next = {
     ...known,
     parts: { ...known.parts, ...Object.fromEntries(parts) },
     ...(capture && { capturedAtMs: capture.dataAtMs }),
-    ...(isBranch && { branchMs: capture?.dataAtMs ?? change.timeMs }),
+    ...(isBranch && { branchMs, ...(tables.cluster.featureLevel >= 5 && { firstBranchMs }) }),
     ...(isReplaced && ({ isReplaced: true } as const)),
   };
   putLineage(tables, record, next, change, before ? `the volume ${record.name} is back` : null);
@@ -125,9 +128,10 @@ export function installedLineage(
   operation: DataOperation,
   change: Change,
 ): Lineage {
-  const { branchMs, capturedAtMs, isReplaced, loss } = lineageOf(record);
+  const { branchMs, firstBranchMs, capturedAtMs, isReplaced, loss } = lineageOf(record);
   const kept = { index: change.index, parts: {}, ...(capturedAtMs && { capturedAtMs }) };
-  const branch = branchMs === undefined ? {} : { branchMs };
+  const branch =
+    branchMs === undefined ? {} : { branchMs, ...(firstBranchMs && { firstBranchMs }) };
   if (!isRescue(operation))
     return { ...kept, ...branch, ...(isReplaced && { isReplaced }), ...(loss && { loss }) };
   // A user who has asked for older data has accepted the loss.

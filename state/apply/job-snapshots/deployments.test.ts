@@ -582,6 +582,20 @@ test.each([{}, setting({ copies: 1, everyMs: 3_600_000 })])(
   },
 );
 
+test("the snapshots from before the first and the last of several branches stay", () => {
+  const cluster = new DiskCluster(v("v1")).deploy(v("v2")).endDeployment();
+  const branch = (image: string): void => {
+    cluster.see({ folder: `before ${image}`, mark: 99 });
+    cluster.run().deploy(v(image)).endDeployment();
+  };
+  for (const image of ["v3", "v4", "v5"]) branch(image);
+  expect(cluster.skip(2 * AUTOMATIC.ageMs).saved).toEqual(["v1 v2 v3", "v1"]);
+  cluster.apply({ kind: "data-accept", volume: "j_db", slot: 1 });
+  cluster.run().deploy(v("v6")).endDeployment();
+  branch("v7");
+  expect(cluster.skip(2 * AUTOMATIC.ageMs).saved).toEqual(["v1 v2 v3 v4 v5"]);
+});
+
 test("a task is released although its snapshot was forgotten while it had no node", () => {
   const cluster = new DiskCluster(v("v1"));
   cluster.put("k", serviceSpec("x", { volumes: [named("x")], ...pinnedTo("b") }));

@@ -11,6 +11,7 @@ import type { Command } from "../../command.ts";
 import { ordersOf } from "../../data/orders.ts";
 import { releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
+import { snapshotFacts } from "../../../node/core/views/data/snapshots.ts";
 
 const v = (image: string, changes: Partial<ServiceSpec> = {}) => db({ image, ...changes });
 const both = (image: string) => [
@@ -126,6 +127,21 @@ test.each([
   const [job, versions] = [cluster.state.jobs.get("j"), cluster.state.versionsOf("j")];
   const snapshot = job && rollbackSnapshot(cluster.state, job, versions, undefined);
   expect(snapshot && releasesSince(versions, snapshot)).toBe(count);
+});
+
+test.each([
+  ["nothing", [], true],
+  ["a retry", [pair("v2", "bad")], true],
+  [
+    "a failed release of the web",
+    [[v("v2"), serviceSpec("web", { image: "bad", command: ["other"] })]],
+    false,
+  ],
+])("a snapshot's advice after a partial rollback and %s", (_what, releases, isAdvised) => {
+  const cluster = new DiskCluster(...pair("v1", "v1")).deploy(...pair("v2", "bad"));
+  for (const services of releases) cluster.skip(86_400_000).deploy(...services);
+  const job = present(cluster.state.jobs.get("j"), "the job exists");
+  expect(snapshotFacts(cluster.state, job).undoAtMs !== undefined).toBe(isAdvised);
 });
 
 test("the oldest version in a history that has lost the snapshot's is no release", () => {

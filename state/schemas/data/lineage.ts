@@ -56,6 +56,8 @@ export const dataLineageSchema = expectationSchema.extend({
   capturedAtMs: countSchema.optional(),
   /** Since when the data does not descend from that of earlier copies and backups. */
   branchMs: countSchema.optional(),
+  /** The same for the first branch since a user has last accepted the data. */
+  firstBranchMs: since(5, countSchema.optional()),
   /** Set while its disk is so full that captures and automatic snapshots must give way. */
   isCramped: z.literal(true).optional(),
   /** How much must become free to end that. Absent if that is not known, as for inodes. */

@@ -37,7 +37,7 @@ import { isReady, replicaOn } from "../../../../state/data/verdict.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import {
-  beforeBranch,
+  beforeBranches,
   recordsOfJob,
   snapshotsOf,
 } from "../../../../state/job-snapshots/snapshots.ts";
@@ -154,7 +154,7 @@ function lineageFacts(state: ClusterState, record: VolumeRecord): VolumeFacts["l
   const all = snapshotsOf(state, record.job);
   const snapshot =
     found === undefined
-      ? beforeBranch(state, all, record)
+      ? beforeBranches(state, all, record)[0]
       : all.find(
           ({ rows, isComplete }) =>
             isComplete && rows.some(({ name, node }) => name === record.name && node !== harmed),
