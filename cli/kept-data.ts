@@ -104,7 +104,7 @@ export function snapshotNotes(kept: readonly KeptView[]): readonly string[] {
     Map.groupBy(rows, ({ nodeName }) => nodeName),
     ([node, own]) => {
       const names = listInWords([...new Set(own.map(({ shortName }) => shortName))]);
-      return `The snapshots of ${names} stay on ${node}, and can be restored only while that node takes tasks.`;
+      return `The snapshots of ${names} that were taken on ${node} stay there, and can be restored only while that node takes tasks.`;
     },
   );
 }

@@ -21,7 +21,7 @@ export async function versionNotes(
   if (diff === null) return [];
   if (diff.from === null)
     return [
-      `Job ${name} is new. It begins at version ${version}, above those of removed jobs and clones.`,
+      `Job ${name} is new. It begins at version ${version}, because every new job counts on from the versions of all removed ones.`,
     ];
   return diff.services.flatMap(({ service, keys }) => {
     const { from = null, to = null } = keys.find(({ key }) => key === "deploy.replicas") ?? {};

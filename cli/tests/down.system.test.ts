@@ -7,6 +7,8 @@ test("without a terminal, `down -v` keeps a job whose volumes may be on a silent
   const api = await TestApi.start({
     "GET /v1/jobs": sendJson([job]),
     "GET /v1/engine-volumes": sendJson({ volumes: [], silent: ["n1"] }),
+    "GET /v1/volume-data": sendJson({ volumes: [], kept: [] }),
+    "GET /v1/tasks": sendJson([{ job: job.name, nodeName: "n1" }]),
   });
   onTestFinished(() => api.stop());
   const { code, stderr } = await orch(["down", job.name, "-v"], { ORCH_HOST: api.host });

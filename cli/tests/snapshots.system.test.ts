@@ -109,7 +109,9 @@ test("older data is accepted once", async () => {
 test("a move names the snapshots that stay behind", async () => {
   const { run } = await serve();
   await run("snapshot create j");
-  expect(await run("volume move j_files c")).toContain("The snapshots of j_files stay on b");
+  expect(await run("volume move j_files c")).toContain(
+    "of j_files that were taken on b stay there",
+  );
 });
 
 test("the printed undo of a restore covers all services with data", async () => {

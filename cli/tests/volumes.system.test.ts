@@ -394,3 +394,33 @@ test("a database is back only if it outlasts `monitor`", async () => {
   expect(said).toMatch(/The data is in place, but j.db is down.*failed on c.*7.*orch logs/s);
   expect(said).not.toContain("Running again");
 });
+
+/** The nodes in memory have no engine. Those in `answering` list the volume of j if it is theirs. */
+function listVolumes({ backend }: ApiServer, answering: () => string): void {
+  const volumes = [{ name: "j_files", stack: "j", device: null }];
+  const list = () =>
+    Promise.resolve(
+      new Map(Array.from(answering(), (it) => [idOf(it), it === "b" ? volumes : []])),
+    );
+  Object.assign(backend.inspector, { volumes: { list } });
+}
+
+test.each([
+  ["ab", 0, "c does not answer, but the cluster knows no data or task of j there"],
+  ["ac", 1, "No answer from b"],
+])("`down -v` with answers from %s exits with %i", async (answering, code, text) => {
+  const { server, run } = await serve(new DataScene().startOnB(database()));
+  listVolumes(server, () => answering);
+  expect(await run("down j -v -y", code)).toContain(text);
+});
+
+test("a repeated deletion follows the first, although the busy engine lists nothing", async () => {
+  const scene = new DataScene().startOnB(database());
+  const { server, run } = await serve(scene);
+  const { dataOperations, volumes } = scene.a.node.replica.state;
+  scene.reports.set("drop", {});
+  listVolumes(server, () => (dataOperations.size > 0 ? "ac" : "abc"));
+  expect(await run("down j -v -y --timeout 5s", 1)).toMatch(/has not ended yet.*It goes on/s);
+  scene.reports.clear();
+  await expect.poll(() => volumes.size, SOON).toBe(0);
+});

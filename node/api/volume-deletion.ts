@@ -23,7 +23,15 @@ export async function deleteThroughLog(
 ): Promise<void> {
   const request = { kind: "delete", node, name } as const;
   const written = await cluster.write({ kind: "data-request", request, isScheduled: false }, key);
-  const index = writeSchema.parse(written.body).version;
+  await awaitDeletion(cluster, name, writeSchema.parse(written.body).version);
+}
+
+/** Waits for the end of the deletion that the log entry `index` has begun. Throws OrchError. */
+export async function awaitDeletion(
+  cluster: Pick<Cluster, "read" | "left">,
+  name: string,
+  index: number | null,
+): Promise<void> {
   const untilMs = performance.now() + WAIT_MS.all;
   for (let round = 0; ; round++) {
     const { body } = await cluster.read({ kind: "data-operations", index });

@@ -82,9 +82,12 @@ async function begin(
       const { isBusy, job: rival, index } = failure.details;
       if (failure.code === "not-found") return failure;
       if (isBusy !== true) throw error;
-      if (typeof rival === "string")
-        await followClone(context, await client.get("/v1/jobs/{name}/clone", { name: rival }));
-      else if (typeof index === "number") await followOperations(context, index);
+      if (typeof rival === "string") {
+        const other = await client.get("/v1/jobs/{name}/clone", { name: rival });
+        if (!context.json && !context.quiet)
+          note(`Waiting for an earlier verification of ${other.of}, because one runs at a time.`);
+        await followClone({ ...context, quiet: true }, other);
+      } else if (typeof index === "number") await followOperations(context, index);
       return failure;
     }
   };

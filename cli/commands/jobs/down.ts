@@ -41,7 +41,7 @@ export async function down(
   const external =
     project?.externalVolumes ?? (survey === null ? [] : await declaredExternal(name));
   const { doomed, kept } = sortVolumes(name, survey?.volumes ?? [], external);
-  const silent = survey?.silent ?? [];
+  const silent = await nodesWithTraces(client, name, survey?.silent ?? []);
   if (jobs.length + doomed.length + silent.length === 0)
     await client.get("/v1/jobs/{name}", { name }).catch((error: unknown) => {
       // Only a name that the user has typed can be a mistake. The cluster suggests a better one.
@@ -64,6 +64,22 @@ export async function down(
   const rest = isTold ? (await readData(client)).kept : [];
   if (rest.some((row) => row.job === name && !row.isWanted && !row.isBeingDeleted))
     note("The cluster keeps copies of other data of this job. `orch volume prune` deletes them.");
+}
+
+/** Returns those of the silent nodes that have data or tasks of the job, and names the others. */
+async function nodesWithTraces(
+  client: Client,
+  job: string,
+  silent: readonly string[],
+): Promise<readonly string[]> {
+  if (silent.length === 0) return [];
+  const { volumes, kept } = await readData(client);
+  const tasks = await client.get("/v1/tasks", { all: true });
+  const traces = [...volumes, ...kept, ...tasks].filter((each) => each.job === job);
+  const known = silent.filter((node) => traces.some(({ nodeName }) => nodeName === node));
+  for (const node of silent.filter((each) => !known.includes(each)))
+    note(`${node} does not answer, but the cluster knows no data or task of ${job} there.`);
+  return known;
 }
 
 function needsAdmin(error: unknown): never {

@@ -31,7 +31,7 @@ export async function outageWarnings(
       problemAt(
         `services.${name}.volumes`,
         `${name} is offline during this update, because a task with a writable mount stops before the new one starts`,
-        "Make the mount read-only, or set deploy.update_config.order: start-first if two versions can share the files, which those of a database cannot. stop-first accepts the pause.",
+        "Make the mount read-only, or set deploy.update_config.order: start-first if two tasks may write to the files at once. A database does not allow that, so give it stop-first, which ends this warning.",
       ),
     );
 }

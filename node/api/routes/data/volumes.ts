@@ -7,8 +7,9 @@ import { type Findings, surveyOf } from "../../../features/volumes/survey.ts";
 import { type Cluster, handlersOf, json, reads, writes } from "../../call.ts";
 import { idOf } from "../nodes.ts";
 import { obstacleOf } from "../../../../contract/data/volume-obstacle.ts";
-import { deleteThroughLog } from "../../volume-deletion.ts";
+import { awaitDeletion, deleteThroughLog } from "../../volume-deletion.ts";
 import { userCommandSchema } from "../../../../state/schemas/command.ts";
+import { operationSchema } from "../../../../contract/data/volume-data.ts";
 
 const forgetPlanSchema = z.object({ command: userCommandSchema, outlook: outlookSchema });
 
@@ -39,6 +40,17 @@ export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
   removeVolume: async ({ cluster, params: { id, name }, key }) => {
     const { body, headers } = await cluster.read({ kind: "node", node: id });
     const node = namedNodesSchema.element.parse(body);
+    const all = await cluster.read({ kind: "data-operations", index: null });
+    const open = operationSchema
+      .array()
+      .parse(all.body)
+      .filter(({ kind, finishedAt }) => kind === "delete" && finishedAt === null)
+      .find(({ subject, source }) => subject === name && source?.node === node.id);
+    // A long deletion outlasts a request, and an engine that deletes a volume may list none.
+    if (open !== undefined) {
+      await awaitDeletion(cluster, name, open.index);
+      return json({ version: null, changed: true }, { ...headers, "idempotency-key": key });
+    }
     const { volumes, silent } = surveyOf(await findingsOn(cluster, [node]));
     if (silent.length > 0) {
       const message = `The engine of node ${node.name} did not answer`;
