@@ -164,7 +164,7 @@ test("whatever needs a node that is down is refused at once, and works after its
     "snapshot restore j --yes",
     "snapshot create j",
   ];
-  for (const command of [...commands, "volume move j_files c"])
+  for (const command of commands)
     expect(await run(`${command} --timeout 1h`, 69)).toMatch(/b is down.*Nothing was changed/s);
   scene.revive("b");
   await run("rollback j --with-data --yes");

@@ -418,7 +418,7 @@ test("a repeated deletion follows the first, although the busy engine lists noth
   const scene = new DataScene().startOnB(database());
   const { server, run } = await serve(scene);
   const { dataOperations, volumes } = scene.a.node.replica.state;
-  scene.reports.set("drop", {});
+  scene.reports.set("remove", {});
   listVolumes(server, () => (dataOperations.size > 0 ? "ac" : "abc"));
   expect(await run("down j -v -y --timeout 5s", 1)).toMatch(/has not ended yet.*It goes on/s);
   scene.reports.clear();

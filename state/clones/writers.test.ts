@@ -4,7 +4,7 @@ import { Prng } from "../../lib/prng.ts";
 import { cloneView } from "../../node/core/views/data/clones.ts";
 import { cloneCreate } from "../../test/fixtures/clone-scenes.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
-import { db, MOUNT, named } from "../../test/fixtures/data-cluster.ts";
+import { db, MOUNT } from "../../test/fixtures/data-cluster.ts";
 import { DiskCluster } from "../../test/fixtures/disk-cluster.ts";
 import type { Command } from "../command.ts";
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
