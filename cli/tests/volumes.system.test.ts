@@ -395,7 +395,7 @@ test("a database is back only if it outlasts `monitor`", async () => {
   expect(said).not.toContain("Running again");
 });
 
-/** The nodes in memory have no engine. Those in `answering` list the volume of j if it is theirs. */
+/** The nodes in memory have no engine. Only those in `answering` give a list. */
 function listVolumes({ backend }: ApiServer, answering: () => string): void {
   const volumes = [{ name: "j_files", stack: "j", device: null }];
   const list = () =>

@@ -38,7 +38,7 @@ export async function bytesUntilCramped(place: Place, wasCramped: boolean): Prom
   );
 }
 
-/** How much a cramped disk lacks. Zero if it lacks inodes, of which a snapshot's size says nothing. */
+/** How much a cramped disk lacks. Zero if it lacks inodes, which no snapshot's size counts. */
 export async function shortageBytesOf(place: Place): Promise<number> {
   const disk = await diskOf(place);
   if (disk === null) return 0;
