@@ -12,7 +12,7 @@ import { need } from "../needs/need.ts";
 import { lastRelease } from "../releases/recorded.ts";
 
 // Covers: node/features/ingress/traffic/ node/storage/lines/ cli/ingress/requests
-// Covers: conditions/server-errors
+// Covers: conditions/server-errors conditions/failed-probes node/features/ingress/route-problems
 
 /* What an operator learns about the errors that visitors get. See decision 0109. */
 
@@ -26,6 +26,7 @@ const BUSY = "busy.example.com";
 /** It prints the id of each request for /pay, and then closes the connection without an answer. */
 const APP = `
   http.createServer((request, response) => {
+    if (request.url.startsWith("/hang")) return;
     if (!request.url.startsWith("/pay")) return response.end("fine");
     console.log("cannot pay " + request.headers["x-request-id"]);
     request.socket.destroy();
@@ -158,4 +159,31 @@ test("without the log, the metrics go on", async () => {
   await expect.poll(() => metric("orch_route_requests_total"), LONG).toBe(before + 1);
   const { stdout, stderr } = await one.attempt("orch domain logs --grep unseen");
   expect([stdout, stderr]).toEqual(["", expect.stringContaining("The access log is off")]);
+});
+
+test("pages that hang are a problem, which outlasts a restart of all nodes", async () => {
+  const hangAgain = async (): Promise<Condition | undefined> => {
+    const many = `-kZ --parallel-immediate -m 3 --resolve ${BUSY}:443:${two.host}`;
+    await client.attempt(`curl -s ${many} 'https://${BUSY}/hang?[1-8]'`);
+    return condition();
+  };
+  const summary = "Visitors of shop.web get no answer";
+  await expect.poll(hangAgain, LONG).toMatchObject({ summary });
+  for (const machine of machines.all) {
+    await machine.end("node", "USR2");
+    await machine.startNode("start");
+  }
+  const cause = expect.stringContaining("ends when a visitor's request succeeds");
+  await expect.poll(condition, LONG).toMatchObject({ summary, cause });
+  const succeed = async (): Promise<Condition | undefined> => {
+    await client.sh(`curl -ksS --resolve ${BUSY}:443:${one.host} https://${BUSY}/`);
+    return condition();
+  };
+  await expect.poll(succeed, LONG).toBeUndefined();
+});
+
+test("the domain of a stopped job answers 503", async () => {
+  await one.sh("orch stop shop");
+  const text = () => client.sh(`curl -ksSi --resolve ${SHOP}:443:${two.host} https://${SHOP}/`);
+  await expect.poll(text, LONG).toMatch(/^HTTP\S+ 503[^]*The service is stopped/);
 });
