@@ -303,6 +303,16 @@ test("the environment has PATH, HOME and the variables of the spec", async () =>
   ]);
 });
 
+test("the lines of each crash have the time of their own run", async () => {
+  const script = `echo >>runs; n=$(wc -l <runs); echo out $n; echo err $n >&2; exit 1`;
+  await bench.runs(spec(script));
+  for (let run = 1; run <= 3; run++) {
+    await eventually("it has exited", async () => (await bench.status(TASK))?.state === "exited");
+    if (run < 3) await bench.does({ kind: "start", task: TASK });
+  }
+  expect(await lines(bench)).toEqual([1, 2, 3].flatMap((run) => [`out ${run}`, `err ${run}`]));
+});
+
 test("logs are rotated and limited, and a follower misses nothing", async () => {
   await bench.driver.close();
   bench = open(4_000);

@@ -290,6 +290,8 @@ export class ProcessDriver implements Driver {
     const launch = launchOf(task.spec, task.folder);
     // This happens at each start, because a reboot deletes the copies.
     if (task.spec.account !== null) await copyFiles(task.folder, task.spec.account);
+    // A short run may have ended between two rounds, and its lines would get this run's time.
+    await task.logs.maintain();
     const run = task.run + 1;
     const { procs, problem } = limitTask(task.folder, task.spec.limits);
     const { stopGraceMs } = task.spec;

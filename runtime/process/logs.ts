@@ -1,15 +1,6 @@
-import { existsSync } from "node:fs";
+import { appendFileSync, existsSync, writeFileSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
-import {
-  appendFile,
-  copyFile,
-  open,
-  rename,
-  rm,
-  stat,
-  truncate,
-  writeFile,
-} from "node:fs/promises";
+import { copyFile, open, rename, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { lastOf } from "../../io/batches.ts";
 import { readFileText } from "../../io/files.ts";
@@ -37,7 +28,10 @@ export interface LogBound {
 export const MAINTAIN_MS = 2_000;
 const FOLLOW_MS = 200;
 const CHUNK_BYTES = 64 * 1024;
-const MARKS = 1_000;
+/** So many of the newest marks stay in memory. A reader of older lines gets theirs from disk. */
+const RECENT_MARKS = 1_000;
+/** A file with more marks is rotated, because dropping a mark would change the time of lines. */
+const MAX_MARKS = 100_000;
 const LINE_END = 10;
 
 /** The length of a file at a change that `maintain` saw. */
@@ -59,8 +53,8 @@ interface Position {
 /**
  * Reads a task's output and limits its size. Programs write lines without a time. So whenever a
  * file has changed, `maintain` records its length and the time of the change. A line gets the time
- * of the first change that included it. If there is no such record, the line gets the time of the
- * file's last change.
+ * of the first change that included it. A read also makes such a record, so the time that it has
+ * shown never changes.
  */
 export class TaskLogs {
   readonly #streams: readonly StreamLog[];
@@ -115,8 +109,9 @@ class StreamLog {
   readonly #name: "stdout" | "stderr";
   readonly #path: string;
   readonly #bound: LogBound;
-  /** Oldest first. Each file has its marks beside it, so that they outlive this process. */
+  /** The newest marks, oldest first. Each file has all its marks beside it. */
   #marks: Mark[];
+  #markCount: number;
   #rotations = 0;
   /** Settles when the current rotation has ended. Null if no rotation is in progress. */
   #rotating: Promise<void> | null = null;
@@ -125,7 +120,8 @@ class StreamLog {
     this.#name = name;
     this.#path = join(folder, name);
     this.#bound = bound;
-    this.#marks = readMarks(this.#path);
+    const marks = readMarks(this.#path);
+    [this.#marks, this.#markCount] = [marks.slice(-RECENT_MARKS), marks.length];
   }
 
   get hasAllFiles(): boolean {
@@ -139,11 +135,12 @@ class StreamLog {
 
   async maintain(): Promise<void> {
     // A reader may add a later mark while the size is asked for.
-    const marked = this.#markedBytes;
+    const [marked, rotations] = [this.#markedBytes, this.#rotations];
     const { size, mtimeMs } = await stat(this.#path);
+    if (this.#rotating !== null || this.#rotations !== rotations) return;
     if (size < marked || size > this.#markedBytes)
-      await this.#mark({ offset: size, timeMs: Math.floor(mtimeMs) }, size < marked);
-    if (size <= this.#bound.maxBytes) return;
+      this.#mark({ offset: size, timeMs: Math.floor(mtimeMs) }, size < marked);
+    if (size <= this.#bound.maxBytes && this.#markCount < MAX_MARKS) return;
     this.#rotating = this.#rotate();
     try {
       await this.#rotating;
@@ -156,16 +153,22 @@ class StreamLog {
     return this.#marks.at(-1)?.offset ?? 0;
   }
 
-  async #mark(mark: Mark, wasEmptied: boolean): Promise<void> {
-    const marks = [...(wasEmptied ? [] : this.#marks), mark];
-    const isThinned = marks.length > MARKS;
-    this.#marks = isThinned ? marks.filter((_, index) => index % 2 === 0) : marks;
-    const isAnew = isThinned || this.#marks.length === 1;
-    const text = (isAnew ? this.#marks : [mark])
-      .map((each) => `${each.offset} ${each.timeMs}\n`)
-      .join("");
-    // On a full disk, the file must still be rotated.
-    await (isAnew ? writeFile : appendFile)(marksPath(this.#path), text).catch(() => undefined);
+  #mark(mark: Mark, wasEmptied: boolean): void {
+    this.#marks = [...(wasEmptied ? [] : this.#marks), mark].slice(-RECENT_MARKS);
+    this.#markCount = wasEmptied ? 1 : this.#markCount + 1;
+    const write = this.#markCount === 1 ? writeFileSync : appendFileSync;
+    try {
+      write(marksPath(this.#path), `${mark.offset} ${mark.timeMs}\n`);
+    } catch {
+      // On a full disk, the file must still be rotated.
+    }
+  }
+
+  /** Returns the marks of the current file that cover all lines after `offset`. */
+  #marksAfter(offset: number): readonly Mark[] {
+    const firstOffset = this.#marks[0]?.offset ?? 0;
+    if (this.#markCount === this.#marks.length || offset >= firstOffset) return this.#marks;
+    return [...readMarks(this.#path).filter((each) => each.offset < firstOffset), ...this.#marks];
   }
 
   async #rotate(): Promise<void> {
@@ -179,7 +182,7 @@ class StreamLog {
     await truncate(this.#path, 0);
     await this.#ageMarks(1);
     this.#rotations += 1;
-    this.#marks = [];
+    [this.#marks, this.#markCount] = [[], 0];
   }
 
   async #ageMarks(age: number): Promise<void> {
@@ -231,10 +234,10 @@ class StreamLog {
     const { size, mtimeMs } = await handle.stat();
     // If the file is shorter than before, an operator has emptied it. Then start at its beginning.
     if (size < at.offset && how.age === 0 && how.isValid()) at.offset = 0;
-    // A reader that continues after these lines must find them with the same times.
-    if (how.final && how.age === 0 && how.isValid() && size > this.#markedBytes)
-      await this.#mark({ offset: size, timeMs: Math.floor(mtimeMs) }, false);
-    const marks = how.age === 0 ? this.#marks : readMarks(this.#aged(how.age));
+    // Every later reader must find these lines with the same times.
+    if (how.age === 0 && how.isValid() && size > this.#markedBytes)
+      this.#mark({ offset: size, timeMs: Math.floor(mtimeMs) }, false);
+    const marks = how.age === 0 ? this.#marksAfter(at.offset) : readMarks(this.#aged(how.age));
     let mark = 0;
     let pieces: Buffer[] = [];
     let length = 0;
