@@ -134,7 +134,12 @@ const detailsSchema = shape("VolumeDetails", {
     z.object({
       target: text,
       at: time.nullable(),
-      proof: proofSchema.exactOptional().describe("That of its job, after a verification"),
+      proof: proofSchema
+        .exactOptional()
+        .describe(
+          "That of its job, after a verification. `provenAt` is null if it has left this data out",
+        ),
+      onNode: text.exactOptional().describe("The node on whose own disk the repository is"),
     }),
   ),
   operations: z.array(operationSchema).describe("Those that have not ended, or else the last one"),

@@ -49,12 +49,14 @@ export function gapsOf(
   return recorded.concat(paths.map((it) => ({ name: it.name, failure: globalFault(it, target) })));
 }
 
-/** Returns the last proof, unless it has lacked data that the file does not exclude. */
-export function validProof(state: DataState, job: Job, target: string): Clone["proof"] {
+/** Returns the data that the last proof has lacked, or that is newer than its verification. */
+export function unprovenData(state: DataState, job: Job, target: string): readonly string[] {
   const proof = verificationOf(state, job.name, target)?.proof;
-  const isLacking = ({ name }: VolumeRecord): boolean => proof?.omitted.includes(name) === true;
-  const isVoid = gapsOf(state, job, target)[0] ?? backedUp(state, job, target).find(isLacking);
-  return isVoid ? undefined : proof;
+  const isLacking = ({ name, createdAtMs }: VolumeRecord): boolean =>
+    proof !== undefined &&
+    (proof.omitted.includes(name) || createdAtMs > proof.atMs - proof.tookMs);
+  const all = [...gapsOf(state, job, target), ...backedUp(state, job, target).filter(isLacking)];
+  return [...new Set(all.map(({ name }) => name))];
 }
 
 export function awaitsFirstBackup(state: DataState, job: Job, target: string): boolean {

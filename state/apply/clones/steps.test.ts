@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import { Prng } from "../../../lib/prng.ts";
 import { endpointRow } from "../../../node/core/overlay/state-rows.ts";
+import { proofView } from "../../../node/core/views/data/clones.ts";
+import { volumeKey } from "../../tasks/volume.ts";
 import { snapshotSource } from "../../../scheduler/data/clone-plan.ts";
 import { every } from "../../../test/fixtures/calendar.ts";
 import { CloneScene, cloneCreate, VERIFICATION } from "../../../test/fixtures/clone-scenes.ts";
@@ -209,6 +211,43 @@ test("a verification starts a stopped database, and belongs to its original's to
     coversJob({ jobs: [pattern] }, VERIFICATION, scene.state.jobs);
   expect([covers("j"), covers("j-*")]).toEqual([true, false]);
   expect(endCheck(scene, null).proof?.omitted).toEqual(["mail"]);
+});
+
+/** Whether the job and a volume are proven, and what the volume's proof went without. */
+function proofs({ state }: CloneScene, volume = "j_files"): readonly unknown[] {
+  const own = proofView(state, "j", "far", state.volumes.get(volumeKey(volume, 1)));
+  return [proofView(state, "j", "far").provenAt !== null, own.provenAt !== null, own.omitted];
+}
+
+test("a proof does not cover data that is newer than its verification", () => {
+  const scene = started().addTarget();
+  endCheck(scene.beginVerification(), null);
+  expect(proofs(scene)).toEqual([true, true, []]);
+  const volumes = [{ ...VOLUME, name: "later" }];
+  scene.write(jobPut("j", database(), serviceSpec("web", { volumes })));
+  scene.world.pass(30_000);
+  expect(proofs(scene)).toEqual([false, false, ["j_later"]]);
+});
+
+test("a proof does not cover the data of a service that it has left out", () => {
+  const own = { volumes: [{ ...VOLUME, name: "vpn" }], options: { privileged: true } };
+  const scene = new CloneScene().startOnB(database(), serviceSpec("vpn", own)).addTarget();
+  endCheck(scene.beginVerification(), null);
+  expect(proofs(scene)).toEqual([true, true, ["vpn"]]);
+  expect(proofs(scene, "j_vpn")).toEqual([true, false, ["vpn"]]);
+});
+
+test("a token is not told to list the backups, which only an admin may do", () => {
+  const scene = started().addTarget();
+  endCheck(scene.beginVerification(), FULL);
+  scene.write(tokenCreate("eye", { role: "view" }));
+  const query = { kind: "conditions", job: null } as const;
+  const id = scene.manager.request({ kind: "read", query, stale: false, ...withToken("eye") }, 5e3);
+  scene.world.until("an answer", () => scene.manager.replies.has(id));
+  const body = expect.arrayContaining([
+    expect.objectContaining({ code: "backup-unproven", diagnosis: null }),
+  ]);
+  expect(scene.manager.answer(id)).toMatchObject({ body });
 });
 
 test.for([

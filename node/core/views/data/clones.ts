@@ -1,9 +1,11 @@
 import type { ProofView } from "../../../../contract/data/backups.ts";
 import type { CloneView } from "../../../../contract/data/clones.ts";
 import type { JobView } from "../../../../contract/jobs/jobs.ts";
-import { backedUp, gapsOf, validProof, verificationOf } from "../../../../state/clones/proofs.ts";
+import { backedUp, gapsOf, unprovenData, verificationOf } from "../../../../state/clones/proofs.ts";
 import { type Clone, deniedTo, isolationOf } from "../../../../state/data/clones.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
+import { usesOf } from "../../../../state/data/protection.ts";
+import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { dateOrNull } from "../date.ts";
 import { shortNameFor } from "./names.ts";
 import { commonData } from "../../../../state/clones/writers.ts";
@@ -50,10 +52,29 @@ export function isolationField(state: ClusterState, job: string): Pick<JobView, 
   return { isolation: { of: clone.of, purpose: clone.purpose, denied: deniedTo(clone) } };
 }
 
-export function proofView(state: ClusterState, job: string, target: string): ProofView {
-  const [own, doubt] = [state.jobs.get(job), verificationOf(state, job, target)?.doubt];
-  const proof = own && validProof(state, own, target);
-  const omitted = proof?.omitted ?? (own ? gapsOf(state, own, target) : []).map(({ name }) => name);
+/**
+ * A proof is void if it lacks data that the file does not exclude. For one `volume`, it is also
+ * void if none of the services that use the volume has run in the verification.
+ */
+export function proofView(
+  state: ClusterState,
+  job: string,
+  target: string,
+  volume?: VolumeRecord,
+): ProofView {
+  const [own, { proof: last, doubt } = {}] = [
+    state.jobs.get(job),
+    verificationOf(state, job, target),
+  ];
+  const lacking = own ? unprovenData(state, own, target) : [];
+  const isIdle =
+    volume !== undefined &&
+    (last?.omitted.includes(volume.name) ||
+      usesOf(state, volume).every(
+        (use) => use.job !== own || last?.omitted.includes(use.service.name),
+      ));
+  const proof = own && lacking.length === 0 && !isIdle ? last : undefined;
+  const omitted = lacking.length > 0 ? lacking : (last?.omitted ?? []);
   return {
     job,
     provenAt: dateOrNull(proof?.atMs ?? null, state),

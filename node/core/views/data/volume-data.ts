@@ -28,7 +28,7 @@ import { isAvailable } from "../../../../state/data/verdict.ts";
 import { nameOfVolume } from "../../../../state/indexes.ts";
 import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { ok, type QueryResult } from "../answer.ts";
-import { fullNameOf, momentOf, namesOf } from "./names.ts";
+import { fullNameOf, momentOf, namesOf, placeOf } from "./names.ts";
 import { type DataContext, operationViews, progressOn } from "./operations.ts";
 import { dateOrNull } from "../date.ts";
 import { byNameAndSlot, noSuchVolume, volumeView } from "./volumes.ts";
@@ -92,12 +92,15 @@ function detailsOf(
     copies: copiesOf(state, record).flatMap((row) =>
       row.node === record.node ? [] : momentOf(state, row),
     ),
-    backups: [...state.backupTargets.keys()].flatMap((target) => {
+    backups: [...state.backupTargets.values()].flatMap(({ name: target, onNode }) => {
       const atMs = record.backups?.find((each) => each.target === target)?.atMs ?? null;
       const job = (state.clones.size > 0 && usesOf(state, record)[0]?.job.name) || record.job;
-      const proof = verificationOf(state, job, target) && { proof: proofView(state, job, target) };
+      const proof = verificationOf(state, job, target) && {
+        proof: proofView(state, job, target, record),
+      };
+      const place = onNode !== undefined && { onNode: placeOf(state, onNode).nodeName };
       return atMs !== null || asksForBackup(state, record, target)
-        ? { target, at: dateOrNull(atMs, state), ...proof }
+        ? { target, at: dateOrNull(atMs, state), ...proof, ...place }
         : [];
     }),
     operations: shown.map((each) => viewOf(each)),
