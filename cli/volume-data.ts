@@ -1,3 +1,4 @@
+import type { JobSnapshotView } from "../contract/data/snapshots.ts";
 import type {
   KeptView,
   OperationView,
@@ -83,6 +84,13 @@ export function noteworthy({ volumes, kept }: VolumeDataView): {
         !isWanted && (!isBeingDeleted || kind !== "work" || trouble),
     ),
   };
+}
+
+/** The word with which lists say how much a snapshot can be trusted. */
+export function snapshotState({ isComplete, hasWorked, lacking = [] }: JobSnapshotView): string {
+  if (!isComplete) return "incomplete";
+  if (lacking.length > 0) return "partial";
+  return hasWorked ? "worked" : "unproven";
 }
 
 /** Returns the data that a drain with data would take from the node. */

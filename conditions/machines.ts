@@ -139,7 +139,7 @@ function* ofNode(node: NodeFacts, hasQuorum: boolean): Iterable<Draft> {
   yield {
     code: "node-closed",
     severity: isMoving ? "progress" : "info",
-    ...texts(`is ${status}`, cause),
+    ...texts(status === "draining" && node.tasks === 0 ? "is drained" : `is ${status}`, cause),
     remedy: advice(
       "Let it take tasks again",
       "node",

@@ -12,6 +12,7 @@ import type { LogLineView, TaskView, WhyView } from "./tasks.ts";
 import type { TokenHolder } from "./access/tokens.ts";
 import type { SeriesView } from "./usage.ts";
 import type { KeptView, OperationView, VolumeDetails } from "./data/volume-data.ts";
+import type { JobSnapshotView } from "./data/snapshots.ts";
 import type { VolumeView } from "./data/volumes.ts";
 import type { Snippet } from "./what-if.ts";
 
@@ -36,7 +37,8 @@ const subjectSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["task", "node"]), name }),
   z.object({ kind: z.literal("job"), name, reveals: z.boolean() }),
   z.object({ kind: z.literal("history"), name, version: count.nullable(), reveals: z.boolean() }),
-  z.object({ kind: z.literal("logs"), ...search }),
+  /** `aroundMs` asks for the lines before and after that time, instead of a search. */
+  z.object({ kind: z.literal("logs"), ...search, aroundMs: z.int().min(0).exactOptional() }),
   z.object({ kind: z.literal("requests"), ...search, status: z.enum(["4xx", "5xx"]).optional() }),
 ]);
 export type Subject = DataOf<typeof subjectSchema>;
@@ -101,7 +103,7 @@ export type Right = "specs" | "drains" | "images";
 /** The answer of a published page about the visitor. Its POST requests must repeat `csrfToken`. */
 export interface LoginView {
   readonly csrfToken: string;
-  readonly holder: Pick<TokenHolder, "id" | "name" | "role"> | null;
+  readonly holder: Pick<TokenHolder, "id" | "name" | "role" | "jobs"> | null;
   /** Why the visitor's login has ended. */
   readonly fault: Fault | null;
 }
@@ -134,6 +136,8 @@ export interface Finding {
   readonly since: string | null;
   readonly about: { readonly kind: "job" | "node"; readonly name: string } | null;
   readonly commands: readonly { readonly purpose: string; readonly command: string }[];
+  /** The job, service or task whose output explains it. */
+  readonly output: string | null;
 }
 
 /** A finding of `orch status --what-if`, in words. */
@@ -163,10 +167,9 @@ export type TaskRow = Pick<TaskView, "id" | "slot" | "nodeName" | "version" | "m
 
 export type EventRow = EventView & { readonly nodeName: string | null };
 
-export type RouteRow = Pick<
-  DomainView,
-  "url" | "job" | "service" | "port" | "healthyTasks" | "problem" | "nextAttemptAt"
-> & {
+export type RouteRow = Pick<DomainView, "url" | "problem" | "nextAttemptAt"> & {
+  /** Null for the route of the published page. */
+  readonly target: Pick<DomainView, "job" | "service" | "port" | "healthyTasks"> | null;
   /** As users write it. */
   readonly name: string;
   readonly badge: Badge;
@@ -264,6 +267,8 @@ export type View =
       readonly job: Badged<JobView>;
       readonly findings: readonly Finding[];
       readonly routes: readonly RouteRow[];
+      readonly volumes: readonly VolumeDetails[] | null;
+      readonly snapshots: readonly Badged<JobSnapshotView>[] | null;
       readonly tasks: readonly TaskRow[];
       readonly events: readonly EventRow[];
       /** By service. Null unless the page has asked for them. */
@@ -308,6 +313,10 @@ export interface LogBatch {
   readonly lines: readonly (LogLineView & { readonly slot: string })[];
   /** How many lines were left out, because they came too fast. */
   readonly dropped: number;
+  /** Whether the range has lines before the first one. */
+  readonly hasEarlier: boolean;
+  /** Says where the record begins. */
+  readonly extent?: string;
   /** Why some output is missing. */
   readonly notes: readonly string[];
 }

@@ -34,13 +34,13 @@ export interface Preview {
 }
 
 /**
- * Submits a job to a copy of the state, and lets the scheduler work on it. All tasks of the copy
+ * Changes a job in a copy of the state, and lets the scheduler work on it. All tasks of the copy
  * start and stop at once, and are healthy. Other jobs take part only if they wait for room or
  * must give way. Does not change `original`.
  */
 export function preview(
   original: ClusterState,
-  submission: CommandOf<"job-put">,
+  submission: CommandOf<"job-put" | "job-scale" | "job-rollback">,
   now: Millis,
   options: Omit<PassOptions, "lastJob">,
 ): Preview {
@@ -53,17 +53,18 @@ export function preview(
     for (const event of applied.events) events.push(event);
     return applied.outcome;
   };
+  const isPut = submission.kind === "job-put";
   // No node answers here, and a release that lacks its snapshot would be called off.
   const outcome = apply(
-    state.featureLevel < 5 ? submission : { ...submission, skipsSnapshot: true },
+    isPut && state.featureLevel >= 5 ? { ...submission, skipsSnapshot: true } : submission,
   );
   const isChange = outcome.kind === "done" && outcome.changed;
-  const job = isChange ? state.jobs.get(submission.spec.name) : undefined;
+  const job = isChange ? state.jobs.get(isPut ? submission.spec.name : submission.job) : undefined;
   if (job === undefined) return { outcome, job, state, events, failures };
   // The snapshots that remain would hold up the tasks for ever.
   for (const { id, request } of snapshotOperations(state, job.name))
     if (request.kind === "snapshot") apply({ kind: "data-cancel", operation: id });
-  if (submission.compose?.isTakeOver === true)
+  if (isPut && submission.compose?.isTakeOver === true)
     apply({ kind: "take-over-step", job: job.name, from: "prepare", to: "start", failure: null });
   // No task answers either.
   const which = { kind: "rollout", job: job.name, version: job.version, slots: 0 } as const;

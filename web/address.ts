@@ -6,7 +6,7 @@ export function href(...parts: readonly (string | number)[]): string {
   return `#/${parts.map((part) => encodeURIComponent(part)).join("/")}`;
 }
 
-/** Which lines the Logs view shows. Without any of these, it follows the current tasks. */
+/** Which lines the Logs view shows. Without an end, it also follows new lines. */
 export type LogSearch = Omit<Extract<Subject, { kind: "logs" }>, "kind" | "name">;
 
 /** The address of the output of a job, service, slot or task. With null, the user chooses one. */
@@ -21,11 +21,16 @@ export function requestsHref(domain: string | null, search: RequestSearch = {}):
   return searchHref("requests", domain, search);
 }
 
-function searchHref(section: string, name: string | null, search: RequestSearch): string {
-  const { sinceMs, untilMs, grep, status } = search;
+function searchHref(
+  section: string,
+  name: string | null,
+  search: RequestSearch & LogSearch,
+): string {
+  const { sinceMs, untilMs, aroundMs, grep, status } = search;
   const query = new URLSearchParams({
     ...(sinceMs !== undefined && { since: new Date(sinceMs).toISOString() }),
     ...(untilMs !== undefined && { until: new Date(untilMs).toISOString() }),
+    ...(aroundMs !== undefined && { around: new Date(aroundMs).toISOString() }),
     ...(grep && { grep }),
     ...(status && { status }),
   });
@@ -35,10 +40,12 @@ function searchHref(section: string, name: string | null, search: RequestSearch)
 function searchIn(query: URLSearchParams): LogSearch {
   const sinceMs = Date.parse(query.get("since") ?? "");
   const untilMs = Date.parse(query.get("until") ?? "");
+  const aroundMs = Date.parse(query.get("around") ?? "");
   const grep = query.get("grep")?.slice(0, 1_000);
   return {
     ...(sinceMs >= 0 && { sinceMs }),
     ...(untilMs >= 0 && { untilMs }),
+    ...(aroundMs >= 0 && { aroundMs }),
     ...(grep && { grep }),
   };
 }

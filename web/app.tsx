@@ -5,7 +5,7 @@ import { href } from "./address.ts";
 import { isCurrent, useLive } from "./live.ts";
 import { ActionDialog } from "./parts/action.tsx";
 import { Banner, LinkState } from "./parts/banner.tsx";
-import { Logout } from "./parts/login.tsx";
+import { Logout, LogoutPage } from "./parts/login.tsx";
 import { Prose } from "./parts/text.tsx";
 import { Domains } from "./views/domains.tsx";
 import { Events } from "./views/events.tsx";
@@ -38,6 +38,7 @@ export function App(): VNode {
   const isOld = useLive((live) => !isCurrent(live));
   const problems = useLive((live) => live.status?.problems ?? 0);
   const login = useLive((live) => live.login);
+  const isRefused = useLive((live) => live.refusal !== null);
   const main = useRef<HTMLElement>(null);
   const [section = ""] = SECTIONS.find(([, , ...kinds]) => kinds.includes(subject.kind)) ?? [];
   const name = ("name" in subject && subject.name) || section;
@@ -51,6 +52,7 @@ export function App(): VNode {
         main.current?.focus({ preventScroll: true });
     });
   }, []);
+  if (useLive((live) => live.isLeaving) && login) return <LogoutPage {...login} />;
   return (
     <>
       <header>
@@ -75,7 +77,7 @@ export function App(): VNode {
           The arrow keys choose a time, with Shift a range. Enter opens its logs.
         </p>
       </main>
-      <ActionDialog />
+      {!isRefused && <ActionDialog />}
     </>
   );
 }

@@ -37,6 +37,8 @@ interface Live {
   readonly login: LoginView | null;
   /** Why a published page cannot connect again. */
   readonly refusal: string | null;
+  /** The user has pressed "Log out", so the page stays disconnected. */
+  readonly isLeaving: boolean;
 }
 
 let live: Live = {
@@ -49,6 +51,7 @@ let live: Live = {
   silentMs: null,
   login: null,
   refusal: null,
+  isLeaving: false,
 };
 let socket: WebSocket | null = null;
 let heardMs = Date.now();
@@ -128,10 +131,22 @@ function drop(): void {
 async function reopen(): Promise<void> {
   if (live.login === null) return open();
   const now = await readLogin();
-  change({ refusal: typeof now === "string" ? now : null });
+  if (live.isLeaving) return;
+  // An unpublished page looks like an outage, so the data stays only while its login is confirmed.
+  change(typeof now === "string" ? { refusal: now, ...withoutData() } : { refusal: null });
   if (typeof now === "string") setTimeout(() => void reopen(), RETRY_MS);
   else if (now.holder?.id === live.login.holder?.id) open();
   else location.reload();
+}
+
+function withoutData(): Partial<Live> {
+  return { subject: subjectAt(location.hash), view: null, log: NO_LOG, plots: {} };
+}
+
+/** Drops all data and the connection, whether or not the logout then reaches the server. */
+export function leave(): void {
+  change({ isLeaving: true, ...withoutData() });
+  drop();
 }
 
 function receive(message: PageMessage): void {

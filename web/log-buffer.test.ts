@@ -9,7 +9,7 @@ function batch(times: readonly number[], over: Partial<LogBatch> = {}): LogBatch
     time: new Date(ms).toISOString(),
     text: String(ms),
   }));
-  return { isFirst: false, lines, dropped: 0, notes: [], ...over };
+  return { isFirst: false, lines, dropped: 0, notes: [], hasEarlier: false, ...over };
 }
 
 test("late lines take their place by time, and a first batch replaces all", () => {

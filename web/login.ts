@@ -11,13 +11,17 @@ const otherTabs = new BroadcastChannel("login");
 otherTabs.addEventListener("message", () => location.reload());
 
 /** Returns the answer, or says in words why there is none. */
-async function call<Body>(path: string, init: RequestInit = {}): Promise<Body | string> {
+async function call<Body>(
+  path: string,
+  init: RequestInit = {},
+  silent = SILENT,
+): Promise<Body | string> {
   try {
     const response = await fetch(path, { ...init, signal: AbortSignal.timeout(TIMEOUT_MS) });
     const body = await response.json();
     return response.ok ? body : `${body.message}. ${body.hint}`;
   } catch {
-    return SILENT;
+    return silent;
   }
 }
 
@@ -27,11 +31,15 @@ export function readLogin(): Promise<LoginView | string> {
 
 /** Logs in with a token, or out with null. Then all tabs load anew, and so drop their data. */
 export async function changeLogin(token: string | null, csrfToken: string): Promise<string | null> {
-  const answer = await call<object>(token === null ? "logout" : "login", {
-    method: "POST",
-    headers: { "content-type": "application/json", "csrf-token": csrfToken },
-    body: JSON.stringify({ token }),
-  });
+  const answer = await call<object>(
+    token === null ? "logout" : "login",
+    {
+      method: "POST",
+      headers: { "content-type": "application/json", "csrf-token": csrfToken },
+      body: JSON.stringify({ token }),
+    },
+    token === null ? `You are still logged in. ${SILENT}` : SILENT,
+  );
   if (typeof answer === "string") return answer;
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a channel has no target
   otherTabs.postMessage(null);

@@ -177,6 +177,16 @@ export class Client {
     this.#tunnels = new Tunnels({ timeoutMs, hasOthers: this.hasOthers, neverAsks });
   }
 
+  /** Returns a second client, for which `readsStale` is set. The caller must close it. */
+  staleTwin(): Client {
+    const twin = new Client({
+      ...this.#options,
+      endpoints: this.#endpoints,
+      onConnected: () => undefined,
+    });
+    return Object.assign(twin, { readsStale: true });
+  }
+
   /** Makes the next call begin with another endpoint. */
   passOverEndpoint(): void {
     this.#endpoints = [...this.#endpoints.slice(1), this.endpoint];

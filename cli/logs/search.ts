@@ -75,6 +75,17 @@ export class OutputSearch {
     return this.#nodes.flatMap(({ slots }) => slots);
   }
 
+  /** The names of the nodes whose output is missing, because they do not answer. */
+  get silentNodes(): readonly string[] {
+    return this.#named("silent", "down");
+  }
+
+  #named(...statuses: NodeOutputView["status"][]): string[] {
+    return this.#nodes
+      .filter(({ status }) => statuses.includes(status))
+      .map(({ nodeName }) => nodeName);
+  }
+
   /** Whether the nodes that answer have no output of the target. */
   get isEmpty(): boolean {
     return this.#nodes.every(({ slots, beginsAt }) => slots.length === 0 && beginsAt === null);
@@ -110,10 +121,8 @@ export class OutputSearch {
     }
   }
 
-  /** Says where the record begins, and what is missing. Call it after `lines`. */
+  /** Says first where the record begins, and then what is missing. Call it after `lines`. */
   remarks(): readonly Remark[] {
-    const named = (...statuses: NodeOutputView["status"][]): string[] =>
-      this.#nodes.filter(({ status }) => statuses.includes(status)).map(({ nodeName }) => nodeName);
     const [beginsAt] = [...this.#nodes.map((node) => node.beginsAt), this.#firstTime]
       .filter((time) => time !== null)
       .toSorted();
@@ -135,13 +144,13 @@ export class OutputSearch {
           : `Output may be missing, because a disk of node ${nodeName} was full from ${diskFullAt}.`,
       ),
       ...about(
-        named("down-before"),
+        this.#named("down-before"),
         (names) => `The search leaves out ${names}, which went down before the range begins.`,
       ),
     ];
     const gaps = [
       ...about(
-        named("silent", "down"),
+        this.silentNodes,
         (names) => `There is no answer from ${names}, so any output that is there is missing.`,
       ),
       ...this.#failures,

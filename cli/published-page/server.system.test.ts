@@ -175,6 +175,14 @@ test("failed logins close the form for their own network, and for nothing else",
   expect(await statusOf(TOKEN, { "x-real-ip": "2001:db8:0:1::1" })).toBe(200);
 });
 
+test("a token from a mail is accepted, and mistyped ones lock nobody out", async () => {
+  for (let count = 0; count <= PER_MINUTE.failedLogins; count++)
+    expect(await statusOf(TOKEN.slice(0, -1))).toBe(401);
+  const [start, end] = [TOKEN.slice(0, 70), TOKEN.slice(70)];
+  for (const text of [`"${TOKEN}"`, `“${start} ${end}”.`, `> ${start}\r\n> ${end}`])
+    expect(await statusOf(text)).toBe(200);
+});
+
 test("a cookie that is too old, or from another key, opens no page", async () => {
   expect([await openTab({ leftMs: -1_000 }), await openTab({ key: randomBytes(32) })]).toEqual([
     401, 401,

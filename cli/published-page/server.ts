@@ -5,6 +5,7 @@ import rateLimit, { normalizeIP } from "@fastify/rate-limit";
 import Fastify, { type FastifyInstance, type FastifyRequest } from "fastify";
 import { WebSocketServer } from "ws";
 import type { LoginView, PageServerSettings } from "../../contract/page.ts";
+import { parseApiToken } from "../../io/api-token.ts";
 import { routeUpgrades, upgrades } from "../../io/upgrades.ts";
 import { ERRORS, type Fault, fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import { isRecord } from "../boundary.ts";
@@ -25,6 +26,11 @@ export const PER_MINUTE = { requests: 1_200, failedLogins: 10 } as const;
 const MAX_CHECKS = 16;
 const REQUEST_MS = 10_000;
 const FOREIGN = fault("forbidden", "Another site has sent this request", "Open the page itself.");
+const NO_CSRF = fault(
+  "forbidden",
+  "The cookie of this form is missing or out of date",
+  "Allow cookies for this site, and load the page again.",
+);
 const NO_LOGIN = fault("unauthorized", "Nobody is logged in", "Log in with a token.");
 
 export async function pageServer(
@@ -94,10 +100,14 @@ function addLogin(app: FastifyInstance, viewers: Viewers, key: Uint8Array): void
   app.post("/login", guarded, async (request, reply) => {
     if (checks >= MAX_CHECKS)
       throw new OrchError(fault("overloaded", "Too many people log in at once", "Try again."));
+    const sent = isRecord(request.body) && request.body["token"];
+    // A mail may have added line breaks and quotes.
+    const token = typeof sent === "string" ? sent.replaceAll(/[^\w-]/g, "") : "";
+    // A mistyped token costs the manager nothing, so it must not lock out a whole office.
+    const parsed = parseApiToken(token);
+    if ("code" in parsed) throw new OrchError(parsed);
     const attempt = await attempts(request);
     if (!attempt.isAllowed && attempt.isExceeded) throw tooMany("failed logins", attempt.ttl);
-    const sent = isRecord(request.body) && request.body["token"];
-    const token = typeof sent === "string" ? sent : "";
     checks += 1;
     await viewers.identify(token).finally(() => (checks -= 1));
     await attempts(request, { refund: true });
@@ -138,7 +148,7 @@ function tooMany(what: string, waitMs: number): OrchError {
 function refusalOf(error: unknown): Fault {
   const status = isRecord(error) ? Number(error["statusCode"]) : NaN;
   if (!(status < 500)) return faultOf(error);
-  return fault(status === 403 ? "forbidden" : "invalid", messageOf(error), "Load the page again.");
+  return status === 403 ? NO_CSRF : fault("invalid", messageOf(error), "Load the page again.");
 }
 
 function none(): never {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { ServiceView } from "../../contract/jobs/jobs.ts";
 import type { Action } from "../../contract/page.ts";
-import { faultOf } from "../../lib/errors.ts";
+import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { jobView } from "../../test/fixtures/views.ts";
 import { parseAnswer } from "../boundary.ts";
 import { propose } from "./actions.ts";
@@ -17,18 +17,40 @@ interface Scene {
   readonly stopped?: readonly string[];
   /** Whether web must restart with db. */
   readonly restarts?: boolean;
+  /** The actions of the cluster's plan, or why it gives none. */
+  readonly steps?: readonly string[];
+  readonly refusal?: "forbidden" | "too-old";
 }
 
 /** The text of the preview or of its refusal, for a job with the services web and db. */
 function previewOf(action: Action, scene: Scene): Promise<string> {
-  const { web = {}, db = {}, stopped = [], restarts = false } = scene;
+  const { web = {}, db = {}, stopped = [], restarts = false, steps = ["place", "place"] } = scene;
   const services = [web, { name: "db", ...db }].flatMap((each) => jobView({}, each).services);
   const specs = [
     { name: "web", dependsOn: [{ service: "db", restarts }] },
     { name: "db", dependsOn: [] },
   ];
   const job = JSON.stringify({ ...jobView({ services }), stopped, spec: { services: specs } });
-  const client = { get: async <Body>() => parseAnswer<Body>(job) };
+  const plan = JSON.stringify({
+    steps: steps.map((kind, n) => ({
+      action: kind,
+      slot: `hello.web.${n + 2}`,
+      message: "no node fits",
+    })),
+    counts: Object.fromEntries(
+      ["place", "restart", "stop", "wait"].map((kind) => [
+        kind,
+        steps.filter((it) => it === kind).length,
+      ]),
+    ),
+  });
+  const client = {
+    get: async <Body>() => parseAnswer<Body>(job),
+    ask: async <Body>() => {
+      if (scene.refusal) throw new OrchError(fault(scene.refusal, "Refused", ""));
+      return parseAnswer<Body>(plan);
+    },
+  };
   return propose(client, action, orchWith(["orch"])).then(
     ({ preview }) => [...preview.effects, ...preview.warnings].join(" "),
     (error: unknown) => faultOf(error).message,
@@ -36,7 +58,14 @@ function previewOf(action: Action, scene: Scene): Promise<string> {
 }
 
 test.each<[Action, Scene, RegExp]>([
-  [SCALE, {}, /to 3 replicas\. 2 new tasks will start\. The present ones keep running\.$/],
+  [SCALE, {}, /to 3 replicas\. 2 tasks will start: hello.web.2 and hello.web.3\.$/],
+  [
+    SCALE,
+    { steps: ["place", "wait"] },
+    /1 task will start: \S+ 1 task will find no node: \S+ No node fits\.$/,
+  ],
+  [SCALE, { refusal: "forbidden" }, /^Refused$/],
+  [SCALE, { refusal: "too-old" }, /to 3 replicas\. The cluster cannot plan this/],
   [SCALE, { stopped: ["web"] }, /to 3 replicas\. It is stopped, and stays so\.$/],
   [
     SCALE,

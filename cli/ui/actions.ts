@@ -1,8 +1,9 @@
 import type { JobSpecView, JobView, ServiceView } from "../../contract/jobs/jobs.ts";
+import type { TaskPlanView } from "../../contract/jobs/history.ts";
 import type { DrainTaskView, DrainView } from "../../contract/maintenance.ts";
 import type { Action, Preview } from "../../contract/page.ts";
 import { present } from "../../lib/assert.ts";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { counted, sentences, listInWords, someInWords } from "../../lib/words.ts";
 import { MAX_REPLICAS } from "../../state/schemas/services/service.ts";
 import type { Client } from "../client/client.ts";
@@ -23,7 +24,14 @@ export interface Proposal {
   readonly ifVersion: number | null;
 }
 
-type Reader = Pick<Client, "get">;
+type Reader = Pick<Client, "get" | "ask">;
+const PLANNED = {
+  place: "will start",
+  restart: "will be replaced",
+  stop: "will stop",
+  wait: "will find no node",
+} as const;
+
 type Parts = Partial<Omit<Preview, "command">> & {
   readonly words: readonly string[];
   readonly input: InputOf<Route>;
@@ -52,7 +60,7 @@ export async function propose(client: Reader, action: Action, orch: Orch): Promi
     action.kind === "rollback"
       ? await rollback(client, job, action.to)
       : action.kind === "scale"
-        ? scale(job, serviceOf(job, action.service), action.replicas)
+        ? await scale(client, job, serviceOf(job, action.service), action.replicas)
         : restart(job, action.service);
   return whole(parts, `POST /v1/jobs/{name}/${action.kind}`, job.version);
 }
@@ -65,7 +73,12 @@ function serviceOf(job: JobView, name: string): ServiceView {
   );
 }
 
-function scale(job: JobSpecView, service: ServiceView, after: number): Parts {
+async function scale(
+  client: Reader,
+  job: JobSpecView,
+  service: ServiceView,
+  after: number,
+): Promise<Parts> {
   const { name, type, replicas: before } = service;
   const target = `${job.name}.${name}`;
   if (type === "system" || type === "system-batch")
@@ -78,17 +91,44 @@ function scale(job: JobSpecView, service: ServiceView, after: number): Parts {
       ...request,
       effects: [`Nothing changes, because ${target} has ${counted(after, "replica")}.`],
     };
-  const change = job.stopped.includes(name)
-    ? "It is stopped, and stays so."
-    : service.schedule !== undefined
-      ? "That is the number of tasks in each later run."
-      : after > before
-        ? `${counted(after - before, "new task")} will start. The present ones keep running.`
-        : `${counted(before - after, "task")} with the highest slot numbers will stop.`;
+  const plan = await planned(client.ask("/v1/jobs/{name}/scale/plan", input));
+  const effects = job.stopped.includes(name)
+    ? ["It is stopped, and stays so."]
+    : service.schedule === undefined
+      ? plan.effects
+      : ["That is the number of tasks in each later run."];
+  const end = after === 0 ? [`${target} will no longer run.`] : [];
   return {
     ...request,
-    effects: [`${target} goes from ${before} to ${counted(after, "replica")}.`, change],
-    warnings: [...(after === 0 ? [`${target} will no longer run.`] : []), ...retries(job)],
+    effects: [`${target} goes from ${before} to ${counted(after, "replica")}.`, ...effects],
+    warnings: [...plan.warnings, ...end, ...retries(job)],
+  };
+}
+
+/** Puts the cluster's plan into words. Throws OrchError if the cluster would refuse the change. */
+async function planned(
+  answer: Promise<TaskPlanView>,
+): Promise<Pick<Preview, "effects" | "warnings">> {
+  const plan = await answer.catch((error: unknown) => {
+    // A node of the previous release lacks the route.
+    if (["too-old", "not-found"].includes(faultOf(error).code)) return null;
+    throw error;
+  });
+  if (plan === null)
+    return {
+      effects: [],
+      warnings: ["The cluster cannot plan this until its upgrade is finalized."],
+    };
+  const words = (action: keyof typeof PLANNED): readonly string[] => {
+    const [count, steps] = [plan.counts[action], plan.steps.filter((it) => it.action === action)];
+    if (count === 0) return [];
+    const slots = steps.length === count ? `: ${someInWords(steps.map(({ slot }) => slot))}` : "";
+    const why = action === "wait" ? (steps[0]?.message ?? null) : null;
+    return [sentences(`${counted(count, "task")} ${PLANNED[action]}${slots}`, why)];
+  };
+  return {
+    effects: (["place", "restart", "stop"] as const).flatMap(words),
+    warnings: words("wait"),
   };
 }
 
@@ -144,6 +184,9 @@ async function rollback(client: Reader, job: JobView, wanted: number | null): Pr
     from: job.version,
     to: version,
   });
+  const plan = await planned(
+    client.get("/v1/jobs/{name}/rollback/plan", { name: job.name, to: version }),
+  );
   return {
     effects: [
       `${job.name} gets the services, configs and secrets of version ${version}.`,
@@ -152,6 +195,7 @@ async function rollback(client: Reader, job: JobView, wanted: number | null): Pr
         : `This changes ${someInWords(diff.services.map(({ service }) => service))}. Data in volumes stays as it is.`,
     ],
     warnings: [
+      ...plan.warnings,
       ...(status === "failed" ? [`Version ${version} has failed before.`] : []),
       ...(job.status === "stopped" ? [`${job.name} is stopped, and stays so.`] : []),
       ...(diff.services.length > 0 ? retries(job) : []),

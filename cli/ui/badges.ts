@@ -7,7 +7,9 @@ import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { Badge, Finding, Tone } from "../../contract/page.ts";
 import type { TaskView } from "../../contract/tasks.ts";
+import type { JobSnapshotView } from "../../contract/data/snapshots.ts";
 import { isOver, stateWord } from "../boundary.ts";
+import { snapshotState } from "../volume-data.ts";
 
 /* The word and the tone with which the page shows a condition, a task, a node or a job. */
 
@@ -21,7 +23,12 @@ export function worstFirst(a: Tone, b: Tone): number {
 
 export function findingOf(condition: Condition, orch: Orch): Finding {
   const { subject, severity, summary: title, cause: reason, since } = condition;
-  const [job, commands] = [jobOf(condition), commandsOf(condition, orch)];
+  const [job, words] = [jobOf(condition), condition.diagnosis?.arguments];
+  const output = (words?.[0] === "logs" && words.at(-1)) || null;
+  const commands = commandsOf(
+    output === null ? condition : { ...condition, diagnosis: null },
+    orch,
+  );
   const about = { kind: job === null ? "node" : "job", name: job ?? subject.name } as const;
   return {
     tone: TONES[severity],
@@ -30,6 +37,7 @@ export function findingOf(condition: Condition, orch: Orch): Finding {
     since,
     about: about.name ? about : null,
     commands,
+    output,
   };
 }
 
@@ -47,6 +55,11 @@ export function taskBadge(task: TaskView, isUnseen: boolean, nowMs: number): Bad
   };
 }
 
+export function snapshotBadge(snapshot: JobSnapshotView): Badge {
+  const text = snapshotState(snapshot);
+  return { text, tone: text === "worked" ? "good" : "warn" };
+}
+
 export function nodeBadge(node: NodeView): Badge {
   if (node.status === "down") return { text: "down", tone: "bad" };
   if (isAway(node)) return { text: "suspect", tone: "warn" };
@@ -54,6 +67,7 @@ export function nodeBadge(node: NodeView): Badge {
   if (node.degradedSince) return { text: "degraded", tone: "warn" };
   if (node.diskPressure !== null) return { text: "disk pressure", tone: "warn" };
   if (node.status === null) return { text: "unknown", tone: "idle" };
+  if (node.status === "draining" && node.tasks === 0) return { text: "drained", tone: "idle" };
   return { text: node.status, tone: node.status === "ready" ? "good" : "busy" };
 }
 

@@ -12,6 +12,7 @@ test("the note about missing output goes when the output is back", async () => {
   const api = await TestApi.start({
     "GET /v1/jobs/hello": sendJson(jobView()),
     "GET /v1/tasks": sendJson([taskView()]),
+    "GET /v1/output": sendJson([]),
     "GET /v1/events": sendEvents("hello"),
     "GET /v1/tasks/c-1/logs": (...request) => answer(...request),
   });
@@ -25,7 +26,7 @@ test("the note about missing output goes when the output is back", async () => {
   const batches: LogBatch[] = [];
   const { signal } = ended;
   void new LogFeed(client, "hello").run(
-    { connection: signal, snapshot: EMPTY },
+    { connection: signal, snapshot: EMPTY, link: { kind: "live" } },
     (batch) => batches.push(batch) > 0,
     signal,
   );

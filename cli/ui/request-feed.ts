@@ -15,7 +15,6 @@ import {
 import type { Watcher } from "./watcher.ts";
 
 const MAX_BATCH_LINES = 2_000;
-const CUT = "The range has more requests than the page shows. These are its last ones.";
 
 /** Sends the access log to one page, until `signal` aborts or a range with an end is read. */
 export async function feedRequests(
@@ -43,13 +42,13 @@ export async function feedRequests(
     const isComplete = untilMs !== undefined && notes.length === 0;
     const lines = (requests ?? []).slice(-MAX_BATCH_LINES).map(lineOf);
     dropped += (requests?.length ?? 0) - lines.length;
-    isCut ||= isFirst && sinceMs !== undefined && lines.length === MAX_BATCH_LINES;
+    isCut ||= isFirst && lines.length === MAX_BATCH_LINES;
     const { status: ingress } = watcher.snapshot.ingress;
     const off = ingress ? whyNoLog(ingress.settings) : null;
     notes.push(...Array.from(gaps, ([node, count]) => droppedText({ node, dropped: count })));
-    notes.push(...(isCut ? [CUT] : []), ...(off === null ? [] : [off]));
+    notes.push(...(off === null ? [] : [off]));
     if (isFirst || lines.length > 0 || notes.join() !== told) {
-      if (send({ isFirst, lines, dropped, notes }))
+      if (send({ isFirst, lines, dropped, notes, hasEarlier: isCut }))
         [isFirst, dropped, told] = [false, 0, notes.join()];
       else dropped += lines.length;
     }

@@ -11,7 +11,7 @@ import { unreachable } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import { noteworthy } from "../volume-data.ts";
-import { findingOf, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
+import { findingOf, jobBadge, nodeBadge, snapshotBadge, taskBadge } from "./badges.ts";
 import { domainsView, routeRows } from "./domains.ts";
 import { pictureOf, rowsOf, usageOf } from "./picture.ts";
 import type { Watcher } from "./watcher.ts";
@@ -124,12 +124,23 @@ export class Views {
     const culprit = failed?.task ? await this.#read("/v1/tasks/{id}", { id: failed.task }) : null;
     const own = [...(culprit ? [culprit] : []), ...(tasks.get(name) ?? [])];
     const whole = reveals ? await this.#read("/v1/jobs/{name}/spec", { name }) : null;
+    const [data, snapshots] = await Promise.all([
+      this.#read("/v1/volume-data", {}),
+      this.#read("/v1/jobs/{name}/snapshots", { name }),
+    ]);
+    // A shared volume belongs to the job that has first used it.
+    const ids = new Set(own.map(({ id }) => id));
+    const volumes = data?.volumes.filter(
+      (it) => it.job === name || it.tasks.some((id) => ids.has(id)),
+    );
     const environments = whole?.spec.services.map((each) => [each.name, each.environment] as const);
     return {
       kind: "job",
       job,
       findings: this.#findingsAbout("job", name),
       routes: routeRows(ingress.domains?.filter((route) => route.job === name) ?? []),
+      volumes: volumes ?? null,
+      snapshots: snapshots?.map((each) => ({ ...each, badge: snapshotBadge(each) })) ?? null,
       tasks: rowsOf(
         [...new Map(own.map((task) => [task.id, task])).values()],
         nodes,

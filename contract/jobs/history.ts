@@ -73,6 +73,9 @@ export const previewSchema = z.object({
   notices: z.array(noticeSchema).exactOptional().describe("What an upgrade changes for the job"),
 });
 
+const verbPlanSchema = shape("TaskPlan", previewSchema.pick({ steps: true, counts: true }).shape);
+export interface TaskPlanView extends DataOf<typeof verbPlanSchema> {}
+
 export const planSchema = shape("Plan", {
   ...jobDiffSchema.shape,
   ...previewSchema.shape,
@@ -101,6 +104,10 @@ const DIFF_QUERY = READ_QUERY.extend({
   values: flag.optional().describe("Show the values of variables, commands, labels and checks"),
 });
 
+const scalingSchema = z.strictObject({
+  replicas: replicaCountsSchema.describe("The number for each service"),
+});
+
 /** The routes that show the versions of a job, and those that make a new one without a file. */
 export const HISTORY_ROUTES = {
   planJob: read({
@@ -112,6 +119,23 @@ export const HISTORY_ROUTES = {
     body: submissionSchema,
     answer: one(planSchema),
     faults: ["too-large", "not-found", "conflict", "key-missing", "unreachable", "no-manager"],
+  }),
+  planScaling: read({
+    method: "POST",
+    path: "/v1/jobs/{name}/scale/plan",
+    summary: "Shows what a scaling would place and stop, or refuses it; changes nothing",
+    params: jobParams,
+    body: scalingSchema,
+    answer: one(verbPlanSchema),
+    faults: ["not-found", "conflict", "too-old", "no-manager"],
+  }),
+  planRollback: read({
+    path: "/v1/jobs/{name}/rollback/plan",
+    summary: "Shows what a rollback would place, restart and stop, or refuses it",
+    params: jobParams,
+    query: READ_QUERY.extend({ to: versionText.describe("Default: as for a rollback") }),
+    answer: one(verbPlanSchema),
+    faults: ["not-found", "conflict", "too-old", "no-manager"],
   }),
   getJobHistory: read({
     path: "/v1/jobs/{name}/history",
@@ -135,7 +159,7 @@ export const HISTORY_ROUTES = {
     summary: "Sets the number of replicas of services; the other replicas keep running",
     params: jobParams,
     headers: ["if-match", "orch-sender"],
-    body: z.strictObject({ replicas: replicaCountsSchema.describe("The number for each service") }),
+    body: scalingSchema,
     faults: ["not-found", "conflict", "version-mismatch"],
   }),
   restartJob: write({

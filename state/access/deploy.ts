@@ -145,7 +145,7 @@ export function accessStateOf(tables: Tables): AccessState {
   };
 }
 
-function refuseCommand<Kind extends keyof Commands>(
+export function refuseCommand<Kind extends keyof Commands>(
   state: AccessState,
   token: Deployer,
   kind: Kind,

@@ -206,6 +206,22 @@ const availability = z.enum(["active", "cordoned", "draining", "forced"]);
 /** The number of replicas, by the name of the service. */
 export const replicaCountsSchema = z.record(text.max(256), countSchema.max(MAX_REPLICAS));
 
+export const jobScaleSchema = z.object({
+  kind: z.literal("job-scale"),
+  job: text,
+  replicas: replicaCountsSchema,
+  ifVersion,
+  stamp,
+});
+
+export const jobRollbackSchema = z.object({
+  kind: z.literal("job-rollback"),
+  job: text,
+  to: countSchema.nullable(),
+  ifVersion,
+  stamp,
+});
+
 /**
  * The commands that users may send, through any node. Names and ids of existing things can be any
  * text here. So a user who mistypes one gets the answer `not-found`. With a stricter schema, the
@@ -242,13 +258,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     contents,
     stamp,
   }),
-  z.object({
-    kind: z.literal("job-scale"),
-    job: text,
-    replicas: replicaCountsSchema,
-    ifVersion,
-    stamp,
-  }),
+  jobScaleSchema,
   /** Replaces the tasks of a job (`service` null) or of one of its services in a rollout. */
   z.object({
     kind: z.literal("job-restart"),
@@ -259,13 +269,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     stamp,
   }),
   /** Returns to an earlier version. `to` null: the newest that differs and has not failed. */
-  z.object({
-    kind: z.literal("job-rollback"),
-    job: text,
-    to: countSchema.nullable(),
-    ifVersion,
-    stamp,
-  }),
+  jobRollbackSchema,
   /** Creates a service (`ifIndex` 0), or updates it if its record has this `modifiedIndex`. */
   z.object({
     kind: z.literal("service-put"),

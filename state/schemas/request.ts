@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { jobPutSchema, userCommandSchema } from "./command.ts";
+import { jobPutSchema, jobRollbackSchema, jobScaleSchema, userCommandSchema } from "./command.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
 import { serviceSchema } from "./services/service.ts";
@@ -27,6 +27,13 @@ const queries = z.discriminatedUnion("kind", [
     to: count.nullable(),
   }),
   z.object({ kind: z.literal("job-plan"), command: jobPutSchema }),
+  since(
+    5,
+    z.object({
+      kind: z.literal("verb-plan"),
+      command: z.discriminatedUnion("kind", [jobScaleSchema, jobRollbackSchema]),
+    }),
+  ),
   z.object({ kind: z.literal("config"), config: text }),
   z.object({ kind: z.literal("secret"), secret: text }),
   z.object({ kind: z.literal("volumes"), volume: text.nullable() }),

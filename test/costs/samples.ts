@@ -315,8 +315,8 @@ services:
 
 function jobWrites(round: Round): void {
   const { job, number } = round;
-  round.add("scaleJob", { body: { replicas: { web: 3 } } });
-  round.add("restartJob, rollBackJob");
+  round.add("planScaling, scaleJob", { body: { replicas: { web: 3 } } });
+  round.add("restartJob, planRollback, rollBackJob");
   round.add("restartTask, stopTask", () => ({ id: round.task().id }));
   round.add("createOneOff", { body: { service: "web" } });
   const oneOff = (): Task =>

@@ -155,10 +155,30 @@ test("the page is off until it is published, and then every proxy serves it over
 test("without a token there is only the login, and a node's admin token is none", async () => {
   const { page, received } = await visit(null);
   await shows(page, "jobs/shop", "Log in to orch");
+  await page.locator("input:focus").waitFor();
   await logIn(page, readFileSync(join(holder.dataDir, "admin.token"), "utf8").trim());
   await expect.poll(textOf(page, "[role=alert]"), patient).toContain("cut off or mistyped");
   expect(await barriers(page)).toEqual([]);
   expect([await page.evaluate(opens, url), received()]).toEqual([false, ""]);
+  await page.context().clearCookies();
+  await logIn(page, "any");
+  await expect.poll(textOf(page, "[role=alert]"), patient).toContain("Allow cookies");
+});
+
+test("a token whose pattern matches no job is told so", async () => {
+  tokens.set("dora", await orch("token create dora --role view --job shpo*"));
+  const { page } = await visit("dora");
+  for (const path of ["", "jobs"]) await shows(page, path, "only for shpo*, and no job matches");
+  expect(await textOf(page, "main")()).not.toContain("orch run");
+});
+
+test("an action that the token lacks a grant for gets no preview", async () => {
+  tokens.set("emil", await orch("token create emil --role deploy --job shop"));
+  const { page } = await visit("emil");
+  await shows(page, "jobs/shop", "Services");
+  await page.getByRole("button", { name: "Scale shop.web" }).click();
+  await page.getByLabel("Replicas").fill("2");
+  await expect.poll(textOf(page, "dialog .notice.bad"), patient).toContain("process");
 });
 
 /** Runs in the browser. Whether the page's WebSocket opens. */
@@ -213,7 +233,12 @@ test("an admin drains a node, and logging out ends all tabs", async () => {
   const second = await page.context().newPage();
   await shows(second, "storage", "Images");
   const copies = await page.context().cookies();
+  await page.route("**/logout", (route) => route.abort(), { times: 1 });
   await page.getByRole("button", { name: "Log out" }).click();
+  await expect
+    .poll(textOf(page, "body"), patient)
+    .toMatch(/^The logout has failed\s+You are still logged in/);
+  await page.getByRole("button", { name: "Try again" }).click();
   for (const tab of [page, second]) await tab.getByLabel("Token").waitFor();
   await page.context().addCookies(copies);
   expect(await page.evaluate(opens, url)).toBe(false);
@@ -273,7 +298,10 @@ test("a login outlives the manager that has made it, but not `orch page unpublis
   await page.getByText("Live", { exact: true }).waitFor();
   await page.getByText("ben (deploy)").waitFor();
 
+  await page.getByRole("button", { name: "Show environment values" }).click();
+  await page.getByText(`${VALUE}-shop`).waitFor();
   expect(await orch("page unpublish")).toBe("");
+  await expect.poll(textOf(page, "main"), patient).toBe("Loading…");
   await expect.poll(servers, patient).toEqual([]);
   for (const { publish } of cluster.running)
     expect(await curlVia(publish, `https://${DOMAIN}:${HTTPS}/`)).toContain("unrecognized name");

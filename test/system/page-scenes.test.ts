@@ -135,14 +135,117 @@ test("the access log shows a visitor's markup as text, and names a missing proxy
   await page.getByRole("link", { name: "requests", exact: true }).click();
   await page.getByRole("link", { name: "Server errors" }).click();
   await page.locator("[aria-current=page]", { hasText: "Server errors" }).waitFor();
-  await page.getByLabel("With the text").fill("img");
-  await page.getByRole("button", { name: "Look up" }).click();
+  await page.getByRole("searchbox").fill("img");
+  await page.getByRole("button", { name: "Search" }).click();
   await expect.poll(() => asked.at(-1)).toMatch(/shop.example.com&grep=img&status=5xx.*after=/);
   await expect
     .poll(textOf(page, ".output .stderr"))
     .toMatch(/^\S+ n0 502 .*shop.example.com\/<img\/src=x> hello.web.1 task=t-1 id=id-1[^\n]*$/);
   expect(await textOf(page, ".notice")()).toMatch(/n1 are missing: It is down.*n1 left out/s);
   expect([await page.locator("main img").count(), await barriers(page)]).toEqual([0, []]);
+});
+
+test("Domains has the route of the published page", async () => {
+  const { certificate, problem, nextAttemptAt } = domainView();
+  const own = { domain: "orch.test", url: "https://orch.test", state: "serving" };
+  const page = await open("domains", {
+    "GET /v1/ingress": sendJson({
+      ...ingressView({}),
+      page: { ...own, certificate, problem, nextAttemptAt },
+    }),
+  });
+  await expect
+    .poll(textOf(page, "[aria-label=routes] tbody"))
+    .toMatch(/^orch.test\s+serving\s+the published page/);
+});
+
+test("a job shows its copies, backups and snapshots, and what was proven", async () => {
+  const at = inDays(-0.1);
+  const proof = { job: "hello", provenAt: at, tookMs: 7_000, omitted: ["db"], failure: null };
+  const copies = [{ nodeName: "n2", nodeStatus: "ready", generation: "a", at }];
+  const volume = (name: string, backup: object, job = "hello"): object => ({
+    name,
+    shortName: name,
+    slot: 1,
+    job,
+    nodeName: "n1",
+    nodeStatus: "ready",
+    tasks: [],
+    createdAt: at,
+    copies,
+    operations: [],
+    backups: [{ target: "far", at, ...backup }],
+  });
+  const failed = { ...proof, provenAt: null, failure: "The check has failed" };
+  const volumes = [
+    volume("files", { proof }),
+    volume("rows", { proof: failed, onNode: "n1" }),
+    volume("foreign", {}, "other"),
+  ];
+  const snapshot = { id: 41, at, version: 3, isComplete: true, hasWorked: true, bytes: 2_048 };
+  const page = await open("jobs/hello", {
+    "GET /v1/volume-data": sendJson({ volumes, kept: [] }),
+    "GET /v1/jobs/hello/snapshots": sendJson([
+      { ...snapshot, lacking: ["rows"], volumes: [{ shortName: "files", nodeName: "n1" }] },
+    ]),
+  });
+  const rows = "[aria-label=volumes] tbody tr";
+  await expect
+    .poll(textOf(page, `${rows}:first-child`))
+    .toMatch(/^files.*n2 2 h ago.*far 2 h ago\s+proven 2 h ago in 7 s \(without db\)/s);
+  expect(await textOf(page, `${rows}:last-child`)()).toMatch(
+    /^rows.*not proven.*The check has failed.*on a disk of n1/s,
+  );
+  expect(await textOf(page, "[aria-label=snapshots] tbody")()).toMatch(
+    /^41\s+2 h ago\s+3\s+manual\s+partial\s+2 KiB\s+files on n1\s+It lacks rows/,
+  );
+  expect(await barriers(page)).toEqual([]);
+});
+
+test("a long output has pages, keeps the reader's place, and leads from a line to its context", async () => {
+  const all = many(2_500, (n) => {
+    const time = new Date(1e12 + n * 1_000).toISOString();
+    return { task: "c-1", slot: "hello.web.1", stream: "stdout", time, text: `line ${n}` };
+  });
+  const node = { node: "a", nodeName: "n1", status: "answered", slots: ["hello.web.1"] };
+  const page = await open("logs/hello?until=2020-01-01T00:00:00Z", {
+    "GET /v1/jobs/hello": sendJson(jobView()),
+    "GET /v1/output": sendJson([{ ...node, beginsAt: null, lostUntil: null, diskFullAt: null }]),
+    "GET /v1/output/a": ({ url }, response) => {
+      const query = new URL(url, "http://node").searchParams;
+      const [sinceMs, untilMs] = [query.get("since") ?? 0, query.get("until") ?? 9e12].map((it) =>
+        new Date(Number(it) || it).getTime(),
+      );
+      const lines = all.filter(
+        ({ time }) => Date.parse(time) >= (sinceMs ?? 0) && Date.parse(time) < (untilMs ?? 0),
+      );
+      response.end(lines.map((line) => `${JSON.stringify(line)}\n`).join(""));
+    },
+  });
+  const ends = async (): Promise<unknown> => {
+    const texts = await page.locator(".output bdi").allTextContents();
+    return [texts[0], texts.at(-1)];
+  };
+  await expect.poll(ends).toEqual(["line 2200", "line 2499"]);
+  const more = page.getByRole("button", { name: "Show earlier lines" });
+  const topPx = async (): Promise<number> =>
+    (await page.getByText("line 2200").boundingBox())?.y ?? NaN;
+  await more.scrollIntoViewIfNeeded();
+  const beforePx = await topPx();
+  await more.click();
+  await expect.poll(ends).toEqual(["line 1600", "line 2499"]);
+  expect(Math.abs((await topPx()) - beforePx)).toBeLessThan(40);
+  await more.click();
+  await page.getByRole("link", { name: "Earlier lines" }).click();
+  await expect.poll(ends).toEqual(["line 1201", "line 1500"]);
+  await page.locator(".output > div", { hasText: "line 1400" }).getByRole("link").click();
+  await expect.poll(ends).toEqual(["line 1301", "line 1500"]);
+  expect(await textOf(page, ".hit bdi")()).toBe("line 1400");
+  expect(
+    await page.locator(".hit").evaluate((hit) => hit.getBoundingClientRect().top - innerHeight / 2),
+  ).toBeCloseTo(0, -2);
+  await page.getByRole("link", { name: "Later lines" }).click();
+  await expect.poll(ends).toEqual(["line 1401", "line 1600"]);
 });
 
 test("without an ingress the view says how to begin", async () => {

@@ -93,6 +93,12 @@ function textOf(selector: string): ReturnType<typeof expect.poll<string>> {
   });
 }
 
+async function search(text: string): Promise<void> {
+  await page.getByRole("searchbox").fill(text);
+  await page.getByRole("searchbox").press("Enter");
+  await page.evaluate(() => new Promise(requestAnimationFrame));
+}
+
 /** Presses a button with the keyboard, checks the preview, and confirms it. */
 async function act(
   button: string,
@@ -152,17 +158,30 @@ test("logs are merged and searchable, and markup stays text", async () => {
   );
   await textOf(".output").toContain(MARKUP);
   expect(await page.locator(".output :is(img, b)").count()).toBe(0);
-  await page.getByRole("searchbox").fill("SLOT shop.web.3");
-  await textOf(".output bdi").toBe("slot shop.web.3");
-  await page.getByRole("searchbox").fill("(<img[");
-  await textOf(".toolbar").toContain("0 of 6 lines");
-  await page.getByLabel("With the text").fill("slot shop.web.2");
-  await page.getByRole("button", { name: "Look up in all versions" }).click();
-  await textOf(".notice").toContain("The record begins at");
-  await page.getByRole("searchbox").fill("");
-  await textOf(".output bdi").toBe("slot shop.web.2");
-  await open("logs/shop?since=2020-01-01T00:00:00Z&until=2020-01-02T00:00:00Z", "Logs of shop");
+  await search("SLOT");
   await textOf(".toolbar").toMatch(/\D0 lines/);
+  await search("slot shop.web.2");
+  await textOf(".toolbar").toMatch(/\D1 line\. The record begins at \d\d:\d\d:\d\d\./);
+  await page.reload();
+  await textOf(".output mark").toBe("slot shop.web.2");
+  expect(await page.locator(".notice").count()).toBe(0);
+  // "To" includes the second that it names.
+  const time = (await page.locator(".output time").getAttribute("datetime")) ?? "";
+  const second = await page.evaluate((at) => new Date(at).toLocaleString("sv"), time);
+  for (const end of ["From", "To"])
+    await page
+      .getByLabel(end, { exact: true })
+      .evaluate((input, value) => Object.assign(input, { value }), second.replace(" ", "T"));
+  await search("slot shop.web.2");
+  expect(page.url()).toContain("until=");
+  await textOf(".output bdi").toBe("slot shop.web.2");
+  await page.locator(".output a").click();
+  await textOf(".output .hit").toContain("slot shop.web.2");
+  await textOf(".toolbar").toContain("6 lines");
+  await open("logs/shop?since=2021-01-01T00:00:00Z&until=2020-01-02T00:00:00Z", "Logs of shop");
+  await textOf(".notice").toContain('"From" is after "To"');
+  await open("logs/shop?since=2020-01-01T00:00:00Z&until=2020-01-02T00:00:00Z", "Logs of shop");
+  await textOf(".toolbar").toMatch(/^0 lines/);
   await open("logs/shop?since=2020-01-01T00:00:00Z&until=2200-01-01T00:00:00Z", "Logs of shop");
   await textOf(".toolbar").toContain("6 lines");
 
@@ -182,14 +201,8 @@ test("a broken update is the first problem, and the page rolls it back", async (
   );
   expect(await barriers(page)).toEqual([]);
 
-  await expect
-    .poll(async () => {
-      const [, ...words] = (
-        await page.locator(".findings .command code").first().innerText()
-      ).split(" ");
-      return (await cluster.node(1).orch(...words)).stdout;
-    })
-    .toContain("bad config");
+  await page.getByRole("link", { name: "Read the output" }).first().click();
+  await textOf(".output").toContain("bad config");
 
   await open("jobs/shop/history", "shop");
   await textOf("table[aria-label=differences]").toMatch(
@@ -197,6 +210,8 @@ test("a broken update is the first problem, and the page rolls it back", async (
   );
   await act("Roll back shop", "secrets of version 1", "orch rollback shop --to 1");
   await open("", "All is well");
+  await open("logs/shop", "Logs of shop");
+  await textOf(".output").toContain("bad config");
 });
 
 test("environments arrive only on request, and secrets never", async () => {
@@ -217,7 +232,11 @@ test("scale and restart ask first, and are refused if the job has changed meanwh
   const { version } = await job();
   await page.locator("dialog button[type=submit]").click();
   await textOf("dialog .notice").toContain(`version ${version}`);
-  await page.keyboard.press("Escape");
+  await page.getByRole("button", { name: "Preview again" }).click();
+  await textOf("dialog").toContain("restarts 2 tasks");
+  await page.goBack();
+  await page.getByRole("dialog").waitFor({ state: "hidden" });
+  await open("jobs/shop", "shop");
   expect(await job()).toMatchObject({ version });
 
   await act("Scale shop.web", "from 2 to 3 replicas", "orch scale shop.web=3", "0.3e1");
@@ -226,6 +245,28 @@ test("scale and restart ask first, and are refused if the job has changed meanwh
   await expect
     .poll(async () => (await cluster.settled("shop", 3)).filter(({ id }) => before.includes(id)))
     .toEqual([]);
+});
+
+test("the preview of a scaling is the cluster's plan", async () => {
+  const file = join(cluster.folder, "few.yaml");
+  const app = { command: "sleep 3600", deploy: { placement: { max_replicas_per_node: 1 } } };
+  writeFileSync(file, JSON.stringify({ name: "few", services: { app } }));
+  expect(await cluster.node(1).orch("run", "--no-wait", file)).toMatchObject({ code: 0 });
+  await cluster.settled("few", 1);
+  await open("jobs/few", "few");
+  await page.getByRole("button", { name: "Scale few.app" }).click();
+  for (const wrong of ["-1", "1.5"]) {
+    await page.getByLabel("Replicas").fill(wrong);
+    await textOf("dialog .notice").toContain("Give a whole number");
+  }
+  await page.getByLabel("Replicas").fill("5");
+  await textOf("dialog").toMatch(/2 tasks will start.*2 tasks will find no node/s);
+  await page.getByLabel("Replicas").fill("2");
+  await textOf("dialog").toContain("1 task will start: few.app.2");
+  await page.locator("dialog button[type=submit][aria-disabled=false]").waitFor();
+  await page.getByLabel("Replicas").press("Enter");
+  await cluster.settled("few", 2);
+  expect(await cluster.node(1).orch("down", "few")).toMatchObject({ code: 0 });
 });
 
 test("a task that waits for its first health check is no problem", async () => {
@@ -263,6 +304,7 @@ test("a drain empties a node, and can be undone", async () => {
   await open(`nodes/${name}`, `${name}`);
   await act(`Drain ${name}`, "will move to other nodes", `orch node drain ${name}`);
   await textOf("section[aria-label=Tasks]").toContain("There are no tasks");
+  await textOf("h1, .findings strong").toMatch(/drained.*is drained/s);
   await act(`Undrain ${name}`, "takes new tasks again", `orch node undrain ${name}`);
   await textOf("h1").toContain("ready");
   expect((await cluster.settled("shop", 3)).map(({ nodeName }) => nodeName)).not.toContain(name);
@@ -291,6 +333,10 @@ test("no view has a barrier, or is wider than a phone", async () => {
     await expect
       .poll(() => page.evaluate(() => document.documentElement.scrollWidth), { message: path })
       .toBe(340);
+    const heightsPx = await page
+      .locator("main :is(button, .buttons a, .tabs a):visible")
+      .evaluateAll((all) => all.map((each) => each.getBoundingClientRect().height));
+    expect([path, heightsPx.filter((each) => each < 44)]).toEqual([path, []]);
     await page.setViewportSize({ width: 1280, height: 800 });
     expect(await barriers(page)).toEqual([]);
   }
@@ -375,9 +421,13 @@ test("after a kill of the manager, the page moves on and shows the tasks elsewhe
     };
   }`);
   const logs = await browser.newPage();
-  await logs.goto(`${ui.url}#/logs/shop`);
+  await logs.goto(`${ui.url}#/logs/shop?grep=slot`);
+  await cluster.settled("shop", 6);
   const lines = (): Promise<number> => logs.locator(".output bdi").count();
-  await expect.poll(lines).toBe(12);
+  await expect
+    .poll(() => logs.locator(".output").innerText())
+    .toMatch(/^(?=.*web\.4)(?=.*web\.5)(?=.*web\.6)/s);
+  const before = await lines();
   await manager.end("SIGKILL");
 
   await textOf(".findings").toMatch(
@@ -391,7 +441,7 @@ test("after a kill of the manager, the page moves on and shows the tasks elsewhe
   // The lines of the dead node stay, none comes twice, and those of the new tasks follow.
   const tasks = await cluster.running[0]?.get<TaskView[]>("/v1/tasks?job=shop&all=true");
   const lost = tasks?.filter(({ state }) => state === "lost").length ?? 0;
-  await expect.poll(lines).toBe(12 + 2 * lost);
+  await expect.poll(lines).toBe(before + lost);
   await logs.getByText(`There is no answer from ${manager.name}`).waitFor();
   await logs.close();
   await open("nodes", "Nodes");
@@ -408,7 +458,12 @@ test("old data never looks current: without a manager, a node or `orch ui`", asy
   expect(await barriers(page)).toEqual([]);
   await open("jobs/shop", "shop");
   expect(await page.getByRole("button", { name: "Scale shop.web" }).isDisabled()).toBe(true);
+  await open("logs/shop", "Logs of shop");
+  await textOf(".output").toContain("slot shop.web");
+  await textOf(".notice").toMatch(new RegExp(`no answer from nodes .*${frozen?.name}`));
   frozen?.signal("SIGCONT");
+  // The search is repeated when the node is back.
+  await textOf(".notice").toMatch(/no answer from node n\d, so any/);
   await textOf(".link-state").toBe("Live");
 
   ui.child.kill("SIGSTOP");

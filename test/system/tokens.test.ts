@@ -170,6 +170,7 @@ function sampleOf(route: Route, job: string): Sample {
     putJob: { body: submission },
     planJob: { body: submission },
     adviseOnImages: { body: { job: submission, offers: [], pull: false } },
+    planScaling: { body: { replicas: { web: 1 } } },
     scaleJob: { body: { replicas: { web: 1 } } },
     createOneOff: { body: ONE_OFF },
     triggerJob: { body: { service: "web" } },

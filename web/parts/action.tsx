@@ -46,6 +46,7 @@ export function ActionDialog(): VNode {
   begin = setAction;
   const isOpen = action !== null;
   useEffect(() => (isOpen ? dialog.current?.showModal() : undefined), [isOpen]);
+  useEffect(() => addEventListener("hashchange", () => dialog.current?.close()), []);
   return (
     <dialog
       ref={dialog}
@@ -116,11 +117,13 @@ function Question({ action, onChange, onEnd }: Props): VNode {
           />
         </label>
       )}
-      <div aria-live="polite" hidden={!isValid}>
-        {shown === null ? (
-          <p class="dim">Asking the cluster…</p>
+      <div aria-live="polite">
+        {!isValid ? (
+          <p class="notice warn">Give a whole number of replicas, from 0.</p>
+        ) : shown?.action === action ? (
+          <Outcome answer={shown.answer} onRetry={() => onChange({ ...action })} />
         ) : (
-          <Outcome answer={shown.answer} />
+          <p class="dim">Asking the cluster…</p>
         )}
       </div>
       <div class="buttons">
@@ -135,12 +138,21 @@ function Question({ action, onChange, onEnd }: Props): VNode {
   );
 }
 
-function Outcome({ answer }: { readonly answer: Answer }): VNode | null {
+function Outcome({
+  answer,
+  onRetry,
+}: {
+  readonly answer: Answer;
+  readonly onRetry: () => void;
+}): VNode | null {
   if (answer.kind === "done") return null;
   if (answer.kind === "refused")
     return (
       <p class="notice bad">
-        <Prose text={`${answer.fault.message}. ${answer.fault.hint}`} />
+        <Prose text={`${answer.fault.message}. ${answer.fault.hint}`} />{" "}
+        <button type="button" onClick={onRetry}>
+          Preview again
+        </button>
       </p>
     );
   const { effects, warnings, diff, command } = answer.preview;

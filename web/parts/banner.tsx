@@ -38,7 +38,12 @@ function wordsFor(
   const ageMs = status?.ageMs ?? null;
   const age = ageMs === null ? "" : `What you see is ${duration(ageMs + (silentMs ?? 0))} old.`;
   if (silentMs !== null && IS_PUBLISHED)
-    return ["The cluster does not answer.", `${age} The page keeps trying. ${refusal ?? ""}`];
+    return [
+      "The cluster does not answer.",
+      refusal === null
+        ? `${age} The page keeps trying.`
+        : `The page keeps trying, and shows nothing until your login is confirmed. ${refusal}`,
+    ];
   if (silentMs !== null)
     return [
       "`orch ui` does not answer.",

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import type { EventRow, Finding, TaskRow } from "../../contract/page.ts";
 import { useState } from "preact/hooks";
-import { href } from "../address.ts";
+import { href, logsHref } from "../address.ts";
 import { Table } from "./table.tsx";
 import { Ago, Badge, Command, NodeLink, Prose } from "./text.tsx";
 
@@ -15,7 +15,7 @@ export function Findings({ findings }: { readonly findings: readonly Finding[] }
   return (
     <>
       <ul class="findings" aria-label="Findings">
-        {findings.slice(0, limit).map(({ tone, title, reason, since, about, commands }) => (
+        {findings.slice(0, limit).map(({ tone, title, reason, since, about, commands, output }) => (
           <li key={`${about?.name} ${title}`} class={tone}>
             <div>
               <strong>
@@ -31,6 +31,11 @@ export function Findings({ findings }: { readonly findings: readonly Finding[] }
               </p>
             </div>
             <div class="remedies">
+              {output !== null && (
+                <p>
+                  <a href={logsHref(output)}>Read the output</a>
+                </p>
+              )}
               {commands.map(({ purpose, command }) => (
                 <p key={purpose}>
                   <span class="dim">{purpose}</span> <Command command={command} />

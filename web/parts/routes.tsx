@@ -14,8 +14,8 @@ export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] })
     <Table
       of="routes"
       rows={routes}
-      keyOf={({ url, job, service }) => `${url} ${job}.${service}`}
-      textOf={({ url, job, service, badge }) => `${url} ${job}.${service} ${badge.text}`}
+      keyOf={({ url, target }) => `${url} ${serviceOf(target)}`}
+      textOf={({ url, target, badge }) => `${url} ${serviceOf(target)} ${badge.text}`}
       columns={{
         // The page's own address is a secret, so the other site must not learn it.
         Route: ({ url, name }) =>
@@ -27,13 +27,16 @@ export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] })
             </a>
           ),
         State: ({ badge }) => <Badge {...badge} />,
-        Service: ({ job, service, port }) => (
-          <span>
-            <a href={href("jobs", job)}>{`${job}.${service}`}</a>
-            <span class="dim">:{port}</span>
-          </span>
-        ),
-        "Healthy tasks": ({ healthyTasks }) => String(healthyTasks),
+        Service: ({ target }) =>
+          target === null ? (
+            serviceOf(target)
+          ) : (
+            <span>
+              <a href={href("jobs", target.job)}>{serviceOf(target)}</a>
+              <span class="dim">:{target.port}</span>
+            </span>
+          ),
+        "Healthy tasks": ({ target }) => target && String(target.healthyTasks),
         "Requests (5 min)": ({ name }) => all && rate(traffic.get(name)?.requestsPerS ?? 0),
         "5xx": ({ name }) => {
           const { errorsPerS = 0, requestsPerS = 0 } = traffic.get(name) ?? {};
@@ -60,6 +63,10 @@ export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] })
       }}
     />
   );
+}
+
+function serviceOf(target: RouteRow["target"]): string {
+  return target === null ? "the published page" : `${target.job}.${target.service}`;
 }
 
 export function Problem({ message, hint }: IngressProblem): VNode {

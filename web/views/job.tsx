@@ -8,11 +8,12 @@ import { RouteTable } from "../parts/routes.tsx";
 import { Table } from "../parts/table.tsx";
 import { Ago, Prose, Section } from "../parts/text.tsx";
 import { Requests, Usage } from "../parts/usage.tsx";
+import { Snapshots, Volumes } from "../parts/volumes.tsx";
 import { countOf } from "./jobs.tsx";
 import type { ViewOf } from "./view.ts";
 
 export function Job(view: ViewOf<"job">): VNode {
-  const { job, findings, routes, tasks, events, environments } = view;
+  const { job, findings, routes, tasks, events, environments, volumes, snapshots } = view;
   const variables = Object.entries(environments ?? {}).flatMap(([service, own]) =>
     Object.entries(own).map(([name, value]) => ({ service, name, value })),
   );
@@ -33,6 +34,16 @@ export function Job(view: ViewOf<"job">): VNode {
       <Section title="Tasks">
         <TaskTable tasks={tasks} />
       </Section>
+      {(volumes?.length !== 0 || snapshots?.length !== 0) && (
+        <>
+          <Section title="Volumes">
+            <Volumes volumes={volumes} />
+          </Section>
+          <Section title="Snapshots">
+            <Snapshots rows={snapshots} />
+          </Section>
+        </>
+      )}
       <Section title="Environment">
         <p>
           <RevealButton />

@@ -3,8 +3,9 @@ import { number } from "../format.ts";
 import { isCurrent, useLive } from "../live.ts";
 import { EventTable, Findings } from "../parts/lists.tsx";
 import { Picture } from "../parts/picture.tsx";
-import { Command, Section } from "../parts/text.tsx";
+import { Command, Prose, Section } from "../parts/text.tsx";
 import { Usage } from "../parts/usage.tsx";
+import { useTokenLimit } from "./jobs.tsx";
 import type { ViewOf } from "./view.ts";
 
 const UNKNOWN = { tone: "warn", text: "The present state is unknown" };
@@ -12,6 +13,7 @@ const UNKNOWN = { tone: "warn", text: "The present state is unknown" };
 export function Overview(view: ViewOf<"overview">): VNode {
   const { findings, nodes, counts } = view;
   const { tone, text: verdict } = useLive(isCurrent) ? view.headline : UNKNOWN;
+  const limit = useTokenLimit();
   const ready = nodes.filter(({ badge }) => badge.text === "ready").length;
   return (
     <>
@@ -36,7 +38,13 @@ export function Overview(view: ViewOf<"overview">): VNode {
       <Findings findings={findings} />
       {counts?.jobs === 0 && (
         <p class="empty">
-          Nothing runs yet. In the folder of a Compose file, run <Command command="orch run" />
+          {limit === null ? (
+            <>
+              Nothing runs yet. In the folder of a Compose file, run <Command command="orch run" />
+            </>
+          ) : (
+            <Prose text={limit} />
+          )}
         </p>
       )}
       <Section title="Cluster">

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { requestsHref, type RequestSearch } from "../address.ts";
 import { useLive } from "../live.ts";
-import { Output, RangeForm } from "./logs.tsx";
+import { SearchedLines } from "../parts/lines.tsx";
 
 const STATUSES = [
   ["All", undefined],
@@ -30,13 +30,11 @@ export function AccessLog(): VNode {
           ))}
         </nav>
       </div>
-      <RangeForm
+      <SearchedLines
         key={requestsHref(domain, search)}
         range={search}
         hrefOf={(range) => requestsHref(domain, { ...range, status: search.status })}
-        words={["Look up", "Back to the newest requests"]}
       />
-      <Output />
     </>
   );
 }

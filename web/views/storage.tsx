@@ -1,10 +1,9 @@
 import type { VNode } from "preact";
-import { href } from "../address.ts";
-import { memory, size } from "../format.ts";
+import { memory } from "../format.ts";
 import { useRight } from "../live.ts";
 import { Table } from "../parts/table.tsx";
-import { Ago, Badge, NodeLink, Section } from "../parts/text.tsx";
-import { Backups, Copies, Kept, Operations } from "../parts/volumes.tsx";
+import { Section } from "../parts/text.tsx";
+import { Kept, Operations, Volumes } from "../parts/volumes.tsx";
 import type { ViewOf } from "./view.ts";
 
 export function Storage({ volumes, images, operations = [], kept = [] }: ViewOf<"storage">): VNode {
@@ -12,33 +11,7 @@ export function Storage({ volumes, images, operations = [], kept = [] }: ViewOf<
     <>
       <h1>Storage</h1>
       <Section title="Volumes">
-        <Table
-          of="volumes"
-          rows={volumes}
-          empty="No service has data yet."
-          keyOf={({ name, slot }) => `${name} ${slot}`}
-          textOf={({ name, nodeName }) => `${name} ${nodeName}`}
-          columns={{
-            Volume: ({ name, shortName }) => <strong title={name}>{shortName ?? name}</strong>,
-            Job: ({ job }) => <a href={href("jobs", job)}>{job}</a>,
-            Replica: ({ slot }) => String(slot),
-            Node: ({ nodeName }) => <NodeLink name={nodeName} />,
-            Status: ({ isMissing, nodeStatus, tasks }) =>
-              isMissing || nodeStatus !== "ready" ? (
-                <Badge tone="bad" text={isMissing ? "missing" : `node ${nodeStatus}`} />
-              ) : (
-                <Badge
-                  tone={tasks.length > 0 ? "good" : "idle"}
-                  text={tasks.length > 0 ? "in use" : "unused"}
-                />
-              ),
-            Size: ({ bytes }) => size(bytes),
-            Copies,
-            Pause: ({ pauseMs = null }) => pauseMs !== null && `${pauseMs} ms`,
-            Backups,
-            Created: ({ createdAt }) => <Ago time={createdAt} />,
-          }}
-        />
+        <Volumes volumes={volumes} />
       </Section>
       {operations.length > 0 && <Operations rows={operations} />}
       {kept.length > 0 && <Kept rows={kept} />}

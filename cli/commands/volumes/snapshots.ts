@@ -10,6 +10,7 @@ import { usageError } from "../../errors.ts";
 import { requireRoutes } from "../../ingress/job-routes.ts";
 import { note, print, printJson, printTable } from "../../output/output.ts";
 import { bytes } from "../../output/stats-table.ts";
+import { snapshotState } from "../../volume-data.ts";
 import { waitForJob } from "../../wait/job.ts";
 import { followOperations, GOES_ON, readOperations, requireDone } from "../../wait/operations.ts";
 import { waitForServices } from "../../wait/services-back.ts";
@@ -77,18 +78,12 @@ export async function snapshotLs(
       formatAge(client.dateMs - Date.parse(each.at)),
       String(each.version),
       each.isAutomatic ? "automatic" : "manual",
-      stateOf(each),
+      snapshotState(each),
       bytes(each.bytes),
       [...new Set(each.volumes.map(({ nodeName }) => nodeName))].join(","),
       each.volumes.map(({ shortName }) => shortName).join(","),
     ]),
   );
-}
-
-function stateOf({ isComplete, hasWorked, lacking = [] }: JobSnapshotView): string {
-  if (!isComplete) return "incomplete";
-  if (lacking.length > 0) return "partial";
-  return hasWorked ? "worked" : "unproven";
 }
 
 /** `orch snapshot rm JOB ID…`. Deletes nothing if one of the ids is wrong. */

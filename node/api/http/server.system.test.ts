@@ -196,6 +196,8 @@ test("every answer matches its schema in the document", async () => {
     putJoinToken: { path: "/v1/nodes/token", body: { secret: "A".repeat(43) } },
     putJob: { path: "/v1/jobs/again", body: { compose: COMPOSE } },
     planJob: { path: "/v1/jobs/planned/plan", body: { compose: COMPOSE } },
+    planScaling: { path: "/v1/jobs/shop/scale/plan", body: { replicas: { web: 3 } } },
+    planRollback: { path: "/v1/jobs/shop/rollback/plan?to=1" },
     scaleJob: { path: "/v1/jobs/shop/scale", body: { replicas: { web: 3 } } },
     restartTask: { path: "/v1/tasks/shop.web.2/restart" },
     stopJob: { path: "/v1/jobs/shop/stop", body: { service: "web" } },

@@ -52,6 +52,7 @@ export const QUERY_RULES: Readonly<Partial<Record<Query["kind"], QueryRule>>> = 
   "overlapping-jobs": { role: "deploy", reach: "list" },
   "present-spec": SUBMISSION,
   "job-plan": SUBMISSION,
+  "verb-plan": SUBMISSION,
   "submission-access": SUBMISSION,
   // `refuseEntering` checks the task's job.
   "task-access": { role: "deploy", reach: "no jobs" },

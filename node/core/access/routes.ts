@@ -67,6 +67,8 @@ export const ROUTE_RULES: Readonly<Record<string, RouteRule>> = {
   removeJob: DEPLOY,
   restoreJob: ADMIN,
   planJob: DEPLOY,
+  planScaling: DEPLOY,
+  planRollback: DEPLOY,
   getJobHistory: VIEW_OWN,
   getJobDiff: DEPLOY,
   scaleJob: DEPLOY,

@@ -34,7 +34,7 @@ import {
   yieldedPorts,
 } from "./overlay/overlay.ts";
 import { findPath } from "./overlay/path.ts";
-import { answerPlan } from "./jobs/plan.ts";
+import { answerPlan, answerVerbPlan } from "./jobs/plan.ts";
 import { listTasks, newestOfSlot, taskView } from "./tasks/task.ts";
 import { listOperations } from "./data/operations.ts";
 import { withOutcomes } from "./jobs/services-back.ts";
@@ -130,6 +130,8 @@ export function answerQuery(
       return ok(planReboots(rebootFacts(state, context, conditions.all(context)), query.nodes));
     case "job-plan":
       return answerPlan(state, query.command, context);
+    case "verb-plan":
+      return answerVerbPlan(state, query.command, context);
     case "why":
       return explain(state, query, context);
     case "volumes":

@@ -30,6 +30,14 @@ export const HISTORY_HANDLERS = handlersOf(HISTORY_ROUTES, {
       headers,
     );
   },
+  planScaling: reads(({ params, body }) => ({
+    kind: "verb-plan",
+    command: { kind: "job-scale", job: params.name, ...body, ifVersion: null },
+  })),
+  planRollback: reads(({ params, query: { to = null } }) => ({
+    kind: "verb-plan",
+    command: { kind: "job-rollback", job: params.name, to, ifVersion: null },
+  })),
   getJobHistory: reads(({ params: { name } }) => ({ kind: "job-history", job: name })),
   getJobDiff: async ({ cluster, params: { name }, query: { from = null, to = null, values } }) => {
     const { body, headers } = await cluster.read({ kind: "job-versions", job: name, from, to });

@@ -39,6 +39,22 @@ test("the manager refuses what a role may not read, also in a stale read", () =>
   expect(scene.readAs("ci", { kind: "new-ports", spec })).toMatchObject({ code: "forbidden" });
 });
 
+test("the plan of a scaling or a rollback is refused as the change would be", () => {
+  const scene = new Asked();
+  const plans = (job: string): readonly unknown[] => {
+    const [own, replicas] = [{ job, ifVersion: null }, { web: 2 }];
+    return [
+      scene.readAs("ci", { kind: "verb-plan", command: { kind: "job-scale", ...own, replicas } }),
+      scene.readAs("ci", { kind: "verb-plan", command: { kind: "job-rollback", ...own, to: 1 } }),
+    ];
+  };
+  expect(plans("shop")).toMatchObject([{ counts: { place: 1 } }, { counts: { place: 0 } }]);
+  // A process needs a grant that the token lacks.
+  scene.write(jobPut("web1", serviceSpec("web", { image: null, command: ["true"] })));
+  for (const job of ["j", "web1"])
+    expect(plans(job)).toMatchObject([{ code: "forbidden" }, { code: "forbidden" }]);
+});
+
 test("a token expires for reads without any log entry", () => {
   const scene = new Asked();
   expect(scene.readAs("eye", { kind: "jobs" })).toHaveLength(2);

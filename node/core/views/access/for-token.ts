@@ -1,6 +1,11 @@
 import { type Fault, fault } from "../../../../lib/errors.ts";
 import { isObject } from "../../../../lib/json.ts";
-import { refuseClone, refuseEntering, refuseSubmission } from "../../../../state/access/deploy.ts";
+import {
+  refuseClone,
+  refuseCommand,
+  refuseEntering,
+  refuseSubmission,
+} from "../../../../state/access/deploy.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { taskId } from "../../../../state/ids.ts";
 import {
@@ -41,7 +46,7 @@ export function answerToken(
   const result = token.jobs.length === 0 ? answer() : ofOwnJobs(state, token, query, rule, answer);
   if (result.kind === "refused")
     return refused(withoutForeignNames(token, result.fault, state.jobs));
-  if (query.kind === "conditions") return ok(rowsOf(result.body).map(withoutReceiver));
+  if (query.kind === "conditions") return ok(rowsOf(result.body).map(forNonAdmin));
   // Notices name jobs that the token may not see, and only an admin can finalize.
   if (query.kind === "cluster" && isObject(result.body))
     return ok({ ...result.body, notices: undefined });
@@ -52,6 +57,8 @@ export function answerToken(
 /** A question about a change gets the same refusal as the change. */
 function grantsFault(state: ClusterState, token: Token, query: Query): Fault | null {
   if (query.kind === "job-plan") return refuseSubmission(state, token, query.command);
+  if (query.kind === "verb-plan")
+    return refuseCommand(state, token, query.command.kind, query.command);
   if (query.kind === "submission-access") return refuseSubmission(state, token, query);
   // The record of a verification outlasts its job, and quotes its output.
   const clone = query.kind === "clone" ? state.clones.get(query.job) : undefined;
@@ -92,6 +99,7 @@ function ofOwnJobs(
 function jobOf(query: Query): string | null {
   if ("spec" in query) return query.spec.name;
   if (query.kind === "job-plan") return query.command.spec.name;
+  if (query.kind === "verb-plan") return query.command.job;
   return "job" in query ? query.job : null;
 }
 
@@ -136,9 +144,16 @@ function rowsOf(list: unknown): readonly unknown[] {
   return Array.isArray(list) ? list : [];
 }
 
-/** The cause of a failed delivery may quote the receiver's address or its answer. */
-function withoutReceiver(condition: unknown): unknown {
-  if (!isObject(condition) || condition["code"] !== "receiver-failing") return condition;
+/**
+ * The cause of a failed delivery may quote the receiver's address or its answer. `orch backup ls`
+ * would refuse the token.
+ */
+function forNonAdmin(condition: unknown): unknown {
+  if (!isObject(condition)) return condition;
+  const { code, diagnosis } = condition;
+  if (isObject(diagnosis) && rowsOf(diagnosis["arguments"])[0] === "backup")
+    return { ...condition, diagnosis: null };
+  if (code !== "receiver-failing") return condition;
   return { ...condition, cause: "Only an admin sees why", diagnosis: null };
 }
 

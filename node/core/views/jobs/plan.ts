@@ -20,39 +20,63 @@ const MAX_STEPS = 1_000;
 /** What can hurt comes first, because a long list is cut. */
 const ORDER = ["wait", "stop", "restart", "place"] as const;
 
-/** Says what a submission would do, or refuses it as the cluster would. */
-export function answerPlan(
+type PlanContext = Pick<ViewContext, "timeMs" | "massFailurePercent" | "usage">;
+
+function previewOf(
   state: ClusterState,
-  command: CommandOf<"job-put">,
-  {
-    timeMs,
-    massFailurePercent,
-    usage,
-  }: Pick<ViewContext, "timeMs" | "massFailurePercent" | "usage">,
-): QueryResult {
-  const result = preview(state, command, timeMs, {
+  command: Parameters<typeof preview>[1],
+  { timeMs, massFailurePercent, usage }: PlanContext,
+): Preview {
+  return preview(state, command, timeMs, {
     massFailurePercent,
     busyNodes: busyNodes(state.nodes.values(), (node) => usage(node)?.usage ?? null),
     lostSince: () => 0,
     isSeenRunning: () => true,
   });
-  const { outcome, job } = result;
-  if (outcome.kind === "refused") return outcome;
-  const from = state.versionsOf(command.spec.name).at(-1) ?? null;
+}
+
+function stepsOf(state: ClusterState, result: Preview): object {
+  const { job } = result;
   const all = job === undefined ? [] : [...ownSteps(state, result, job), ...victims(result)];
   const of = (wanted: PlanStepView["action"]): readonly PlanStepView[] =>
     all.filter(({ action }) => action === wanted);
+  return {
+    steps: ORDER.flatMap(of).slice(0, MAX_STEPS),
+    counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
+  };
+}
+
+/** Says what a scaling or a rollback would do, or refuses it as the cluster would. */
+export function answerVerbPlan(
+  state: ClusterState,
+  command: CommandOf<"job-scale" | "job-rollback">,
+  context: PlanContext,
+): QueryResult {
+  const result = previewOf(state, command, context);
+  if (result.outcome.kind === "refused") return result.outcome;
+  return { kind: "ok", body: stepsOf(state, result) };
+}
+
+/** Says what a submission would do, or refuses it as the cluster would. */
+export function answerPlan(
+  state: ClusterState,
+  command: CommandOf<"job-put">,
+  context: PlanContext,
+): QueryResult {
+  const result = previewOf(state, command, context);
+  const { outcome, job } = result;
+  if (outcome.kind === "refused") return outcome;
+  const from = state.versionsOf(command.spec.name).at(-1) ?? null;
   const present = state.jobs.get(command.spec.name);
   const notices = present === undefined ? [] : noticesOf(present, state);
   const body = {
     from,
     to: job === undefined ? from : { version: job.version, services: job.spec.services },
+    ...stepsOf(state, result),
     changed: outcome.changed,
-    steps: ORDER.flatMap(of).slice(0, MAX_STEPS),
-    counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
     ...(job && dataWarnings(state, job.spec, job)),
     ...(notices.length > 0 && { notices }),
-    ...(job && plannedSnapshot(state, command, timeMs)),
+    ...(job && plannedSnapshot(state, command, context.timeMs)),
     ...(job &&
       command.compose?.isTakeOver && {
         takeOver: takeOverView(result.state, job.name),
