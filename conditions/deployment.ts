@@ -3,8 +3,10 @@ import type { IngressCode } from "../contract/ingress.ts";
 import type { JobView } from "../contract/jobs/jobs.ts";
 import type { Millis } from "../lib/millis.ts";
 import { parseIsoTime } from "../lib/time.ts";
+import { sentences } from "../lib/words.ts";
 import { isBatch } from "../state/services/slots.ts";
 import type { Clock } from "./condition.ts";
+import type { OpenCheck } from "./route-answers.ts";
 import { problemText } from "./ingress.ts";
 import {
   hasQuit,
@@ -46,7 +48,8 @@ export function settleMsOf(failure: Failure | null): number {
 
 /**
  * Says how a deployment stands now. It has succeeded if every service runs or has completed, and
- * every route is served. It has failed if an update has, or if waiting does not help.
+ * every route is served. It has failed if an update has, or if waiting does not help. A check whose
+ * probe is under way does not count here, so that the probe and `SETTLE_MS` overlap.
  */
 export function judge(
   facts: JobFacts,
@@ -94,6 +97,14 @@ export function judge(
   );
   // The task of a renamed service stays until one with the new name has passed its trial.
   const hasStrays = own.some(({ service, finishedAt }) => !services.has(service) && !finishedAt);
+  const heir = facts.checks?.find((check) => check.failure?.isOnTrial && check.failure.isSteady);
+  if (hasStrays && heir?.failure) {
+    const lasting = "The tasks of the removed service go on serving";
+    return checkFailure(heir.route, {
+      ...heir.failure,
+      text: sentences(heir.failure.text, lasting),
+    });
+  }
   if (isRolling(job) || !isComplete || hasStrays || tasks.length > 0) return "in-progress";
   // A program without a port may have been meant to end, as one that only sets something up.
   const ended = own.find(
@@ -121,9 +132,15 @@ function judgeRoutes(facts: JobFacts, startedMs: Millis, clock: Clock): Judgemen
       cause: `${broken.url}: ${problemText(broken)}`,
       task: null,
     };
-  return routes.some(({ state }) => state === "waiting" || state === "failing")
-    ? "in-progress"
-    : "succeeded";
+  const failing = facts.checks?.filter(({ failure }) => failure !== null) ?? [];
+  const steady = failing.find(({ failure }) => failure?.isSteady);
+  if (steady?.failure) return checkFailure(steady.route, steady.failure);
+  const isOpen = routes.some(({ state }) => state === "waiting" || state === "failing");
+  return isOpen || failing.length > 0 ? "in-progress" : "succeeded";
+}
+
+function checkFailure(route: string, { text, task }: NonNullable<OpenCheck["failure"]>): Failure {
+  return { code: "not-served", routeCode: "route-errors", cause: `${route}: ${text}`, task };
 }
 
 function isRolling({ services }: JobView): boolean {

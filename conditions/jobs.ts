@@ -19,6 +19,7 @@ import { volumeDrafts, type VolumeFacts } from "./data.ts";
 import { firstStartDrafts } from "./first-starts.ts";
 import { routeConditions } from "./ingress.ts";
 import { type OtherImage, otherImageDraft } from "./other-image.ts";
+import { checkDraft, type OpenCheck } from "./route-answers.ts";
 import { type Stray, strayDraft } from "./roles.ts";
 import { serverErrorDrafts } from "./server-errors.ts";
 import { sickTaskDrafts } from "./sick-tasks.ts";
@@ -48,6 +49,7 @@ export interface JobFacts {
   /** At most one for each service. */
   readonly otherImages?: readonly OtherImage[];
   readonly routes: readonly DomainView[];
+  readonly checks?: readonly OpenCheck[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
   /** The routes whose new guards it has undone. From feature level 5 on, it undoes none. */
@@ -122,6 +124,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
     ...(facts.compose ? [composeDraft(job.name, facts.compose)] : []),
     ...ofRollback(facts, clock),
     ...ofRoutes(facts),
+    ...ofChecks(facts),
     ...volumeDrafts(facts.volumes ?? [], clock),
   ];
   return worstFirst([...ofServices, ...about("job", job.name, ofJob)]);
@@ -139,6 +142,12 @@ function* ofRoutes(facts: JobFacts): Iterable<Draft> {
     const isOwn = draft.severity === "critical" && draft.code.startsWith("route-");
     yield isOwn && facts.hasFailed ? { ...draft, ...wayBack(facts, draft.cause) } : draft;
   }
+}
+
+/** Shows what a deployment waits for. Its outcome says the rest. */
+function ofChecks({ checks = [] }: JobFacts): readonly Draft[] {
+  const drafts = checks.flatMap((check) => checkDraft(check) ?? []);
+  return drafts.filter(({ severity }) => severity === "progress").slice(0, 1);
 }
 
 function* ofVacancy(facts: JobFacts, { name }: ServiceView, clock: Clock): Iterable<Draft> {

@@ -3,10 +3,13 @@ import type { ServiceView } from "../contract/jobs/jobs.ts";
 import type { OperationView, OutcomeView } from "../contract/data/volume-data.ts";
 import type { Millis } from "../lib/millis.ts";
 import { parseIsoTime } from "../lib/time.ts";
+import { isChecked } from "../state/ingress/answers.ts";
 import { isBatch } from "../state/services/slots.ts";
 import { about, type Clock, type Draft, isProblem, logsOf, worstFirst } from "./condition.ts";
 import { hopelessAt, lastStartMs } from "./deployment.ts";
-import { explain, hasQuit, type JobFacts, type Judged } from "./jobs.ts";
+import { routeConditions } from "./ingress.ts";
+import { explain, hasQuit, type JobFacts, type Judged, wantedRoutes } from "./jobs.ts";
+import { checkDraft } from "./route-answers.ts";
 import { isTrouble, startOf, type TaskFacts, verdictOf } from "./tasks.ts";
 
 /* Decides whether the services of a move, a recovery or a restore are back. */
@@ -44,7 +47,8 @@ export function replacementOf(operation: OperationView): DataReplacement | null 
 
 /**
  * Says how the services stand now. They are back if each of their slots with this data has a task
- * that is well and has run for its `monitor` time. They have failed if waiting does not help.
+ * that is well and has run for its `monitor` time, and the routes of their jobs answer. They have
+ * failed if waiting does not help.
  */
 export function judgeServices(
   replacement: DataReplacement,
@@ -62,9 +66,42 @@ export function judgeServices(
       if (standing === "back") running.push(name);
       else if (standing !== "idle") conditions.push(...about("service", name, [standing]));
     }
+  if (conditions.length === 0)
+    for (const facts of jobs.filter(({ job }) =>
+      running.some((it) => it.startsWith(`${job.name}.`)),
+    ))
+      conditions.push(
+        ...about("job", facts.job.name, routeDrafts({ replacement, facts, all, clock })),
+      );
   const open = conditions.length > 0 ? "in-progress" : "succeeded";
   const state = conditions.some(isProblem) ? "failed" : open;
   return { state, running: running.toSorted(), conditions: worstFirst(conditions) };
+}
+
+/** The clients of a database may need a while to connect again, or to restart. */
+function routeDrafts({ replacement, facts, all, clock }: Watch): readonly Draft[] {
+  const { job, checks = [] } = facts;
+  const isLate = clock.isPast(parseIsoTime(replacement.finishedAt) + 2 * PATIENCE_MS.start);
+  const waiting = { code: "starting", severity: "progress" } as const;
+  const probed = checks.map(
+    (check) =>
+      checkDraft(check) ?? {
+        ...waiting,
+        summary: `${check.route} is checked`,
+        cause: "checking its routes",
+      },
+  );
+  const unserved = wantedRoutes(facts).filter(
+    (route) =>
+      isChecked(route) && route.problem?.code?.startsWith("route-") && route.state !== "serving",
+  );
+  const isCalm = clock.isPast(lastStartMs(all, replacement.finishedAt) + PATIENCE_MS.trouble);
+  const others = Array.from(routeConditions(job.name, unserved), (draft) =>
+    isCalm && !checks.some(({ failure }) => failure === null) ? draft : { ...draft, ...waiting },
+  );
+  const drafts: readonly Draft[] = [...probed, ...others];
+  const worst = drafts.find(({ severity }) => severity !== "progress") ?? drafts[0];
+  return worst === undefined ? [] : [isLate ? { ...worst, severity: "critical" } : worst];
 }
 
 /** Nobody waits for a stopped service, a schedule, or a step that has failed a deployment. */

@@ -35,7 +35,7 @@ import {
 import { firstWait, type IsSeenRunning, isWaiting, mayRollOut, releasedAt } from "./start-order.ts";
 import { openRollout, updatesAhead, versionAfter } from "../state/jobs/rollout.ts";
 import type { Answers } from "../state/ingress/answers.ts";
-import { judgedUpdate } from "./rollout/answers.ts";
+import { judgedParts } from "./rollout/answers.ts";
 import type { Tallies } from "../state/jobs/canary.ts";
 import { databasesOf } from "./databases.ts";
 import { isLeaving } from "./rollout/canary.ts";
@@ -468,7 +468,7 @@ class Pass {
       databases: () => databasesOf(state, job, service),
       tallies: this.#tallies,
       answers: this.#answers,
-      judgedUpdate: judgedUpdate(state, job, service),
+      judged: judgedParts(state, job, service),
       addLast: (action) => (this.#last ??= action),
       add: (action) => this.#add(action),
       wakeAt: (atMs) => this.#wakeAt(atMs),

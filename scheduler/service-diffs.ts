@@ -54,10 +54,10 @@ export function* diffsOf(
   }
 }
 
-/** Whether a removed service still answers a port for the service that takes it over. */
+/** Whether a removed service still answers a port or route for the service that takes it over. */
 function waitsForHeir(state: ClusterState, job: Job, slots: typeof NO_SLOTS): boolean {
   const serving = [...slots.values()].flat().find(isUp);
-  const heir = serving && heirOf(job, serving);
+  const heir = serving && heirOf(state, job, serving);
   if (heir === undefined) return false;
   const next = state.slotsOfJob(job.name).get(heir.name)?.values() ?? [];
   const current = [...next].flatMap((tasks) => tasks.slice(-1));

@@ -5,6 +5,7 @@ import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { CommandContext } from "../context.ts";
 import { commandsOf } from "../output/command-line.ts";
 import { note, print } from "../output/output.ts";
+import { lastLines, outputLines, undoAdvice } from "../wait/job-errors.ts";
 import { noteProxies } from "./proxy-note.ts";
 import { routeProblems } from "./views.ts";
 
@@ -41,7 +42,9 @@ export async function requireRoutes(context: CommandContext, job: JobView): Prom
   ];
   const others = routes.filter((route) => !failed.includes(route));
   if (!json && !quiet) await printRoutes(context, routes, others);
-  if (failed.length > 0 || job.deployment?.failure) throw notServed(client, job, failed);
+  const failure = job.deployment?.failure;
+  if (failed.length > 0 || failure)
+    throw notServed(client, job, failed, failure ? await lastLines(client, failure) : []);
 }
 
 function routesOf(job: string, all: readonly DomainView[]): readonly DomainView[] {
@@ -64,14 +67,17 @@ async function printRoutes(
 
 function notServed(
   { dateMs }: Context["client"],
-  { name, version, deployment, conditions }: JobView,
+  job: JobView,
   routes: readonly DomainView[],
+  output: readonly string[],
 ): OrchError {
+  const { name, version, deployment, conditions } = job;
   const what = routes.length <= 1 ? "an address is" : `${routes.length} addresses are`;
   const lines = [
     `Job ${name} runs, but ${what} not served`,
     ...routeProblems(routes, dateMs).map((line) => `  ${line}`),
     ...(routes.length === 0 ? [`  ${deployment?.failure?.cause}`] : []),
+    ...outputLines(deployment?.failure?.task ?? null, output),
   ];
   const condition = conditions?.find(({ code }) => code === deployment?.failure?.routeCode);
   const [remedy] = condition === undefined ? [] : commandsOf({ ...condition, diagnosis: null });
@@ -79,6 +85,7 @@ function notServed(
     remedy === undefined
       ? "`orch status` shows all problems, also those of other proxies."
       : `${remedy.purpose}: \`${remedy.command}\`.`;
-  const hint = `The job keeps running in version ${version}. ${next}`;
+  const undo = deployment?.failure?.routeCode?.startsWith("route-") ? undoAdvice(job) : [];
+  const hint = [`The job keeps running in version ${version}.`, next, ...undo].join(" ");
   return new OrchError(fault("cannot-place", lines.join("\n"), hint, { job: name, routes }));
 }

@@ -66,8 +66,7 @@ export function failedError(
   const lines = [
     isUpdate ? (own?.summary ?? `The update of job ${name} has failed`) : `Job ${name} ${how}`,
     `  ${later ? sentences(cause) : (own?.cause ?? cause)}`,
-    ...(output.length === 0 ? [] : [`  The last lines of task ${task}:`]),
-    ...output.map((line) => `    ${line}`),
+    ...outputLines(task, output),
     ...(later ? [`  ${later.cause}`] : []),
     ...linesOf(others),
   ];
@@ -85,14 +84,21 @@ export function failedError(
   );
   const details = { job: name, failure, output, ...(isUpdate ? { rollouts } : tasksOf(seen)) };
   // The conditions of a failed update have this advice already.
-  const undo =
-    !isUpdate && seen.job.snapshot?.failure === null
-      ? [`If the update has damaged the data: \`orch rollback ${name} --with-data\`.`]
-      : [];
+  const undo = isUpdate ? [] : undoAdvice(seen.job);
   const hint = [...commands, ...undo, next].join(" ");
   return new OrchError(
     fault(isUpdate ? "rollout-failed" : "cannot-place", lines.join("\n"), hint, details),
   );
+}
+
+export function outputLines(task: string | null, output: readonly string[]): readonly string[] {
+  if (output.length === 0) return [];
+  return [`  The last lines of task ${task}:`, ...output.map((line) => `    ${line}`)];
+}
+
+export function undoAdvice({ name, snapshot }: JobView): readonly string[] {
+  if (snapshot?.failure !== null) return [];
+  return [`If the update has damaged the data: \`orch rollback ${name} --with-data\`.`];
 }
 
 export function lateError(seen: Seen, timeoutMs: number): OrchError {

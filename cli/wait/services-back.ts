@@ -12,13 +12,15 @@ import { forgotten, readOperations } from "./operations.ts";
 
 /**
  * Waits until the services of ended moves, recoveries or restores run again. Returns their names,
- * without those that are stopped. Throws OrchError `cannot-place` if one does not start.
+ * without those that are stopped. Throws OrchError `cannot-place` if one does not start, or if a
+ * route of its job does not answer. `awaits` chooses among these conditions.
  */
 export async function waitForServices(
   context: CommandContext,
   operations: readonly OperationView[],
+  awaits?: (condition: Condition) => boolean,
 ): Promise<readonly string[]> {
-  return runningAfter(await followServices(context, operations));
+  return runningAfter(await followServices(context, operations, awaits));
 }
 
 export function runningAfter(operations: readonly OperationView[]): readonly string[] {
@@ -29,6 +31,7 @@ export function runningAfter(operations: readonly OperationView[]): readonly str
 export async function followServices(
   context: CommandContext,
   operations: readonly OperationView[],
+  awaits: (condition: Condition) => boolean = () => true,
 ): Promise<readonly OperationView[]> {
   const { client } = context;
   let judged = operations;
@@ -38,7 +41,7 @@ export async function followServices(
     async () => {
       judged = await readOutcomes(context, operations);
       if (judged.length < operations.length) return forgotten();
-      const conditions = judged.flatMap(({ outcome }) => outcome?.conditions ?? []);
+      const conditions = judged.flatMap(({ outcome }) => outcome?.conditions ?? []).filter(awaits);
       const lost = conditions.find(isProblem);
       if (lost !== undefined) return notRunning(client, lost);
       const lines = new Map(conditions.map(({ subject, cause }) => [subject.name, cause]));

@@ -170,6 +170,7 @@ test("a release is not judged with `check: false`, through the Docker API, or af
     }),
   ).toMatchObject({ kind: "done" });
   broken.statusOf = () => 500;
+  await broken.serve(30);
   broken.update("503");
   for (const cluster of [unchecked, swarm, broken]) {
     expect(await cluster.untilRolledOut()).toBeLessThan(20);
@@ -246,3 +247,11 @@ test(`none of ${RELEASES} good releases goes back, or loses a task afterwards`, 
   }
   expect(harmed).toEqual([]);
 }, 900_000);
+
+test("the failed task of a paused update gets no visitors while old ones serve", async () => {
+  const cluster = await visited({ update: { order: "stop-first", failureAction: "pause" } });
+  cluster.update("500");
+  await cluster.untilRolledOut();
+  await cluster.serve(30);
+  expect([cluster.images, cluster.failedVisits]).toEqual(["500 v1 v1", 0]);
+});

@@ -13,10 +13,12 @@ import {
 } from "../../state/ingress/answers.ts";
 import { settingsIn } from "../../state/ingress/proxies.ts";
 import { INGRESS_SETTINGS } from "../../state/names.ts";
-import { type Route, routeName } from "../../state/ingress/routes.ts";
+import { routeName } from "../../state/ingress/routes.ts";
 import { NO_REQUESTS, type Tallies, type Tally, tallyText } from "../../state/jobs/canary.ts";
 import { hasData, patienceMs } from "../../state/jobs/first-start.ts";
+import { hasForerunner } from "../../state/jobs/heirs.ts";
 import type { Job } from "../../state/jobs/job.ts";
+import { isStep } from "../../state/jobs/steps.ts";
 import {
   counts,
   isOutdated,
@@ -26,8 +28,7 @@ import {
 } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isSickMove } from "../../state/tasks/maintenance.ts";
-import { isLive, type Task } from "../../state/tasks/task.ts";
-import { databasesOf, lacksDatabase } from "../databases.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import { verdictOn } from "./canary-verdict.ts";
 import { startOf } from "./trial.ts";
 
@@ -37,11 +38,13 @@ import { startOf } from "./trial.ts";
 const FAILING_MS = { broken: 20_000, starting: 60_000 } as const;
 /** How long the old version has for its probe before one of its tasks may stop. */
 const BASELINE_MS = 5_000;
+/** An old version that fails for less than this has worked. */
+const HICCUP_MS = 10_000;
 /** When a new task that is sick fails, and how long a doubt about it may hold the update. */
 const SICK_MS = { fails: 20_000, holds: 60_000 } as const;
 /** Nobody has asked for a canary, so only a clear difference counts. */
 const CLEAR = { errors: 10, earlierErrors: 5, excess: 0.1, most: 0.5 } as const;
-const PROBED_TASKS = 2;
+export const PROBED_TASKS = 2;
 
 type Recorded = NonNullable<Rollout["answers"]>;
 
@@ -50,6 +53,8 @@ export interface AnswerFacts {
   readonly service: ServiceSpec;
   /** Null unless the service has a judged update. */
   readonly update: Rollout | null;
+  readonly step: Task | undefined;
+  readonly isHeir: boolean;
   readonly slots: readonly (readonly Task[])[];
   /** Null until this manager has asked. */
   readonly answers: Answers | null;
@@ -73,56 +78,54 @@ export function judgedUpdate(state: ClusterState, job: Job, service: ServiceSpec
   if (rollout?.state !== "running" || rollout.kind !== "update" || rollout.from === null)
     return null;
   if (rollout.answers?.old.length === 0) return null;
-  const isEnabled = settingsIn(state.configs.get(INGRESS_SETTINGS)?.data ?? "")?.isEnabled;
-  return isEnabled === true && probedRoutes(service).length > 0 ? rollout : null;
+  return hasIngress(state) && probedRoutes(service).length > 0 ? rollout : null;
 }
 
-/** What makes the manager probe a task that has answered already. */
-export interface Doubts {
-  readonly failsProbe: (task: Task, route: Route) => boolean;
-  /** Whether the new tasks of this release have just failed a visitor. */
-  readonly failsVisitors: (release: string) => boolean;
+export function judgedParts(
+  state: ClusterState,
+  job: Job,
+  service: ServiceSpec,
+): Pick<AnswerFacts, "update" | "step" | "isHeir"> {
+  const update = judgedUpdate(state, job, service);
+  return {
+    update,
+    step: lastStepOf(state, job, update),
+    isHeir: isJudgedHeir(state, job, service),
+  };
 }
 
-interface AwaitedProbe {
-  readonly task: Task;
-  readonly route: Route;
-  readonly isRepeated: boolean;
-  /** Whether an outage explains a failure now. */
-  readonly isExcused?: boolean;
+/** Whether the service takes over the routes of a removed one, which serves until it answers. */
+function isJudgedHeir(state: ClusterState, job: Job, service: ServiceSpec): boolean {
+  if (probedRoutes(service).length === 0 || state.featureLevel < 5) return false;
+  return hasForerunner(state, job, service, state.slotsOfJob(job.name)) && hasIngress(state);
 }
 
-export function* awaitedProbes(state: ClusterState, doubts: Doubts): Iterable<AwaitedProbe> {
-  for (const job of state.jobs.values())
-    for (const service of job.spec.services) {
-      if (service.routes === undefined) continue;
-      const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
-      const update = judgedUpdate(state, job, service);
-      const fresh = slots
-        .filter((tasks) => update !== null || isSickMove(tasks.at(-1)))
-        .flat()
-        .filter((task) => isLive(task) && task.state === "running" && !isOutdated(job, task))
-        .filter((task) => update !== null || task.trial !== undefined);
-      const old = update === null ? [] : oldTasksOf(job, slots);
-      const isDoubted = update !== null && doubts.failsVisitors(releaseId(job.name, update));
-      const isDown = fresh.length > 0 && lacksDatabase(databasesOf(state, job, service));
-      for (const route of probedRoutes(service)) {
-        const fails = (task: Task): boolean => doubts.failsProbe(task, route);
-        const isExcused = isDown || (old.length > 0 && old.every(fails));
-        for (const [at, task] of fresh.entries())
-          yield { task, route, isRepeated: isDoubted && at < PROBED_TASKS, isExcused };
-        for (const task of old) yield { task, route, isRepeated: fresh.some(fails) };
-      }
-    }
+export function hasIngress(state: ClusterState): boolean {
+  return settingsIn(state.configs.get(INGRESS_SETTINGS)?.data ?? "")?.isEnabled === true;
 }
 
-function oldTasksOf(job: Job, slots: AnswerFacts["slots"]): readonly Task[] {
+/** The step that has last completed during an update. It may have broken the old version. */
+function lastStepOf(state: ClusterState, job: Job, update: Rollout | null): Task | undefined {
+  if (update === null || state.featureLevel < 5) return undefined;
+  return job.spec.services
+    .filter(({ name }) => isStep(job.spec, name))
+    .flatMap(({ name }) => [...(state.slotsOfJob(job.name).get(name)?.values() ?? [])].flat())
+    .filter((task) => task.state === "complete" && (task.finishedAtMs ?? 0) >= update.startedAtMs)
+    .toSorted((a, b) => a.modifiedIndex - b.modifiedIndex)
+    .at(-1);
+}
+
+export function oldTasksOf(job: Job, slots: AnswerFacts["slots"]): readonly Task[] {
   const current = slots.flatMap((tasks) => tasks.slice(-1)).toSorted((a, b) => a.slot - b.slot);
   return current.filter((task) => counts(task) && isOutdated(job, task)).slice(-PROBED_TASKS);
 }
 
-function probeOf({ answers }: AnswerFacts, task: Task, route: string): Probed | undefined {
-  return answers?.probes.get(probeId(task, route));
+function probeOf(
+  { job, answers, step }: AnswerFacts,
+  task: Task,
+  route: string,
+): Probed | undefined {
+  return answers?.probes.get(probeId(task, route, isOutdated(job, task) ? step?.modifiedIndex : 0));
 }
 
 /** The status with which one of the old tasks answers the route now. */
@@ -132,11 +135,33 @@ function oldStatus(facts: AnswerFacts, route: string): number | undefined {
     .find((status) => !isFailure(status));
 }
 
+/** What the log is to have about the old version. Null while its first probes are under way. */
+export function historyOf(facts: AnswerFacts, update: Rollout): Omit<Recorded, "awaited"> | null {
+  const old = update.answers?.old ?? baselineOf(facts, update);
+  if (old === null) return null;
+  const [step, known] = [facts.step?.service, update.answers?.afterStep];
+  const tasks = oldTasksOf(facts.job, facts.slots);
+  const hasAnswered = old.every(([route]) => oldStatus(facts, route) !== undefined);
+  const hasFailed = old.some(
+    ([route]) => tasks.length > 0 && tasks.every((task) => hasFailedProbe(facts, task, route)),
+  );
+  // An old version that has outlived the step fails later only in an outage.
+  const isSettled = known?.hasAnswered === true && known.step === step;
+  const isNews = !isSettled && (hasAnswered || (hasFailed && !facts.lacksDatabase()));
+  const afterStep = step !== undefined && isNews ? { step, hasAnswered } : known;
+  return { old, ...(afterStep && { afterStep }) };
+}
+
+function hasFailedProbe(facts: AnswerFacts, task: Task, route: string): boolean {
+  const { status, isPending } = probeOf(facts, task, route) ?? UNPROBED;
+  return !isPending && status !== null && isFailure(status);
+}
+
 /**
- * What the old version answers. Null while its probes are under way. If nobody can ask it, it is
- * taken to answer, because the loss of a node must not let a bad release pass.
+ * The routes that the old version answers. If nobody can ask it, it is taken to answer, because the
+ * loss of a node must not let a bad release pass. The same holds once a step may have broken it.
  */
-export function baselineOf(facts: AnswerFacts, { startedAtMs }: Rollout): Recorded["old"] | null {
+function baselineOf(facts: AnswerFacts, { startedAtMs }: Rollout): Recorded["old"] | null {
   const old = oldTasksOf(facts.job, facts.slots);
   const isLate = facts.isDue(startedAtMs + patienceMs(facts.service));
   const found: (readonly [string, number])[] = [];
@@ -144,15 +169,31 @@ export function baselineOf(facts: AnswerFacts, { startedAtMs }: Rollout): Record
     const probes = old.map((task) => probeOf(facts, task, route) ?? UNPROBED);
     const status = oldStatus(facts, route);
     if (status === undefined && !isLate && probes.some(({ isPending }) => isPending)) return null;
-    const hasFailed = probes.some((each) => !each.isPending && each.status !== null);
-    if (status !== undefined || !hasFailed) found.push([route, status ?? NO_ANSWER]);
+    const failing = old.filter((task) => hasFailedProbe(facts, task, route));
+    const isSteady = (task: Task): boolean =>
+      Math.max(
+        probeOf(facts, task, route)?.forMs ?? 0,
+        facts.answers?.sick.get(task.id)?.forMs ?? 0,
+      ) >= HICCUP_MS;
+    if (status !== undefined || failing.length === 0 || facts.step !== undefined)
+      found.push([route, status ?? NO_ANSWER]);
+    else if (!failing.some(isSteady)) return null;
   }
   return found;
 }
 
 /** Whether an old task must not stop yet, because nobody would know what it has answered. */
-export function awaitsBaseline({ update, isDue }: AnswerFacts): boolean {
-  return update !== null && !update.answers && !isDue(update.startedAtMs + BASELINE_MS);
+export function awaitsBaseline(facts: AnswerFacts): boolean {
+  const { job, service, slots, update, step, isDue } = facts;
+  if (update === null) return false;
+  if (update.answers === undefined) {
+    const isFailing = oldTasksOf(job, slots).some((task) =>
+      probedRoutes(service).some((route) => hasFailedProbe(facts, task, routeName(route))),
+    );
+    return !isDue(update.startedAtMs + BASELINE_MS + (isFailing ? HICCUP_MS : 0));
+  }
+  if (step === undefined || update.answers.afterStep?.step === step.service) return false;
+  return oldTasksOf(job, slots).length > 0 && !isDue((step.finishedAtMs ?? 0) + BASELINE_MS);
 }
 
 /** Judges a new task that is up. `current`: the current task of its slot. */
@@ -160,25 +201,26 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
   const { update, service, answers } = facts;
   // The replacement of a task that fails its probes must pass them.
   const isHealing = isSickMove(current) && (answers?.sick.get(current.id)?.status ?? null) !== null;
-  if (update === null && (!isHealing || task === current)) return PASSES;
+  if (update === null && !facts.isHeir && (!isHealing || task === current)) return PASSES;
   const known = update?.answers && new Map(update.answers.old);
   const hasOld = oldTasksOf(facts.job, facts.slots).length > 0;
   // Without an old task, nothing tells a later outage from a fault of a task that has passed.
   if (task.trial === undefined && !hasOld) return PASSES;
   const isOverdue = facts.isDue(startOf(task) + patienceMs(service));
   for (const route of probedRoutes(service).map(routeName)) {
-    const { status, expects, forMs, brokenMs, isPending } = probeOf(facts, task, route) ?? UNPROBED;
+    const probed = probeOf(facts, task, route) ?? UNPROBED;
+    const { status, expects, forMs, isPending } = probed;
     if (status === null || !isFailure(status) || known?.has(route) === false) continue;
     if (expects !== undefined) {
       const hint = `Set \`protocol: ${expects}\` in \`x-orch.domain\``;
       return { kind: "fails", detail: `it speaks another protocol than ${route} has. ${hint}` };
     }
-    const isOutage = facts.lacksDatabase() || (hasOld && oldStatus(facts, route) === undefined);
+    const isOutage =
+      facts.lacksDatabase() ||
+      (hasOld && oldStatus(facts, route) === undefined && !isBrokenByStep(update));
     const isExcused = update !== null && (known === undefined || isOutage);
     if (isOverdue && (isExcused || answers === null)) continue;
-    const isBroken =
-      (isOverdue || status === 500) && (isOverdue ? forMs : brokenMs) >= FAILING_MS.broken;
-    if (isExcused || !(isBroken || forMs >= limitMs(task, service)))
+    if (isExcused || !failsSteadily(probed, task, service, isOverdue))
       return {
         kind: "waits",
         awaited: isPending ? undefined : { slot: task.slot, route, status, isOutage },
@@ -190,9 +232,22 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
   return PASSES;
 }
 
-/** A task with data may be converting it, and then has until its progress deadline. */
-function limitMs(task: Task, service: ServiceSpec): number {
-  return hasData(task) || service.progressDeadlineMs !== undefined ? Infinity : FAILING_MS.starting;
+export function isBrokenByStep(update: Rollout | null): boolean {
+  return update?.answers?.afterStep?.hasAnswered === false;
+}
+
+/** Whether a failed probe has lasted too long. `isOverdue`: the task's progress deadline is over. */
+export function failsSteadily(
+  { status, forMs, brokenMs }: Probed,
+  task: Task,
+  service: ServiceSpec,
+  isOverdue: boolean,
+): boolean {
+  if (isOverdue ? forMs >= FAILING_MS.broken : status === 500 && brokenMs >= FAILING_MS.broken)
+    return true;
+  // A task with data may be converting it, and then has until its progress deadline.
+  const isPatient = hasData(task) || service.progressDeadlineMs !== undefined;
+  return !isPatient && forMs >= FAILING_MS.starting;
 }
 
 /** Judges the new tasks by their visitors. `holds`: a proxy is finding out whether one is sick. */

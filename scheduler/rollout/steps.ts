@@ -30,7 +30,7 @@ import { mayResume, overlaps } from "../../state/jobs/overlap.ts";
 import {
   type AnswerFacts,
   awaitsBaseline,
-  baselineOf,
+  historyOf,
   type Standing,
   standingOf,
   visitorsVerdict,
@@ -78,7 +78,7 @@ export interface StepContext {
   /** Null until this manager has asked the proxies. */
   readonly tallies: Tallies | null;
   readonly answers: AnswerFacts["answers"];
-  readonly judgedUpdate: Rollout | null;
+  readonly judged: Pick<AnswerFacts, "update" | "step" | "isHeir">;
   /** Adds a step to the plan. Returns false if the plan is full. */
   readonly add: (action: PlanAction) => boolean;
   /** Adds a step after all other steps of the job. */
@@ -124,7 +124,7 @@ class Replacements {
     const { job, service, wait, slots, room } = context;
     this.#answers = {
       ...context,
-      update: context.judgedUpdate,
+      ...context.judged,
       lacksDatabase: () => lacksDatabase(context.databases()),
       isDue: (atMs) => this.#isDue(atMs),
     };
@@ -220,11 +220,11 @@ class Replacements {
     );
     if (verdict !== null && verdict !== "holds") this.#record(verdict);
     if (verdict !== null) return true;
-    const old = update.answers?.old ?? baselineOf(facts, update);
+    const history = historyOf(facts, update);
     const [awaited] = fresh.flatMap(
       ({ standing }) => (standing.kind === "waits" && standing.awaited) || [],
     );
-    const answers = old && { old, ...(awaited && { awaited }) };
+    const answers = history && { ...history, ...(awaited && { awaited }) };
     if (answers !== null && !same(answers, update.answers)) this.#record(answers);
     return fresh.some(
       ({ task, standing }) => task.trial === undefined && standing.kind === "waits",
@@ -362,8 +362,17 @@ class Replacements {
 
   #hasPassed(task: Task, slot: Slot): boolean {
     if (task.state === "complete" && (this.#terms.mustLast || task.isCheck === true)) return false;
+    // A paused update has no probes, and its failed task must not get the others' visitors.
+    const { kind, failure } = this.#rollout ?? {};
+    if (
+      kind === "update" &&
+      failure?.cause === "answers" &&
+      this.#hasFailed(slot) &&
+      this.#isNew(task)
+    )
+      return false;
     const { monitorMs } = this.#rules;
-    const isRescue = this.#rollout?.kind === "rollback" && this.#rollout.failure !== null;
+    const isRescue = kind === "rollback" && failure !== null;
     const isProven = this.#promotedAtMs !== null || isRescue;
     const atMs = this.#isNew(task)
       ? passesAt(task, monitorMs, isProven)

@@ -254,7 +254,9 @@ function versionFor(
     // A move is on trial even if a paused rollout keeps the slot at its old version.
     if ((next.trial ?? last?.movedFrom) !== undefined)
       return { ...next, trial: "alone", ...openMove(last) };
-    const isHeir = hasForerunner(job, next.spec, tables.tasks.services(job.name));
+    const { featureLevel } = tables.cluster;
+    const histories = { featureLevel, versionsOf: (name: string) => tables.history.of(name) };
+    const isHeir = hasForerunner(histories, job, next.spec, tables.tasks.services(job.name));
     return isHeir ? { ...next, trial: "alone" } : next;
   }
   if (last === undefined || !isLive(last) || action.node === null || slot.some(isSuccessor))

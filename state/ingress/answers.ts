@@ -36,8 +36,13 @@ export interface Answers {
   readonly sick: ReadonlyMap<TaskId, SickTask>;
 }
 
-export function probeId(task: { id: TaskId; attempts: number }, route: string): string {
-  return `${task.id} ${task.attempts} ${route}`;
+/** `afterIndex`: a log entry that may have changed the answer, so that earlier probes are void. */
+export function probeId(
+  task: { id: TaskId; attempts: number },
+  route: string,
+  afterIndex = 0,
+): string {
+  return `${task.id} ${task.attempts} ${route} ${afterIndex}`;
 }
 
 /** 501 and 505 say that the request was at fault. */

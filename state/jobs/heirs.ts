@@ -1,28 +1,55 @@
 import { portKey } from "./allocation.ts";
 import { isRemoved, type Job } from "./job.ts";
+import type { JobVersion } from "./job-history.ts";
+import { same } from "../equal.ts";
+import { isGuarded, type Route, routeKey } from "../ingress/routes.ts";
 import { isBatch } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Task } from "../tasks/task.ts";
 import { usualOrder } from "./update-order.ts";
 import { ingressPorts } from "../overlay/membership.ts";
 
+export interface JobHistories {
+  readonly featureLevel: number;
+  readonly versionsOf: (job: string) => readonly JobVersion[];
+}
+
 /**
- * Returns the service that takes over a published port from the task's service, which a new version
- * of the job no longer has. This is what a rename looks like. The task then answers that port until
- * a task of its heir has passed its trial. Undefined if there is no heir, or the two could get in
- * each other's way.
+ * Returns the service that takes over a published port or a route from the task's service, which a
+ * new version of the job no longer has. This is what a rename looks like. The task then answers in
+ * its place until a task of its heir has passed its trial. Undefined if there is no heir, or the
+ * two could get in each other's way.
  */
-export function heirOf(job: Job, task: Task): ServiceSpec | undefined {
+export function heirOf(state: JobHistories, job: Job, task: Task): ServiceSpec | undefined {
   const { services } = job.spec;
   if (task.address === null || services.some(({ name }) => name === task.service)) return undefined;
   if (job.removing || isRemoved(job, task) || !mayOverlap(task.spec)) return undefined;
   const ports = new Set(ingressPorts(task.spec).map(portKey));
+  const routes = state.featureLevel < 5 ? [] : lastRoutes(state, task);
   return services.find(
     (service) =>
-      ingressPorts(service).some((port) => ports.has(portKey(port))) &&
+      (ingressPorts(service).some((port) => ports.has(portKey(port))) ||
+        inheritsRoute(routes, service)) &&
       service.replicas > 0 &&
       !job.stopped.includes(service.name) &&
       mayOverlap(service),
+  );
+}
+
+/** A change of routes replaces no task, so the task's own spec may lack them. */
+function lastRoutes(state: JobHistories, { job, service }: Task): readonly Route[] {
+  const versions = state.versionsOf(job);
+  const isOwn = ({ name }: ServiceSpec): boolean => name === service;
+  return (
+    versions.findLast(({ services }) => services.some(isOwn))?.services.find(isOwn)?.routes ?? []
+  );
+}
+
+/** The old program may rely on a login or an allow list, so it serves only behind the same ones. */
+function inheritsRoute(old: readonly Route[], { routes = [] }: ServiceSpec): boolean {
+  if (old.some(isGuarded)) return same(old, routes);
+  return old.some(
+    (each) => !each.redirect && routes.some((own) => routeKey(own) === routeKey(each)),
   );
 }
 
@@ -31,15 +58,16 @@ function mayOverlap(spec: ServiceSpec): boolean {
   return !isBatch(spec) && order !== "stop-first";
 }
 
-/** Whether a task of a removed service still answers a port of this service. */
+/** Whether a task of a removed service still answers in the place of this service. */
 export function hasForerunner(
+  state: JobHistories,
   job: Job,
   service: ServiceSpec,
   services: ReadonlyMap<string, ReadonlyMap<number, readonly Task[]>>,
 ): boolean {
-  if (ingressPorts(service).length === 0) return false;
+  if (ingressPorts(service).length === 0 && service.routes === undefined) return false;
   const isForerunner = (task: Task): boolean =>
-    task.desired === "running" && task.state === "running" && heirOf(job, task) === service;
+    task.desired === "running" && task.state === "running" && heirOf(state, job, task) === service;
   return [...services].some(
     ([name, slots]) =>
       !Object.hasOwn(job.serviceVersions, name) && [...slots.values()].flat().some(isForerunner),

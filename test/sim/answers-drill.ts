@@ -1,113 +1,217 @@
+import { z } from "zod";
+import { operationSchema } from "../../contract/data/volume-data.ts";
 import { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
-import { awaitedProbes } from "../../scheduler/rollout/answers.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import { probeId } from "../../state/ingress/answers.ts";
+import { type DataOperation, isOpen } from "../../state/data/records.ts";
 import { counts } from "../../state/jobs/rollout.ts";
-import { INGRESS_SETTINGS } from "../../state/names.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import { ENABLE_INGRESS, ROUTE } from "../fixtures/ingress.ts";
-import { jobPut, liveOf, managerBut, waitFor } from "./partition-drills.ts";
+import { VOLUME } from "../fixtures/maintenance.ts";
+import { SITE } from "./deployments.ts";
+import { jobPut, managerBut } from "./partition-drills.ts";
+import { Site } from "./site.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
 
-const JOB = "answering";
-const WAIT_MS = 180_000;
-const SURVEY_MS = 500;
 const DOWN_MS = 4_000;
 const OUTAGE_MS = 25_000;
-const KINDS = ["good", "bad", "bad", "outage"] as const;
+const HICCUP_MS = 3_000;
+
+/** How each kind of release must end. */
+const OUTCOMES = {
+  good: "succeeded",
+  outage: "succeeded",
+  "well renamed": "succeeded",
+  bad: "update-rolled-back",
+  hiccup: "update-rolled-back",
+  "broken by its step": "update-paused",
+  "badly renamed": "not-served",
+} as const;
+type Kind = keyof typeof OUTCOMES;
+const KINDS = Object.keys(OUTCOMES).filter((kind): kind is Kind => kind in OUTCOMES);
+const VERBS = ["run", "rollback", "restart", "move", "restore", "recover"] as const;
+
+interface Shape {
+  readonly replicas: number;
+  readonly order: "start-first" | "stop-first";
+}
 
 /**
- * Updates a service with a route, while the manager or another node crashes. A release that answers
- * 500 must never pass a trial, and any other one must end up in all slots.
+ * Releases a service with a route, while the manager or another node crashes. Then it gives another
+ * command, while the site works or is broken. Each outcome must say what a visitor gets.
  */
 export function judgeRelease(world: SimWorld): void {
   const prng = new Prng(world.options.seed ^ 0xa45f);
   const kind = prng.pick(KINDS);
-  const replicas = kind === "outage" ? 3 : prng.pick([1, 3]);
-  const order =
-    kind === "outage" ? "start-first" : prng.pick(["start-first", "stop-first"] as const);
-  if (managerBut(world, null) === undefined) return;
-  let [outageMs, surveyMs, surveys] = [Infinity, 0, 0];
-  let seen = { manager: "", sinceMs: new Map<string, number>() };
-  const statusOf = (task: Task): number => {
-    const { nowMs } = world.queue;
-    const isOutage = kind === "outage" && nowMs >= outageMs && nowMs < outageMs + OUTAGE_MS;
-    return isOutage || (kind === "bad" && versionOf(task) === "new") ? 500 : 200;
+  const mustOverlap = kind === "outage" || kind.endsWith("renamed");
+  const shape: Shape = {
+    replicas: kind === "outage" ? 3 : prng.pick([1, 3]),
+    order: mustOverlap ? "start-first" : prng.pick(["start-first", "stop-first"] as const),
   };
-  /** Surveys as a manager does, and repeats the command until `isWritten`. */
-  const step = (
-    state: ClusterState,
-    key: string,
-    command: UserCommand,
-    isWritten: boolean,
-  ): void => {
-    const [manager, { nowMs }] = [managerBut(world, null), world.queue];
-    if (manager === undefined || nowMs < surveyMs) return;
-    [surveyMs, surveys] = [nowMs + SURVEY_MS, surveys + 1];
-    if (!isWritten) manager.request({ kind: "write", key: JOB + key, command }, WAIT_MS, () => {});
-    if (seen.manager !== manager.id) seen = { manager: manager.id, sinceMs: new Map() };
-    const doubts = { failsProbe: () => false, failsVisitors: () => false };
-    const probes = Array.from(awaitedProbes(state, doubts), ({ task }) => {
-      const [id, status] = [probeId(task, ROUTE.domain), statusOf(task)];
-      const sinceMs = seen.sinceMs.get(id + status) ?? nowMs;
-      seen.sinceMs.set(id + status, sinceMs);
-      return [
-        id,
-        { status, forMs: nowMs - sinceMs, brokenMs: nowMs - sinceMs, isPending: false },
-      ] as const;
-    });
-    const report = { index: state.lastIndex, proxies: [], routes: [], probes: new Map(probes) };
-    manager.deliver({ kind: "ingress-surveyed", report });
-  };
-  const isOver = (state: ClusterState, version: string): boolean =>
-    (state.deploymentOf(JOB)?.end ?? null) !== null && serving(state, version) === replicas;
-  const isReady = waitFor(world, null, WAIT_MS, (state) => {
-    if (!state.configs.has(INGRESS_SETTINGS)) step(state, "ingress", ENABLE_INGRESS, false);
-    else step(state, "old", release("old", replicas, order), state.jobs.has(JOB));
-    return isOver(state, "old");
-  });
-  if (!isReady) return;
+  const site = new Site(world);
+  if (managerBut(world, null)?.node?.replica.state.featureLevel !== 5) return;
+  site.write(`${SITE} ingress`, ENABLE_INGRESS);
+  if (outcomeOf(site, site.write(`${SITE} old`, put(web("old", shape)))) !== "succeeded") return;
   world.count(`${kind} release`);
-  const crashAt = surveys + prng.pick([4, 8, 16, 32]);
-  const isDone = waitFor(world, null, WAIT_MS, (state) => {
-    const rollout = state.jobs.get(JOB)?.rollouts?.[0];
-    if (rollout?.answers) outageMs = Math.min(outageMs, world.queue.nowMs);
-    if (kind === "bad" ? serving(state, "new") > 0 : rollout?.failure)
-      throw new Violation("releases must answer", `the ${kind} release of ${JOB} was misjudged`);
-    const before = surveys;
-    step(state, "new", release("new", replicas, order), rollout !== undefined);
-    const victim = prng.chance(500) ? managerBut(world, null) : prng.pick(world.running());
-    if (before < crashAt && surveys === crashAt && victim && rollout?.answers)
-      world.crash(victim, "during a release", DOWN_MS);
-    return rollout?.state === "done" && isOver(state, kind === "bad" ? "old" : "new");
-  });
-  if (!isDone) throw new Violation("liveness", `the ${kind} release of ${JOB} does not end`);
+  release(world, site, kind, shape, prng);
   world.until(world.queue.nowMs + DOWN_MS);
+  checkCommand(world, site, shape, prng);
 }
 
-function release(
-  version: string,
-  replicas: number,
-  order: "start-first" | "stop-first",
-): UserCommand {
-  const put = jobPut(JOB, "at-least-one", false);
-  const changes = {
+function release(world: SimWorld, site: Site, kind: Kind, shape: Shape, prng: Prng): void {
+  const isBad = OUTCOMES[kind] !== "succeeded";
+  let [startMs, outageMs] = [Infinity, Infinity];
+  site.statusOf = (task, state) => {
+    const { nowMs } = world.queue;
+    startMs = Math.min(startMs, nowMs);
+    if (kind === "broken by its step")
+      return state.tasksOfSlot(SITE, "migrate", 1).at(-1)?.state === "complete" ? 500 : 200;
+    if (kind === "hiccup" && nowMs < startMs + HICCUP_MS) return 500;
+    if (kind === "outage" && nowMs >= outageMs && nowMs < outageMs + OUTAGE_MS) return 500;
+    return isBad && versionOf(task) === "new" ? 500 : 200;
+  };
+  const index = site.write(`${SITE} new`, put(...servicesOf(kind, web("new", shape))));
+  let crashAt = site.surveys + prng.pick([4, 8, 16, 32]);
+  const outcome = outcomeOf(site, index, (state) => {
+    const { answers } = state.jobs.get(SITE)?.rollouts?.[0] ?? {};
+    if (answers) outageMs = Math.min(outageMs, world.queue.nowMs);
+    if (isBad && state.tasksOfJob(SITE).some((task) => counts(task) && versionOf(task) === "new"))
+      throw new Violation("releases must answer", `the ${kind} release of ${SITE} has passed`);
+    // If the old tasks are lost, nothing tells an outage or a step from a bad release.
+    if (site.surveys < crashAt || !answers || (kind.includes("step") && !answers.afterStep)) return;
+    const victim = prng.chance(500) ? managerBut(world, null) : prng.pick(world.running());
+    if (victim) world.crash(victim, "during a release", DOWN_MS);
+    crashAt = Infinity;
+  });
+  if (outcome !== OUTCOMES[kind])
+    throw new Violation(
+      "releases must answer",
+      `the ${kind} release of ${SITE} ends as ${outcome}`,
+    );
+}
+
+function servicesOf(kind: Kind, fresh: ServiceSpec): readonly ServiceSpec[] {
+  if (kind.endsWith("renamed")) return [{ ...fresh, name: "site" }];
+  if (kind !== "broken by its step") return [fresh];
+  const step = helper("migrate", { command: ["exit", "0", "after", "500"] });
+  const needs = { condition: "completed", isRequired: true, restarts: false } as const;
+  return [
+    { ...step, restart: { ...step.restart, condition: "none" } },
+    { ...fresh, dependsOn: [{ ...needs, service: "migrate" }] },
+  ];
+}
+
+/** The site breaks, or not, before a command whose tasks all start well. */
+function checkCommand(world: SimWorld, site: Site, shape: Shape, prng: Prng): void {
+  site.statusOf = () => 200;
+  const first = put(web("third", shape), helper("db", { volumes: [VOLUME] }));
+  const last = put(web("fourth", shape), helper("db", { volumes: [VOLUME] }));
+  for (const [key, command] of Object.entries({ first, last }))
+    if (outcomeOf(site, site.write(`${SITE} ${key}`, command)) !== "succeeded") return;
+  const [verb, status] = [prng.pick(VERBS), prng.pick([200, 500, 500, 0])];
+  const command = commandOf(world, site, verb, last);
+  if (command === null) return;
+  site.statusOf = () => status;
+  const index = site.write(`${SITE} ${verb}`, command);
+  const outcome =
+    command.kind === "data-request" ? dataOutcomeOf(world, site, index) : outcomeOf(site, index);
+  if (outcome === "not begun") return;
+  world.count(`last check of ${verb}`);
+  if (outcome === "in-progress" || (outcome === "succeeded") !== (status === 200))
+    throw new Violation("success is what visitors get", `${verb} ends as ${outcome} at ${status}`);
+}
+
+function commandOf(
+  world: SimWorld,
+  site: Site,
+  verb: (typeof VERBS)[number],
+  file: UserCommand,
+): UserCommand | null {
+  const which = { job: SITE, ifVersion: null };
+  if (verb === "run") return file;
+  if (verb === "rollback") return { kind: "job-rollback", ...which, to: null };
+  if (verb === "restart") return { kind: "job-restart", ...which, service: "db" };
+  const volume = { volume: `${SITE}_${VOLUME.name}`, slot: 1 };
+  const asked = { kind: "data-request", isScheduled: false } as const;
+  if (verb === "move")
+    return { ...asked, request: { kind: "move", ...volume, node: null, paths: [] } };
+  const id = operationOf(site, site.write(`${SITE} snap`, { kind: "snapshot-create", job: SITE }));
+  if (id === null) return null;
+  if (verb === "restore") return { kind: "snapshot-restore", ...which, id, shared: [] };
+  const kept = managerBut(world, null)?.node?.replica.state.keptData.values();
+  const { node, generation } = kept?.find(({ job }) => job === SITE) ?? {};
+  if (node === undefined || generation === undefined) return null;
+  return {
+    ...asked,
+    request: { kind: "recover", ...volume, node, generation, despiteOwner: true },
+  };
+}
+
+/** Waits for the operation that a user has asked for after `index`. Null unless it gets done. */
+function operationOf(site: Site, index: number | null): number | null {
+  let found: DataOperation | undefined;
+  if (index === null) return null;
+  site.until(({ dataOperations }) => {
+    found = dataOperations.values().find((each) => each.index > index && !each.isScheduled);
+    return found !== undefined && !isOpen(found);
+  });
+  return found?.phase === "done" ? found.index : null;
+}
+
+/** The code with which the first deployment after the entry `index` ends. */
+function outcomeOf(
+  site: Site,
+  index: number | null,
+  watch?: (state: ClusterState) => void,
+): string {
+  if (index === null) return "not begun";
+  let outcome = "in-progress";
+  site.until((state) => {
+    watch?.(state);
+    const { end = null, index: begun = 0 } = state.deploymentOf(SITE) ?? {};
+    if (begun > index && end !== null) outcome = end.failure?.code ?? "succeeded";
+    const isRolling = state.jobs.get(SITE)?.rollouts?.some((each) => each.state === "running");
+    return outcome !== "in-progress" && isRolling !== true;
+  });
+  return outcome;
+}
+
+function dataOutcomeOf(world: SimWorld, site: Site, afterIndex: number | null): string {
+  const index = operationOf(site, afterIndex);
+  if (index === null) return "not begun";
+  let outcome = "in-progress";
+  const read = { kind: "read", query: { kind: "data-operations", index }, stale: false } as const;
+  site.until(() => {
+    managerBut(world, null)?.request(read, DOWN_MS, (answer) => {
+      const [view] = answer.kind === "ok" ? z.array(operationSchema).parse(answer.body) : [];
+      if (outcome === "in-progress") outcome = view?.outcome?.state ?? outcome;
+    });
+    return outcome !== "in-progress";
+  });
+  return outcome;
+}
+
+function put(...services: readonly ServiceSpec[]): UserCommand {
+  return { ...jobPut(SITE, "at-least-one", false), spec: { name: SITE, services } };
+}
+
+function helper(name: string, changes: Partial<ServiceSpec>): ServiceSpec {
+  const [usual] = jobPut(SITE, "at-least-one", false).spec.services;
+  return Object.assign({}, usual, { name, replicas: 1, update: { monitorMs: 300 } }, changes);
+}
+
+function web(version: string, { replicas, order }: Shape): ServiceSpec {
+  return helper("web", {
     replicas,
     environment: { VERSION: version },
     routes: [ROUTE],
     update: { monitorMs: 300, order },
     rollback: { monitorMs: 300 },
-  };
-  const services = put.spec.services.map((service) => Object.assign({}, service, changes));
-  return { ...put, spec: { ...put.spec, services } };
+  });
 }
 
 function versionOf({ spec }: Task): string | undefined {
   return spec.environment["VERSION"];
-}
-
-function serving(state: ClusterState, version: string): number {
-  return liveOf(state, JOB).filter((task) => counts(task) && versionOf(task) === version).length;
 }

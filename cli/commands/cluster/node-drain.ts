@@ -95,7 +95,8 @@ async function followData(
   const moves = ended.filter(({ id }) => own.some((each) => each.id === id));
   await tellPlaces(context, moves);
   requireDone(moves, `Then drain again. \`orch node undrain ${name}\` cancels the drain.`);
-  await waitForServices(context, moves);
+  // A site that was broken before must not keep its server from being maintained.
+  await waitForServices(context, moves, ({ subject }) => subject.kind === "service");
 }
 
 function notDrained(

@@ -78,6 +78,7 @@ export class Verdicts implements ManagerPart {
       // A proxy that keeps crashing is starting in between, which must not begin its wait anew.
       this.#streaks.set(key, { sinceMs, untilMs: failure === null ? now : now + settleMs });
       if (job === undefined || outdated.has(name) || now < sinceMs + settleMs) continue;
+      if (failure === null && conditions.unchecked.has(name)) continue;
       if ((failure !== null && failure.code !== "not-served") || this.#isConfirmed(job, index))
         this.#end(job, index, failure, now);
     }

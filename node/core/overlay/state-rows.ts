@@ -158,7 +158,7 @@ export function endpointRow(
   const owner = cluster.jobs.get(job);
   const service = owner?.spec.services.find(({ name }) => name === task.service);
   const mayHaveHeir = owner !== undefined && service === undefined;
-  const heir = mayHaveHeir ? heirOf(owner, task) : undefined;
+  const heir = mayHaveHeir ? heirOf(cluster, owner, task) : undefined;
   const taken = (takenPorts(service ?? {}) ?? []).map(({ host, container, protocol }) => ({
     host,
     container,

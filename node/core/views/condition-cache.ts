@@ -8,6 +8,8 @@ import {
 import { jobConditions } from "../../../conditions/jobs.ts";
 import { machineConditions, oomConditions } from "../../../conditions/machines.ts";
 import { receiverConditions } from "../../../conditions/receivers.ts";
+import { openChecks, type RouteSurvey } from "../../../conditions/route-answers.ts";
+import { isChosen } from "../../../state/services/chosen.ts";
 import type { Condition } from "../../../contract/conditions.ts";
 import type { DomainView } from "../../../contract/ingress.ts";
 import type { Millis } from "../../../lib/millis.ts";
@@ -44,6 +46,8 @@ import { filteredExposures } from "./overlay/ports.ts";
 export class ConditionCache {
   /** How each deployment in progress stood when its job was last judged. */
   readonly judgements: Map<string, Judgement> = new Map();
+  /** The deployments whose routes have yet to pass their last check. */
+  readonly unchecked: Set<string> = new Set();
   /** The log index that the routes reflect. */
   ingressIndex = 0;
   readonly #state: ClusterState;
@@ -70,6 +74,7 @@ export class ConditionCache {
   #failover: IngressReport["failover"];
   #page: IngressReport["page"];
   #routes: ReadonlyMap<string, readonly DomainView[]> = new Map();
+  #probes: RouteSurvey["probes"] = new Map();
 
   /** `isWatching`: it is refreshed all the time, so a condition begins when it is first seen. */
   constructor(state: ClusterState, isWatching: boolean) {
@@ -77,13 +82,20 @@ export class ConditionCache {
     this.#isWatching = isWatching;
   }
 
-  surveyed({ index, proxies, routes, failover, page }: IngressReport): void {
-    [this.#failover, this.#page] = [failover, page];
+  surveyed({ index, proxies, routes, failover, page, probes = new Map() }: IngressReport): void {
+    [this.#failover, this.#page, this.#probes] = [failover, page, probes];
+    for (const job of this.unchecked) this.#changed.add(job);
     const byJob = Map.groupBy(routes, ({ job }) => job);
     for (const job of [...this.#routes.keys(), ...byJob.keys()])
       if (!same(this.#routes.get(job), byJob.get(job))) this.#changed.add(job);
     [this.ingressIndex, this.#proxies, this.#routes] = [index, proxies, byJob];
   }
+
+  readonly surveyOf = (job: string): RouteSurvey => ({
+    index: this.ingressIndex,
+    routes: this.#routes.get(job) ?? [],
+    probes: this.#probes,
+  });
 
   /** `calm`: the degraded nodes whose symptoms have ended. */
   diagnosed(unblamed: Unblamed, calm: ReadonlySet<NodeId>): void {
@@ -144,11 +156,17 @@ export class ConditionCache {
     const [state, before] = [this.#state, this.#ofJobs.get(name) ?? []];
     if (!this.#changed.delete(name)) return before;
     for (const map of [this.#ofJobs, this.#wakeAtMs, this.judgements]) map.delete(name);
-    for (const set of [this.#followsData, this.#waitsForRoom, this.#crowded]) set.delete(name);
+    for (const set of [this.#followsData, this.#waitsForRoom, this.#crowded, this.unchecked])
+      set.delete(name);
     const job = state.jobs.get(name);
     if (job === undefined) return [];
     const clock = new Clock(timeMs + state.dateOffsetMs);
-    const facts = { ...jobFacts(state, job, timeMs, clock), routes: this.#routes.get(name) ?? [] };
+    const [survey, deployment] = [this.surveyOf(name), state.deploymentOf(name)];
+    const checks = (deployment?.end === null ? openChecks(state, job, survey, timeMs) : []).filter(
+      ({ service }) => isChosen(deployment?.only, service),
+    );
+    if (checks.length > 0) this.unchecked.add(name);
+    const facts = { ...jobFacts(state, job, timeMs, clock), routes: survey.routes, checks };
     const found = isVerification(state, name) ? [] : jobConditions(facts, clock);
     const conditions = this.#dated(found, before, timeMs);
     if (conditions.length > 0) this.#ofJobs.set(name, conditions);

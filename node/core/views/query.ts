@@ -144,7 +144,7 @@ export function answerQuery(
     case "snapshots":
     case "snapshot-plan":
     case "clone":
-      return answerForData(state, query, context);
+      return answerForData(state, query, context, conditions);
     case "cluster":
       return ok(clusterView(state, context));
     default:
@@ -244,6 +244,7 @@ function answerForData(
     }
   >,
   context: QueryContext,
+  { surveyOf }: ConditionCache,
 ): QueryResult {
   switch (query.kind) {
     case "volumes":
@@ -267,7 +268,9 @@ function answerForData(
     case "data-operations": {
       const operations = listOperations(state, query.index, context);
       return ok(
-        query.index === null ? operations : withOutcomes(state, operations, context.timeMs),
+        query.index === null
+          ? operations
+          : withOutcomes(state, operations, context.timeMs, surveyOf),
       );
     }
     case "recovery-plan":

@@ -1,3 +1,5 @@
+import { same } from "../../equal.ts";
+import type { Only } from "../../services/chosen.ts";
 import type { Job } from "../../jobs/job.ts";
 import type { Command, CommandOf } from "../../command.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
@@ -36,7 +38,14 @@ export function beginDeployment(tables: Tables, command: Command, change: Change
   // A one-off command has its exit code instead.
   if (job?.spec.services[0]?.oneOff !== undefined) return;
   if (job === undefined || job.stopped.length === job.spec.services.length) return;
-  begin(tables, job, command.kind !== "job-promote" && job.modifiedIndex === change.index, change);
+  const isNew = command.kind !== "job-promote" && job.modifiedIndex === change.index;
+  begin(tables, job, isNew, change, tables.cluster.featureLevel < 5 ? undefined : onlyOf(command));
+}
+
+/** The clients of the Docker API expect that only health checks judge a service. */
+function onlyOf(command: Command): Only {
+  if (command.kind.startsWith("service-")) return [];
+  return command.kind === "job-put" ? command.only : undefined;
 }
 
 /** Begins a deployment of the version that the job has already, or has just got (`isNew`). */
@@ -44,9 +53,17 @@ export function checkAgain(tables: Tables, job: Job, change: Change, isNew = fal
   begin(tables, job, isNew, change);
 }
 
-function begin(tables: Tables, job: Job, isNew: boolean, change: Change): void {
+function begin(tables: Tables, job: Job, isNew: boolean, change: Change, only?: Only): void {
   const [{ version }, last] = [job, tables.history.rows.get(job.name)?.deployment];
-  if (last?.end === null && last.version === version) return;
+  // The sender of an open deployment still waits for its outcome, so the checked services add up.
+  const open = last?.end === null ? last.only : [];
+  const checked = only && open && { only: [...new Set([...open, ...only])] };
+  if (last?.end === null && last.version === version) {
+    const { only: _narrower, ...rest } = last;
+    if (!same(checked?.only, last.only))
+      tables.putDeployment(job.name, { ...rest, ...checked }, change, null);
+    return;
+  }
   // A version in between is an automatic rollback, so the last deployment has failed.
   const takesOver = isNew && last?.end === null && last.version === version - 1;
   const firstVersion = takesOver ? last.firstVersion : version;
@@ -55,6 +72,7 @@ function begin(tables: Tables, job: Job, isNew: boolean, change: Change): void {
     version,
     firstVersion,
     startedAtMs: change.timeMs,
+    ...checked,
     end: null,
   };
   tables.putDeployment(

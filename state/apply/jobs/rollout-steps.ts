@@ -145,9 +145,14 @@ export function advanceRollout(
   // A canary stands for all slots.
   if (isAccepted && openCanary(rollout) === null)
     return put(failed, `goes on, although slot ${step.slot} has failed`);
+  const paused = { ...failed, state: "paused" } as const;
+  const { afterStep } = rollout.answers ?? {};
+  if (afterStep?.hasAnswered === false && service.update?.failureAction === undefined) {
+    const conversion = `the old version has failed too since the step ${afterStep.step}`;
+    return put({ ...paused, conversion }, `is paused, because ${conversion}`);
+  }
   const from = failureAction === "rollback" ? updatedFrom(job, service.name) : null;
   const incident = from && { failure, cause: service, failed: [from] };
-  const paused = { ...failed, state: "paused" } as const;
   if (incident && holdRollback(tables, jobWith(paused), incident, change)) return true;
   if (incident && rollBack(tables, job, incident, change)) return true;
   const what = step.cause === "canary" ? "its canary" : `slot ${step.slot}`;

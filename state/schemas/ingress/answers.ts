@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 
 const status = z.int().min(0).max(999);
 
@@ -21,6 +22,8 @@ export const sickTaskSchema = z.object({
 export const releaseAnswersSchema = z.object({
   /** By `routeName`, what the old version answered, or 0 if unknown. Empty: nothing is judged. */
   old: z.array(z.tuple([z.string(), status])),
+  /** Whether the old version has answered since the last step of this release, such as a migration. */
+  afterStep: since(5, z.object({ step: z.string(), hasAnswered: z.boolean() }).optional()),
   /** For display: what a new task gives instead. */
   awaited: z
     .object({ slot: countSchema, route: z.string(), status, isOutage: z.boolean() })

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 
 export const deploymentFailureSchema = z.object({
   code: z.string(),
@@ -16,6 +17,8 @@ export const deploymentSchema = z.object({
   /** Lower than `version` if it has taken over deployments that were in progress. */
   firstVersion: countSchema,
   startedAtMs: countSchema,
+  /** The services whose routes must answer. Absent stands for all. */
+  only: since(5, z.array(z.string()).optional()),
   /** Null while it is in progress. It never changes afterwards. */
   end: z.object({ atMs: countSchema, failure: deploymentFailureSchema.nullable() }).nullable(),
 });

@@ -43,7 +43,7 @@ export const rolloutSchema = z.object({
    * of a service with data, that holds for a slot that has started another image.
    */
   keepsSlots: z.literal(true).optional(),
-  /** Why a failed update does not go back: its image has converted data, or may have. */
+  /** Why a failed update does not go back: its image or step has converted data, or may have. */
   conversion: since(5, z.string().optional()),
   /** The slots whose new task has failed. The rollout does not try them again. */
   failedSlots: z.array(countSchema),

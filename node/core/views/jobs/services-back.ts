@@ -1,4 +1,5 @@
 import { Clock } from "../../../../conditions/condition.ts";
+import { openChecks, type RouteSurvey } from "../../../../conditions/route-answers.ts";
 import {
   judgeServices,
   replacementOf,
@@ -18,12 +19,13 @@ export function withOutcomes(
   state: ClusterState,
   operations: readonly OperationView[],
   timeMs: Millis,
+  surveyOf: (job: string) => RouteSurvey,
 ): readonly OperationView[] {
   const clock = new Clock(timeMs + state.dateOffsetMs);
   // The moves of a drain may all concern one job.
   const known = new Map<Job, WatchedJob>();
   const factsOf = (job: Job): WatchedJob => {
-    const facts = known.get(job) ?? watchedJob(state, job, timeMs);
+    const facts = known.get(job) ?? watchedJob(state, job, timeMs, surveyOf(job.name));
     known.set(job, facts);
     return facts;
   };
@@ -37,7 +39,12 @@ export function withOutcomes(
   });
 }
 
-function watchedJob(state: ClusterState, job: Job, timeMs: Millis): WatchedJob {
+function watchedJob(
+  state: ClusterState,
+  job: Job,
+  timeMs: Millis,
+  survey: RouteSurvey,
+): WatchedJob {
   const facts = jobFacts(state, job, timeMs);
   const listed = new Map(facts.tasks.map((task) => [task.id, task]));
   const tasks = state.tasksOfJob(job.name).flatMap((task) => {
@@ -47,5 +54,6 @@ function watchedJob(state: ClusterState, job: Job, timeMs: Millis): WatchedJob {
   const times = job.spec.services.map(
     (each) => [each.name, rulesOf(each, null).monitorMs] as const,
   );
-  return { ...facts, routes: [], tasks, monitorMs: new Map(times) };
+  const checks = openChecks(state, job, survey, timeMs);
+  return { ...facts, routes: survey.routes, checks, tasks, monitorMs: new Map(times) };
 }

@@ -1,16 +1,15 @@
 import { z } from "zod";
 import { backoffMs } from "../../../../lib/backoff.ts";
-import { awaitedProbes } from "../../../../scheduler/rollout/answers.ts";
+import { awaitedProbes } from "../../../../scheduler/rollout/awaited-probes.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import {
   type Answers,
   isFailure,
   NO_ANSWER,
-  probeId,
   type Reading,
   tallyId,
 } from "../../../../state/ingress/answers.ts";
-import { PROTOCOLS, type Route, routeName } from "../../../../state/ingress/routes.ts";
+import { PROTOCOLS, type Route } from "../../../../state/ingress/routes.ts";
 import type { Tallies } from "../../../../state/jobs/canary.ts";
 import { taskIdSchema } from "../../../../state/schemas/ids.ts";
 import { routeSchema } from "../../../../state/schemas/ingress/ingress.ts";
@@ -60,7 +59,7 @@ interface Entry {
   dueMs: number;
 }
 
-/** On the manager, probes the tasks whose answers the scheduler awaits. */
+/** On the manager, probes the tasks whose answers an update or a command awaits. */
 export class ReleaseProbes {
   readonly #parts: Parts;
   #entries: Map<string, Entry> = new Map();
@@ -73,9 +72,9 @@ export class ReleaseProbes {
   /** Starts the probes that are due, and returns the results so far. */
   refresh(state: ClusterState, tallies: Tallies = this.#tallies): Answers["probes"] {
     const [before, nowMs] = [this.#entries, this.#parts.nowMs()];
-    const failsProbe = (task: Task, route: Route): boolean => {
-      const { status = null, count } = before.get(probeId(task, routeName(route))) ?? {};
-      return status !== null && count !== 0 && isFailure(status) && isUp(task);
+    const failsProbe = (id: string): boolean => {
+      const { status = null, count } = before.get(id) ?? {};
+      return status !== null && count !== 0 && isFailure(status);
     };
     const earlier = this.#tallies;
     const failsVisitors = (release: string): boolean => {
@@ -84,8 +83,7 @@ export class ReleaseProbes {
     };
     [this.#entries, this.#tallies] = [new Map(), tallies];
     for (const awaited of awaitedProbes(state, { failsProbe, failsVisitors })) {
-      const { task, route, isRepeated, isExcused } = awaited;
-      const id = probeId(task, routeName(route));
+      const { id, task, route, isRepeated, isExcused } = awaited;
       const entry = before.get(id) ?? { ...UNASKED, createdMs: nowMs };
       this.#entries.set(id, entry);
       const phase = `${isUp(task)} ${task.listens?.includes(route.port)}`;
