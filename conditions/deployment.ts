@@ -6,7 +6,7 @@ import { parseIsoTime } from "../lib/time.ts";
 import { sentences } from "../lib/words.ts";
 import { isBatch } from "../state/services/slots.ts";
 import type { Clock } from "./condition.ts";
-import type { OpenCheck } from "./route-answers.ts";
+import type { OpenCheck } from "./route-checks.ts";
 import { problemText } from "./ingress.ts";
 import {
   hasQuit,

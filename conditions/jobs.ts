@@ -19,7 +19,7 @@ import { volumeDrafts, type VolumeFacts } from "./data.ts";
 import { firstStartDrafts } from "./first-starts.ts";
 import { routeConditions } from "./ingress.ts";
 import { type OtherImage, otherImageDraft } from "./other-image.ts";
-import { checkDraft, type OpenCheck } from "./route-answers.ts";
+import { checkDraft, type OpenCheck } from "./route-checks.ts";
 import { type Stray, strayDraft } from "./roles.ts";
 import { serverErrorDrafts } from "./server-errors.ts";
 import { sickTaskDrafts } from "./sick-tasks.ts";

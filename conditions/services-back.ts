@@ -9,7 +9,7 @@ import { about, type Clock, type Draft, isProblem, logsOf, worstFirst } from "./
 import { hopelessAt, lastStartMs } from "./deployment.ts";
 import { routeConditions } from "./ingress.ts";
 import { explain, hasQuit, type JobFacts, type Judged, wantedRoutes } from "./jobs.ts";
-import { checkDraft } from "./route-answers.ts";
+import { checkDraft } from "./route-checks.ts";
 import { isTrouble, startOf, type TaskFacts, verdictOf } from "./tasks.ts";
 
 /* Decides whether the services of a move, a recovery or a restore are back. */

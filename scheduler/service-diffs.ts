@@ -3,7 +3,7 @@ import type { ClusterState } from "../state/cluster.ts";
 import { inStartOrder, mustOutlast } from "../state/jobs/dependencies.ts";
 import { isUnknown } from "../state/tasks/engine.ts";
 import { isRemoved, type Job } from "../state/jobs/job.ts";
-import { heirOf } from "../state/jobs/heirs.ts";
+import { heirOf } from "../state/ingress/heirs.ts";
 import { counts, isOutdated } from "../state/jobs/rollout.ts";
 import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";

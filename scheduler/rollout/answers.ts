@@ -16,7 +16,7 @@ import { INGRESS_SETTINGS } from "../../state/names.ts";
 import { routeName } from "../../state/ingress/routes.ts";
 import { NO_REQUESTS, type Tallies, type Tally, tallyText } from "../../state/jobs/canary.ts";
 import { hasData, patienceMs } from "../../state/jobs/first-start.ts";
-import { hasForerunner } from "../../state/jobs/heirs.ts";
+import { hasForerunner } from "../../state/ingress/heirs.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { isStep } from "../../state/jobs/steps.ts";
 import {

@@ -10,7 +10,7 @@ import { type Job, retryVersion } from "../jobs/job.ts";
 import { homeOfPrimary, isGentlyDrained, mayReturnTo } from "../tasks/maintenance.ts";
 import { needsRollout } from "../jobs/old-tasks.ts";
 import { inheritedCutOff } from "../jobs/unfinished-data.ts";
-import { hasForerunner } from "../jobs/heirs.ts";
+import { hasForerunner } from "../ingress/heirs.ts";
 import { ingressHost } from "../overlay/membership.ts";
 import { isOnceStep } from "../jobs/second-starts.ts";
 import type { Reason } from "../tasks/reason.ts";

@@ -7,7 +7,8 @@ import { DOMAIN, isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 
 // Covers: node/core/ingress/ conditions/sick-tasks node/features/ingress/health/
 // Covers: node/features/ingress/pools node/features/ingress/probes/ scheduler/maintenance/sick
-// Covers: scheduler/rollout/answers state/ingress/answers state/schemas/ingress/answers
+// Covers: scheduler/rollout/route-checks conditions/route-checks state/ingress/heirs
+// Covers: scheduler/rollout/awaited-probes scheduler/rollout/answers state/ingress/answers state/schemas/ingress/answers
 
 /* A site without a health check gets bad releases and sick tasks. The tests run in order. */
 
@@ -25,10 +26,11 @@ async function release(
   status: number,
   exit: number,
   keys = "deploy: { replicas: 3 }",
+  service = "web",
 ): Promise<string> {
   const file = `name: site
 services:
-  web:
+  ${service}:
     image: debian:13-slim
     command:
       - sh
@@ -39,8 +41,12 @@ services:
     environment: { STATUS: ${status} }
     ${keys}
     x-orch: { domain: ${DOMAIN} }`;
-  const { code, stdout } = await laptop.attempt("exec 2>&1; cat >compose.yaml; orch run", file);
-  process.stdout.write(`$ orch run\n${stdout}[exit ${code}]\n`);
+  return ending("cat >compose.yaml; orch run", exit, file);
+}
+
+async function ending(command: string, exit: number, input?: string): Promise<string> {
+  const { code, stdout } = await laptop.attempt(`exec 2>&1; ${command}`, input);
+  process.stdout.write(`$ ${command}\n${stdout}[exit ${code}]\n`);
   expect({ code, stdout }).toMatchObject({ code: exit });
   return stdout;
 }
@@ -56,10 +62,10 @@ async function failuresDuring(work: () => Promise<unknown>): Promise<readonly un
   return (await visitors.during(work, ["page"])).filter((visit) => !isConfirmed(visit));
 }
 
-test("a first deployment that answers 500 says so, and its mend passes", LONG, async () => {
+test("a first deployment that answers 500 fails, and its mend passes", LONG, async () => {
   await importHookImage(laptop);
   await laptop.sh("orch ingress enable --internal-ca; orch cert ca >root.crt");
-  expect(await release(500, 0)).toContain("It answers with the status 500");
+  expect(await release(500, 1)).toMatch(/It gives the status 500[^]*serves 500/);
   expect(await release(200, 0)).not.toContain("It answers");
 });
 
@@ -68,6 +74,15 @@ test("a release that answers 500 goes back, and no visitor meets it", LONG, asyn
     expect(await release(500, 1)).toMatch(
       /status 500 for \d+ s, and the old version gave 200[^]*serves 500/,
     );
+  });
+  expect(failures).toEqual([]);
+});
+
+test("a renamed service fails no visit, and one that answers 500 gets none", LONG, async () => {
+  const failures = await failuresDuring(async () => {
+    await release(200, 0, "", "front");
+    expect(await release(500, 1, "", "web")).toContain("go on serving");
+    await release(200, 0, "", "web");
   });
   expect(failures).toEqual([]);
 });
@@ -98,3 +113,43 @@ test(
     expect(await visitors.visit("page")).toMatchObject({ status: 200 });
   },
 );
+
+/** The page has the status that the step has written into their volume. */
+function migrated(status: number): string {
+  return `name: site
+services:
+  migrate:
+    image: debian:13-slim
+    command: sh -c 'echo ${status} >/data/status'
+    restart: "no"
+    volumes: [data:/data]
+  web:
+    image: debian:13-slim
+    command:
+      - sh
+      - -c
+      - |
+        ${PROGRAM.replace("echo $$STATUS >status", "ln -s /data/status status")}
+    init: true
+    environment: { STATUS: ${status} }
+    volumes: [data:/data]
+    depends_on: { migrate: { condition: service_completed_successfully } }
+    x-orch: { domain: ${DOMAIN} }
+volumes: { data: }`;
+}
+
+test("a step that breaks the site fails each command until its undo", LONG, async () => {
+  const run = "cat >compose.yaml; orch run";
+  await laptop.sh("orch down --yes");
+  await ending(run, 0, migrated(200));
+  expect(await ending(run, 1, migrated(500))).toMatch(
+    /the old version has failed too since the step migrate[^]*orch rollback site --with-data/,
+  );
+  await ending("orch rollback site --with-data --yes", 0);
+  expect(await visitors.visit("page")).toMatchObject({ status: 200 });
+  await laptop.sh("orch exec site.web sh -c 'echo 500 >/data/status'");
+  expect(await ending(run, 1, migrated(200))).toContain("It gives the status 500");
+  expect(await ending("orch volume move site_data --yes", 1)).toMatch(
+    /The data is in place, but \S+ does not work/,
+  );
+});

@@ -135,13 +135,15 @@ function commandOf(
   if (verb === "restart") return { kind: "job-restart", ...which, service: "db" };
   const volume = { volume: `${SITE}_${VOLUME.name}`, slot: 1 };
   const asked = { kind: "data-request", isScheduled: false } as const;
-  if (verb === "move")
-    return { ...asked, request: { kind: "move", ...volume, node: null, paths: [] } };
-  const id = operationOf(site, site.write(`${SITE} snap`, { kind: "snapshot-create", job: SITE }));
+  const move = { ...asked, request: { kind: "move", ...volume, node: null, paths: [] } } as const;
+  if (verb === "move") return move;
+  // A move leaves the data that a recovery brings back.
+  const before = verb === "restore" ? ({ kind: "snapshot-create", job: SITE } as const) : move;
+  const id = operationOf(site, site.write(`${SITE} before`, before));
   if (id === null) return null;
   if (verb === "restore") return { kind: "snapshot-restore", ...which, id, shared: [] };
   const kept = managerBut(world, null)?.node?.replica.state.keptData.values();
-  const { node, generation } = kept?.find(({ job }) => job === SITE) ?? {};
+  const { node, generation } = kept?.find(({ job, isMoved }) => job === SITE && isMoved) ?? {};
   if (node === undefined || generation === undefined) return null;
   return {
     ...asked,

@@ -7,7 +7,7 @@ import { type Job, mayStillServe } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries, ingressPorts, morePorts } from "../../../state/overlay/membership.ts";
 import { takenPorts } from "../../../state/overlay/handover.ts";
-import { heirOf } from "../../../state/jobs/heirs.ts";
+import { heirOf } from "../../../state/ingress/heirs.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";

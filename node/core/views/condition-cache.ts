@@ -8,7 +8,7 @@ import {
 import { jobConditions } from "../../../conditions/jobs.ts";
 import { machineConditions, oomConditions } from "../../../conditions/machines.ts";
 import { receiverConditions } from "../../../conditions/receivers.ts";
-import { openChecks, type RouteSurvey } from "../../../conditions/route-answers.ts";
+import { openChecks, type RouteSurvey } from "./jobs/route-checks.ts";
 import { isChosen } from "../../../state/services/chosen.ts";
 import type { Condition } from "../../../contract/conditions.ts";
 import type { DomainView } from "../../../contract/ingress.ts";

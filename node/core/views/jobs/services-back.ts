@@ -1,5 +1,5 @@
 import { Clock } from "../../../../conditions/condition.ts";
-import { openChecks, type RouteSurvey } from "../../../../conditions/route-answers.ts";
+import { openChecks, type RouteSurvey } from "./route-checks.ts";
 import {
   judgeServices,
   replacementOf,

@@ -1,12 +1,12 @@
-import { portKey } from "./allocation.ts";
-import { isRemoved, type Job } from "./job.ts";
-import type { JobVersion } from "./job-history.ts";
+import { portKey } from "../jobs/allocation.ts";
+import { isRemoved, type Job } from "../jobs/job.ts";
+import type { JobVersion } from "../jobs/job-history.ts";
 import { same } from "../equal.ts";
-import { isGuarded, type Route, routeKey } from "../ingress/routes.ts";
+import { isGuarded, type Route, routeKey } from "./routes.ts";
 import { isBatch } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Task } from "../tasks/task.ts";
-import { usualOrder } from "./update-order.ts";
+import { usualOrder } from "../jobs/update-order.ts";
 import { ingressPorts } from "../overlay/membership.ts";
 
 export interface JobHistories {

@@ -1,31 +1,18 @@
-import type { DomainView } from "../contract/ingress.ts";
-import type { Millis } from "../lib/millis.ts";
-import { failsSteadily } from "../scheduler/rollout/answers.ts";
-import { hasRecentData, type RouteCheck, routeChecks } from "../scheduler/rollout/route-checks.ts";
-import { startOf } from "../scheduler/rollout/trial.ts";
-import type { ClusterState } from "../state/cluster.ts";
-import { type Answers, answerText, isFailure } from "../state/ingress/answers.ts";
-import { routeKey, routeName } from "../state/ingress/routes.ts";
-import { patienceMs } from "../state/jobs/first-start.ts";
-import type { Job } from "../state/jobs/job.ts";
-import { type Draft, logsOf } from "./condition.ts";
-
-/* Says how the last check of a job's routes stands. */
-
-/** A route that has not passed its check. */
-export interface OpenCheck {
-  readonly service: string;
-  readonly route: string;
-  /** Null until its probe has a result. */
-  readonly failure: {
-    readonly text: string;
-    readonly task: string;
-    /** Whether it has failed for so long that waiting does not help. */
-    readonly isSteady: boolean;
-    /** Whether the tasks of a removed service still serve in its place. */
-    readonly isOnTrial: boolean;
-  } | null;
-}
+import type { OpenCheck } from "../../../../conditions/route-checks.ts";
+import type { DomainView } from "../../../../contract/ingress.ts";
+import type { Millis } from "../../../../lib/millis.ts";
+import { failsSteadily } from "../../../../scheduler/rollout/answers.ts";
+import {
+  hasRecentData,
+  type RouteCheck,
+  routeChecks,
+} from "../../../../scheduler/rollout/route-checks.ts";
+import { startOf } from "../../../../scheduler/rollout/trial.ts";
+import type { ClusterState } from "../../../../state/cluster.ts";
+import { type Answers, answerText, isFailure } from "../../../../state/ingress/answers.ts";
+import { routeKey, routeName } from "../../../../state/ingress/routes.ts";
+import { patienceMs } from "../../../../state/jobs/first-start.ts";
+import type { Job } from "../../../../state/jobs/job.ts";
 
 /** What the manager has last learned of a job's routes. `index`: the log entry that it reflects. */
 export interface RouteSurvey {
@@ -70,13 +57,4 @@ function failureOf(
   );
   const text = `It gives ${answerText(first.status)}`;
   return { text, task: first.task.id, isSteady, isOnTrial: first.task.trial !== undefined };
-}
-
-/** Null until the check has failed a probe. */
-export function checkDraft({ route, failure }: OpenCheck): Draft | null {
-  if (failure === null) return null;
-  const shared = { cause: failure.text, task: failure.task, diagnosis: logsOf(failure.task) };
-  return failure.isSteady
-    ? { ...shared, code: "server-errors", severity: "critical", summary: `${route} does not work` }
-    : { ...shared, code: "starting", severity: "progress", summary: `${route} does not work yet` };
 }
