@@ -40,9 +40,12 @@ export async function requireRoutes(context: CommandContext, job: JobView): Prom
     routesOf(job.name, all),
     job.deployment?.outcome === "succeeded" ? [] : unserved(all),
   ];
-  const others = routes.filter((route) => !failed.includes(route));
-  if (!json && !quiet) await printRoutes(context, routes, others);
   const failure = job.deployment?.failure;
+  // The error says what such a route answers.
+  const others = routes.filter(
+    (route) => !failed.includes(route) && !(failure && route.probeStatus),
+  );
+  if (!json && !quiet) await printRoutes(context, routes, others);
   if (failed.length > 0 || failure)
     throw notServed(client, job, failed, failure ? await lastLines(client, failure) : []);
 }

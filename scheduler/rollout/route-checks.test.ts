@@ -189,6 +189,19 @@ describe("a renamed service", () => {
     expect([cluster.failedVisits, cluster.images]).toEqual([0, "v1 v1 v1"]);
   });
 
+  test.for(["mended", "renamed again", "rolled back"])(
+    "fails no visit when it is %s",
+    async (how) => {
+      const cluster = await site();
+      cluster.put("j", renamed("500"));
+      await cluster.outcome();
+      if (how === "rolled back")
+        cluster.apply({ kind: "job-rollback", job: "j", to: null, ifVersion: null });
+      else cluster.put("j", { ...renamed("v2"), name: how === "mended" ? "site" : "front" });
+      expect([await cluster.outcome(), cluster.failedVisits]).toEqual(["succeeded", 0]);
+    },
+  );
+
   test("does not show the old program without its allow list", async () => {
     const cluster = await site({ routes: [{ ...ROUTE, allow: ["10.0.0.0/8"] }] });
     cluster.put("j", renamed("v2"));

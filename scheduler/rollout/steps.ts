@@ -449,6 +449,8 @@ class Replacements {
   /** Whether the update has no better version to return to than that of this outdated task. */
   #mayBeFallback(task: Task): boolean {
     if (this.#rollout?.kind !== "update") return false;
+    // The tasks of the service's former name still serve.
+    if (this.#answers.isHeir && task.trial !== undefined) return false;
     return this.#rollout.from === null || hasOldVersion(this.#context.job, task);
   }
 

@@ -149,7 +149,8 @@ test("a step that breaks the site fails each command until its undo", LONG, asyn
   expect(await visitors.visit("page")).toMatchObject({ status: 200 });
   await laptop.sh("orch exec site.web sh -c 'echo 500 >/data/status'");
   expect(await ending(run, 1, migrated(200))).toContain("It gives the status 500");
-  expect(await ending("orch volume move site_data --yes", 1)).toMatch(
+  const [{ nodeName }] = JSON.parse(await laptop.sh("orch ps site.web --json"));
+  expect(await ending(`orch volume move site_data ${nodeName === "s1" ? "s2" : "s1"}`, 1)).toMatch(
     /The data is in place, but \S+ does not work/,
   );
 });

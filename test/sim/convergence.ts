@@ -164,9 +164,12 @@ function holdsOthers(state: ClusterState, job: Job, service: ServiceSpec, task: 
     .some((each) => each.service === service.name && isOutdated(job, each) && isUp(each));
 }
 
-/** Whether a rollout waits for a user, or for the default deadline, which outlasts a run. */
+/** The end of a complaint about a rollout that may take until the default progress deadline. */
+export const SLOW_ROLLOUT = "still runs, with the default deadline";
+
+/** Whether a rollout waits for a user. */
 export function mayStillRoll(state: ClusterState, job: Job, service: ServiceSpec): boolean {
-  const mayBeHeld = service.progressDeadlineMs === undefined || isReplicaSet(service);
+  const mayBeHeld = isReplicaSet(service);
   const isBlocked = slotsToFill(state, job, service).some((slot) => {
     const tasks = state.tasksOfSlot(job.name, service.name, slot);
     return tasks
@@ -223,7 +226,7 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
       const rollout = openRollout(job, service.name);
       const isRolling = rollout?.state === "running";
       if (isRolling && !job.stopped.includes(service.name) && !mayStillRoll(state, job, service))
-        return `the rollout of ${job.name}.${service.name} still runs`;
+        return `the rollout of ${job.name}.${service.name} ${service.progressDeadlineMs === undefined ? SLOW_ROLLOUT : "still runs"}`;
       for (const slot of slotsToFill(state, job, service)) {
         const name = slotName(job.name, service.name, slot);
         const count = running.get(name)?.length ?? 0;

@@ -1,4 +1,8 @@
 import type { Mutant } from "./mutant.ts";
+import type { SimOptions } from "./options.ts";
+
+const judgesRelease = (run: SimOptions): boolean =>
+  run.hasOverlay && run.judgesRelease && !run.movesData && !run.spoilsData;
 
 /** Planted bugs in the addresses, rows and drains of the overlay. */
 export const OVERLAY_MUTANTS: readonly Mutant[] = [
@@ -13,7 +17,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a new task passes its trial whatever it answers",
-    needs: (run) => run.hasOverlay && run.judgesRelease,
+    needs: judgesRelease,
     file: "scheduler/rollout/answers.ts",
     find: "if (task.trial === undefined && !hasOld) return PASSES;",
     replace: "if (hasOld || !hasOld) return PASSES;",
@@ -21,7 +25,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a deployment succeeds whatever its routes answer",
-    needs: (run) => run.hasOverlay && run.judgesRelease,
+    needs: judgesRelease,
     file: "node/core/views/condition-cache.ts",
     find: "isChosen(deployment?.only, service)",
     replace: "isChosen([], service)",
@@ -29,7 +33,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a move or a recovery succeeds whatever the routes answer",
-    needs: (run) => run.hasOverlay && run.judgesRelease,
+    needs: judgesRelease,
     file: "node/core/views/jobs/services-back.ts",
     find: "routes: survey.routes, checks,",
     replace: "routes: survey.routes,",
@@ -37,7 +41,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a hiccup of the old version turns off the judging of a release",
-    needs: (run) => run.hasOverlay && run.judgesRelease,
+    needs: judgesRelease,
     file: "scheduler/rollout/answers.ts",
     find: "else if (!failing.some(isSteady)) return null;",
     replace: "",
@@ -45,7 +49,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "the errors after a step count as an outage",
-    needs: (run) => run.hasOverlay && run.judgesRelease,
+    needs: judgesRelease,
     file: "scheduler/rollout/answers.ts",
     find: "return update?.answers?.afterStep?.hasAnswered === false;",
     replace: "return false;",
@@ -53,7 +57,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a renamed service passes its trial whatever it answers",
-    needs: (run) => run.hasOverlay && run.judgesRelease,
+    needs: judgesRelease,
     file: "scheduler/rollout/answers.ts",
     find: "update === null && !facts.isHeir &&",
     replace: "update === null &&",

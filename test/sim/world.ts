@@ -29,7 +29,8 @@ import { NO_WRITE } from "../../node/core/ports/disk.ts";
 import { FEATURE_LEVEL, OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 import { SimNetwork } from "./network.ts";
 import type { SimOptions } from "./options.ts";
-import { convergence } from "./convergence.ts";
+import { convergence, SLOW_ROLLOUT } from "./convergence.ts";
+import { PROGRESS_DEADLINE_MS } from "../../state/jobs/first-start.ts";
 import { restartLostSteps } from "./lost-steps.ts";
 import { runCommands } from "./commands.ts";
 import { checkOnce, StartCount, submitBilling } from "./once.ts";
@@ -535,7 +536,9 @@ export class SimWorld implements HostWorld {
   #converge(): void {
     const deadlineMs = this.queue.nowMs + this.options.livenessMs;
     let missing = "convergence was never checked";
-    while (this.queue.nowMs < deadlineMs) {
+    let extraMs = 0;
+    while (this.queue.nowMs < deadlineMs + extraMs) {
+      if (missing.endsWith(SLOW_ROLLOUT)) extraMs = Math.min(extraMs + 500, PROGRESS_DEADLINE_MS);
       this.until(this.queue.nowMs + 500);
       missing = convergence(this.hosts) ?? "";
       if (missing === "") break;

@@ -42,7 +42,7 @@ function site() {
     }
     return [...serverErrorDrafts("site.web", routes)][0]?.summary;
   };
-  return { world, problems, after, second };
+  return { cluster, world, problems, after, second };
 }
 
 test.for([
@@ -89,4 +89,15 @@ test("requests without an answer outlast both too, although probes pass", async 
   expect(await after(2, {}, { working: [["a.test", 0]] })).toBeUndefined();
   problems.reset();
   expect(await after(2)).toBeUndefined();
+});
+
+test("a new task is probed at once", async () => {
+  const { cluster, world, after } = site();
+  world.status = 500;
+  await after(30, { probeStatus: 500 });
+  for (const before = world.probes; world.probes === before;) await after(2, { probeStatus: 500 });
+  cluster.put("site", serviceSpec("other", { routes: [ROUTE] }));
+  cluster.settle();
+  world.status = 200;
+  expect(await after(4, { service: "other" })).toBeUndefined();
 });

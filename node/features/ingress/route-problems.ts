@@ -44,7 +44,8 @@ interface Known {
 export class RouteProblems {
   readonly #parts: Parts;
   #known: Known | null = null;
-  readonly #probes: Map<string, { status: number | null; dueMs: number }> = new Map();
+  readonly #probes: Map<string, { status: number | null; dueMs: number; task?: string }> =
+    new Map();
   #isWriting = false;
 
   constructor(parts: Parts) {
@@ -78,13 +79,14 @@ export class RouteProblems {
     const entry = this.#probes.get(name) ?? { status: null, dueMs: 0 };
     const service = job?.spec.services.find((each) => each.name === view.service);
     const route = service?.routes?.find((each) => routeName(each) === name);
-    if (!job || !service || !route || this.#parts.nowMs() < entry.dueMs) return;
+    if (!job || !service || !route || entry.dueMs === Infinity) return;
     const tasks = probesOf(state, job, service, route).flatMap(
       (it) => state.tasks.get(it.task) ?? [],
     );
     const task = tasks.find(({ id }) => id === this.#known?.suspects.get(name)?.task) ?? tasks[0];
-    if (task === undefined) return;
-    this.#probes.set(name, Object.assign(entry, { dueMs: Infinity }));
+    // A release that has mended the route must not end with its problem still shown.
+    if (task === undefined || (task.id === entry.task && this.#parts.nowMs() < entry.dueMs)) return;
+    this.#probes.set(name, Object.assign(entry, { dueMs: Infinity, task: task.id }));
     const { status } = await this.#parts.ask(task, route);
     if (status !== entry.status) this.#parts.onNews();
     Object.assign(entry, { status, dueMs: this.#parts.nowMs() + PROBE_PAUSE_MS });
