@@ -29,6 +29,10 @@ function step(image: string): ServiceSpec {
   return serviceSpec("migrate", { image, restart: ONCE });
 }
 
+function renamed(image: string): ServiceSpec {
+  return serviceSpec("site", { image, routes: [ROUTE] });
+}
+
 function hasMigrated({ state }: VisitedCluster): boolean {
   return state
     .tasksOfJob("j")
@@ -61,9 +65,9 @@ describe.for(Object.entries(COMMANDS))("the last check of %s", ([, command]) => 
     await cluster.serve(30);
     command(cluster);
     const works = status === 200 || status === 404;
-    expect(await cluster.outcome()).toEqual(
-      works ? "succeeded" : expect.objectContaining(NOT_SERVED),
-    );
+    expect({ end: await cluster.outcome() }).toMatchObject({
+      end: works ? "succeeded" : NOT_SERVED,
+    });
   });
 
   test("passes errors that end after 15 s", async () => {
@@ -168,8 +172,6 @@ test("an outage that begins after the step is waited out", async () => {
 });
 
 describe("a renamed service", () => {
-  const renamed = (image: string): ServiceSpec => serviceSpec("site", { image, routes: [ROUTE] });
-
   test("takes over its route without a gap, also one that came after its tasks", async () => {
     const cluster = new VisitedCluster({ routes: undefined });
     cluster.update("v1", { routes: [ROUTE] });

@@ -133,7 +133,7 @@ function commandOf(
   if (verb === "run") return file;
   if (verb === "rollback") return { kind: "job-rollback", ...which, to: null };
   if (verb === "restart") return { kind: "job-restart", ...which, service: "db" };
-  const volume = { volume: `${SITE}_${VOLUME.name}`, slot: 1 };
+  const volume = { volume: `${SITE}_files`, slot: 1 };
   const asked = { kind: "data-request", isScheduled: false } as const;
   const move = { ...asked, request: { kind: "move", ...volume, node: null, paths: [] } } as const;
   if (verb === "move") return move;
