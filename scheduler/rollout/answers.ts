@@ -18,7 +18,7 @@ import { NO_REQUESTS, type Tallies, type Tally, tallyText } from "../../state/jo
 import { hasData, patienceMs } from "../../state/jobs/first-start.ts";
 import { hasForerunner } from "../../state/ingress/heirs.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { isStep } from "../../state/jobs/steps.ts";
+import { stepsIn } from "../../state/jobs/steps.ts";
 import {
   counts,
   isOutdated,
@@ -35,7 +35,7 @@ import { startOf } from "./trial.ts";
 /* Compares what the new tasks of a release answer with the old version. See decision 0134. */
 
 /** How long a new task may give a 500, and another failure. */
-const FAILING_MS = { broken: 20_000, starting: 60_000 } as const;
+export const FAILING_MS = { broken: 20_000, starting: 60_000 } as const;
 /** How long the old version has for its probe before one of its tasks may stop. */
 const BASELINE_MS = 5_000;
 /** An old version that fails for less than this has worked. */
@@ -107,9 +107,8 @@ export function hasIngress(state: ClusterState): boolean {
 /** The step that has last completed during an update. It may have broken the old version. */
 function lastStepOf(state: ClusterState, job: Job, update: Rollout | null): Task | undefined {
   if (update === null || state.featureLevel < 5) return undefined;
-  return job.spec.services
-    .filter(({ name }) => isStep(job.spec, name))
-    .flatMap(({ name }) => [...(state.slotsOfJob(job.name).get(name)?.values() ?? [])].flat())
+  return [...stepsIn(job.spec)]
+    .flatMap((name) => [...(state.slotsOfJob(job.name).get(name)?.values() ?? [])].flat())
     .filter((task) => task.state === "complete" && (task.finishedAtMs ?? 0) >= update.startedAtMs)
     .toSorted((a, b) => a.modifiedIndex - b.modifiedIndex)
     .at(-1);

@@ -16,6 +16,8 @@ const ORDERS: readonly Partial<ServiceSpec>[] = [
   { replicas: 3 },
   { replicas: 1, update: { order: "stop-first" } },
 ];
+const ACTIVE = { test: ["CMD", "true"], intervalMs: 1_000, timeoutMs: 1_000 };
+const PUBLISHED = { host: 8080, container: 80, protocol: "tcp" } as const;
 const NOT_SERVED = { code: "not-served", routeCode: "route-errors" };
 
 async function site(base: Partial<ServiceSpec> = {}): Promise<VisitedCluster> {
@@ -87,6 +89,74 @@ test("one replica that answers is enough", async () => {
   cluster.paths = () => [];
   cluster.update("v1");
   expect(await cluster.outcome()).toBe("succeeded");
+});
+
+test.for([
+  [500, 200, NOT_SERVED],
+  [200, 500, "succeeded"],
+] as const)("only the active replica counts: %i beside %i", async ([active, passive, end]) => {
+  const cluster = new VisitedCluster({ active: ACTIVE });
+  cluster.report(present(cluster.live("j").at(-1), "it runs"), "running", { isActive: true });
+  cluster.statusOf = ({ isActive }) => (isActive ? active : passive);
+  expect({ end: await cluster.outcome() }).toMatchObject({ end });
+});
+
+test("a node that does not tell what its tasks answer holds up no command", async () => {
+  const cluster = await site();
+  cluster.isTold = () => false;
+  cluster.update("v1");
+  expect(await cluster.outcome()).toBe("succeeded");
+});
+
+test.for([503, 0])("an old task may give %i for as long as a new one", async (status) => {
+  const cluster = await site();
+  cluster.now += 3_600_000;
+  let untilMs = cluster.now + 45_000;
+  cluster.paths = () => [];
+  cluster.statusOf = () => (cluster.now < untilMs ? status : 200);
+  cluster.update("v1");
+  expect(await cluster.outcome()).toBe("succeeded");
+  untilMs = cluster.now + 70_000;
+  cluster.update("v1");
+  expect(await cluster.outcome()).toMatchObject(NOT_SERVED);
+});
+
+test.for([
+  [90, 500, 200, "succeeded"],
+  [5, 200, 500, NOT_SERVED],
+] as const)(
+  "the answer after batch work of %i s counts: %i, then %i",
+  async ([seconds, before, after, end]) => {
+    const cluster = await site();
+    cluster.paths = () => [];
+    cluster.statusOf = () => before;
+    cluster.update("v1", {}, serviceSpec("install", { type: "batch", restart: ONCE }));
+    await cluster.serve(seconds);
+    const work = cluster.live("j").find(({ service }) => service === "install");
+    cluster.report(present(work, "it runs"), "complete");
+    cluster.statusOf = () => after;
+    expect({ end: await cluster.outcome() }).toMatchObject({ end });
+  },
+);
+
+test("an optional step that keeps failing does not turn the check off", async () => {
+  const cluster = await site();
+  const dependsOn = [{ ...AFTER_STEP.dependsOn[0], isRequired: false }];
+  cluster.update("v2", { dependsOn }, serviceSpec("migrate", { image: "dies" }));
+  await cluster.serve(5);
+  const task = cluster.live("j").find(({ service }) => service === "migrate");
+  const looping = {
+    healthy: false,
+    pause: "restart",
+    attempts: 9,
+    message: "exit code 1",
+  } as const;
+  cluster.report(present(task, "it runs"), "running", looping);
+  cluster.now += 600_000;
+  expect(await cluster.outcome()).toBe("succeeded");
+  cluster.statusOf = () => 500;
+  cluster.apply({ kind: "job-scale", job: "j", replicas: { web: 2 }, ifVersion: null });
+  expect(await cluster.outcome()).toMatchObject(NOT_SERVED);
 });
 
 test("a step that breaks a service that has not changed fails the deployment", async () => {
@@ -204,10 +274,40 @@ describe("a renamed service", () => {
     },
   );
 
-  test("does not show the old program without its allow list", async () => {
-    const cluster = await site({ routes: [{ ...ROUTE, allow: ["10.0.0.0/8"] }] });
-    cluster.put("j", renamed("v2"));
+  test.for([[], [PUBLISHED]])(
+    "does not show the old program without its allow list",
+    async (ports) => {
+      const cluster = await site({ ports, routes: [{ ...ROUTE, allow: ["10.0.0.0/8"] }] });
+      cluster.put("j", { ...renamed("v2"), ports });
+      cluster.run(1);
+      expect(cluster.images).toBe("");
+    },
+  );
+
+  test.for([
+    [{}, "v1 v1 v1"],
+    [{ allow: ["10.0.0.0/8"] }, ""],
+  ] as const)(
+    "after a paused update, the guards of the old tasks count: %j",
+    async ([guards, images]) => {
+      const cluster = await site({ routes: [{ ...ROUTE, ...guards }] });
+      cluster.update("500", { routes: [ROUTE], update: { failureAction: "pause" } });
+      expect(await cluster.outcome()).toMatchObject({ code: "update-paused" });
+      cluster.put("j", renamed("v2"));
+      cluster.run(1);
+      expect(cluster.images).toBe(images);
+    },
+  );
+
+  test.for([
+    [{ path: "/" }, ""],
+    [{ domain: "admin.test", port: 9000 }, ""],
+    [{ domain: "www.shop.test" }, "v1 v1 v1"],
+  ] as const)("shows no more of the old program for a further route %j", async ([more, images]) => {
+    const open = { ...ROUTE, path: "/public" };
+    const cluster = await site({ routes: [open] });
+    cluster.put("j", { ...renamed("v2"), routes: [open, { ...open, ...more }] });
     cluster.run(1);
-    expect(cluster.images).toBe("");
+    expect(cluster.images).toBe(images);
   });
 });

@@ -3,9 +3,10 @@ import { replacesData } from "../../state/data/records.ts";
 import { probedRoutes, probeId } from "../../state/ingress/answers.ts";
 import { type Route, routeName } from "../../state/ingress/routes.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { isStep } from "../../state/jobs/steps.ts";
+import { stepsIn } from "../../state/jobs/steps.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
+import { isPassive } from "../../state/tasks/active.ts";
 import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
 import { hasIngress } from "./answers.ts";
 
@@ -43,7 +44,17 @@ export function routeChecks(
   const deployment = state.deploymentOf(job.name);
   if (state.featureLevel < 5 || (deployment?.end !== null && !isAfterData)) return [];
   if (!job.spec.services.some(({ routes }) => routes) || !hasIngress(state)) return [];
-  const tasks = state.tasksOfJob(job.name).filter((task) => mayChangeAnswers(job, task));
+  const stepNames = stepsIn(job.spec);
+  const {
+    tasks = [],
+    steps = [],
+    work = [],
+  } = Object.groupBy(
+    state
+      .tasksOfJob(job.name)
+      .filter(({ desired, spec }) => desired === "running" && !spec.schedule),
+    ({ service, spec }) => (stepNames.has(service) ? "steps" : isBatch(spec) ? "work" : "tasks"),
+  );
   const hasNewData = ({ spec, startedAtMs }: Task): boolean =>
     spec.volumes.length > 0 && (startedAtMs ?? 0) > state.timeMs - AFTER_DATA_MS;
   // Each start voids the probes, so a deployment gets none while its tasks come and go.
@@ -51,13 +62,15 @@ export function routeChecks(
     job.rollouts?.some((rollout) => rollout.state === "running") !== true &&
     tasks.every((task) => !isLive(task) || isUp(task));
   if (!(deployment?.end === null && isQuiet) && !(isAfterData && tasks.some(hasNewData))) return [];
-  const index = tasks.reduce(
+  // A step that keeps failing never ends, and batch work may have thousands of tasks.
+  const ended = [...steps.filter((task) => !isLive(task)), ...(work.some(isLive) ? [] : work)];
+  const index = [...tasks, ...ended].reduce(
     (last, task) => Math.max(last, task.modifiedIndex),
     deployment?.index ?? 0,
   );
   return job.spec.services.flatMap((service) => {
     const serving = tasks
-      .filter((task) => task.service === service.name && isUp(task))
+      .filter((task) => task.service === service.name && isUp(task) && !isPassive(task))
       .toSorted((a, b) => rank(a) - rank(b) || a.slot - b.slot)
       .slice(0, MAX_CHECKED_TASKS);
     return probedRoutes(service).map((route) => ({
@@ -69,12 +82,7 @@ export function routeChecks(
   });
 }
 
-/** Schedules and other batch work come and go all the time. */
-function mayChangeAnswers(job: Job, { desired, spec, service }: Task): boolean {
-  return desired === "running" && (!isBatch(spec) || isStep(job.spec, service));
-}
-
 /** The tasks that get the visitors come first. */
-function rank({ trial, isActive }: Task): number {
-  return trial === undefined ? Number(isActive !== true) : 2;
+function rank({ trial }: Task): number {
+  return Number(trial !== undefined);
 }

@@ -1,6 +1,8 @@
 import { portKey } from "../jobs/allocation.ts";
 import { isRemoved, type Job } from "../jobs/job.ts";
 import type { JobVersion } from "../jobs/job-history.ts";
+import { serviceNamed } from "../jobs/service-index.ts";
+import { hasSameTasks } from "../services/service-change.ts";
 import { same } from "../equal.ts";
 import { isGuarded, type Route, routeKey } from "./routes.ts";
 import { isBatch } from "../services/slots.ts";
@@ -30,27 +32,43 @@ export function heirOf(state: JobHistories, job: Job, task: Task): ServiceSpec |
     (service) =>
       (ingressPorts(service).some((port) => ports.has(portKey(port))) ||
         inheritsRoute(routes, service)) &&
+      !exposesMore(routes, service) &&
       service.replicas > 0 &&
       !job.stopped.includes(service.name) &&
       mayOverlap(service),
   );
 }
 
-/** A change of routes replaces no task, so the task's own spec may lack them. */
-function lastRoutes(state: JobHistories, { job, service }: Task): readonly Route[] {
+/**
+ * A change of routes replaces no task, so the task's own spec may lack them. Those of a failed
+ * update were meant for another program.
+ */
+function lastRoutes(state: JobHistories, { job, service, spec }: Task): readonly Route[] {
   const versions = state.versionsOf(job);
-  const isOwn = ({ name }: ServiceSpec): boolean => name === service;
+  const isOwn = (each: ServiceSpec): boolean => each.name === service && hasSameTasks(each, spec);
   return (
-    versions.findLast(({ services }) => services.some(isOwn))?.services.find(isOwn)?.routes ?? []
+    (versions.findLast(({ services }) => services.some(isOwn))?.services.find(isOwn) ?? spec)
+      .routes ?? []
   );
 }
 
-/** The old program may rely on a login or an allow list, so it serves only behind the same ones. */
 function inheritsRoute(old: readonly Route[], { routes = [] }: ServiceSpec): boolean {
-  if (old.some(isGuarded)) return same(old, routes);
   return old.some(
     (each) => !each.redirect && routes.some((own) => routeKey(own) === routeKey(each)),
   );
+}
+
+/** The old program may rely on a login or an allow list, or on having no route to some paths. */
+function exposesMore(old: readonly Route[], { routes = [] }: ServiceSpec): boolean {
+  if (old.some(isGuarded)) return !same(old, routes);
+  const open = old.filter(({ redirect }) => !redirect);
+  const wasOpen = (route: Route): boolean =>
+    open.some(
+      (each) =>
+        routeKey(each) === routeKey(route) ||
+        (each.port === route.port && (each.path === "/" || each.path === route.path)),
+    );
+  return open.length > 0 && routes.some((it) => !it.redirect && !isGuarded(it) && !wasOpen(it));
 }
 
 function mayOverlap(spec: ServiceSpec): boolean {
@@ -68,8 +86,12 @@ export function hasForerunner(
   if (ingressPorts(service).length === 0 && service.routes === undefined) return false;
   const isForerunner = (task: Task): boolean =>
     task.desired === "running" && task.state === "running" && heirOf(state, job, task) === service;
+  // The version that ends a paused update has an entry for its service, even if it drops that.
+  const isGone = (name: string): boolean =>
+    state.featureLevel < 5
+      ? !Object.hasOwn(job.serviceVersions, name)
+      : !serviceNamed(job.spec, name);
   return [...services].some(
-    ([name, slots]) =>
-      !Object.hasOwn(job.serviceVersions, name) && [...slots.values()].flat().some(isForerunner),
+    ([name, slots]) => isGone(name) && [...slots.values()].flat().some(isForerunner),
   );
 }

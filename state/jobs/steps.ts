@@ -11,6 +11,12 @@ export function isStep({ services }: JobSpec, name: string): boolean {
   );
 }
 
+/** The names of all steps. Unlike `isStep` for each service, it takes linear time. */
+export function stepsIn({ services }: JobSpec): ReadonlySet<string> {
+  const awaited = services.flatMap(({ dependsOn }) => dependsOn);
+  return new Set(awaited.flatMap((each) => (each.condition === "completed" ? each.service : [])));
+}
+
 /** After this many tries, a step may move before its next one. Slow tries never set `isFailing`. */
 const TRIES_IN_PLACE = 3;
 
