@@ -235,7 +235,7 @@ export function isBrokenByStep(update: Rollout | null): boolean {
   return update?.answers?.afterStep?.hasAnswered === false;
 }
 
-/** Whether a failed probe has lasted too long. `isOverdue`: the task's progress deadline is over. */
+/** Whether a failed probe has lasted too long. `isOverdue`: the progress deadline is over. */
 export function failsSteadily(
   { status, forMs, brokenMs }: Probed,
   task: Task,

@@ -8,7 +8,8 @@ import { DOMAIN, isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 // Covers: node/core/ingress/ conditions/sick-tasks node/features/ingress/health/
 // Covers: node/features/ingress/pools node/features/ingress/probes/ scheduler/maintenance/sick
 // Covers: scheduler/rollout/route-checks conditions/route-checks state/ingress/heirs
-// Covers: scheduler/rollout/awaited-probes scheduler/rollout/answers state/ingress/answers state/schemas/ingress/answers
+// Covers: scheduler/rollout/awaited-probes scheduler/rollout/answers
+// Covers: state/ingress/answers state/schemas/ingress/answers
 
 /* A site without a health check gets bad releases and sick tasks. The tests run in order. */
 

@@ -24,7 +24,7 @@ export class Site {
     this.#world = world;
   }
 
-  /** Repeats the command until it is answered. Returns an index before its entry, unless refused. */
+  /** Repeats the command until it is answered. Returns an index before its entry, if it is done. */
   write(key: string, command: UserCommand): number | null {
     const request = { kind: "write", key, command } as const;
     let [index, sentAt] = [Infinity, -1];

@@ -22,7 +22,7 @@ export const sickTaskSchema = z.object({
 export const releaseAnswersSchema = z.object({
   /** By `routeName`, what the old version answered, or 0 if unknown. Empty: nothing is judged. */
   old: z.array(z.tuple([z.string(), status])),
-  /** Whether the old version has answered since the last step of this release, such as a migration. */
+  /** Whether the old version has answered since this release's last step, such as a migration. */
   afterStep: since(5, z.object({ step: z.string(), hasAnswered: z.boolean() }).optional()),
   /** For display: what a new task gives instead. */
   awaited: z
