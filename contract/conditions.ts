@@ -43,6 +43,7 @@ export const CONDITION_CODES = [
   "path-unsaved",
   "taking-over",
   "compose-running",
+  "two-writers",
   "no-node",
   "task-unknown",
   "unhealthy",

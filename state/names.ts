@@ -175,3 +175,6 @@ export const MAX_FLAGS_LENGTH = 500;
 
 /** HTTP statuses, or classes of them, such as `404,5xx`. */
 export const STATUS_LIST: RegExp = /^[1-5](?:\d\d|xx)(?:,[1-5](?:\d\d|xx)){0,19}$/;
+
+/** Each container that a take-over removes stays as a tag of this image. */
+export const SAVED_IMAGE = "orch-replaced";

@@ -16,7 +16,7 @@ import { addCluster, addImport } from "./cluster.ts";
 import { addConfig, addRegistry, addSecret } from "./config.ts";
 import { addContext } from "./context.ts";
 import { addDoctor } from "./doctor.ts";
-import { addRun } from "./run.ts";
+import { addFetch, addRun } from "./run.ts";
 import { addStreams } from "./streams.ts";
 import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network.ts";
@@ -314,6 +314,7 @@ function addJob(program: Command): void {
   addTrigger(job);
   addPromote(job);
   addClones(job);
+  addFetch(job);
   job
     .command("rm")
     .description("remove stopped jobs with their tasks, containers and output; volumes stay")

@@ -42,6 +42,21 @@ export function addRun(program: Command): void {
     });
 }
 
+export function addFetch(job: Command): void {
+  job
+    .command("fetch")
+    .summary("fetch the files of a Compose project from its server")
+    .description(
+      "Fetches the Compose files from which a project runs on a node, with their `.env` and the other files that they need, into a folder with the project's name. `orch run --take-over` there turns the project into a job.",
+    )
+    .argument("<project>", "its name in `docker compose ls`")
+    .option("--from <node>", "the node that has the project")
+    .action(async (name: string, flags: { from?: string }, command: Command) => {
+      const { jobFetch } = await import("../commands/jobs/job-fetch.ts");
+      await withContext(command, (context) => jobFetch(context, name, flags));
+    });
+}
+
 /** In `orch run --image redis redis-cli -h db`, the user did not ask for orch's help. */
 function refuseCommandHelp(command: Command): void {
   const [first = "-"] = command.args;

@@ -2,6 +2,7 @@ import type { TakeOverView } from "../../contract/jobs/take-over.ts";
 import { present } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { sentences, someInWords } from "../../lib/words.ts";
+import { SAVED_IMAGE } from "../../state/names.ts";
 import type { Client } from "../client/client.ts";
 import { poll } from "../client/poll.ts";
 import { Progress } from "../output/progress.ts";
@@ -24,8 +25,17 @@ export function takeOverLines(view: TakeOverView): readonly string[] {
   ];
 }
 
-function hasEnded({ phase }: TakeOverView): boolean {
-  return phase === "done" || phase === "failed";
+function hasEnded({ phase, removal }: TakeOverView): boolean {
+  return (phase === "done" && removal !== "due") || phase === "failed";
+}
+
+function removalNote({ job, nodeName, removal, removalFailure }: TakeOverView): string {
+  if (removal === "done")
+    return `Compose's containers are now the images ${SAVED_IMAGE}:NAME on ${nodeName}. \`docker compose up\` fails there until \`orch stop ${job}\` gives the project back.`;
+  return sentences(
+    removalFailure ?? null,
+    `Compose could start a second writer while its containers exist. Run \`docker compose down\` on ${nodeName}, without -v`,
+  );
 }
 
 /** Shows a take-over until it has succeeded. Throws OrchError if it fails, or the time is up. */
@@ -49,10 +59,7 @@ export async function followTakeOver(
     return view;
   };
   const view = await poll(read, hasEnded, { limitMs, everyMs: 250 }).finally(forget);
-  if (view.phase === "done") {
-    const cleanUp = `To remove the stopped containers, run \`docker compose down\` on ${view.nodeName}, without -v.`;
-    return progress.note(`Do not start the project with Compose again. ${cleanUp}`);
-  }
+  if (view.phase === "done") return progress.note(removalNote(view));
   const details = { job: name, takeOver: view };
   if (view.phase !== "failed")
     throw new OrchError(fault("cannot-place", `Job ${name}: ${view.message}`, goesOn, details));

@@ -21,8 +21,15 @@ const RETRY_MS = 250;
 const PATIENCE_MS = { ports: 10_000, start: 60_000, health: 120_000 } as const;
 
 export async function takeOver(host: DataHost, order: Order, work: Work): Promise<DataResult> {
-  await (order.action === "stop" ? stop(host, order) : resume(host, order, work.signal));
+  await { stop, resume, remove }[order.action](host, order, work.signal);
   return {};
+}
+
+/** `docker compose up` would start these again. A new container fails, as a task has its name. */
+function remove(host: DataHost, order: Order): Promise<void> {
+  const project = projectOf(host, order);
+  const replaced = order.containers.filter(({ service }) => service !== "");
+  return forAll(replaced, (each) => project.remove(each));
 }
 
 function projectOf(host: DataHost, { job }: Order): ComposeProject {

@@ -1,7 +1,12 @@
 import { expect, test } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { specOf } from "../../test/compliance/engine.ts";
-import { endpointSettings, networkRefused, withEndpoints } from "./network-options.ts";
+import {
+  endpointSettings,
+  networkRefused,
+  withEndpoints,
+  withProxyNetwork,
+} from "./network-options.ts";
 import { refusal } from "./spec.ts";
 
 const spec = specOf({ image: "a", commands: { forever: [] } }, taskId("1-0"));
@@ -48,3 +53,18 @@ test.each([
   for (const { hint } of [networkRefused("n", text, spec), refusal("start", text, spec.task)])
     expect(hint).toContain("Restart the engine");
 });
+
+const PROXY = { name: "edge", engineName: "proxy" };
+test.each([
+  [{ "traefik.enable": "true" }, [PROXY], "proxy"],
+  [{ "traefik.docker.network": "own" }, [PROXY], "own"],
+  [{ "traefik.swarm.network": "own" }, [PROXY], undefined],
+  [{ "traefik.enable": "true" }, [PROXY, { name: "db", engineName: "db" }], undefined],
+  [{ "traefik.enable": "true" }, [], undefined],
+  [{ other: "true" }, [PROXY], undefined],
+])(
+  "Traefik is told a container's only network of the engine: %j in %j",
+  (Labels, networks, name) => {
+    expect(withProxyNetwork({ Labels }, networks).Labels?.["traefik.docker.network"]).toBe(name);
+  },
+);

@@ -108,6 +108,21 @@ export function withNameServer(
   return { ...options, HostConfig: { ...options.HostConfig, Dns: [nameServer], Mounts: all } };
 }
 
+/**
+ * Without a label, Traefik picks any of a container's networks, but one outside the cluster cannot
+ * reach the overlay. `networks`: those that the container joins besides the overlay.
+ */
+export function withProxyNetwork(
+  options: ContainerCreateOptions,
+  networks: readonly NetworkSpec[],
+): ContainerCreateOptions {
+  const keys = Object.keys(options.Labels ?? {}).filter((key) => /^traefik\./iu.test(key));
+  const name = networks.length === 1 ? networks[0]?.engineName : undefined;
+  const isChosen = keys.some((key) => /^traefik\.(?:docker|swarm)\.network$/iu.test(key));
+  if (name === undefined || keys.length === 0 || isChosen) return options;
+  return { ...options, Labels: { ...options.Labels, "traefik.docker.network": name } };
+}
+
 /** Adds endpoints to the options with which a container is created. */
 export function withEndpoints(
   options: ContainerCreateOptions,

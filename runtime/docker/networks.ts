@@ -20,6 +20,7 @@ import {
   overlayEndpoint,
   withEndpoints,
   withNameServer,
+  withProxyNetwork,
 } from "./network-options.ts";
 import { ownLabels } from "./spec.ts";
 
@@ -75,7 +76,8 @@ export class Networks {
     for (const network of networksOf(spec))
       if (needsEngine(network) || (await this.#isOperators(network))) networks.push(network);
     const settings = overlayEndpoint(spec.address, spec.options.macAddress);
-    const body = finish(withNameServer(options, attachment, networks.length > 0));
+    const labelled = withProxyNetwork(options, networks);
+    const body = finish(withNameServer(labelled, attachment, networks.length > 0));
     return this.#join(spec, networks, (ends) =>
       this.#createIn([{ network: attachment.network, settings }, ...ends], query, body),
     );
@@ -217,7 +219,9 @@ export class Networks {
       throw new OrchError(externalMissing(name, spec));
     // A name that the user has chosen is meant to be shared.
     const isBorrowed = spec.oneOff !== undefined && name === `${spec.job}_${network.name}`;
-    if (network.engineName !== undefined && !isBorrowed && !isFree(name)) return name;
+    // A one-off command follows its service into a network of Compose that a take-over has kept.
+    const isThere = network.engineName !== undefined && !isFree(name);
+    if (isThere && (!isBorrowed || (await this.#isUsed(name)))) return name;
     // Another cluster or Docker Compose may have the name. So may another job: `a_b_c` is the
     // network `b_c` of job `a`, and the network `c` of job `a_b`.
     const { clusterId } = this.#owner;

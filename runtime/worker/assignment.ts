@@ -14,7 +14,7 @@ import { anonymousName, newMounts, volumeKey } from "../../state/tasks/volume.ts
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "../../state/tasks/templates.ts";
 import { swarmIdentity } from "../../state/tasks/swarm-identity.ts";
-import { withComposeIdentity } from "../../state/jobs/compose-identity.ts";
+import { composeNetworks, withComposeIdentity } from "../../state/jobs/compose-identity.ts";
 import { pinnedTo } from "../../state/jobs/other-image.ts";
 import { confinementOf } from "../../state/jobs/home.ts";
 import { ownerOf } from "../../state/services/owner.ts";
@@ -33,7 +33,14 @@ function concernsWorker(task: Task): boolean {
 
 type Known = Pick<
   ClusterState,
-  "volumes" | "jobs" | "serviceRecord" | "tasksOfSlot" | "clones" | "versionsOf" | "featureLevel"
+  | "volumes"
+  | "jobs"
+  | "serviceRecord"
+  | "tasksOfSlot"
+  | "clones"
+  | "takeOvers"
+  | "versionsOf"
+  | "featureLevel"
 >;
 
 /** Builds the assignment of a task, including the ORCH_* variables that its program can read. */
@@ -48,7 +55,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     String(isProcess ? host : container),
   ]);
   const owner = ownerOf(task.job, spec);
-  const job = jobs.get(owner);
+  const [job, takeOver] = [jobs.get(owner), state.takeOvers.get(owner)];
   const record = state.serviceRecord(task.job, task.service);
   const part = containerPartOf(spec);
   const filled = fillTemplates(
@@ -66,7 +73,8 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       service: task.service,
       ...part,
       ...filled,
-      options: job ? withComposeIdentity(job, task, filled.options) : filled.options,
+      ...composeNetworks(spec, takeOver),
+      options: job ? withComposeIdentity(job, task, filled.options, takeOver) : filled.options,
       ...pinnedTo(task.otherImage),
       environment: {
         ...(isProcess ? serviceVariables(job?.spec.services ?? []) : {}),

@@ -10,7 +10,7 @@ import type { DataOrder, DataState, TakeOver } from "./records.ts";
  *      └────────┴───────┴─────────┴───→ undo → resume → failed
  *
  * The job gets tasks only from `start` on, when Compose's containers have stopped. These run again
- * only in `resume`, when the job's tasks have ended.
+ * only in `resume`, when the job's tasks have ended. In `done`, the node removes them.
  */
 
 export const TAKE_OVERS: TableDescriptor<string, TakeOver> = {
@@ -28,6 +28,12 @@ export function openTakeOvers({ takeOvers }: DataState): readonly TakeOver[] {
   return takeOvers.size === 0 ? [] : [...takeOvers.values()].filter((each) => !hasEnded(each));
 }
 
+/** Also has those that have succeeded, but whose node must still remove Compose's containers. */
+export function busyTakeOvers({ takeOvers }: DataState): readonly TakeOver[] {
+  if (takeOvers.size === 0) return [];
+  return [...takeOvers.values()].filter((each) => !hasEnded(each) || each.isRemovalDue);
+}
+
 export function openTakeOver({ takeOvers }: DataState, job: string): TakeOver | undefined {
   const found = takeOvers.get(job);
   return found === undefined || hasEnded(found) ? undefined : found;
@@ -43,10 +49,11 @@ export function composeOrderId({ job, phase, startedAtMs }: TakeOver): string {
 }
 
 export function composeOrders(state: DataState, node: NodeId): readonly DataOrder[] {
-  return openTakeOvers(state).flatMap((each): DataOrder | [] => {
+  return busyTakeOvers(state).flatMap((each): DataOrder | [] => {
     const { job, containers, anonymous, startedAtMs, phase } = each;
-    if (each.node !== node || (phase !== "stop" && phase !== "resume")) return [];
+    const action = phase === "stop" || phase === "resume" ? phase : phase === "done" && "remove";
+    if (each.node !== node || action === false) return [];
     const order = { id: composeOrderId(each), operation: "take-over", parts: [] };
-    return { ...order, kind: "compose", action: phase, job, containers, anonymous, startedAtMs };
+    return { ...order, kind: "compose", action, job, containers, anonymous, startedAtMs };
   });
 }

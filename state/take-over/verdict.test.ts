@@ -7,11 +7,13 @@ import { fault } from "../../lib/errors.ts";
 import { fatesOf, pairsOf, type Project } from "./match.ts";
 import type { CommandOf } from "../command.ts";
 import { snapshotsOf } from "../job-snapshots/snapshots.ts";
+import { composeNetworks, withComposeIdentity } from "../jobs/compose-identity.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isTerminal, isUp } from "../tasks/task.ts";
 import { idOf, jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { MOUNT, named } from "../../test/fixtures/data-cluster.ts";
 import { DataScene, FULL } from "../../test/fixtures/data-scenes.ts";
+import { composeContainer, PIN } from "../../test/fixtures/take-over.ts";
 import { NEVER } from "../../test/fixtures/scenes.ts";
 import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { takeOverView } from "../../node/core/views/data/take-over.ts";
@@ -19,7 +21,6 @@ import { takeOverVerdict } from "./verdict.ts";
 
 type Container = Project["containers"][number];
 
-const PIN = { digest: null, id: `sha256:${"1".repeat(64)}` };
 const NEWER = `sha256:${"2".repeat(64)}`;
 const PROJECT = { node: idOf("b"), volumes: ["j_db"] };
 const FULL_MOUNT = { hasData: true, isOfImage: true };
@@ -40,16 +41,7 @@ const UP = {
 } as const;
 
 function container(changes: Partial<Container> = {}): Container {
-  const state = { isRunning: true, restart: { name: "always", retries: 0 }, ports: [] };
-  const what = { service: "db", slot: 1, image: "nginx:1", pin: PIN };
-  return {
-    id: "a".repeat(64),
-    name: "j-db-1",
-    mounts: [VOLUME, FOLDER, ANONYMOUS],
-    ...state,
-    ...what,
-    ...changes,
-  };
+  return composeContainer({ mounts: [VOLUME, FOLDER, ANONYMOUS], ...changes });
 }
 
 function put(
@@ -294,9 +286,56 @@ test("the conditions show the phase, and later a project that Compose has starte
   site.lose("b");
   site.revive("b");
   site.reach("done");
-  expect(report(false)).not.toContain("compose-running");
+  expect(report(false).join()).not.toMatch(/compose-running|two-writers/);
   expect(report(true)).toContain("compose-running");
   expect(report(false)).not.toContain("compose-running");
+  expect(report(false)).toContain("two-writers");
+  site.write({ kind: "data-accept", volume: "j_db", slot: 1 });
+  site.write({ kind: "job-stop", job: "j", service: null });
+  expect(report(false)).not.toContain("two-writers");
+  site.world.until("the project is given back", () => !site.tasks.some(isUp));
+  expect([...report(true), ...report(false)].join()).not.toMatch(/compose-running|two-writers/);
+});
+
+test.each([
+  [5, undefined, "done"],
+  [5, FULL, "none"],
+  [4, undefined, "none"],
+])(
+  "at level %i, a success ends with the removal of Compose's containers",
+  (level, failure, end) => {
+    const site = new Site(level);
+    site.write(put(true));
+    site.reach("start");
+    site.reports.set("compose", { result: failure ? { failure } : {} });
+    site.reach("done");
+    site.world.pass(3_000);
+    const view = takeOverView(site.state, "j");
+    expect([view?.phase, view?.removal, view?.removalFailure?.includes("full")]).toEqual([
+      "done",
+      end,
+      failure && true,
+    ]);
+  },
+);
+
+test("tasks get Compose's names, and join its networks that have a subnet or a neighbour", () => {
+  const networks = [{ name: "own" }, { name: "shared" }, { name: "lan", ipam: {} }];
+  const [site, command] = [new Site(), put(true, undefined, { networks })];
+  const projects = [{ ...PROJECT, containers: [container()], sharedNetworks: ["j_shared"] }];
+  site.write({ ...command, compose: { isTakeOver: true, projects } });
+  site.reach("done");
+  const [job, takeOver] = [
+    present(site.state.jobs.get("j"), "it runs"),
+    site.state.takeOvers.get("j"),
+  ];
+  const task = present(
+    site.tasks.find(({ service }) => service === "db"),
+    "it runs",
+  );
+  expect(withComposeIdentity(job, task, {}, takeOver).containerName).toBe("j-db-1");
+  const joined = composeNetworks(task.spec, takeOver).networks;
+  expect(joined?.map(({ engineName }) => engineName)).toEqual([undefined, "j_shared", "j_lan"]);
 });
 
 test("the removal of the job does not keep Compose from running again", () => {

@@ -10,7 +10,8 @@ import { newestDockerCliFolder } from "../needs/newer.ts";
 
 // Covers: state/apply/take-over/ state/data/take-overs state/take-over/ cli/wait/take-over
 // Covers: runtime/data/take-over runtime/docker/data/compose-project node/api/submit/compose-search
-// Covers: state/take-over/
+// Covers: runtime/docker/data/compose-settings node/features/volumes/compose-
+// Covers: cli/commands/jobs/job-fetch state/jobs/compose-identity
 
 /* Sites run under Docker Compose on m1. The laptop talks to m3. The tests run in order. */
 
@@ -66,7 +67,7 @@ async function open(name: string, port: number): Promise<void> {
   await one.sh(writeIn(`/var/lib/sites/${name}`), JSON.stringify(site(port)));
   await machines.client.sh(writeIn(name), JSON.stringify(site(port)));
   await compose(name, "up -d");
-  await compose(name, "exec -T db sh -c 'echo row >/data/row'");
+  await compose(name, "exec -T db sh -c 'echo row >/data/row; echo note >/note'");
   await compose(name, "exec -T web sh -c 'echo page >/site/pages/a; echo upload >/site/uploads/a'");
 }
 
@@ -87,6 +88,14 @@ async function expectFiles(port: number): Promise<void> {
 function originals(name: string): Promise<string> {
   const format = "{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}";
   return one.sh(`docker inspect -f '${format}' ${name}-db-1 ${name}-web-1`);
+}
+
+/** The names of the containers that Compose has made. */
+function containersOf(name: string): Promise<string> {
+  const labels = [`project=${name}`, "oneoff=False"].map(
+    (it) => `-f label=com.docker.compose.${it}`,
+  );
+  return one.sh(`docker ps -a ${labels.join(" ")} --format '{{.Names}}'`);
 }
 
 async function phaseOf(name: string): Promise<string | undefined> {
@@ -139,7 +148,7 @@ test("Compose runs again with all its data if the job does not stay up", SLOW, a
   await one.sh("touch /run/gates/fail");
   const { code, stderr } = await onLaptop("blog", "orch run --take-over");
   expect([code, stderr]).toEqual([1, expect.stringContaining("no such table")]);
-  expect(await originals("blog")).toBe("running always\nrunning unless-stopped");
+  await expect.poll(() => originals("blog"), SOON).toBe("running always\nrunning unless-stopped");
   await expectFiles(8080);
   expect(await compose("blog", "exec -T db sh -c 'cat /data/row; rm /data/stops'")).toBe("row");
   await expect.poll(() => three.get("/v1/jobs"), SOON).toEqual([]);
@@ -187,7 +196,8 @@ test(
     await one.end("engine", "TERM");
     await one.startEngine();
     await expectFiles(8080);
-    expect(await originals("blog")).toBe("exited no\nexited no");
+    expect(await containersOf("blog")).toBe("");
+    expect(await one.sh("docker run --rm orch-replaced:blog-db-1 cat /note")).toBe("note");
     expect((await onLaptop("blog", "orch run --take-over")).stderr).toContain("taken over already");
     const again = await onLaptop("blog", "orch run; orch down --yes; orch run");
     expect(again).toMatchObject({
@@ -209,7 +219,7 @@ test("a loss of power during the stop ends with one of the two serving", SLOW, a
   await expect.poll(() => phaseOf("shop"), SOON).toBe("done");
   await expectFiles(8081);
   expect(await three.sh("orch exec shop.db cat /data/row")).toBe("row");
-  expect(await originals("shop")).toBe("exited no\nexited no");
+  await expect.poll(() => containersOf("shop"), SOON).toBe("");
 });
 
 test("a take-over that its user stops brings Compose back", SLOW, async () => {
@@ -280,9 +290,124 @@ test("sidecars, replicas and a project's own name go there and back", SLOW, asyn
   expect(await takeOver()).toMatchObject({ code: 0 });
   expect(await three.sh("orch exec prod.app cat /data/row")).toBe("row");
   expect(await three.sh("orch exec prod.worker.2 cat /spool/a")).toBe("mail");
-  const status = async (): Promise<string> => (await onLaptop("forum", "orch status -q")).stdout;
-  await prod("up -d worker");
+  await expect(prod("up -d worker")).rejects.toThrow("already in use");
+});
+
+/** Starts a project on m1. The laptop has none of its files. */
+async function start(name: string, files: Readonly<Record<string, unknown>>): Promise<void> {
+  for (const [file, content] of Object.entries(files)) {
+    const text = typeof content === "string" ? content : JSON.stringify(content);
+    await one.sh(`mkdir -p /var/lib/sites/${name}; cat >/var/lib/sites/${name}/${file}`, text);
+  }
+  await compose(name, "up -d");
+}
+
+async function fetchAndTakeOver(name: string): Promise<void> {
+  const script = `orch job fetch ${name}; cd ${name}; orch run --take-over`;
+  const { code, stderr } = await onLaptop(".", script);
+  expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining("orch-replaced") });
+}
+
+const SERVER = {
+  image: IMAGE,
+  command: ["sh", "-c", "mkdir -p /www; echo here >/www/a; exec httpd -f -p 80 -h /www"],
+  stop_signal: "SIGKILL",
+};
+
+test("an override file and a secret are missed by name, and fetched at once", SLOW, async () => {
+  const app = {
+    ...SERVER,
+    environment: { SIGNUP: "open", SECRET: "${SECRET:-changeme}" },
+    secrets: ["key"],
+    cap_add: ["net_admin"],
+    extra_hosts: ["mail=10.0.0.9"],
+    working_dir: "/data/",
+    volumes: ["data:/data", "/etc/passwd:/passwd:ro"],
+    networks: { default: { aliases: ["site"] } },
+  };
+  const file = { services: { app }, volumes: { data: {} }, secrets: { key: { file: "key" } } };
+  const override = { services: { app: { environment: { SIGNUP: "closed" } } } };
+  const files = { ".env": "SECRET=real", key: "hidden", "compose.override.yaml": override };
+  await start("settings", { "compose.yaml": file, ...files });
+  await machines.client.sh(`${writeIn("part")}; echo other >part/key`, JSON.stringify(file));
+  for (const verb of ["plan", "run"]) {
+    const { code, stderr } = await onLaptop("part", `orch ${verb} --name settings --take-over`);
+    expect([code, stderr]).toEqual([1, expect.stringContaining("settings/compose.override.yaml")]);
+    expect(stderr).toContain(
+      "in the mount at /run/secrets/key, the variable SECRET and the variable SIGNUP",
+    );
+    expect(stderr).not.toMatch(/real|changeme|hidden/);
+  }
+  expect(await phaseOf("settings")).toBeUndefined();
+  await fetchAndTakeOver("settings");
+  const shown = "orch exec settings.app sh -c 'echo $SIGNUP $SECRET; cat /run/secrets/key'";
+  expect(await three.sh(shown)).toBe("closed real\nhidden");
+});
+
+test("Compose starts no second writer until the project is given back", SLOW, async () => {
+  await one.sh("docker container prune -f");
+  for (const flags of ["", "--force-recreate --remove-orphans"])
+    await expect(compose("settings", `up -d ${flags}`)).rejects.toThrow("already in use");
+  await compose("settings", "down");
+  await expect(compose("settings", "up -d")).rejects.toThrow("already in use");
+  await three.sh("orch exec settings.app sh -c 'echo later >/data/row'; orch stop settings");
+  await compose("settings", "up -d");
+  expect(await compose("settings", "exec -T app cat /data/row")).toBe("later");
+  const status = async (): Promise<string> => (await onLaptop(".", "orch status -q")).stdout;
+  await compose("settings", "stop");
+  await three.sh("orch start settings");
+  expect(await status()).not.toMatch(/compose-running|two-writers/);
+  // Its owner has left a container behind, and starts it by hand.
+  await one.sh(`docker start ${await containersOf("settings")}`);
   await expect.poll(status, SOON).toContain("compose-running");
-  await prod("down");
-  await expect.poll(status, SOON).not.toContain("compose-running");
+  await compose("settings", "down");
+  await expect.poll(status, SOON).toContain("two-writers");
+  await three.sh("orch volume accept settings_data");
+  expect(await status()).not.toMatch(/compose-running|two-writers/);
+});
+
+test("an unhealthy container is refused with its output, until that is mended", SLOW, async () => {
+  const healthcheck = { test: "echo no such tool; false", interval: "1s", retries: 1 };
+  await start("sick", { "compose.yaml": { services: { web: { ...SERVER, healthcheck } } } });
+  await expect.poll(() => compose("sick", "ps"), SOON).toContain("unhealthy");
+  const plan = await onLaptop(".", "orch job fetch sick; cd sick; orch plan --take-over");
+  expect([plan.code, plan.stderr]).toEqual([1, expect.stringContaining("no such tool")]);
+  const web = { ...SERVER, healthcheck: { disable: true } };
+  await machines.client.sh(writeIn("sick"), JSON.stringify({ services: { web } }));
+  expect(await onLaptop("sick", "orch plan --take-over")).toMatchObject({ code: 2 });
+  await compose("sick", "down");
+});
+
+test("a project keeps its subnet and its fixed address", SLOW, async () => {
+  const dns = { ...SERVER, networks: { lan: { ipv4_address: "172.30.6.53" } } };
+  const networks = { lan: { ipam: { config: [{ subnet: "172.30.6.0/24" }] } } };
+  await start("subnet", { "compose.yaml": { services: { dns }, networks } });
+  await fetchAndTakeOver("subnet");
+  await compose("subnet", "down");
+  expect(await one.fetch("http://172.30.6.53/a")).toBe("here");
+  await three.sh("orch stop subnet");
+  await compose("subnet", "up -d");
+  await expect.poll(() => one.fetch("http://172.30.6.53/a").catch(String), SOON).toBe("here");
+});
+
+test("a shared proxy and a neighbour go on reaching the project", SLOW, async () => {
+  await one.sh("docker network create proxy");
+  const web = { ...SERVER, networks: ["proxy"], labels: { "traefik.enable": "true" } };
+  const outer = { proxy: { external: true } };
+  await start("news", { "compose.yaml": { services: { web, db: SERVER }, networks: outer } });
+  const edge = { ...SERVER, networks: ["proxy", "news_default"] };
+  const networks = { ...outer, news_default: { external: true } };
+  await start("edge", { "compose.yaml": { services: { edge }, networks } });
+  const visit = (): Promise<string> =>
+    compose("edge", "exec -T edge wget -qO- web/a db/a news-db-1/a").catch(String);
+  expect(await visit()).toBe("here\nhere\nhere");
+  await fetchAndTakeOver("news");
+  expect(await visit()).toBe("here\nhere\nhere");
+  const label = `docker inspect -f '{{index .Config.Labels "traefik.docker.network"}}' news-web-1`;
+  expect(await one.sh(label)).toBe("proxy");
+  const db = { ...SERVER, environment: { V: "2" } };
+  const file = JSON.stringify({ services: { web, db }, networks: outer });
+  await machines.client.sh(writeIn("news"), file);
+  expect(await onLaptop("news", "orch run")).toMatchObject({ code: 0 });
+  await expect.poll(visit, SOON).toBe("here\nhere\nhere");
 });

@@ -18,6 +18,7 @@ import { VOLUME } from "../fixtures/maintenance.ts";
 import { NEVER, type Scene } from "../fixtures/scenes.ts";
 import { canaried } from "../fixtures/canary-cluster.ts";
 import { read } from "../fixtures/sources.ts";
+import { composeContainer } from "../fixtures/take-over.ts";
 import { withOwnData } from "../fixtures/own-data.ts";
 
 // Causes each condition that has a remedy in a simulated cluster, and runs the command that
@@ -164,6 +165,18 @@ const CAUSES: Record<
     const recover = { afterMs: 70_000, maxAgeMs: 3_600_000 };
     scene.startOnB(database({ copies: 1, recover }, { partition: "at-most-one" })).lose("b");
     scene.world.pass(70_000);
+  },
+  "two-writers": (scene) => {
+    const mounts = [
+      { kind: "named", source: "j_files", target: "/files", hasData: true, isOfImage: false },
+    ] as const;
+    const projects = [{ node: idOf("b"), volumes: [], containers: [composeContainer({ mounts })] }];
+    scene.write({ ...jobPut("j", database()), compose: { isTakeOver: true, projects } });
+    for (const isRunning of [true, false]) {
+      scene.world.pass(15_000);
+      const composeProjects = [{ name: "j", folder: "j", isRunning }];
+      scene.machine("b").deliver({ kind: "new-facts", facts: { composeProjects } });
+    }
   },
   "step-undone": (scene) => {
     const db = database({ copies: 1 });

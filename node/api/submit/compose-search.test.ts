@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import type { JobSubmission } from "../../../contract/jobs/submission.ts";
 import { idOf, jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { composeContainer, observed } from "../../../test/fixtures/take-over.ts";
 import { type ComposeSearch, searchCompose } from "./compose-search.ts";
 
 const COUNTS = { wait: 0, stop: 0, restart: 0, place: 0 };
@@ -9,7 +10,7 @@ const COUNTS = { wait: 0, stop: 0, restart: 0, place: 0 };
 function search(
   holders: string,
   wish: JobSubmission,
-  { silent = "", down = "", project = "j", asked = new Array<string>() } = {},
+  { silent = "", down = "", project = "j", asked = new Array<string>(), answer = {} } = {},
 ): Promise<ComposeSearch> {
   const nodes = ["a", "b", "w"].map((name) => ({
     id: idOf(name),
@@ -25,21 +26,30 @@ function search(
       ({ id, name }) =>
         [
           id,
-          { containers: [], volumes: holders.includes(name) && project === "j" ? ["j_db"] : [] },
+          {
+            containers: [],
+            volumes: holders.includes(name) && project === "j" ? ["j_db"] : [],
+            ...(holders.includes(name) && answer),
+          },
         ] as const,
     );
   const plan = { changed: true, steps: [], counts: COUNTS };
-  return searchCompose(jobPut("j", serviceSpec("db")), wish, {
-    token: null,
-    left: () => 1_000,
-    read: async ({ kind }) => ({ body: kind === "job-plan" ? plan : nodes, headers: {} }),
-    inspector: {
-      lookForCompose: async (chosen) => {
-        asked.push(...chosen.map(({ name }) => name));
-        return new Map(answers);
+  return searchCompose(
+    jobPut("j", serviceSpec("db", { command: null })),
+    wish,
+    {
+      token: null,
+      left: () => 1_000,
+      read: async ({ kind }) => ({ body: kind === "job-plan" ? plan : nodes, headers: {} }),
+      inspector: {
+        lookForCompose: async (chosen) => {
+          asked.push(...chosen.map(({ name }) => name));
+          return new Map(answers);
+        },
       },
     },
-  });
+    { featureLevel: 5, contents: [] },
+  );
 }
 
 test("a worker's project causes only a warning, and is taken over only by its name", async () => {
@@ -80,4 +90,26 @@ test("a project with another name in a folder of the job's name is named", async
   await expect(search("a", { takeOver: {} }, { project: "prod" })).rejects.toMatchObject({
     fault: { hint },
   });
+});
+
+test("a refusal names Compose's files, and no observation enters the command", async () => {
+  const source = { folder: "/j", composeFiles: ["/j/a.yaml", "/j/b.yaml"], envFiles: [] };
+  const takeOver = (container: object): Promise<ComposeSearch> => {
+    const observation = { source, containers: [container] };
+    return search(
+      "a",
+      { takeOver: {} },
+      { answer: { containers: [composeContainer()], observation } },
+    );
+  };
+  const config = { ...observed().config, environment: { SECRET: "real" } };
+  await expect(takeOver(observed({ config }))).rejects.toMatchObject({
+    fault: {
+      message: expect.stringMatching(/in the variable SECRET$/),
+      hint: expect.stringMatching(/a.yaml and .j.b.yaml on a, which `orch job fetch j`/),
+    },
+  });
+  const { found } = await takeOver(observed({ config, image: config }));
+  expect(found.compose?.projects).toHaveLength(1);
+  expect(JSON.stringify(found)).not.toContain("SECRET");
 });

@@ -1,11 +1,17 @@
+import { hash } from "node:crypto";
 import { z } from "zod";
 import { dataNames } from "../../../state/tasks/volume.ts";
 import type { ComposePorts } from "./ingress-checks.ts";
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
 import { previewSchema } from "../../../contract/jobs/history.ts";
 import type { JobSubmission } from "../../../contract/jobs/submission.ts";
-import { fault, OrchError } from "../../../lib/errors.ts";
-import { someInWords } from "../../../lib/words.ts";
+import type { ComposeFilesView } from "../../../contract/jobs/take-over.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { listInWords, sentences, someInWords } from "../../../lib/words.ts";
+import { composeProjectSchema } from "../../../state/schemas/data/take-over.ts";
+import type { JobContent } from "../../../state/spec.ts";
+import { refuseDifferences } from "../../../state/take-over/differences.ts";
+import type { ComposeAnswer, LookForCompose } from "../../features/volumes/compose-looks.ts";
 import { pairsOf } from "../../../state/take-over/match.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import { nodeIdSchema } from "../../../state/schemas/ids.ts";
@@ -47,7 +53,12 @@ export interface ComposeSearch {
 const NOTHING: ComposeSearch = { found: {}, warnings: [], pinned: [], ports: [] };
 
 /** Throws OrchError if the job would leave Compose's data behind, or cannot take it over. */
-export async function searchCompose(put: Put, wish: Wish, cluster: Asked): Promise<ComposeSearch> {
+export async function searchCompose(
+  put: Put,
+  wish: Wish,
+  cluster: Asked,
+  { featureLevel, contents }: { featureLevel: number; contents: readonly JobContent[] },
+): Promise<ComposeSearch> {
   const { spec } = put;
   if (wish.takeOver) requireWish(put, wish, cluster);
   const hasContainers = spec.services.some(({ image }) => image !== null);
@@ -63,30 +74,38 @@ export async function searchCompose(put: Put, wish: Wish, cluster: Asked): Promi
     ({ names, hasVolume, isReady }) =>
       wish.takeOver || names.includes(spec.name) || (hasVolume && isReady),
   );
-  const ready = asked.filter(({ isReady }) => isReady);
-  const answers = await cluster.inspector.lookForCompose(ready, spec.name, cluster.left());
-  const silent = asked.filter(({ id }) => !answers.has(id));
-  const holders = nodes.filter(({ id }) => {
-    const { containers = [], volumes = [] } = answers.get(id) ?? {};
-    return containers.length + volumes.length > 0;
-  });
+  const wants = wish.takeOver && featureLevel >= 5 && ({ wants: "observation" } as const);
+  const { answers, silent, holders } = await ask(asked, { name: spec.name, ...wants }, cluster);
   // A worker could claim any project, to attract a job or to keep it from starting.
   const counted = wish.takeOver
     ? [chosenNode(spec.name, wish.takeOver.node ?? null, { nodes, holders, silent })]
     : holders.filter(({ isWorker }) => !isWorker);
+  // Parsing leaves the observation out.
   const projects = counted.map(({ id }) =>
-    Object.assign({ containers: [], volumes: [], node: id }, answers.get(id)),
+    Object.assign(composeProjectSchema.parse(answers.get(id)), { node: id }),
   );
   const found =
     projects.length === 0 ? {} : { compose: { isTakeOver: Boolean(wish.takeOver), projects } };
-  if (projects.length > 0) await requirePlan({ ...put, ...found }, cluster);
+  const [[project], [home]] = [projects, counted];
+  const observation = answers.get(home?.id ?? "")?.observation;
+  try {
+    if (project) await requirePlan({ ...put, ...found }, cluster);
+    const refusal =
+      project && observation && refuseDifferences(spec, project, observation, digestsOf(contents));
+    if (refusal) throw new OrchError(refusal);
+  } catch (error) {
+    const [cause, files] = [faultOf(error), observation?.source.composeFiles ?? []];
+    if (cause.code !== "conflict" || files.length === 0) throw error;
+    const origin = `Compose has read ${listInWords(files)} on ${home?.name}, which \`orch job fetch ${spec.name}\` brings here`;
+    throw new OrchError({ ...cause, hint: sentences(cause.hint, origin) }, error);
+  }
   const ports = counted.flatMap(({ id, name: node }) =>
     (answers.get(id)?.containers ?? []).flatMap((each) =>
       each.ports.map((port) => ({ node, port, isFreed: Boolean(wish.takeOver) })),
     ),
   );
   if (wish.takeOver) {
-    const pairs = projects.flatMap((project) => pairsOf(spec, project));
+    const pairs = project ? pairsOf(spec, project) : [];
     return {
       found,
       ports,
@@ -99,6 +118,54 @@ export async function searchCompose(put: Put, wish: Wish, cluster: Asked): Promi
   const named = holders.filter((node) => node.isWorker || runs(node));
   const others = otherProjects(spec.name, nodes);
   return { found, ports, warnings: [...warningsOf(put, named, silent), ...others], pinned: [] };
+}
+
+/** Throws OrchError unless exactly one node has the project, and can read its Compose files. */
+export async function fetchComposeFiles(
+  name: string,
+  from: string | null,
+  cluster: Asked,
+): Promise<ComposeFilesView> {
+  const query = { kind: "compose-search", job: name, volumes: [] } as const;
+  const nodes = nodesSchema.parse((await cluster.read(query)).body);
+  if (nodes === null) {
+    const hint = `\`orch job export ${name}\` prints its Compose file.`;
+    throw new OrchError(fault("conflict", `${name} is a job already`, hint, { job: name }));
+  }
+  const { answers, ...found } = await ask(nodes, { name, wants: "files" }, cluster);
+  const node = chosenNode(name, from, { nodes, ...found });
+  const { composeFiles = [], envFiles = [], files = [] } = answers.get(node.id)?.files ?? {};
+  const lacking = composeFiles.filter((path) => !files.some((file) => file.path === path));
+  if (composeFiles.length > 0 && lacking.length === 0)
+    return { nodeName: node.name, composeFiles, envFiles, files };
+  const message = `Node ${node.name} cannot read ${listInWords(lacking) || "the files"} of the project ${name}`;
+  const hint =
+    "`docker compose ls --all` shows where they were. Copy them yourself, with their `.env`.";
+  throw new OrchError(fault("not-found", message, hint, { job: name }));
+}
+
+interface Answers extends Readonly<Record<"holders" | "silent", readonly Node[]>> {
+  readonly answers: ReadonlyMap<string, ComposeAnswer>;
+}
+
+async function ask(
+  nodes: readonly Node[],
+  question: Parameters<LookForCompose>[1],
+  cluster: Asked,
+): Promise<Answers> {
+  const ready = nodes.filter(({ isReady }) => isReady);
+  const answers = await cluster.inspector.lookForCompose(ready, question, cluster.left());
+  const holders = nodes.filter(({ id }) => {
+    const { containers = [], volumes = [] } = answers.get(id) ?? {};
+    return containers.length + volumes.length > 0;
+  });
+  return { answers, holders, silent: nodes.filter(({ id }) => !answers.has(id)) };
+}
+
+function digestsOf(contents: readonly JobContent[]): ReadonlyMap<string, string> {
+  return new Map(
+    contents.map(({ name, data }) => [name, hash("sha256", Buffer.from(data, "base64url"))]),
+  );
 }
 
 function requireWish(put: Put, wish: Wish, { token }: Asked): void {

@@ -59,7 +59,7 @@ export async function prepareJobPut(
   };
   const from = submitterOf(spec, body, backend);
   const put = { kind: "job-put", ...read, spec, ...brought, ...from, ifVersion } as const;
-  const compose = await searchCompose(put, body, cluster);
+  const compose = await searchCompose(put, body, cluster, { ...facts, contents: plain });
   const tagged = unresolved.services.filter((each) => !compose.pinned.includes(each.name));
   const open = chosenServices({ ...unresolved, services: tagged }, only);
   const admitted = await admitJob({ ...put, ...compose.found }, cluster, {

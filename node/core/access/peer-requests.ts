@@ -74,7 +74,10 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   ],
   paths: ["full-members", "Asks whether paths exist on a node."],
   edits: ["full-members", "Asks what edited files would change in a path of a job."],
-  "compose-project": ["full-members", "Asks what a node has of a Docker Compose project."],
+  "compose-project": [
+    "full-members",
+    "Reads the containers and files of a Docker Compose project.",
+  ],
   "volume-list": ["full-members", "Lists a node's volumes."],
   "volume-sizes": ["full-members", "Measures a node's volumes."],
   "snapshot-room": ["full-members", "Asks whether a snapshot would fit on a node."],

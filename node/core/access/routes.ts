@@ -60,6 +60,7 @@ export const ROUTE_RULES: Readonly<Record<string, RouteRule>> = {
   getJob: VIEW_OWN,
   getJobSpec: DEPLOY,
   getTakeOver: DEPLOY,
+  getComposeFiles: ADMIN,
   putJob: DEPLOY,
   adviseOnImages: DEPLOY,
   stopJob: DEPLOY,

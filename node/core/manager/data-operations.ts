@@ -1,5 +1,5 @@
 import type { Millis } from "../../../lib/millis.ts";
-import { openTakeOvers } from "../../../state/data/take-overs.ts";
+import { busyTakeOvers } from "../../../state/data/take-overs.ts";
 import { dueRequests } from "../../../scheduler/data/due.ts";
 import { dueSteps } from "../../../scheduler/data/steps.ts";
 import type { Command } from "../../../state/command.ts";
@@ -73,7 +73,7 @@ export class DataOperations implements ManagerPart {
     this.#seenChanges = changes;
     const acting = openOperations(state)
       .flatMap(({ source, targets }) => targets.concat(source ?? []))
-      .concat([...openTakeOvers(state), ...compared].map(({ node }) => node));
+      .concat([...busyTakeOvers(state), ...compared].map(({ node }) => node));
     const busy = [...new Set([...acting, ...state.keptData.terms(nodeOfDropped).map(nodeId)])];
     for (const node of [...this.#busyNodes, ...busy]) this.#sessions.touch(node);
     this.#busyNodes = busy;

@@ -1,6 +1,6 @@
-import { basename } from "node:path";
+import { basename, resolve } from "node:path";
 import type Docker from "dockerode";
-import { jobNameFrom } from "../../../state/names.ts";
+import { jobNameFrom, SAVED_IMAGE } from "../../../state/names.ts";
 import type { NodeFacts } from "../../../state/nodes/node-record.ts";
 import { MAX_COMPOSE_PROJECTS } from "../../../state/schemas/nodes/node.ts";
 import { plainTarget } from "../../../state/tasks/volume.ts";
@@ -11,10 +11,12 @@ import {
   type composeProjectSchema,
   MAX_COMPOSE_CONTAINERS,
 } from "../../../state/schemas/data/take-over.ts";
+import type { Observation } from "../../../state/take-over/differences.ts";
 import type { EngineAddress } from "../address.ts";
 import { CALL_MS, connect, statusOf, textOf, unavailable, withTimeout } from "../client.ts";
 import { describe, inspectionSchema } from "../images/inspection.ts";
 import { CLUSTER_LABEL } from "../spec.ts";
+import { ANONYMOUS_VOLUME, observe } from "./compose-settings.ts";
 import { follow } from "./volumes.ts";
 
 type Project = DataOf<typeof composeProjectSchema>;
@@ -25,10 +27,15 @@ const LABEL = "com.docker.compose";
 const DEFAULT_STOP_S = 10;
 /** A list of all containers costs the engine more than one of volumes. */
 const QUIET_MS = 300_000;
+const COMMIT_MS = 1_800_000;
 
 /** An image that Compose has built passes the project's label on to any container. */
 function isOfCompose({ Labels }: Docker.ContainerInfo): boolean {
   return `${LABEL}.oneoff` in Labels && !(CLUSTER_LABEL in Labels);
+}
+
+function networksIn(containers: readonly Docker.ContainerInfo[]): ReadonlySet<string> {
+  return new Set(containers.flatMap((each) => Object.keys(each.NetworkSettings?.Networks ?? {})));
 }
 
 /** Calls `tell` with the engine's projects, at once and whenever they may have changed. */
@@ -75,11 +82,13 @@ function projectsOf(
 export class ComposeProject {
   readonly #address: EngineAddress;
   readonly #client: Docker;
+  readonly #name: string;
   readonly #label: string[];
 
   constructor(address: EngineAddress, name: string) {
     this.#address = address;
     this.#client = connect(address);
+    this.#name = name;
     this.#label = [`${LABEL}.project=${name}`];
   }
 
@@ -103,6 +112,39 @@ export class ComposeProject {
     };
   }
 
+  /** Reads what a take-over compares with the job. */
+  async observe(): Promise<Pick<Project, "sharedNetworks"> & { observation: Observation }> {
+    const [own, all, networks] = await Promise.all([
+      this.containers(true),
+      this.#call("list containers", () => this.#client.listContainers({ all: true })),
+      this.#call("list networks", () => this.#client.listNetworks()),
+    ]);
+    const others = (all ?? []).filter(({ Id }) => !own.some((each) => each.Id === Id));
+    const containers = await Promise.all(
+      own.map(async ({ Id, ImageID }) => {
+        const [found, image] = await Promise.all([this.#inspect(Id), this.#image(ImageID)]);
+        return found === null ? [] : observe(found, image?.Config, networks ?? [], others);
+      }),
+    );
+    // The newest container comes first, and a one-off command may have been given other files.
+    const labels = own.find(({ Labels }) => Labels[`${LABEL}.oneoff`] === "False")?.Labels ?? {};
+    const folder = labels[`${LABEL}.project.working_dir`] ?? "/";
+    const paths = (key: string): string[] =>
+      (labels[`${LABEL}.project.${key}`] ?? "")
+        .split(",")
+        .flatMap((path) => (path === "" ? [] : resolve(folder, path)));
+    const [composeFiles, envFiles] = [paths("config_files"), paths("environment_file")];
+    return {
+      // Tasks that an earlier try has left are no neighbours.
+      sharedNetworks: [
+        ...networksIn(own).intersection(
+          networksIn(others.filter(({ Labels }) => Labels["orch.job"] !== this.#name)),
+        ),
+      ],
+      observation: { source: { folder, composeFiles, envFiles }, containers: containers.flat() },
+    };
+  }
+
   async containers(all: boolean): Promise<readonly Docker.ContainerInfo[]> {
     const options = { all, filters: { label: this.#label } };
     const listed = await this.#call("list containers", () => this.#client.listContainers(options));
@@ -116,9 +158,7 @@ export class ComposeProject {
     const found = await this.#inspect(id);
     if (found === null) return null;
     const { Name, State, Config, HostConfig, NetworkSettings, Mounts, Image } = found;
-    const image = await this.#call("inspect an image", () =>
-      this.#client.getImage(Image).inspect(),
-    );
+    const image = await this.#image(Image);
     const { createdMs: _createdMs, ...pin } =
       image === null
         ? { createdMs: 0, digest: null, id: null }
@@ -127,8 +167,7 @@ export class ComposeProject {
     const mounts: Container["mounts"][number][] = [];
     for (const { Type, Name: volume = "", Source, Destination: target, RW } of Mounts) {
       if (Type !== "bind" && Type !== "volume") continue;
-      const kind =
-        Type === "bind" ? "bind" : /^[0-9a-f]{64}$/u.test(volume) ? "anonymous" : "named";
+      const kind = Type === "bind" ? "bind" : ANONYMOUS_VOLUME.test(volume) ? "anonymous" : "named";
       const hasData = RW && !(await isEmpty(Source));
       mounts.push({
         kind,
@@ -184,6 +223,24 @@ export class ComposeProject {
   async isStarting({ id }: Original): Promise<boolean> {
     const state = (await this.#inspect(id))?.State;
     return state?.Running === true && state.Health?.Status === "starting";
+  }
+
+  /** Removes a stopped container. An image keeps the files that it has written outside mounts. */
+  async remove({ id, name }: Original): Promise<void> {
+    if ((await this.#inspect(id)) === null) return;
+    const container = this.#client.getContainer(id);
+    const image = { repo: SAVED_IMAGE, tag: name.slice(0, 128) };
+    const commit = (): Promise<unknown> => container.commit(image);
+    // The engine also answers 404 if it lacks a layer.
+    if ((await this.#call(`save ${name} as an image`, commit, COMMIT_MS)) === null)
+      throw new OrchError(
+        fault("engine-refused", `The engine cannot save ${name} as an image`, ""),
+      );
+    await this.#call<unknown>(`remove ${name}`, () => container.remove(), COMMIT_MS);
+  }
+
+  #image(id: string): Promise<Docker.ImageInspectInfo | null> {
+    return this.#call("inspect an image", () => this.#client.getImage(id).inspect());
   }
 
   #inspect(id: string): Promise<Docker.ContainerInspectInfo | null> {

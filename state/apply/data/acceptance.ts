@@ -10,6 +10,7 @@ import type { VolumeRecord } from "../../tasks/volume.ts";
 import { lineageOf, putLineage } from "./lineage.ts";
 import { acceptKept, setCopiesAside } from "./lost-data.ts";
 import { endReaders } from "./steps.ts";
+import { acceptTwoWriters } from "./two-writers.ts";
 import { busyFault } from "./volumes.ts";
 
 /** Lets the services of a volume go on with all their data as it is. It deletes nothing. */
@@ -40,7 +41,7 @@ export function applyDataAccept(
   }
   for (const record of all) acceptKept(tables, record);
   if (named.lineage?.loss !== undefined) acceptLosses(tables, named, change);
-  return open.length === 0 ? UNCHANGED : CHANGED;
+  return acceptTwoWriters(tables, named) || open.length > 0 ? CHANGED : UNCHANGED;
 }
 
 /** A job has one warning for all its lost writes. Other doubts about its other data stay. */

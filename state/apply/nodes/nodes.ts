@@ -33,6 +33,7 @@ import { stopTask } from "../stop-task.ts";
 import { naming, rename } from "./names.ts";
 import { awaitOutcome, isIrreplaceable } from "../tasks/one-start.ts";
 import { reinstate } from "../tasks/reinstate.ts";
+import { noteTwoWriters } from "../data/two-writers.ts";
 import { adoptData, releaseEngineId, updateData } from "../data/volumes.ts";
 import { withoutCode } from "../../tasks/report-code.ts";
 import { withActivity } from "../../tasks/active.ts";
@@ -239,6 +240,7 @@ export function applyFacts(
   if (firewall === undefined && node.firewall !== undefined)
     dropAdmittedPorts(tables, node, change);
   adoptData(tables, node, change);
+  noteTwoWriters(tables, old, node, change);
   return CHANGED;
 }
 

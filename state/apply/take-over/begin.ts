@@ -7,6 +7,7 @@ import { endangeredRecords } from "../../job-snapshots/snapshots.ts";
 import { reachedFrom } from "../../jobs/steps.ts";
 import type { NodeRecord } from "../../nodes/node-record.ts";
 import { type Outcome, refused } from "../../outcome.ts";
+import { needsEngine, networkKey, networksOf } from "../../overlay/networks.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { sourcesIn } from "../../tasks/seeds.ts";
@@ -123,10 +124,21 @@ function begin(
     return { id, name, isRunning, restart, ports, ...place };
   });
   const work = { job, containers, anonymous, folders, node: node.id, nodeName: node.name };
+  const joined = tables.cluster.featureLevel >= 5 && { networks: keptNetworks(spec, project) };
   const times = { startedAtMs: change.timeMs, phaseAtMs: change.timeMs };
   const snapshot = command.skipsSnapshot ? null : queueSnapshot(tables, work, change);
-  putTakeOver(tables, { ...work, ...times, snapshot, phase: "prepare", failure: null }, change);
+  const begun = { ...work, ...joined, ...times, snapshot };
+  putTakeOver(tables, { ...begun, phase: "prepare", failure: null }, change);
   return outcome;
+}
+
+/** An engine gives a subnet to only one network, and a neighbour finds only what is in its own. */
+function keptNetworks({ name, services }: JobSpec, { sharedNetworks = [] }: Project): string[] {
+  const kept = services.flatMap(networksOf).flatMap((network) => {
+    const key = networkKey(name, network);
+    return needsEngine(network) || sharedNetworks.includes(key) ? key : [];
+  });
+  return [...new Set(kept)];
 }
 
 /** Leads the relative paths to Compose's folders, which need no first content. */

@@ -4,7 +4,7 @@ import type { Command, CommandOf } from "../../command.ts";
 import { recordsOf } from "../../data/orders.ts";
 import { isOpen, type TakeOver } from "../../data/records.ts";
 import { GO } from "../../data/step.ts";
-import { composeOrderId, openTakeOver, openTakeOvers } from "../../data/take-overs.ts";
+import { busyTakeOvers, composeOrderId, openTakeOver } from "../../data/take-overs.ts";
 import { jobOfVolume } from "../../indexes.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import { blank, type Change, type Tables } from "../../tables/tables.ts";
@@ -36,12 +36,14 @@ function applyResult(
   { node, order, result: { failure } }: CommandOf<"data-result">,
   change: Change,
 ): Outcome | null {
-  const open = openTakeOvers(tables.data).find(
+  const open = busyTakeOvers(tables.data).find(
     (each) => each.node === node && composeOrderId(each) === order,
   );
-  if (open?.phase !== "stop" && open?.phase !== "resume") return null;
+  if (open === undefined || !["stop", "resume", "done"].includes(open.phase)) return null;
   const cause = failure && sentences(failure.message, failure.hint);
-  if (open.phase === "resume")
+  const { isRemovalDue, ...rest } = open;
+  if (isRemovalDue) tables.takeOvers.put({ ...rest, ...(cause && { removalFailure: cause }) });
+  else if (open.phase === "resume")
     enter(tables, { ...open, phase: "failed", ...(cause && { resumeFailure: cause }) }, change);
   else if (cause === undefined) enter(tables, { ...open, phase: "snapshot" }, change);
   else enter(tables, { ...open, phase: "undo", failure: { cause, task: null } }, change);
@@ -56,7 +58,9 @@ export function applyTakeOverStep(
   const open = openTakeOver(tables.data, job);
   if (open?.phase !== from) return UNCHANGED;
   const unresumed = to === "failed" && failure !== null && { resumeFailure: failure.cause };
-  const next = { ...open, phase: to, failure: open.failure ?? failure, ...unresumed };
+  const removal =
+    to === "done" && tables.cluster.featureLevel >= 5 && ({ isRemovalDue: true } as const);
+  const next = { ...open, phase: to, failure: open.failure ?? failure, ...unresumed, ...removal };
   const move = (): void => enter(tables, next, change);
   // Release 0.4.0 takes the step unchecked. A preview skips the phases in which a node must answer.
   const isChecked = tables.cluster.featureLevel >= 5 && !(from === "prepare" && to === "start");

@@ -150,10 +150,10 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
     what: z.enum(["generation", "left", "work"]),
     generation: generationSchema,
   }),
-  /** Stops a Compose project for a take-over, or puts it back. The node never does it twice. */
+  /** Stops, resumes or removes the containers of a Compose project. A node never repeats it. */
   order.extend({
     kind: z.literal("compose"),
-    action: z.enum(["stop", "resume"]),
+    action: z.enum(["stop", "resume"]).or(since(5, z.literal("remove"))),
     ...composeWorkSchema.shape,
   }),
   /** Compares the live data with the generation `operation`, and changes nothing. */

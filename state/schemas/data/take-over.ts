@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
+import { since } from "../levels.ts";
 import { imagePinSchema } from "../services/image.ts";
 import { pathSchema } from "../services/mount.ts";
 
@@ -44,6 +45,53 @@ export const composeProjectSchema = z.object({
   containers: z.array(containerSchema).max(MAX_COMPOSE_CONTAINERS),
   /** The named volumes that Compose has created for it. */
   volumes: z.array(name),
+  /** Its networks in which containers outside the project are too. */
+  sharedNetworks: since(5, z.array(name).optional()),
+});
+
+const texts = z.array(z.string());
+const configSchema = z.object({
+  environment: z.record(z.string(), z.string()),
+  labels: z.record(z.string(), z.string()),
+  entrypoint: texts,
+  command: texts,
+  user: z.string(),
+  workingDir: z.string(),
+  check: texts,
+});
+
+/** What a take-over compares with the job. It has secrets, so it never enters the log. */
+export const observationSchema = z.object({
+  /** The paths in the labels of the containers. */
+  source: z.object({ folder: z.string(), composeFiles: texts, envFiles: texts }),
+  containers: z.array(
+    z.object({
+      id: z.string(),
+      config: configSchema,
+      image: configSchema,
+      host: z.object({
+        isPrivileged: z.boolean(),
+        capAdd: texts,
+        devices: texts,
+        extraHosts: texts,
+      }),
+      /** Named volumes and paths. A small file has a digest. */
+      mounts: z.array(
+        z.object({
+          source: z.string(),
+          target: z.string(),
+          readOnly: z.boolean(),
+          sha256: z.string().optional(),
+        }),
+      ),
+      /** `addresses` has only fixed ones, and `aliases` none that every container gets. */
+      networks: z.array(z.object({ name, addresses: texts, aliases: texts, subnets: texts })),
+      /** The result of the health check, if the engine calls the container unhealthy. */
+      failedCheck: z.string().nullable(),
+      /** Why no task can take its place. It completes a sentence that begins with its name. */
+      obstacle: z.string().nullable(),
+    }),
+  ),
 });
 
 /** What the nodes have of the project with a new job's name. A take-over names at most one node. */
@@ -101,6 +149,13 @@ export const takeOverSchema = composeWorkSchema.extend({
   failure: failureSchema.nullable(),
   /** Why the containers of Compose could not be started again. */
   resumeFailure: z.string().optional(),
+  /** The networks of Compose that the job's tasks join. */
+  networks: since(5, z.array(name).optional()),
+  /** Set from the success until the node has removed Compose's containers, or has failed to. */
+  isRemovalDue: since(5, z.literal(true).optional()),
+  removalFailure: since(5, z.string().optional()),
+  /** Since when Compose has run beside tasks with data, until a user accepts that. */
+  twoWritersAtMs: since(5, countSchema.optional()),
 });
 
 /** Enters the phase `to`. It is skipped unless the take-over is in the phase `from`. */

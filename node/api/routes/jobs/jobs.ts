@@ -8,6 +8,7 @@ import { handlersOf, json, reads, writes } from "../../call.ts";
 import { isLimited } from "../../own-jobs.ts";
 import { requireFreePorts, reclaimPorts } from "../../submit/ingress-checks.ts";
 import { enginesWarning, ignoredOptionsWarning } from "../../submit/engines-warning.ts";
+import { fetchComposeFiles } from "../../submit/compose-search.ts";
 import { adviseOnImages } from "../../submit/image-advice.ts";
 import { prepareJobPut, sealContents } from "../../submit/job-put.ts";
 import { requireSnapshotRoom } from "../../submit/snapshot-check.ts";
@@ -15,6 +16,8 @@ import { firewallWarnings } from "../../submit/network-checks.ts";
 
 export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   getTakeOver: reads(({ params: { name } }) => ({ kind: "take-over", job: name })),
+  getComposeFiles: async ({ cluster, params, query }) =>
+    json(await fetchComposeFiles(params.name, query.node ?? null, cluster)),
   listJobs: reads(() => ({ kind: "jobs" })),
   getJob: reads(({ params: { name } }) => ({ kind: "job", job: name })),
   getJobSpec: reads(({ params: { name } }) => ({ kind: "job-spec", job: name })),

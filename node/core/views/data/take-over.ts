@@ -5,13 +5,18 @@ import { isWorker } from "../../../../state/nodes/role.ts";
 import type { JobFacts } from "../../../../conditions/jobs.ts";
 import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import { isTerminal } from "../../../../state/tasks/task.ts";
+import { recordsOfJob } from "../../../../state/job-snapshots/snapshots.ts";
 import { isStep } from "../../../../state/jobs/steps.ts";
 import { engineKey, holdsVolume } from "../../../../state/tasks/volume.ts";
+import { volumeWords } from "./names.ts";
 
 export function takeOverView(state: ClusterState, job: string): TakeOverView | null {
   const [takeOver, spec] = [state.takeOvers.get(job), state.jobs.get(job)?.spec];
   if (takeOver === undefined) return null;
   const { nodeName, phase, failure, folders, anonymous, containers, snapshot } = takeOver;
+  const { node, networks, isRemovalDue, removalFailure } = takeOver;
+  // A take-over from before feature level 5 has no `networks`, and has removed nothing.
+  const isRemoved = phase === "done" && networks && !isRemovalDue && removalFailure === undefined;
   return {
     job,
     nodeName,
@@ -23,6 +28,8 @@ export function takeOverView(state: ClusterState, job: string): TakeOverView | n
     anonymous: anonymous.map(({ service, target }) => ({ service, target })),
     steps: spec?.services.flatMap(({ name }) => (isStep(spec, name) ? name : [])) ?? [],
     hasSnapshot: snapshot !== null,
+    removal: isRemovalDue && state.nodes.has(node) ? "due" : isRemoved ? "done" : "none",
+    ...(removalFailure !== undefined && { removalFailure }),
   };
 }
 
@@ -60,5 +67,10 @@ export function takeOverFacts(state: ClusterState, job: string): Pick<JobFacts, 
   const node = state.nodes.get(last.node);
   const runs = node?.composeProjects?.some(({ name, isRunning }) => name === job && isRunning);
   const isLive = runs === true && state.tasksOfJob(job).some((task) => !isTerminal(task.state));
-  return node && isLive ? { compose: { kind: "runs-again", nodeName: node.name } } : {};
+  if (node && isLive) return { compose: { kind: "runs-again", nodeName: node.name } };
+  const [atMs, own] = [last.twoWritersAtMs, state.jobs.get(job)];
+  const record = own && atMs !== undefined ? recordsOfJob(state, own)[0] : undefined;
+  if (record === undefined || atMs === undefined) return {};
+  const times = { atMs: atMs + state.dateOffsetMs, nodeName: last.nodeName };
+  return { compose: { kind: "had-two-writers", ...times, words: volumeWords(state, record) } };
 }
