@@ -22,7 +22,7 @@ const ENTRY = String.raw`%y %i %C@ %P\0`;
 /** In a script whose `$0` is the folder of a listing. */
 const SORT = 'sort -z -S 32M -T "$0"';
 /** Two writes within this time may leave the same ctime. */
-const SETTLE_MS = 2_000;
+export const SETTLE_MS = 2_000;
 const CLOCK_JUMP_MS = 1_000;
 /** On ext4, XFS, btrfs and F2FS, the first write through mmap after a flush changes the ctime. */
 const RELIABLE_TYPES: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010]);

@@ -1,5 +1,6 @@
-import { readdir, realpath, rename } from "node:fs/promises";
+import { readdir, realpath, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { z } from "zod";
 import { listingOf } from "../changes.ts";
 import { requireSource } from "../checks.ts";
 import {
@@ -9,6 +10,7 @@ import {
   list,
   listRunning,
   type Moment,
+  SETTLE_MS,
   thisMoment,
   writeChanges,
 } from "../listing.ts";
@@ -35,7 +37,8 @@ import {
   type TreeSize,
 } from "../tools.ts";
 import { areEqual, patchFiles, type Trees } from "./blocks.ts";
-import { replaceFile, syncFolder } from "../../../io/files.ts";
+import { fingerprintOf } from "./fingerprint.ts";
+import { readJsonFile, replaceFile, syncFolder } from "../../../io/files.ts";
 
 /** A peer with an older generation than these compares all files. */
 const KEPT_LISTINGS = 4;
@@ -47,6 +50,9 @@ const KEPT_LISTINGS = 4;
 const LAST_PASS = `sed -zn "s|^f [^ ]* [^ ]* |./|p" "$0" |
   rsync -t --modify-window=-1 --size-only --existing --from0 --files-from=- "$@" 2>/dev/null
   exec rsync ${RSYNC_FLAGS.join(" ")} --delete "$@"`;
+
+/** Describes a prepared copy that is exact as long as the live data has this fingerprint. */
+const exactSchema = z.object({ fingerprint: z.string(), bytes: z.number() });
 
 /** The steps that capture one part. steps.ts takes all parts through them together. */
 export class PartCapture {
@@ -120,9 +126,34 @@ export class PartCapture {
 
   /** Leaves the prepared copy to a later order, which then has little to compare. */
   async suspend(signal: AbortSignal): Promise<void> {
-    if (this.#isCloned) return;
+    const fingerprint = fingerprintOf(this.place.live, this.#flushed.dateMs - SETTLE_MS);
+    // The pass may fail if the data changes meanwhile. The later order then copies as usual.
+    const isExact =
+      fingerprint !== null &&
+      (await Promise.allSettled([this.copyPaused(true, signal)]))[0].status === "fulfilled";
+    if (isExact) {
+      const exact = { fingerprint, bytes: await this.bytes(signal) };
+      await replaceFile(join(this.#latest, "exact"), JSON.stringify(exact));
+    } else if (this.#isCloned) return;
     await flush(this.#folder, signal);
     await rename(this.#latest, this.#prepared);
+  }
+
+  /**
+   * Returns the size of the prepared copy if the live data has not changed since, and else null.
+   * It starts no program, so that a service is not down for longer with each small mount.
+   */
+  async exactBytes(): Promise<number | null> {
+    const exact = readJsonFile(join(this.#prepared, "exact"), exactSchema);
+    if (!exact || (await statOrNull(this.#copy)) === null) return null;
+    const isSame = fingerprintOf(this.place.live) === exact.fingerprint;
+    return isSame && (await isReliable(this.place, this.#prepared)) ? exact.bytes : null;
+  }
+
+  /** Seals the exact copy, which `suspend` has flushed. */
+  async finishExact(generation: string): Promise<void> {
+    await rm(this.#prepared, { recursive: true });
+    await replaceFile(join(this.#folder, "seal"), generation, { sync: "folder" });
   }
 
   /** Lists the data once its writers are paused. */

@@ -1,6 +1,7 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import type { OrderOf } from "../../../state/data/records.ts";
 import {
   ALONE,
@@ -13,6 +14,7 @@ import {
   WORK,
 } from "../../../test/fixtures/data-disk.ts";
 import { install } from "../install.ts";
+import { SETTLE_MS } from "../listing.ts";
 import type { Place } from "../places.ts";
 import { bytesUntilCramped } from "../room.ts";
 import { sightsOf } from "../sights.ts";
@@ -61,6 +63,53 @@ test.each(["ext4", "xfs"] as const)(
     expect(inodesOf(keptIn(folder)).filter((inode) => others.has(inode))).toEqual([]);
   },
 );
+
+/** Prepares a snapshot of three folders that are old enough to be settled. */
+async function prepareSettled(type: "ext4" | "xfs") {
+  const { root, host, place } = dataDisk(type);
+  shell(root, "for name in a b c; do mkdir -p $name/in; echo old > $name/in/owned; done");
+  const places = await Promise.all(["a", "b", "c"].map(place));
+  const writtenMs = Date.now();
+  await expect.poll(() => Date.now() - writtenMs, { timeout: 9_000 }).toBeGreaterThan(SETTLE_MS);
+  const order = { ...captureOrder("s", ...places), expected: { parts: {} } };
+  await capture(host, { ...order, snapshot: "prepare" }, WORK);
+  /** `script` runs before each program that the order starts for a part. Returns their words. */
+  const keep = async (script = ""): Promise<string> => {
+    const bin = mkdtempSync(join(tmpdir(), "orch-programs-"));
+    onTestFinished(() => rmSync(bin, { recursive: true }));
+    const path = process.env["PATH"];
+    for (const name of ["find", "du", "sync", "rsync", "cp", "rm"]) {
+      const text = `#!/bin/sh\nPATH='${path}'; echo "$@" >>${bin}/log; ${script}\nexec ${name} "$@"`;
+      writeFileSync(join(bin, name), text, { mode: 0o755 });
+    }
+    writeFileSync(join(bin, "log"), "");
+    process.env["PATH"] = `${bin}:${path}`;
+    const result = await capture(host, { ...order, snapshot: "keep" }, WORK).finally(() => {
+      process.env["PATH"] = path;
+    });
+    expect(Object.values(result.bytes ?? {}).filter((bytes) => bytes > 0)).toHaveLength(3);
+    for (const each of places) expect(describeTree(keptIn(each))).toBe(describeTree(each.live));
+    return readFileSync(join(bin, "log"), "utf8");
+  };
+  return { root, places, keep };
+}
+
+test.each(["ext4", "xfs"] as const)(
+  "on %s, the end of a snapshot starts programs only for the parts that have changed",
+  async (type) => {
+    const { root, places, keep } = await prepareSettled(type);
+    shell(join(root, "b/in"), SLY_CHANGE.replaceAll("../time", "../../time"));
+    const words = await keep();
+    expect(places.map(({ store }) => words.includes(store))).toEqual([false, true, false]);
+  },
+);
+
+test("a part that changes while the others are copied is copied too", async () => {
+  const { root, keep } = await prepareSettled("ext4");
+  shell(root, "echo new > b/in/owned");
+  await keep(`grep -q late '${root}/a/in/owned' || echo late > '${root}/a/in/owned'`);
+  expect(contents([join(root, "a/in/owned")])).toEqual(["late"]);
+});
 
 // Each script undoes the end of the order, as if the node had been killed there. $1 is the store of
 // the folder, and $2 that of the file, which is kept last.

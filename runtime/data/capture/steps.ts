@@ -40,25 +40,28 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
   const free = (): Promise<unknown> =>
     each(parts, ({ place }) => removeSealed(captureFolder(place)));
   let taken: DataResult = { generation: operation };
+  const exact = new Map<PartCapture, number>();
   try {
     // A generation never changes, even if its order comes again.
     if (!isKept.includes(true) && parts.some(({ earlier }) => earlier !== operation))
       taken = await keepingReserve(
         places,
         signal,
-        (limit) => update(capturing, parts, limit),
+        (limit) => updateChanged(capturing, parts, exact, limit),
         free,
       );
   } finally {
     await each(parts, (part) => part.tidy());
   }
   if (snapshot === "prepare") return {};
-  for (const part of snapshot === "keep" ? parts.filter((_, i) => !isKept[i]) : []) {
+  await each(snapshot === "keep" ? parts.filter((_, i) => !isKept[i]) : [], async (part) => {
     requireCapture(part.place);
     await part.keep(operation);
-  }
+  });
   const sizes = await each(parts, async (part) => {
-    const bytes = await (snapshot ? treeBytes(keptPath(part), signal) : part.bytes(signal));
+    const bytes =
+      exact.get(part) ??
+      (await (snapshot ? treeBytes(keptPath(part), signal) : part.bytes(signal)));
     return [part.place.part.id, bytes] as const;
   });
   const sights = await sightsOf(places);
@@ -71,6 +74,36 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
     folders: Object.fromEntries(folders),
     ...(expected && { sights }),
   };
+}
+
+/** Spares the parts whose prepared copies are still exact, and puts their sizes into `exact`. */
+async function updateChanged(
+  capturing: Capturing,
+  parts: Parts,
+  exact: Map<PartCapture, number>,
+  signal: AbortSignal,
+): Promise<DataResult> {
+  const { snapshot, operation, expected } = capturing.order;
+  for (const part of snapshot === "keep" ? parts : []) {
+    const bytes = await part.exactBytes();
+    if (bytes !== null) exact.set(part, bytes);
+  }
+  const [spared, changed] = [[...exact.keys()], parts.filter((part) => !exact.has(part))];
+  const taken =
+    changed.length === 0
+      ? { generation: operation, pauseMs: 0 }
+      : await update(capturing, changed, signal);
+  // Only data that is the same before and after the others' pause is from the same moment.
+  if ((await each(spared, (part) => part.exactBytes())).includes(null)) {
+    exact.clear();
+    for (const part of changed) part.distrust();
+    return update(capturing, parts, signal);
+  }
+  await each(spared, async (part) => {
+    if (expected) await advanceMark(part.place, expected);
+    await part.finishExact(operation);
+  });
+  return taken;
 }
 
 async function update(
