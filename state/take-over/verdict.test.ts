@@ -293,7 +293,9 @@ test("the conditions show the phase, and later a project that Compose has starte
   site.write({ kind: "data-accept", volume: "j_db", slot: 1 });
   site.write({ kind: "job-stop", job: "j", service: null });
   expect(report(false)).not.toContain("two-writers");
-  site.world.until("the project is given back", () => !site.tasks.some(isUp));
+  site.world.until("the project is given back", () =>
+    site.tasks.every(({ state }) => isTerminal(state)),
+  );
   expect([...report(true), ...report(false)].join()).not.toMatch(/compose-running|two-writers/);
 });
 
@@ -375,3 +377,16 @@ test("a take-over names the steps that run again", () => {
   site.reach("prepare");
   expect(takeOverView(site.state, "j")?.steps).toEqual(["migrate"]);
 });
+
+test.each(["stop", "snapshot", "start"])(
+  "a node that leaves in the phase %s first starts Compose again",
+  (phase) => {
+    const site = new Site();
+    site.write(put(true));
+    site.reach(phase);
+    site.write({ kind: "node-leave", node: idOf("b"), force: false });
+    site.world.until("it has left", () => !site.state.nodes.has(idOf("b")));
+    site.reach("done", "failed");
+    expect(takeOverView(site.state, "j")?.message).toMatch(/are as they were before/);
+  },
+);

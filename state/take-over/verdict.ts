@@ -52,6 +52,8 @@ export function takeOverVerdict(
     const runs = state.tasksOfJob(name).some((task) => counts(task) && !isTerminal(task.state));
     return goIf(!runs && isReady(state, node));
   }
+  if (state.featureLevel >= 5 && state.nodes.get(node)?.leaving)
+    return failed(`Node ${nodeName} is leaving the cluster`);
   const job = state.jobs.get(name);
   if (job === undefined || job.stopped.length > 0) return failed("The job was stopped");
   const verdict =

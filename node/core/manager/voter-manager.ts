@@ -9,6 +9,7 @@ import type { Command } from "../../../state/command.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { isWorker } from "../../../state/nodes/role.ts";
+import { busyTakeOvers } from "../../../state/data/take-overs.ts";
 import { isTerminal } from "../../../state/tasks/task.ts";
 import type { Replica } from "../replica.ts";
 import type { ManagerPart } from "./part.ts";
@@ -208,6 +209,8 @@ export class VoterManager implements ManagerPart {
       const isAwaited = !removing && liveness === "ready";
       const isBusy = isAwaited && state.tasksOfNode(id).some((task) => !isTerminal(task.state));
       if (isBusy || (isAwaited && awaitsReplacement(node, now))) continue;
+      // Only the node itself can start the containers of Compose again.
+      if (isAwaited && busyTakeOvers(state).some((each) => each.node === id)) continue;
       propose({ kind: "node-remove", node: id, force: true }, now);
     }
   }
