@@ -344,6 +344,10 @@ test("an override file and a secret are missed by name, and fetched at once", SL
   expect(await three.sh(shown)).toBe("closed real\nhidden");
 });
 
+async function status(): Promise<string> {
+  return (await onLaptop(".", "orch status -q")).stdout;
+}
+
 test("Compose starts no second writer until the project is given back", SLOW, async () => {
   await one.sh("docker container prune -f");
   for (const flags of ["", "--force-recreate --remove-orphans"])
@@ -353,7 +357,6 @@ test("Compose starts no second writer until the project is given back", SLOW, as
   await three.sh("orch exec settings.app sh -c 'echo later >/data/row'; orch stop settings");
   await compose("settings", "up -d");
   expect(await compose("settings", "exec -T app cat /data/row")).toBe("later");
-  const status = async (): Promise<string> => (await onLaptop(".", "orch status -q")).stdout;
   await compose("settings", "stop");
   await three.sh("orch start settings");
   expect(await status()).not.toMatch(/compose-running|two-writers/);
@@ -390,6 +393,10 @@ test("a project keeps its subnet and its fixed address", SLOW, async () => {
   await expect.poll(() => one.fetch("http://172.30.6.53/a").catch(String), SOON).toBe("here");
 });
 
+function visit(): Promise<string> {
+  return compose("edge", "exec -T edge wget -qO- web/a db/a news-db-1/a").catch(String);
+}
+
 test("a shared proxy and a neighbour go on reaching the project", SLOW, async () => {
   await one.sh("docker network create proxy");
   const web = { ...SERVER, networks: ["proxy"], labels: { "traefik.enable": "true" } };
@@ -398,8 +405,6 @@ test("a shared proxy and a neighbour go on reaching the project", SLOW, async ()
   const edge = { ...SERVER, networks: ["proxy", "news_default"] };
   const networks = { ...outer, news_default: { external: true } };
   await start("edge", { "compose.yaml": { services: { edge }, networks } });
-  const visit = (): Promise<string> =>
-    compose("edge", "exec -T edge wget -qO- web/a db/a news-db-1/a").catch(String);
   expect(await visit()).toBe("here\nhere\nhere");
   await fetchAndTakeOver("news");
   expect(await visit()).toBe("here\nhere\nhere");
