@@ -142,6 +142,8 @@ async function putBack(host: DataHost, order: Order, signal: AbortSignal): Promi
       .releaseVolume(name)
       .then(() => engine.removeVolume(name))
       .catch(() => undefined);
+  // The removal of a task returns a name, but the containers of these volumes were removed here.
+  await Promise.allSettled(order.containers.map((each) => project.restoreName(each)));
 }
 
 function isTaken(port: string): Promise<boolean> {

@@ -219,6 +219,12 @@ export class ComposeProject {
     );
   }
 
+  async restoreName({ id, name }: Original): Promise<void> {
+    await this.#call<unknown>(`rename ${name}`, () =>
+      this.#client.getContainer(id).rename({ name }),
+    );
+  }
+
   /** Whether the container runs, and its health check has no verdict yet. */
   async isStarting({ id }: Original): Promise<boolean> {
     const state = (await this.#inspect(id))?.State;

@@ -51,8 +51,16 @@ export async function observe(
   );
   const { Privileged, CapAdd, Devices, ExtraHosts } = hostSchema.parse(container.HostConfig);
   const devices = Devices.map(({ PathOnHost }) => PathOnHost);
-  const service = Config.Labels["com.docker.compose.service"];
-  const ownNames = new Set([Name.slice(1), id.slice(0, 12), Config.Hostname, service]);
+  const parts = ["project", "service", "container-number"].map(
+    (key) => Config.Labels[`com.docker.compose.${key}`],
+  );
+  const ownNames = new Set([
+    Name.slice(1),
+    id.slice(0, 12),
+    Config.Hostname,
+    parts[1],
+    parts.join("-"),
+  ]);
   const guest = others.find(
     (each) => each.State === "running" && each.HostConfig.NetworkMode === `container:${id}`,
   );
