@@ -31,7 +31,7 @@ function hasEnded({ phase, removal }: TakeOverView): boolean {
 
 function removalNote({ job, nodeName, removal, removalFailure }: TakeOverView): string {
   if (removal === "done")
-    return `Compose's containers are now the images ${SAVED_IMAGE}:NAME on ${nodeName}. \`docker compose up\` fails there until \`orch stop ${job}\` gives the project back.`;
+    return `Compose's containers are now the images ${SAVED_IMAGE}:NAME on ${nodeName}. \`docker compose up\` fails there until \`orch down ${job}\` gives the project back.`;
   return sentences(
     removalFailure ?? null,
     `Compose could start a second writer while its containers exist. Run \`docker compose down\` on ${nodeName}, without -v`,

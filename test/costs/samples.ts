@@ -27,6 +27,7 @@ export const EVERYTHING: readonly string[] = [
   "listJobs",
   "listVolumes",
   "surveyVolumes",
+  "getComposeFiles",
   "getVolumeData",
   "listVolumeOperations",
   // It looks for the volume in every job.
@@ -212,7 +213,7 @@ function jobReads(round: Round): void {
   const question = { job: { compose: composeOf(number) }, offers: [], pull: false };
   round.add("adviseOnImages", { body: question });
   round.add(
-    "filterPorts, getJob, getJobSpec, getTakeOver, getComposeFiles, getJobHistory, getJobDiff, listListeners, getJoinToken",
+    "filterPorts, getJob, getJobSpec, getTakeOver, getJobHistory, getJobDiff, listListeners, getJoinToken",
   );
   round.add("listTasks, listTaskStats, planRebalance", { query: { job } }, "of a job");
   round.add("searchOutput", { id: "a", query: { job } });

@@ -354,7 +354,7 @@ test("Compose starts no second writer until the project is given back", SLOW, as
     await expect(compose("settings", `up -d ${flags}`)).rejects.toThrow("already in use");
   await compose("settings", "down");
   await expect(compose("settings", "up -d")).rejects.toThrow("already in use");
-  await three.sh("orch exec settings.app sh -c 'echo later >/data/row'; orch stop settings");
+  await three.sh("orch exec settings.app sh -c 'echo later >/data/row'; orch stop --wait settings");
   await compose("settings", "up -d");
   expect(await compose("settings", "exec -T app cat /data/row")).toBe("later");
   await compose("settings", "stop");
@@ -388,7 +388,7 @@ test("a project keeps its subnet and its fixed address", SLOW, async () => {
   await fetchAndTakeOver("subnet");
   await compose("subnet", "down");
   expect(await one.fetch("http://172.30.6.53/a")).toBe("here");
-  await three.sh("orch stop subnet");
+  await three.sh("orch down --yes subnet");
   await compose("subnet", "up -d");
   await expect.poll(() => one.fetch("http://172.30.6.53/a").catch(String), SOON).toBe("here");
 });
