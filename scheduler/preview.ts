@@ -55,9 +55,8 @@ export function preview(
   };
   const isPut = submission.kind === "job-put";
   // No node answers here, and a release that lacks its snapshot would be called off.
-  const outcome = apply(
-    isPut && state.featureLevel >= 5 ? { ...submission, skipsSnapshot: true } : submission,
-  );
+  const isRelease = isPut && state.featureLevel >= 5 && submission.compose?.isTakeOver !== true;
+  const outcome = apply(isRelease ? { ...submission, skipsSnapshot: true } : submission);
   const isChange = outcome.kind === "done" && outcome.changed;
   const job = isChange ? state.jobs.get(isPut ? submission.spec.name : submission.job) : undefined;
   if (job === undefined) return { outcome, job, state, events, failures };

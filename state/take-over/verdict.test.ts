@@ -246,6 +246,7 @@ test("the plan of a take-over places the job's tasks", () => {
     isSeenRunning: () => true,
   });
   expect(after.state.tasksOfJob("j").map(({ node }) => node)).toEqual([idOf("b"), idOf("b")]);
+  expect(takeOverView(after.state, "j")?.hasSnapshot).toBe(true);
 });
 
 test("in a chain of volumes_from, an anonymous volume goes to its owner alone", () => {
