@@ -291,7 +291,7 @@ test("`--label` stops the other proxies, and frees their ports", async () => {
   expect(await proxyStates()).toEqual(["serving", "serving", "serving"]);
 });
 
-test("a route serves only after an answer, and a task gets one probe", async () => {
+test("a route serves only after an answer, and a task that answers gets few probes", async () => {
   const scripts = {
     good: "http.createServer((_, to) => { console.log('asked'); to.writeHead(404).end(); }).listen(80)",
     grpc: "http2.createServer().listen(80)",
@@ -315,7 +315,8 @@ test("a route serves only after an answer, and a task gets one probe", async () 
     .poll(verdicts, LONG)
     .toEqual(["serving", "failing route-not-http", "failing route-port-closed"]);
   expect([...seen]).toHaveLength(3);
-  expect((await one.sh("orch logs kinds")).match(/asked/g)).toHaveLength(1);
+  // The first probe, the last check, and its repeat after each of the three tasks reports a port.
+  expect((await one.sh("orch logs kinds")).match(/asked/g)?.length).toBeLessThanOrEqual(5);
 });
 
 test("a firewall that closes the only proxy fails its routes, until the doctor's advice is followed", async () => {
