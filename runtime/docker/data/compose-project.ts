@@ -233,10 +233,13 @@ export class ComposeProject {
 
   /** Removes a stopped container. An image keeps the files that it has written outside mounts. */
   async remove({ id, name }: Original): Promise<void> {
-    if ((await this.#inspect(id)) === null) return;
+    const found = await this.#inspect(id);
+    if (found === null) return;
     const container = this.#client.getContainer(id);
-    const image = { repo: SAVED_IMAGE, tag: name.slice(0, 128) };
-    const commit = (): Promise<unknown> => container.commit(image);
+    // A container of the image would inherit the labels, and pass for Compose's. None can be unset.
+    const Labels = Object.fromEntries(Object.keys(found.Config.Labels).map((key) => [key, ""]));
+    const image = { container: id, repo: SAVED_IMAGE, tag: name.slice(0, 128) };
+    const commit = (): Promise<unknown> => container.commit({ _query: image, _body: { Labels } });
     // The engine also answers 404 if it lacks a layer.
     if ((await this.#call(`save ${name} as an image`, commit, COMMIT_MS)) === null)
       throw new OrchError(
