@@ -23,7 +23,7 @@ interface Scene {
   quorum?: boolean;
 }
 
-/** Each finding as "tone: title", with its commands. */
+/** Each finding as "tone: title", with its link to the output and its commands. */
 function findings({ nodes = [{}], web = {}, job = {}, task = {}, quorum = true }: Scene): string[] {
   const all = nodes.map((over, n) => nodeView({ id: `id${n}`, name: `n${n}`, ...over }));
   const cluster = { ...clusterView(), quorum, voters: all.map(({ id }) => id) };
@@ -33,8 +33,12 @@ function findings({ nodes = [{}], web = {}, job = {}, task = {}, quorum = true }
     ...jobConditions(facts, new Clock(NOW_MS)),
   ])
     .map((each) => findingOf(each, orchWith(["orch"])))
-    .map(({ tone, title, commands }) =>
-      [`${tone}: ${title}`, ...commands.map(({ command }) => command)].join(" | "),
+    .map(({ tone, title, output, commands }) =>
+      [
+        `${tone}: ${title}`,
+        ...(output ? [`output of ${output}`] : []),
+        ...commands.map(({ command }) => command),
+      ].join(" | "),
     );
 }
 
@@ -64,8 +68,8 @@ const cron = (
     schedule: { ...timing, nextAt, skipped: 0, runs },
   };
 };
-const TASK_LOGS = "orch logs --tail 50 c-1";
-const LOGS = "orch logs --tail 50 hello.web";
+const TASK_LOGS = "output of c-1";
+const LOGS = "output of hello.web";
 
 test.each<[string, Scene]>([
   ["a running service", {}],

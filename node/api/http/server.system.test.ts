@@ -113,6 +113,7 @@ type Example = Readonly<{ path: string; body?: unknown; headers?: Record<string,
 /** A node in memory has no installation, so only a drill sees this route succeed. */
 const NEED_A_MACHINE: Record<string, ErrorCode> = {
   upgradeNode: "conflict",
+  getComposeFiles: "conflict",
 };
 
 const HASH = `sha256:${createHash("sha256").update("blob").digest("hex")}`;

@@ -137,6 +137,14 @@ test.for([
 
 test("a cold task is not taken out, and a task without failures is not probed", async () => {
   const cluster = new VisitedCluster();
+  // The last check of a deployment has probes of its own.
+  cluster.apply({
+    kind: "deployment-end",
+    job: "j",
+    index: cluster.state.deploymentOf("j")?.index ?? 0,
+    jobIndex: cluster.state.jobs.get("j")?.modifiedIndex ?? 0,
+    failure: null,
+  });
   const [cold] = cluster.ids;
   cluster.statusOf = ({ id }) => (id === cold ? 502 : 200);
   await cluster.serve(9);
