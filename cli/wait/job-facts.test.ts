@@ -185,7 +185,7 @@ test.each<[Scene, string]>([
   ],
   [
     { nodes: [{ status: "draining", name: "a b;", tasks: 0 }] },
-    "idle: Node a b; is draining | orch node undrain 'a b;'",
+    "idle: Node a b; is drained | orch node undrain 'a b;'",
   ],
   [{ quorum: false }, "bad: The cluster has no quorum | orch cluster status"],
 ])("case %#", (scene, expected) => {
