@@ -184,6 +184,6 @@ test("pages that hang are a problem, which outlasts a restart of all nodes", asy
 
 test("the domain of a stopped job answers 503", async () => {
   await one.sh("orch stop shop");
-  const text = () => client.sh(`curl -ksSi --resolve ${SHOP}:443:${two.host} https://${SHOP}/`);
-  await expect.poll(text, LONG).toMatch(/^HTTP\S+ 503[^]*The service is stopped/);
+  const curl = `curl -ksSi --resolve ${SHOP}:443:${two.host} https://${SHOP}/`;
+  await expect.poll(() => client.sh(curl), LONG).toMatch(/^HTTP\S+ 503[^]*The service is stopped/);
 });

@@ -26,7 +26,9 @@ export async function status({ client, json, quiet, timeoutMs }: CommandContext)
   const problems = conditions.filter(isProblem);
   const isWell = live !== null && problems.length === 0;
   if (!isWell) process.exitCode = 1;
-  const ready = nodes.filter((node) => ["ready", "cordoned"].includes(node.status)).length;
+  const ready = nodes.filter(
+    (node) => node.status === "ready" || node.status === "cordoned",
+  ).length;
   const tasks = cluster && taskCounts(jobs.flatMap(({ services }) => services));
   if (json) {
     const counts = { nodes: { ready, all: nodes.length }, tasks, jobs: cluster && jobs.length };

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { json } from "node:stream/consumers";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -14,12 +14,13 @@ test("a container of a saved image passes neither for Compose's nor for the site
     "traefik.enable": "true",
   };
   let saved = {};
-  await using engine = createServer(async (request, response) => {
+  const answer = async (request: IncomingMessage, response: ServerResponse) => {
     // The engine gives the image each label of the container that the request does not set.
     if (request.url?.includes("/commit"))
       saved = { ...Labels, ...commitSchema.parse(await json(request)).Labels };
     response.setHeader("connection", "close").end(JSON.stringify({ Config: { Labels } }));
-  });
+  };
+  await using engine = createServer((request, response) => void answer(request, response));
   await once(engine.listen(0, "127.0.0.1"), "listening");
   const { port } = z.object({ port: z.number() }).parse(engine.address());
   const address = { kind: "tcp", host: "127.0.0.1", port, certFolder: null } as const;
