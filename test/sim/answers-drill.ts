@@ -7,8 +7,10 @@ import { type DataOperation, isOpen } from "../../state/data/records.ts";
 import { counts } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/tasks/task.ts";
+import { cloneCreate } from "../fixtures/clone-scenes.ts";
 import { ENABLE_INGRESS, ROUTE } from "../fixtures/ingress.ts";
 import { VOLUME } from "../fixtures/maintenance.ts";
+import { composeContainer } from "../fixtures/take-over.ts";
 import { SITE } from "./deployments.ts";
 import { jobPut, managerBut } from "./partition-drills.ts";
 import { Site } from "./site.ts";
@@ -31,7 +33,19 @@ const OUTCOMES = {
 } as const;
 type Kind = keyof typeof OUTCOMES;
 const KINDS = Object.keys(OUTCOMES).filter((kind): kind is Kind => kind in OUTCOMES);
-const VERBS = ["run", "rollback", "restart", "move", "restore", "recover"] as const;
+const VERBS = [
+  "run",
+  "rollback",
+  "restart",
+  "move",
+  "restore",
+  "recover",
+  "rename",
+  "take-over",
+] as const;
+type Verb = (typeof VERBS)[number];
+/** The job that a rename or a take-over creates. */
+const SUCCESSOR = `${SITE}-next`;
 
 interface Shape {
   readonly replicas: number;
@@ -111,12 +125,16 @@ function checkCommand(world: SimWorld, site: Site, shape: Shape, prng: Prng): vo
   for (const [key, command] of Object.entries({ first, last }))
     if (outcomeOf(site, site.write(`${SITE} ${key}`, command)) !== "succeeded") return;
   const [verb, status] = [prng.pick(VERBS), prng.pick([200, 500, 500, 0])];
-  const command = commandOf(world, site, verb, last);
+  const command = commandOf(world, site, verb, last, shape);
   if (command === null) return;
   site.statusOf = () => status;
   const index = site.write(`${SITE} ${verb}`, command);
   const outcome =
-    command.kind === "data-request" ? dataOutcomeOf(world, site, index) : outcomeOf(site, index);
+    command.kind === "data-request"
+      ? dataOutcomeOf(world, site, index)
+      : verb === "rename" || verb === "take-over"
+        ? successorOutcomeOf(site, index)
+        : outcomeOf(site, index);
   if (outcome === "not begun") return;
   world.count(`last check of ${verb}`);
   if (outcome === "in-progress" || (outcome === "succeeded") !== (status === 200))
@@ -126,9 +144,14 @@ function checkCommand(world: SimWorld, site: Site, shape: Shape, prng: Prng): vo
 function commandOf(
   world: SimWorld,
   site: Site,
-  verb: (typeof VERBS)[number],
+  verb: Verb,
   file: UserCommand,
+  shape: Shape,
 ): UserCommand | null {
+  const manager = managerBut(world, null)?.node?.replica.state;
+  if (verb === "rename")
+    return manager ? cloneCreate(manager, { of: SITE, name: SUCCESSOR, purpose: "rename" }) : null;
+  if (verb === "take-over") return manager ? takeOver(manager, shape) : null;
   const which = { job: SITE, ifVersion: null };
   if (verb === "run") return file;
   if (verb === "rollback") return { kind: "job-rollback", ...which, to: null };
@@ -149,6 +172,37 @@ function commandOf(
     ...asked,
     request: { kind: "recover", ...volume, node, generation, despiteOwner: true },
   };
+}
+
+/** Compose runs a second site on the node of the first one's database. */
+function takeOver(state: ClusterState, shape: Shape): UserCommand | null {
+  const node = state.tasksOfSlot(SITE, "db", 1).at(-1)?.node ?? null;
+  if (node === null) return null;
+  const service = { ...web("compose", shape), routes: [{ ...ROUTE, domain: "next.example.com" }] };
+  const container = composeContainer({ service: "web", image: service.image ?? "", pin: null });
+  const projects = [{ node, volumes: [], containers: [container] }];
+  const spec = { name: SUCCESSOR, services: [service] };
+  return {
+    ...jobPut(SUCCESSOR, "at-least-one", false),
+    spec,
+    compose: { isTakeOver: true, projects },
+  };
+}
+
+/** What `orch job rename` or `orch run --take-over` reports. */
+function successorOutcomeOf(site: Site, index: number | null): string {
+  if (index === null) return "not begun";
+  let outcome = "in-progress";
+  site.until((state) => {
+    const [taken, renamed] = [state.takeOvers.get(SUCCESSOR), state.clones.get(SUCCESSOR)];
+    const end = state.deploymentOf(SUCCESSOR)?.end;
+    if (taken?.phase === "done") outcome = "succeeded";
+    else if (taken?.phase === "failed") outcome = taken.failure?.cause ?? "failed";
+    else if (renamed?.failure) outcome = renamed.failure.message;
+    else if (renamed?.phase === "done" && end) outcome = end.failure?.code ?? "succeeded";
+    return outcome !== "in-progress";
+  });
+  return outcome;
 }
 
 /** Waits for the operation that a user has asked for after `index`. Null unless it gets done. */

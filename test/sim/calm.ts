@@ -1,5 +1,5 @@
 import { LOG_BOUNDS, MEMBER_BOUNDS, REPLACE_AFTER_MS } from "../../node/core/timing.ts";
-import { CROWD, type SimOptions } from "./options.ts";
+import { CROWD, drawOptions, type SimOptions } from "./options.ts";
 import { Prng } from "../../lib/prng.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 
@@ -85,3 +85,27 @@ export function drawSickOptions(seed: number): SimOptions {
     clockDriftPerMille: prng.pick([0, 20]),
   };
 }
+
+/** The options of a run that only judges a site's commands: answers-drill.ts. */
+function drawSiteOptions(seed: number): SimOptions {
+  const prng = new Prng(seed);
+  return {
+    ...CALM,
+    seed,
+    nodes: prng.pick([3, 3, 4, 5]),
+    safetyMs: 1_000,
+    requestEveryMs: 5_000,
+    hasOverlay: true,
+    judgesRelease: true,
+    lossPerMille: prng.pick([0, 0, 10]),
+    delayMs: { low: 1, high: prng.pick([2, 10, 50]) },
+    clockDriftPerMille: prng.pick([0, 20]),
+  };
+}
+
+export type Focus = "all" | "sick" | "site";
+export const DRAWS: Readonly<Record<Focus, (seed: number) => SimOptions>> = {
+  all: drawOptions,
+  sick: drawSickOptions,
+  site: drawSiteOptions,
+};

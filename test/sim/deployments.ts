@@ -11,7 +11,7 @@ import { Violation } from "./violation.ts";
 /* The rules for the outcomes of deployments. They read only the state, and not conditions/. */
 
 const CACHE_EVERY = 40;
-/** Only this job's routes can fail. answers-drill.ts knows what they answer, and judges that. */
+/** Only the routes of jobs whose names begin so can fail. answers-drill.ts judges their answers. */
 export const SITE = "answering";
 const HOUR_MS = 3_600_000;
 
@@ -100,7 +100,7 @@ function checkEnd(state: ClusterState, job: Job, seen: Witness, what: string): v
     "update-paused": job.rollouts?.some((each) => each.state === "paused") === true,
     stopped: job.stopped.length === job.spec.services.length,
     "canary-undecided": hasUndecidedCanary(state, job),
-    "not-served": job.name === SITE,
+    "not-served": job.name.startsWith(SITE),
   };
   if (isTrue[failure.code] === true || seen.troubled.has(failure.task ?? "")) return;
   const task = state.tasks.get(taskId(failure.task ?? ""));

@@ -6,13 +6,14 @@ import { drawOptions, faultsOf } from "./options.ts";
 import type { Outcome } from "./run.ts";
 import type { Batch } from "./thread.ts";
 import type { RunResult } from "./world.ts";
-import { drawSickOptions } from "./calm.ts";
+import { DRAWS, type Focus } from "./calm.ts";
 
 /**
  * Runs the simulator: `npm run sim -- --seeds 1000 [--from S] [--until-violation]` runs many seeds,
  * and `npm run sim -- --seed S` runs one seed and prints its trace. `--from new` draws the first
  * seed at random. The regressions run before the seeds, unless `--no-regressions` is given.
- * With `--sick`, the only faults are those of sick-drill.ts.
+ * With `--sick`, the only faults are those of sick-drill.ts, and with `--site` those of
+ * answers-drill.ts.
  */
 
 const PROGRESS_EVERY_MS = 60_000;
@@ -25,10 +26,10 @@ function say(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-async function replay(seed: number, isSick: boolean): Promise<void> {
+async function replay(seed: number, focus: Focus): Promise<void> {
   // Loading the core takes seconds, and only a replay needs it in this thread.
   const { run } = await import("./run.ts");
-  const options = isSick ? drawSickOptions(seed) : drawOptions(seed);
+  const options = DRAWS[focus](seed);
   say(JSON.stringify(options, null, 2));
   const { result, problem } = run(options, say);
   say(
@@ -37,9 +38,9 @@ async function replay(seed: number, isSick: boolean): Promise<void> {
   process.exitCode = problem === null ? 0 : 1;
 }
 
-function sayViolation({ seed, problem }: Outcome, { isSick }: Batch): void {
+function sayViolation({ seed, problem }: Outcome, { focus }: Batch): void {
   say(`seed ${seed}: ${problem}`);
-  say(`  replay with: npm run sim -- --seed ${seed}${isSick ? " --sick" : ""}`);
+  say(`  replay with: npm run sim -- --seed ${seed}${focus === "all" ? "" : ` --${focus}`}`);
 }
 
 /**
@@ -93,7 +94,7 @@ async function runAll(batch: Batch): Promise<Outcome[]> {
   return outcomes.toSorted((a, b) => a.seed - b.seed);
 }
 
-function report(outcomes: readonly Outcome[], { from, isSick }: Batch, seconds: number): void {
+function report(outcomes: readonly Outcome[], { from, focus }: Batch, seconds: number): void {
   const sum = (pick: (result: RunResult) => number): number =>
     outcomes.reduce((total, { result }) => total + (result === null ? 0 : pick(result)), 0);
   const faults = new Map<string, number>();
@@ -102,7 +103,7 @@ function report(outcomes: readonly Outcome[], { from, isSick }: Batch, seconds: 
       faults.set(name, (faults.get(name) ?? 0) + count);
     }
   }
-  for (const { seed } of isSick ? [] : outcomes) {
+  for (const { seed } of focus === "all" ? outcomes : []) {
     for (const name of faultsOf(drawOptions(seed))) {
       if (!faults.has(name)) faults.set(name, 0);
     }
@@ -130,12 +131,14 @@ async function main(): Promise<void> {
       from: { type: "string", default: "1" },
       seed: { type: "string" },
       sick: { type: "boolean", default: false },
+      site: { type: "boolean", default: false },
       regressions: { type: "boolean", default: true },
       "until-violation": { type: "boolean", default: false },
     },
   });
+  const focus: Focus = values.sick ? "sick" : values.site ? "site" : "all";
   if (values.seed !== undefined) {
-    await replay(Number(values.seed), values.sick);
+    await replay(Number(values.seed), focus);
     return;
   }
   const from =
@@ -146,7 +149,7 @@ async function main(): Promise<void> {
   say(`first seed: ${from}`);
   const started = performance.now();
   const { regressions: hasRegressions, "until-violation": endsAtViolation } = values;
-  const batch = { from, count, isSick: values.sick, hasRegressions, endsAtViolation };
+  const batch = { from, count, focus, hasRegressions, endsAtViolation };
   const outcomes = await runAll(batch);
   report(outcomes, batch, (performance.now() - started) / 1000);
 }

@@ -1,3 +1,4 @@
+import type { Focus } from "./calm.ts";
 import { drawOptions, type SimOptions } from "./options.ts";
 
 /** A change of the source that plants a bug. */
@@ -16,6 +17,8 @@ export interface Mutant extends Edit {
    */
   readonly rule: number | `decision 0${number}`;
   readonly name: string;
+  /** Set if the runs with only one drill find the bug sooner. */
+  readonly focus?: Focus;
   /** The search skips the seeds without this. */
   readonly needs?: (run: SimOptions) => boolean;
   /** Set if the simulator finds the bug quickly. CI plants only these, and begins here. */

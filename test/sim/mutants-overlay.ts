@@ -1,8 +1,4 @@
 import type { Mutant } from "./mutant.ts";
-import type { SimOptions } from "./options.ts";
-
-const judgesRelease = (run: SimOptions): boolean =>
-  run.hasOverlay && run.judgesRelease && !run.movesData && !run.spoilsData;
 
 /** Planted bugs in the addresses, rows and drains of the overlay. */
 export const OVERLAY_MUTANTS: readonly Mutant[] = [
@@ -17,7 +13,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a new task passes its trial whatever it answers",
-    needs: judgesRelease,
+    focus: "site",
     file: "scheduler/rollout/answers.ts",
     find: "if (task.trial === undefined && !hasOld) return PASSES;",
     replace: "if (hasOld || !hasOld) return PASSES;",
@@ -25,7 +21,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a deployment succeeds whatever its routes answer",
-    needs: judgesRelease,
+    focus: "site",
     file: "node/core/views/condition-cache.ts",
     find: "isChosen(deployment?.only, service)",
     replace: "isChosen([], service)",
@@ -33,7 +29,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a move or a recovery succeeds whatever the routes answer",
-    needs: judgesRelease,
+    focus: "site",
     file: "node/core/views/jobs/services-back.ts",
     find: "routes: survey.routes, checks,",
     replace: "routes: survey.routes,",
@@ -41,7 +37,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a hiccup of the old version turns off the judging of a release",
-    needs: judgesRelease,
+    focus: "site",
     file: "scheduler/rollout/answers.ts",
     find: "else if (!failing.some(isSteady)) return null;",
     replace: "",
@@ -49,7 +45,7 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "the errors after a step count as an outage",
-    needs: judgesRelease,
+    focus: "site",
     file: "scheduler/rollout/answers.ts",
     find: "return update?.answers?.afterStep?.hasAnswered === false;",
     replace: "return false;",
@@ -57,10 +53,26 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0134",
     name: "a renamed service passes its trial whatever it answers",
-    needs: judgesRelease,
+    focus: "site",
     file: "scheduler/rollout/answers.ts",
     find: "update === null && !facts.isHeir &&",
     replace: "update === null &&",
+  },
+  {
+    rule: "decision 0134",
+    name: "a take-over succeeds whatever its routes answer",
+    focus: "site",
+    file: "state/take-over/verdict.ts",
+    find: "if (end.failure !== null) return failed(end.failure.cause, end.failure.task);",
+    replace: "",
+  },
+  {
+    rule: "decision 0134",
+    name: "a renamed job keeps the outcome that it had while it was stopped",
+    focus: "site",
+    file: "state/apply/clones/steps.ts",
+    find: "if (outcome.changed) checkAgain(tables, tables.jobs.rows.get(name) ?? job, change, true);",
+    replace: "",
   },
   {
     rule: "decision 0042",

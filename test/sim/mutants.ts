@@ -1,9 +1,9 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
+import { DRAWS, type Focus } from "./calm.ts";
 import { headingOf, type Mutant, seedsFor } from "./mutant.ts";
 import { MUTANTS } from "./mutant-list.ts";
-import { drawOptions } from "./options.ts";
 import { type Found, hunt, plant } from "./planting.ts";
 
 /**
@@ -31,23 +31,23 @@ interface Verdict {
 }
 
 /** The same few seeds find most bugs, so each runs only once without a bug. */
-const controls = new Map<number, Promise<Found>>();
+const controls = new Map<string, Promise<Found>>();
 
-function withoutBug(seed: number): Promise<Found> {
-  const control = controls.get(seed) ?? hunt(".", [drawOptions(seed)]);
-  controls.set(seed, control);
+function withoutBug(focus: Focus, seed: number): Promise<Found> {
+  const control = controls.get(`${focus} ${seed}`) ?? hunt(".", [DRAWS[focus](seed)]);
+  controls.set(`${focus} ${seed}`, control);
   return control;
 }
 
 /** Searches for a seed that fails with the bug but passes without it. */
-async function huntBug(folder: string, seeds: readonly number[]): Promise<Found> {
+async function huntBug(folder: string, focus: Focus, seeds: readonly number[]): Promise<Found> {
   let seconds = 0;
   for (let tried = 0; ;) {
-    const found = await hunt(folder, seeds.slice(tried).map(drawOptions));
+    const found = await hunt(folder, seeds.slice(tried).map(DRAWS[focus]));
     seconds += found.seconds;
     if (found.seeds === null) return { ...found, seconds };
     tried += found.seeds;
-    if ((await withoutBug(seeds[tried - 1] ?? 0)).seeds === null)
+    if ((await withoutBug(focus, seeds[tried - 1] ?? 0)).seeds === null)
       return { ...found, seeds: tried, seconds };
   }
 }
@@ -67,7 +67,8 @@ async function judge(
     const found: Found[] = [];
     for (let i = 0; i < starts; i++) {
       const most = mutant.unfound === undefined ? seeds : Math.min(seeds, UNFOUND_SEEDS);
-      found.push(await huntBug(folder, seedsFor(mutant, from + i * START_DISTANCE, most)));
+      const tried = seedsFor(mutant, from + i * START_DISTANCE, most);
+      found.push(await huntBug(folder, mutant.focus ?? "all", tried));
       // Every search must find the bug, so stop after the first one that does not.
       if (found.at(-1)?.seeds === null) break;
     }

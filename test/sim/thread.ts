@@ -1,21 +1,20 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { type Outcome, run } from "./run.ts";
-import { drawOptions } from "./options.ts";
 import { REGRESSIONS } from "./regressions.ts";
-import { drawSickOptions } from "./calm.ts";
+import { DRAWS, type Focus } from "./calm.ts";
 
 /* One thread of main.ts. Runs differ much in length, so it takes the next one when it is free. */
 
 export interface Batch {
   readonly from: number;
   readonly count: number;
-  readonly isSick: boolean;
+  readonly focus: Focus;
   readonly hasRegressions: boolean;
   readonly endsAtViolation: boolean;
 }
 
 const batch: Batch = workerData.batch;
-const optionsOf = batch.isSick ? drawSickOptions : drawOptions;
+const optionsOf = DRAWS[batch.focus];
 /** How many regressions, and how many seeds, all threads together have taken. */
 const taken: Readonly<Record<"regressions" | "seeds", Int32Array>> = workerData.taken;
 

@@ -76,7 +76,7 @@ export async function jobRename(
   if (name === of) throw usageError(`Job ${of} already has that name`, "Choose another one.");
   if (yes !== true) {
     note(
-      `${of} stops while its data is copied, and then starts as ${name}. Its domains answer 404 meanwhile. Its steps and its batch services without a schedule run again.`,
+      `${of} stops while its data is copied, and then starts as ${name}. Its domains answer 503 meanwhile. Its steps and its batch services without a schedule run again.`,
     );
     requireTerminal();
     if (!(await confirms("Rename?"))) return note("Nothing was changed.");
