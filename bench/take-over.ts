@@ -62,7 +62,8 @@ async function downtimeS(change: () => Promise<unknown>): Promise<number> {
 }
 
 async function openSite(): Promise<void> {
-  await Promise.all([importImages(server), installOrch(laptop, await packCheckout(lab.folder))]);
+  const packed = await packCheckout(lab.folder);
+  await Promise.all([importImages(server), installOrch(laptop, packed)]);
   for (const each of lab.all) await each.sh("mkdir blog; cat >blog/compose.yaml", COMPOSE_FILE);
   await server.sh("cd blog; docker compose up -d");
   await untilServed("install_site");

@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import type { Writable } from "node:stream";
 import { LineDecoder } from "../lib/bytes/line-buffer.ts";
 
 /** Splits a stream of UTF-8 text into lines, without their line ends. */
@@ -9,7 +10,7 @@ export async function* splitLines(chunks: AsyncIterable<Uint8Array>): AsyncGener
 }
 
 /** Waits until a stream accepts data again. Also ends if the stream closes or fails. */
-export async function drained(stream: NodeJS.WritableStream): Promise<void> {
+export async function drained(stream: Writable): Promise<void> {
   const over = new AbortController();
   const { signal } = over;
   const events = [once(stream, "drain", { signal }), once(stream, "close", { signal })];

@@ -303,8 +303,8 @@ describe("compared with a simple model", () => {
     fc.record({ kind: fc.constant("persist" as const) }),
   );
 
-  it("has the same terms, writes the same entries, and marks only durable ones as stable", () => {
-    fc.assert(
+  it("has the same terms, writes the same entries, and marks only durable ones as stable", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const log = logOf([]);
         const model: Model = { entries: [], committed: 0, writes: [] };

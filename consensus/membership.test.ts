@@ -194,8 +194,8 @@ describe("random membership changes", () => {
     id: fc.integer({ min: 1, max: 6 }),
   });
 
-  it("a membership stays valid, and leaving a joint configuration has the expected result", () => {
-    fc.assert(
+  it("a membership stays valid, and leaving a joint configuration has the expected result", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.array(change, { minLength: 1, maxLength: 4 })), (steps) => {
         let membership = EMPTY_MEMBERSHIP;
         for (const step of steps) {
@@ -235,12 +235,12 @@ describe("random membership changes", () => {
     expect(logHolderIds(joint)).toEqual([1, 2, 3]);
   });
 
-  it("a change is the same after it was encoded and decoded", () => {
+  it("a change is the same after it was encoded and decoded", async () => {
     const any = fc.record({
       op: fc.constantFrom("add-voter" as const, "add-learner" as const, "remove" as const),
       id: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(any), fc.nat(5), (list, offset) => {
         const encoded = encodeChange({ changes: list });
         // The data of an entry may be part of a larger buffer.

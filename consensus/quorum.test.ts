@@ -121,8 +121,8 @@ function isMore(half: readonly number[], says: (id: number) => boolean): boolean
 describe("rule 20: quorums match their definition", () => {
   const indices = fc.array(fc.nat(20), { minLength: 1, maxLength: 7 });
 
-  it("the commit index is the highest that majorities of the old and the new voters have reached", () => {
-    fc.assert(
+  it("the commit index is the highest that majorities of the old and the new voters have reached", async () => {
+    await fc.assert(
       fc.property(indices, fc.array(fc.nat(20), { maxLength: 7 }), (incoming, outgoing) => {
         let best = 0;
         for (let index = 0; index <= 20; index++) {
@@ -133,9 +133,9 @@ describe("rule 20: quorums match their definition", () => {
     );
   });
 
-  it("an election is decided as soon as no missing reply can change the result", () => {
+  it("an election is decided as soon as no missing reply can change the result", async () => {
     const answers = fc.array(fc.constantFrom("y", "n", "_"), { minLength: 1, maxLength: 7 });
-    fc.assert(
+    await fc.assert(
       fc.property(answers, (list) => {
         const votes = list.join("");
         const best = more(votes.replaceAll("_", "y"));

@@ -72,8 +72,8 @@ test.each([
   expect(parseVersion(text)).toBe(expected);
 });
 
-test("for every text, a parser returns a safe number or null", () => {
-  fc.assert(
+test("for every text, a parser returns a safe number or null", async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.string(),

@@ -105,6 +105,7 @@ function parsed<T extends object | number | string>(
     const value = parse(text);
     if (value !== null) return value;
     context.addIssue({ code: "custom", message: `expected ${expected}` });
+    // oxlint-disable-next-line typescript/no-unsafe-never -- zod discards this value after an issue
     return z.NEVER;
   });
 }

@@ -9,8 +9,8 @@ const tokens = fc.record({
 });
 const MALFORMED = { code: "unauthorized", message: "The token is cut off or mistyped" };
 
-test("a token is one word that is read as it was written, in any case and with white space", () => {
-  fc.assert(
+test("a token is one word that is read as it was written, in any case and with white space", async () => {
+  await fc.assert(
     fc.property(tokens, (token) => {
       const word = formatApiToken(token);
       expect(word).toMatch(/^orchapi1-[a-z2-7-]{114}$/);
@@ -22,8 +22,8 @@ test("a token is one word that is read as it was written, in any case and with w
   );
 });
 
-test("a token that is cut off or has a wrong letter is refused", () => {
-  fc.assert(
+test("a token that is cut off or has a wrong letter is refused", async () => {
+  await fc.assert(
     fc.property(tokens, fc.nat(122), fc.stringMatching(/^[a-z0-9-]$/), (token, at, letter) => {
       const word = formatApiToken(token);
       fc.pre(word[at] !== letter);
@@ -34,8 +34,8 @@ test("a token that is cut off or has a wrong letter is refused", () => {
   );
 });
 
-test("any other text is refused in the same words, so that no message quotes a secret", () => {
-  fc.assert(
+test("any other text is refused in the same words, so that no message quotes a secret", async () => {
+  await fc.assert(
     fc.property(fc.constantFrom("", "orchapi1-"), fc.string(), (start, rest) => {
       expect(parseApiToken(start + rest)).toEqual(parseApiToken(""));
     }),
@@ -43,8 +43,8 @@ test("any other text is refused in the same words, so that no message quotes a s
   expect(parseApiToken("")).toMatchObject(MALFORMED);
 });
 
-test("a token counts as one whatever stands around it, so that it never travels without TLS", () => {
-  fc.assert(
+test("a token counts as one whatever stands around it, so that it never travels without TLS", async () => {
+  await fc.assert(
     fc.property(fc.string(), tokens, fc.string(), (before, token, after) => {
       expect(isApiToken(before + formatApiToken(token) + after)).toBe(true);
     }),

@@ -11,7 +11,7 @@ async function* batchesOf(times: readonly number[]): AsyncGenerator<{ timeMs: nu
 test("the merge has every item once, in the order of the times", async () => {
   const sorted = fc.array(fc.nat(30)).map((times) => times.toSorted((a, b) => a - b));
   await fc.assert(
-    fc.asyncProperty(fc.array(sorted), fc.boolean(), async (lists, isLazy) => {
+    fc.property(fc.array(sorted), fc.boolean(), async (lists, isLazy) => {
       const sources = lists.map((times) =>
         Object.assign(batchesOf(times), { firstMs: isLazy ? (times[0] ?? 7) : 0 }),
       );

@@ -30,8 +30,8 @@ const outputs: fc.Arbitrary<ChannelOutput> = fc.oneof(
   fc.constant({ kind: "fault" as const, fault: fault("not-found", "Gone", "") }),
 );
 
-test("every message arrives as it was sent, also from the middle of a buffer", () => {
-  fc.assert(
+test("every message arrives as it was sent, also from the middle of a buffer", async () => {
+  await fc.assert(
     fc.property(inputs, outputs, (input, output) => {
       expect(decodeInput(within(encodeInput(input)))).toEqual(input);
       const decoded = decodeOutput(within(encodeOutput(output)), (json) => JSON.parse(json));
@@ -52,7 +52,7 @@ test("the frames are those of the Engine API", () => {
   expect([...frame]).toEqual([2, 0, 0, 0, 0, 0, 0, 2, 110, 111]);
 });
 
-test("anything else from a client is refused as invalid, and never crashes the reader", () => {
+test("anything else from a client is refused as invalid, and never crashes the reader", async () => {
   const wrong = [
     new Uint8Array(),
     Buffer.from("ls -l /tmp"),
@@ -64,7 +64,7 @@ test("anything else from a client is refused as invalid, and never crashes the r
     encodeControl([1]),
   ];
   for (const message of wrong) expect(() => decodeInput(message)).toThrow(OrchError);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (message) => {
       for (const decode of [decodeInput, decodeControl])
         expect(errorOf(() => decode(message))).toSatisfy(

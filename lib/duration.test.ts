@@ -31,9 +31,9 @@ test.each([
   expect(parseDurationMs(text)).toBeNull();
 });
 
-test("the result is a safe integer or null, whatever the text is", () => {
+test("the result is a safe integer or null, whatever the text is", async () => {
   const digits = fc.stringMatching(/^([0-9]{1,9}(\.[0-9]{1,9})?(ms|s|m|h|d)){1,6}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(digits, fc.string()), (text) => {
       const durationMs = parseDurationMs(text);
       expect(durationMs === null || Number.isSafeInteger(durationMs)).toBe(true);

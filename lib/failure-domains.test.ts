@@ -49,8 +49,8 @@ function least(nodes: readonly Node[], count: number): number {
 }
 
 describe("the spread over failure domains", () => {
-  it("is the best possible if nodes are chosen one by one", () => {
-    fc.assert(
+  it("is the best possible if nodes are chosen one by one", async () => {
+    await fc.assert(
       fc.property(anyNodes, fc.integer({ min: 1, max: 5 }), (nodes, wanted) => {
         const count = Math.min(wanted, nodes.length);
         const picked = pickSpread(nodes, [], count, byId);
@@ -60,8 +60,8 @@ describe("the spread over failure domains", () => {
     );
   });
 
-  it("is the best possible when no exchange improves it, even if one node must stay", () => {
-    fc.assert(
+  it("is the best possible when no exchange improves it, even if one node must stay", async () => {
+    await fc.assert(
       fc.property(anyNodes, fc.integer({ min: 1, max: 5 }), (nodes, wanted) => {
         let group = nodes.slice(0, wanted);
         for (let round = 0; ; round++) {
@@ -84,8 +84,8 @@ describe("the spread over failure domains", () => {
     expect(firstPerDomain(nodes, byId).map(({ id }) => id)).toEqual([1]);
   });
 
-  it("needs only one node of each datacenter and zone to choose from", () => {
-    fc.assert(
+  it("needs only one node of each datacenter and zone to choose from", async () => {
+    await fc.assert(
       fc.property(anyNodes, (nodes) => {
         const firsts = firstPerDomain(nodes, byId);
         for (const node of nodes) {

@@ -2,9 +2,9 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseJson } from "./json.ts";
 
-test("JSON without a key __proto__ is parsed as usual", () => {
-  fc.assert(
-    fc.property(fc.json({ noUnicodeString: false }), (text) => {
+test("JSON without a key __proto__ is parsed as usual", async () => {
+  await fc.assert(
+    fc.property(fc.json({ stringUnit: "binary" }), (text) => {
       fc.pre(!text.includes("__proto__"));
       expect(parseJson(text)).toEqual(JSON.parse(text));
     }),

@@ -5,10 +5,10 @@ import { Pace } from "./pace.ts";
 const DELAY_MS = 50;
 const MAX_BYTES = 4 << 20;
 
-test("on any link, a piece soon takes about the chosen delay", () => {
+test("on any link, a piece soon takes about the chosen delay", async () => {
   // From 8 Mbit/s to 1 Gbit/s, and the link may lose nine tenths of its speed on the way.
   const links = [fc.integer({ min: 1_000, max: 125_000 }), fc.nat(300), fc.boolean()] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(...links, (fullBytesPerMs, roundTripsMs, slowsDown) => {
       const pace = new Pace(DELAY_MS, MAX_BYTES);
       const leastBytes = pace.bytes;

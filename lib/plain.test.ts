@@ -18,8 +18,8 @@ function isControl(char: string): boolean {
 }
 
 describe("plain text", () => {
-  test("contains no character that a terminal acts on", () => {
-    fc.assert(
+  test("contains no character that a terminal acts on", async () => {
+    await fc.assert(
       fc.property(anyText, (text) => {
         const shown = plain(text);
         expect(shown.split("").filter(isControl)).toEqual([]);
@@ -29,8 +29,8 @@ describe("plain text", () => {
     );
   });
 
-  test("stays unchanged if it was safe before, in any script", () => {
-    fc.assert(
+  test("stays unchanged if it was safe before, in any script", async () => {
+    await fc.assert(
       fc.property(anyText, (text) => {
         const isHarmless = !text.split("").some(isControl);
         expect(isPlain(text)).toBe(isHarmless);
@@ -47,8 +47,8 @@ describe("plain text", () => {
     expect(plainLines("one\r\n\u001b[1mtwo")).toBe("one \ntwo");
   });
 
-  test("as JSON, is parsed to the same value", () => {
-    fc.assert(
+  test("as JSON, is parsed to the same value", async () => {
+    await fc.assert(
       fc.property(fc.array(anyText), fc.constantFrom(0, 2), (value, indent) => {
         const json = plainJson(value, indent);
         expect(JSON.parse(json)).toEqual(value);

@@ -74,7 +74,12 @@ const OWN_RELEASES: Readonly<Record<"lego" | "restic", string>> = {
 export const APT = "apt-get update && apt-get install -y";
 export const DNF = "dnf install -y";
 const COMMON = { conntrack: "conntrack-tools", "docker.io": "docker" };
-const RPM = { ...COMMON, iproute2: "iproute", kernel: "kernel kernel-modules-extra" };
+const RPM = {
+  ...COMMON,
+  iproute2: "iproute",
+  kernel: "kernel kernel-modules-extra",
+  libatomic1: "libatomic",
+};
 export const DEBIAN: Family = {
   install: APT,
   names: { kernel: "linux-image-$(dpkg --print-architecture)" },
@@ -112,7 +117,13 @@ const FAMILIES: ReadonlyMap<string, Family> = new Map([
   ["ol", RHEL],
   ["amzn", { install: "yum install -y", names: RPM }],
   ["suse", { install: "zypper install -y", names: { ...COMMON, kernel: "kernel-default" } }],
-  ["arch", { install: "pacman -S --needed --noconfirm", names: { ...COMMON, kernel: "linux" } }],
+  [
+    "arch",
+    {
+      install: "pacman -S --needed --noconfirm",
+      names: { ...COMMON, kernel: "linux", libatomic1: "gcc-libs" },
+    },
+  ],
 ]);
 
 /** `osRelease` is the text of /etc/os-release. Null for an unknown distribution. */

@@ -29,7 +29,7 @@ Version: ${build.release}+${time}.${build.id}
 Maintainer: The orch project
 Section: admin
 Priority: optional
-Depends: libc6 (>= 2.28), libgcc-s1, libstdc++6, conntrack, iproute2, iptables, kmod, nftables, wireguard-tools
+Depends: libatomic1, libc6 (>= 2.28), libgcc-s1, libstdc++6, conntrack, iproute2, iptables, kmod, nftables, wireguard-tools
 Recommends: ca-certificates, rsync
 Suggests: docker.io | docker-ce | podman, haproxy, restic, wireguard-go
 Description: container orchestrator with no special machines

@@ -36,10 +36,9 @@ $is_packing || exit 0
 # npm installs orch's own Node.js only on Linux. Other systems use the user's.
 node=node_modules/.bin/node
 [ -x $node ] || node=node
-# Older versions lack import.meta.main, and would write no bundle.
 case $($node --version) in
-  v24.[01].* | v2[0-3].* | v1?.*)
-    echo "Error: Packing orch needs Node.js 24.2 or newer, but this is $($node --version)" >&2
+  v2[0-5].* | v1?.*)
+    echo "Error: Packing orch needs Node.js 26 or newer, but this is $($node --version)" >&2
     echo "Hint: Install it, put it on PATH, and run this command again." >&2
     exit 1
     ;;

@@ -7,6 +7,7 @@ import { buffer } from "node:stream/consumers";
 import tar from "tar-stream";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type FolderEntry, packEntries, unpackEntries } from "./folder-archive.ts";
+import type { TarHeader } from "./tar-header.ts";
 
 let base: string;
 let into: string;
@@ -19,17 +20,17 @@ beforeEach(() => {
 
 afterEach(() => rmSync(base, { recursive: true, force: true }));
 
-async function* archiveOf(headers: readonly tar.Headers[]): AsyncIterable<Uint8Array> {
+async function* archiveOf(headers: readonly TarHeader[]): AsyncIterable<Uint8Array> {
   const pack = tar.pack();
   for (const header of headers) pack.entry({ mode: 0o755, ...header }, "");
   pack.finalize();
-  yield pack.read();
+  yield await buffer(pack);
 }
 
 const TOP = { name: "content", type: "directory" } as const;
 const LINK = { name: "content/link", type: "symlink", linkname: "../.." } as const;
 
-test.each<[string, readonly tar.Headers[]]>([
+test.each<[string, readonly TarHeader[]]>([
   ["a name above the folder", [TOP, { name: "content/../../out" }]],
   ["a name beside the folder", [TOP, { name: "out" }]],
   ["a name behind a link", [TOP, LINK, { name: "content/link/out" }]],

@@ -1,9 +1,10 @@
 import { createReadStream } from "node:fs";
 import { chmod, lchown, mkdir, open, symlink } from "node:fs/promises";
 import { join, posix } from "node:path";
-import { type Readable, Writable } from "node:stream";
+import { Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import tar from "tar-stream";
+import { type TarContent, tarHeader } from "./tar-header.ts";
 
 /* A folder or file that travels, as a tar archive. See decision 0086. */
 
@@ -39,16 +40,14 @@ export async function* packEntries(root: string, entries: readonly FolderEntry[]
   for (const { path, mode, ...entry } of entries) {
     const { uid, gid, size } = entry;
     const isPlain = Math.max(uid, gid) <= MAX_PLAIN_ID;
-    // The library writes only the header, because its streams lose errors.
-    const pack = tar.pack();
-    pack.entry({
+    yield* tarHeader({
       ...entry,
+      linkname: entry.linkname ?? "",
       name: posix.join(TOP, path),
       mode: mode | KEEPS_MODE,
       mtime: new Date(0),
       ...(!isPlain && { pax: { uid: String(uid), gid: String(gid) } }),
     });
-    yield pack.read();
     if (entry.type !== "file") continue;
     const file = createReadStream(join(root, path), { end: size });
     yield* file;
@@ -63,8 +62,8 @@ export async function* packEntries(root: string, entries: readonly FolderEntry[]
  * archive has created, so neither a name nor a link leads elsewhere. Throws otherwise.
  */
 export async function unpackEntries(archive: Bytes, into: string): Promise<void> {
-  const folders = new Map<string, Header>();
-  const write = async (header: Header, content: Readable): Promise<void> => {
+  const folders = new Map<string, tar.Header>();
+  const write = async (header: tar.Header, content: TarContent): Promise<void> => {
     const { name, type, linkname } = header;
     const isTop = name === TOP && type !== "symlink";
     if (!isTop && (!folders.has(posix.dirname(name)) || posix.normalize(name) !== name))
@@ -72,7 +71,7 @@ export async function unpackEntries(archive: Bytes, into: string): Promise<void>
     const path = join(into, name);
     if (type === "file") return writeFile(path, content).then(() => give(path, header));
     content.resume();
-    if (type === "symlink") return symlink(linkname ?? "", path).then(() => give(path, header));
+    if (type === "symlink") return symlink(linkname, path).then(() => give(path, header));
     if (type !== "directory") throw new Error(`its archive has an entry of the type ${type}`);
     await mkdir(path, 0o700);
     folders.set(name, header);
@@ -86,9 +85,7 @@ export async function unpackEntries(archive: Bytes, into: string): Promise<void>
   for (const [name, header] of folders) await give(join(into, name), header);
 }
 
-type Header = tar.Headers & { readonly pax?: Readonly<Record<string, string>> | null };
-
-async function writeFile(path: string, content: Readable): Promise<void> {
+async function writeFile(path: string, content: TarContent): Promise<void> {
   await using file = await open(path, "wx", 0o600);
   let unsyncedBytes = 0;
   const append = async (chunk: Uint8Array): Promise<void> => {
@@ -104,8 +101,9 @@ async function writeFile(path: string, content: Readable): Promise<void> {
 }
 
 /** Only root may set any owner. That matters only for what not everybody may read. */
-async function give(path: string, { type, mode = 0, pax, ...header }: Header): Promise<void> {
-  const [uid, gid] = [Number(pax?.["uid"] ?? header.uid), Number(pax?.["gid"] ?? header.gid)];
+async function give(path: string, { type, mode, pax, ...header }: tar.Header): Promise<void> {
+  const owner = { ...header, ...Object(pax) };
+  const [uid, gid] = [Number(owner.uid), Number(owner.gid)];
   const self = process.getuid?.();
   await lchown(path, uid, gid).catch((error: unknown) => {
     if (self === 0) throw error;

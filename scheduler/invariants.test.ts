@@ -116,8 +116,8 @@ class CheckedCluster extends TestCluster {
 }
 
 describe("after any sequence of commands", () => {
-  it("the invariants hold, and every replica has the same state", () => {
-    fc.assert(
+  it("the invariants hold, and every replica has the same state", async () => {
+    await fc.assert(
       fc.property(fc.array(action, { minLength: 20, maxLength: 60, size: "max" }), (actions) => {
         const cluster = new CheckedCluster();
         const plans: (readonly PlanAction[])[] = [];
@@ -133,8 +133,8 @@ describe("after any sequence of commands", () => {
     );
   });
 
-  it("everything that fits runs in the end, and the scheduler has nothing left to do", () => {
-    fc.assert(
+  it("everything that fits runs in the end, and the scheduler has nothing left to do", async () => {
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 40, size: "max" }), (actions) => {
         const cluster = new TestCluster();
         const plans: (readonly PlanAction[])[] = [];

@@ -286,9 +286,9 @@ function named(hold: MassFailureHold | null): string {
 }
 
 describe("after any sequence of changes", () => {
-  it("the mass-failure hold follows its definition, and time alone only ends it", () => {
+  it("the mass-failure hold follows its definition, and time alone only ends it", async () => {
     let on = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(moves, fc.constantFrom(1, 30, 50, 80, 100), (list, share) => {
         const cluster = clusterOf("abcdefghi");
         for (const each of list) {

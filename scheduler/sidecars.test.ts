@@ -32,9 +32,9 @@ function places(cluster: TestCluster): readonly string[] {
   return [...new Set(cluster.live("shop").map(({ node, state }) => `${node} ${state}`))];
 }
 
-test("a sidecar stays with all its primaries through updates and lost nodes", () => {
+test("a sidecar stays with all its primaries through updates and lost nodes", async () => {
   const sidecar = app({ ...NETWORK, volumesFrom: ["files"] }, { replicas: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom("vpn", "files", ...NODES), { maxLength: 8 }), (steps) => {
       let services = [sidecar, serviceSpec("vpn"), serviceSpec("files")];
       const cluster = running(...services);

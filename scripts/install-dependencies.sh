@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs before `npm start` and `npm test`. Installs node_modules if it is missing, incomplete or
-# older than package-lock.json. This is a shell script, because Node.js 24 is one of the packages.
+# older than package-lock.json. This is a shell script, because orch's Node.js is one of the packages.
 set -eu
 cd "$(dirname "$0")/.."
 

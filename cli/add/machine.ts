@@ -9,7 +9,7 @@ import {
   installScript,
   PATIENTLY,
 } from "../../runtime/install-script.ts";
-import { type Family, familyOf, howToGet, type Program } from "../../lib/programs.ts";
+import { commandOf, type Family, familyOf, howToGet, type Program } from "../../lib/programs.ts";
 import { parseAnswer } from "../boundary.ts";
 import { needsKeepalived } from "../ingress/failover.ts";
 import { choosesLabels } from "../ingress/proxy-nodes.ts";
@@ -167,6 +167,12 @@ export class Machine {
       .catch(() => null);
     if (isOnPath && `${found?.version}+${found?.build}` === version) return;
     if (kind === "archive" && !this.#facts.has("tar")) await this.#provide("tar");
+    // Node.js does not start without this library. The Debian package depends on it.
+    if (kind === "archive" && !this.#facts.has("libatomic") && this.#family !== null) {
+      const command = commandOf(this.#family, ["libatomic1"]);
+      const added = await this.#runPatiently(command);
+      if (added.code !== 0) throw this.#failure(`run \`${command}\``, added);
+    }
     const onSent = (doneBytes: number): void => {
       if (doneBytes === bytes.length) return this.#show(`installing orch ${version}`);
       const text = `sending orch ${version}`;
@@ -205,8 +211,7 @@ export class Machine {
       const fresh = fixes.filter((fix) => !tried.has(fix));
       for (const fix of fresh) {
         tried.add(fix);
-        const doing = `running ${fix.replace("apt-get update && ", "")}`;
-        const fixed = await this.#change(doing, `${PATIENTLY}\npatiently sh -c "$1"`, fix);
+        const fixed = await this.#runPatiently(fix);
         // For the modules, the doctor knows another remedy.
         if (fixed.code !== 0 && !force && fix !== modules?.fix)
           throw this.#failure(`run \`${fix}\``, fixed);
@@ -233,6 +238,11 @@ export class Machine {
     const hint = `${failure.fault.hint} ${howToGet(program, family)}`;
     if (!this.#wishes.force) throw new OrchError({ ...failure.fault, hint });
     this.#wishes.dialog.note(`Warning: ${failure.message}`);
+  }
+
+  #runPatiently(command: string): Promise<Finished> {
+    const doing = `running ${command.replace("apt-get update && ", "")}`;
+    return this.#change(doing, `${PATIENTLY}\npatiently sh -c "$1"`, command);
   }
 
   /** Runs a script that may have to wait for apt. Its output is seen only when it has ended. */

@@ -37,6 +37,7 @@ echo "processor=$(uname -m)$([ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] || echo
 [ ! -d /run/systemd/system ] || echo systemd=yes
 ! command -v apt-get >/dev/null || echo apt=yes
 ! command -v tar >/dev/null || echo tar=yes
+! PATH=$PATH:/sbin ldconfig -p 2>/dev/null | grep -qF libatomic.so.1 || echo libatomic=yes
 grep -E '^ID(_LIKE)?=' /etc/os-release
 ! { command -v dockerd || command -v podman || [ -d /snap/docker/current ]; } >/dev/null || echo engine=yes`;
 

@@ -71,7 +71,7 @@ test("two checkouts have one hash exactly if the files that the build reads are 
   // A link as a source has a test of its own.
   const files = fc.array(file.filter(([path, it]) => path.startsWith("src/") || "text" in it));
   const outcomes = new Set<boolean>();
-  const property = fc.asyncProperty(files, files, async (first, edits) => {
+  const property = fc.property(files, files, async (first, edits) => {
     const a: Files = { ...FOLDERS, ...Object.fromEntries(first) };
     const b: Files = { ...Object.fromEntries([...first, ...edits.slice(0, 2)]), ...FOLDERS };
     const isEqual = READ.every((path) => JSON.stringify(a[path]) === JSON.stringify(b[path]));

@@ -19,7 +19,9 @@ function wait(script: readonly (ErrorCode | "busy" | "done")[], options: PollOpt
 
 test("a wait outlasts an election and a restart, and reports each silence", async () => {
   let silences = 0;
-  const onSilence = (): void => void silences++;
+  const onSilence = (): void => {
+    silences++;
+  };
   expect(await wait(["no-manager", "busy", "unreachable", "done"], { onSilence })).toBe("done");
   expect(silences).toBe(2);
 });

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import type { Writable } from "node:stream";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { drained } from "../streams.ts";
 import type { Channel } from "./channel.ts";
@@ -37,7 +38,7 @@ export function owning(keepsOwners: boolean): readonly string[] {
   return keepsOwners ? ["--same-owner", "--numeric-owner"] : ["--no-same-owner"];
 }
 
-export async function writeOutput(channel: Channel, sink: NodeJS.WritableStream): Promise<void> {
+export async function writeOutput(channel: Channel, sink: Writable): Promise<void> {
   for await (const output of channel.outputs()) {
     if (output.kind === "stdout" && sink.writable && !sink.write(output.data)) await drained(sink);
   }

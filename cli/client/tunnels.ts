@@ -108,6 +108,6 @@ export function streamConnector(dial: () => Promise<Duplex>): buildConnector.con
 
 /** undici and ws work with any stream, but their types ask for a socket. */
 export function asSocket(stream: Duplex): Socket {
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- see above
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion, typescript/no-unsafe-class-instance-assignment -- see above
   return stream as Socket;
 }

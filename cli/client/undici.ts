@@ -15,8 +15,8 @@ export type RequestPool = Pick<Undici.Pool, "request" | "destroy">;
 
 /** How much code of a WebAssembly function runs before V8 optimizes it. */
 const TIERING_BUDGET_BYTES = { usual: 13_000_000, parser: 2_000_000_000 };
-/** The V8 of Node.js 24. Another may have a different budget, or print an error about the flag. */
-const KNOWN_V8 = "13.6.";
+/** The V8 of Node.js 26. Another may have a different budget, or print an error about the flag. */
+const KNOWN_V8 = "14.6.";
 
 /**
  * undici compiles its parser when it gets its first socket. V8 would optimize the parser after two

@@ -279,7 +279,7 @@ test("a part of a stack moves with a warning, and its file has the whole stack",
   expect(() => plan(swarm, {}, ["shpo"])).toThrow("no stack or service");
 });
 
-test("data never has two writers, and no client loses a stateless service or its backends", () => {
+test("data never has two writers, and no client loses a stateless service or its backends", async () => {
   const anySketch = fc.record({
     container: fc.constantFrom({}, DATA),
     networks: fc.subarray(["a", "b"]),
@@ -315,7 +315,7 @@ test("data never has two writers, and no client loses a stateless service or its
       [],
     );
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });
 
 test.for([

@@ -18,13 +18,13 @@ test("a narrow terminal cuts the text and keeps the bar and the bytes", () => {
   `);
 });
 
-test("the lines fit every terminal", () => {
+test("the lines fit every terminal", async () => {
   const line = fc.record(
     { key: fc.string(), text: fc.string(), doneBytes: fc.nat(), totalBytes: fc.nat() },
     { requiredKeys: ["key", "text"] },
   );
   const size = fc.integer({ min: 2, max: 60 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(line), size, size, (lines, columns, rows) => {
       const drawn = liveLines(lines, "*", { columns, rows });
       expect(drawn).toHaveLength(Math.min(lines.length, rows - 1));

@@ -1,6 +1,6 @@
 import { createWriteStream, readdirSync, readFileSync, statSync } from "node:fs";
 import { join, posix } from "node:path";
-import type { Readable } from "node:stream";
+import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 import { pack } from "tar-stream";
@@ -37,7 +37,7 @@ export function packTar(parts: Parts): { readonly tar: Readable; readonly sizeBy
   };
   for (const [name, part] of Object.entries(parts)) add(name, part);
   tar.finalize();
-  return { tar, sizeBytes };
+  return { tar: Readable.from(tar), sizeBytes };
 }
 
 /** Moves all parts into a folder. */

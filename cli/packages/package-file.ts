@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { gunzip, zstdDecompress } from "node:zlib";
@@ -76,15 +77,16 @@ function dataOfDeb(deb: Buffer): Buffer {
  * this ending, and throws if there is none.
  */
 export async function filesInTar(tar: Buffer): Promise<(ending: string) => Buffer> {
-  const files = new Map<string, Buffer[]>();
+  const files = new Map<string, Buffer>();
   const entries = extract().on("entry", ({ name }, content, next) => {
-    const chunks: Buffer[] = [];
-    files.set(name, chunks);
-    content.on("data", (chunk: Buffer) => chunks.push(chunk)).on("end", next);
+    buffer(content).then((bytes) => {
+      files.set(name, bytes);
+      next();
+    }, next);
   });
   await pipeline([tar], entries);
   return (ending) => {
-    for (const [name, chunks] of files) if (name.endsWith(ending)) return Buffer.concat(chunks);
+    for (const [name, bytes] of files) if (name.endsWith(ending)) return bytes;
     throw new Error(`it has no ${ending.replace(/^\//, "")}`);
   };
 }

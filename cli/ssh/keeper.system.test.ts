@@ -56,7 +56,7 @@ test("a keeper serves the next command, however the connections of earlier ones 
   const { signal } = new AbortController();
   const logIn = async () => present(await joinKeeper(socket, signal), "the keeper greets");
 
-  for (const [ours, theirs] of fc.sample(fc.tuple(STEPS, STEPS), 150)) {
+  for (const [ours, theirs] of await fc.sample(fc.tuple(STEPS, STEPS), { numRuns: 150 })) {
     nodeSteps = theirs;
     const { wire } = await vi.waitFor(logIn, { timeout: 10_000 });
     const stream = openStream(clientSession(wire).on("error", () => undefined));

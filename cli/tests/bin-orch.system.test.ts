@@ -82,8 +82,8 @@ describe("bin/orch", () => {
     const env = { PATH: `${folder}:${dirname(process.execPath)}` };
     const run = (): Promise<object> => finished(spawn(join(folder, "bin/orch"), ["ps"], { env }));
     expect(await run()).toEqual({ code: 0, stdout: "ps\n", stderr: "" });
-    await writeFile(join(folder, "node"), "#!/bin/sh\necho v22.1.0\n", { mode: 0o755 });
-    expect(await run()).toMatchObject({ code: 70, stderr: expect.stringContaining("24 or newer") });
+    await writeFile(join(folder, "node"), "#!/bin/sh\necho v24.21.0\n", { mode: 0o755 });
+    expect(await run()).toMatchObject({ code: 70, stderr: expect.stringContaining("26 or newer") });
   });
 
   test("prints the version of the package", async () => {

@@ -92,7 +92,9 @@ test("an unknown node and a dead node are errors", async () => {
 
 test("on real nodes, what it predicts comes true", async () => {
   const cluster = await startDevCluster({ nodes: 3, driver: "process" });
-  onTestFinished(async () => void (await cluster.stop()));
+  onTestFinished(async () => {
+    await cluster.stop();
+  });
   const run = (...words: string[]) => orch(words, { ORCH_HOST: cluster.hosts.join(",") });
   const file = join(cluster.folder, "compose.yaml");
   const idle = { command: "sleep 600" };

@@ -42,7 +42,9 @@ export class PlotFeed {
   async run(send: (plots: Plots) => void, signal: AbortSignal): Promise<void> {
     const subject = this.#subject;
     if (!["overview", "node", "job", "task", "domains"].includes(subject.kind)) return;
-    const tell = (plots: Plots): void => void (signal.aborted || send(plots));
+    const tell = (plots: Plots): void => {
+      if (!signal.aborted) send(plots);
+    };
     if (subject.kind === "task") void this.#measure(subject.name, tell, signal);
     let last = { atMs: -Infinity, basis: "" };
     while (!signal.aborted) {

@@ -18,13 +18,13 @@ test("a table that is too long keeps its problems, and says what is missing", ()
   expect(texts(50, null)).toHaveLength(52);
 });
 
-test("a frame fits any terminal, and a fault is wrapped and not cut", () => {
+test("a frame fits any terminal, and a fault is wrapped and not cut", async () => {
   const title = "No node answers at unix:///a/very/long/path/of/a/data/folder/orch.sock. Wait.";
   const size = fc.record({
     columns: fc.integer({ min: 32, max: 200 }),
     rows: fc.integer({ min: 6, max: 60 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(99), size, fc.array(fc.lorem({ maxCount: 30 })), (count, fit, warnings) => {
       const lines = texts(count, fit, { title, warnings });
       expect(lines.length).toBeLessThan(fit.rows);

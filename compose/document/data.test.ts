@@ -61,8 +61,8 @@ test.each([
   expect(readDocumentData({ files: ["a"], root })).toMatchObject({ kind: "invalid" });
 });
 
-test("no data causes an exception", () => {
-  fc.assert(
+test("no data causes an exception", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (root) => {
       expect(readDocumentData({ files: ["a"], root }).kind).toBe("invalid");
     }),

@@ -71,8 +71,8 @@ test("in a raw file, everything after the first = is the value", () => {
   ]);
 });
 
-test("no text causes an exception", () => {
+test("no text causes an exception", async () => {
   const pieces = array(constantFrom(..."A= \n\"'\\$#{}:-?x".split("")), { maxLength: 60 });
-  assert(property(pieces, (parts) => typeof read(parts.join("")).values === "object"));
-  assert(property(string(), (text) => typeof read(text).values === "object"));
+  await assert(property(pieces, (parts) => typeof read(parts.join("")).values === "object"));
+  await assert(property(string(), (text) => typeof read(text).values === "object"));
 });

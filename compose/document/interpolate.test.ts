@@ -63,8 +63,8 @@ test("the result never exceeds the limit", () => {
   });
 });
 
-test("text without a dollar sign stays the same, and no text causes an exception", () => {
-  assert(
+test("text without a dollar sign stays the same, and no text causes an exception", async () => {
+  await assert(
     property(string(), (text) => {
       expect(textOf(text.replaceAll("$", "$$$$")).startsWith(text.slice(0, 900))).toBe(true);
     }),
@@ -72,7 +72,7 @@ test("text without a dollar sign stays the same, and no text causes an exception
   const pieces = array(constantFrom("$", "{", "}", ":", "-", "?", "+", "A", "$$", "${A:-"), {
     maxLength: 200,
   });
-  assert(
+  await assert(
     property(pieces, dictionary(string(), string()), (parts, environment) => {
       const result = interpolate(parts.join(""), environment, 1000);
       expect(["done", "bad", "too-long"]).toContain(result.kind);

@@ -35,10 +35,10 @@ const PIECES = [
   "\ufeff",
 ];
 
-test("running the export of any job changes nothing, and the export has no secret", () => {
+test("running the export of any job changes nothing, and the export has no secret", async () => {
   const keys = fc.tuple(...KEYS.map((row) => fc.subarray([...row], { maxLength: 1 })));
   const text = fc.string({ unit: fc.constantFrom(...PIECES), maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(keys, text, (chosen, each) => {
       expect(roundTrip(chosen.flat(), each)).toContainEqual(
         expect.objectContaining({ name: "web" }),

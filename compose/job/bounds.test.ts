@@ -99,8 +99,8 @@ describe("never throws", () => {
     array(pieces, { maxLength: 120 }).map((all) => all.join("")),
   );
 
-  test("on any text, and random text is never a job", () => {
-    assert(
+  test("on any text, and random text is never a job", async () => {
+    await assert(
       property(anyText, (text) => {
         expect(parseText(text).kind).toBe("invalid");
       }),
@@ -138,9 +138,9 @@ describe("never throws", () => {
     ),
   })).node;
 
-  test("on any value of a known key, and accepted values are within the limits", () => {
+  test("on any value of a known key, and accepted values are within the limits", async () => {
     let taken = 0;
-    assert(
+    await assert(
       property(dictionary(keys, tree, { maxKeys: 4 }), (service) => {
         const web = { command: "x", ...service };
         const outcome = parseText(JSON.stringify({ services: { web }, volumes: { a: null } }));

@@ -57,8 +57,8 @@ test.each([
   }
 });
 
-test("for every text, a quantity is a whole number or refused", () => {
-  assert(
+test("for every text, a quantity is a whole number or refused", async () => {
+  await assert(
     property(string(), integer({ min: 0 }), (text, number) => {
       for (const parse of Object.values(PARSERS)) {
         for (const attempt of [text, `${String(number)}${text}`]) {
@@ -95,8 +95,8 @@ describe("command lines", () => {
     });
   });
 
-  test("quoted words stay the same", () => {
-    assert(
+  test("quoted words stay the same", async () => {
+    await assert(
       property(array(string()), (words) => {
         const line = words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(" ");
         expect(splitCommandLine(line)).toMatchObject({ value: { words } });

@@ -164,9 +164,9 @@ function expectKept(references: References, spec: ServiceSpec, changes: readonly
   }
 }
 
-test("an update of any service from a Compose file changes only what the client has changed", () => {
+test("an update of any service from a Compose file changes only what the client has changed", async () => {
   const keys = fc.tuple(...KEYS.map((row) => fc.subarray([...row], { maxLength: 1 })));
-  fc.assert(
+  await fc.assert(
     fc.property(keys, (chosen) => {
       const { state } = clusterWith(chosen.flat(), "a=b c");
       const web = state.jobs.get("a")?.spec.services.find(({ name }) => name === "web");
@@ -186,10 +186,10 @@ test("processes, schedules, GPUs and the socket of the cluster survive an update
 
 const anyCreation = fc.constantFrom(...RECORDED.map(({ request }) => request));
 
-test("a foreign or broken spelling never changes the meaning of what is shown", () => {
+test("a foreign or broken spelling never changes the meaning of what is shown", async () => {
   const foreign = anyCreation.map((request) => readSpec(THINGS, request, null).service.spelling);
   const whole = anyCreation.map((request) => JSON.stringify(request));
-  fc.assert(
+  await fc.assert(
     fc.property(anyCreation, fc.oneof(foreign, whole, fc.json(), fc.string()), (request, text) => {
       const { job, service } = readSpec(THINGS, request, null);
       const spec = unspelled(service);
@@ -207,9 +207,9 @@ function pathsIn(value: unknown, path: string): readonly string[] {
   return [path, ...entries.flatMap(([key, inner]) => pathsIn(inner, `${path}.${key}`))];
 }
 
-test("any value in any field is refused, or gives a service that can be shown and read again", () => {
+test("any value in any field is refused, or gives a service that can be shown and read again", async () => {
   const odd = fc.constantFrom<unknown>(-1, 0, 1, 2 ** 63, "", "\0", [""], ["="], [{}], {}, null);
-  fc.assert(
+  await fc.assert(
     fc.property(anyCreation, fc.nat(), fc.oneof(odd, fc.jsonValue()), (request, index, value) => {
       const paths = TABLE.flatMap(({ path }) => pathsIn(valueAt(request, path), path));
       const read = examineSpec(

@@ -347,8 +347,8 @@ describe("rule 24: whatever happens to the nodes", () => {
     tickMs: fc.constant(500),
   });
 
-  it("each change is safe, and the voters end up in the right number and well spread", () => {
-    fc.assert(
+  it("each change is safe, and the voters end up in the right number and well spread", async () => {
+    await fc.assert(
       fc.property(anyOptions, fc.integer({ min: 5, max: 60 }), (options, perMille) => {
         const cluster = new Cluster(options);
         for (let i = 0; i < 800; i++) {
@@ -372,8 +372,8 @@ describe("rule 24: whatever happens to the nodes", () => {
     );
   }, 60_000);
 
-  it("the changes end even if some nodes never return", () => {
-    fc.assert(
+  it("the changes end even if some nodes never return", async () => {
+    await fc.assert(
       fc.property(anyOptions, fc.integer({ min: 5, max: 60 }), (options, perMille) => {
         const cluster = new Cluster(options);
         for (let i = 0; i < 800; i++) {

@@ -33,11 +33,16 @@ function cast(): Cast {
   return { world, manager, receiver, voter, standby, worker };
 }
 
-/** Returns an example message of the given kind. */
-function some(kind: string): IncomingMessage {
+const KINDS = [...Object.keys(RAFT), ...Object.keys(JSON_KINDS)];
+const EXAMPLES = await Array.fromAsync(KINDS, (kind) => {
   const isIt = (m: IncomingMessage): boolean =>
     kind === (m.kind === "raft" ? m.message.kind : m.kind);
-  const [message] = fc.sample(anyMessage.filter(isIt), 1);
+  return fc.sample(anyMessage.filter(isIt), { numRuns: 1 });
+});
+
+/** Returns an example message of the given kind. */
+function some(kind: string): IncomingMessage {
+  const message = EXAMPLES[KINDS.indexOf(kind)]?.[0];
   if (message === undefined) throw new Error(`No example message has the kind ${kind}`);
   return message;
 }
@@ -98,8 +103,7 @@ describe("the nodes that may send", () => {
   others.manager.write({ kind: "node-remove", node: removed.id, force: true }, "remove-f");
   world.until("it is removed", () => receiver.node.memberList.isDeparting(removed.id));
 
-  const kinds = [...Object.keys(RAFT), ...Object.keys(JSON_KINDS)];
-  it.each(kinds)("%s", (kind) => {
+  it.each(KINDS)("%s", (kind) => {
     const before = receiver.node.authority.refused;
     const allowed = heardOf(receiver, { ...others, removed }, some(kind));
     expect(allowed).toBe(MAY_SEND[kind]);
@@ -127,9 +131,7 @@ describe("a confined worker", () => {
       () => receiver.node.memberList.find(worker.id)?.isWorker === true,
     );
     const heard = (): readonly string[] =>
-      [...Object.keys(RAFT), ...Object.keys(JSON_KINDS)]
-        .filter((kind) => receiver.node.authority.allows(worker.id, some(kind)))
-        .toSorted();
+      KINDS.filter((kind) => receiver.node.authority.allows(worker.id, some(kind))).toSorted();
     const probes = ["probe", "probe-indirect", "probe-indirect-reply", "probe-reply"];
     const sessions = ["session-beat", "session-open", "session-reports"];
     const editions = ["edition-reply", "edition-request"];

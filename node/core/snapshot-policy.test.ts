@@ -45,12 +45,12 @@ class Leader {
   }
 }
 
-test("a follower that is faster than the writes catches up, however long its fetch takes", () => {
+test("a follower that is faster than the writes catches up, however long its fetch takes", async () => {
   const speeds = fc.record({
     fetchSteps: fc.integer({ min: 1, max: 3_000 }),
     entriesPerStep: fc.integer({ min: 2, max: 20 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(speeds, fc.constantFrom(0, 10, 4_000), (speed, keepEntries) => {
       const leader = new Leader(keepEntries);
       for (let i = 0; i < 12_000; i++) leader.step(speed);

@@ -17,7 +17,14 @@ async function probed(
         const answer = answers[probes++] ?? 0;
         writes += Number(mayWrite);
         if (typeof answer === "string") fail(Object.assign(new Error(), { code: answer }));
-        else open = { endMs: nowMs + answer, end: () => end(void ended++) };
+        else
+          open = {
+            endMs: nowMs + answer,
+            end: () => {
+              ended++;
+              end();
+            },
+          };
       }),
     workKibOf: () => Promise.resolve((kibPerS * nowMs) / 1_000 + burstKib * ended),
     hasPressure: () => kibPerS > 0,

@@ -40,7 +40,7 @@ function joiner(hello: Uint8Array): Joiner {
 describe("a text with characters that control a terminal", () => {
   test.each(Object.entries(FIELDS))("is refused as a node's %s", async (_field, change) => {
     await fc.assert(
-      fc.asyncProperty(hostileText, async (text) => {
+      fc.property(hostileText, async (text) => {
         const facts = nodeFacts("a", change(text));
         expect(decodeMessage(encodeMessage(opening(facts)))).toBeNull();
         const admission = admit(joiner(encodeHello(facts)), Object(null), nobody);
@@ -49,7 +49,7 @@ describe("a text with characters that control a terminal", () => {
     );
   });
 
-  test("is refused as the name and address of a member", () => {
+  test("is refused as the name and address of a member", async () => {
     const seat = { holdsLog: true, votes: true };
     const member = { id: idOf("a"), raftId: 1, name: "a-2", addresses: ["/a"], ...seat };
     const hint = (manager: typeof member): NodeMessage => ({
@@ -58,7 +58,7 @@ describe("a text with characters that control a terminal", () => {
       manager,
     });
     expect(decodeMessage(encodeMessage(hint(member)))).toEqual(hint(member));
-    fc.assert(
+    await fc.assert(
       fc.property(hostileText, (text) => {
         for (const change of [{ name: text }, { addresses: [text] }])
           expect(decodeMessage(encodeMessage(hint({ ...member, ...change })))).toBeNull();
@@ -81,10 +81,10 @@ function factsBySettings(flags: Readonly<Record<string, readonly string[]>>): No
   }
 }
 
-test("other nodes accept all facts that a node's settings allow", () => {
+test("other nodes accept all facts that a node's settings allow", async () => {
   const word = fc.oneof(anyText, fc.string(), fc.stringMatching(/^[\w./-]{0,70}(=[^]{0,9})?$/));
   const flag = fc.constantFrom("name", "datacenter", "label", "publish", "advertise");
-  fc.assert(
+  await fc.assert(
     fc.property(flag, word, (name, text) => {
       const facts = factsBySettings({ [name]: [text] });
       expect(facts === null || nodeFactsSchema.safeParse(facts).success).toBe(true);
@@ -97,13 +97,13 @@ test("other nodes accept all facts that a node's settings allow", () => {
 describe("a figure", () => {
   const figures = ["cpuMilli", "memoryMib", "diskMib"] as const;
 
-  test("that is not a whole number within bounds is refused, both as capacity and as usage", () => {
+  test("that is not a whole number within bounds is refused, both as capacity and as usage", async () => {
     const wrong = fc.oneof(
       fc.double().filter((value) => !Number.isInteger(value)),
       fc.double({ max: -1 }),
       fc.double({ min: 1e12 + 1 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...figures), wrong, (figure, value) => {
         const resources = { ...nodeFacts("a").resources, [figure]: value };
         expect(nodeFactsSchema.safeParse(nodeFacts("a", { resources })).success).toBe(false);
@@ -112,8 +112,8 @@ describe("a figure", () => {
     );
   });
 
-  test("that a node has measured is accepted, whatever the kernel reports", () => {
-    fc.assert(
+  test("that a node has measured is accepted, whatever the kernel reports", async () => {
+    await fc.assert(
       fc.property(fc.double(), (value) => {
         const usage = { ...USAGE, cpuMilli: figureOf(value) };
         expect(usageSchema.safeParse(usage).success).toBe(true);

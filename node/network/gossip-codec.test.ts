@@ -11,11 +11,11 @@ function bytes(value: unknown): Uint8Array {
 }
 
 describe("a gossiped digest", () => {
-  it("is read as it was sent", () => {
+  it("is read as it was sent", async () => {
     const count = fc.maxSafeNat();
     const orchVersion = fc.stringMatching(/^[\w.+-]{1,64}$/);
     const digest = fc.record({ usage: anyUsage, tasks: count, orchVersion, count });
-    fc.assert(
+    await fc.assert(
       fc.property(digest, (d) => {
         expect(decodeDigest(encodeDigest(d))).toEqual(d);
       }),
@@ -65,13 +65,13 @@ describe("a gossiped digest", () => {
     expect(decodeDigest(encodeDigest(digest))).toEqual(digest);
   });
 
-  it("is refused if it is cut off, or not JSON in UTF-8", () => {
+  it("is refused if it is cut off, or not JSON in UTF-8", async () => {
     const whole = encodeDigest(DIGEST);
     for (let length = 0; length < whole.length; length++) {
       expect(decodeDigest(whole.subarray(0, length))).toBeNull();
     }
     expect(decodeDigest(new Uint8Array([...whole, 0xff]))).toBeNull();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), (junk) => {
         expect(decodeDigest(junk)).toBeNull();
       }),

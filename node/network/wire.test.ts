@@ -17,21 +17,24 @@ function frameOf(value: unknown): Uint8Array {
 }
 
 describe("a message", () => {
-  it.each(Object.keys(RAFT))("of Raft's kind %s is read as it was sent", (kind) => {
-    fc.assert(
+  it.each(Object.keys(RAFT))("of Raft's kind %s is read as it was sent", async (kind) => {
+    await fc.assert(
       fc.property(anyRaftOf(kind), (message) => {
         expect(decodeMessage(encodeMessage(message))).toEqual(message);
       }),
     );
   });
 
-  it.each(Object.entries(JSON_KINDS))("of kind %s is read as it was sent", (_kind, arbitrary) => {
-    fc.assert(
-      fc.property<[NodeMessage]>(arbitrary, (message) => {
-        expect(decodeMessage(encodeMessage(message))).toEqual(message);
-      }),
-    );
-  });
+  it.each(Object.entries(JSON_KINDS))(
+    "of kind %s is read as it was sent",
+    async (_kind, arbitrary) => {
+      await fc.assert(
+        fc.property<[NodeMessage]>(arbitrary, (message) => {
+          expect(decodeMessage(encodeMessage(message))).toEqual(message);
+        }),
+      );
+    },
+  );
 
   it.each(Object.keys(TRANSITIONS))("can report a task that is %s", (state) => {
     const report = {
@@ -97,8 +100,8 @@ describe("a message", () => {
     expect(read).toEqual(message);
   });
 
-  it("keeps the order of its fields, and fields that only a later version knows", () => {
-    fc.assert(
+  it("keeps the order of its fields, and fields that only a later version knows", async () => {
+    await fc.assert(
       fc.property(anyJson, (message) => {
         const turned = Object.fromEntries(Object.entries({ ...message, why: "new" }).toReversed());
         expect(JSON.stringify(decodeMessage(frameOf(turned)))).toBe(JSON.stringify(turned));
@@ -139,9 +142,9 @@ function isHarmless(frame: Uint8Array): boolean {
 }
 
 describe("a frame", () => {
-  it("of random bytes does no harm", () => {
+  it("of random bytes does no harm", async () => {
     const junk = fc.tuple(fc.constantFrom(0, 1, 2, 3), fc.uint8Array({ maxLength: 200 }));
-    fc.assert(
+    await fc.assert(
       fc.property(junk, ([kind, rest]) => {
         expect(isHarmless(new Uint8Array([kind, ...rest]))).toBe(true);
       }),
@@ -149,8 +152,8 @@ describe("a frame", () => {
     );
   });
 
-  it("that is cut off is refused", () => {
-    fc.assert(
+  it("that is cut off is refused", async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), (message, at) => {
         const frame = encodeMessage(message);
         expect(decodeMessage(frame.subarray(0, at % frame.length))).toBeNull();
@@ -159,16 +162,16 @@ describe("a frame", () => {
     );
   });
 
-  it("with bytes left over is refused", () => {
-    fc.assert(
+  it("with bytes left over is refused", async () => {
+    await fc.assert(
       fc.property(anyRaft, fc.nat(255), (message, byte) => {
         expect(decodeMessage(new Uint8Array([...encodeMessage(message), byte]))).toBeNull();
       }),
     );
   });
 
-  it("with a flipped bit does no harm", () => {
-    fc.assert(
+  it("with a flipped bit does no harm", async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), fc.nat(7), (message, at, bit) => {
         const frame = encodeMessage(message);
         const index = at % frame.length;
@@ -179,8 +182,8 @@ describe("a frame", () => {
     );
   });
 
-  it("with an own key __proto__ is refused, wherever the key is", () => {
-    fc.assert(
+  it("with an own key __proto__ is refused, wherever the key is", async () => {
+    await fc.assert(
       fc.property(anyJson, fc.nat(20), (message, at) => {
         let objects = 0;
         const poisoned = JSON.stringify(message, (_key, value: unknown) => {
@@ -314,8 +317,8 @@ describe("a field", () => {
     fc.tuple(fc.constant(message), fc.constantFrom(...pathsOf(message))),
   );
 
-  it("with a value of a wrong type, however deep, makes the message invalid", () => {
-    fc.assert(
+  it("with a value of a wrong type, however deep, makes the message invalid", async () => {
+    await fc.assert(
       fc.property(withPath, ([message, path]) => {
         expect(decodeMessage(frameOf(changed(message, path, wrong)))).toBeNull();
       }),
@@ -348,8 +351,8 @@ describe("a field", () => {
   const OPTIONAL_OF_LEVEL_4 =
     /(?:facts\.(?:oomKill|composeProjects)|reports\.\d+\.wasCutOff|upsert\.\d+\.progressDeadlineMs|container\.confinement|isRestarting|restartTasks|command\.unready)$/;
 
-  it("that is missing, however deep, makes the message invalid", () => {
-    fc.assert(
+  it("that is missing, however deep, makes the message invalid", async () => {
+    await fc.assert(
       fc.property(withPath, ([message, path]) => {
         // Skip `tasks`, because a session update may leave it out. A job may
         // leave out `contents`.

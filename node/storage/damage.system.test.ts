@@ -318,13 +318,11 @@ function filesOf(path: string): Files {
 
 /** Waits until the blank segment for the next records exists. */
 async function nextIsThere(path: string): Promise<void> {
-  while (
-    !(
-      filesOf(path)
-        .get(segmentsOf(path).at(-1) ?? 0)
-        ?.every((byte) => byte === 0) ?? false
-    )
-  )
+  while (!(
+    filesOf(path)
+      .get(segmentsOf(path).at(-1) ?? 0)
+      ?.every((byte) => byte === 0) ?? false
+  ))
     await setImmediate();
 }
 

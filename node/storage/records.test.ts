@@ -74,7 +74,7 @@ describe("records", () => {
       expect(decodeRecord(bytesOf({ ...NOTHING, ...part }))).toEqual({ ...NOTHING, ...part });
   });
 
-  test("have copies of the entries that were written", () => {
+  test("have copies of the entries that were written", async () => {
     const some = fc.array(
       fc.record({
         term: safe,
@@ -82,7 +82,7 @@ describe("records", () => {
         data: fc.uint8Array({ maxLength: 300 }),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(some, fc.integer({ min: 1, max: 2 ** 50 }), (made, first) => {
         const entries: Entry[] = made.map((entry, at) => ({ ...entry, index: first + at }));
         const bytes = bytesOf({ ...NOTHING, entries });

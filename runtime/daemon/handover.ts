@@ -126,7 +126,10 @@ export async function listen(
 }
 
 async function bind(server: Server, at: ListenOptions): Promise<void> {
-  if (at.path === undefined) return void (await once(server.listen(at), "listening"));
+  if (at.path === undefined) {
+    await once(server.listen(at), "listening");
+    return;
+  }
   // A server that closes deletes the path that it has bound, although its successor needs it.
   const draft = `${at.path}.${process.pid}`;
   for (const path of [draft, at.path]) rmSync(path, { recursive: true, force: true });

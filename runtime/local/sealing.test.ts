@@ -6,8 +6,8 @@ import { KEY_BYTES, open, seal } from "./sealing.ts";
 const keys = fc.uint8Array({ minLength: KEY_BYTES, maxLength: KEY_BYTES });
 const contents = fc.uint8Array({ maxLength: 200 });
 
-test("a sealed content opens again, and the same content always gives the same bytes", () => {
-  fc.assert(
+test("a sealed content opens again, and the same content always gives the same bytes", async () => {
+  await fc.assert(
     fc.property(keys, fc.string(), contents, (key, name, content) => {
       const sealed = seal(key, name, content);
       expect(new Uint8Array(open(key, name, sealed))).toEqual(content);

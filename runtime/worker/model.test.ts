@@ -446,8 +446,8 @@ const LATE_EXIT: Op[] = (
   ] as const
 ).map(([op, b]) => ({ op, a: 0, b }));
 
-test("after any sequence of faults, states only move forward and everything that should run runs in the end", () => {
-  holds(
+test("after any sequence of faults, states only move forward and everything that should run runs in the end", async () => {
+  await holds(
     property(array(someOp, { maxLength: 150, size: "max" }), (ops) => {
       const world = new World();
       for (const op of ops) world.do(op);

@@ -130,10 +130,10 @@ test("a stopped schedule makes up for nothing, and a removed job leaves no timet
   expect(cluster.state.timetable("j", "work")).toBeUndefined();
 });
 
-test("each run begins once and the history is bounded, even if old plans are applied again", () => {
+test("each run begins once and the history is bounded, even if old plans are applied again", async () => {
   const overlaps = fc.constantFrom("skip", "wait", "replace", "allow");
   const steps = fc.array(fc.tuple(fc.nat(15), fc.boolean()), { maxLength: 20, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(overlaps, steps, (overlap, list) => {
       const cluster = new Batch({ replicas: 2, schedule: every(10, { overlap }) });
       for (const [seconds, ends] of list) {

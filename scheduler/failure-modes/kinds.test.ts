@@ -109,13 +109,13 @@ test("a broken update of a global service is rolled back, and its mode cannot ch
   expect(cluster.live("mon").filter(({ id }) => before.includes(id))).toHaveLength(2);
 });
 
-test("each ready node that matches ends up with exactly one task", () => {
+test("each ready node that matches ends up with exactly one task", async () => {
   const verbs = fc.constantFrom("edge", "plain", "down", "ready", "remove", "update", "replicate");
   const steps = fc.array(fc.tuple(verbs, fc.constantFrom("a", "b", "c"), fc.boolean()), {
     maxLength: 20,
     size: "max",
   });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fc.constantFrom({}, { ports, volumes }), (list, needs) => {
       const cluster = new TestCluster();
       const put = (image: string, type: ServiceSpec["type"] = "system"): void => {

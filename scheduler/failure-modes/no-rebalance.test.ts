@@ -83,7 +83,7 @@ it("a rebalance does not undo an affinity", () => {
   expect(rebalance(allOnA(serviceSpec("s", { replicas: 4, affinity })))).toBe(0);
 });
 
-it("rebalancing ends with an even spread, and no task is missing on the way", () => {
+it("rebalancing ends with an even spread, and no task is missing on the way", async () => {
   const shape = fc.tuple(fc.integer({ min: 1, max: 5 }), fc.constantFrom(0, 50, 200));
   const shapes = fc.array(shape, { minLength: 1, maxLength: 4 });
   const cpus = fc.array(fc.constantFrom(4_000, 16_000), { maxLength: 3 });
@@ -101,5 +101,5 @@ it("rebalancing ends with an even spread, and no task is missing on the way", ()
       expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1);
     }
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });

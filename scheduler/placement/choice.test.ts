@@ -121,7 +121,7 @@ function decide(
   };
 }
 
-test("scans and shared rankings decide as a look at each rule and term of each node", () => {
+test("scans and shared rankings decide as a look at each rule and term of each node", async () => {
   const property = fc.property(
     fc.array(NODE, { maxLength: 12, size: "max" }),
     fc.array(SERVICE, { minLength: 3, maxLength: 3 }),
@@ -154,7 +154,7 @@ test("scans and shared rankings decide as a look at each rule and term of each n
       }
     },
   );
-  fc.assert(property, { numRuns: 100, seed: 1 });
+  await fc.assert(property, { numRuns: 100, seed: 1 });
 });
 
 test("a scan passes over a node without a free address, and one that a task has claimed", () => {

@@ -284,7 +284,7 @@ describe("replicas with data", () => {
   });
 });
 
-test("no task is ever placed on a node without the data that its slot has", () => {
+test("no task is ever placed on a node without the data that its slot has", async () => {
   const names = ["a", "b", "c", "d"];
   const step = fc.oneof(
     fc.record({ kind: fc.constant("flip" as const), node: fc.constantFrom(...names) }),
@@ -297,7 +297,7 @@ test("no task is ever placed on a node without the data that its slot has", () =
     fc.record({ kind: fc.constant("remove" as const), node: fc.constantFrom(...names) }),
     fc.record({ kind: fc.constant("stop" as const), slot: fc.integer({ min: 1, max: 3 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const cluster = clusterOf(...names);
       const firstHomes = new Map<string, string>();

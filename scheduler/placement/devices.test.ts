@@ -105,7 +105,7 @@ function overbooked({ state }: TestCluster): readonly string[] {
   return [...sums].filter(([, milli]) => milli > 1000).map(([key]) => key);
 }
 
-test("no node is over capacity, no device is given twice, and preemption comes to rest", () => {
+test("no node is over capacity, no device is given twice, and preemption comes to rest", async () => {
   const property = fc.property(fc.array(STEP, { minLength: 12, maxLength: 24 }), (steps) => {
     const cluster = gpuCluster(1, 2, 4);
     for (const { kind, n, units, cpuMilli, shareMilli, ...rest } of steps) {
@@ -126,5 +126,5 @@ test("no node is over capacity, no device is given twice, and preemption comes t
     cluster.settle();
     expect([overbooked(cluster), cluster.pass()]).toEqual([[], 0]);
   });
-  fc.assert(property, { numRuns: 100, endOnFailure: true });
+  await fc.assert(property, { numRuns: 100, endOnFailure: true });
 });

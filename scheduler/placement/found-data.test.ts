@@ -160,14 +160,14 @@ describe("a volume that exists already", () => {
     expect(places(cluster)).toEqual([node]);
   });
 
-  test("is never left unused while a replica starts with an empty one", () => {
+  test("is never left unused while a replica starts with an empty one", async () => {
     const nodes = ["a", "b", "c", "d"];
     const cases = [
       fc.subarray(nodes),
       fc.subarray(nodes, { maxLength: 1 }),
       fc.integer({ min: 1, max: 4 }),
     ] as const;
-    fc.assert(
+    await fc.assert(
       fc.property(...cases, (holders, down, replicas) => {
         const cluster = clusterWith(Object.fromEntries(holders.map((name) => [name, HAS])));
         for (const name of down) cluster.liveness(name, "down");

@@ -35,10 +35,10 @@ function settleLater(cluster: TestCluster): void {
 }
 
 describe("a service that reads the volume of another", () => {
-  test("never makes two replicas write the same data, and runs beside its own replica", () => {
+  test("never makes two replicas write the same data, and runs beside its own replica", async () => {
     const replicas = fc.integer({ min: 1, max: 3 });
     const cases = [replicas, replicas, fc.boolean(), fc.boolean()] as const;
-    fc.assert(
+    await fc.assert(
       fc.property(...cases, (writers, readers, isReaderFirst, writesLogs) => {
         const cluster = new TestCluster();
         cluster.admit("a", "b", "c");

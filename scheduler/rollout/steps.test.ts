@@ -272,7 +272,7 @@ function reportHealth(cluster: RollingCluster, healthy: boolean | undefined): vo
     if (task.isCheck !== true) cluster.report(task, "running", { healthy });
 }
 
-test("any events keep the promises of updates", () => {
+test("any events keep the promises of updates", async () => {
   const property = fc.property(fc.array(event, { minLength: 4, maxLength: 12 }), (events) => {
     const cluster = new RollingCluster({ progressDeadlineMs: 9_000 });
     for (const { kind, image, changes, node, pick, health, seconds } of events) {
@@ -301,5 +301,5 @@ test("any events keep the promises of updates", () => {
     expect(cluster.images).toBe("good good good");
     expect(cluster.rollout?.state ?? "done").toBe("done");
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });

@@ -27,16 +27,16 @@ test("the grant site needs feature level 4, and a token without it is told the f
   );
 });
 
-test("any text is a grant or is refused, and the refusal is safe to print", () => {
+test("any text is a grant or is refused, and the refusal is safe to print", async () => {
   const start = fc.constantFrom("", "host-path=/", "domain=", "port=", "image=");
-  fc.assert(
+  await fc.assert(
     fc.property(start, fc.string({ unit: "binary-ascii" }), (kind, rest) => {
       expect(grantFault(kind + rest)?.message ?? "").not.toMatch(/\p{Cc}/u);
     }),
   );
 });
 
-test("the grant that a need names is valid, and meets it", () => {
+test("the grant that a need names is valid, and meets it", async () => {
   const text = words("a", "/", ".", "..", "*", ":ro", "{{", "\n", "é").map((all) => all.join(""));
   const port = fc.integer({ min: 1, max: 65_535 });
   const need = fc.oneof(
@@ -44,16 +44,16 @@ test("the grant that a need names is valid, and meets it", () => {
     text.map((name) => nameNeed("volume", name)),
     fc.tuple(port, port).map(([a, b]) => portNeed(Math.min(a, b), Math.max(a, b))),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(need, ({ grant, isMetBy }) => {
       expect([grantFault(grant), isMetBy([grant]), isMetBy([])]).toEqual([null, true, false]);
     }),
   );
 });
 
-test("the grant of a path permits no other path, however that is written", () => {
+test("the grant of a path permits no other path, however that is written", async () => {
   const path = words("srv", "shop", "shop2", "..", ".", "", "*").map((all) => `/${all.join("/")}`);
-  fc.assert(
+  await fc.assert(
     fc.property(path, (source) => {
       const isSame = posix.resolve(source) === "/srv/shop" && !source.includes("..");
       expect(pathNeed(source, false).isMetBy(["host-path=/srv/shop"])).toBe(isSame);
@@ -73,9 +73,9 @@ test("a star in a path stays within one name, and :ro permits only reading", () 
   expect(pathNeed("/a", true).isMetBy(["host-path=/a"])).toBe(true);
 });
 
-test("a wildcard permits the domains that are one label longer, unless another job has them", () => {
+test("a wildcard permits the domains that are one label longer, unless another job has them", async () => {
   const labels = words("a", "example", "myexample", "com", "*");
-  fc.assert(
+  await fc.assert(
     fc.property(labels, fc.boolean(), (front, isShared) => {
       const domain = [...front, "example.com"].join(".");
       const need = routeNeed({ domain, path: "/" }, isShared);
@@ -94,10 +94,10 @@ test("a domain with a path permits that path and those below it", () => {
   expect(["/", "/b", "/b/c", "/bc", "/c/b"].filter(mayRoute)).toEqual(["/b", "/b/c"]);
 });
 
-test("ports are permitted if each of them is in some grant", () => {
+test("ports are permitted if each of them is in some grant", async () => {
   const port = fc.integer({ min: 1, max: 12 });
   const range = fc.tuple(port, port).map(([a, b]) => [Math.min(a, b), Math.max(a, b)] as const);
-  fc.assert(
+  await fc.assert(
     fc.property(range, fc.array(range, { maxLength: 4 }), ([first, last], granted) => {
       const each = Array.from({ length: last - first + 1 }, (_, i) => first + i);
       expect(portNeed(first, last).isMetBy(granted.map(([a, b]) => `port=${a}-${b}`))).toBe(

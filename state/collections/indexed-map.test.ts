@@ -39,7 +39,7 @@ function expectLikeScan(rows: WritableRows<number, Row>, plain: ReadonlyMap<numb
   }
 }
 
-test("an index answers like a scan, whenever it was built, and so does a draft", () => {
+test("an index answers like a scan, whenever it was built, and so does a draft", async () => {
   const property = fc.property(changes, changes, changes, (before, after, tried) => {
     const rows = new IndexedMap<number, Row>();
     const plain = new Map<number, Row>();
@@ -52,7 +52,7 @@ test("an index answers like a scan, whenever it was built, and so does a draft",
     expectLikeScan(draft, copy);
     expectLikeScan(rows, plain);
   });
-  expect(() => fc.assert(property, { seed: 1, numRuns: 300 })).not.toThrow();
+  await expect(fc.assert(property, { seed: 1, numRuns: 300 })).resolves.toBeUndefined();
 });
 
 test("a reader gets all terms first, and then those of the rows that have changed", () => {

@@ -5,9 +5,9 @@ import { settingsIn } from "./proxies.ts";
 const encoded = (value: unknown): string =>
   Buffer.from(JSON.stringify(value)).toString("base64url");
 
-test("settings are read as they were stored, and other content counts as none", () => {
+test("settings are read as they were stored, and other content counts as none", async () => {
   const rest = { httpPort: 80, httpsPort: 443, loadBalancers: [], authority: { kind: "none" } };
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.stringMatching(/^[a-zä€?~]{1,20}$/),
       fc.string(),

@@ -116,8 +116,8 @@ function busy(): TestCluster {
 }
 
 describe("a snapshot", () => {
-  it("restores any state, and later commands have the same effect on it", () => {
-    fc.assert(
+  it("restores any state, and later commands have the same effect on it", async () => {
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 60, size: "max" }), fc.nat(), (actions, at) => {
         const cluster = new TestCluster();
         const plans: (readonly PlanAction[])[] = [];
@@ -304,14 +304,14 @@ describe("a decoder", () => {
     }
   });
 
-  it("throws only SnapshotError, whatever the rows contain", () => {
+  it("throws only SnapshotError, whatever the rows contain", async () => {
     const value = fc.oneof(
       fc.jsonValue({ maxDepth: 1 }),
       fc.integer({ min: -1, max: 5 }),
       fc.constantFrom<unknown>("a", "running", "__proto__", 1e15, [], {}, [{}], [[]], undefined),
     );
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(),
         fc.array(fc.nat(), { minLength: 2, maxLength: 6 }),

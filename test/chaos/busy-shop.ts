@@ -37,9 +37,9 @@ export async function runBusyShop(minutes: number, say: (text: string) => void):
     const work = async (): Promise<void> => {
       for (; performance.now() < endMs; rounds++) await round(shop, rounds);
     };
-    const visits = await shop.visitors.during(
-      async () => void (await Promise.all([watch(), work()])),
-    );
+    const visits = await shop.visitors.during(async () => {
+      await Promise.all([watch(), work()]);
+    });
     const alarms = [...seen].filter((key) => ALARMS.has(key.split(" ")[0] ?? ""));
     say(
       `${rounds} deployments and backups, ${visits.length} visits, ${alarms.length} false alarms`,

@@ -72,7 +72,10 @@ async function compareAll(readers: Readers, root: string): Promise<number> {
     await compare(readers, options, `    ${name}`);
   }
   if (positionals.length > 0) return positionals.length;
-  const samples = fc.sample(projects, { numRuns: Number(values.runs), seed: Number(values.seed) });
+  const samples = await fc.sample(projects, {
+    numRuns: Number(values.runs),
+    seed: Number(values.seed),
+  });
   for (const project of samples) {
     const folder = join(root, "shop");
     write(folder, project);

@@ -67,7 +67,9 @@ async function cut(): Promise<() => Promise<unknown>> {
   const out = "chain d { type filter hook postrouting priority 400; policy drop; }";
   await lab.sh("n1", `nft 'table inet cut { ${chain}; ${out}; }'`);
   const heal = (): Promise<string> => lab.sh("n1", "nft delete table inet cut || true");
-  onTestFinished(async () => void (await heal()));
+  onTestFinished(async () => {
+    await heal();
+  });
   return heal;
 }
 
@@ -87,7 +89,9 @@ describe("paths", () => {
   });
 
   test.for(["TCP", "UDP"])("a relayed %s client needs no default route", async (kind) => {
-    onTestFinished(async () => void (await lab.sh("n1", "ip route add default via 192.168.1.2")));
+    onTestFinished(async () => {
+      await lab.sh("n1", "ip route add default via 192.168.1.2");
+    });
     await lab.sh("n1", "ip route del default");
     const relay = "240.65.0.2";
     await expect.poll(() => lab.call("n0", `${kind}:${API}:80,bind=${relay}`)).toBe(relay);
@@ -98,7 +102,9 @@ describe("paths", () => {
     "a published port works with %s",
     async (name) => {
       for (const each of ["n0", "n1"]) {
-        onTestFinished(async () => void (await lab.sh(each, `sysctl -w net.ipv4.conf.${name}=0`)));
+        onTestFinished(async () => {
+          await lab.sh(each, `sysctl -w net.ipv4.conf.${name}=0`);
+        });
         await lab.sh(each, `sysctl -w net.ipv4.conf.${name}=1`);
         expect(await lab.order(each, "repair")).toBeNull();
       }
@@ -163,7 +169,9 @@ describe("isolation", () => {
     [0, "DROP"],
     [1, "ACCEPT"],
   ])("a machine with ip_forward=%s routes for others as before", async ([was, wanted]) => {
-    onTestFinished(async () => void (await lab.sh("n0", "iptables -w -P FORWARD DROP")));
+    onTestFinished(async () => {
+      await lab.sh("n0", "iptables -w -P FORWARD DROP");
+    });
     await lab.sh("n0", `iptables -w -P FORWARD ACCEPT; sysctl -w net.ipv4.ip_forward=${was}`);
     await lab.start(ROWS);
     expect(await lab.sh("n0", "iptables -w -S")).toContain(`-P FORWARD ${wanted}`);
@@ -198,7 +206,9 @@ describe("a worker", () => {
     ["its own network with a foreign source", DB, "10.65.0.9", detour],
   ] as const)("does not reach %s, as a full member would", async ([, to, source, way]) => {
     const undo = `ip route del ${to}; ip route del ${WEB}; ip address del 10.65.0.9/32 dev lo`;
-    onTestFinished(async () => void (await lab.sh("n1", undo)));
+    onTestFinished(async () => {
+      await lab.sh("n1", undo);
+    });
     await lab.sh(
       "n1",
       `ip address add 10.65.0.9/32 dev lo; ip route add ${to} ${way}; ip route add ${WEB} ${way}`,
@@ -220,7 +230,9 @@ describe("a worker", () => {
 describe("the machine's other rules", () => {
   test("forwarding is closed again after a flush, but the operator may open it", async () => {
     const saved = await lab.sh("n0", "iptables-save");
-    onTestFinished(async () => void (await lab.sh("n0", `echo '${saved}' | iptables-restore`)));
+    onTestFinished(async () => {
+      await lab.sh("n0", `echo '${saved}' | iptables-restore`);
+    });
     await lab.sh("n0", "nft flush ruleset; iptables -w -F; iptables -w -P FORWARD ACCEPT");
     expect(await lab.order("n0", "repair")).toContain("nftables");
     expect(await policy()).toBe("DROP");
@@ -236,7 +248,9 @@ describe("the machine's other rules", () => {
       ip address add 172.17.0.1/24 dev docker0; ip link set docker0 up
       iptables -w -P FORWARD ACCEPT; sysctl -w net.ipv4.ip_forward=0`,
     );
-    onTestFinished(async () => void (await lab.sh("n0", "ip link del docker0")));
+    onTestFinished(async () => {
+      await lab.sh("n0", "ip link del docker0");
+    });
     await lab.sh(
       "n1",
       `ip address add 172.17.0.2/24 dev inner; ip link set inner up
@@ -256,14 +270,18 @@ describe("the machine's other rules", () => {
     expect(await lab.order("n0", "repair")).toBeNull();
     await answers("lan", "TCP:192.168.0.1:81", "192.168.0.2");
     await lab.sh("n0", "iptables -w -A DOCKER-USER -s 192.168.0.2 -j DROP");
-    onTestFinished(async () => void (await lab.sh("n0", "iptables -w -F DOCKER-USER")));
+    onTestFinished(async () => {
+      await lab.sh("n0", "iptables -w -F DOCKER-USER");
+    });
     expect(await lab.call("lan", "TCP:192.168.0.1:81")).toBe("");
   });
 });
 
 test("segments fit a small MTU of the machine, whoever opens the connection", async () => {
   await lab.sh("n0", "ip link set outside mtu 1300");
-  onTestFinished(async () => void (await lab.sh("n0", "ip link set outside mtu 1500")));
+  onTestFinished(async () => {
+    await lab.sh("n0", "ip link set outside mtu 1500");
+  });
   const here = task("shop.api", WEB, { node, ports });
   await lab.start([service("shop.api", TO_API, { ports }), here]);
   for (const [from, to, caller] of [
@@ -415,9 +433,9 @@ describe("building anew", () => {
   });
 
   test("UDP flows that began without the rules find their task", async () => {
-    onTestFinished(
-      async () => void (await lab.sh("n0", "iptables -w -D INPUT -p udp --dport 81 -j ACCEPT")),
-    );
+    onTestFinished(async () => {
+      await lab.sh("n0", "iptables -w -D INPUT -p udp --dport 81 -j ACCEPT");
+    });
     await lab.sh(
       "n0",
       `nft delete table inet ${NAMES.table}; iptables -w -A INPUT -p udp --dport 81 -j ACCEPT`,
@@ -498,7 +516,9 @@ describe("the machine's firewall", () => {
     { name: "firewalld", start: FIREWALLD, ...OF_FIREWALLD },
   ])("published ports obey $name", { timeout: 180_000 }, async ({ start, stop, admit }) => {
     const saved = await lab.sh("n0", "iptables-save -t filter");
-    onTestFinished(async () => void (await lab.sh("n0", `echo '${saved}' | iptables-restore`)));
+    onTestFinished(async () => {
+      await lab.sh("n0", `echo '${saved}' | iptables-restore`);
+    });
     await sh(`${start}\n${AS_DOCKER}`);
     // Rows of an earlier feature level, or of a Swarm service, do not ask for it.
     expect(await reach()).toEqual([FRIEND, OUTSIDER, "closed"]);
@@ -528,7 +548,9 @@ describe("the machine's firewall", () => {
   test("other rules count only if the engine leaves iptables alone", async () => {
     const rules = `set friends { type ipv4_addr; elements = { ${FRIEND} }; }
       chain input { type filter hook input priority 0; policy drop; iifname "orch*" accept; ip saddr @friends tcp dport 81 counter accept; }`;
-    onTestFinished(async () => void (await sh("nft delete table inet mine")));
+    onTestFinished(async () => {
+      await sh("nft delete table inet mine");
+    });
     await sh(`nft 'table inet mine { ${rules}; }'`);
     await lab.start(filtered());
     expect(await reach()).toEqual([FRIEND, OUTSIDER, "open"]);

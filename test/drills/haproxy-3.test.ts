@@ -11,4 +11,6 @@ const FOLDER = join(import.meta.dirname, "../../node/features/ingress");
 
 process.env["PATH"] = `${haproxy3Folder()}:${process.env["PATH"]}`;
 for (const file of readdirSync(FOLDER).filter((name) => /^proxy.*\.system\.test\.ts$/.test(name)))
-  describe(`3.0: ${file}`, async () => void (await import(join(FOLDER, file))));
+  describe(`3.0: ${file}`, async () => {
+    await import(join(FOLDER, file));
+  });

@@ -80,7 +80,7 @@ process.on("message", (order: PeerOrder) => {
       const startMs = performance.now();
       void network.close().then(() => {
         tell({ kind: "closed", tookMs: performance.now() - startMs });
-        process.disconnect();
+        process.disconnect?.();
       });
       return;
     }

@@ -102,6 +102,7 @@ test("a full disk and a lost connection leave no half of orch", SLOW, async () =
 });
 
 test("the first machine gets a copy of the checkout, and creates the cluster", SLOW, async () => {
+  await one.sh("dpkg --purge libatomic1");
   const first = laptop.spawn("orch node add root@s1 -- --label a=b", 300);
   const ended = once(first, "exit");
   let output = "";

@@ -352,7 +352,9 @@ test("tasks get the DNS settings of their engine, also after its restart", async
 
 test("ports obey ufw, and the commands say which are closed", { timeout: 180_000 }, async () => {
   const sh = await machineFirewalls(two);
-  onTestFinished(async () => void (await sh("ufw disable")));
+  onTestFinished(async () => {
+    await sh("ufw disable");
+  });
   await sh("ufw allow 7400; ufw --force enable");
   await expect
     .poll(() => one.sh("orch network ports"), { timeout: 30_000 })

@@ -183,7 +183,9 @@ test("an update of the database and the shop changes the primary once", SLOW, as
   const before = await timeline();
   await operator.sh(`echo "ALTER TABLE orders ADD note text" >app/migrations/002-note.sql
     sed -i 's/keep_size: 4GB/keep_size: 5GB/; s/retention", "1h/retention", "2h/' ${EXAMPLE}`);
-  await whileSelling("An update", async () => void (await operator.sh("orch run")));
+  await whileSelling("An update", async () => {
+    await operator.sh("orch run");
+  });
   expect(await visitors.audit()).toEqual(ALL_KEPT);
   expect(await timeline()).toBe(before + 1);
   for (const server of first)

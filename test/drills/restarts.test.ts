@@ -280,10 +280,9 @@ describe("a task that its engine or machine stops has not completed", () => {
         }),
       );
     };
-    onTestFinished(
-      async () => void (await machine.sh("orch job rm --force shop; orch job rm --force db")),
-      120_000,
-    );
+    onTestFinished(async () => {
+      await machine.sh("orch job rm --force shop; orch job rm --force db");
+    }, 120_000);
     const db = server(null, {
       init: true,
       network_mode: "none",

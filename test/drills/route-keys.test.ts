@@ -74,7 +74,9 @@ function posts(paths: readonly string[]): Traffic {
 /** It ends with its test, so that a failure does not disturb the next one. */
 function traffic(targets: readonly string[], everyMs: number): Traffic {
   const started = new Traffic(client, { targets, everyMs, timeoutMs: 30_000 });
-  onTestFinished(async () => void (await started.stop()));
+  onTestFinished(async () => {
+    await started.stop();
+  });
   return started;
 }
 

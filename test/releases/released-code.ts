@@ -135,7 +135,7 @@ export class ReleasedCode {
     else cluster.admit("a", "b", "c");
     if (featureLevel >= 3 && seed % 3 === 0) useBackups(cluster);
     const plans: Parameters<typeof perform>[2] = [];
-    for (const [at, step] of fc.sample(action, { seed, numRuns: 120 }).entries()) {
+    for (const [at, step] of (await fc.sample(action, { seed, numRuns: 120 })).entries()) {
       if (at % 30 === 10) loseNode(cluster, seed);
       if (at % 30 === 14) cluster.liveness("a", "ready", [...cluster.state.tasks.keys()]);
       perform(cluster, step, plans);
@@ -181,13 +181,13 @@ export class ReleasedCode {
       disk: { start: 5, write: 7 },
     } as const;
     const frames: Record<string, string[]> = {};
+    const plain = await Array.fromAsync(Object.values(JSON_KINDS), (any) =>
+      some<Parameters<typeof wire.encodeMessage>[0]>(any),
+    );
+    const raft = await Array.fromAsync(Object.values(RAFT), some);
     for (const message of [
-      ...Object.values(JSON_KINDS).flatMap((any) =>
-        some<Parameters<typeof wire.encodeMessage>[0]>(any),
-      ),
-      ...Object.values(RAFT)
-        .flatMap(some)
-        .map((each) => ({ ...envelope, message: each })),
+      ...plain.flat(),
+      ...raft.flat().map((each) => ({ ...envelope, message: each })),
     ]) {
       // Decoding puts the fields into the order of the schema.
       const decoded = present(wire.decodeMessage(wire.encodeMessage(message)), "it is valid");
@@ -204,7 +204,7 @@ function commandsIn(entries: DiskImage["entries"]): History["entries"] {
     .map(({ index, data }) => [index, Buffer.from(data).toString()]);
 }
 
-function some<T>(any: fc.Arbitrary<T>): T[] {
+function some<T>(any: fc.Arbitrary<T>): Promise<T[]> {
   return fc.sample(any, { seed: 1, numRuns: 12 });
 }
 

@@ -28,7 +28,7 @@ test(
     const { commit, level } = releaseOf(lastRelease());
     const release = createRequire(`${await releaseFolder(commit)}/`)("./state/cluster.ts");
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const log = flappingLog(seed, level);
+      const log = await flappingLog(seed, level);
       const [theirs, ours] = [hashesOf(release, log), hashesOf(states, log)];
       const first = log.find((_, at) => theirs[at] !== ours[at]);
       expect(first, `seed ${seed}`).toBeUndefined();

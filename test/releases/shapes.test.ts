@@ -12,10 +12,30 @@ const RELEASES = globSync(`*/${SHAPES_FILE}`, { cwd: import.meta.dirname }).map(
 /** Nodes of 7169a39 answer this request, but send it only below level 3. */
 const NEVER_SENT = "questionSchema<volume-remove>";
 
+/**
+ * Two patterns differ between versions of zod. It does not use that of IPv6 to check a value, and
+ * no node makes the UUID that has only the digit F.
+ */
+function comparable(lines: readonly string[]): Set<string> {
+  return new Set(
+    lines.map((line) =>
+      line
+        .replace(/("format":"(?:ip|cidr)v6"),"pattern":"[^"]*"/, "$1")
+        .replace(
+          "[fF]{8}-[fF]{4}-[fF]{4}-[fF]{4}-[fF]{12}",
+          "ffffffff-ffff-ffff-ffff-ffffffffffff",
+        ),
+    ),
+  );
+}
+
 test.for(RELEASES)("all that nodes share beyond %s declares a later level", async (release) => {
   const bytes = readFileSync(join(import.meta.dirname, release, SHAPES_FILE));
   const { featureLevel, lines }: Shapes = JSON.parse(gunzipSync(bytes).toString());
-  const [released, today] = [new Set(lines), new Set(await sharedLines(CHECKOUT, featureLevel))];
+  const [released, today] = [
+    comparable(lines),
+    comparable(await sharedLines(CHECKOUT, featureLevel)),
+  ];
   const changes = {
     undeclared: [...today].filter((line) => !released.has(line)),
     lost: [...released].filter((line) => !today.has(line) && !line.startsWith(NEVER_SENT)),

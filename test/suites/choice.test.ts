@@ -12,7 +12,7 @@ function drillOf(covers: readonly string[], at: number): Drill {
 const anyDrills = fc.array(fc.subarray(FOLDERS, { maxLength: 3 })).map((all) => all.map(drillOf));
 const anyChange = fc.subarray(FOLDERS.map((folder) => `${folder}x.ts`));
 
-test("touched drills come first, and every changed file gets one before any gets only a second", () => {
+test("touched drills come first, and every changed file gets one before any gets only a second", async () => {
   const property = fc.property(anyDrills, anyChange, fc.nat(), (drills, changed, seed) => {
     const certain = drills.slice(0, 1);
     const ranked = rankDrills(drills, certain, { files: changed, seed }).map(({ drill }) => drill);
@@ -28,7 +28,7 @@ test("touched drills come first, and every changed file gets one before any gets
     });
     expect(kinds.join("")).toMatch(/^(new )*(again )*(untouched )*$/);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 /** The drills that come first with some seed. The first of `covers` is certain. */

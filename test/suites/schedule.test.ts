@@ -6,7 +6,7 @@ import type { Phase, Step } from "./step.ts";
 import { SUITES } from "./suites.ts";
 
 const phases = fc.nat(1e9).map((seed) => SUITES.ci.phases(() => ({ files: [], seed })).flat());
-const endings = fc.infiniteStream(fc.nat());
+const endings = fc.iterator(fc.nat(), { minLength: Infinity });
 
 /** Ends the steps in any order. Calls `check` whenever some may have started. */
 function play(
@@ -36,7 +36,7 @@ function isOverloaded(running: readonly Step[]) {
   );
 }
 
-test("each step runs once, after what it needs, and never overloads the machine", () => {
+test("each step runs once, after what it needs, and never overloads the machine", async () => {
   const property = fc.property(phases, endings, (phase, order) => {
     const all = play(phase, order, (running, ended) => {
       expect(isOverloaded(running)).toBe(false);
@@ -47,22 +47,22 @@ test("each step runs once, after what it needs, and never overloads the machine"
       phase.map(({ name }) => name).toSorted(),
     );
   });
-  fc.assert(property, { numRuns: 8 });
+  await fc.assert(property, { numRuns: 8 });
 });
 
-test("a step starts at the latest when all more urgent ones have ended", () => {
+test("a step starts at the latest when all more urgent ones have ended", async () => {
   const property = fc.property(phases, endings, (phase, order) => {
     play(phase, order, (running, ended) => {
       expect(running).toContain(phase.find((step) => !ended.includes(step)));
     });
   });
-  fc.assert(property, { numRuns: 8 });
+  await fc.assert(property, { numRuns: 8 });
 });
 
-test("no optional step is planned to end after the limit", () => {
+test("no optional step is planned to end after the limit", async () => {
   const property = fc.property(phases, fc.nat(6_000), (phase, limitS) => {
     const late = [...forecast([phase], limitS)].filter(([, { endS }]) => endS > limitS);
     expect(late.filter(([step]) => step.isOptional)).toEqual([]);
   });
-  fc.assert(property, { numRuns: 8 });
+  await fc.assert(property, { numRuns: 8 });
 });

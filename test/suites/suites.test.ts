@@ -60,11 +60,11 @@ test.for([
   ["docs/start/tutorial.md", "tutorial"],
   ["docs/start/from-compose.md", "from-compose"],
   ["test/fixtures/databases/held-move.ts", "data-moves"],
-] as const)("a change of %s makes CI run %s", ([file, drill]) => {
+] as const)("a change of %s makes CI run %s", async ([file, drill]) => {
   const property = fc.property(seeds, (seed) => {
     expect(runInCi([file], seed)).toContain(`drill ${drill}`);
   });
-  fc.assert(property, { numRuns: 5 });
+  await fc.assert(property, { numRuns: 5 });
 });
 
 test("a wide earlier change does not hide a small new one", () => {

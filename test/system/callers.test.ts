@@ -24,7 +24,7 @@ import { patient, RealCluster, type RealNode, sleepers } from "../fixtures/real-
 
 /* Compares real nodes with the tables in node/core/access/, for each kind of caller. */
 
-const requests = everyRequest();
+const requests = await everyRequest();
 const networks = new LocalNetworks();
 let cluster: RealCluster;
 /** Real nodes. They have no engine. */

@@ -1,11 +1,11 @@
 import { lstatSync } from "node:fs";
 import { text } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
 import { extract } from "tar-stream";
 import { Channel } from "../../client/channel.ts";
 import type { Client } from "../../client/client.ts";
 import { usageError } from "../../errors.ts";
 import { note } from "../../output/output.ts";
-import { drained } from "../../streams.ts";
 
 /* Finds out who owns files in a container. The engine tells that only in an archive. */
 
@@ -28,7 +28,7 @@ async function peek(
   const archive = extract();
   const found = new Promise<Awaited<ReturnType<typeof peek>>>((resolve) => {
     archive.on("error", () => resolve(null)).on("close", () => resolve(null));
-    archive.once("entry", ({ uid = 0, gid = 0, size = 0 }, body) => {
+    archive.once("entry", ({ uid, gid, size }, body) => {
       body.on("error", () => undefined);
       const read = wantsContent && size <= MAX_ACCOUNT_BYTES ? text(body) : Promise.resolve("");
       read.then(
@@ -37,13 +37,11 @@ async function peek(
       );
     });
   });
-  const feed = async (): Promise<void> => {
+  const chunks = async function* (): AsyncIterable<Buffer> {
     for await (const output of channel.outputs())
-      if (output.kind === "stdout" && !archive.write(Buffer.from(output.data)))
-        await drained(archive);
-    archive.end();
+      if (output.kind === "stdout") yield Buffer.from(output.data);
   };
-  feed().catch(() => archive.destroy());
+  pipeline(chunks(), archive).catch(() => archive.destroy());
   return found.finally(() => {
     channel.close();
     archive.destroy();

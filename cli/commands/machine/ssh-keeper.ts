@@ -130,7 +130,7 @@ async function relay(near: ServerHttp2Stream, { stream: far, refusal }: Opened):
   near.on("error", () => undefined);
   near.once("close", () => {
     if (!near.readableEnded) return void far.destroy();
-    // If `close` waits for a write, Node.js 24 can send empty frames until its memory is full.
+    // If `close` waits for a write, Node.js can send empty frames until its memory is full.
     far.resume().end(() => far.close());
   });
   const code = await refusal;

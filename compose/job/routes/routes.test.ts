@@ -137,10 +137,10 @@ test("a step of pre_start does not get the routes of its service", () => {
   expect(services.map(({ routes }) => routes?.length)).toEqual([undefined, 1]);
 });
 
-test("an accepted address fits the schema, and means the same when it is read again", () => {
+test("an accepted address fits the schema, and means the same when it is read again", async () => {
   const piece = fc.constantFrom(...Array.from("aZ0.-/%2eü。 \n\"'\\:@\u200B\uD800"), "%25", ".de");
   const texts = fc.array(piece, { maxLength: 6 }).map((pieces) => pieces.join(""));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom("", "a.example", "a.example/"), texts, (start, rest) => {
       const parsed = parseAddress(start + rest);
       if (parsed.kind === "bad") return;

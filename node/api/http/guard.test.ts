@@ -49,9 +49,9 @@ test("only the right token is accepted, and the refusal says where to find it", 
   }
 });
 
-test("no other token is accepted", () => {
+test("no other token is accepted", async () => {
   const check = tokenCheck("s3cret", "f", "s");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (sent) => {
       fc.pre(sent.trim() !== "s3cret");
       expect(check(`Bearer ${sent}`)).not.toBeNull();

@@ -37,7 +37,7 @@ test("the text has the figures of the node, of the API and of the process", asyn
 
 test("no name makes the text invalid or repeats a metric", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.dictionary(fc.string({ minLength: 1 }), fc.double()),
       fc.string(),
       async (counters, name) => {

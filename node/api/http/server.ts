@@ -158,7 +158,9 @@ export async function startApi(options: ApiOptions): Promise<Api> {
   const secure: Shared = { ...shared, loads: newLoads() };
   const entrances = new TlsEntrances(backend.apiTls, {
     build: (prepare) => buildServer(secure, "tls", prepare),
-    onRefused: () => void counters.refused++,
+    onRefused: () => {
+      counters.refused++;
+    },
   });
   entrances.offerOn(local.server, "socket");
   if (remote !== null) entrances.offerOn(remote.server, "loopback");

@@ -128,8 +128,8 @@ test.each([
   expect(submissionSchema.safeParse(body).success).toBe(false);
 });
 
-test("every body is accepted or refused with a fault", () => {
-  fc.assert(
+test("every body is accepted or refused with a fault", async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.jsonValue(),

@@ -66,14 +66,16 @@ test("when strangers hold all connections, the source with the most of them make
   expect(["s1", "slow caller"].map((each) => admission.isProven(each))).toEqual([false, true]);
 });
 
-test("an IPv6 network is one source, however it is written, and each IPv4 address is one", () => {
+test("an IPv6 network is one source, however it is written, and each IPv4 address is one", async () => {
   const groups = fc.array(fc.constantFrom("0", "1", "ab0", "fe80"), { minLength: 8, maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(groups, (all) => {
       const short = new URL(`http://[${all.join(":")}]`).hostname.slice(1, -1);
       const expected = `${all.slice(0, 4).join(":")}::/64`;
       expect([all.join(":"), `${short}%eth0`].map(sourceOf)).toEqual([expected, expected]);
     }),
   );
-  fc.assert(fc.property(fc.ipV4(), (ip) => sourceOf(ip) === ip && sourceOf(`::ffff:${ip}`) === ip));
+  await fc.assert(
+    fc.property(fc.ipV4(), (ip) => sourceOf(ip) === ip && sourceOf(`::ffff:${ip}`) === ip),
+  );
 });

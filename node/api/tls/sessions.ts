@@ -79,7 +79,9 @@ export class TlsSessions {
       secure.once("close", () => this.#end(session));
       app.server.emit("connection", secure);
     });
-    return () => void (wire.destroyed || server.emit("connection", wire));
+    return () => {
+      if (!wire.destroyed) server.emit("connection", wire);
+    };
   }
 
   async close(): Promise<void> {

@@ -23,10 +23,10 @@ function outcome(scene: DataScene, name: string, request: Request): string {
 
 const read = (query: Query): Request => ({ kind: "read", query, stale: false });
 
-test("a worker is refused every kind of request that is not about itself, and changes nothing", () => {
+test("a worker is refused every kind of request that is not about itself, and changes nothing", async () => {
   const scene = withWorker();
   const { lastIndex } = scene.a.node.replica.raft;
-  const requests = everyRequest();
+  const requests = await everyRequest();
   const served = requests.filter((request) => outcome(scene, "c", request) !== "forbidden");
   // A worker may have output of any job, so it may ask for each whether it still exists.
   expect(served.map(nameOf)).toEqual(["read job-created"]);

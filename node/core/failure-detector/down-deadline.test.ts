@@ -123,16 +123,16 @@ describe("the earliest time", () => {
     suspicions: fc.array(fc.record({ sinceMs: atMs }), { maxLength: 8 }),
   });
 
-  it("is never later than the deadline, whatever observers report", () => {
-    fc.assert(
+  it("is never later than the deadline, whatever observers report", async () => {
+    await fc.assert(
       fc.property(evidence, (any) => {
         expect(soonestDownAtMs(any)).toBeLessThanOrEqual(downAtMs(any));
       }),
     );
   });
 
-  it("is the deadline if all observers have had suspicions for long", () => {
-    fc.assert(
+  it("is the deadline if all observers have had suspicions for long", async () => {
+    await fc.assert(
       fc.property(evidence, (any) => {
         const agreed = { ...any, lostAtMs: null, observers: 8, suspicions: suspicions(8, -10_000) };
         expect(soonestDownAtMs(agreed)).toBe(downAtMs(agreed));

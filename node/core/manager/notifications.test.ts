@@ -300,11 +300,11 @@ function checkStory(steps: readonly { node: string; waitMs: number }[]): void {
   expect(open).toEqual(new Set(scene.conditions().filter(isProblem).map(problemKey)));
 }
 
-test("whatever dies and returns, a receiver's picture ends as the truth, with no invented end", () => {
+test("whatever dies and returns, a receiver's picture ends as the truth, with no invented end", async () => {
   const waitMs = fc.constantFrom(5_000, 25_000, 33_000, 45_000);
   const step = fc.record({ node: fc.constantFrom("a", "b", "c"), waitMs });
   const steps = fc.array(step, { minLength: 2, maxLength: 3 });
-  fc.assert(fc.property(steps, checkStory), { numRuns: 4 });
+  await fc.assert(fc.property(steps, checkStory), { numRuns: 4 });
 });
 
 test("a recovery that has lost writes sends their span and their place", () => {

@@ -70,8 +70,8 @@ describe("the members that a node stays connected with", () => {
     }
   });
 
-  it("are few, never the node itself, and mutual among nodes without the log", () => {
-    fc.assert(
+  it("are few, never the node itself, and mutual among nodes without the log", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 100 }),
         fc.integer({ min: 0, max: 7 }),

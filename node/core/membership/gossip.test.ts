@@ -81,8 +81,8 @@ describe("a node's own digest", () => {
     expect(Math.max(...byPeriod.values())).toBeLessThan(2 * 10 * GOSSIP_PER_SECOND);
   });
 
-  it("is published so rarely that all nodes together stay within the budget", () => {
-    fc.assert(
+  it("is published so rarely that all nodes together stay within the budget", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: FULL_MESH_NODES + 1, max: 20_000 }), (nodes) => {
         const durationMs = 3 * GOSSIP_MAX_MS;
         const each = published(nodes, durationMs);

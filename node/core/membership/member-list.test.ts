@@ -39,14 +39,14 @@ it("a member may speak under a later raft id than the list has, but not under an
 });
 
 describe("the changes of a member list", () => {
-  it("lead from any earlier list to the present one", () => {
+  it("lead from any earlier list to the present one", async () => {
     const lists = fc.array(
       fc.uniqueArray(fc.tuple(fc.constantFrom("a", "b", "c", "d", "e"), fc.nat(2)), {
         selector: ([name]) => name,
       }),
       { minLength: 1, maxLength: 12 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(lists, (drawn) => {
         const known = memberList();
         const seen: { revision: number; list: readonly Member[] }[] = [];

@@ -19,8 +19,8 @@ describe("the rings", () => {
     }
   });
 
-  it("are consistent: if A observes B, A is an observer of B, in any order of the list", () => {
-    fc.assert(
+  it("are consistent: if A observes B, A is an observer of B, in any order of the list", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: RINGS + 2, max: 60 }), fc.string(), (count, prefix) => {
         const members = nodes(count, prefix);
         const shuffled = members.toReversed();
@@ -37,8 +37,8 @@ describe("the rings", () => {
     );
   });
 
-  it("are the same from `Rings` and from `neighboursOf`, also for non-members", () => {
-    fc.assert(
+  it("are the same from `Rings` and from `neighboursOf`, also for non-members", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 40 }), fc.string(), (count, prefix) => {
         const members = nodes(count, prefix).toReversed();
         const rings = new Rings(members);

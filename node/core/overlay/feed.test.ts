@@ -126,8 +126,8 @@ function contents({ peers, services, endpoints }: Directory): readonly object[] 
   return [peers, services, endpoints].map((rows) => Object.fromEntries<object>(rows));
 }
 
-test("after any commands, the changes add up to what a new manager would send", () => {
-  fc.assert(
+test("after any commands, the changes add up to what a new manager would send", async () => {
+  await fc.assert(
     fc.property(fc.array(action, { minLength: 20, maxLength: 50 }), (steps) => {
       const { cluster, sessions } = running({ ports: PORTS });
       const plans: (readonly PlanAction[])[] = [];
@@ -145,8 +145,8 @@ test("after any commands, the changes add up to what a new manager would send", 
   );
 });
 
-test("so do the changes of single services", () => {
-  fc.assert(
+test("so do the changes of single services", async () => {
+  await fc.assert(
     fc.property(fc.array(serviceStep, { minLength: 20, maxLength: 40 }), (steps) => {
       const { cluster, sessions } = running();
       const expectLikeNew = (): void => {

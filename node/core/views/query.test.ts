@@ -470,8 +470,8 @@ describe("configs", () => {
 });
 
 describe("times and events", () => {
-  it("formats times as Date does", () => {
-    fc.assert(
+  it("formats times as Date does", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: -62_135_596_800_000, max: 253_402_300_799_999 }), (ms) => {
         expect(isoTime(ms)).toBe(new Date(ms).toISOString());
       }),

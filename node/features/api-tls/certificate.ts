@@ -66,7 +66,7 @@ export class NodeCertificate {
     if (present.root !== this.#held?.root) this.#held = null;
     if (this.#isYoungerThan(RENEW_MS)) return;
     const key = newKey();
-    const publicKey = createPublicKey(key).export({ type: "spki", format: "pem" }).toString();
+    const publicKey = createPublicKey(key).export({ type: "spki", format: "pem" });
     const { root, leaf } = await authority.certificates({ publicKey, names: [...names()] });
     if (root === null || leaf === null) throw noTokens();
     this.#held = { key, chain: leaf + root, root, sinceMs: this.#parts.dateMs() };

@@ -30,9 +30,9 @@ function want(changes: Partial<Want> = {}): Map<string, Want> {
   ]);
 }
 
-test("a needed image ends on three holders, and no order leaves it with fewer", () => {
+test("a needed image ends on three holders, and no order leaves it with fewer", async () => {
   const some = fc.subarray(NODES);
-  fc.assert(
+  await fc.assert(
     fc.property(some, some, some, some, (holders, before, engines, broken) => {
       const having = new Set(before);
       const wants = want({ nodes: new Map([["x64", new Set(engines)]]) });
@@ -111,8 +111,8 @@ test.each([
   expect(views).toMatchObject([{ message }]);
 });
 
-test("an unused push stays for a week after it was first seen, whatever date it has", () => {
-  fc.assert(
+test("an unused push stays for a week after it was first seen, whatever date it has", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 4e12 }), (dateMs) => {
       const ages = new Ages();
       const orders = (addedAtMs: number, nowMs: number) => {

@@ -23,7 +23,7 @@ function messageOf(summary: string, cause: string, count = 1) {
   return { ...newsOf(conditions, [], 0), id: "c-7", dateMs: 0, cluster: "c", sender: "one" };
 }
 
-test("any text stays text, within the limits of each service, and keeps the id", () => {
+test("any text stays text, within the limits of each service, and keeps the id", async () => {
   const counts = fc.integer({ min: 1, max: 14 });
   const property = fc.property(texts, texts, counts, (summary, cause, count) => {
     const message = messageOf(summary, cause, count);
@@ -39,10 +39,10 @@ test("any text stays text, within the limits of each service, and keeps the id",
     expect(Buffer.byteLength(ntfy.body)).toBeLessThan(4_096);
     expect(ntfy.headers["title"]).toMatch(/^=\?UTF-8\?B\?[\w+/=]+\?=$/u);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-test("neither the output nor the command of a user's check leaves the cluster", () => {
+test("neither the output nor the command of a user's check leaves the cluster", async () => {
   const property = fc.property(texts, fc.nat(1), (before, cut) => {
     const cause = `its health check fails: ${checkOutput(1, `${before}hunter2`)}`;
     const { body } = httpMessage(
@@ -52,7 +52,7 @@ test("neither the output nor the command of a user's check leaves the cluster", 
     expect(body).not.toContain("hunter");
     expect(body).toContain("its health check fails: exit code 1");
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test("output that an earlier release has stored without marks is left out too", () => {

@@ -55,7 +55,9 @@ export class KernelWatch {
       detached: true,
     });
     this.#monitors = monitors;
-    const end = (): void => void (this.#monitors === monitors && this.reset());
+    const end = (): void => {
+      if (this.#monitors === monitors) this.reset();
+    };
     monitors.on("error", end).on("exit", end);
     // The stream is missing if this process may open no more files.
     monitors.stdout?.on("data", end);

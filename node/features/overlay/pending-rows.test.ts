@@ -14,7 +14,7 @@ const update = fc.record({
   isMoved: fc.boolean(),
 });
 
-test("merged updates have the same result as one after the other, and report every change", () => {
+test("merged updates have the same result as one after the other, and report every change", async () => {
   const property = fc.property(fc.array(update, { minLength: 20 }), (updates) => {
     const [direct, merged, pending] = [new Directory(), new Directory(), new PendingRows()];
     const reported = new Map<string, unknown>();
@@ -37,5 +37,5 @@ test("merged updates have the same result as one after the other, and report eve
       expect(reported).toEqual(direct.services);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

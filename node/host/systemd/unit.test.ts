@@ -9,13 +9,13 @@ function pathWith(characters: string): fc.Arbitrary<string> {
   return fc.string({ unit: fc.constantFrom(...characters.split("")) }).map((name) => `/${name}`);
 }
 
-test("paths and variables are read back as they were written", () => {
+test("paths and variables are read back as they were written", async () => {
   const [program, any] = [pathWith("a %$;=é"), pathWith("a %$;=é\"'\\")];
   const property = fc.property(program, any, (launcher, dataDir) => {
     expect(pathsOf(unitText({ launcher, dataDir }))).toEqual({ launcher, dataDir });
     expect(variablesOf(environmentText({ A: dataDir }))).toEqual({ A: dataDir });
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
 test("systemd finds no specifier in a path, and no variable in an argument", () => {

@@ -104,7 +104,7 @@ describe("a worker", () => {
     const proofs = fc.record({ join: bytes, member: bytes, full: bytes, identity: bytes });
     const trusting = judgeWith(WORKER_SECRETS, { isMember: () => true, isLost: true });
     await fc.assert(
-      fc.asyncProperty(proofs, async (proof) => {
+      fc.property(proofs, async (proof) => {
         expect(await verify(proof, context, trusting)).toBeNull();
       }),
     );

@@ -136,8 +136,8 @@ export class NonMembers {
       register: (protocol, topology, options) =>
         registrar.register(protocol, this.#membersTopology(topology), options),
       unregister: (id) => registrar.unregister(id),
-      use: (protocol, middleware) => registrar.use(protocol, middleware),
-      unuse: (protocol) => registrar.unuse(protocol),
+      use: registrar.use.bind(registrar),
+      unuse: registrar.unuse.bind(registrar),
       getMiddleware: (protocol) => registrar.getMiddleware(protocol),
     };
   }

@@ -6,8 +6,8 @@ import { formatToken, parseToken, workerTokenOf } from "./token.ts";
 const token = { clusterId: "0123456789abcdef", secret: randomBytes(32) };
 const word = formatToken(token);
 
-test("a token is read as it was written, whatever its secret", () => {
-  fc.assert(
+test("a token is read as it was written, whatever its secret", async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ minLength: 32, maxLength: 32 }),
       fc.stringMatching(/^[a-z0-9]{16}$/),
@@ -19,9 +19,9 @@ test("a token is read as it was written, whatever its secret", () => {
   );
 });
 
-test("a token for workers is read as it was written, and has nothing of the full one", () => {
+test("a token for workers is read as it was written, and has nothing of the full one", async () => {
   const secrets = fc.uint8Array({ minLength: 32, maxLength: 32 });
-  fc.assert(
+  await fc.assert(
     fc.property(secrets, fc.nat(), (secret, at) => {
       const full = { clusterId: token.clusterId, secret };
       const text = formatToken(workerTokenOf(full));

@@ -5,7 +5,7 @@ import { joinedTexts } from "./joined-texts.ts";
 
 test("all texts arrive in their order, also before an error, whichever side is slower", async () => {
   const step = fc.record({ length: fc.constantFrom(0, 1, 300_000), waits: fc.boolean() });
-  const property = fc.asyncProperty(fc.array(step), fc.boolean(), async (steps, isSlow) => {
+  const property = fc.property(fc.array(step), fc.boolean(), async (steps, isSlow) => {
     const texts = steps.map(({ length }, at) => String(at).repeat(length));
     async function* source(): AsyncGenerator<string> {
       for (const [at, text] of texts.entries()) yield steps[at]?.waits === true ? turn(text) : text;

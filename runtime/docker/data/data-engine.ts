@@ -159,7 +159,8 @@ export class DataEngine {
         if (tries > 0) setFreezer(id, "frozen");
         const thaw = setTimeout(setFreezer, waitMs, id, "thawed");
         try {
-          return void (await container.unpause());
+          await container.unpause();
+          return;
         } catch (error) {
           failure = error;
         } finally {

@@ -42,11 +42,11 @@ test("an archive without a layer is refused", async () => {
 test("the old format has other names, and a link for a layer that occurs twice", async () => {
   const pack = tar.pack();
   pack.entry({ name: "a/layer.tar" }, "base");
-  pack.entry({ name: "../b/layer.tar" }, TEXTS[1]);
+  pack.entry({ name: "../b/layer.tar" }, TEXTS[1] ?? "");
   pack.entry({ name: "c/layer.tar", type: "symlink", linkname: "../a/layer.tar" });
   pack.entry({ name: "config.json" }, CONFIG);
   const Layers = ["a/layer.tar", "../b/layer.tar", "c/layer.tar"];
   pack.entry({ name: "manifest.json" }, JSON.stringify([{ Config: "config.json", Layers }]));
   pack.finalize();
-  expect(await unpack(new Readable().wrap(pack))).toEqual([CONFIG, ...TEXTS]);
+  expect(await unpack(Readable.from(pack))).toEqual([CONFIG, ...TEXTS]);
 });

@@ -2,13 +2,14 @@ import { createHash } from "node:crypto";
 import { createWriteStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join, posix } from "node:path";
-import type { Readable } from "node:stream";
+import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import tar from "tar-stream";
 import { z } from "zod";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { hashOfFile } from "../../blobs.ts";
 import type { ImageBlobs } from "../../engine.ts";
+import { type TarContent, tarHeader } from "../../tar-header.ts";
 
 /* Reads the archives that engines save, and writes those that they load. See decision 0080. */
 
@@ -38,10 +39,11 @@ export async function unpackImage(
 ): Promise<readonly SavedBlob[]> {
   const known = new Set(held);
   const pathOf = await extract(archive, folder, (hash, content, bytes) => {
-    if (known.has(hash)) return new Promise((skipped) => content.on("end", skipped).resume());
+    if (known.has(hash))
+      return new Promise((skipped) => content.on("end", () => skipped()).resume());
     if (take === undefined || !layers.includes(hash)) return null;
     known.add(hash);
-    return take(hash, content, bytes);
+    return take(hash, Readable.from(content), bytes);
   });
   const json = async (entry: string): Promise<unknown> => {
     const path = pathOf(entry);
@@ -67,16 +69,16 @@ export async function unpackImage(
 async function extract(
   archive: AsyncIterable<Uint8Array>,
   folder: string,
-  divert: (hash: string, content: Readable, bytes: number) => Promise<void> | null,
+  divert: (hash: string, content: TarContent, bytes: number) => Promise<void> | null,
 ): Promise<(entry: string) => string | null> {
   const paths = new Map<string, string>();
   const links = new Map<string, string>();
   const entries = tar.extract();
   entries.on("entry", ({ name, type, linkname, size }, content, next) => {
     // Older engines save a layer that occurs twice as a link.
-    if (type === "symlink") links.set(name, posix.join(posix.dirname(name), linkname ?? ""));
+    if (type === "symlink") links.set(name, posix.join(posix.dirname(name), linkname));
     if (type !== "file") return void content.on("end", next).resume();
-    const diverted = divert(name.replace("blobs/sha256/", "sha256:"), content, size ?? 0);
+    const diverted = divert(name.replace("blobs/sha256/", "sha256:"), content, size);
     if (diverted !== null) return void diverted.then(() => next(), next);
     const path = join(folder, String(paths.size));
     paths.set(name, path);
@@ -133,15 +135,12 @@ export async function* packImage(
   yield Buffer.alloc(2 * BLOCK_BYTES);
 }
 
-/** The library writes only the header, because its streams lose errors. */
 async function* tarEntry(
   name: string,
   size: number,
   content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): AsyncIterable<Uint8Array> {
-  const pack = tar.pack();
-  pack.entry({ name, size, ...(size > MAX_PLAIN_BYTES && { pax: { size: String(size) } }) });
-  yield pack.read();
+  yield* tarHeader({ name, size, ...(size > MAX_PLAIN_BYTES && { pax: { size: String(size) } }) });
   yield* content;
   yield Buffer.alloc((BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES);
 }

@@ -158,9 +158,9 @@ test("thousands of secrets, and the largest ones, fit into entries", () => {
   expect(cluster.keyIds).toEqual([keyId(1)]);
 });
 
-test("in any order of writes, requests and late steps, no value is lost or left behind", () => {
+test("in any order of writes, requests and late steps, no value is lost or left behind", async () => {
   const action = fc.tuple(fc.constantFrom("set", "rotate", "plan", "apply", "step"), fc.nat(5));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { minLength: 20, maxLength: 60 }), (actions) => {
       const cluster = new Rotating();
       const planned: CommandOf<"sealing-step">[] = [];

@@ -116,8 +116,8 @@ function word(...letters: string[]): fc.Arbitrary<string> {
   return fc.string({ unit: fc.constantFrom(...letters), maxLength: 6 });
 }
 
-test("a pattern fits the same names as its regular expression", () => {
-  fc.assert(
+test("a pattern fits the same names as its regular expression", async () => {
+  await fc.assert(
     fc.property(word("a", "b", "*"), word("a", "b"), (pattern, name) => {
       const expected = new RegExp(`^${pattern.replaceAll("*", ".*")}$`).test(name);
       expect(fitsPattern(pattern, name)).toBe(expected);

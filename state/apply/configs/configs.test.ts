@@ -75,13 +75,13 @@ describe("a config", () => {
     expect(cluster.state.configs.get("app")?.data).toBe("Yg");
   });
 
-  it("never gets the same version twice under its name, whatever was removed in between", () => {
+  it("never gets the same version twice under its name, whatever was removed in between", async () => {
     const step = fc.record({
       kind: fc.constantFrom("set", "set", "remove", "restore"),
       name: fc.constantFrom("a", "b"),
       version: fc.integer({ min: 1, max: 9 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const cluster = new Configs();
         const last = new Map<string, number>();

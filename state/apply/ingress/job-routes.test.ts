@@ -125,9 +125,9 @@ const anyStep = fc.record({
   second: fc.subarray(["a", "a/api", "b"], { maxLength: 1 }),
 });
 
-test("no order of commands gives one route to two running services", () => {
+test("no order of commands gives one route to two running services", async () => {
   const steps = fc.array(anyStep, { minLength: 20, maxLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.boolean(), steps, (hasOverlay, all) => {
       const cluster = clusterOf();
       cluster.admitWith("n", { ...(hasOverlay && { overlay: OVERLAY_ON }) });

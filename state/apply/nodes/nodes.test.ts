@@ -366,8 +366,8 @@ describe("the name of a node", () => {
     name: fc.constantFrom("x", "x-2", "x-3", "y"),
   });
 
-  it("is unique, and finds the node after every change and after a restore", () => {
-    fc.assert(
+  it("is unique, and finds the node after every change and after a restore", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         const cluster = new TestCluster();
         let { state } = cluster;

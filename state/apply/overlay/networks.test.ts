@@ -10,8 +10,8 @@ const step = fc.record({
   isInternal: fc.boolean(),
 });
 
-test("a network comes and goes only without services, and its services have its settings", () => {
-  fc.assert(
+test("a network comes and goes only without services, and its services have its settings", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { size: "medium", maxLength: 20 }), (steps) => {
       const cluster = new TestCluster();
       const { state } = cluster;

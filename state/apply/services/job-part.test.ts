@@ -28,8 +28,8 @@ function shown({ state }: TestCluster): object {
   return { spec, serviceVersions, retryVersions, byService, versions: state.versionsOf("j") };
 }
 
-test("the rules give the same result on a part of a job as on the whole", () => {
-  fc.assert(
+test("the rules give the same result on a part of a job as on the whole", async () => {
+  await fc.assert(
     fc.property(steps, (all) => {
       const [whole, part] = [clusterAt(2), clusterAt(3)];
       // Level 3 has other rules for dependencies, with which there is no part anyway.
@@ -44,8 +44,8 @@ test("the rules give the same result on a part of a job as on the whole", () => 
   );
 });
 
-test("a snapshot before any command changes no hash", () => {
-  fc.assert(
+test("a snapshot before any command changes no hash", async () => {
+  await fc.assert(
     fc.property(steps, (all) => {
       const cluster = clusterAt();
       for (const step of all) {

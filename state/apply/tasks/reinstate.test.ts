@@ -188,10 +188,10 @@ describe("a lost at-most-one task, when its node comes back", () => {
   });
 });
 
-it("the task that should run is the last of its slot, however many tasks return", () => {
+it("the task that should run is the last of its slot, however many tasks return", async () => {
   for (let seed = 1; seed <= 40; seed++) {
     const state = new ClusterState();
-    for (const [at, envelope] of flappingLog(seed, FEATURE_LEVEL).entries()) {
+    for (const [at, envelope] of (await flappingLog(seed, FEATURE_LEVEL)).entries()) {
       state.apply(at + 1, envelope);
       const hidden = [...state.tasks.values()]
         .filter((task) => isLive(task) && task.trial !== "beside")

@@ -15,14 +15,14 @@ function outcome(method: string, target: string, isWorker = false): string {
   }
 }
 
-test("no spelling of a Swarm path reaches the engine", () => {
+test("no spelling of a Swarm path reaches the engine", async () => {
   const spelling = fc.tuple(
     fc.constantFrom("", "/v1.41", "/v1.41.0", "/", "/x/..", "/libpod/..", "/v1.41/v1.41", "/."),
     fc.constantFrom("/swarm", "/nodes", "/services", "/tasks", "/secrets", "/configs"),
     fc.constantFrom("", "/", "/a", "/a/b/c", "/leave", "/a%0a", "/%zz"),
   );
   const methods = fc.constantFrom("GET", "HEAD", "POST", "DELETE", "PATCH");
-  fc.assert(
+  await fc.assert(
     fc.property(methods, spelling, fc.integer({ min: 1, max: 30 }), (method, parts, at) => {
       const target = parts
         .join("")

@@ -51,7 +51,7 @@ const anyServices = fc
   )
   .map((all) => all.map((each) => serviceSpec(each.name, each)));
 
-test("a plan changes nothing, and names exactly the slots that the submission then changes", () => {
+test("a plan changes nothing, and names exactly the slots that the submission then changes", async () => {
   const property = fc.property(anyServices, anyServices, (first, second) => {
     const cluster = running(...first);
     const text = (): string =>
@@ -74,7 +74,7 @@ test("a plan changes nothing, and names exactly the slots that the submission th
     );
     expect(steps.filter(({ action, to }) => action !== "stop" && to === null)).toEqual([]);
   });
-  fc.assert(property, { numRuns: 50 });
+  await fc.assert(property, { numRuns: 50 });
 });
 
 test("a plan names the nodes that new tasks then get", () => {

@@ -31,8 +31,8 @@ const step = fc.record({
   waitMs: fc.constantFrom(0, 60_000),
 });
 
-test("whatever workers report, every slot is listed, and the figures agree with the message", () => {
-  fc.assert(
+test("whatever workers report, every slot is listed, and the figures agree with the message", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20, size: "max" }), (steps) => {
       const cluster = placed();
       const { state } = cluster;

@@ -29,7 +29,7 @@ async function selfSigned(names: readonly string[], modulusLength = 2048, hash =
 
 test("one untidy file with everything in it becomes a canonical pair", async () => {
   const stranger = await newRoot(NOW);
-  const key = createPrivateKey(leaf.key).export({ type: "sec1", format: "pem" }).toString();
+  const key = createPrivateKey(leaf.key).export({ type: "sec1", format: "pem" });
   const parts = [root.chain, "Bag Attributes\n", key, stranger.chain, leaf.chain, root.chain];
   const file = `\uFEFF${parts.join("\n").replaceAll("\n", "\r\n  ")}`;
   expect(checkOwn({ chain: file, key: file }, NOW)).toEqual({
@@ -45,7 +45,7 @@ test("the name is the first one that is a domain, in lower case", async () => {
 
 function locked(type: "pkcs8" | "sec1"): string {
   const options = { type, format: "pem", cipher: "aes-256-cbc", passphrase: "secret" } as const;
-  return createPrivateKey(leaf.key).export(options).toString();
+  return createPrivateKey(leaf.key).export(options);
 }
 
 const many = Array.from({ length: 500 }, (_, n) => `${"a".repeat(50)}${n}.example`);

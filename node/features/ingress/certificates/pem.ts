@@ -66,7 +66,7 @@ export function blocksOf(text: string, label: "CERTIFICATE" | "PRIVATE KEY"): re
 }
 
 export function keyPem(key: KeyObject): string {
-  return key.export({ type: "pkcs8", format: "pem" }).toString();
+  return key.export({ type: "pkcs8", format: "pem" });
 }
 
 /** A new private key for ECDSA with P-256, in PEM. */

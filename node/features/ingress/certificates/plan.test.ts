@@ -97,14 +97,14 @@ function failingOrders(phases: readonly Phase[]): readonly number[] {
   return minutes;
 }
 
-test("no hour has five failed validations, whatever DNS, users and managers do", () => {
+test("no hour has five failed validations, whatever DNS, users and managers do", async () => {
   const phase = fc.record({
     forMs: fc.integer({ min: 1, max: 20 * MINUTE }),
     finding: fc.constantFrom(PASSED, ELSEWHERE, MOVED, MISSING),
     isRequested: fc.boolean(),
     isNewManager: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(phase, { minLength: 10, maxLength: 40 }), (phases) => {
       const minutes = failingOrders(phases);
       const crowded = minutes.filter((at, i) => (minutes[i + 4] ?? Infinity) - at < 59.999);
@@ -203,10 +203,10 @@ test("nothing is ordered before the proxies are ready, which is a problem only a
   expect(problem?.message).toBe("The order waits, because no proxy serves");
 });
 
-test("advice moves the renewal into its window once, and never into the last tenth", () => {
+test("advice moves the renewal into its window once, and never into the last tenth", async () => {
   const time = fc.integer({ min: 0, max: 120 * DAY }).map((ms) => START + ms);
   const chance = fc.double({ min: 0, max: 1, noNaN: true });
-  fc.assert(
+  await fc.assert(
     fc.property(time, time, time, chance, chance, (presentMs, a, b, first, second) => {
       const window = { fromMs: Math.min(a, b), untilMs: Math.max(a, b) };
       const atMs = plan.advisedAtMs(presentMs, window, LIFE, first);

@@ -86,8 +86,8 @@ const happening = fc.oneof(
     .map((change) => (world: World) => void world.proxies.set(...change)),
 );
 
-test("whatever fails, runs never overlap, and the provider learns the last state", () => {
-  fc.assert(
+test("whatever fails, runs never overlap, and the provider learns the last state", async () => {
+  await fc.assert(
     fc.property(fc.array(happening, { maxLength: 80, size: "max" }), (happenings) => {
       const world = new World();
       for (const happen of happenings) happen(world);

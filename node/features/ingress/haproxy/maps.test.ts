@@ -28,8 +28,8 @@ const layout = fc
     ...hosts.map((host) => task(`j.s${owner}`, `10.1.${owner}.${host}`)),
   ]);
 
-test("after each single command of a change, every request finds a task", () => {
-  fc.assert(
+test("after each single command of a change, every request finds a task", async () => {
+  await fc.assert(
     fc.property(layout, layout, (before, after) => {
       const from = stateOf(before);
       const to = stateOf(after, from.maps);
@@ -57,10 +57,10 @@ test("after each single command of a change, every request finds a task", () => 
   );
 });
 
-test("whatever the schema takes as a route stays two words of one line", () => {
+test("whatever the schema takes as a route stays two words of one line", async () => {
   const unit = fc.constantFrom(...Array.from(`aZ0./-_%@:+=~ "'\n\r\t;#\\$<ü`), "/api", ".test");
   const text = fc.string({ unit, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (domain, path) => {
       for (const route of [
         { domain: `a${domain}`, path: "/", port: 80 },

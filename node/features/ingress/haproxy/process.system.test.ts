@@ -61,7 +61,9 @@ async function answersDuring(change: () => Promise<unknown>): Promise<readonly s
   return [...answers];
 }
 
-beforeAll(async () => void (await once(web.listen(PORT, WEB), "listening")));
+beforeAll(async () => {
+  await once(web.listen(PORT, WEB), "listening");
+});
 beforeEach(startNode);
 afterEach(async () => {
   await proxy.close(false);

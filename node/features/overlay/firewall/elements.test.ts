@@ -60,7 +60,7 @@ const anyMoment = fc.record({
   }),
 });
 
-test("after any changes, the kernel leads to the right tasks and allows only shared networks", () => {
+test("after any changes, the kernel leads to the right tasks and allows only shared networks", async () => {
   const property = fc.property(fc.array(anyMoment), (moments) => {
     const directory = new Directory();
     const elements = new Elements(SITE, directory, CALM);
@@ -101,7 +101,7 @@ test("after any changes, the kernel leads to the right tasks and allows only sha
       }
     }
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 test("one change among 5,000 services writes one element", () => {

@@ -3,14 +3,14 @@ import { expect, test } from "vitest";
 import { PEER_RANGE, peerAt } from "../../../../test/fixtures/peer-rows.ts";
 import { chooseRelays, endpointsOf, hostsOf, isUsable, listenersOf, otherPeers } from "./paths.ts";
 
-test("both ends choose the same relay, and reach it directly", () => {
+test("both ends choose the same relay, and reach it directly", async () => {
   const unreachable = fc.array(
     fc.nat(5).map((at) => peerAt(at).node),
     { maxLength: 2 },
   );
   const facts = fc.array(fc.record({ unreachable, isDown: fc.boolean() }), { maxLength: 6 });
   let relayed = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(facts, (all) => {
       const rows = all.map((each, at) => peerAt(at, each));
       for (const { node } of rows) {

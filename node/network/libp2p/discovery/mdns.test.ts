@@ -146,7 +146,7 @@ describe("a malformed packet", () => {
     expect(decodePacket(SERVICE, huge)).toBeNull();
   });
 
-  it("never throws, wherever it is cut or changed", () => {
+  it("never throws, wherever it is cut or changed", async () => {
     const whole = [
       encodeQuestions(SERVICE, [LABEL, "b"]),
       encodeAnswer(SERVICE, LABEL, ["t=1", "a=/ip4/10.0.0.1/tcp/7400"]),
@@ -155,7 +155,7 @@ describe("a malformed packet", () => {
       for (let end = 0; end < bytes.length; end++)
         expect(() => decodePacket(SERVICE, bytes.subarray(0, end))).not.toThrow();
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(1), fc.nat(1_000), fc.nat(255), fc.nat(1_000), (which, at, value, cut) => {
         const bytes = Uint8Array.from(whole[which] ?? []);
         bytes[at % bytes.length] = value;
