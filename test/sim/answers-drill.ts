@@ -179,7 +179,7 @@ function takeOver(state: ClusterState, shape: Shape): UserCommand | null {
   const node = state.tasksOfSlot(SITE, "db", 1).at(-1)?.node ?? null;
   if (node === null) return null;
   const service = { ...web("compose", shape), routes: [{ ...ROUTE, domain: "next.example.com" }] };
-  const container = composeContainer({ service: "web", image: service.image ?? "", pin: null });
+  const container = composeContainer({ service: "web", image: service.image ?? "" });
   const projects = [{ node, volumes: [], containers: [container] }];
   const spec = { name: SUCCESSOR, services: [service] };
   return {

@@ -144,7 +144,7 @@ export class DataDisk {
       case "watch":
         return null;
       case "compose":
-        throw new Error("No simulated node has a project of Compose");
+        return {};
     }
   }
 
