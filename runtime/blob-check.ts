@@ -73,7 +73,7 @@ export class BlobCheck {
     });
     return new Promise((resolve) => {
       unpacker.on("error", () => undefined).once("close", () => resolve(null));
-      // The unpacker may stop before the end, such as after the first of many frames.
+      // The unpacker may stop before the end, such as at noise after the last frame.
       unpacker.once("end", () => {
         const storedBytes = unpacker.bytesWritten ?? bytes;
         resolve({ hash: `sha256:${sum.digest("hex")}`, bytes, storedBytes });

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { type FileHandle, open } from "node:fs/promises";
+import { open, stat } from "node:fs/promises";
 import { pipeline, type Readable, type Transform } from "node:stream";
 import { constants, createGunzip, createZstdCompress, createZstdDecompress } from "node:zlib";
 import { withGarbage } from "../io/garbage.ts";
@@ -69,26 +69,12 @@ function through(path: string, transform: Transform | null): Readable & Bytes {
   return transform === null ? file : pipeline(file, transform, () => undefined);
 }
 
-/** Node.js stops at the end of a frame, but a layer may have many, as in `zstd:chunked`. */
+/** Node.js ignores bytes after the last frame, but they mean that the file is damaged. */
 async function* unzstd(path: string): Bytes {
-  await using file = await open(path);
-  const { size } = await file.stat();
-  for (let start = 0; start < size;) {
-    const frame = createZstdDecompress({ chunkSize });
-    yield* pipeline(bytesFrom(file, start), frame, () => undefined);
-    if (frame.bytesWritten === 0) throw new Error(`it has no zstd frame at byte ${start}`);
-    start += frame.bytesWritten;
-  }
-}
-
-/** Unlike a stream, this leaves the file open when its reader stops early. */
-async function* bytesFrom(file: FileHandle, start: number): Bytes {
-  for (let position = start; ;) {
-    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(chunkSize), { position });
-    if (bytesRead === 0) return;
-    position += bytesRead;
-    yield buffer.subarray(0, bytesRead);
-  }
+  const [frames, { size }] = [createZstdDecompress({ chunkSize }), await stat(path)];
+  yield* through(path, frames);
+  if (frames.bytesWritten < size)
+    throw new Error(`it has no zstd frame at byte ${frames.bytesWritten}`);
 }
 
 async function compressionOf(path: string): Promise<"gzip" | "zstd" | null> {

@@ -56,7 +56,9 @@ test("each route has a sample request, or is known to need none", () => {
 });
 
 test("a request about one thing visits no more records in a larger cluster", async () => {
-  // Work that a process does only once would hide growth if the small cluster paid for it.
+  // Work that a process does only once would hide growth if the small cluster paid for it. A third
+  // cluster pays for most of it, because zod prepares a schema over its first few uses.
+  await visitsBeside(SMALL);
   const large = await visitsBeside(LARGE);
   const small = await visitsBeside(SMALL);
   const grown = [...small].flatMap(([request, few]) => {

@@ -172,7 +172,7 @@ test.each<[string, Write[], string]>([
   ["gzip", inPieces(gzipSync(CONTENT)), "is not read again"],
   ["no compression", inPieces(CONTENT), "is not read again"],
   ["a huge window", inPieces(WIDE), "is read"],
-  ["two frames", inPieces(Buffer.concat(HALVES)), "is read"],
+  ["two frames", inPieces(Buffer.concat(HALVES)), "is not read again"],
   ["a repeated piece", [...inPieces(PACKED), [0, PACKED.subarray(0, 2_000)]], "is read"],
   ["a piece that was replaced", [...inPieces(PACKED), [MIB, randomBytes(9)]], "is damaged"],
   ["a first piece that was replaced", [...inPieces(PACKED), [0, randomBytes(MIB)]], "is damaged"],

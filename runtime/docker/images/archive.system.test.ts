@@ -22,7 +22,12 @@ async function unpack(archive: AsyncIterable<Uint8Array>, known: string[] = []) 
 
 function packed(omitted: number) {
   const content = (hash: string) =>
-    Readable.from([CONFIG, ...TEXTS].filter((text) => hashOf(text) === hash).slice(0, 1));
+    Readable.from(
+      [CONFIG, ...TEXTS]
+        .filter((text) => hashOf(text) === hash)
+        .slice(0, 1)
+        .map((text) => Buffer.from(text)),
+    );
   return packImage(
     "app:1",
     { config: blobOf(CONFIG), layers: TEXTS.map(blobOf), content },
