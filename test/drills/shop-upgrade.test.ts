@@ -78,6 +78,14 @@ test("the release opens the shop, with copies, backups and tokens", SLOW, async 
 
 const kept = () => Promise.all([containers(), copies(), backups()]);
 
+test("a node without libatomic refuses the upgrade, and keeps running", SLOW, async () => {
+  const before = await versions();
+  await Promise.all(lab.servers.map((server) => server.sh("dpkg --purge libatomic1")));
+  await expect(operator.sh("orch cluster upgrade")).rejects.toThrow(/libatomic/);
+  expect(await versions()).toEqual(before);
+  await Promise.all(lab.servers.map((server) => server.sh("apt-get install -y libatomic1")));
+});
+
 test("the upgrade and finalize fail no visit, and restart no container", SLOW, async () => {
   const before = await kept();
   const visits = await visitors.during(async () => {
