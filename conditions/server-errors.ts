@@ -94,9 +94,11 @@ export function judgeErrors(
   const byRoute = Map.groupBy(reported, ({ route }) => route);
   const failing = new Map<string, Counts & { lastErrorMs: Millis }>();
   const unservedAtMs = new Map<string, Millis>();
+  const live = new Set(views.filter(({ state }) => state !== "stopped").map(routeName));
   const routes = views.map((view) => {
-    if (view.state === "off") return view;
     const name = routeName(view);
+    // A stopped job, such as a renamed one, is no outage of a route that another job serves.
+    if (view.state === "off" || (view.state === "stopped" && live.has(name))) return view;
     const outageMs = view.state === "serving" ? before.unservedAtMs.get(name) : nowMs;
     if (outageMs !== undefined) unservedAtMs.set(name, outageMs);
     if (view.state === "stopped") return view;

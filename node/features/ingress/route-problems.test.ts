@@ -91,6 +91,18 @@ test("requests without an answer outlast both too, although probes pass", async 
   expect(await after(2)).toBeUndefined();
 });
 
+test.for([0, 1])("a stopped job with the same route, at index %i, hides no problem", (at) => {
+  const { cluster, world, problems } = site();
+  const running = domainView({ ...ROUTE, job: "site", service: "web", state: "serving" });
+  const views = [running].toSpliced(at, 0, { ...running, job: "former", state: "stopped" });
+  const counts = { requests: 50, errors: 50, slots: 5, quietMs: 0, clean: 0 };
+  const errors = [{ route: "a.test", ...counts, isBadNow: true }];
+  problems.judge(cluster.state, views, {});
+  world.nowMs += 2_000;
+  const routes = problems.judge(cluster.state, views, { errors });
+  expect(routes.filter(({ serverErrors }) => serverErrors).map(({ job }) => job)).toEqual(["site"]);
+});
+
 test("a new task is probed at once", async () => {
   const { cluster, world, after } = site();
   world.status = 500;
