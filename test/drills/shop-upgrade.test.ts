@@ -83,7 +83,7 @@ test("a node without libatomic refuses the upgrade, and keeps running", SLOW, as
   await Promise.all(lab.servers.map((server) => server.sh("dpkg --purge libatomic1")));
   await expect(operator.sh("orch cluster upgrade")).rejects.toThrow(/libatomic/);
   expect(await versions()).toEqual(before);
-  await Promise.all(lab.servers.map((server) => server.sh("apt-get install -y libatomic1")));
+  await Promise.all(lab.servers.map((server) => server.install("libatomic1")));
 });
 
 test("the upgrade and finalize fail no visit, and restart no container", SLOW, async () => {
