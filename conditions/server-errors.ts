@@ -97,7 +97,8 @@ export function judgeErrors(
   const live = new Set(views.filter(({ state }) => state !== "stopped").map(routeName));
   const routes = views.map((view) => {
     const name = routeName(view);
-    // A stopped job, such as a renamed one, is no outage of a route that another job serves.
+    // A renamed job keeps its stopped routes. Counting them as outages would hide the errors of the
+    // successor, because errors just after an outage are ignored.
     if (view.state === "off" || (view.state === "stopped" && live.has(name))) return view;
     const outageMs = view.state === "serving" ? before.unservedAtMs.get(name) : nowMs;
     if (outageMs !== undefined) unservedAtMs.set(name, outageMs);
