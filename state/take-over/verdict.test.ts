@@ -17,6 +17,8 @@ import { composeContainer, PIN } from "../../test/fixtures/take-over.ts";
 import { NEVER } from "../../test/fixtures/scenes.ts";
 import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { takeOverView } from "../../node/core/views/data/take-over.ts";
+import { endpointRow } from "../../node/core/overlay/state-rows.ts";
+import { targetsOf } from "../overlay/targets.ts";
 import { takeOverVerdict } from "./verdict.ts";
 
 type Container = Project["containers"][number];
@@ -169,6 +171,19 @@ test("the job gets the project's node, folder and image, and a snapshot of all i
   const volumes = [{ name: "db" }, { source: FOLDER.source, relative: "up" }];
   expect(site.state.jobs.get("j")?.spec.services[0]).toMatchObject({ imagePin: PIN, volumes });
   expect(() => site.write(put(true))).toThrow(/taken over already/);
+});
+
+test("only during a take-over, a task gets clients before its health check has passed", () => {
+  const site = new Site();
+  site.write(put(true));
+  site.reach("start");
+  site.world.until("both run", () => site.tasks.filter(isUp).length === 2);
+  const unchecked = { ...present(site.tasks.find(isUp), "it runs"), healthy: false };
+  const targets = (): number =>
+    targetsOf([present(endpointRow(unchecked, site.state), "it has a row")], new Set()).length;
+  expect(targets()).toBe(1);
+  site.reach("done");
+  expect(targets()).toBe(0);
 });
 
 test("with --no-snapshot, a take-over needs no room for one", () => {

@@ -381,6 +381,19 @@ test("an unhealthy container is refused with its output, until that is mended", 
   await compose("sick", "down");
 });
 
+test("a site answers again before its first health check", SLOW, async () => {
+  const web = { ...SERVER, ports: ["8099:80"], healthcheck: { test: "true" } };
+  await start("checked", { "compose.yaml": { services: { web } } });
+  const taking = fetchAndTakeOver("checked");
+  await expect.poll(() => phaseOf("checked"), SOON).toBe("start");
+  const page = (): Promise<string> =>
+    machines.client.fetch(`http://${one.host}:8099/a`).catch(String);
+  await expect.poll(page, SOON).toBe("here");
+  const health = "docker ps --filter name=checked-web --format '{{.Status}}'";
+  expect(await one.sh(health)).toContain("health: starting");
+  await taking;
+});
+
 test("a project keeps its subnet and its fixed address", SLOW, async () => {
   const dns = { ...SERVER, networks: { lan: { ipv4_address: "172.30.6.53" } } };
   const networks = { lan: { ipam: { config: [{ subnet: "172.30.6.0/24" }] } } };

@@ -113,33 +113,3 @@ test("a refusal names Compose's files, and no observation enters the command", a
   expect(found.compose?.projects).toHaveLength(1);
   expect(JSON.stringify(found)).not.toContain("SECRET");
 });
-
-test("a take-over warns if a health check would keep a service from its clients for long", async () => {
-  const source = { folder: "/j", composeFiles: [], envFiles: [] };
-  const config = { ...observed().config, check: ["CMD", "tool"] };
-  const warningsOf = async (container: object): Promise<ComposeSearch["warnings"]> => {
-    const answer = {
-      containers: [composeContainer()],
-      observation: { source, containers: [observed(container)] },
-    };
-    return (await search("a", { takeOver: {} }, { answer })).warnings.filter(({ message }) =>
-      message.includes("health check"),
-    );
-  };
-  const timed = (intervalMs: number, startPeriodMs = 0): object => ({
-    config,
-    image: config,
-    checkTimes: { intervalMs, startPeriodMs, startIntervalMs: 0 },
-  });
-  expect(await warningsOf(timed(0))).toMatchObject([
-    {
-      message: expect.stringContaining("db after 30 s"),
-      hint: expect.stringContaining("start_period"),
-    },
-  ]);
-  expect(await warningsOf(timed(90_000))).toMatchObject([
-    { message: expect.stringContaining("db after 90 s") },
-  ]);
-  for (const quick of [{}, timed(10_000), timed(0, 60_000)])
-    expect(await warningsOf(quick)).toEqual([]);
-});

@@ -8,10 +8,9 @@ import type { JobSubmission } from "../../../contract/jobs/submission.ts";
 import type { ComposeFilesView } from "../../../contract/jobs/take-over.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { listInWords, sentences, someInWords } from "../../../lib/words.ts";
-import { completeCheck } from "../../../runtime/health-check.ts";
 import { composeProjectSchema } from "../../../state/schemas/data/take-over.ts";
 import type { JobContent } from "../../../state/spec.ts";
-import { type Observation, refuseDifferences } from "../../../state/take-over/differences.ts";
+import { refuseDifferences } from "../../../state/take-over/differences.ts";
 import type { ComposeAnswer, LookForCompose } from "../../features/volumes/compose-looks.ts";
 import { pairsOf } from "../../../state/take-over/match.ts";
 import type { CommandOf } from "../../../state/command.ts";
@@ -51,8 +50,6 @@ export interface ComposeSearch {
   readonly ports: ComposePorts;
 }
 
-/** A first health check that comes later than this is worth a warning. */
-const PROMPT_CHECK_MS = 10_000;
 const NOTHING: ComposeSearch = { found: {}, warnings: [], pinned: [], ports: [] };
 
 /** Throws OrchError if the job would leave Compose's data behind, or cannot take it over. */
@@ -112,7 +109,7 @@ export async function searchCompose(
     return {
       found,
       ports,
-      warnings: [...portWarnings(put, ports), ...checkWarnings(pairs, observation)],
+      warnings: portWarnings(put, ports),
       pinned: pairs.map(({ service }) => service.name),
     };
   }
@@ -249,34 +246,6 @@ function portWarnings({ spec }: Put, ports: ComposePorts): readonly ProblemView[
   if (closed.size === 0) return [];
   const message = `Compose publishes ${someInWords([...closed])}, but the job does not`;
   return [problemAt("", message, "If clients use it, name it under `ports`.")];
-}
-
-/** Under Compose, clients reach a container at once, so nobody has noticed a late first check. */
-function checkWarnings(
-  pairs: ReturnType<typeof pairsOf>,
-  observation: Observation | undefined,
-): readonly ProblemView[] {
-  const late = pairs.flatMap(({ service: { name, health }, container }) => {
-    const { image, checkTimes } =
-      observation?.containers.find(({ id }) => id === container.id) ?? {};
-    if (image === undefined || checkTimes === undefined) return [];
-    const time = (key: keyof typeof checkTimes): number => health?.[key] || checkTimes[key];
-    const check = completeCheck({
-      test: health?.test ?? image.check,
-      intervalMs: time("intervalMs"),
-      startPeriodMs: time("startPeriodMs"),
-      startIntervalMs: time("startIntervalMs"),
-      timeoutMs: null,
-      retries: null,
-    });
-    const firstMs = check?.[check.startPeriodMs > 0 ? "startIntervalMs" : "intervalMs"] ?? 0;
-    return firstMs > PROMPT_CHECK_MS ? `${name} after ${Math.round(firstMs / 1000)} s` : [];
-  });
-  if (late.length === 0) return [];
-  const message = `A task gets requests only once its health check has passed, and that first runs for ${someInWords([...new Set(late)])}`;
-  const hint =
-    "For a shorter downtime, add `start_period: 1m` and `start_interval: 1s` to `healthcheck`. That needs Docker 25.";
-  return [problemAt("", message, hint)];
 }
 
 function namesOf(nodes: readonly Node[]): string {

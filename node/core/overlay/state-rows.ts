@@ -27,6 +27,7 @@ import { runsProxy } from "../../../state/ingress/proxies.ts";
 import { ROUTED, topicsOfTask } from "../../../state/overlay/topics.ts";
 import { isAvoided } from "../../../state/nodes/degradation.ts";
 import { isDenied } from "../../../state/data/clones.ts";
+import { openTakeOver } from "../../../state/data/take-overs.ts";
 import {
   isKept,
   listensOnHost,
@@ -148,7 +149,7 @@ export function endpointRow(
   const node = cluster.nodes.get(task.node);
   // No packet reaches a task whose node has lost the overlay.
   if (node === undefined || !carries(node)) return null;
-  const state = stateOf(task, node, cluster.jobs.get(task.job));
+  const state = stateOf(task, node, cluster);
   if (state === null) return null;
   const { job, spec } = task;
   const networks = networksOf(spec);
@@ -268,14 +269,17 @@ function ownRoutes(
   return { routePorts, ...(routeProtocols.length > 0 && { routeProtocols }) };
 }
 
-function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRow["state"] | null {
+function stateOf(task: Task, node: NodeRecord, cluster: ClusterState): EndpointRow["state"] | null {
+  const job = cluster.jobs.get(task.job);
   if (node.shutdown?.phase === "stopping") return isTerminal(task.state) ? null : "draining";
   if (isTerminal(task.state)) return mayStillServe(task, node, job) ? "unknown" : null;
   if (task.desired === "stopped") return "draining";
   if (task.state !== "running" || task.pause === "restart" || task.pause === "order")
     return "waiting";
   if (task.pause === "unseen") return "unknown";
-  if (task.healthy === false) return "unready";
+  // A take-over has stopped a site that worked, and its first check may be 30 s away. So its tasks
+  // get clients at once, as Compose's containers did.
+  if (task.healthy === false) return openTakeOver(cluster, task.job) ? "unknown" : "unready";
   // A task on trial gets connections only if no other task of its service can take them.
   return task.trial !== undefined || isUnknown(task, node) ? "unknown" : "serving";
 }

@@ -26,12 +26,6 @@ const configSchema = z.object({
   WorkingDir: z.string().catch(""),
   Healthcheck: z.object({ Test: words }).catch({ Test: [] }),
 });
-const ms = z
-  .number()
-  .catch(0)
-  .transform((nanoseconds) => nanoseconds / 1_000_000);
-const timesSchema = z.object({ Interval: ms, StartPeriod: ms, StartInterval: ms });
-const checkedSchema = z.object({ Healthcheck: timesSchema });
 const hostSchema = z.object({
   Privileged: z.boolean().catch(false),
   CapAdd: words,
@@ -71,7 +65,6 @@ export async function observe(
     (each) => each.State === "running" && each.HostConfig.NetworkMode === `container:${id}`,
   );
   const { health, message } = statusFrom(taskId(""), State);
-  const times = checkedSchema.safeParse(imageConfig).data?.Healthcheck ?? timesSchema.parse({});
   return {
     id,
     config,
@@ -88,11 +81,6 @@ export async function observe(
         subnets: pools.flatMap(({ Subnet }) => Subnet ?? []),
       };
     }),
-    checkTimes: {
-      intervalMs: times.Interval,
-      startPeriodMs: times.StartPeriod,
-      startIntervalMs: times.StartInterval,
-    },
     failedCheck: health === "unhealthy" ? message : null,
     obstacle: State.Restarting
       ? `keeps restarting, last with exit code ${State.ExitCode}`

@@ -86,10 +86,6 @@ export const observationSchema = z.object({
       ),
       /** `addresses` has only fixed ones, and `aliases` none that every container gets. */
       networks: z.array(z.object({ name, addresses: texts, aliases: texts, subnets: texts })),
-      /** The times of the image's health check. 0 stands for the default. Older nodes send none. */
-      checkTimes: z
-        .object({ intervalMs: z.number(), startPeriodMs: z.number(), startIntervalMs: z.number() })
-        .optional(),
       /** The result of the health check, if the engine calls the container unhealthy. */
       failedCheck: z.string().nullable(),
       /** Why no task can take its place. It completes a sentence that begins with its name. */
