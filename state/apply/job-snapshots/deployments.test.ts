@@ -11,7 +11,12 @@ import { ON_NETWORK } from "../../data/lineage.ts";
 import { isLastResort } from "../../data/risk.ts";
 import { SNAPSHOT_MS } from "../../data/verdict.ts";
 import { restoreScope } from "../../job-snapshots/restore-scope.ts";
-import { AUTOMATIC, releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
+import {
+  AUTOMATIC,
+  releasesSince,
+  rollbackSnapshot,
+  snapshotsOf,
+} from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import { withOwnData } from "../../../test/fixtures/own-data.ts";
 import { restorePlan } from "../../../node/core/views/data/snapshots.ts";
@@ -727,4 +732,26 @@ test("the snapshot of a release leaves out data that the job only reads", () => 
   cluster.put("j", v("2", { volumes }));
   const operations = [...cluster.state.dataOperations.values()];
   expect(operations.flatMap((each) => each.volumes.map(({ name }) => name))).toEqual(["j_db"]);
+});
+
+test.each([
+  [
+    "a rollback",
+    (cluster: DiskCluster) =>
+      cluster.apply({ kind: "job-rollback", job: "j", to: 1, ifVersion: null }),
+  ],
+  ["a fix", (cluster: DiskCluster) => cluster.put("j", ...app("v3"))],
+  ["a user", (cluster: DiskCluster) => cluster.snapshot()],
+])("the snapshot that %s takes of a version whose routes fail has not worked", (_who, take) => {
+  const cluster = new DiskCluster(...app("v1")).endDeployment().deploy(...app("v2"));
+  const { state } = cluster;
+  const { index } = present(state.deploymentOf("j"), "it is open");
+  const jobIndex = present(state.jobs.get("j"), "it exists").modifiedIndex;
+  const failure = { code: "not-served", routeCode: "route-errors", cause: "", task: null } as const;
+  cluster.apply({ kind: "deployment-end", job: "j", index, jobIndex, failure });
+  take(cluster.run(30));
+  expect(snapshotsOf(cluster.run().state, "j")).toMatchObject([
+    { version: 2, hasWorked: false },
+    { version: 1, hasWorked: true },
+  ]);
 });
