@@ -117,7 +117,9 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
       ),
       ...ofRollout(facts, service),
       ...sickTaskDrafts(name, routes.get(service.name) ?? []),
-      ...serverErrorDrafts(name, routes.get(service.name) ?? []),
+      ...Array.from(serverErrorDrafts(name, routes.get(service.name) ?? []), (draft) =>
+        blamingVersion(facts, draft),
+      ),
     ]);
   });
   const ofJob = [
@@ -140,7 +142,7 @@ export function wantedRoutes({ job, routes }: JobFacts): readonly DomainView[] {
 function* ofRoutes(facts: JobFacts): Iterable<Draft> {
   for (const draft of routeConditions(facts.job.name, wantedRoutes(facts))) {
     const isOwn = draft.severity === "critical" && draft.code.startsWith("route-");
-    yield isOwn && facts.hasFailed ? { ...draft, ...wayBack(facts, draft.cause) } : draft;
+    yield isOwn ? blamingVersion(facts, draft) : draft;
   }
 }
 
@@ -153,8 +155,7 @@ function ofChecks({ checks = [] }: JobFacts): readonly Draft[] {
 function* ofVacancy(facts: JobFacts, { name }: ServiceView, clock: Clock): Iterable<Draft> {
   const vacancy = facts.vacancies?.find(({ service }) => service === name);
   if (vacancy === undefined) return;
-  const draft = vacancyDraft(facts.job.name, vacancy, clock);
-  yield facts.hasFailed ? { ...draft, ...wayBack(facts, draft.cause) } : draft;
+  yield blamingVersion(facts, vacancyDraft(facts.job.name, vacancy, clock));
 }
 
 /** Such a replica serves and fails no deployment, but the service cannot count on it. */
@@ -169,6 +170,11 @@ function* ofFaltering(name: string, tasks: readonly TaskFacts[]): Iterable<Draft
     task: first.id,
     diagnosis: logsOf(first.id),
   };
+}
+
+/** If the job's present version has failed, an earlier one may not have this problem. */
+function blamingVersion(facts: JobFacts, draft: Draft): Draft {
+  return facts.hasFailed ? { ...draft, ...wayBack(facts, draft.cause) } : draft;
 }
 
 /** Advises `orch rollback` only if that runs no old database or migration. */

@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import type { DomainView } from "../contract/ingress.ts";
-import { domainView } from "../test/fixtures/views.ts";
+import { domainView, jobView } from "../test/fixtures/views.ts";
+import { Clock } from "./condition.ts";
+import { jobConditions } from "./jobs.ts";
 import {
   type ErrorWatch,
   judgeErrors,
@@ -121,3 +123,25 @@ test("the routes of a service share one condition, which names the worst", () =>
     },
   ]);
 });
+
+test.for([
+  [false, [], undefined],
+  [true, [], ["rollback", "hello"]],
+  [true, ["db"], undefined],
+] as const)(
+  "errors of a version; failed: %s, delicate: %j, remedy: %j",
+  ([hasFailed, delicate, remedy]) => {
+    const job = jobView();
+    const routes = [
+      domainView({
+        job: job.name,
+        service: job.services[0]?.name ?? "",
+        state: "serving",
+        failedProbe: 500,
+      }),
+    ];
+    const conditions = jobConditions({ job, tasks: [], routes, hasFailed, delicate }, new Clock(0));
+    const errors = conditions.filter(({ code }) => code === "server-errors");
+    expect(errors.map((each) => each.remedy?.arguments)).toEqual([remedy]);
+  },
+);

@@ -82,13 +82,15 @@ function notServed(
     ...(routes.length === 0 ? [`  ${deployment?.failure?.cause}`] : []),
     ...outputLines(deployment?.failure?.task ?? null, output),
   ];
-  const condition = conditions?.find(({ code }) => code === deployment?.failure?.routeCode);
+  const routeCode = deployment?.failure?.routeCode;
+  const shown = routeCode === "route-errors" ? "server-errors" : routeCode;
+  const condition = conditions?.find(({ code }) => code === shown);
   const [remedy] = condition === undefined ? [] : commandsOf({ ...condition, diagnosis: null });
   const next =
     remedy === undefined
       ? "`orch status` shows all problems, also those of other proxies."
       : `${remedy.purpose}: \`${remedy.command}\`.`;
-  const undo = deployment?.failure?.routeCode?.startsWith("route-") ? undoAdvice(job) : [];
+  const undo = routeCode?.startsWith("route-") ? undoAdvice(job) : [];
   const hint = [`The job keeps running in version ${version}.`, next, ...undo].join(" ");
   return new OrchError(fault("cannot-place", lines.join("\n"), hint, { job: name, routes }));
 }

@@ -97,6 +97,14 @@ test("a plain rollback says how to get the data back too", async () => {
   expect(output).not.toContain("from before this update");
 });
 
+test("a plain rollback names no snapshot of an earlier release", async () => {
+  const { scene, run } = await serve();
+  scene.deploy(NEXT);
+  await run("rollback j");
+  scene.deploy(database({ copies: 1 }, { environment: { NO_SNAPSHOT: "is taken" } }));
+  expect(await run("rollback j")).not.toContain("orch snapshot restore");
+});
+
 test("older data is accepted once", async () => {
   const { scene, run } = await serve();
   scene.see({ mark: 0 });

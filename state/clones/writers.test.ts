@@ -159,3 +159,9 @@ test.each([1, 2, 3, 4, 5])("random commands never give the data two writers (see
   }
   expect([...seen].toSorted()).toEqual(["", "j", "k"]);
 });
+
+test("the old name of a job with a route is told of its rename", () => {
+  const routes = [{ domain: "a.test", path: "/", port: 80 }];
+  const cluster = rename(new DiskCluster(db({ routes })));
+  expect(cluster.apply(start("j"))).toMatchObject({ fault: { details: { renamedTo: "k" } } });
+});

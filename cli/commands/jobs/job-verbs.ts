@@ -138,7 +138,8 @@ export async function rollback(
     .get("/v1/jobs/{name}/restore-plan", { name: job, ...body })
     .catch(() => null);
   await change(context, "rollback", { name: job, body }, wait);
-  if (plan !== null)
+  // An older snapshot belongs to another release, and would undo the writes of those in between.
+  if (plan !== null && plan.releases <= 1)
     tell(
       context,
       `The data stays as it is. If the later version has damaged it: \`orch snapshot restore ${job} ${plan.snapshot.id}\`.`,

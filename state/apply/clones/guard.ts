@@ -34,7 +34,7 @@ export function withIsolation(
   const stale = command.kind === "job-put" ? renamedFault(tables, command.spec.name) : null;
   if (stale !== null) return refused(stale);
   const clone = name === null ? undefined : tables.clones.rows.get(name);
-  if (clone === undefined) return apply(command);
+  if (clone === undefined) return namingRename(tables, command, apply(command));
   if (isAtWork(clone)) return refused(busyFault(clone));
   if (isolationOf(tables.data, clone.name) === undefined) return apply(command);
   const job = tables.jobs.rows.get(clone.name);
@@ -64,6 +64,13 @@ function renamedFault({ data }: Tables, job: string): Fault | null {
   const message = `Job "${job}" was renamed to ${name}, which has its present data`;
   const hint = `Write \`name: ${name}\` into the file. To go back to the old job, run \`orch stop --wait ${name}\` and \`orch start ${job}\`.`;
   return fault("conflict", message, hint, { job, renamedTo: name });
+}
+
+/** The usual advice for a route that is taken would have the user rename the job once more. */
+function namingRename(tables: Tables, command: Command, outcome: Outcome): Outcome {
+  const isRouteTaken = outcome.kind === "refused" && "route" in outcome.fault.details;
+  const stale = isRouteTaken && command.kind === "job-start" && renamedFault(tables, command.job);
+  return stale ? refused(stale) : outcome;
 }
 
 export function busyFault({ name, of, purpose }: Clone): Fault {
