@@ -5,6 +5,7 @@ import type { Action, Preview } from "../../contract/page.ts";
 import { present } from "../../lib/assert.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { counted, sentences, listInWords, someInWords } from "../../lib/words.ts";
+import { withDependents } from "../../state/jobs/steps.ts";
 import { MAX_REPLICAS } from "../../state/schemas/services/service.ts";
 import type { Client } from "../client/client.ts";
 import { requireService } from "../target.ts";
@@ -142,12 +143,9 @@ function retries({ name: job, services }: JobView): readonly string[] {
 function restart(job: JobSpecView, service: string | null): Parts {
   const target = service === null ? job.name : `${job.name}.${service}`;
   const named = service === null ? job.services : [serviceOf(job, service)];
-  const names = new Set(named.map(({ name }) => name)).difference(new Set(job.stopped));
-  if (names.size === 0) throw refusal(`${target} is stopped`);
-  // `depends_on` with `restart: true` takes others along. A set also visits what is added here.
-  for (const name of names)
-    for (const { name: other, dependsOn } of job.spec.services)
-      if (dependsOn.some((each) => each.restarts && each.service === name)) names.add(other);
+  const asked = named.map(({ name }) => name).filter((name) => !job.stopped.includes(name));
+  if (asked.length === 0) throw refusal(`${target} is stopped`);
+  const names = withDependents(job.spec, asked);
   const restarted = job.services.filter(
     ({ name, schedule }) =>
       names.has(name) && !job.stopped.includes(name) && schedule === undefined,

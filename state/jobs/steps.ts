@@ -66,3 +66,20 @@ export function isBehindFailedStep(job: Job, service: ServiceSpec): boolean {
 export function isCleared(job: Job, service: string): boolean {
   return (job.clearedVersions?.[service] ?? 0) >= serviceVersion(job, service);
 }
+
+/** Adds the services that `depends_on` with `restart: true` restarts together with these. */
+export function withDependents(
+  spec: JobSpec,
+  names: Iterable<string>,
+  ignoresSteps = false,
+): ReadonlySet<string> {
+  const restarted = new Set(names);
+  // A set also visits the names that are added during the loop.
+  for (const name of restarted) {
+    if (ignoresSteps && isStep(spec, name)) continue;
+    for (const { name: other, dependsOn } of spec.services)
+      if (dependsOn.some(({ service, restarts }) => restarts && service === name))
+        restarted.add(other);
+  }
+  return restarted;
+}

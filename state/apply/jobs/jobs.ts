@@ -4,7 +4,7 @@ import { checkClaims } from "../../access/claims.ts";
 import type { CommandOf } from "../../command.ts";
 import { same } from "../../equal.ts";
 import { type Job, retryingAll, withoutFailures } from "../../jobs/job.ts";
-import { isStep } from "../../jobs/steps.ts";
+import { withDependents } from "../../jobs/steps.ts";
 import type { Stamp } from "../../jobs/job-history.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { JobSpec, ServiceSpec } from "../../spec.ts";
@@ -282,19 +282,11 @@ export function serviceVersions(
     const isSame = previous !== undefined && hasSameTasks(service, { ...previous, ...ignored });
     if (!isSame || !same(due(previous), due(service))) changed.add(service.name);
   }
-  // A set also visits the names that are added during the loop.
-  for (const name of changed) {
-    if (ignoresSteps && isStep(spec, name)) continue;
-    for (const { name: other, dependsOn } of spec.services) {
-      if (dependsOn.some(({ service, restarts }) => restarts && service === name)) {
-        changed.add(other);
-      }
-    }
-  }
+  const restarted = withDependents(spec, changed, ignoresSteps);
   return Object.fromEntries(
     spec.services.map(({ name }) => [
       name,
-      changed.has(name) ? version : (old?.serviceVersions[name] ?? version),
+      restarted.has(name) ? version : (old?.serviceVersions[name] ?? version),
     ]),
   );
 }
