@@ -39,8 +39,10 @@ function numberOf(slotName: string): string {
 export class DataCheck {
   /** For each slot number, the name of the machine that has the data. */
   readonly #homes: Map<string, string> = new Map();
-  /** The numbers of the slots that have used the first one's data. */
-  readonly #sharing: Set<string> = new Set();
+  /** The tasks that have used the first slot's data, with the numbers of their slots. */
+  readonly #sharing: Map<TaskId, string> = new Map();
+  /** Those whose slots have got data of their own since. They may still run on a lost node. */
+  readonly #formerlySharing: Set<TaskId> = new Set();
   /** The pairs of tasks that began to run together while the node could not know of one of them. */
   readonly #excused: Set<string> = new Set();
   /** The machines on which the job with data has had a container. */
@@ -63,13 +65,18 @@ export class DataCheck {
         // A service that only reads is updated start-first.
         for (const other of spec.service === "reader" ? [] : others) {
           if (this.#isExcused(host, spec.task, other)) continue;
+          const isSplit =
+            [spec.task, other].filter((each) => this.#formerlySharing.has(each)).length === 1;
+          if (isSplit && !machine.containers.has(other)) continue;
           const text = `${spec.task} and ${other} use the data of ${spec.slot} at the same time`;
           throw new Violation("data keeps its service", text);
         }
         running.set(spec.slot, [...others, spec.task]);
         if (spec.slot.endsWith(".1") && !this.#homes.has("1"))
           this.#homes.set("1", oldHome(hosts) ?? machineName);
-        if (spec.volumes.some(isSharedByReplicas)) this.#sharing.add(numberOf(spec.slot));
+        if (this.#formerlySharing.has(spec.task)) continue;
+        if (spec.volumes.some(isSharedByReplicas))
+          this.#sharing.set(spec.task, numberOf(spec.slot));
         this.#checkHome(spec.slot, spec.service === "reader", machineName);
       }
     }
@@ -81,7 +88,11 @@ export class DataCheck {
       ({ node }) => node?.replica.state.jobs.get(DATA) ?? [],
     );
     if (!jobs.some(hasSwarmMeaning)) return;
-    for (const slot of this.#sharing) if (slot !== "1") this.#homes.delete(slot);
+    for (const [task, slot] of this.#sharing) {
+      if (slot === "1") continue;
+      this.#homes.delete(slot);
+      this.#formerlySharing.add(task);
+    }
     this.#sharing.clear();
   }
 
