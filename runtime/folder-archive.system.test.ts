@@ -1,13 +1,17 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import tar from "tar-stream";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { type FolderEntry, packEntries, unpackEntries } from "./folder-archive.ts";
 import type { TarHeader } from "./tar-header.ts";
+
+vi.mock(import("node:fs/promises"), { spy: true });
 
 let base: string;
 let into: string;
@@ -73,4 +77,23 @@ test("an archive that fails in the middle of a file ends the unpacking", async (
     throw new Error("damaged");
   }
   await expect(unpackEntries(damaged(), into)).rejects.toThrow("damaged");
+});
+
+test("an archive that fails while a file is being opened leaves no file open", async () => {
+  const pack = tar.pack();
+  pack.entry(TOP);
+  pack.entry({ name: "content/file" }, "x".repeat(9_000));
+  pack.finalize();
+  const file = await open(join(base, "file"), "w");
+  const [opening, opened] = [Promise.withResolvers<void>(), Promise.withResolvers<typeof file>()];
+  vi.mocked(open).mockImplementationOnce(() => (opening.resolve(), opened.promise));
+  const failing = async function* () {
+    yield (await buffer(pack)).subarray(0, 2_048);
+    await opening.promise;
+    throw new Error("the disk fails");
+  };
+  await expect(unpackEntries(failing(), into)).rejects.toThrow("the disk fails");
+  await nextTurn();
+  opened.resolve(file);
+  await expect.poll(() => file.fd, { timeout: 2_000 }).toBe(-1);
 });

@@ -97,6 +97,8 @@ async function writeFile(path: string, content: TarContent): Promise<void> {
   };
   const write = (chunk: Uint8Array, _: unknown, done: (error?: Error) => void): void =>
     void append(chunk).then(() => done(), done);
+  // The archive may have failed during `open`, and a pipeline from a dead stream never ends.
+  if (content.destroying) throw new Error(`its archive ends before ${path}`);
   await pipeline(content, new Writable({ write }));
 }
 
