@@ -35,6 +35,9 @@ import {
 import { type Vacancy, vacancyDraft } from "./active.ts";
 import type { Millis } from "../lib/millis.ts";
 
+/** For so long after a failed deployment, server errors get the advice to go back. */
+const BLAME_MS = 3_600_000;
+
 /** All that the conditions of a job and the outcome of its deployment follow from. */
 export interface JobFacts {
   readonly job: JobView;
@@ -58,6 +61,8 @@ export interface JobFacts {
   readonly flags?: readonly string[] | undefined;
   /** Whether the present version is marked as failed. */
   readonly hasFailed?: boolean;
+  /** When the last deployment ended. */
+  readonly deployedAtMs?: Millis | undefined;
   /** The steps and services with data that `orch rollback` changes. Null without a target. */
   readonly delicate?: readonly string[] | null;
   /** When the snapshot was taken to which `orch rollback --with-data` returns. */
@@ -117,9 +122,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
       ),
       ...ofRollout(facts, service),
       ...sickTaskDrafts(name, routes.get(service.name) ?? []),
-      ...Array.from(serverErrorDrafts(name, routes.get(service.name) ?? []), (draft) =>
-        blamingVersion(facts, draft),
-      ),
+      ...ofErrors(facts, serverErrorDrafts(name, routes.get(service.name) ?? []), clock),
     ]);
   });
   const ofJob = [
@@ -170,6 +173,14 @@ function* ofFaltering(name: string, tasks: readonly TaskFacts[]): Iterable<Draft
     task: first.id,
     diagnosis: logsOf(first.id),
   };
+}
+
+/** A site may recover by itself, so errors long after a failed deployment have another cause. */
+function* ofErrors(facts: JobFacts, drafts: Iterable<Draft>, clock: Clock): Iterable<Draft> {
+  for (const draft of drafts) {
+    const isRecent = !clock.isPast((facts.deployedAtMs ?? -Infinity) + BLAME_MS);
+    yield isRecent ? blamingVersion(facts, draft) : draft;
+  }
 }
 
 /** If the job's present version has failed, an earlier one may not have this problem. */

@@ -125,23 +125,15 @@ test("the routes of a service share one condition, which names the worst", () =>
 });
 
 test.for([
-  [false, [], undefined],
-  [true, [], ["rollback", "hello"]],
-  [true, ["db"], undefined],
-] as const)(
-  "errors of a version; failed: %s, delicate: %j, remedy: %j",
-  ([hasFailed, delicate, remedy]) => {
-    const job = jobView();
-    const routes = [
-      domainView({
-        job: job.name,
-        service: job.services[0]?.name ?? "",
-        state: "serving",
-        failedProbe: 500,
-      }),
-    ];
-    const conditions = jobConditions({ job, tasks: [], routes, hasFailed, delicate }, new Clock(0));
-    const errors = conditions.filter(({ code }) => code === "server-errors");
-    expect(errors.map((each) => each.remedy?.arguments)).toEqual([remedy]);
-  },
-);
+  ["a good version", { hasFailed: false }, undefined],
+  ["a version that has just failed", {}, ["rollback", "hello"]],
+  ["a version that failed yesterday", { deployedAtMs: -86_400_000 }, undefined],
+  ["a version that has changed the database", { delicate: ["db"] }, undefined],
+] as const)("the errors of %s get the right remedy", ([, more, remedy]) => {
+  const job = jobView();
+  const owner = { job: job.name, service: job.services[0]?.name ?? "" };
+  const routes = [domainView({ ...owner, state: "serving", failedProbe: 500 })];
+  const facts = { job, tasks: [], routes, hasFailed: true, deployedAtMs: 0, ...more };
+  const errors = jobConditions(facts, new Clock(0)).filter(({ code }) => code === "server-errors");
+  expect(errors.map((each) => each.remedy?.arguments)).toEqual([remedy]);
+});

@@ -348,16 +348,10 @@ function* drafts(
   const done = steps.length > 0 && { completedSteps: steps };
   const snapshot = { id: change.index, job: job.name, version: job.version, ...done };
   const request = { kind: "snapshot", snapshot, ...terms } as const;
-  // Tasks can run well while the site answers only errors. The version's outcome knows of those.
-  const hasFailed =
-    tables.cluster.featureLevel >= 5 &&
-    tables.history.of(job.name).some((each) => each.version === job.version && each.hasFailed);
   for (const [source, own] of Map.groupBy(records, ({ node }) => node)) {
     const volumes = volumesOf(tables.data, own, true);
     const found = provenanceOf(tables.data, own, source, change.timeMs, job);
     const provenance = { ...found, hasWorked: hasWorked ?? found.hasWorked };
-    if (hasFailed && provenance.hasWorked)
-      Object.assign(provenance, { hasWorked: false, hasRun: true });
     const asked = { request, isScheduled: terms.awaiting.length > 0 };
     yield newOperation(tables, asked, { source, volumes, provenance }, change);
   }

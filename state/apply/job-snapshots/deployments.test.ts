@@ -11,15 +11,10 @@ import { ON_NETWORK } from "../../data/lineage.ts";
 import { isLastResort } from "../../data/risk.ts";
 import { SNAPSHOT_MS } from "../../data/verdict.ts";
 import { restoreScope } from "../../job-snapshots/restore-scope.ts";
-import {
-  AUTOMATIC,
-  releasesSince,
-  rollbackSnapshot,
-  snapshotsOf,
-} from "../../job-snapshots/snapshots.ts";
+import { AUTOMATIC, releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
 import { withOwnData } from "../../../test/fixtures/own-data.ts";
-import { restorePlan } from "../../../node/core/views/data/snapshots.ts";
+import { listSnapshots, restorePlan } from "../../../node/core/views/data/snapshots.ts";
 
 type Changes = Partial<ServiceSpec>;
 const v = (image: string, changes: Changes = {}) => db({ image, ...changes });
@@ -744,14 +739,29 @@ test.each([
   ["a user", (cluster: DiskCluster) => cluster.snapshot()],
 ])("the snapshot that %s takes of a version whose routes fail has not worked", (_who, take) => {
   const cluster = new DiskCluster(...app("v1")).endDeployment().deploy(...app("v2"));
-  const { state } = cluster;
-  const { index } = present(state.deploymentOf("j"), "it is open");
-  const jobIndex = present(state.jobs.get("j"), "it exists").modifiedIndex;
+  failRoutes(cluster);
+  take(cluster.run(30));
+  expect(listSnapshots(cluster.run().state, "j")).toMatchObject({
+    body: [
+      { version: 2, hasWorked: false },
+      { version: 1, hasWorked: true },
+    ],
+  });
+});
+
+test("an undo keeps the writes of a version whose routes failed only at first", () => {
+  const cluster = new DiskCluster(...app("v1")).endDeployment().deploy(...app("v2"));
+  failRoutes(cluster);
+  failRoutes(cluster.run(600).deploy(...app("v3")));
+  cluster.run(30).apply({ kind: "job-rollback", job: "j", to: 2, ifVersion: null });
+  const { state } = cluster.run(30);
+  const job = present(state.jobs.get("j"), "it exists");
+  expect(rollbackSnapshot(state, job, state.versionsOf("j"), undefined)?.version).toBe(2);
+});
+
+function failRoutes(cluster: DiskCluster): void {
+  const { index } = present(cluster.state.deploymentOf("j"), "it is open");
+  const jobIndex = present(cluster.state.jobs.get("j"), "it exists").modifiedIndex;
   const failure = { code: "not-served", routeCode: "route-errors", cause: "", task: null } as const;
   cluster.apply({ kind: "deployment-end", job: "j", index, jobIndex, failure });
-  take(cluster.run(30));
-  expect(snapshotsOf(cluster.run().state, "j")).toMatchObject([
-    { version: 2, hasWorked: false },
-    { version: 1, hasWorked: true },
-  ]);
-});
+}

@@ -61,8 +61,14 @@ function snapshotView(state: ClusterState, snapshot: Snapshot): JobSnapshotView 
   const { atMs, rows, completedSteps: _steps, ...rest } = snapshot;
   const job = state.jobs.get(snapshot.job);
   const saved = rows.flatMap((row) => state.volumes.get(keyOf(row)) ?? []);
+  // Tasks can run well while the site answers only errors. The choice of an undo ignores this mark,
+  // because a site may have recovered by itself, and an older snapshot would lose more writes.
+  const hasFailed = state
+    .versionsOf(snapshot.job)
+    .some((each) => each.version === snapshot.version && each.hasFailed);
   return {
     ...rest,
+    hasWorked: snapshot.hasWorked && !hasFailed,
     lacking: shortNames(state, job ? lackingData(state, job, atMs, saved) : []),
     at: dateOf(atMs, state),
     bytes: sum(rows.map(({ bytes }) => bytes ?? 0)),

@@ -98,6 +98,7 @@ export function jobFacts(
     unguarded: state.featureLevel < 5 ? undoneGuards(versions) : [],
     flags: versions.findLast(({ stamp }) => stamp?.flags)?.stamp?.flags,
     hasFailed,
+    deployedAtMs: state.deploymentOf(job.name)?.end?.atMs,
     delicate: hasFailed || isPaused(job) ? delicate(state, job, steps) : [],
     ...snapshotFacts(state, job),
     ...takeOverFacts(state, job.name),
