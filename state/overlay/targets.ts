@@ -40,6 +40,7 @@ function readyOf(
     ({ state, node }) => state === "unknown" && !silent.has(node),
     // The silence may be short, and a client that waits then still gets its answer.
     ({ state }) => state === "serving",
+    ({ servesEarly, node }) => servesEarly === true && !silent.has(node),
   ];
   const choice = choices.find((each) => endpoints.some(each));
   return choice === undefined ? [] : endpoints.filter(choice).toSorted(byTask);

@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { assert, present } from "../../lib/assert.ts";
 import { busyNodes } from "../../scheduler/busy-nodes.ts";
 import { preview } from "../../scheduler/preview.ts";
@@ -18,6 +18,8 @@ import { NEVER } from "../../test/fixtures/scenes.ts";
 import { awaits, ONCE } from "../../test/fixtures/release-cluster.ts";
 import { takeOverView } from "../../node/core/views/data/take-over.ts";
 import { endpointRow } from "../../node/core/overlay/state-rows.ts";
+import { probesOf } from "../../node/features/ingress/probes/route-probes.ts";
+import { ROUTE } from "../../test/fixtures/ingress.ts";
 import { targetsOf } from "../overlay/targets.ts";
 import { takeOverVerdict } from "./verdict.ts";
 
@@ -181,7 +183,11 @@ test("only during a take-over, a task gets clients before its health check has p
   const unchecked = { ...present(site.tasks.find(isUp), "it runs"), healthy: false };
   const targets = (): number =>
     targetsOf([present(endpointRow(unchecked, site.state), "it has a row")], new Set()).length;
-  expect(targets()).toBe(1);
+  expect([targets(), endpointRow(unchecked, site.state)?.state]).toEqual([1, "unready"]);
+  const job = present(site.state.jobs.get("j"), "it exists");
+  const slots = new Map([[unchecked.service, new Map([[1, [unchecked]]])]]);
+  vi.spyOn(site.state, "slotsOfJob").mockReturnValueOnce(slots);
+  expect(probesOf(site.state, job, unchecked.spec, ROUTE)).toEqual([]);
   site.reach("done");
   expect(targets()).toBe(0);
 });

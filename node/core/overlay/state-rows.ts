@@ -149,7 +149,7 @@ export function endpointRow(
   const node = cluster.nodes.get(task.node);
   // No packet reaches a task whose node has lost the overlay.
   if (node === undefined || !carries(node)) return null;
-  const state = stateOf(task, node, cluster);
+  const state = stateOf(task, node, cluster.jobs.get(task.job));
   if (state === null) return null;
   const { job, spec } = task;
   const networks = networksOf(spec);
@@ -191,10 +191,16 @@ export function endpointRow(
     ...(externalLinks === undefined ? {} : { links: externalLinks }),
     ...ownRoutes(task, owner, heir ?? service),
     ...(isAvoided(node) && { isAvoided: true }),
+    ...(state === "unready" && isTakenOver(cluster, job) && { servesEarly: true }),
     ...(spec.active && { role: roleOf(task, cluster) }),
     ...(owner && state === "unknown" && shareOf(task, owner, service)),
     ...(owner && service && releaseOf(task, owner, service, cluster)),
   };
+}
+
+/** A take-over has stopped a site that worked, and the first health check may be 30 s away. */
+function isTakenOver(cluster: ClusterState, job: string): boolean {
+  return cluster.featureLevel >= 5 && openTakeOver(cluster, job) !== undefined;
 }
 
 function filteredPortsOf(task: Task, job: Job): Pick<EndpointRow, "filteredPorts"> {
@@ -269,17 +275,14 @@ function ownRoutes(
   return { routePorts, ...(routeProtocols.length > 0 && { routeProtocols }) };
 }
 
-function stateOf(task: Task, node: NodeRecord, cluster: ClusterState): EndpointRow["state"] | null {
-  const job = cluster.jobs.get(task.job);
+function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRow["state"] | null {
   if (node.shutdown?.phase === "stopping") return isTerminal(task.state) ? null : "draining";
   if (isTerminal(task.state)) return mayStillServe(task, node, job) ? "unknown" : null;
   if (task.desired === "stopped") return "draining";
   if (task.state !== "running" || task.pause === "restart" || task.pause === "order")
     return "waiting";
   if (task.pause === "unseen") return "unknown";
-  // A take-over has stopped a site that worked, and its first check may be 30 s away. So its tasks
-  // get clients at once, as Compose's containers did.
-  if (task.healthy === false) return openTakeOver(cluster, task.job) ? "unknown" : "unready";
+  if (task.healthy === false) return "unready";
   // A task on trial gets connections only if no other task of its service can take them.
   return task.trial !== undefined || isUnknown(task, node) ? "unknown" : "serving";
 }

@@ -188,6 +188,8 @@ export const endpointRowSchema = z.object({
   role: z.enum(["active", "passive"]).optional(),
   /** Set if its node is degraded. It then gets connections only if no other task can. */
   isAvoided: z.literal(true).optional(),
+  /** Set if it is `unready`, but gets clients while no task is ready, as under Compose. */
+  servesEarly: since(5, z.literal(true).optional()),
   /** Set while the proxies send it and its like this percentage of its service's requests. */
   canary: z
     .object({ id: z.string().regex(/^[\w.-]+$/), percent: z.int().min(1).max(100) })

@@ -21,7 +21,10 @@ export function probesOf(
 ): readonly Probe[] {
   if (route.redirect !== undefined) return [];
   const tasks = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])].flat();
-  const rows = tasks.flatMap((task) => endpointRow(task, state) ?? []);
+  // A probe's patience begins when the task is healthy, even if it gets clients before that.
+  const rows = tasks
+    .flatMap((task) => endpointRow(task, state) ?? [])
+    .filter(({ servesEarly }) => !servesEarly);
   const down = rows.filter(({ node }) => state.nodes.get(node)?.liveness === "down");
   return targetsOf(rows, new Set(down.map(({ node }) => node))).map((row) => {
     const { task, node } = row;
