@@ -65,9 +65,7 @@ export class DataCheck {
         // A service that only reads is updated start-first.
         for (const other of spec.service === "reader" ? [] : others) {
           if (this.#isExcused(host, spec.task, other)) continue;
-          const isSplit =
-            [spec.task, other].filter((each) => this.#formerlySharing.has(each)).length === 1;
-          if (isSplit && !machine.containers.has(other)) continue;
+          if (!machine.containers.has(other) && this.#areSplit(hosts, spec.task, other)) continue;
           const text = `${spec.task} and ${other} use the data of ${spec.slot} at the same time`;
           throw new Violation("data keeps its service", text);
         }
@@ -94,6 +92,18 @@ export class DataCheck {
       this.#formerlySharing.add(task);
     }
     this.#sharing.clear();
+  }
+
+  /** Whether one task formerly shared the first slot's data, and the other has data of its own. */
+  #areSplit(hosts: ReadonlyMap<NodeId, SimHost>, ...tasks: readonly TaskId[]): boolean {
+    const hasOwnData = (task: TaskId): boolean =>
+      hosts
+        .values()
+        .some(
+          ({ machine }) =>
+            machine.containers.get(task)?.spec.volumes.some(isSharedByReplicas) === false,
+        );
+    return tasks.some((task) => this.#formerlySharing.has(task)) && tasks.some(hasOwnData);
   }
 
   /** orch cannot end a container that the engine leaves out of its list (decision 0032). */
