@@ -95,6 +95,16 @@ function routeDrafts({ replacement, facts, all, clock }: Watch): readonly Draft[
     (route) =>
       isChecked(route) && route.problem?.code?.startsWith("route-") && route.state !== "serving",
   );
+  // After a node's loss, the route's own service may need a recovery too. Waiting does not help.
+  const stranded = all.find(
+    (task) =>
+      task.rescue?.remedy &&
+      unserved.some((it) => it.job === task.job && it.service === task.service),
+  );
+  if (stranded !== undefined) {
+    const summary = `${job.name}.${stranded.service} is down`;
+    return [{ code: "data-unavailable", severity: "critical", summary, ...explain(stranded) }];
+  }
   const isCalm = clock.isPast(lastStartMs(all, replacement.finishedAt) + PATIENCE_MS.trouble);
   const others = Array.from(routeConditions(job.name, unserved), (draft) =>
     isCalm && !checks.some(({ failure }) => failure === null) ? draft : { ...draft, ...waiting },
