@@ -22,7 +22,7 @@ function outcomeWith(rescue: object) {
   const replacement = {
     services: ["hello.db"],
     volumes: [],
-    targets: [{ node: db.node ?? "", name: "a" }],
+    targets: [{ node: db.node ?? "", nodeName: "a", nodeStatus: "ready" as const }],
     finishedAt: AT,
   };
   return judgeServices(replacement, [facts], new Clock(Date.parse(AT) + 10_000));
