@@ -161,7 +161,7 @@ test("a release that destroys data is undone", SLOW, async () => {
 test("the owner hears of a dead server, and brings the site back", SLOW, async () => {
   await follow("server dies", async (step) => {
     if (step.kind === "plug" && !step.isOn) await inbox.hear("problems", "node-down");
-    if (step.kind === "command" && step.command.includes("recover")) await expectWorking();
+    if (step.kind === "command" && step.command.includes("recover blog:")) await expectWorking();
   });
   await expectWorking();
   expect(unread).toEqual([]);
