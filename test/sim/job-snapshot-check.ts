@@ -133,8 +133,10 @@ export class JobSnapshotCheck {
       this.#versions.get(version),
       this.#versionsBefore.get(index),
     ];
-    const isSame = JSON.stringify(this.#versions.get(before)) === JSON.stringify(services);
-    this.#restore = { index, services, lastVersion: isSame ? before : before + 1 };
+    // A restore makes no version if the job has its services already, so the next may be a user's.
+    const next = this.#ledger.state.versionsOf(STORE).find((each) => each.version === before + 1);
+    const isOwn = next?.cause.includes("with the data of snapshot") === true;
+    this.#restore = { index, services, lastVersion: isOwn ? before + 1 : before };
   }
 
   /** Call this when a release changes the data for the first time. */
