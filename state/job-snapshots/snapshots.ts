@@ -230,6 +230,8 @@ export function replaceable(
 ): readonly Snapshot[] {
   // Data with which a release has failed must not take the place of better data.
   if (request.kind !== "snapshot" || request.isUrgent || !provenance?.hasWorked) return [];
+  const own = versions.find(({ version }) => version === request.snapshot.version);
+  if (state.featureLevel >= 5 && own?.hasFailed) return [];
   if (restoresOf(state, request.snapshot.job).length > 0) return [];
   const all = snapshotsOf(state, request.snapshot.job);
   const beforeBad = beforeBadRelease(versions, all);
@@ -343,7 +345,9 @@ export function expendable(
   const ran = all.find(
     ({ isComplete, rows }) => isComplete && rows.every(({ provenance }) => gradeOf(provenance) > 0),
   );
-  const needed = isFailing ? [good, ran, undo] : [job?.failedSteps?.[0] && undo];
+  // The tasks of a release may run well although its step or its routes have failed.
+  const isBadRelease = job?.failedSteps?.[0] !== undefined || (job && versions.at(-1)?.hasFailed);
+  const needed = isFailing ? [good, ran, undo] : isBadRelease ? [undo] : [];
   const automatic = withoutBranched(state, all).filter(({ isAutomatic }) => isAutomatic);
   const spare = automatic.filter(({ id }) => !needed.some((each) => each && each.id === id));
   const beforeBad = beforeBadRelease(versions, all);

@@ -1,4 +1,5 @@
 import type { ContainerSpec } from "../../runtime/engine.ts";
+import { WITH_DATA } from "../../state/apply/job-snapshots/restore.ts";
 import {
   type DataOperation,
   type DataOrder,
@@ -135,7 +136,7 @@ export class JobSnapshotCheck {
     ];
     // A restore makes no version if the job has its services already, so the next may be a user's.
     const next = this.#ledger.state.versionsOf(STORE).find((each) => each.version === before + 1);
-    const isOwn = next?.cause.includes("with the data of snapshot") === true;
+    const isOwn = next?.cause.includes(WITH_DATA) === true;
     this.#restore = { index, services, lastVersion: isOwn ? before + 1 : before };
   }
 

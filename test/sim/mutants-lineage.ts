@@ -137,7 +137,7 @@ export const LINEAGE_MUTANTS: readonly Mutant[] = [
     name: "the last good snapshot gives way while the services fail",
     needs: spoils,
     file: "state/job-snapshots/snapshots.ts",
-    find: "isFailing ? [good, ran, undo] : [job?.failedSteps?.[0] && undo]",
+    find: "isFailing ? [good, ran, undo] : isBadRelease ? [undo] : []",
     replace: "[]",
   },
   {

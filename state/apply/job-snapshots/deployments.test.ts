@@ -759,6 +759,28 @@ test("an undo keeps the writes of a version whose routes failed only at first", 
   expect(rollbackSnapshot(state, job, state.versionsOf("j"), undefined)?.version).toBe(2);
 });
 
+test.each<[string, (cluster: DiskCluster) => DiskCluster]>([
+  [
+    "a cramped disk",
+    (cluster) => (
+      cluster.see({ mark: 1_000 }, { isCramped: true, shortageBytes: 1 }),
+      cluster.run()
+    ),
+  ],
+  ["its age", (cluster) => cluster.skip(AUTOMATIC.ageMs + 1_000)],
+  [
+    "a newer snapshot",
+    (cluster) => {
+      cluster.answers.set("prepare", { ...FULL, details: { lackingBytes: 1 } });
+      return cluster.deploy(...app("v4")).run();
+    },
+  ],
+])("after two releases whose routes fail, the last good snapshot outlasts %s", (_what, press) => {
+  const cluster = new DiskCluster(...app("v1")).endDeployment();
+  for (const image of ["v2", "v3"]) failRoutes(cluster.run(30).deploy(...app(image)));
+  expect(press(cluster.run(30)).snapshots.map(({ version }) => version)).toContain(1);
+});
+
 function failRoutes(cluster: DiskCluster): void {
   const { index } = present(cluster.state.deploymentOf("j"), "it is open");
   const jobIndex = present(cluster.state.jobs.get("j"), "it exists").modifiedIndex;

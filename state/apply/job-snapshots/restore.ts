@@ -120,6 +120,9 @@ function* drafts(
   }
 }
 
+/** These words are in the cause of each version that a restore has made. */
+export const WITH_DATA = "with the data of snapshot";
+
 /** Gives the job the version of the snapshot whose data is about to be put in place. */
 export function switchVersion(
   tables: Tables,
@@ -130,7 +133,7 @@ export function switchVersion(
   const job = tables.jobs.rows.get(snapshot.job);
   if (job === undefined || job.removing) return fault("conflict", "The job was removed", "");
   const version = isOfJob(tables, snapshot) ? snapshot.version : job.version;
-  const cause = `returns to version ${version} with the data of snapshot ${snapshot.id}`;
+  const cause = `returns to version ${version} ${WITH_DATA} ${snapshot.id}`;
   const outcome = returnTo(
     tables,
     job,
