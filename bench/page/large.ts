@@ -8,7 +8,7 @@ const JOB_TASKS = 100;
 
 /** The real cores of many nodes in virtual time, with the real API of their manager. */
 export async function startLarge(nodes: number, tasks: number): Promise<ApiServer> {
-  const { world, a } = NodeWorld.founded(2);
+  const { world, a } = NodeWorld.founded();
   // The world would keep every message.
   world.lose = () => (world.sent.length = 0) > 0;
   for (let n = 2; n <= nodes; n++) world.join(`node-${String(n).padStart(3, "0")}`, a);
