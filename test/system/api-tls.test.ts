@@ -157,7 +157,10 @@ async function listen(server: Server, name: string): Promise<string> {
 
 test("an address and a token are enough to deploy, wait, read output and run a command", async () => {
   const dead = `https://${ownAddresses().host}:${PORT}`;
-  const deployed = await run(`${dead},${urlOf(1)}`, "run --name shop -", {}, sleepers(1));
+  // A later test makes n3 a worker, which would end a task there together with its quiet command.
+  const placement = "deploy: {placement: {constraints: [node.hostname != n3]}, ";
+  const compose = sleepers(1).replace("deploy: {", placement);
+  const deployed = await run(`${dead},${urlOf(1)}`, "run --name shop -", {}, compose);
   expect(deployed).toMatchObject({ code: 0 });
   await vi.waitFor(async () => {
     expect((await run(urlOf(1), "logs shop")).stdout).toContain("up shop.web");
