@@ -291,8 +291,13 @@ test("the ledger recovers by itself, and loses only what came after its copy", S
 
 test("the shop recovers on request, and loses only the order after its copy", SLOW, async () => {
   expect((await laptop.attempt("orch volume recover shop_db")).code).not.toBe(0);
-  for (const name of await volumesOn(death.server))
-    say(await operator.sh(`orch volume recover ${name} --yes`));
+  expect(await volumesOn(death.server)).toEqual(["shop_db", "shop_uploads"]);
+  // The uploads have a route, so the site works only after the second recovery.
+  expect(await laptop.attempt("orch volume recover shop_db --yes")).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/The data is in place[^]*orch volume recover shop_uploads/),
+  });
+  say(await operator.sh("orch volume recover shop_uploads --yes"));
   await visitors.during(() => visitors.served());
   expect(await visitors.audit()).toEqual({ ...ALL_KEPT, lost: [death.order] });
 });
