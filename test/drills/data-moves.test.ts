@@ -252,7 +252,9 @@ let death: {
 test("the shop waits for a dead server, and the status names the copy", SLOW, async () => {
   const server = await operator.serverOf("db");
   const recover = { after: "10s", max_age: "1h" };
-  await laptop.sh(`orch volume move ${LEDGER}_data ${server.name}`);
+  // The drain may have put these on other servers.
+  for (const volume of [`${LEDGER}_data`, "shop_uploads"])
+    await laptop.sh(`orch volume move ${volume} ${server.name}`);
   await ledger.deploy(
     { stop_grace_period: "5s", "x-orch": { partition: "at-most-one" } },
     { "x-orch": { copies: 1, every: "30m", max_pause: "1m", recover } },
