@@ -162,6 +162,8 @@ export function whyNotNow(facts: RebootFacts, node: NodeRecord): string | null {
     if (hold !== null) return `it waits for ${holdText(task, hold)}`;
     if (isInFirstStart(task)) return `${task.job}.${task.service} may still be preparing its data`;
   }
+  const rebuilt = facts.state.mirrorSets.values().find(({ mirror }) => mirror?.isCurrent === false);
+  if (rebuilt !== undefined) return `the mirror of ${rebuilt.job} is catching up`;
   const busy = facts.conditions.find(({ code }) => BUSY.has(code));
   return busy === undefined ? null : `other work is under way (${busy.summary})`;
 }

@@ -1,5 +1,14 @@
 /* The programs that orch installs, their lowest versions and their sources. See decision 0099. */
 
+/** The programs of a mirror. Nodes below feature level 5 do not know them. */
+export const MIRROR_PROGRAMS = [
+  "qemu-storage-daemon",
+  "nbdkit",
+  "nbdfuse",
+  "socat",
+  "mkfs.xfs",
+] as const;
+
 export const PROGRAM_NAMES = [
   "conntrack",
   "haproxy",
@@ -14,6 +23,7 @@ export const PROGRAM_NAMES = [
   "tar",
   "wg",
   "wireguard-go",
+  ...MIRROR_PROGRAMS,
 ] as const;
 export type Program = (typeof PROGRAM_NAMES)[number];
 
@@ -49,6 +59,15 @@ export const PROGRAMS: Readonly<Record<Program, Row>> = {
   tar: { package: "tar" },
   wg: { package: "wireguard-tools" },
   "wireguard-go": { package: "wireguard-go" },
+  // Debian 13 has moved it from the first package to the second.
+  "qemu-storage-daemon": {
+    package: "qemu-system-common qemu-utils",
+    lowest: { version: "7.2", askWith: "--version" },
+  },
+  nbdkit: { package: "nbdkit", lowest: { version: "1.32", askWith: "--version" } },
+  nbdfuse: { package: "libnbd-bin" },
+  socat: { package: "socat" },
+  "mkfs.xfs": { package: "xfsprogs" },
 };
 
 /** Distributions with the same package manager and the same names of packages. */
@@ -79,6 +98,9 @@ const RPM = {
   iproute2: "iproute",
   kernel: "kernel kernel-modules-extra",
   libatomic1: "libatomic",
+  "qemu-system-common qemu-utils": "qemu-img",
+  nbdkit: "nbdkit nbdkit-nbd-plugin",
+  "libnbd-bin": "libnbd nbdfuse",
 };
 export const DEBIAN: Family = {
   install: APT,

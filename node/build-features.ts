@@ -52,12 +52,16 @@ import { Repositories } from "./features/backups/repositories.ts";
 import { ensureProgram } from "./host/programs/ensure.ts";
 import { heldKeys, type KeyRotation } from "./features/secrets/key-rotation.ts";
 import { Verifier } from "./features/clones/verifier.ts";
+import { mirrors } from "./features/mirrors/mirrors.ts";
+import type { ProgramSockets } from "./network/libp2p/bulk/program-sockets.ts";
+import type { DataHost } from "../runtime/data/work.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
   readonly loop: LocalNode & Pick<NodeLoop, "counts" | "deliver" | "diskWrites">;
   readonly network: Pick<Network, "isConnected" | "counters">;
   readonly peers: Peers;
+  readonly programSockets: ProgramSockets;
   readonly engines: Pick<Engines, "logs" | "logOrigin" | "tasks" | "open" | "measure"> &
     Partial<Pick<Engines, "images" | "perform" | "volumes" | "dockerAddress">>;
   readonly overlay: Overlay;
@@ -103,7 +107,7 @@ export function buildFeatures(parts: FeatureParts): Features {
   const output = outputFeatures(parts);
   const open = taskChannels(peers, engines);
   const verifier = new Verifier({ ...parts, logs: output.logs, open, listenersOf, repositories });
-  const { between, ...orders } = dataOrders({ ...parts, ...images, ensureProgram, repositories });
+  const { between, ...orders } = dataFeatures({ ...parts, ...images, host, repositories });
   return {
     ...images,
     ...output,
@@ -144,6 +148,19 @@ export function buildFeatures(parts: FeatureParts): Features {
     usageRecorder: usage.recorder,
     ...ownFigures(parts),
   };
+}
+
+function dataFeatures(
+  given: FeatureParts &
+    ReturnType<typeof imageFeatures> & { host: DataHost; repositories: Repositories },
+): ReturnType<typeof dataOrders> {
+  const [parts, { loop }] = [{ ...given, ensureProgram }, given];
+  const sets = mirrors({
+    ...parts,
+    report: (report) => loop.deliver({ kind: "data-report", report }),
+    nodeName: () => loop.node.local().name,
+  });
+  return dataOrders({ ...parts, mirrors: sets });
 }
 
 function buildIngress(parts: FeatureParts, listenersOf: ReturnType<typeof taskPorts>): Ingress {

@@ -38,6 +38,7 @@ import { DiskProbe } from "./machine/disk-probe.ts";
 import { followVitals } from "./features/engine/vitals.ts";
 import type { FullDisks } from "./features/output/full-disks.ts";
 import type { Network } from "./core/ports/network.ts";
+import { ProgramSockets } from "./network/libp2p/bulk/program-sockets.ts";
 
 /** How long a manager that shuts down waits until another node has taken over. */
 const TRANSFER_MS = 2_000;
@@ -136,7 +137,9 @@ async function start(
   for (const line of settings.corrections) log(line);
   const memory = new AddressKeeper(parts);
   closers.add(() => memory.close());
+  const programSockets = new ProgramSockets();
   const network = await createNetwork({
+    programSockets,
     key: parts.key,
     listen: settings.listen,
     announce: settings.advertise,
@@ -156,7 +159,7 @@ async function start(
   serveSnapshots(peers, parts.disk);
   const adminToken = await AdminToken.open(dataDir.path, parts.identity.clusterId);
   const keys = new KeyRotation({ ...parts, adminToken });
-  const backend = buildFeatures({ ...parts, settings, network, peers, keys });
+  const backend = buildFeatures({ ...parts, settings, network, peers, keys, programSockets });
   const possible = (): readonly EngineAddress[] => possibleEngines(parts.found);
   const docker = new DockerSockets({ ...parts, network, backend, engineAddresses: possible });
   closers.add(() => docker.close());

@@ -176,8 +176,15 @@ test("a replica that is reinstated, or whose machine is told to reboot, does not
     for (const [id, node] of state.nodes) nodes.set(id, { ...node, ...ofNodes(id) });
     const { jobs, tasks, volumes, dataOperations, keptData, backupTargets } = state;
     const tables = { jobs, tasks, volumes, dataOperations, keptData, backupTargets, nodes };
-    const { clones, takeOvers, dateOffsetMs, featureLevel } = state;
-    const others = { clones, takeOvers, dateOffsetMs, featureLevel, deploymentOf: () => undefined };
+    const { clones, takeOvers, mirrorSets, dateOffsetMs, featureLevel } = state;
+    const others = {
+      clones,
+      takeOvers,
+      mirrorSets,
+      dateOffsetMs,
+      featureLevel,
+      deploymentOf: () => undefined,
+    };
     const ofJob = { tasksOfJob: () => [], slotsOfJob: () => new Map([["db", slots]]) };
     return holdOn({ ...tables, ...others, ...ofJob }, task)?.slot;
   };

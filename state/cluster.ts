@@ -1,4 +1,4 @@
-import type { BackupTarget, DataOperation, KeptData, TakeOver } from "./data/records.ts";
+import type { BackupTarget, DataOperation, KeptData, MirrorSet, TakeOver } from "./data/records.ts";
 import { beginDeployment } from "./apply/jobs/deployments.ts";
 import { assert } from "../lib/assert.ts";
 import type { ChangeReader } from "../lib/change-log.ts";
@@ -231,10 +231,15 @@ export class ClusterState {
     return this.#tables.takeOvers.rows;
   }
 
-  /** How often an operation, a clone, a take-over or kept data has changed in this process. */
+  get mirrorSets(): Rows<string, MirrorSet> {
+    return this.#tables.mirrorSets.rows;
+  }
+
+  /** How often the tables from which orders about data follow have changed in this process. */
   get dataChanges(): number {
-    const { dataOperations, keptData, clones, takeOvers } = this.#tables;
-    return dataOperations.changes + keptData.changes + clones.changes + takeOvers.changes;
+    const { dataOperations, keptData, clones, takeOvers, mirrorSets } = this.#tables;
+    const others = keptData.changes + clones.changes + takeOvers.changes + mirrorSets.changes;
+    return dataOperations.changes + others;
   }
 
   /** The runs of a service with a schedule. Undefined until the scheduler has seen it. */

@@ -17,11 +17,11 @@ export function isCurrent({ desired, state }: Task): boolean {
   return desired === "running" && !isTerminal(state);
 }
 
-/** The services of the node's current tasks, and those whose data is moving to it. */
+/** The services of the node's current tasks, and those whose data it gets or mirrors. */
 export function suppliesOn(state: ClusterState, node: NodeId): readonly Supplies[] {
   const specs = state.tasksOfNode(node).flatMap((task) => (isCurrent(task) ? task.spec : []));
   const arriving = ordersOf(state, node).flatMap((order) =>
-    order.kind === "fetch" ? order.services : [],
+    order.kind === "fetch" || order.kind === "mirror" ? order.services : [],
   );
   return [...new Set(specs), ...arriving];
 }

@@ -2,6 +2,7 @@ import { isEmpty, mapTree, textAt, type Tree, valueAt, withServices, withValue }
 
 /** The keys that protect data: in `x-orch` of a volume or mount, and in `x-orch.data`. */
 export const PROTECTION_KEYS: readonly string[] = [
+  "mirror",
   "copies",
   "every",
   "max_pause",

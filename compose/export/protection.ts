@@ -9,11 +9,12 @@ export function dataKeys(
   mount: VolumeSpec | null,
 ): Section {
   const target = mount && settingTarget(mount);
-  const { copies, everyMs, maxPauseMs, bytesPerSecond, recover, backup, snapshot } =
+  const { mirror, copies, everyMs, maxPauseMs, bytesPerSecond, recover, backup, snapshot } =
     protection.find((each) => each.target === target) ?? {};
   return section({
     replicas:
       mount !== null && "replicas" in mount && mount.replicas !== "implied" ? mount.replicas : null,
+    mirror,
     copies,
     every: everyMs && shortDuration(everyMs),
     max_pause: maxPauseMs && shortDuration(maxPauseMs),

@@ -16,6 +16,7 @@ export const volumeSchema = shape("Volume", {
     .enum(["ready", "down", "leaving", "removed"])
     .describe("removed: the node is no longer a member"),
   isMissing: z.boolean().describe("The node's engine no longer has the volume"),
+  mirrorSet: z.string().optional().describe("The mirror set that has the data, if it is mirrored"),
   isUsed: z.boolean().describe("A task has started with the data"),
   tasks: z.array(z.string()).describe("The tasks that use the data and have not ended"),
   createdAt: time,

@@ -10,6 +10,7 @@ import { engineOf } from "./engine.ts";
 import { isWithin, withoutLinks } from "./paths.ts";
 import { statOrNull } from "./tools.ts";
 import type { DataHost } from "./work.ts";
+import { usualPath } from "../../state/data/mirror-sets.ts";
 
 type Assigned = Pick<Assignment, "task" | "desired"> & {
   readonly container: Pick<ContainerSpec, "job" | "volumes" | "seeds">;
@@ -30,7 +31,7 @@ export async function requireConfined(
   const sources = (await engine?.sourcesOf(task)) ?? [];
   const paths = new Set([
     ...homePaths(job, container),
-    ...sources.flatMap((source) => asHomePath(job, source) ?? []),
+    ...sources.flatMap((source) => asHomePath(job, usualPath(source)) ?? []),
   ]);
   if (confinement?.isApart === true) {
     const rival = rivalOf(container, paths, assignments, (await engine?.containers()) ?? []);
@@ -76,7 +77,9 @@ export function rivalOf(
     .flatMap(({ container }) => homePaths(job, container));
   const mounted = running
     .filter((each) => each.task !== null && !foreign.some((id) => id === each.task))
-    .flatMap(({ mounts }) => mounts.flatMap(({ source }) => asHomePath(job, source) ?? []));
+    .flatMap(({ mounts }) =>
+      mounts.flatMap(({ source }) => asHomePath(job, usualPath(source)) ?? []),
+    );
   return [...wanted, ...mounted].find((other) =>
     [...paths].some((path) => path.startsWith(`${other}/`) || other.startsWith(`${path}/`)),
   );

@@ -54,12 +54,14 @@ export async function drop(
 export async function remove(
   host: DataHost,
   { name, parts }: OrderOf<"remove">,
+  { signal }: Pick<Work, "signal"> = new AbortController(),
 ): Promise<DataResult> {
   if (host.docker() === null) return {};
   const [engine, places] = [await engineOf(host), await possiblePlaces(host, parts)];
   await engine.releaseVolume(name);
   await engine.removeVolume(name);
   for (const place of places) {
+    if (place.part.mirrorSet !== undefined) await dropLeft(host, place, signal);
     await removeMark(place);
     await rmdir(place.store).catch(() => undefined);
   }
@@ -103,7 +105,7 @@ async function dropLeft(host: DataHost, place: Place, signal: AbortSignal): Prom
   if (installer !== host.folder && (await statOrNull(dirname(installer))) !== null) return false;
   await requireUnused(host, [place], "any");
   let isGone = true;
-  if (part.kind === "path") isGone = await deleteLive(host, place, signal);
+  if (isFolder(part)) isGone = await deleteLive(host, place, signal);
   else {
     const engine = await engineOf(host);
     const declared = part.kind === "volume" ? part.driver : null;
@@ -130,6 +132,11 @@ export function mayEmpty(part: Part, device: string): boolean {
   return job !== undefined && isWithin(resolve(device), dataHome(job));
 }
 
+/** Whether the data has no volume of its own in the engine. */
+function isFolder({ kind, mirrorSet }: Part): boolean {
+  return kind === "path" || mirrorSet !== undefined;
+}
+
 /** A mount point, or the folder that a volume binds, is only emptied. */
 async function deleteLive(host: DataHost, place: Place, signal: AbortSignal): Promise<boolean> {
   const { live, part } = place;
@@ -137,7 +144,7 @@ async function deleteLive(host: DataHost, place: Place, signal: AbortSignal): Pr
   if ((await withoutLinks(dirname(live))) !== dirname(live)) return false;
   if ((await statOrNull(live)) === null) return true;
   await requireExpendable(host, place);
-  const stays = part.kind !== "path" || (await mountPoints()).includes(live);
+  const stays = !isFolder(part) || (await mountPoints()).includes(live);
   await withPinned(live, (pinned) =>
     runTool(["find", pinned, "-xdev", "-mindepth", stays ? "1" : "0", "-delete"], signal),
   );

@@ -113,7 +113,7 @@ function requireSealed(place: Place, operation: string): void {
 }
 
 async function createVolume(host: DataHost, { part, name }: Place): Promise<void> {
-  if (part.kind === "path") return;
+  if (part.kind === "path" || part.mirrorSet !== undefined) return;
   const { labels, driver } = part.kind === "volume" ? part : { labels: {}, driver: null };
   await (await engineOf(host)).createVolume(name, labels, driver?.options ?? {});
 }

@@ -8,6 +8,7 @@ import { engineOf } from "./engine.ts";
 import { HOMES, isWithin, mountOf, mountPoints, withoutLinks } from "./paths.ts";
 import { statOrNull } from "./tools.ts";
 import type { DataHost } from "./work.ts";
+import { mirrorPath, mirrorRoot } from "../../state/data/mirror-sets.ts";
 
 /** Where a part is on this node, or would be. See docs/internals/data-on-disk.md. */
 export interface Place {
@@ -42,6 +43,7 @@ export async function placeOf(host: DataHost, part: Part): Promise<Place> {
       "the node does not run as root on Linux",
       "Run the node as root.",
     );
+  if (part.mirrorSet !== undefined) return placeInSet(part, part.mirrorSet);
   if (part.kind === "path") return pathPlace(part, part.path);
   const engine = await engineOf(host);
   const [folder, found] = await Promise.all([engine.folder(), engine.volume(name)]);
@@ -109,6 +111,18 @@ function deviceOf(named: Named, driver: VolumeDriver | null): string | null {
   if (device === undefined) return null;
   if (device.startsWith("/") && /(?:^|,)r?bind(?:,|$)/u.test(o)) return device;
   throw refusal(named, `the engine mounts it from ${device}`, hint);
+}
+
+/** Stores are in the set's file system too, so a snapshot is a reflink, and is mirrored. */
+async function placeInSet(part: Part, set: string): Promise<Place> {
+  const [name, top] = [nameOf(part), await withoutLinks(mirrorRoot(set))];
+  if (!(await mountPoints()).includes(top)) {
+    const message = `The mirrored data of ${name} is not mounted on this node`;
+    throw new OrchError(fault("conflict", message, "`orch status` says what it waits for."));
+  }
+  const path = part.kind === "path" ? resolve(name) : name;
+  const live = join(top, relative(mirrorRoot(set), mirrorPath(set, path)));
+  return { part, name, live, anchor: top, store: storeIn(top, part) };
 }
 
 async function pathPlace(part: Part, given: string): Promise<Place> {

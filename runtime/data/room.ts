@@ -1,11 +1,12 @@
-import type { StatsFs } from "node:fs";
-import { statfs } from "node:fs/promises";
-import { pause } from "../../io/waits.ts";
+import { existsSync, type StatsFs } from "node:fs";
+import { statfs, writeFile } from "node:fs/promises";
+import { pause, pollUntil } from "../../io/waits.ts";
 import { codeOf, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { Place } from "./places.ts";
 import { makeFolder } from "./store.ts";
 import type { TreeSize } from "./tools.ts";
 import { dirname } from "node:path";
+import { MIRROR_RUN_FOLDER } from "../../state/data/mirror-sets.ts";
 
 const MIB = 1024 * 1024;
 /** Copies leave this much of a disk to the services and the node's log. */
@@ -17,6 +18,7 @@ const ROOMY = { share: 0.12, maxBytes: 6144 * MIB };
 /** An inode counts as this many bytes, which is the ratio of ext4. */
 const INODE_BYTES = 16_384;
 const LOOK_MS = 100;
+const GROWTH_MS = 60_000;
 
 type Reserve = typeof RESERVE;
 
@@ -60,6 +62,8 @@ export async function requireRoom(
   isModest = false,
 ): Promise<void> {
   await makeFolder(place, place.store);
+  if (place.part.mirrorSet !== undefined && bytes > 0)
+    await demandRoom(place.part.mirrorSet, bytes);
   const disk = await statfs(place.store);
   const [reserve, freeBytes] = [
     reserveOf(disk, isModest ? ROOMY : RESERVE),
@@ -87,6 +91,13 @@ export async function requireRoom(
   const shareBytes = Math.max(1, Math.ceil((bytes * lackingInodes) / Math.max(1, inodes)));
   const lack = `${disk.ffree} inodes are free, but ${reserve.inodes}`;
   refuse(lack, inodes > 0 && String(inodes), "Delete some files", shareBytes);
+}
+
+/** Asks the set's keeper to grow the file system. It removes the file when it has tried. */
+async function demandRoom(set: string, bytes: number): Promise<void> {
+  const file = `${MIRROR_RUN_FOLDER}/${set}/demand`;
+  await writeFile(file, String(bytes));
+  await pollUntil(() => !existsSync(file), GROWTH_MS, LOOK_MS);
 }
 
 export function isOutOfRoom(error: unknown): boolean {

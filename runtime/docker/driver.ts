@@ -38,7 +38,14 @@ import { Names } from "./names.ts";
 import { Networks } from "./networks.ts";
 import { isNameTaken, PodmanChecks, requirePaths } from "./podman.ts";
 import { requireKeys, requirePlatform } from "./podman-keys.ts";
-import { createFolders, createLabelled, isOlder, requireMachine, requireNeeds } from "./needs.ts";
+import {
+  createFolders,
+  createLabelled,
+  createMirrored,
+  isOlder,
+  requireMachine,
+  requireNeeds,
+} from "./needs.ts";
 import type { Owner } from "../owner.ts";
 import {
   createOptions,
@@ -398,6 +405,7 @@ export class DockerDriver implements Driver {
     const query = { name, ...platformOf(spec) };
     const joined = await withContainerIds(this.#client, this.#options, spec);
     const whole = await withImageVolumes(this.#client, { ...joined, image: spec.image });
+    await createMirrored(whole);
     const options = createOptions(whole, this.#options, sources);
     await this.#hooks.prepare(spec, options.Labels);
     this.#names.note(spec.task, options.Labels);

@@ -5,6 +5,7 @@ import type { VolumeSpec } from "../../state/spec.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
 import { engineVolumeName } from "../../state/tasks/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
+import { boundVolume, setOfTarget } from "../worker/mirrored-mounts.ts";
 
 const MIB = 1024 * 1024;
 
@@ -95,7 +96,11 @@ function mountOf(spec: ContainerSpec, volume: VolumeSpec): MountSettings {
     case "anonymous": {
       // The engine removes a volume without a name together with its container.
       const Source = spec.oneOff === undefined ? anonymousVolumeName(spec, target) : "";
-      return { Type: "volume", Source, Target: target, ReadOnly: volume.readOnly };
+      const mount = { Type: "volume", Source, Target: target, ReadOnly: volume.readOnly } as const;
+      const set = Source === "" ? undefined : setOfTarget(spec, null);
+      if (set === undefined) return mount;
+      const { engineName, driver } = boundVolume(set, Source);
+      return { ...mount, Source: engineName, ...volumeOptions({ driver }) };
     }
     case "named": {
       const Source = engineVolumeName(spec.job, volume);
@@ -111,7 +116,9 @@ function withStackLabel({ job, swarm }: ContainerSpec, volume: Named): Named {
   return { ...volume, labels: { [STACK_LABEL]: job, ...volume.labels } };
 }
 
-function volumeOptions(volume: Named): Pick<MountSettings, "VolumeOptions"> {
+function volumeOptions(
+  volume: Pick<Named, "driver" | "labels" | "noCopy" | "subpath">,
+): Pick<MountSettings, "VolumeOptions"> {
   const { driver, labels, noCopy, subpath } = volume;
   if (driver === null && labels === undefined && noCopy === undefined && subpath === undefined)
     return {};

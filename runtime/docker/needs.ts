@@ -8,6 +8,8 @@ import type { ContainerSpec, EngineStorage } from "../engine.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, isPodman, statusOf, withTimeout } from "./client.ts";
 import { anonymousVolumeName } from "./mounts.ts";
+import { mirrorPath } from "../../state/data/mirror-sets.ts";
+import { setOfTarget } from "../worker/mirrored-mounts.ts";
 
 /** Prepares an engine for a container, and checks what the engine would not check itself. */
 
@@ -112,6 +114,14 @@ export async function createFolders(address: EngineAddress, spec: ContainerSpec)
     await mkdir(volume.source, { recursive: true }).catch(() => undefined);
     await closeHomes();
   }
+}
+
+/** Creates the folders that a container's anonymous volumes bind, if these are in a mirror set. */
+export async function createMirrored(spec: ContainerSpec): Promise<void> {
+  const set = spec.oneOff === undefined ? setOfTarget(spec, null) : undefined;
+  if (set === undefined) return;
+  for (const { target } of spec.volumes.filter(({ kind }) => kind === "anonymous"))
+    await mkdir(mirrorPath(set, anonymousVolumeName(spec, target)), { recursive: true });
 }
 
 /**

@@ -13,6 +13,7 @@ import { logConfig, withOptions } from "./options.ts";
 import { originOf, type Owner } from "../owner.ts";
 import { swarmLabels } from "../../state/tasks/swarm-identity.ts";
 import { plainTarget } from "../../state/tasks/volume.ts";
+import { MIRROR_VOLUME } from "../../state/data/mirror-sets.ts";
 
 type EngineCheck = NonNullable<ContainerCreateOptions["Healthcheck"]> & {
   readonly StartInterval: number;
@@ -251,7 +252,8 @@ export function anonymousFrom(
   if (slot === undefined || !Array.isArray(mounts)) return {};
   const targets = mounts.flatMap((each) => {
     const { data } = mountedVolume.safeParse(each);
-    if (data === undefined || /^(.+)_[0-9a-f]{16}$/u.exec(data.Name)?.[1] !== slot) return [];
+    const name = data?.Name.replace(MIRROR_VOLUME, "") ?? "";
+    if (data === undefined || /^(.+)_[0-9a-f]{16}$/u.exec(name)?.[1] !== slot) return [];
     // The name is made of the target as it was written, but the engine lists it in its normal form.
     const asked = askedMounts
       .safeParse(config)

@@ -93,6 +93,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
         ? {}
         : { volumesSinceMs: task.volumesSinceMs ?? record.volumesSinceMs }),
       ...usedAnonymous(task, state),
+      ...(task.mirrored && { mirrored: task.mirrored }),
       address: task.address ?? undefined,
       newMounts: newMounts(task, (key) => volumes.get(key)),
       ...seedsOf(task, state),

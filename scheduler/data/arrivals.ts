@@ -12,8 +12,9 @@ import { recordsOfTask, type VolumeRecord } from "../../state/tasks/volume.ts";
 import type { Arrival, ArrivalsOn } from "../placement/arrival.ts";
 import { automaticPoints, automaticStart, recoveryPoints } from "./recovery.ts";
 import { hasRoom, reservationsOf } from "./targets.ts";
+import { datasetIn } from "./mirrors.ts";
 
-/** Finds the room that moves and recoveries are going to need. It looks only when first asked. */
+/** Finds the room that moves, recoveries and mirrors need. It looks only when first asked. */
 export function expectedArrivals(state: ClusterState, now: Millis): ArrivalsOn {
   let byNode: ReadonlyMap<NodeId, readonly Arrival[]> | undefined;
   return (id) => (byNode ??= Map.groupBy(arrivals(state, now), ({ node }) => node)).get(id) ?? [];
@@ -25,10 +26,16 @@ function* arrivals(state: ClusterState, now: Millis): Iterable<Arrival & { node:
     const node = planned ?? recoveryPoints(state, dataset).find(({ isUsable }) => isUsable)?.node;
     if (node === undefined || dataset.tasks.some((task) => task.node === node)) continue;
     if (!hasRoom(state, dataset, node)) continue;
-    const priority = Math.max(...dataset.services.map(({ service }) => priorityOf(service)));
-    const reservations = reservationsOf(dataset);
-    yield { node, reservations, priority, isPlanned: planned !== undefined };
+    yield { ...demandOf(dataset), node, isPlanned: planned !== undefined };
   }
+  for (const set of state.mirrorSets.values())
+    if (set.isMounted && set.mirror !== null)
+      yield { ...demandOf(datasetIn(state, set)), node: set.mirror.node, isPlanned: false };
+}
+
+function demandOf(dataset: Dataset): Omit<Arrival, "isPlanned"> {
+  const priority = Math.max(...dataset.services.map(({ service }) => priorityOf(service)));
+  return { reservations: reservationsOf(dataset), priority };
 }
 
 /** Yields the data that is on a lost node, is on its way, or has arrived before its tasks. */

@@ -33,6 +33,7 @@ import { dueDeletions } from "./room.ts";
 import { isAtWork } from "../../state/data/clones.ts";
 import { dueCloneSteps } from "./steps.ts";
 import { lateComparisons } from "./comparisons.ts";
+import { dueMirrorMoves } from "./mirror-moves.ts";
 
 /** Each try may pause a service, so failures are not repeated quickly. */
 const RETRY_MS = 300_000;
@@ -54,6 +55,7 @@ type Due = CommandOf<
 /** Yields the copies, recoveries and backups that the users' settings ask for now. */
 export function* dueRequests(state: ClusterState, now: Millis, witness?: Witness): Iterable<Due> {
   yield* dueFor(state, copiedRecords(state), now);
+  for (const request of dueMirrorMoves(state, now)) yield scheduled(request);
   yield* dueEmptyStarts(state, now, { witness });
   yield* dueDeletions(state, now);
   yield* lateComparisons(state, now);

@@ -31,6 +31,8 @@ import {
   chooseUploader,
 } from "./targets.ts";
 import { isWorker } from "../../state/nodes/role.ts";
+import { dueMirrorSteps } from "./mirrors.ts";
+import { switchedSet } from "../../state/data/mirror-sets.ts";
 
 /** How many operations of one kind a node is the source of at a time. A drain is a series. */
 const AT_ONCE = {
@@ -54,11 +56,12 @@ export interface StepContext {
 
 type Step = CommandOf<"data-step"> | Extract<Verdict, { kind: "wait" }>;
 
-/** Yields the steps that are due, the most urgent first: during a take-over, a site may be down. */
+/** Yields the steps that are due. First come those for which writes or a site may be waiting. */
 export function* dueSteps(
   context: StepContext,
-): Iterable<CommandOf<"take-over-step" | "data-step" | "clone-step">> {
+): Iterable<CommandOf<"mirror-step" | "take-over-step" | "data-step" | "clone-step">> {
   const { state, now } = context;
+  yield* dueMirrorSteps(state, now);
   for (const takeOver of openTakeOvers(state)) {
     const verdict = takeOverVerdict(state, takeOver, now);
     if (verdict.kind === "wait") continue;
@@ -111,8 +114,9 @@ function isCrowded(state: ClusterState, operation: DataOperation): boolean {
       ({ phase, targets }) => phase !== "install" || targets.every((node) => isReady(state, node)),
     );
   // The operations of a snapshot wait for each other.
-  if (source !== null && !snapshotOf(operation) && alike.length >= AT_ONCE[request.kind])
-    return true;
+  // A switch copies nothing, and a machine that shuts down cannot wait for a series of them.
+  const isApart = snapshotOf(operation) !== undefined || switchedSet(operation) !== undefined;
+  if (source !== null && !isApart && alike.length >= AT_ONCE[request.kind]) return true;
   if (!("target" in request)) return false;
   // A backup of the state prunes the repository, for which restic needs it alone.
   const rivals = state.dataOperations.where(
@@ -148,7 +152,8 @@ function targetsOf(context: StepContext, operation: DataOperation): readonly Nod
   const isBarred = (node: NodeId): boolean => request.kind === "restore" && isOnWorker(state, node);
   const staysHome =
     request.kind === "restore" && isReady(state, record.node) && !isBarred(record.node);
-  const chosen = operation.targets[0] ?? request.node ?? (staysHome ? record.node : null);
+  const home = staysHome ? record.node : mirrorDestination(state, operation);
+  const chosen = operation.targets[0] ?? request.node ?? home;
   if (chosen !== null && isBarred(chosen)) return noRestoreOnWorker(record);
   if (chosen === record.node) return [chosen];
   const pool = new NodePool(state, new Map());
@@ -164,6 +169,13 @@ function targetsOf(context: StepContext, operation: DataOperation): readonly Nod
   }
   if ([record.node, ...nodes].some(isBarred)) return noRestoreOnWorker(record, faults[0]);
   return faults[0] ?? noNode(record);
+}
+
+/** Data enters a mirror set on the set's owner, and leaves it without a change of the node. */
+function mirrorDestination(state: ClusterState, operation: DataOperation): NodeId | null {
+  const { request, volumes, source } = operation;
+  if (request.kind !== "move" || request.isMirrored === undefined) return null;
+  return state.mirrorSets.get(volumes[0]?.into ?? "")?.owner ?? source;
 }
 
 function isOnWorker(state: ClusterState, id: NodeId): boolean {

@@ -19,11 +19,15 @@ import type { NodeId } from "../../state/ids.ts";
 import type { Resources } from "../../state/spec.ts";
 import { isWorker } from "../../state/nodes/role.ts";
 import { isAvoided, isDegraded } from "../../state/nodes/degradation.ts";
+import { setOf } from "../../state/data/mirror-sets.ts";
 
 /* Chooses the nodes to which data goes. */
 
 /** Returns the nodes that could take data of this record now. They are other machines. */
-export function otherMachines(state: ClusterState, record: VolumeRecord): readonly NodeRecord[] {
+export function otherMachines(
+  state: ClusterState,
+  record: Pick<VolumeRecord, "node">,
+): readonly NodeRecord[] {
   const owner = state.nodes.get(record.node);
   return [...state.nodes.values()].filter((node) => {
     if (node === owner || node.liveness !== "ready" || !node.mayWork || isEmptying(node))
@@ -146,8 +150,9 @@ interface Rated {
 export function ownersInOrder(state: ClusterState, record: VolumeRecord): readonly NodeRecord[] {
   const holders = new Set(copiesOf(state, record).map(({ node }) => node));
   // A namesake has replaced the owner's machine, and a holder needs only the latest changes.
+  const mirror = setOf(state, record)?.mirror?.node;
   const rank = ({ id, name }: NodeRecord): number =>
-    name === record.nodeName
+    name === record.nodeName || id === mirror
       ? -1
       : state.volumes.where(nodeOfVolume, id).length - Number(holders.has(id)) / 2;
   const dataset = datasetOf(state, record);

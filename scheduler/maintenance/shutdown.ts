@@ -9,6 +9,9 @@ import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { Obstacles, replacementOf } from "./obstacles.ts";
 import type { Job } from "../../state/jobs/job.ts";
+import { operationsIn, recordsIn, setsOn, switchedSet } from "../../state/data/mirror-sets.ts";
+import { wantsSwitch } from "../data/mirror-moves.ts";
+import type { MirrorSet } from "../../state/data/records.ts";
 
 /**
  * Whether a task stays on a machine that shuts down, although a drain would move it. Its anonymous
@@ -22,9 +25,17 @@ export function waitsForBoot(job: Job, { hasVolumes, service }: Task): boolean {
 /** Whether a shutdown may go on, because no task can still move or end, or after HANDOVER_MS. */
 export function hasHandedOver(state: ClusterState, node: NodeRecord, now: Millis): boolean {
   if (now >= (node.shutdown?.sinceMs ?? 0) + HANDOVER_MS) return true;
+  if (setsOn(state, node.id).some((set) => isHandingOver(state, set, node))) return false;
   let pool: NodePool | null = null;
   const obstacles = new Obstacles(state, () => (pool ??= new NodePool(state, new Map())));
   return !state.tasksOfNode(node.id).some((task) => isAwaited(state, obstacles, task));
+}
+
+/** The owner waits for its switch, and the mirror until the owner no longer needs its answers. */
+function isHandingOver(state: ClusterState, set: MirrorSet, { id }: NodeRecord): boolean {
+  if (set.owner !== id) return set.mirror?.node === id;
+  const isSwitching = operationsIn(state, set.id).some((each) => switchedSet(each) === set.id);
+  return isSwitching || (wantsSwitch(state, set) && recordsIn(state, set.id).length > 0);
 }
 
 function isAwaited(state: ClusterState, obstacles: Obstacles, task: Task): boolean {

@@ -125,6 +125,7 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "deployment-end": DENIED,
   "start-empty": DENIED,
   "data-step": DENIED,
+  "mirror-step": DENIED,
   "take-over-step": DENIED,
   "data-result": DENIED,
   notify: DENIED,

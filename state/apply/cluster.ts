@@ -16,6 +16,7 @@ import { excludeWorkers } from "./jobs/workers.ts";
 import { renewPathWatches } from "./data/lineage.ts";
 import { listAbandoned } from "./data/anonymous-volumes.ts";
 import { keepWorkingPorts } from "./overlay/kept-ports.ts";
+import { renewEpochs } from "./data/mirror-sets.ts";
 
 export function applyInit(
   tables: Tables,
@@ -60,6 +61,7 @@ export function applyRecover(
   if (node.role !== undefined)
     applyRole(tables, { kind: "node-role", node: node.id, role: "member" }, change);
   if (command.isKeyLost === true) forgetSealingKey(tables, change);
+  renewEpochs(tables, change);
   noteRecovery(tables, change);
   return CHANGED;
 }

@@ -90,6 +90,7 @@ import { applyCloneStep } from "./clones/steps.ts";
 import { withRestoredRights, withWorkerRights } from "./jobs/workers.ts";
 import { applyComparison } from "./jobs/comparison.ts";
 import { applyPortsFilter } from "./overlay/kept-ports.ts";
+import { applyMirrorResult, applyMirrorStep } from "./data/mirror-sets.ts";
 
 /** Applies a command by the rule for its kind. */
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
@@ -236,7 +237,13 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "data-step":
       return applyDataStep(tables, command, change);
     case "data-result":
-      return applyComparison(tables, command, change) ?? applyDataResult(tables, command, change);
+      return (
+        applyMirrorResult(tables, command, change) ??
+        applyComparison(tables, command, change) ??
+        applyDataResult(tables, command, change)
+      );
+    case "mirror-step":
+      return applyMirrorStep(tables, command, change);
     case "data-accept":
       return applyDataAccept(tables, command, change);
     case "snapshot-create":

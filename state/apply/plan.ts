@@ -42,6 +42,7 @@ import { mayRun, hasRoom, isWanted } from "./tasks/fit.ts";
 import { awaitedSnapshots } from "../job-snapshots/snapshots.ts";
 import { makeDue } from "./data/snapshot-requests.ts";
 import { predates } from "../replay-rules.ts";
+import { mirroredOn } from "./data/mirrored-mounts.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -218,6 +219,7 @@ function create(
     ...taskDevices(tables, action.node, service),
     ...batch,
     ...volumesOn(tables, action, action.node, change),
+    ...mirroredOn(tables, { ...action, spec: service }, action.node, change),
     ...inheritedCutOff(slot, { node: action.node, spec: service }, change.timeMs),
     ...(action.decision && { decision: action.decision }),
     ...(tables.cluster.featureLevel >= 5 && isOnceStep(job.spec, service) && { isOnce: true }),
@@ -283,6 +285,7 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
     address: taskAddress(tables, action.node, task.spec),
     ...taskDevices(tables, action.node, task.spec),
     ...volumesOn(tables, task, action.node, change),
+    ...mirroredOn(tables, task, action.node, change),
     ...inheritedCutOff(slot, { node: action.node, spec: task.spec }, change.timeMs),
     usedVolumes: usedVolumes(tables, task.job, task.spec, task.slot),
     message: action.reason,

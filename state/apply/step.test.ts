@@ -77,7 +77,9 @@ class Race extends CloneScene {
   }
 
   #due(state: ClusterState, now: number): readonly Step[] {
-    return [...dueSteps({ state, now, manager: idOf("a"), describe: ({ filter }) => filter })];
+    return [
+      ...dueSteps({ state, now, manager: idOf("a"), describe: ({ filter }) => filter }),
+    ].filter((step) => step.kind !== "mirror-step");
   }
 
   #race(step: Step, timeMs: number): void {

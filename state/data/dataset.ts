@@ -15,6 +15,7 @@ import {
   type VolumeParts,
 } from "./records.ts";
 import { predates } from "../replay-rules.ts";
+import { placedIn, recordsIn } from "./mirror-sets.ts";
 
 /** The data on one node that must stay together, because services share it. */
 export interface Dataset {
@@ -48,6 +49,8 @@ export function datasetOf(state: DataState, first: VolumeRecord): Dataset {
     for (const each of here) records.add(each);
     const record = name === first.name ? first : here[0];
     if (record === undefined) continue;
+    if (record.mirrorSet !== undefined)
+      for (const each of recordsIn(state, record.mirrorSet)) names.add(each.name);
     for (const { job, service: user } of usesOf(state, record)) {
       if (services.has(`${job.name}.${user.name}`) || user.oneOff !== undefined) continue;
       for (const service of dataGroups(job.spec).get(user.name)?.services ?? [user]) {
@@ -108,7 +111,8 @@ export function partsOf(
   };
   return records.map((record) => {
     const { name, slot, job } = record;
-    return { name, slot, job, parts: ownParts(state, record).filter(isNew) };
+    const parts = ownParts(state, record).filter(isNew);
+    return placedIn({ name, slot, job, parts }, record.mirrorSet);
   });
 }
 

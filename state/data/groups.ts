@@ -9,6 +9,7 @@ import {
 } from "../tasks/volume.ts";
 import { isGlobal } from "../services/slots.ts";
 import { primariesOf } from "../schemas/services/sidecar.ts";
+import { asksForMirror } from "./protection.ts";
 
 /**
  * Services of one job that use the same data: the same volume, or a path of the machine that one of
@@ -124,10 +125,22 @@ export function sharedKeys({
     (service) =>
       [
         service,
-        [...service.volumes.flatMap(keysOf), ...containersOf(service), ...bridgesOf(service)],
+        [
+          ...service.volumes.flatMap(keysOf),
+          ...containersOf(service),
+          ...bridgesOf(service),
+          ...mirrorSetOf(service),
+        ],
       ] as const,
   );
   return new Map(keys.filter(([service, own]) => own.length > 0 && !isGlobal(service)));
+}
+
+/** All mirrored data of a job is in one file system. */
+function mirrorSetOf(service: ServiceSpec): readonly string[] {
+  const isData = (mount: VolumeSpec): boolean =>
+    dataMounts("", { ...service, volumes: [mount] }).length > 0;
+  return service.volumes.some((it) => asksForMirror(service, it) && isData(it)) ? ["mirror:"] : [];
 }
 
 function bridgesOf(service: ServiceSpec): readonly string[] {

@@ -5,10 +5,12 @@ import { lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
 import {
   type DataState,
   IN_PLACE,
+  isInPlace,
   type KeptData,
   openOperations,
   type VolumeId,
 } from "./records.ts";
+import { setsOfParts } from "./mirror-sets.ts";
 
 /* Finds the copies of a volume, and its outdated data. */
 
@@ -77,8 +79,11 @@ export function areNested(a: string, b: string): boolean {
 
 /** Returns a record whose files would be deleted with the kept folder. */
 export function liveAround(state: DataState, row: KeptData): VolumeRecord | undefined {
-  if (row.generation !== IN_PLACE || !row.name.includes("/")) return undefined;
-  return state.volumes.where(nodeOfVolume, row.node).find(({ name }) => areNested(name, row.name));
+  if (!isInPlace(row.generation) || !row.name.includes("/")) return undefined;
+  const [set] = setsOfParts(row);
+  return state.volumes
+    .where(nodeOfVolume, row.node)
+    .find(({ name, mirrorSet }) => mirrorSet === set && areNested(name, row.name));
 }
 
 /** Whether the node has an order to delete what is in the volume's place. */

@@ -1,7 +1,6 @@
 import { asideOf, type NodeId } from "../ids.ts";
 import { isWorker } from "../nodes/role.ts";
 import { composeOrders } from "./take-overs.ts";
-import type { ServiceSpec } from "../spec.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf, datasetsOf } from "./dataset.ts";
 import { nodeOfDropped } from "./kept.ts";
@@ -24,6 +23,9 @@ import {
 import { expectationOf } from "./watches.ts";
 import { clonesAtWork } from "./clones.ts";
 import { comparisonOrders } from "./comparisons.ts";
+import { mirrorOrders } from "./mirror-orders.ts";
+import { arriving, setsOfParts, switchedSet } from "./mirror-sets.ts";
+import { suppliesOf } from "./supplies-of.ts";
 
 /* A node's orders follow from the state alone, so every manager gives the same ones. */
 
@@ -32,7 +34,11 @@ export function ordersOf(state: DataState, node: NodeId): readonly DataOrder[] {
     ...state.keptData.where(nodeOfDropped, node).map(dropOrder),
     ...composeOrders(state, node),
     ...comparisonOrders(state, node),
-    ...openOperations(state, node).flatMap((operation) => orderOf(state, operation, node) ?? []),
+    ...mirrorOrders(state, node),
+    ...openOperations(state, node).flatMap((operation) => [
+      ...serveOrders(state, operation, node),
+      ...[orderOf(state, operation, node) ?? []].flat(),
+    ]),
   ];
 }
 
@@ -56,10 +62,14 @@ export function orderId({ id, phase, request, phaseAtMs }: DataOperation): strin
 }
 
 /** Returns the nodes for whose results the present phase still waits. */
-export function awaited({ phase, source, targets, results }: DataOperation): readonly NodeId[] {
-  if (phase === "queued" || phase === "stop") return [];
+export function awaited(operation: DataOperation): readonly NodeId[] {
+  const { phase, source, targets, results } = operation;
+  const isSwitch = switchedSet(operation) !== undefined;
+  if (phase === "queued" || phase === "stop" || (isSwitch && phase !== "final")) return [];
   const actors =
-    source !== null && (phase === "capture" || targets.length === 0) ? [source] : targets;
+    source !== null && (phase === "capture" || isSwitch || targets.length === 0)
+      ? [source]
+      : targets;
   return actors.filter((actor) => !results.some(({ node }) => node === actor));
 }
 
@@ -88,7 +98,7 @@ function aheadOfInstall(
   }
   const own = new Set(records.filter((record) => !isHostFolder(state, record)).map(keyOf));
   const empty = operation.volumes.filter((each) => !each.isCovered && own.has(keyOf(each)));
-  return { cleared: empty.flatMap(({ parts }) => parts), stopping: [] };
+  return { cleared: empty.flatMap((each) => arriving(each).parts), stopping: [] };
 }
 
 /** A full disk would delete them again at once, and a worker gets only those of its tasks. */
@@ -97,37 +107,47 @@ function mayKeepImages({ nodes }: DataState, id: NodeId): boolean {
   return node !== undefined && node.diskPressure === null && !isWorker(node);
 }
 
-function suppliesOf(job: string, service: ServiceSpec): OrderOf<"fetch">["services"][number] {
-  const { name, image, imagePin, pull, options, volumes, folders } = service;
+function readsOf({ phase }: DataOperation): OrderOf<"serve">["from"] | null {
+  return phase === "precopy" || phase === "final" || phase === "send" ? READS[phase] : null;
+}
+
+/** The fields of an order that reads the data where it is now. */
+function readingOf(
+  state: DataState,
+  operation: DataOperation,
+): Omit<OrderOf<"serve">, "kind" | "from" | "to"> {
   return {
-    slot: `${job}.${name}`,
-    image,
-    options,
-    volumes,
-    ...(imagePin && { imagePin }),
-    ...(pull && { pull }),
-    ...(folders && { folders }),
+    id: orderId(operation),
+    operation: operation.id,
+    parts: operation.volumes.flatMap(({ isCovered, parts }) => (isCovered ? parts : [])),
+    expected: expectationOf(recordsOf(state, operation)),
+    ...(operation.isSpare && { isSpare: operation.isSpare }),
   };
 }
 
+/** The id of the `serve` order of a node that reads from itself, and so has two orders. */
+export function selfServeId(order: string): string {
+  return `${order} to itself`;
+}
+
+function serveOrders(state: DataState, operation: DataOperation, node: NodeId): DataOrder[] {
+  const [from, { source, request, targets: to }] = [readsOf(operation), operation];
+  if (from === null || node !== source || request.kind === "snapshot") return [];
+  if (switchedSet(operation) !== undefined) return [];
+  const reading = readingOf(state, operation);
+  const id = to.includes(node) ? selfServeId(reading.id) : reading.id;
+  return [{ ...reading, id, kind: "serve", from, to }];
+}
+
 function orderOf(state: DataState, operation: DataOperation, node: NodeId): DataOrder | null {
-  const { phase, request, source, targets, generation } = operation;
-  const volumes = operation.volumes.filter(({ isCovered }) => isCovered);
-  const order = {
-    id: orderId(operation),
-    operation: operation.id,
-    parts: volumes.flatMap(({ parts }) => parts),
-  };
-  const from = phase === "precopy" || phase === "final" || phase === "send" ? READS[phase] : null;
-  const records = recordsOf(state, operation);
-  const reading = {
-    ...order,
-    expected: expectationOf(records),
-    ...(operation.isSpare && { isSpare: operation.isSpare }),
-  };
-  if (from !== null && node === source && request.kind !== "snapshot")
-    return { ...reading, kind: "serve", from, to: targets };
   if (!awaited(operation).includes(node)) return null;
+  const { phase, request, source, targets, generation } = operation;
+  const [from, reading] = [readsOf(operation), readingOf(state, operation)];
+  const order = { id: reading.id, operation: operation.id, parts: reading.parts };
+  if (switchedSet(operation) !== undefined) return { ...order, kind: "flush" };
+  if (targets.includes(node))
+    order.parts = operation.volumes.flatMap((it) => (it.isCovered ? arriving(it).parts : []));
+  const records = recordsOf(state, operation);
   const { maxPauseMs, bytesPerSecond, recover } = protectionOf(state, records);
   if (request.kind === "snapshot") {
     const snapshot = phase === "precopy" ? "prepare" : "keep";
@@ -136,7 +156,7 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
     return { ...reading, kind: "capture", maxPauseMs, snapshot, ...modest };
   }
   if (phase === "capture") return { ...reading, kind: "capture", maxPauseMs };
-  const { origins, takesOrigins } = operation;
+  const { origins } = operation;
   const ahead = { ...aheadOfInstall(state, operation, node), ...(origins && { origins }) };
   if (from !== null && source !== null) {
     const isStandby =
@@ -156,18 +176,7 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
       services,
     };
   }
-  if (phase === "stage")
-    return {
-      ...order,
-      ...ahead,
-      kind: "stage",
-      generation: isInPlace(generation) ? null : generation,
-      ...abandonedOrigins(state, operation, node),
-      ...(request.kind === "recover" &&
-        request.snapshot &&
-        request.mayConsume && { mayConsume: true }),
-      ...(takesOrigins && { takesOrigins }),
-    };
+  if (phase === "stage") return { ...order, ...ahead, ...stagingOf(state, operation, node) };
   if (phase === "install")
     return { ...order, kind: "install", cleared: ahead.cleared, aside: asideOf(operation) };
   if (request.kind === "delete") return { ...order, kind: "remove", name: request.name };
@@ -179,17 +188,28 @@ function orderOf(state: DataState, operation: DataOperation, node: NodeId): Data
   return { ...order, ...uploadOf(state, operation, node), ...extra, kind: "upload", target };
 }
 
-/** Abandoned anonymous volumes have other names than those that their slot has now. */
-function abandonedOrigins(
+/**
+ * Kept data needs origins if it is not beside its destination: abandoned volumes have other names
+ * than their slot's present ones, and only one of the two may be in a mirror set.
+ */
+function stagingOf(
   { keptData }: DataState,
-  { volumes, generation }: DataOperation,
+  { volumes, generation, request, takesOrigins }: DataOperation,
   node: NodeId,
-): Pick<OrderOf<"stage">, "origins"> {
-  if (generation === IN_PLACE || !isInPlace(generation)) return {};
-  const rows = volumes.flatMap(
-    (each) => keptData.get(keptKey({ ...each, node, generation })) ?? [],
-  );
-  return { origins: rows.flatMap(({ parts }) => parts.map((part) => ({ id: part.id, part }))) };
+): Pick<OrderOf<"stage">, "kind" | "generation" | "origins" | "mayConsume" | "takesOrigins"> {
+  const isAbandoned = generation !== IN_PLACE && isInPlace(generation);
+  const origins = volumes.flatMap((each) => {
+    const row = keptData.get(keptKey({ ...each, node, generation }));
+    if (row === undefined || (!isAbandoned && setsOfParts(row)[0] === each.into)) return [];
+    return row.parts.map((part) => ({ id: part.id, part }));
+  });
+  const mayConsume = request.kind === "recover" && request.snapshot && request.mayConsume;
+  return {
+    kind: "stage",
+    generation: isInPlace(generation) ? null : generation,
+    ...(origins.length > 0 ? { origins } : mayConsume && { mayConsume }),
+    ...(takesOrigins && { takesOrigins }),
+  };
 }
 
 /** A token can cause any number of these: backups of one job, and states after that of a round. */
@@ -209,7 +229,8 @@ function uploadOf(
   return {
     volumes: volumes
       .filter(({ isCovered }) => isCovered)
-      .map((each) => {
+      .map((volume) => {
+        const each = node === source ? volume : arriving(volume);
         const record = state.volumes.get(keyOf(each));
         return Object.assign({ sinceMs: record?.lineage?.branchMs ?? record?.createdAtMs }, each);
       }),

@@ -9,11 +9,15 @@ import {
   isInHome,
   plainTarget,
   type VolumeRecord,
+  volumeKey,
 } from "../tasks/volume.ts";
 import type { DataState } from "./records.ts";
 import { isDenied } from "./clones.ts";
 import { backupObstacle, isOfSystem, snapshotObstacle } from "./path-survey.ts";
 import { predates } from "../replay-rules.ts";
+import { isReplicaSet } from "./disruption.ts";
+import { isGlobal } from "../services/slots.ts";
+import { jobOfVolume } from "../indexes.ts";
 
 export type Setting = NonNullable<ServiceSpec["protection"]>[number];
 
@@ -188,6 +192,47 @@ export function strictest(settings: readonly Omit<Setting, "target">[]): Protect
 
 export function wantsCopies(state: DataState, record: VolumeRecord): boolean {
   return settingsOf(state, record).some(({ copies = 0 }) => copies > 0);
+}
+
+/**
+ * Whether the file asks for a mirror of this mount, or of the anonymous volumes of the image. The
+ * replicas of a service that has no common data are spread, so they cannot follow one owner.
+ */
+export function asksForMirror(service: ServiceSpec, mount: VolumeSpec | undefined): boolean {
+  if (service.protection === undefined || isGlobal(service) || isReplicaSet(service)) return false;
+  const target = mount === undefined ? "" : settingTarget(mount);
+  if (settingOf({ service, mount, target })?.mirror !== true) return false;
+  return service.replicas <= 1 || dataMounts("", service).some(({ isCommon }) => isCommon);
+}
+
+/** The same for a job of the cluster. A clone gets a mirror together with its backups. */
+export function mirrors(
+  state: DataState,
+  job: string,
+  service: ServiceSpec,
+  mount: VolumeSpec | undefined,
+): boolean {
+  return asksForMirror(service, mount) && !isDenied(state, job, "backups");
+}
+
+/** Returns whether the data should move into a mirror set or out of it, or null if it stays. */
+export function mirrorChange(state: DataState, record: VolumeRecord): boolean | null {
+  const uses = usesOf(state, record);
+  if (uses.length === 0 || !record.isUsed) return null;
+  const isWanted = (each: VolumeRecord): boolean =>
+    usesOf(state, each).some(({ job, service, mount }) => mirrors(state, job.name, service, mount));
+  // A path inside another one has no files of its own.
+  const outer = state.volumes
+    .where(jobOfVolume, record.job)
+    .filter(({ name, node }) => node === record.node && record.name.startsWith(`${name}/`));
+  // Anonymous volumes must follow the other data of their service, or they would hold it back.
+  const beside = (record.anonymous ? uses.slice(0, 1) : []).flatMap(({ job, service }) =>
+    dataMounts(job.name, service).flatMap(
+      ({ name }) => state.volumes.get(volumeKey(name, 1)) ?? [],
+    ),
+  );
+  const wanted = [record, ...outer, ...beside].some(isWanted);
+  return wanted === (record.mirrorSet !== undefined) ? null : wanted;
 }
 
 /** Whether the target gets the data. */

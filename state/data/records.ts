@@ -23,6 +23,7 @@ import { backupTargetRowSchema } from "../schemas/services/protection.ts";
 import type { Task } from "../tasks/task.ts";
 import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
 import type { Clone } from "./clones.ts";
+import type { mirrorSetSchema } from "../schemas/data/mirror-set.ts";
 
 export interface DataOperation extends DataOf<typeof dataOperationSchema> {}
 export interface KeptData extends DataOf<typeof keptDataSchema> {}
@@ -31,6 +32,7 @@ export interface VolumeParts extends DataOf<typeof volumePartsSchema> {}
 export interface DataResult extends DataOf<typeof dataResultSchema> {}
 export interface DataProgress extends DataOf<typeof dataProgressSchema> {}
 export interface DataReport extends DataOf<typeof dataReportSchema> {}
+export interface MirrorSet extends DataOf<typeof mirrorSetSchema> {}
 export interface TakeOver extends DataOf<typeof takeOverSchema> {}
 export type DataRequest = DataOf<typeof dataRequestSchema>;
 export type DataOrder = DataOf<typeof dataOrderSchema>;
@@ -49,6 +51,7 @@ export interface DataState {
   readonly backupTargets: Rows<string, BackupTarget>;
   readonly clones: Rows<string, Clone>;
   readonly takeOvers: Rows<string, TakeOver>;
+  readonly mirrorSets: Rows<string, MirrorSet>;
   readonly dateOffsetMs: number;
   readonly featureLevel: number;
   deploymentOf(job: string): Deployment | undefined;
@@ -217,6 +220,8 @@ const PARTICIPLES = {
 
 /** Completes "the volume is being". */
 export function participleOf(request: DataRequest): string {
+  if (request.kind === "move" && request.isMirrored !== undefined)
+    return request.isMirrored ? "moved into its mirror" : "moved out of its mirror";
   const isFromSnapshot = request.kind === "recover" && request.snapshot !== undefined;
   return isFromSnapshot ? "restored from a snapshot" : PARTICIPLES[request.kind];
 }

@@ -59,7 +59,8 @@ export function isUnread({ job, service }: Use): boolean {
 /** Whether the slot runs only on the record's node. */
 export function isTied(state: DataState, record: VolumeRecord): boolean {
   if (record.anonymous === undefined || record.lineage?.break !== undefined) return true;
-  if (record.anonymous.isTied || wantsCopies(state, record)) return true;
+  if (record.mirrorSet !== undefined || record.anonymous.isTied || wantsCopies(state, record))
+    return true;
   return state.featureLevel >= 5 && usesOf(state, record).some(isKept);
 }
 

@@ -6,7 +6,7 @@ import { isBatch } from "../services/slots.ts";
 import { nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import { isLive, isTerminal, isUp, type Task } from "../tasks/task.ts";
-import { lacksVolume, recordsOfTask, type VolumeRecord } from "../tasks/volume.ts";
+import { recordsOfTask, type VolumeRecord } from "../tasks/volume.ts";
 import { datasetOf, datasetsOf } from "./dataset.ts";
 import { areNested, hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
 import { awaited, recordsOf } from "./orders.ts";
@@ -36,6 +36,8 @@ import { fail, GO, type Verdict, WAIT } from "./step.ts";
 import { breakFault } from "./lineage.ts";
 import { spanInWords } from "../../lib/data-words.ts";
 import { predates } from "../replay-rules.ts";
+import { isUnmounted, lacksData, switchedSet } from "./mirror-sets.ts";
+import { switchVerdict } from "./mirror-switch.ts";
 
 /* Decides whether an operation may leave its phase. The owner changes on entering `install`. */
 
@@ -85,8 +87,8 @@ export function isAvailable(state: DataState, record: VolumeRecord): boolean {
 export function mayCapture(state: DataState, record: VolumeRecord): boolean {
   const node = state.nodes.get(record.node);
   if (node?.liveness !== "ready" || node.engineLostAtMs !== null) return false;
-  if (record.lineage?.break !== undefined) return false;
-  return record.isPartial !== true && !(record.isUsed && lacksVolume(node, record.name));
+  if (record.lineage?.break !== undefined || isUnmounted(state, record)) return false;
+  return record.isPartial !== true && !(record.isUsed && lacksData(node, record));
 }
 
 /** Whether the task was refused for data that an operation has since put in place. */
@@ -209,6 +211,7 @@ function ownVerdict(state: DataState, operation: DataOperation, now: Millis): Ve
   if (open.length > 0) return WAIT;
   return (
     (phase === "queued" ? waitForTurn(state, operation, now) : null) ??
+    switchVerdict(state, operation) ??
     waitForTasks(state, operation, now) ??
     GO
   );
@@ -260,6 +263,7 @@ export function obstacleOf(state: DataState, operation: DataOperation): Fault | 
     );
   const [target] = targets;
   if (!replacesData(operation) || target === undefined || target === source) return null;
+  if (switchedSet(operation) !== undefined) return null;
   const emptied = records.find(
     (each, i) => volumes[i]?.isCovered === false && each.isUsed && isAvailable(state, each),
   );
@@ -434,7 +438,7 @@ function waitForReplicas(state: DataState, tasks: readonly Task[], phase: Phase)
 
 /** Whether no task may be placed with the record's data now. */
 export function isHeld(state: DataState, record: VolumeRecord): boolean {
-  if (record.lineage?.break !== undefined) return true;
+  if (record.lineage?.break !== undefined || isUnmounted(state, record)) return true;
   return record.isPartial === true || state.dataOperations.hasAny(heldBy, keyOf(record));
 }
 

@@ -1,5 +1,5 @@
 import { narrowed } from "../jobs/home.ts";
-import { keptInPlace } from "../data/kept.ts";
+import { keptInPlace, nameOfKept } from "../data/kept.ts";
 import { TAKE_OVERS } from "../data/take-overs.ts";
 import {
   abandonedSince,
@@ -11,6 +11,8 @@ import {
   KEPT_DATA,
   type KeptData,
   keptKey,
+  isInPlace,
+  type MirrorSet,
   type TakeOver,
   type VolumeId,
 } from "../data/records.ts";
@@ -61,6 +63,7 @@ import { byService, passServicesOn } from "../jobs/service-index.ts";
 import { type Clone, CLONES } from "../data/clones.ts";
 import { predates } from "../replay-rules.ts";
 import { withKeptPorts } from "../ports/kept-ports.ts";
+import { MIRROR_SETS, setsOfParts } from "../data/mirror-sets.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {
@@ -146,6 +149,7 @@ export class Tables {
   readonly backupTargets: Table<string, BackupTarget> = this.#table(BACKUP_TARGETS);
   readonly clones: Table<string, Clone> = this.#table(CLONES);
   readonly takeOvers: Table<string, TakeOver> = this.#table(TAKE_OVERS);
+  readonly mirrorSets: Table<string, MirrorSet> = this.#table(MIRROR_SETS);
   readonly receivers: Table<string, Receiver> = this.#table(RECEIVERS);
   readonly tokens: Table<string, Token> = this.#table(TOKENS);
   readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
@@ -180,6 +184,7 @@ export class Tables {
       backupTargets: this.backupTargets.rows,
       clones: this.clones.rows,
       takeOvers: this.takeOvers.rows,
+      mirrorSets: this.mirrorSets.rows,
       dateOffsetMs: this.cluster.dateOffsetMs,
       featureLevel: this.cluster.featureLevel,
       deploymentOf: (job) => this.history.rows.get(job)?.deployment,
@@ -374,10 +379,12 @@ export class Tables {
   putVolume(record: VolumeRecord, change: Change, message: string | null): void {
     this.volumes.put(record);
     // Live data must never count as kept data, which a user may prune.
-    if (this.keptData.rows.size > 0) this.clearPlace(record, record.node);
+    if (record.mirrorSet !== undefined) this.#clearPlaceInSet(record, record.mirrorSet);
+    else if (this.keptData.rows.size > 0) this.clearPlace(record, record.node);
     if (record.anonymous !== undefined && this.keptData.rows.size > 0) {
       const key = keptKey({ ...record, generation: abandonedSince(record.anonymous.sinceMs) });
-      if (this.keptData.rows.has(key)) this.keptData.remove(key);
+      const row = this.keptData.rows.get(key);
+      if (row && setsOfParts(row)[0] === record.mirrorSet) this.keptData.remove(key);
     }
     if (message !== null) this.#volumeEvent(record, change, message);
   }
@@ -385,6 +392,12 @@ export class Tables {
   /** Forgets the kept data in the volume's place on a node. */
   clearPlace(volume: VolumeId, node: NodeId): void {
     for (const row of keptInPlace(this.data, volume, node)) this.keptData.remove(keptKey(row));
+  }
+
+  #clearPlaceInSet({ name, anonymous }: VolumeRecord, set: string): void {
+    for (const row of anonymous ? [] : this.keptData.rows.where(nameOfKept, name))
+      if (isInPlace(row.generation) && setsOfParts(row).includes(set))
+        this.keptData.remove(keptKey(row));
   }
 
   removeVolume(record: VolumeRecord, change: Change, message: string | null): void {

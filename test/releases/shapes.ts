@@ -19,6 +19,7 @@ const STORED: Readonly<Record<number, string>> = {
   4: `timetable snapshotHead config cachedOutcome command historyRow jobRow networkRecord nodeRecord
     addressCursor formerAddress serviceRecordRow task serviceSlots portCursor volumeRecord
     dataOperation keptData backupTargetRow receiver token clone takeOver`,
+  5: "mirrorSet",
 };
 
 /** The schemas of messages, by the file that exports them. */
@@ -66,6 +67,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/metrics/page.ts": ["TASK_METRICS"],
   "node/features/backups/requests.ts": ["BACKUP_TASK", "BACKUP_CREDENTIALS", "BACKUP_PROBE"],
   "node/features/files/requests.ts": ["VOLUME_FILES", "FILES_ORDER"],
+  "node/features/mirrors/request.ts": ["MIRROR"],
   "node/features/notify/courier.ts": ["RECEIVER_TEST"],
   "node/host/programs/node-programs.ts": ["PROGRAM"],
   "node/features/output/output.ts": ["OUTPUT_EXTENT", "OUTPUT_SEARCH"],

@@ -142,7 +142,9 @@ export class DataDisk {
         return {};
       case "serve":
       case "watch":
+      case "mirror":
         return null;
+      case "flush":
       case "compose":
         return {};
     }

@@ -67,6 +67,7 @@ export function readDataKeys(reading: Reading, section: Field | null): DataKeys 
     const field = fields.get(key);
     return field === undefined ? null : read(field);
   };
+  const mirror = at("mirror", (field) => readBoolean(reading, field));
   const copies = at("copies", (field) => readCopies(reading, field));
   const everyMs = at("every", (field) => readDurationMs(reading, field, MIN_EVERY_MS, YEAR_MS));
   const maxPauseMs = at("max_pause", (field) =>
@@ -77,6 +78,7 @@ export function readDataKeys(reading: Reading, section: Field | null): DataKeys 
   const backup = at("backup", (field) => readBackup(reading, field));
   const snapshot = at("snapshot", (field) => readSnapshot(reading, field));
   const setting = {
+    ...(mirror !== null && { mirror }),
     ...(copies !== null && { copies }),
     ...(everyMs !== null && { everyMs }),
     ...(maxPauseMs !== null && { maxPauseMs }),

@@ -11,6 +11,7 @@ import { type Field, readSection, refuse, warn } from "../reading.ts";
 import { checkEmptyStart, checkRecovery } from "./recovery.ts";
 import { withReplicaChoices } from "./replica-data.ts";
 import { DATA } from "../sections.ts";
+import { checkMirror } from "./mirror.ts";
 
 export interface DataScope {
   readonly job: string;
@@ -78,6 +79,7 @@ export function withData(
     read.map(({ service, wide, uses }) => withProtection(service, wide, uses)),
     all,
   );
+  if (reading.problems.size === 0) checkMirror(reading, { name: job, services: result }, all);
   addOnce(reading.problems, outer.problems);
   addOnce(reading.warnings, outer.warnings);
   return result;

@@ -6,13 +6,20 @@ import { isChosen } from "../../../state/services/chosen.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { CONFLICT_HINT, isSeeded, type Seed, sourcesIn } from "../../../state/tasks/seeds.ts";
 import { dataHome, pathName } from "../../../state/tasks/volume.ts";
-import type { EditsAsked } from "../../features/artifacts/edits/request.ts";
 import type { Cluster } from "../call.ts";
+import { mirrorPath } from "../../../state/data/mirror-sets.ts";
+import type { EditsAsked } from "../../features/artifacts/edits/request.ts";
 
 /* Asks the nodes what the edits of a submission would change. See decision 0149. */
 
 const recordsSchema = z.array(
-  z.object({ name: z.string(), node: z.string(), nodeName: z.string(), isUsed: z.boolean() }),
+  z.object({
+    name: z.string(),
+    node: z.string(),
+    nodeName: z.string(),
+    isUsed: z.boolean(),
+    mirrorSet: z.string().optional(),
+  }),
 );
 
 type Put = CommandOf<"job-put">;
@@ -52,7 +59,9 @@ export async function checkEdits(
     const { seed, name: service } = after[0];
     const before = present.flatMap(usersOf).filter((user) => user.seed.path === path);
     const node = { id: record.node, name: record.nodeName };
-    const asked = { kind: "edits", job, seed, before, after, mode } as const;
+    const inSet = userIn.bind(null, record.mirrorSet);
+    const users = { before: before.map(inSet), after: after.map(inSet) };
+    const asked = { kind: "edits", job, seed: inSet(after[0]).seed, ...users, mode } as const;
     const { changed, conflict } = await cluster.inspector.askEdits
       .one(node, asked, AbortSignal.timeout(Math.ceil(cluster.left() * 0.8)))
       .catch((error: unknown) => {
@@ -113,4 +122,11 @@ function withEditions(
     const seeds = [...sent, ...kept];
     return seeds.length === 0 ? service : { ...service, seeds };
   });
+}
+
+/** Returns the user of a path with the paths that its node has, which differ in a mirror set. */
+function userIn(set: string | undefined, user: EditsAsked["after"][number]): typeof user {
+  if (set === undefined) return user;
+  const seed = { ...user.seed, path: mirrorPath(set, user.seed.path) };
+  return { ...user, seed, sources: user.sources.map((path) => mirrorPath(set, path)) };
 }

@@ -72,6 +72,10 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
     "members",
     "Reads the files of a volume. The source needs an order that names the caller.",
   ],
+  mirror: [
+    "members",
+    "Writes to a mirror's image. The mirror needs an order that names the caller.",
+  ],
   paths: ["full-members", "Asks whether paths exist on a node."],
   edits: ["full-members", "Asks what edited files would change in a path of a job."],
   "compose-project": [

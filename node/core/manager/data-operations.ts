@@ -14,6 +14,7 @@ import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 import type { Witness } from "../../../scheduler/data/empty-starts.ts";
 import { openComparisons } from "../../../state/data/comparisons.ts";
+import { nodesOfSet } from "../../../state/data/mirror-sets.ts";
 
 /** How often deadlines are checked. Schedules are checked less often the more data there is. */
 const LOOK_MS = 1_000;
@@ -68,12 +69,16 @@ export class DataOperations implements ManagerPart {
   settle(now: Millis): void {
     const { state } = this.#context.replica;
     const compared = openComparisons(state).flatMap(({ open }) => open);
-    const changes = `${state.dataChanges} ${compared.map(({ id }) => id).join()}`;
+    const sets = [...state.mirrorSets.values()];
+    // A mirror gets the images of each new version.
+    const versions = sets.map(({ job }) => state.jobs.get(job)?.version);
+    const changes = `${state.dataChanges} ${compared.map(({ id }) => id).join()} ${versions.join()}`;
     if (changes === this.#seenChanges) return;
     this.#seenChanges = changes;
     const acting = openOperations(state)
       .flatMap(({ source, targets }) => targets.concat(source ?? []))
-      .concat([...busyTakeOvers(state), ...compared].map(({ node }) => node));
+      .concat([...busyTakeOvers(state), ...compared].map(({ node }) => node))
+      .concat(sets.flatMap(nodesOfSet));
     const busy = [...new Set([...acting, ...state.keptData.terms(nodeOfDropped).map(nodeId)])];
     for (const node of [...this.#busyNodes, ...busy]) this.#sessions.touch(node);
     this.#busyNodes = busy;

@@ -15,7 +15,7 @@ import { type Artifacts, REPORT_MS } from "./artifacts.ts";
 import { Edits, type WithContent } from "./edits/edits.ts";
 import type { EditsAnswer, EditsAsked } from "./edits/request.ts";
 import type { Keeper } from "./keeper.ts";
-import { fillOnce, flush } from "./seeds.ts";
+import { fillOnce, homeAround, flush } from "./seeds.ts";
 
 const SWEEP_MS = 30_000;
 
@@ -86,9 +86,9 @@ export class Folders {
       const { path } = seed;
       const isMissing = !existsSync(path);
       await this.#share(path, waiter, (waiters) =>
-        fillOnce(path, dataHome(job), (into) => this.#unpack(seed, waiters, into)).catch(
-          (error: unknown) => fail(seed, dirname(path), error),
-        ),
+        fillOnce(path, homeAround(path, dataHome(job)), (into) =>
+          this.#unpack(seed, waiters, into),
+        ).catch((error: unknown) => fail(seed, dirname(path), error)),
       );
       await closeHomes();
       return isMissing;

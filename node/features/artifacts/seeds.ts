@@ -4,6 +4,7 @@ import { link, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { outputOf } from "../../../io/programs.ts";
 import { TOP } from "../../../runtime/folder-archive.ts";
+import { usualPath } from "../../../state/data/mirror-sets.ts";
 
 /* Gives a new path of a job its first content. See decision 0100. */
 
@@ -54,4 +55,9 @@ export async function fillOnce(
 /** One flush of the file system is far quicker than one for each file. */
 export async function flush(path: string): Promise<void> {
   await outputOf("sync", ["-f", path]);
+}
+
+/** Returns a job's home as seen from a path, which may be in a mirror set. */
+export function homeAround(path: string, home: string): string {
+  return path.slice(0, path.length - usualPath(path).length) + home;
 }

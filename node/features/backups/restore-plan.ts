@@ -12,7 +12,7 @@ import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
 import { isReady } from "../../../state/data/verdict.ts";
 import { nodeOfVolume } from "../../../state/indexes.ts";
 import { isIrreplaceable } from "../../../state/data/path-survey.ts";
-import { lacksVolume, type VolumeRecord } from "../../../state/tasks/volume.ts";
+import { type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { volumeWords } from "../../core/views/data/names.ts";
 import {
   chooseState,
@@ -36,6 +36,7 @@ import {
   roundsOf,
 } from "./writers.ts";
 import { isDenied } from "../../../state/data/clones.ts";
+import { lacksData } from "../../../state/data/mirror-sets.ts";
 
 /* Decides which data a restore takes from which snapshot. */
 
@@ -231,7 +232,7 @@ export function savedRecords(
         node.engineId === engineId &&
         saved.volumes
           .where(nodeOfVolume, old.node)
-          .some((each) => each.isUsed && lacksVolume(node, each.name)) &&
+          .some((each) => each.isUsed && lacksData(node, each)) &&
         !saved.volumes
           .where(nodeOfVolume, old.node)
           .some((each) => node.volumes?.includes(each.name)),
@@ -244,7 +245,7 @@ export function savedRecords(
 /** A member that is only down may still have newer data. */
 export function isLost(state: ClusterState, record: VolumeRecord): boolean {
   const owner = state.nodes.get(record.node);
-  return owner === undefined || (record.isUsed && lacksVolume(owner, record.name));
+  return owner === undefined || (record.isUsed && lacksData(owner, record));
 }
 
 /** The volumes of a dataset come from one snapshot, so that they fit together. */

@@ -14,6 +14,7 @@ import type { Drainable } from "../../../runtime/worker/drain.ts";
 import type { Folders } from "../artifacts/folders.ts";
 import type { OutputSaver } from "../output/saver.ts";
 import type { Overlay } from "../overlay/overlay.ts";
+import { inMirrorSets } from "../../../runtime/worker/mirrored-mounts.ts";
 
 export interface EngineStepsParts {
   readonly engines: Engines;
@@ -107,7 +108,12 @@ export class EngineSteps {
       (prepared) => {
         const whole =
           step.kind === "create"
-            ? { ...step, ...prepared, pulling, spec: foldersAsFiles(relay.mounted(step.spec)) }
+            ? {
+                ...step,
+                ...prepared,
+                pulling,
+                spec: foldersAsFiles(relay.mounted(inMirrorSets(step.spec))),
+              }
             : step;
         engines.perform(whole, (outcome) => {
           if (step.kind === "start" && container !== undefined) overlay.started(container);
@@ -157,7 +163,8 @@ export class EngineSteps {
     const waiter = container?.image === null ? { ...pulling, progress: () => undefined } : pulling;
     for (const folder of container?.folders ?? [])
       sources.push(await folders.provide(folder, waiter));
-    if ((container?.seeds ?? container?.edits) && container) await folders.fill(container, waiter);
+    if ((container?.seeds ?? container?.edits) && container)
+      await folders.fill(inMirrorSets(container), waiter);
     const attachment = container === undefined ? undefined : await overlay.prepare(container);
     if (container !== undefined) this.#waiting.delete(container.task);
     if (container?.dockerApi !== undefined) await relay.prepare(container.task);

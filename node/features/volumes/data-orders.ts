@@ -3,14 +3,15 @@ import { resumeLeftPaused } from "../../../runtime/data/capture/pause-notes.ts";
 import { requireConfined } from "../../../runtime/data/confined.ts";
 import { requireNoSocket } from "../../../runtime/data/sockets.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
-import type { DataOrder, DataReport } from "../../../state/data/records.ts";
+import type { DataOrder, DataReport, OrderOf } from "../../../state/data/records.ts";
 import type { Inbox, LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { DoneOrders } from "./done-orders.ts";
 import type { HandlerParts, Performer } from "./handlers.ts";
 import { OrderRunner } from "./runner.ts";
-import { DATA } from "./transfer/request.ts";
+import { type Bytes, DATA } from "./transfer/request.ts";
 import { Watcher } from "./watcher.ts";
+import { selfServeId } from "../../../state/data/orders.ts";
 
 const DONE_FILE = "done-orders.json";
 const WATCH_FILE = "watches.json";
@@ -19,6 +20,10 @@ interface OrderParts extends HandlerParts {
   readonly loop: LocalNode & Inbox;
   readonly peers: Peers;
   readonly log: (line: string) => void;
+  readonly mirrors: {
+    readonly update: (orders: readonly OrderOf<"mirror">[] | null) => void;
+    readonly check: Watcher["check"];
+  };
 }
 
 export interface DataOrders {
@@ -34,13 +39,14 @@ export function dataOrders(parts: OrderParts): DataOrders {
   let performer: Promise<Performer> | undefined;
   const load = (): Promise<Performer> =>
     (performer ??= import("./handlers.ts").then((code) => code.performer(parts, open)));
-  const open = parts.peers.channel(
-    DATA.schema,
-    async function* (...call) {
-      yield* (await load()).source.answer(...call);
-    },
-    ({ step }) => step.kind === "read",
-  );
+  async function* answer(...call: Parameters<Performer["source"]["answer"]>): Bytes {
+    yield* (await load()).source.answer(...call);
+  }
+  const toPeer = parts.peers.channel(DATA.schema, answer, ({ step }) => step.kind === "read");
+  const open: typeof toPeer = (asked, what, input, signal) =>
+    asked.node === parts.peers.self
+      ? answer({ ...asked, order: selfServeId(asked.order) }, input, { from: asked.node, signal })
+      : toPeer(asked, what, input, signal);
   const report = (news: DataReport): void => loop.deliver({ kind: "data-report", report: news });
   const host = {
     folder: runtimeFolder(settings.dataDir),
@@ -61,11 +67,13 @@ export function dataOrders(parts: OrderParts): DataOrders {
   return {
     takeOrders: (orders) => {
       watcher.update(orders && orders.filter((order) => order.kind === "watch"));
-      runner.update(orders?.filter((order) => order.kind !== "watch") ?? []);
+      parts.mirrors.update(orders && orders.filter((order) => order.kind === "mirror"));
+      runner.update(orders?.filter(({ kind }) => kind !== "watch" && kind !== "mirror") ?? []);
     },
     between: runner.between,
     checkData: (container) => {
       const checks = [
+        container.mirrored && parts.mirrors.check(container),
         container.confinement && requireConfined(host, container, loop.node.worker.assignments),
         container.isOfClone && requireNoSocket(container),
       ].filter((check) => check !== undefined);

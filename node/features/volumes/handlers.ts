@@ -17,6 +17,9 @@ import { sightsOf } from "../../../runtime/data/sights.ts";
 import { compare } from "../../../runtime/data/compare.ts";
 import type { Folders } from "../artifacts/folders.ts";
 import type { Overlay } from "../overlay/overlay.ts";
+import { flush } from "../../../runtime/data/tools.ts";
+import { mirrorRoot, setsOfParts } from "../../../state/data/mirror-sets.ts";
+import { assert } from "../../../lib/assert.ts";
 
 export interface HandlerParts extends ServiceParts {
   readonly loop: Pick<LocalNode, "node">;
@@ -28,7 +31,8 @@ export interface HandlerParts extends ServiceParts {
   readonly overlay?: Pick<Overlay, "yielded">;
 }
 
-type Kind = DataOrder["kind"];
+/** The watcher and the keepers of mirror sets take the other orders. */
+type Kind = Exclude<DataOrder["kind"], "watch" | "mirror">;
 type Handlers = {
   readonly [Each in Kind]: (order: OrderOf<Each>, work: Work) => Promise<DataResult>;
 };
@@ -64,8 +68,10 @@ function handlersOf(
       ...(await install(host, order)),
       sights: await sightsOf(await placesOf(host, order.parts)),
     }),
-    // The watcher takes these.
-    watch: () => Promise.resolve({}),
+    flush: async (order, { signal }) => {
+      for (const set of setsOfParts(order)) await flush(`${mirrorRoot(set)}/`, signal);
+      return {};
+    },
     drop: (order, work) => drop(host, order, work),
     compose: async (order, work) => {
       const { takeOver } = await import("../../../runtime/data/take-over.ts");
@@ -74,7 +80,7 @@ function handlersOf(
       const published = order.containers.flatMap(({ ports }) => ports);
       return parts.overlay.yielded.takeOver(published, perform);
     },
-    remove: (order) => remove(host, order),
+    remove: (order, work) => remove(host, order, work),
     upload: (order, work) => parts.repositories.perform(host, order, work),
     download: (order, work) => parts.repositories.perform(host, order, work),
   };
@@ -102,6 +108,7 @@ export function performer(parts: HandlerParts, open: FetcherParts["open"]): Perf
     work: Work,
   ): Promise<DataResult> => handlers[kind](order, work);
   const perform: Performer["perform"] = async (order, work) => {
+    assert(order.kind !== "watch" && order.kind !== "mirror", "the runner has no standing order");
     const program = NEEDS[order.kind];
     if (program !== undefined) await parts.ensureProgram(program, work.signal);
     return handle(order.kind, order, work);

@@ -141,6 +141,8 @@ function mustTakeTurns(one: DataOrder, other: DataOrder): boolean {
 
 /** These orders read no generation, and a service may be down while they run. */
 function mayPass(order: DataOrder, slow: DataOrder): boolean {
+  // A node reads from itself when data moves into a mirror set, or out of it.
+  if (order.kind === "fetch" && slow.kind === "serve") return order.operation === slow.operation;
   if (slow.kind === "upload") return sparesUpload(order, slow);
   if (slow.kind !== "drop" || slow.what !== "generation") return false;
   if (order.kind === "fetch") return order.from === "stopped";

@@ -1,15 +1,19 @@
 import { z } from "zod";
 import { programSchema } from "../../../contract/programs.ts";
-import { PROGRAM_NAMES } from "../../../lib/programs.ts";
+import { MIRROR_PROGRAMS, PROGRAM_NAMES } from "../../../lib/programs.ts";
 import type { Inspector } from "../../api/backend.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { beginInstallation, programState } from "./installation.ts";
+import { since } from "../../../state/schemas/levels.ts";
 
 /** It names no package and no command. */
 export const PROGRAM = {
   schema: z.object({
     kind: z.literal("program"),
-    program: z.enum(PROGRAM_NAMES),
+    program: z
+      .enum(PROGRAM_NAMES)
+      .exclude([...MIRROR_PROGRAMS])
+      .or(since(5, z.enum(MIRROR_PROGRAMS))),
     install: z.boolean(),
   }),
   answer: programSchema,

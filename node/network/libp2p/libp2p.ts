@@ -46,6 +46,7 @@ import { RefusalLog } from "./refusal-log.ts";
 import { NonMembers } from "./non-members.ts";
 import { MemberQuery } from "./member-query.ts";
 import { type AddressMemory, PathFinder } from "./path-finder.ts";
+import type { ProgramSockets } from "./bulk/program-sockets.ts";
 
 export interface NetworkOptions {
   readonly key: PrivateKey;
@@ -63,6 +64,8 @@ export interface NetworkOptions {
   readonly discover: string | null;
   /** Keeps the addresses that the network finds. Without it, they are lost when the node ends. */
   readonly memory?: AddressMemory;
+  /** Takes the connections for programs that arrive on the node's port. */
+  readonly programSockets?: ProgramSockets;
 }
 
 const NO_MEMORY: AddressMemory = { saved: { learned: [], worked: [] }, onChange: () => {} };
@@ -84,7 +87,8 @@ export async function createNetwork(
     limits,
     verifier: () => network.verifier(),
     removal: events,
-    onTicket: (ticket, connection) => bulkConnections.redeem(ticket, connection),
+    onTicket: (...shown) =>
+      bulkConnections.redeem(...shown) || options.programSockets?.redeem(...shown) === true,
     onRefused: (by, refusal) => {
       // A worker has no secret to show, so refusals are usual until both ends have the member list.
       const own = network.verifier();

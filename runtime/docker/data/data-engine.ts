@@ -78,6 +78,16 @@ export class DataEngine {
     return dockerVolumes(this.#client).remove(name);
   }
 
+  /** Removes the volumes whose names begin so, unless a container still has them. */
+  async removeVolumes(prefix: string): Promise<void> {
+    const filters = { name: [prefix] };
+    const listed = await this.#call("list volumes", () => this.#client.listVolumes({ filters }));
+    for (const { Name } of (listed?.Volumes ?? []).filter((it) => it.Name.startsWith(prefix))) {
+      const volume = this.#client.getVolume(Name);
+      await this.#call<unknown>(`remove ${Name}`, () => volume.remove(), [404, 409]);
+    }
+  }
+
   /** Removes the ended containers of orch that have the volume, as they prevent its removal. */
   async releaseVolume(name: string): Promise<void> {
     const filters = { volume: [name], label: [CLUSTER_LABEL] };

@@ -6,6 +6,7 @@ import { STACK_LABEL } from "../../../state/swarm/names.ts";
 import type { EngineVolume, EngineVolumes } from "../../engine.ts";
 import { channelFault } from "../channels.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";
+import { MIRROR_VOLUME } from "../../../state/data/mirror-sets.ts";
 
 /** The containers of a removed job go a moment after its record. */
 const RELEASE_MS = 10_000;
@@ -29,7 +30,7 @@ export function dockerVolumes(client: Docker): EngineVolumes {
 async function list(client: Docker): Promise<readonly EngineVolume[]> {
   const answer = await withTimeout(CALL_MS, (abortSignal) => client.listVolumes({ abortSignal }));
   return (listSchema.parse(answer).Volumes ?? [])
-    .filter(({ Name }) => !/^[0-9a-f]{64}$/u.test(Name))
+    .filter(({ Name }) => !/^[0-9a-f]{64}$/u.test(Name) && !MIRROR_VOLUME.test(Name))
     .map(({ Name, Labels, Options }) => ({
       name: Name,
       stack: Labels?.[STACK_LABEL] ?? null,

@@ -12,6 +12,7 @@ import type { EngineAddress } from "../address.ts";
 import { CALL_MS, connect, withTimeout } from "../client.ts";
 import { CLUSTER_LABEL, isOwn } from "../spec.ts";
 import { SERVICE_NAME_LABEL } from "../../../state/tasks/swarm-identity.ts";
+import { MIRROR_VOLUME } from "../../../state/data/mirror-sets.ts";
 
 /** How long the engine may take to list its volumes. A volume plugin can make it hang. */
 const LIST_MS = 5_000;
@@ -33,6 +34,7 @@ export async function volumeNames(address: EngineAddress): Promise<readonly stri
     const names = (listSchema.parse(answer).Volumes ?? []).map(({ Name }) => Name);
     return names
       .filter((name) => /^[\w.-]{1,255}$/u.test(name) && !ANONYMOUS.test(name))
+      .filter((name) => !MIRROR_VOLUME.test(name))
       .toSorted();
   } catch {
     return null;

@@ -92,9 +92,13 @@ export function followAnonymous(tables: Tables, task: Task, change: Change): voi
     dropCapture(tables, stored, change);
     noteAbandoned(tables, stored, change.timeMs);
   }
+  const mirrorSet = task.mirrored?.find(({ target }) => target === null)?.set;
   const record = isSame
     ? old
-    : newRecord({ name: anonymousName(job, service), slot, job }, node, change);
+    : {
+        ...newRecord({ name: anonymousName(job, service), slot, job }, node, change),
+        ...(mirrorSet !== undefined && { mirrorSet }),
+      };
   tables.putVolume(
     { ...record, isUsed: true, anonymous, modifiedIndex: change.index },
     change,

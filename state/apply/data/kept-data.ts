@@ -27,6 +27,7 @@ import { STACK_LABEL } from "../../swarm/names.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { isInHome, type VolumeRecord } from "../../tasks/volume.ts";
 import { predates } from "../../replay-rules.ts";
+import { placedIn, setsOfParts } from "../../data/mirror-sets.ts";
 
 type Content = Pick<KeptData, "kind" | "generation" | "atMs"> & Partial<KeptData>;
 
@@ -37,7 +38,9 @@ export function keptRow(
   node: NodeId,
   content: Content,
 ): KeptData {
-  const { name, slot, job, parts } = volume;
+  // Only its owner has the file system of a set, so all other nodes use the usual places.
+  const isInSet = tables.mirrorSets.rows.get(setsOfParts(volume)[0] ?? "")?.owner === node;
+  const { name, slot, job, parts } = isInSet ? volume : placedIn(volume);
   const [member, record] = [tables.nodes.rows.get(node), tables.volumes.rows.get(keyOf(volume))];
   const { name: nodeName = "", engineId = null } = member ?? { ...record, name: record?.nodeName };
   return {
@@ -50,6 +53,12 @@ export function keptRow(
     engineId,
     bytes: record?.bytes ?? null,
     ...content,
+    // The node's usual place may have other data of the volume, which needs that generation.
+    ...(isInSet &&
+      content.generation === IN_PLACE && {
+        kind: "aside",
+        generation: abandonedSince(record?.anonymous?.sinceMs ?? content.atMs),
+      }),
   };
 }
 
@@ -184,7 +193,7 @@ export function noteForgotten(tables: Tables, record: VolumeRecord, change: Chan
     predates(tables.cluster.featureLevel, "forgotten-data") ||
     !record.isUsed ||
     record.anonymous ||
-    isUsersFolder(record)
+    (isUsersFolder(record) && record.mirrorSet === undefined)
   )
     return;
   // Another replica may share the data.
@@ -232,5 +241,6 @@ export function inheritKept(
       tables.keptData.put(own);
   }
   // Data may have come to the machine since it has joined again.
-  for (const record of tables.volumes.rows.where(nodeOfVolume, id)) tables.clearPlace(record, id);
+  for (const record of tables.volumes.rows.where(nodeOfVolume, id))
+    if (record.mirrorSet === undefined) tables.clearPlace(record, id);
 }

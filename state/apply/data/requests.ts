@@ -13,6 +13,7 @@ import {
   impliedSettings,
   isAbandoned,
   isHostFolder,
+  mirrorChange,
   pathOf,
   wantsBackup,
   wantsCopies,
@@ -41,6 +42,9 @@ import { filledVolumeName, volumeKey, type VolumeRecord } from "../../tasks/volu
 import { setTied } from "./anonymous-volumes.ts";
 import { endOperation } from "./steps.ts";
 import { predates } from "../../replay-rules.ts";
+import { setOf, switchedSet } from "../../data/mirror-sets.ts";
+import { createSet } from "./mirror-owner.ts";
+import { homeOf, mayEnter } from "./mirrored-mounts.ts";
 
 /* Turns requests into queued operations. scheduler/data/ takes them from there. */
 
@@ -79,8 +83,30 @@ export function applyDataRequest(tables: Tables, asked: Asked, change: Change): 
     refusalOf(state, operation) ?? obstacleOf(state, { ...operation, targets: chosen });
   if (refusal !== null) return refused(refusal);
   if (request.kind === "move" && request.node === operation.source) return UNCHANGED;
-  queue(tables, operation, change);
+  const isEntering = request.kind === "move" && request.isMirrored === true;
+  const routed = isEntering ? intoMirrorSet(tables, operation, change) : operation;
+  if (routed === null) return UNCHANGED;
+  queue(tables, routed, change);
   return { kind: "done", changed: true, version: change.index };
+}
+
+/** The data joins the set of its dataset or its job, or gets a new one. Null if it must wait. */
+function intoMirrorSet(
+  tables: Tables,
+  operation: DataOperation,
+  change: Change,
+): DataOperation | null {
+  const [state, records] = [tables.data, recordsOf(tables.data, operation)];
+  const [first] = records;
+  if (first === undefined) return null;
+  const into =
+    records.flatMap((each) => setOf(state, each)?.id ?? [])[0] ??
+    homeOf(state, first.job) ??
+    createSet(tables, first.job, first.node, change);
+  const owner = state.mirrorSets.get(into)?.owner;
+  if (owner === undefined || !mayEnter(state, into, owner)) return null;
+  const volumes = operation.volumes.map((each) => (each.isCovered ? { ...each, into } : each));
+  return { ...operation, volumes };
 }
 
 export function newOperation(
@@ -212,6 +238,8 @@ function isCovered(
 ): boolean {
   switch (request.kind) {
     case "move":
+      if (request.isMirrored !== undefined)
+        return mirrorChange(state, record) === request.isMirrored;
       return record.isUsed || record.cause !== undefined;
     case "copy":
       if (wantsCopies(state, named)) return record.isUsed && wantsCopies(state, record);
@@ -264,7 +292,15 @@ export function refusalOf(state: DataState, operation: DataOperation): Fault | n
       `The name of the volume ${ofNode.name} depends on its node or task`,
       "Use a name with no template but {{.Task.Slot}}.",
     );
-  if (request.kind !== "move") return null;
+  if (request.kind !== "move" || request.isMirrored !== undefined) return null;
+  const set = switchedSet(operation);
+  const outside = records.find(({ mirrorSet }) => mirrorSet !== set);
+  if (set !== undefined && outside !== undefined)
+    return fault(
+      "conflict",
+      `The services of ${request.volume} also use ${outside.name}, which is not in its mirror yet`,
+      "`orch status` says what that waits for.",
+    );
   const paths = pathsToName(state, records).flatMap(
     (each) => (each.name !== request.volume && pathOf(each)) || [],
   );

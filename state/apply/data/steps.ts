@@ -13,6 +13,7 @@ import {
   isOpen,
   isRescue,
   replacesData,
+  type KeptData,
   keptKey,
   keyOf,
   isUploading,
@@ -42,6 +43,8 @@ import { watchedBy } from "../../data/watches.ts";
 import { gradeOf, healthOf, provenanceOf } from "../../data/provenance.ts";
 import { dropConsumed, dropCopies, recordCopies, recordSnapshot } from "./generations.ts";
 import { predates } from "../../replay-rules.ts";
+import { arriving, setOf, switchedSet } from "../../data/mirror-sets.ts";
+import { changeSetOwner } from "./mirror-owner.ts";
 
 /** An ended operation stays for the client that follows it, and longer if it is the last one. */
 const FOLLOWED_MS = 3_600_000;
@@ -110,7 +113,20 @@ export function advanceAll(tables: Tables, operation: DataOperation, change: Cha
   }
 }
 
-function advance(tables: Tables, operation: DataOperation, change: Change): void {
+/** A recovery or restore on the owner of a mounted set stays in that set. Elsewhere it leaves it. */
+function withDestinations({ data: state }: Tables, operation: DataOperation): DataOperation {
+  if (operation.phase !== "queued" || !isRescue(operation) || state.mirrorSets.size === 0)
+    return operation;
+  const volumes = operation.volumes.map((volume) => {
+    const set = setOf(state, state.volumes.get(keyOf(volume)) ?? {});
+    const stays = set?.isMounted === true && set.owner === operation.targets[0];
+    return stays ? { ...volume, into: set.id } : volume;
+  });
+  return { ...operation, volumes };
+}
+
+function advance(tables: Tables, given: DataOperation, change: Change): void {
+  const operation = withDestinations(tables, given);
   const [phase, [result]] = [nextPhase(operation), operation.results];
   if (operation.phase !== "install" && operation.phase !== "send")
     measure(tables, operation, change);
@@ -216,9 +232,11 @@ function measure(tables: Tables, operation: DataOperation, change: Change): void
 function changeOwner(tables: Tables, operation: DataOperation, change: Change): void {
   const target = tables.nodes.rows.inOrder(new Set(operation.targets))[0];
   if (target === undefined) return;
+  const set = tables.mirrorSets.rows.get(switchedSet(operation) ?? "");
+  if (set !== undefined) return changeSetOwner(tables, set, target.id, change);
   for (const [volume, record] of withRecords(tables, operation)) {
-    const isSameNode = record.node === target.id;
-    if (isSameNode && !volume.isCovered) continue;
+    if (record.node === target.id && !volume.isCovered) continue;
+    const isSamePlace = record.node === target.id && record.mirrorSet === volume.into;
     const copies = copiesOf(tables.data, record);
     // The date of a backup comes from another clock, so any copy may be newer.
     const newestMs = operation.request.kind === "restore" ? -Infinity : operation.dataAtMs;
@@ -237,24 +255,18 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
       ...(operation.request.kind === "move" && { isMoved: true }),
       ...(record.lineage?.break === "older" && { hasGoneBack: true }),
     });
-    const [inTheWay] = isSameNode ? [left] : keptInPlace(tables.data, volume, target.id);
+    const others = volume.into === undefined ? keptInPlace(tables.data, volume, target.id) : [];
+    const [inTheWay] = isSamePlace ? [left] : others;
     if (inTheWay !== undefined)
       tables.keptData.put({
         ...inTheWay,
         slot: volume.slot,
-        parts: volume.parts,
+        parts: arriving(volume).parts,
         kind: "aside",
         generation: asideOf(operation),
         ...(!predates(tables.cluster.featureLevel, "confirmed-disks") && { isUnconfirmed: true }),
       });
-    if (!isSameNode) {
-      // A missing folder may be on a disk that comes back.
-      const isGone = record.isMissing && record.anonymous?.targets.length === 1;
-      if (!isGone) tables.keptData.put(left);
-      dropWork(tables, volume, record.node, change);
-      if (volume.parts[0]?.kind === "volume")
-        ignoreVolume(tables, record.node, record.name, change);
-    }
+    if (!isSamePlace) leaveBehind(tables, record, left, volume, change);
     const owner = {
       node: target.id,
       nodeName: target.name,
@@ -268,9 +280,27 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
     const lineage = !predates(tables.cluster.featureLevel, "lineage") && {
       lineage: installedLineage(tables, latest, operation, change),
     };
-    const rest = forgetLoss(tables, latest, isRescue(operation));
-    tables.putVolume({ ...rest, ...owner, ...content, ...lineage }, change, null);
+    const { mirrorSet: _mirrorSet, ...rest } = forgetLoss(tables, latest, isRescue(operation));
+    const place = volume.into !== undefined && { mirrorSet: volume.into };
+    tables.putVolume({ ...rest, ...owner, ...place, ...content, ...lineage }, change, null);
   }
+}
+
+function leaveBehind(
+  tables: Tables,
+  record: VolumeRecord,
+  left: KeptData,
+  volume: VolumeParts,
+  change: Change,
+): void {
+  // A missing folder may be on a disk that comes back.
+  const isGone = record.isMissing && record.anonymous?.targets.length === 1;
+  // After the restore of a cluster, no node has an order for the set that the record names.
+  const isUnreachable = record.mirrorSet !== undefined && setOf(tables.data, record) === undefined;
+  if (isUnreachable) return;
+  if (!isGone) tables.keptData.put(left);
+  dropWork(tables, volume, record.node, change);
+  if (volume.parts[0]?.kind === "volume") ignoreVolume(tables, record.node, record.name, change);
 }
 
 /** Records what the last phase has achieved. Returns why that is not all that was asked for. */
@@ -280,6 +310,7 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
     dataAtMs: atMs,
     results: [result],
   } = operation;
+  if (switchedSet(operation) !== undefined) return null;
   const volumes = [...withRecords(tables, operation)];
   if (request.kind === "copy") return recordCopies(tables, operation, volumes, change);
   if (request.kind === "snapshot") return recordSnapshot(tables, operation, request, change);
@@ -300,7 +331,8 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
       tables.removeVolume(record, change, null);
     } else if (volume.isCovered || record.node !== operation.source) {
       const [generation, bytes] = [asideOf(operation), bytesOf(volume, result)];
-      const found = keptRow(tables, volume, record.node, { kind: "aside", generation, atMs: 0 });
+      const content = { kind: "aside", generation, atMs: 0 } as const;
+      const found = keptRow(tables, arriving(volume), record.node, content);
       const stored = tables.keptData.rows.get(keptKey(found));
       const { isUnconfirmed: _isUnconfirmed, ...row } = stored ?? found;
       if (bytes !== null) tables.keptData.put({ ...row, bytes });
@@ -349,7 +381,9 @@ export function endOperation(
   if (first === undefined || (isRoutine && failure === null)) return;
   const receivers = new Set(request.kind === "backup" ? [] : targets);
   const nodes = tables.nodes.rows.inOrder(receivers).map(({ name }) => name);
-  const outcome = `${end === null ? "" : "not "}${participleOf(request)}${nodes.length > 0 ? ` to ${nodes.join(" and ")}` : ""}`;
+  const staysHere = request.kind === "move" && request.isMirrored !== undefined;
+  const where = nodes.length > 0 && !staysHere ? ` to ${nodes.join(" and ")}` : "";
+  const outcome = `${end === null ? "" : "not "}${participleOf(request)}${where}`;
   const message = `the volume ${first.name} of slot ${first.slot} was ${outcome}${failure ? `: ${failure.message}` : ""}`;
   const job = snapshotOf(operation)?.job ?? first.job;
   change.events.push({ ...blank(change, "job"), job, node: operation.source, message });
@@ -440,9 +474,9 @@ function cleanUp(
       dropWork(tables, volume, source, change);
     if (request.kind === "snapshot" && phase === "capture" && !isDone && source !== null)
       dropWork(tables, volume, source, change, operation.id);
-    for (const node of targets) {
-      if (isAbandoned) dropWork(tables, volume, node, change);
-      if (mayHaveFetched) dropWork(tables, volume, node, change, generation);
+    for (const node of switchedSet(operation) === undefined ? targets : []) {
+      if (isAbandoned) dropWork(tables, arriving(volume), node, change);
+      if (mayHaveFetched) dropWork(tables, arriving(volume), node, change, generation);
     }
   }
   const owner = source === null ? undefined : tables.nodes.rows.get(source);

@@ -21,7 +21,6 @@ import {
   anonymousName,
   dataSlot,
   holdsVolume,
-  lacksVolume,
   recordOf,
   usesData,
   type VolumeRecord,
@@ -31,6 +30,8 @@ import { ignoreVolume, outdateFound, setFoundAside } from "./found-volumes.ts";
 import { ownerOf } from "../../services/owner.ts";
 import { isJobHeld } from "../../job-snapshots/snapshots.ts";
 import { predates } from "../../replay-rules.ts";
+import { lacksData, setOf } from "../../data/mirror-sets.ts";
+import { changeSetOwner } from "./mirror-owner.ts";
 
 /**
  * Returns the record of data that the slot has on another node, or null if the node may run the
@@ -98,11 +99,20 @@ export function recordData(tables: Tables, task: Task, change: Change): void {
     const job = ownerOf(task.job, task.spec);
     const data = { name: mount.name, slot: dataSlot(mount, task.slot), job };
     const record = newRecord(data, node, change);
-    if (holdsVolume(node, mount.name)) {
+    const mirrorSet = setOfMount(task, mount);
+    if (mirrorSet !== undefined) tables.putVolume({ ...record, mirrorSet }, change, null);
+    else if (holdsVolume(node, mount.name)) {
       const message = `the volume ${mount.name} was found on ${node.name}`;
       tables.putVolume({ ...record, cause: "found" }, change, message);
     } else tables.putVolume(record, change, null);
   }
+}
+
+function setOfMount({ job, spec, mirrored = [] }: Task, { name }: DataMount): string | undefined {
+  return mirrored.find(({ target }) => {
+    const volumes = spec.volumes.filter((mount) => mount.target === target);
+    return dataMounts(job, { ...spec, volumes })[0]?.name === name;
+  })?.set;
 }
 
 /** Returns the record for data on a node that no task has used yet. */
@@ -252,7 +262,7 @@ function slotHint(
   const lost = records.find((record) => {
     if (userOf(tables, record) !== undefined) return false;
     const node = tables.nodes.rows.get(record.node);
-    return node?.liveness !== "ready" || node.leaving || lacksVolume(node, record.name);
+    return node?.liveness !== "ready" || node.leaving || lacksData(node, record);
   });
   if (lost !== undefined)
     return `To give up only the data on ${lost.nodeName}, run \`orch volume forget ${lost.name} --slot ${lost.slot}\`.`;
@@ -273,6 +283,8 @@ export function applyVolumeGone(
 ): Outcome {
   const record = tables.volumes.rows.get(volumeKey(volume, slot));
   if (record?.node !== node || userOf(tables, record) !== undefined) return UNCHANGED;
+  // The engine's volume of that name had only the files from before the mirror.
+  if (record.mirrorSet !== undefined) return UNCHANGED;
   const message = `the volume ${volume} of slot ${slot} on ${record.nodeName} was removed`;
   dropCapture(tables, record, change);
   tables.removeVolume(record, change, message);
@@ -304,6 +316,8 @@ function inherit(tables: Tables, record: VolumeRecord, node: NodeRecord, change:
   const moved = { node: node.id, nodeName: node.name, modifiedIndex: change.index };
   const message = `the volume ${record.name} of slot ${record.slot} is on ${node.name}, whose machine was the node ${record.nodeName} before`;
   tables.putVolume({ ...record, ...moved }, change, message);
+  const set = setOf(tables.data, record);
+  if (set?.owner === record.node) changeSetOwner(tables, set, node.id, change);
 }
 
 /** Called before a node is removed. Its heir takes over the records. */

@@ -40,6 +40,7 @@ import { rememberImages } from "../jobs/kept-images.ts";
 
 const ENDS_OPERATIONS: ReadonlySet<Command["kind"]> = new Set([
   "data-step",
+  "mirror-step",
   "data-cancel",
   "data-request",
   "snapshot-restore",

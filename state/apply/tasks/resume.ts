@@ -66,6 +66,7 @@ export function resumed(tables: Tables, last: Task | undefined, fresh: Task): Ta
     (address === null || !tables.tasks.allocated(node).addresses.has(address)) &&
     hasRoom(tables, node, fresh.spec, ports);
   if (!isFree || !same(last.devices, fresh.devices)) return null;
+  if (!same(last.mirrored, fresh.mirrored)) return null;
   // The container would mount anonymous volumes that its slot has given up.
   const firstMs = tables.serviceRecords.of(fresh.job, fresh.service)?.volumesSinceMs;
   if ((last.volumesSinceMs ?? firstMs) !== (fresh.volumesSinceMs ?? firstMs)) return null;

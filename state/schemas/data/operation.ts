@@ -12,6 +12,7 @@ import { since } from "../levels.ts";
 import { stampSchema } from "../jobs/stamp.ts";
 import { backupTargetSchema } from "../services/protection.ts";
 import { provenanceSchema } from "./lineage.ts";
+import { mirrorSetIdSchema, mirrorStepSchema } from "./mirror-set.ts";
 
 const text = z.string();
 const volume = z.object({ volume: text, slot: z.int().min(1) });
@@ -28,7 +29,13 @@ const snapshotSchema = z.object({
 /** What a user or a schedule asks for. If `node` is null, the manager chooses. */
 export const dataRequestSchema = z.discriminatedUnion("kind", [
   /** `paths`: the absolute paths of the machine that may move too. */
-  volume.extend({ kind: z.literal("move"), node: nodeIdSchema.nullable(), paths: z.array(text) }),
+  volume.extend({
+    kind: z.literal("move"),
+    node: nodeIdSchema.nullable(),
+    paths: z.array(text),
+    /** Set if the data moves into its job's mirror set, or out of it. The node may stay the same. */
+    isMirrored: since(5, z.boolean()).optional(),
+  }),
   volume.extend({ kind: z.literal("copy") }),
   /** `omitsPaths`: it leaves out the absolute paths without a setting, as they may make it fail. */
   volume.extend({
@@ -101,7 +108,13 @@ export const dataOperationSchema = z.object({
   author: z.object({ stamp: stampSchema, by: text.optional() }).optional(),
   isScheduled: z.boolean(),
   /** `isCovered`: the operation has data for it. If not, it starts empty on a new owner. */
-  volumes: z.array(volumePartsSchema.extend({ isCovered: z.boolean() })),
+  volumes: z.array(
+    volumePartsSchema.extend({
+      isCovered: z.boolean(),
+      /** The mirror set into which the target puts the data. */
+      into: since(5, mirrorSetIdSchema).optional(),
+    }),
+  ),
   /** The owner at the time of the request. Null for a backup of the state. */
   source: nodeIdSchema.nullable(),
   /** Empty while it is queued, or if only the source acts. */
@@ -232,6 +245,7 @@ export const dataOwnCommands = [
     targets: z.array(nodeIdSchema),
     failure: faultSchema.nullable(),
   }),
+  since(5, mirrorStepSchema),
   z.object({
     kind: z.literal("data-result"),
     node: nodeIdSchema,

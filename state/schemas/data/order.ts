@@ -7,6 +7,12 @@ import { pathSchema } from "../services/mount.ts";
 import { backupTargetSchema, findingsSchema } from "../services/protection.ts";
 import { containerFields } from "../services/service.ts";
 import { expectationSchema, provenanceSchema, sightsSchema, surveySchema } from "./lineage.ts";
+import {
+  mirrorEventSchema,
+  mirrorSchema,
+  mirrorSetIdSchema,
+  mirrorTermsSchema,
+} from "./mirror-set.ts";
 
 /*
  * What the manager tells a node to do with data, and what the node answers. Beside the live data,
@@ -20,24 +26,29 @@ const texts = z.record(text, text);
 /** The id of an operation, or the name of a generation. It is safe as the name of a file. */
 export const generationSchema = z.string().regex(/^[a-z0-9][a-z0-9-]{0,63}$/);
 
-/** A folder or file with data. `id` is the same on all nodes and in all backups. */
+/** `id` is the same on all nodes and in all backups. */
+const part = z.object({
+  id: text,
+  /** Set if it is in this set's file system, and not in its usual place. */
+  mirrorSet: since(5, mirrorSetIdSchema).optional(),
+});
+
+/** A folder or file with data. */
 export const partSchema = z.discriminatedUnion("kind", [
-  z.object({
+  part.extend({
     kind: z.literal("volume"),
-    id: text,
     name: text,
     /** These two say how the engine creates the volume. */
     labels: texts,
     driver: z.object({ name: text, options: texts }).nullable(),
   }),
-  z.object({
+  part.extend({
     kind: z.literal("anonymous"),
-    id: text,
     slot: text,
     sinceMs: countSchema,
     target: text,
   }),
-  z.object({ kind: z.literal("path"), id: text, path: pathSchema }),
+  part.extend({ kind: z.literal("path"), path: pathSchema }),
 ]);
 
 /** The parts of one record. It has none if those of another record contain its data. */
@@ -158,6 +169,28 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
   }),
   /** Compares the live data with the generation `operation`, and changes nothing. */
   since(5, order.extend({ kind: z.literal("compare") })),
+  /** Writes what the parts' file system has in memory to its disks. */
+  since(5, order.extend({ kind: z.literal("flush") })),
+  /**
+   * Lasts while the node may have an image of the mirror set `operation`. A `former` holder keeps
+   * its image, and does not use it. runtime/worker/mirror.ts says what the node does.
+   */
+  since(
+    5,
+    order.extend({
+      kind: z.literal("mirror"),
+      role: z.enum(["owner", "mirror", "former", "delete"]),
+      ...mirrorTermsSchema.shape,
+      owner: nodeIdSchema,
+      mirror: mirrorSchema.nullable(),
+      /** For the owner, this is the mirror. */
+      peer: z.object({ name: text, addresses: z.array(text) }),
+      /** The limit for a mirror that catches up. */
+      bytesPerSecond: countSchema,
+      /** The mirror gets the images of these services. */
+      services: z.array(suppliesSchema),
+    }),
+  ),
   /** Deletes a volume of the engine. The node never does it twice. */
   order.extend({ kind: z.literal("remove"), name: text }),
   /**
@@ -187,6 +220,7 @@ export const dataOrderSchema = z.discriminatedUnion("kind", [
 export const MAX_FILE_CHARACTERS = 200;
 
 export const dataResultSchema = z.object({
+  mirror: since(5, mirrorEventSchema).optional(),
   /** From a comparison: a file whose earlier content is gone, and one that is new or has grown. */
   rewritten: since(5, text.max(MAX_FILE_CHARACTERS).optional()),
   added: since(5, text.max(MAX_FILE_CHARACTERS).optional()),

@@ -3,6 +3,7 @@ import { countSchema, nodeIdSchema } from "../ids.ts";
 import { since } from "../levels.ts";
 import { dataLineageSchema, surveySchema } from "./lineage.ts";
 import { imagePinSchema } from "../services/image.ts";
+import { mirrorSetIdSchema } from "./mirror-set.ts";
 
 /**
  * Where the data of one slot is. The record is made when the slot's first task is placed, and it
@@ -47,6 +48,8 @@ export const volumeRecordSchema = z.object({
       isTied: z.boolean(),
     })
     .optional(),
+  /** Set if the data is in this set's file system. `node` is then the set's owner. */
+  mirrorSet: since(5, mirrorSetIdSchema).optional(),
   /** Set from a change of owner until the node has put the data in place. */
   isPartial: z.literal(true).optional(),
   /** Set from a report that the node lacks the data, until a task or a capture finds some. */

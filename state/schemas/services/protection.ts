@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "../ids.ts";
 import { mountTargetSchema } from "./mount.ts";
+import { since } from "../levels.ts";
 
 export const MAX_COPIES = 5;
 export const MIN_EVERY_MS = 10_000;
@@ -16,6 +17,8 @@ export const backupTargetNameSchema = z
 export const protectionSchema = z.strictObject({
   /** The mount that it is for. Null means all data, but gives absolute paths no copies. */
   target: mountTargetSchema.nullable(),
+  /** Whether each write is confirmed only when a second node has it too. */
+  mirror: since(5, z.boolean()).optional(),
   /** How many other nodes keep a copy. */
   copies: z.int().min(0).max(MAX_COPIES).optional(),
   everyMs: z.int().min(MIN_EVERY_MS).optional(),

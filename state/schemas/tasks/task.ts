@@ -18,6 +18,7 @@ import { portNumberSchema, protocolSchema } from "../ip.ts";
 import { swarmIdentitySchema } from "../swarm/swarm.ts";
 import { imageDigestSchema } from "../services/image.ts";
 import { confinementSchema, mountTargetSchema, seedSchema } from "../services/mount.ts";
+import { mirroredMountsSchema } from "../data/mirror-set.ts";
 
 export const taskStateSchema = z.enum([
   "pending",
@@ -211,6 +212,7 @@ export const taskSchema = z.object({
   anonymous: anonymousSchema,
   /** It names the anonymous volumes. If it is absent, that of the service's record does. */
   volumesSinceMs: countSchema.optional(),
+  mirrored: since(5, mirroredMountsSchema).optional(),
   /** How many attempts came before its last long run. They count as no crash loop. */
   forgivenAttempts: countSchema.optional(),
   isActive: isActiveSchema,
@@ -305,6 +307,7 @@ export const containerSchema = containerPartSchema.extend({
   usedVolumes: z.array(z.string()),
   /** Keeps anonymous volumes apart from those of an earlier service. Absent if it was removed. */
   volumesSinceMs: countSchema.optional(),
+  mirrored: since(5, mirroredMountsSchema).optional(),
   /** The targets of the anonymous volumes that have copies, and so must not begin empty. */
   usedAnonymous: anonymousSchema,
   /** The targets of the mounts whose folder on the machine is created if it is missing. */

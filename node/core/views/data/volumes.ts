@@ -5,12 +5,13 @@ import type { ClusterState } from "../../../../state/cluster.ts";
 import { withoutPhantoms } from "../../../../state/data/scaled-away.ts";
 import { dataOfTask, nameOfVolume } from "../../../../state/indexes.ts";
 import { isTerminal } from "../../../../state/tasks/task.ts";
-import { lacksVolume, usesData, type VolumeRecord } from "../../../../state/tasks/volume.ts";
+import { usesData, type VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { dateOf } from "../date.ts";
 import { compare, ok, type QueryResult } from "../answer.ts";
 import { namesOf, placeOf } from "./names.ts";
 import type { VolumeId } from "../../../../state/data/records.ts";
 import type { VolumeView } from "../../../../contract/data/volumes.ts";
+import { lacksData } from "../../../../state/data/mirror-sets.ts";
 
 /**
  * Lists where data is, sorted by name and slot. `volume`: only the data with this name, or null.
@@ -58,8 +59,9 @@ export function volumeView(state: ClusterState, record: VolumeRecord): VolumeVie
     job,
     ...placeOf(state, record.node, record.nodeName),
     isMissing:
-      record.isMissing === true || (record.isUsed && node !== undefined && lacksVolume(node, name)),
+      record.isMissing === true || (record.isUsed && node !== undefined && lacksData(node, record)),
     isUsed: record.isUsed,
+    ...(record.mirrorSet !== undefined && { mirrorSet: record.mirrorSet }),
     tasks: tasks.map(({ id }) => id),
     createdAt: dateOf(createdAtMs, state),
   };

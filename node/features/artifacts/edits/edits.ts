@@ -1,13 +1,13 @@
 import { createHash } from "node:crypto";
 import { lstat, mkdir, readFile } from "node:fs/promises";
-import { join, posix, resolve } from "node:path";
+import { dirname, join, posix, resolve } from "node:path";
 import { z } from "zod";
 import { replaceFile } from "../../../../io/files.ts";
 import { codeOf, fault, OrchError } from "../../../../lib/errors.ts";
 import { someInWords } from "../../../../lib/words.ts";
 import type { ContainerSpec } from "../../../../runtime/engine.ts";
 import { CONFLICT_HINT, isSeeded, type Seed, sourcesIn } from "../../../../state/tasks/seeds.ts";
-import { flush } from "../seeds.ts";
+import { flush, homeAround } from "../seeds.ts";
 import { filesAt, LivePath } from "./live-path.ts";
 import {
   closestOf,
@@ -235,7 +235,7 @@ export class Edits {
   }
 
   #live(job: string, { path, source }: Seed): LivePath {
-    const home = join(this.#homes, job);
+    const home = homeAround(path, join(this.#homes, job));
     // Outside the home, the folder of the project is the last one that no task can have replaced.
     const depth = Math.max(1, source.split("/").filter((part) => /[^.]/.test(part)).length);
     const anchor = isSeeded(path, { path: home }) ? home : resolve(path, "../".repeat(depth));
@@ -249,7 +249,8 @@ export class Edits {
   }
 
   #fileOf(job: string, { path }: Seed): string {
-    return join(this.#homes, RECORDS, `${hashOf(`${job}:${path}`)}.json`);
+    // The record of a mirrored path is in its set, so that it follows the files.
+    return join(homeAround(path, this.#homes), RECORDS, `${hashOf(`${job}:${path}`)}.json`);
   }
 
   /** Returns null if the node has no record, or one of the data that was there before. */
@@ -263,7 +264,7 @@ export class Edits {
   }
 
   async #save(job: string, seed: Seed, record: SentRecord): Promise<void> {
-    await mkdir(join(this.#homes, RECORDS), { recursive: true, mode: 0o700 });
+    await mkdir(dirname(this.#fileOf(job, seed)), { recursive: true, mode: 0o700 });
     await replaceFile(this.#fileOf(job, seed), JSON.stringify(record), { sync: "folder" });
   }
 }

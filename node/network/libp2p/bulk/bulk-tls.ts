@@ -17,6 +17,8 @@ export interface Ticket {
   readonly key: Uint8Array;
 }
 
+const MAX_GREETING_BYTES = 1_024;
+
 /** OpenSSL uses a pre-shared key only with the suites of SHA-256. */
 const TLS = {
   minVersion: "TLSv1.3",
@@ -30,15 +32,9 @@ export async function dialWithTicket(
   signal: AbortSignal,
 ): Promise<TLSSocket> {
   const { host, port = 0 } = getNetConfig(connection.remoteAddr);
-  const socket = connect({ host, port, noDelay: true }).on("error", () => undefined);
-  socket.once("end", () => socket.destroy(new Error("closed")));
+  const socket = await greeted({ host, port }, signal);
   try {
-    // The greeting is JSON without inner objects, after two bytes at most for its length.
-    for (let greeting = ""; !greeting.slice(2).endsWith("}");)
-      greeting =
-        greeting.slice(-2) + (await once(socket, "data", { signal }))[0].toString("latin1");
-    const shown = encodeJson({ ticket: id });
-    await new Promise((done) => socket.pause().write(Buffer.from([shown.length, ...shown]), done));
+    await showTicket(socket, id);
     const { createSecureContext, TLSSocket } = process.getBuiltinModule("node:tls");
     const secureContext = createSecureContext({ ...TLS, ca: [] });
     const options = { isServer: true, secureContext, pskCallback: () => key };
@@ -47,6 +43,32 @@ export async function dialWithTicket(
     socket.destroy();
     throw error;
   }
+}
+
+/** Dials a node's port, and reads its greeting. Throws unless that names `node`, if it is given. */
+export async function greeted(
+  { host, port }: { readonly host: string; readonly port: number },
+  signal: AbortSignal,
+  node = "",
+): Promise<Socket> {
+  const socket = connect({ host, port, noDelay: true }).on("error", () => undefined);
+  socket.once("end", () => socket.destroy(new Error("closed")));
+  try {
+    let greeting = "";
+    // The greeting is JSON without inner objects, after two bytes at most for its length.
+    while (!greeting.slice(2).endsWith("}") && greeting.length < MAX_GREETING_BYTES)
+      greeting += (await once(socket, "data", { signal }))[0].toString("latin1");
+    if (!greeting.includes(node)) throw new Error("another node has answered");
+    return socket;
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
+}
+
+export async function showTicket(socket: Socket, ticket: string): Promise<void> {
+  const shown = encodeJson({ ticket });
+  await new Promise((done) => socket.pause().write(Buffer.from([shown.length, ...shown]), done));
 }
 
 /** Secures the socket of a dialer that has shown the ticket. */

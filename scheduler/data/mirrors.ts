@@ -1,0 +1,108 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { CommandOf } from "../../state/command.ts";
+import { type Dataset, datasetOf } from "../../state/data/dataset.ts";
+import {
+  isUnused,
+  operationsIn,
+  recordsIn,
+  setsOn,
+  switchedSet,
+} from "../../state/data/mirror-sets.ts";
+import type { MirrorSet } from "../../state/data/records.ts";
+import { isReady } from "../../state/data/verdict.ts";
+import type { NodeId } from "../../state/ids.ts";
+import { isAvoided } from "../../state/nodes/degradation.ts";
+import { isEmptying, type NodeRecord } from "../../state/nodes/node-record.ts";
+import { hasRoom, mayHoldCopy, otherMachines, suits } from "./targets.ts";
+
+/* Decides when a mirror takes over, and which node is the mirror. See decision 0150. */
+
+/** A node that has failed to become the mirror rests for the first time, and comes last for both. */
+const TROUBLE_MS = { rest: 10_000, last: 120_000 } as const;
+
+type Step = CommandOf<"mirror-step">["step"];
+
+export function* dueMirrorSteps(
+  state: ClusterState,
+  now: Millis,
+): Iterable<CommandOf<"mirror-step">> {
+  for (const set of state.mirrorSets.values()) {
+    const step = nextMirrorStep(state, set, now);
+    if (step !== null) yield { kind: "mirror-step", set: set.id, epoch: set.epoch, step };
+  }
+}
+
+function nextMirrorStep(state: ClusterState, set: MirrorSet, now: Millis): Step | null {
+  const { owner, mirror, isMounted, trouble, isRetired, former } = set;
+  if (isRetired) return former.some((node) => state.nodes.has(node)) ? null : { kind: "retire" };
+  if (isUnused(state, set)) return { kind: "retire" };
+  const hasFailed = !isReady(state, owner) || (!isMounted && trouble?.node === owner);
+  if (hasFailed)
+    return mirror?.isCurrent && isReady(state, mirror.node) ? { kind: "promote" } : null;
+  if (!isMounted || mirror?.isDismissed) return null;
+  if (mirror !== null) return mustGo(state, set, mirror, now) ? { kind: "dismiss" } : null;
+  const [best] = mirrorCandidates(state, set, now);
+  return best === undefined ? null : { kind: "recruit", node: best.id };
+}
+
+/** A current mirror goes only for a lasting reason, because the data has one disk meanwhile. */
+function mustGo(
+  state: ClusterState,
+  set: MirrorSet,
+  { node: id, isCurrent }: NonNullable<MirrorSet["mirror"]>,
+  now: Millis,
+): boolean {
+  const [node, target] = [state.nodes.get(id), switchTarget(state, set)];
+  if (node?.liveness !== "ready" || node.shutdown !== undefined) return true;
+  if (target !== undefined) return target !== id;
+  const isUnfit = isEmptying(node) || !suits(state, datasetIn(state, set), node);
+  if (isCurrent && !isUnfit) return false;
+  const [best] = mirrorCandidates(state, set, now);
+  if (best === undefined || best.id === id) return false;
+  return isUnfit || best.id === set.lastMirror;
+}
+
+/** The node to which a move that has begun hands the set over. */
+function switchTarget(state: ClusterState, set: MirrorSet): NodeId | undefined {
+  const move = operationsIn(state, set.id).find((each) => switchedSet(each) === set.id);
+  return move?.targets.find((node) => node !== set.owner);
+}
+
+export function datasetIn(state: ClusterState, set: MirrorSet): Dataset {
+  const [first] = recordsIn(state, set.id);
+  return first === undefined ? { records: [], services: [], tasks: [] } : datasetOf(state, first);
+}
+
+/** Returns the nodes that could be the mirror and run the services, the best first. */
+export function mirrorCandidates(
+  state: ClusterState,
+  set: MirrorSet,
+  now: Millis,
+): readonly NodeRecord[] {
+  const [dataset, owner] = [datasetIn(state, set), state.nodes.get(set.owner)];
+  const target = switchTarget(state, set);
+  const isTroubled = ({ id }: NodeRecord, forMs: number): boolean =>
+    set.trouble?.node === id && now < set.trouble.atMs + forMs;
+  const flaws = (node: NodeRecord): readonly boolean[] => [
+    isTroubled(node, TROUBLE_MS.last),
+    isAvoided(node) || node.diskPressure !== null || node.availability !== undefined,
+    !hasRoom(state, dataset, node.id),
+    node.id !== set.lastMirror,
+    // Each commit waits for the mirror, so a near one is worth more than a spread.
+    node.datacenter !== owner?.datacenter,
+    node.labels["zone"] !== undefined && node.labels["zone"] === owner?.labels["zone"],
+  ];
+  const rank = (node: NodeRecord): number =>
+    flaws(node).reduce((sum, isFlawed) => 2 * sum + Number(isFlawed), 0);
+  const load = ({ id }: NodeRecord): number =>
+    setsOn(state, id).filter((each) => each !== set).length;
+  return otherMachines(state, { node: set.owner })
+    .filter((node) => node.shutdown === undefined && !isTroubled(node, TROUBLE_MS.rest))
+    .filter((node) =>
+      target === undefined
+        ? suits(state, dataset, node) && mayHoldCopy(state, dataset, node)
+        : node.id === target,
+    )
+    .toSorted((a, b) => rank(a) - rank(b) || load(a) - load(b));
+}

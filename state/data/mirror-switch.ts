@@ -1,0 +1,25 @@
+import { fault } from "../../lib/errors.ts";
+import { switchedSet } from "./mirror-sets.ts";
+import type { DataOperation, DataState } from "./records.ts";
+import { fail, type Verdict } from "./step.ts";
+
+/**
+ * Judges a move that hands a mirror set over. Null if nothing about the set holds it back. In
+ * `precopy` the target becomes the current mirror, in `final` the owner flushes what the stopped
+ * tasks have written, and in `install` the target mounts its image.
+ */
+export function switchVerdict(state: DataState, operation: DataOperation): Verdict | null {
+  const set = state.mirrorSets.get(switchedSet(operation) ?? "");
+  const { phase, targets, phaseAtMs } = operation;
+  if (set === undefined || phase === "queued") return null;
+  const [{ mirror, owner, trouble }, [target]] = [set, targets];
+  const name = (target && state.nodes.get(target)?.name) ?? "the target";
+  if (trouble !== undefined && trouble.node === target && trouble.atMs >= phaseAtMs)
+    return fail(trouble.fault);
+  if (phase === "install" && owner === target)
+    return set.isMounted ? null : { kind: "wait", reason: `${name}, which mounts the data` };
+  const isCurrent = set.isMounted && mirror?.isCurrent === true && mirror.node === target;
+  if (isCurrent && phase !== "install") return null;
+  if (phase === "precopy") return { kind: "wait", reason: `the mirror on ${name} to catch up` };
+  return fail(fault("conflict", `The mirror on ${name} was lost meanwhile`, "Try again."));
+}
