@@ -63,7 +63,7 @@ export function isRunning(name: string): boolean {
 /** Kills all helpers whose names begin so, also one whose start a crash has interrupted. */
 export async function killHelpers(prefix: string): Promise<void> {
   const isHelper = ([program = "", ...words]: readonly string[]): boolean =>
-    /^(?:qemu-storage-daemon|nbdfuse|nbdkit|socat)$/u.test(program) &&
+    /^(?:qemu-storage-daemon|nbdfuse|nbdkit|socat|sh|env)$/u.test(program) &&
     words.some((word) => word.includes(prefix));
   await Promise.all((await findProcesses(isHelper)).map(({ pid }) => killProcess(pid)));
 }

@@ -114,9 +114,11 @@ export async function formatImage(
   signal: AbortSignal,
 ): Promise<void> {
   await makeImage(folders, bytes, signal);
-  const features = existsSync(OLD_FEATURES) ? ["-c", `options=${OLD_FEATURES}`] : [];
   const sizes = ["-d", `size=${bytes},agcount=2`, "-l", "size=64m", "-s", "size=4096"];
-  await runTool(["mkfs.xfs", "-qK", ...features, ...sizes, imageOf(folders)], signal);
+  const format = (...features: readonly string[]): Promise<string> =>
+    runTool(["mkfs.xfs", "-qKf", ...features, ...sizes, imageOf(folders)], signal);
+  // The mkfs of Debian 12 cannot read its own file, and has these features by default.
+  await format("-c", `options=${OLD_FEATURES}`).catch(() => format());
 }
 
 /** Puts all that was written to the image on the disk. Throws if some of it was lost. */

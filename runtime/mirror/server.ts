@@ -24,6 +24,8 @@ export const KEY_USER = "owner";
  * would fail the owner's write, and a prompt second flush could succeed although data was lost.
  */
 const HOLD_ERRORS = ["retry-request-retries=1", "retry-request-delay=2000000000"];
+/** When it is told to end, as at a shutdown, nbdkit would answer the open writes with an error. */
+const END_ABRUPTLY = `exec 3<&0; env --block-signal "$@" <&3 3<&- & trap 'kill -9 $!' HUP INT TERM; wait`;
 const DISK_ERROR = /error: (?:pwrite|fdatasync|zero|fallocate)/u;
 
 export interface Offer {
@@ -73,7 +75,8 @@ export async function serveStream(
   const [filter, holding] =
     stream === "seed" ? [[], []] : [["--filter=retry-request"], HOLD_ERRORS];
   const file = ["file", imageOf(folders), ...holding];
-  await startHelper(name, ["nbdkit", "--single", ...tls, ...filter, ...file], { socket });
+  const server = ["nbdkit", "--single", ...tls, ...filter, ...file];
+  await startHelper(name, ["sh", "-c", END_ABRUPTLY, "sh", ...server], { socket });
 }
 
 /** The first error of the disk for which a write of the owner waits. */

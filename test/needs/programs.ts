@@ -57,6 +57,7 @@ const RARE = {
   faketime: "faketime",
   socat: "socat",
   "qemu-storage-daemon": "qemu-system-common",
+  "qemu-img": "qemu-utils",
   nbdkit: "nbdkit",
   nbdfuse: "libnbd-bin",
   lego: "lego",
