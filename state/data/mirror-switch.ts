@@ -1,7 +1,26 @@
 import { fault } from "../../lib/errors.ts";
-import { switchedSet } from "./mirror-sets.ts";
+import type { Millis } from "../../lib/millis.ts";
+import { isMirrored, switchedSet } from "./mirror-sets.ts";
 import type { DataOperation, DataState } from "./records.ts";
 import { fail, type Verdict } from "./step.ts";
+
+/** An owner opens its mount to orders only after the log has it. A current mirror proves that. */
+const OPENING_MS = 10_000;
+
+/** Holds a queued move into a set back until the set can take files. Null if it can. */
+export function entryVerdict(
+  state: DataState,
+  { phase, volumes, createdAtMs }: DataOperation,
+  now: Millis,
+): Verdict | null {
+  const set = state.mirrorSets.get(volumes[0]?.into ?? "");
+  if (phase !== "queued" || set === undefined || isMirrored(set)) return null;
+  const [{ isMounted, changedAtMs, trouble }, owner] = [set, state.nodes.get(set.owner)];
+  if (owner?.liveness !== "ready" || (isMounted && now >= changedAtMs + OPENING_MS)) return null;
+  if (!isMounted && trouble?.node === owner.id && trouble.atMs >= createdAtMs)
+    return fail(trouble.fault);
+  return { kind: "wait", reason: `${owner.name}, which prepares the mirrored file system` };
+}
 
 /**
  * Judges a move that hands a mirror set over. Null if nothing about the set holds it back. In

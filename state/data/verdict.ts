@@ -37,7 +37,7 @@ import { breakFault } from "./lineage.ts";
 import { spanInWords } from "../../lib/data-words.ts";
 import { predates } from "../replay-rules.ts";
 import { isUnmounted, lacksData, switchedSet } from "./mirror-sets.ts";
-import { switchVerdict } from "./mirror-switch.ts";
+import { entryVerdict, switchVerdict } from "./mirror-switch.ts";
 
 /* Decides whether an operation may leave its phase. The owner changes on entering `install`. */
 
@@ -211,6 +211,7 @@ function ownVerdict(state: DataState, operation: DataOperation, now: Millis): Ve
   if (open.length > 0) return WAIT;
   return (
     (phase === "queued" ? waitForTurn(state, operation, now) : null) ??
+    entryVerdict(state, operation, now) ??
     switchVerdict(state, operation) ??
     waitForTasks(state, operation, now) ??
     GO

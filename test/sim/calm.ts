@@ -26,6 +26,7 @@ export const CALM = {
   movesData: false,
   spoilsData: false,
   hasReplicas: false,
+  mirrorsData: false,
   hasPaths: false,
   hasCommands: false,
   hasOperator: false,
@@ -103,9 +104,26 @@ function drawSiteOptions(seed: number): SimOptions {
   };
 }
 
-export type Focus = "all" | "sick" | "site";
+/** The options of a run whose only faults are those of mirror-drill.ts. */
+function drawMirrorOptions(seed: number): SimOptions {
+  const prng = new Prng(seed);
+  return {
+    ...CALM,
+    seed,
+    nodes: prng.pick([3, 3, 3, 4, 5]),
+    safetyMs: 1_000,
+    requestEveryMs: 5_000,
+    mirrorsData: true,
+    delayMs: { low: 1, high: prng.pick([2, 10, 50]) },
+    syncMs: { low: 1, high: prng.pick([1, 5, 30]) },
+    clockDriftPerMille: prng.pick([0, 20]),
+  };
+}
+
+export type Focus = "all" | "sick" | "site" | "mirror";
 export const DRAWS: Readonly<Record<Focus, (seed: number) => SimOptions>> = {
   all: drawOptions,
   sick: drawSickOptions,
   site: drawSiteOptions,
+  mirror: drawMirrorOptions,
 };

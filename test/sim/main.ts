@@ -12,8 +12,8 @@ import { DRAWS, type Focus } from "./calm.ts";
  * Runs the simulator: `npm run sim -- --seeds 1000 [--from S] [--until-violation]` runs many seeds,
  * and `npm run sim -- --seed S` runs one seed and prints its trace. `--from new` draws the first
  * seed at random. The regressions run before the seeds, unless `--no-regressions` is given.
- * With `--sick`, the only faults are those of sick-drill.ts, and with `--site` those of
- * answers-drill.ts.
+ * With `--sick`, the only faults are those of sick-drill.ts, with `--site` those of
+ * answers-drill.ts, and with `--mirror` those of mirror-drill.ts.
  */
 
 const PROGRESS_EVERY_MS = 60_000;
@@ -132,11 +132,12 @@ async function main(): Promise<void> {
       seed: { type: "string" },
       sick: { type: "boolean", default: false },
       site: { type: "boolean", default: false },
+      mirror: { type: "boolean", default: false },
       regressions: { type: "boolean", default: true },
       "until-violation": { type: "boolean", default: false },
     },
   });
-  const focus: Focus = values.sick ? "sick" : values.site ? "site" : "all";
+  const focus: Focus = (["sick", "site", "mirror"] as const).find((flag) => values[flag]) ?? "all";
   if (values.seed !== undefined) {
     await replay(Number(values.seed), focus);
     return;

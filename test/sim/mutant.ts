@@ -48,6 +48,7 @@ function suitsRaft(run: SimOptions): boolean {
     run.movesData ||
     run.spoilsData ||
     run.hasReplicas ||
+    run.mirrorsData ||
     run.hasKinds ||
     run.hasOverlay ||
     run.hasReleases;

@@ -94,6 +94,8 @@ export interface SimOptions {
   readonly spoilsData: boolean;
   /** Whether users also run a replica set, which is put through a drill of its own at the end. */
   readonly hasReplicas: boolean;
+  /** Whether, at the end, a job with mirrored data meets faults. No other drill of data may run. */
+  readonly mirrorsData: boolean;
   /** Whether a user runs jobs with paths that only one machine has. */
   readonly hasPaths: boolean;
   /** Whether a user runs one-off commands, and triggers a schedule. */
@@ -287,6 +289,7 @@ export function drawOptions(seed: number): SimOptions {
     movesData: seed % 5 === 1,
     spoilsData: seed % 10 === 3,
     hasReplicas: seed % 5 === 4,
+    mirrorsData: seed % 10 === 7,
     hasOldData: seed % 4 === 3,
     editsServices: new Prng(seed ^ 0x5e7c).chance(200),
     usesVerbs: new Prng(seed ^ 0x7e4b).chance(400),

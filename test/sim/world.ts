@@ -42,6 +42,7 @@ import { Violation } from "./violation.ts";
 import { Workers } from "./workers.ts";
 import { Workload } from "./workload.ts";
 import { LineageDrill } from "./lineage-drill.ts";
+import { MirrorDrill } from "./mirror-drill.ts";
 import { ReplicaDrill } from "./replica-drill.ts";
 import { SickDrill } from "./sick-drill.ts";
 import { Sicknesses } from "./sickness.ts";
@@ -179,6 +180,9 @@ export class SimWorld implements HostWorld {
       judgeRelease(this);
       this.#checkers.replay();
     }
+    const hasIngress = this.options.hasOverlay && this.options.judgesRelease;
+    if (this.options.mirrorsData && !hasIngress && new MirrorDrill(this).run())
+      this.#checkers.replay();
     return {
       events: this.#events,
       faults: Object.fromEntries(this.#faults),
