@@ -52,7 +52,7 @@ import { Repositories } from "./features/backups/repositories.ts";
 import { ensureProgram } from "./host/programs/ensure.ts";
 import { heldKeys, type KeyRotation } from "./features/secrets/key-rotation.ts";
 import { Verifier } from "./features/clones/verifier.ts";
-import { mirrors } from "./features/mirrors/mirrors.ts";
+import { type Mirrors, mirrors } from "./features/mirrors/mirrors.ts";
 import type { ProgramSockets } from "./network/libp2p/bulk/program-sockets.ts";
 import type { DataHost } from "../runtime/data/work.ts";
 
@@ -74,6 +74,7 @@ export interface Features extends Backend, Supplies {
   /** Begins the work that no request asks for. Returns a function that ends it. */
   start(): () => void;
   readonly ingress: Ingress;
+  readonly closeMirrors: Mirrors["close"];
   readonly apiTls: ApiTls;
   readonly fullDisks: FullDisks;
   readonly metricsPage: TaskPage;
@@ -153,14 +154,14 @@ export function buildFeatures(parts: FeatureParts): Features {
 function dataFeatures(
   given: FeatureParts &
     ReturnType<typeof imageFeatures> & { host: DataHost; repositories: Repositories },
-): ReturnType<typeof dataOrders> {
+): ReturnType<typeof dataOrders> & Pick<Features, "closeMirrors"> {
   const [parts, { loop }] = [{ ...given, ensureProgram }, given];
   const sets = mirrors({
     ...parts,
     report: (report) => loop.deliver({ kind: "data-report", report }),
     nodeName: () => loop.node.local().name,
   });
-  return dataOrders({ ...parts, mirrors: sets });
+  return { ...dataOrders({ ...parts, mirrors: sets }), closeMirrors: sets.close };
 }
 
 function buildIngress(parts: FeatureParts, listenersOf: ReturnType<typeof taskPorts>): Ingress {

@@ -9,7 +9,7 @@ import { endTasks } from "../runtime/stop-all.ts";
 import { AddressKeeper } from "./host/entry/address-keeper.ts";
 import { type Api, startApi } from "./api/http/server.ts";
 import type { Ingress } from "./features/ingress/ingress.ts";
-import { buildFeatures } from "./build-features.ts";
+import { buildFeatures, type Features } from "./build-features.ts";
 import { DOCKER } from "./api/docker/server/peers.ts";
 import { DockerSockets } from "./api/docker/server/sockets.ts";
 import { type NodeSettings, SETTINGS_FILE } from "./machine/settings/settings.ts";
@@ -95,6 +95,7 @@ export async function prepareNode(
       const isShutdown = !isRestart && !settings.ephemeral && (await isMachineShuttingDown());
       await api?.ingress.beforeStop(isRestart);
       if (isShutdown) await handOver(parts).then(() => api?.ingress.untilHookHasRun());
+      if (isShutdown || parts.loop.hasLeft) await api?.closeMirrors(parts.loop.hasLeft);
       if (isRestart) await announceRestart(parts);
       if (settings.ephemeral) await end(parts, api);
       else await parts.loop.transferLeadership(TRANSFER_MS);
@@ -109,6 +110,7 @@ export async function prepareNode(
 
 type Apis = Api & {
   readonly dockerPath: string;
+  readonly closeMirrors: Features["closeMirrors"];
   readonly ingress: Pick<Ingress, "beforeStop" | "untilHookHasRun">;
 };
 
@@ -198,7 +200,7 @@ async function start(
   const traefik = new TraefikProvider(loop, overlay, log);
   const pages = new TaskServer([traefik, backend.metricsPage], overlay, log);
   closers.add(() => pages.close());
-  return { ...api, dockerPath, ingress: backend.ingress };
+  return { ...api, dockerPath, closeMirrors: backend.closeMirrors, ingress: backend.ingress };
 }
 
 /** Starts what only the node under orch's unit does. Returns a function that ends it. */

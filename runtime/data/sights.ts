@@ -1,6 +1,6 @@
-import { lstat, opendir, rm } from "node:fs/promises";
+import { lstat, opendir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { readFileText, replaceFile } from "../../io/files.ts";
+import { replaceFile } from "../../io/files.ts";
 import { OrchError } from "../../lib/errors.ts";
 import {
   breakFault,
@@ -19,8 +19,8 @@ function markFile({ store }: Place): string {
   return join(store, "mark");
 }
 
-function markOf(place: Place): number | undefined {
-  const text = readFileText(markFile(place)) ?? "";
+async function markOf(place: Place): Promise<number | undefined> {
+  const text = await readFile(markFile(place), "utf8").catch(() => "");
   return /^\d{1,15}$/u.test(text) ? Number(text) : undefined;
 }
 
@@ -30,9 +30,9 @@ export async function writeMark(place: Place, mark: number): Promise<void> {
 }
 
 /** Call this after a capture has read the data. A disk that lacks those writes lacks the mark. */
-export function advanceMark(place: Place, expected: Expectation): Promise<void> {
+export async function advanceMark(place: Place, expected: Expectation): Promise<void> {
   const known = expected.parts[place.part.id]?.mark ?? 0;
-  return writeMark(place, Math.max(markOf(place) ?? 0, known) + 1);
+  return writeMark(place, Math.max((await markOf(place)) ?? 0, known) + 1);
 }
 
 export function removeMark(place: Place): Promise<void> {
@@ -47,7 +47,7 @@ export async function sightsOf(places: readonly Place[]): Promise<Sights> {
       throw error;
     });
     if (top === null) continue;
-    const [mark, mount] = [markOf(place), mountOf(place.live, points)];
+    const [mark, mount] = [await markOf(place), mountOf(place.live, points)];
     // Inodes are reused at once. A single file is made anew whenever an editor saves it.
     const folder = (await isNetworkPath(place.live)) ? ON_NETWORK : `${top.ino} ${top.birthtimeNs}`;
     sights.set(place.part.id, {

@@ -8,6 +8,7 @@ import { type Holder, MirrorPair, type Writer } from "../../test/fixtures/mirror
 import { imageOf, MIB, readNote, writeNote } from "./image.ts";
 import { flushBoth } from "./qemu.ts";
 import { need } from "../../test/needs/need.ts";
+import { observeLink } from "./link.ts";
 
 /* The data path, on the real programs: it must fail closed. */
 
@@ -55,7 +56,17 @@ async function mirrored(): Promise<Writer> {
 async function expectEqualImages(): Promise<void> {
   const images = [pair.a, pair.b].map(({ folders }) => imageOf(folders));
   await run("fsfreeze", ["--freeze", pair.owner.file("")]);
-  const comparison = run("qemu-img", ["compare", "-U", "-f", "raw", "-F", "raw", ...images]);
+  const comparison = run("qemu-img", [
+    "compare",
+    "-U",
+    "-T",
+    "none",
+    "-f",
+    "raw",
+    "-F",
+    "raw",
+    ...images,
+  ]);
   await comparison.finally(() => run("fsfreeze", ["--unfreeze", pair.owner.file("")]));
 }
 
@@ -84,6 +95,8 @@ test.each(Object.keys(BREAKS))("if %s, writes wait until the mirror is dropped",
   const writer = await mirrored();
   await Promise.all([pair.a.stop(), pair.b.stop()]);
   BREAKS[fault]?.();
+  // A signal takes a moment to end the connection.
+  await expect.poll(() => observeLink(pair.a.folders)?.isCut).toBe(!fault.endsWith("freezes"));
   await expectHeld(writer);
 
   pair.send(pair.a);
@@ -174,6 +187,12 @@ test("the image can be mounted without orch", async () => {
   await pair.a.powerOff();
   await pair.b.powerOff();
   const script = `mount -o loop,nouuid "$0" /mnt; tail -n 1 /mnt/log`;
-  const { stdout } = await run("unshare", ["--mount", "sh", "-ec", script, imageOf(pair.b.folders)]);
+  const { stdout } = await run("unshare", [
+    "--mount",
+    "sh",
+    "-ec",
+    script,
+    imageOf(pair.b.folders),
+  ]);
   expect(Number(stdout)).toBeGreaterThanOrEqual(writer.confirmed);
 });

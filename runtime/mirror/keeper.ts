@@ -12,6 +12,7 @@ import type { MirrorPeer } from "./link.ts";
 import { closeMount, exposeMount, observeMount, openMount } from "./mount.ts";
 import { Ownership } from "./ownership.ts";
 import { diskErrorOf, fence, servedEpoch } from "./server.ts";
+import { rm } from "node:fs/promises";
 
 const POLL_MS = 500;
 /** Each failure of an owner becomes an entry of the log, so it tries again ever more rarely. */
@@ -25,8 +26,6 @@ export interface KeeperParts {
   readonly peerOf: (order: MirrorOrder, signal: AbortSignal) => MirrorPeer;
   /** Resolves when the machine can mount the set. Throws OrchError if it never can. */
   readonly prepare: (signal: AbortSignal) => Promise<void>;
-  /** Removes what else the node has for the set, once its image is deleted. */
-  readonly tidy: () => Promise<void>;
   readonly report: (report: DataReport) => void;
 }
 
@@ -132,7 +131,8 @@ export class MirrorKeeper {
     if (action.report === "image-lost") return this.#fail(order, lostImage(this.#parts.folders));
     if (action.report === "mounted") this.#failure = null;
     if (action.report === "current") this.#failures = 0;
-    if (action.report === "deleted" && this.#reported !== order.id) await this.#parts.tidy();
+    if (action.report === "deleted")
+      await rm(this.#parts.folders.disk, { recursive: true, force: true });
     const failure = this.#ownership.faultFor(action.report);
     this.#report(order, { mirror: action.report, ...(failure && { failure }) });
     return false;

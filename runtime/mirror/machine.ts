@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
-import { mkdir, readdir, rm, writeFile } from "node:fs/promises";
+import { mkdir, readdir, writeFile } from "node:fs/promises";
 import { readFileText } from "../../io/files.ts";
 import { runProgram } from "../../io/programs.ts";
-import { pollUntil } from "../../io/waits.ts";
+import { pollUntil, within } from "../../io/waits.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { MIRROR_RUN_FOLDER, mirrorRoot, mirrorVolume } from "../../state/data/mirror-sets.ts";
 import { engineOf } from "../data/engine.ts";
@@ -10,11 +10,13 @@ import type { DataHost } from "../data/work.ts";
 import { foldersOf } from "./folders.ts";
 import { closeMount } from "./mount.ts";
 import { fence } from "./server.ts";
+import { flush } from "../data/tools.ts";
 
 /* What mirror sets need from the machine and its engine, and what they leave there. */
 
 /** A container that uses a dead mount has been told to stop, and is killed after its grace. */
 const USERS_MS = 120_000;
+const FLUSH_MS = 10_000;
 
 /** Throws OrchError unless this machine can mount an image. */
 export async function requireKernel(): Promise<void> {
@@ -77,24 +79,27 @@ export async function awaitEndOfUsers(
   throw new OrchError(fault("conflict", message, "Stop it on that node."));
 }
 
-/** Removes the engine's volumes that lead into a set whose image is deleted, and its note. */
-export async function tidySet(host: DataHost, set: string): Promise<void> {
-  // A volume that stays holds no data.
-  await engineOf(host)
-    .then((engine) => engine.removeVolumes(mirrorVolume(set, "")))
-    .catch(() => undefined);
-  await rm(foldersOf(set).disk, { recursive: true, force: true });
-}
-
-/** Ends the mounts and servers for which this node has no order. Their images stay. */
+/**
+ * Ends the mounts for which this node has no order. Their images stay. Unless that `isLasting`, its
+ * servers go on, because an owner that shuts down at the same time still needs them for its flush.
+ */
 export async function endOtherSets(
   host: DataHost,
   isOrdered: (set: string) => boolean,
+  isLasting: boolean,
 ): Promise<void> {
   for (const set of await readdir(MIRROR_RUN_FOLDER).catch(() => [])) {
     const folders = foldersOf(set);
     if (isOrdered(set) || readFileText(`${folders.run}/node`) !== host.folder) continue;
-    await fence(folders);
+    // The flush never ends if the mirror has gone, and closing the mount then makes it fail.
+    const flushing = flush(`${mirrorRoot(set)}/`, new AbortController().signal);
+    await within(Promise.allSettled([flushing]), FLUSH_MS);
     await closeMount(folders, new AbortController().signal);
+    if (!isLasting) continue;
+    await fence(folders);
+    // These only lead into the set, so one that a container still has may stay.
+    await engineOf(host)
+      .then((engine) => engine.removeVolumes(mirrorVolume(set, "")))
+      .catch(() => undefined);
   }
 }

@@ -11,7 +11,7 @@ import { daemonOf } from "./qemu.ts";
 
 /*
  * The owner's mount: XFS → loop device → nbdfuse → qemu-storage-daemon → both images. qemu's quorum
- * driver confirms a write or a flush only if both of its children have. See decision 0150.
+ * driver confirms a write or a flush only if both of its children have. See decision 0151.
  */
 
 /** The nodes of qemu's graph, from the bottom. `far` leads to `nowhere` unless there is a link. */

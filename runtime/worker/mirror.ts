@@ -3,7 +3,7 @@ import type { DataResult } from "../../state/data/records.ts";
 
 /*
  * Decides what a node does next for one mirror set, from its order and from what it observes on its
- * machine. So a new process of the node goes on where the last one has ended. See decision 0150.
+ * machine. So a new process of the node goes on where the last one has ended. See decision 0151.
  */
 
 export interface MirrorObservation {

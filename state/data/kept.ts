@@ -11,6 +11,7 @@ import {
   type VolumeId,
 } from "./records.ts";
 import { setsOfParts } from "./mirror-sets.ts";
+import { pathOf } from "./protection.ts";
 
 /* Finds the copies of a volume, and its outdated data. */
 
@@ -81,9 +82,14 @@ export function areNested(a: string, b: string): boolean {
 export function liveAround(state: DataState, row: KeptData): VolumeRecord | undefined {
   if (!isInPlace(row.generation) || !row.name.includes("/")) return undefined;
   const [set] = setsOfParts(row);
+  // A set has each path once, also if several jobs have a record of it.
+  const placeOf = (name: string): string => (set === undefined ? name : (pathOf({ name }) ?? name));
+  const isShared = (name: string): boolean =>
+    areNested(placeOf(name), placeOf(row.name)) ||
+    (set !== undefined && placeOf(name) === placeOf(row.name));
   return state.volumes
     .where(nodeOfVolume, row.node)
-    .find(({ name, mirrorSet }) => mirrorSet === set && areNested(name, row.name));
+    .find(({ name, mirrorSet }) => mirrorSet === set && isShared(name));
 }
 
 /** Whether the node has an order to delete what is in the volume's place. */

@@ -17,7 +17,8 @@ import { backupObstacle, isOfSystem, snapshotObstacle } from "./path-survey.ts";
 import { predates } from "../replay-rules.ts";
 import { isReplicaSet } from "./disruption.ts";
 import { isGlobal } from "../services/slots.ts";
-import { jobOfVolume } from "../indexes.ts";
+import type { NodeId } from "../ids.ts";
+import { nodeOfVolume } from "../indexes.ts";
 
 export type Setting = NonNullable<ServiceSpec["protection"]>[number];
 
@@ -215,16 +216,26 @@ export function mirrors(
   return asksForMirror(service, mount) && !isDenied(state, job, "backups");
 }
 
+/** Returns the records of any job that have the files of this path on the node. */
+export function recordsAround(
+  { volumes }: DataState,
+  node: NodeId,
+  path: string | null,
+): readonly VolumeRecord[] {
+  const isAround = (record: VolumeRecord): boolean => {
+    const outer = pathOf(record);
+    return outer !== null && `${path}/`.startsWith(`${outer}/`);
+  };
+  return path === null ? [] : volumes.where(nodeOfVolume, node).filter(isAround);
+}
+
 /** Returns whether the data should move into a mirror set or out of it, or null if it stays. */
 export function mirrorChange(state: DataState, record: VolumeRecord): boolean | null {
   const uses = usesOf(state, record);
   if (uses.length === 0 || !record.isUsed) return null;
   const isWanted = (each: VolumeRecord): boolean =>
     usesOf(state, each).some(({ job, service, mount }) => mirrors(state, job.name, service, mount));
-  // A path inside another one has no files of its own.
-  const outer = state.volumes
-    .where(jobOfVolume, record.job)
-    .filter(({ name, node }) => node === record.node && record.name.startsWith(`${name}/`));
+  const outer = recordsAround(state, record.node, pathOf(record));
   // Anonymous volumes must follow the other data of their service, or they would hold it back.
   const beside = (record.anonymous ? uses.slice(0, 1) : []).flatMap(({ job, service }) =>
     dataMounts(job.name, service).flatMap(

@@ -15,7 +15,7 @@ import { newMounts, type VolumeRecord } from "./volume.ts";
  * competes for nothing with the task that still runs. `find` looks up a volume's record by key.
  */
 export function checkSpec(
-  { job, slot, spec }: Pick<Task, "job" | "slot" | "spec">,
+  { job, slot, spec, mirrored = [] }: Pick<Task, "job" | "slot" | "spec" | "mirrored">,
   find: (key: string) => VolumeRecord | undefined,
 ): ServiceSpec {
   const { name, type, image, pull, imagePin, driver, replicas, restart, stopGraceMs } = spec;
@@ -25,7 +25,13 @@ export function checkSpec(
   const seeds = dueSeeds({ job, spec }, find);
   const isFilled = (volume: VolumeSpec): boolean =>
     volume.kind === "bind" && seeds.some((seed) => isSeeded(volume.source, seed));
-  const volumes = spec.volumes.filter((each) => !created.includes(each.target) && !isFilled(each));
+  const volumes = spec.volumes.filter(
+    (each) =>
+      !created.includes(each.target) &&
+      !isFilled(each) &&
+      // Mirrored data is not at its path or under its name in the engine.
+      !mirrored.some(({ target }) => target === each.target),
+  );
   return {
     name,
     type,

@@ -11,7 +11,6 @@ import {
   claimSet,
   endOtherSets,
   requireKernel,
-  tidySet,
 } from "../../../runtime/mirror/machine.ts";
 import { beginServing, noteCheckpoint, serveStream } from "../../../runtime/mirror/server.ts";
 import { mayServe } from "../../../runtime/worker/mirror.ts";
@@ -47,14 +46,17 @@ export class Keepers {
   /** By the id of a mirror's order. */
   readonly #supplying = new Map<string, AbortController>();
   #preparing: Promise<unknown> | null = null;
+  #installing: Program | null = null;
   #sweeping: Promise<unknown> = Promise.resolve();
   #knowsOrders = false;
+  #isClosed = false;
 
   constructor(parts: KeepersParts) {
     this.#parts = parts;
   }
 
   update(orders: readonly MirrorOrder[] | null): void {
+    if (this.#isClosed) return;
     const wanted = new Map(orders?.map((order) => [order.operation, order]));
     const gone = [...this.#keepers].filter(([set]) => !wanted.has(set));
     const stops = gone.map(([set, keeper]) => this.#keepers.delete(set) && keeper.stop());
@@ -68,8 +70,15 @@ export class Keepers {
     this.#knowsOrders = true;
     const { host, log } = this.#parts;
     this.#sweeping = Promise.all([this.#sweeping, ...stops])
-      .then(() => endOtherSets(host, (set) => this.#keepers.has(set)))
+      .then(() => endOtherSets(host, (set) => this.#keepers.has(set), true))
       .catch((error: unknown) => log(`Cannot end a mirror set: ${messageOf(error)}`));
+  }
+
+  /** A write that a mount still holds would hang the machine's shutdown. */
+  async close(hasLeft: boolean): Promise<void> {
+    this.update(null);
+    this.#isClosed = true;
+    await endOtherSets(this.#parts.host, () => false, hasLeft);
   }
 
   #keeperFor(order: MirrorOrder): MirrorKeeper {
@@ -82,7 +91,6 @@ export class Keepers {
         await this.#prepare();
         await awaitEndOfUsers(host, set, signal);
       },
-      tidy: () => tidySet(host, set),
       report: ({ result, ...news }: DataReport): void => {
         const failure = result?.failure && failureOf(new OrchError(result.failure), nodeName());
         if (result) log(`Mirror set ${set}: ${result.mirror}. ${failure?.message ?? ""}`.trim());
@@ -97,7 +105,10 @@ export class Keepers {
     const install = async (): Promise<void> => {
       await requireKernel();
       const { signal } = new AbortController();
-      for (const program of MIRROR_PROGRAMS) await this.#parts.ensureProgram(program, signal);
+      for (const program of MIRROR_PROGRAMS) {
+        this.#installing = program;
+        await this.#parts.ensureProgram(program, signal).finally(() => (this.#installing = null));
+      }
     };
     return (this.#preparing ??= install().catch((error: unknown) => {
       this.#preparing = null;
@@ -156,7 +167,8 @@ export class Keepers {
       await pollUntil(isSettled, MOUNT_MS, POLL_MS);
       const keeper = this.#keepers.get(set);
       if (keeper?.isServing === true) continue;
-      const { message, hint } = keeper?.failure ?? { message: "", hint: "" };
+      const work = this.#installing === null ? "" : `the node installs ${this.#installing}`;
+      const { message, hint } = keeper?.failure ?? { message: work, hint: "" };
       const text = `The mirrored data of ${slot} is not mounted here${message && `: ${message}`}`;
       // Data that has never been written can begin on another node.
       const isRefused = keeper?.failure && keeper.order.wholeEpoch === 0;

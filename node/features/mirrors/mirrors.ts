@@ -11,6 +11,8 @@ export interface Mirrors {
   readonly update: (orders: readonly MirrorOrder[] | null) => void;
   /** Resolves when the container's mirrored data is mounted. Throws OrchError. */
   readonly check: (container: ContainerSpec) => Promise<void>;
+  /** Ends all mounts, because the machine shuts down or the node has left its cluster. */
+  readonly close: (hasLeft: boolean) => Promise<void>;
 }
 
 /** A node without mirror sets loads none of their code. */
@@ -23,6 +25,10 @@ export function mirrors(parts: Omit<KeepersParts, "ask"> & { readonly peers: Pee
     update: (orders) => {
       const hasWork = orders !== null && (orders.length > 0 || existsSync(MIRROR_RUN_FOLDER));
       if (hasWork || keepers !== undefined) void load().then((all) => all.update(orders));
+    },
+    close: async (hasLeft) => {
+      if (keepers !== undefined || existsSync(MIRROR_RUN_FOLDER))
+        await (await load()).close(hasLeft);
     },
     check: async (container) => (await load()).check(container),
   };

@@ -24,6 +24,7 @@ import { requestSnapshot } from "../data/snapshot-requests.ts";
 import { endOperation } from "../data/steps.ts";
 import { newRecord } from "../data/volumes.ts";
 import { otherUsers } from "../../clones/overlaps.ts";
+import { setsOfParts } from "../../data/mirror-sets.ts";
 
 /* A clone gets its data by recoveries and restores that read the parts of its original. */
 
@@ -69,7 +70,7 @@ export function fillClone(tables: Tables, clone: Clone, change: Change): Fault |
       volumes: volumesOf(tables.data, records, true),
       dataAtMs,
       generation,
-      origins: entries.flatMap((entry) => originsOf(tables, clone, entry)),
+      origins: entries.flatMap((entry) => originsOf(tables, clone, entry, snapshot?.rows ?? [])),
       ...(ownsSnapshot(tables, clone) && ({ takesOrigins: true } as const)),
     };
     const asked = { request: { ...request, volume, slot, node }, isScheduled: false };
@@ -82,13 +83,15 @@ export function fillClone(tables: Tables, clone: Clone, change: Change): Fault |
 function putRecord(
   tables: Tables,
   clone: Clone,
-  { name, slot, node, anonymous, isInPlace }: Entry,
+  { name, slot, node, origin, anonymous, isInPlace }: Entry,
   change: Change,
 ): readonly VolumeRecord[] {
   const member = tables.nodes.rows.get(node);
   if (member === undefined) return [];
+  const { mirrorSet } = (isInPlace && tables.volumes.rows.get(volumeKey(origin, slot))) || {};
   const record = {
     ...newRecord({ name, slot, job: clone.name }, member, change),
+    ...(mirrorSet !== undefined && { mirrorSet }),
     isUsed: true,
     ...(!isInPlace && ({ isPartial: true } as const)),
     ...(anonymous && { anonymous: { ...anonymous, sinceMs: change.timeMs, isTied: true } }),
@@ -102,10 +105,12 @@ function originsOf(
   { data: state }: Tables,
   { of }: Clone,
   { name, slot, origin, backup, isInPlace }: Entry,
+  rows: readonly KeptData[],
 ): NonNullable<DataOperation["origins"]> {
   const own = state.volumes.get(volumeKey(name, slot));
   if (own === undefined || isInPlace) return [];
-  const [parts = [], theirs = []] = [own, { ...own, name: origin, job: of }].map(
+  const [mirrorSet] = rows.filter((row) => row.name === origin).flatMap(setsOfParts);
+  const [parts = [], theirs = []] = [own, { ...own, name: origin, job: of, mirrorSet }].map(
     (record) => partsOf(state, [record])[0]?.parts,
   );
   return parts.flatMap(({ id }, at) => {

@@ -1,7 +1,7 @@
 import { areNested, nameOfKept } from "../../data/kept.ts";
 import { keptIn, setOf } from "../../data/mirror-sets.ts";
-import { mirrors } from "../../data/protection.ts";
-import { type DataState, isInPlace } from "../../data/records.ts";
+import { mirrors, recordsAround } from "../../data/protection.ts";
+import { type DataState, isInPlace, isOpen, operationsOn } from "../../data/records.ts";
 import type { NodeId } from "../../ids.ts";
 import { jobOfVolume } from "../../indexes.ts";
 import type { NodeRecord } from "../../nodes/node-record.ts";
@@ -15,6 +15,7 @@ import {
   type DataMount,
   dataMounts,
   holdsVolume,
+  hostPath,
   isInHome,
   recordOf,
   volumeKey,
@@ -53,7 +54,10 @@ export function mirroredOn(
   };
   const mirrored = spec.volumes.flatMap((mount): NonNullable<Task["mirrored"]> => {
     const [data] = dataMounts(job, { ...spec, volumes: [mount] });
-    const set = data && setFor(mount, data);
+    // A reader of a path has no record, and another job has its own, but they need the same files.
+    const path = mount.kind === "bind" ? hostPath(mount.source) : null;
+    const [around] = recordsAround(state, node.id, path).flatMap((each) => each.mirrorSet ?? []);
+    const set = around ?? (data && setFor(mount, data));
     return set === undefined ? [] : [{ target: mount.target, set }];
   });
   const anonymous = state.volumes.get(volumeKey(anonymousName(job, spec.name), slot));
@@ -64,9 +68,13 @@ export function mirroredOn(
   return mirrored.length > 0 ? { mirrored } : {};
 }
 
-/** Returns the set that has the job's live data. */
+/** Returns the set that has the job's live data, or to which some of that is on its way. */
 export function homeOf(state: DataState, job: string): string | undefined {
-  return state.volumes.where(jobOfVolume, job).flatMap((each) => setOf(state, each)?.id ?? [])[0];
+  const records = state.volumes.where(jobOfVolume, job);
+  const entering = operationsOn(state, records)
+    .filter(isOpen)
+    .flatMap(({ volumes }) => volumes.flatMap(({ into }) => into ?? []));
+  return records.flatMap((each) => setOf(state, each)?.id ?? [])[0] ?? entering[0];
 }
 
 /** A deletion that is under way in the set could hit the place of new data. */
