@@ -55,8 +55,12 @@ export class MirrorUser {
 
   deploy(): void {
     const setting = this.wantsMirror && { protection: [{ target: null, mirror: true } as const] };
-    const release = { image: `sim:${this.#release}`, ...setting };
-    this.send(jobPut(SHOP, ...this.#services.map((each) => ({ ...each, ...release }))));
+    const services = this.#services.map((each) => ({
+      ...each,
+      ...setting,
+      image: `sim:${each.name === "db" ? this.#release : 0}`,
+    }));
+    this.send(jobPut(SHOP, ...services));
   }
 
   /** Undoes what would keep the job from running with its mirror. */

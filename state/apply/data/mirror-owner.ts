@@ -27,7 +27,8 @@ export function putSet(
   message: string | null,
 ): void {
   const { job, owner } = set;
-  tables.mirrorSets.put(set);
+  // A removed node never reports that it has deleted its image.
+  tables.mirrorSets.put({ ...set, former: set.former.filter((id) => tables.nodes.rows.has(id)) });
   for (const each of [set, ...recordsIn(tables.data, set.id)]) tables.jobChanges.add(each.job);
   if (message !== null) change.events.push({ ...blank(change, "job"), job, node: owner, message });
 }

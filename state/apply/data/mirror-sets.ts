@@ -51,7 +51,7 @@ function endOperations(tables: Tables, set: MirrorSet, change: Change): void {
 }
 
 function retire(tables: Tables, set: MirrorSet, change: Change): Outcome {
-  if (!isUnused(tables.data, set)) return UNCHANGED;
+  if (!set.isRetired && !isUnused(tables.data, set)) return UNCHANGED;
   const holders = [...withoutMirror(set).former, ...(set.isRetired ? [] : [set.owner])];
   const former = holders.filter((node) => tables.nodes.rows.has(node));
   const ended = { epoch: set.epoch + 1, isMounted: false, mirror: null, isRetired: true } as const;

@@ -30,7 +30,7 @@ import { ignoreVolume, outdateFound, setFoundAside } from "./found-volumes.ts";
 import { ownerOf } from "../../services/owner.ts";
 import { isJobHeld } from "../../job-snapshots/snapshots.ts";
 import { predates } from "../../replay-rules.ts";
-import { lacksData, setOf } from "../../data/mirror-sets.ts";
+import { keptIn, lacksData, setOf, setsOfParts, setsOn } from "../../data/mirror-sets.ts";
 import { changeSetOwner } from "./mirror-owner.ts";
 
 /**
@@ -149,7 +149,12 @@ export function restoreData(
       ({ engineId }) => engineId !== null && engineId === old.engineId,
     );
     const heir = alike.find(({ name }) => alike.length === 1 || name === old.nodeName);
-    if (tables.nodes.rows.has(old.node) || alike.length === 0)
+    // The set may have gone to another node since the backup.
+    const owner = tables.nodes.rows.get(setOf(tables.data, old)?.owner ?? old.node);
+    if (owner !== undefined && owner.id !== old.node) {
+      const { id: node, name: nodeName, engineId } = owner;
+      tables.putVolume({ ...record, node, nodeName, engineId }, change, null);
+    } else if (tables.nodes.rows.has(old.node) || alike.length === 0)
       tables.putVolume(record, change, null);
     else if (heir === undefined) tables.putVolume({ ...record, engineId: null }, change, null);
     else inherit(tables, record, heir, change);
@@ -305,11 +310,19 @@ export function userOf(tables: Tables, record: VolumeRecord): Task | undefined {
 export function adoptData(tables: Tables, node: NodeRecord, change: Change): void {
   if (node.engineId === null) return;
   for (const id of tables.keptData.rows.terms(nodeOfKept).toSorted().map(nodeId))
-    if (!tables.nodes.rows.has(id)) inheritKept(tables, id, node);
+    if (!tables.nodes.rows.has(id)) inheritKeptAndSets(tables, id, node, change);
   for (const record of tables.volumes.rows.values()) {
     if (record.engineId !== node.engineId || tables.nodes.rows.has(record.node)) continue;
     inherit(tables, record, node, change);
   }
+}
+
+/** A set may have no record left that would bring it along. */
+function inheritKeptAndSets(tables: Tables, id: NodeId, heir: NodeRecord, change: Change): void {
+  inheritKept(tables, id, heir);
+  for (const set of setsOn(tables.data, id))
+    if (set.owner === id && keptIn(tables.data, set.id).some(({ node }) => node === heir.id))
+      changeSetOwner(tables, set, heir.id, change);
 }
 
 function inherit(tables: Tables, record: VolumeRecord, node: NodeRecord, change: Change): void {
@@ -324,9 +337,11 @@ function inherit(tables: Tables, record: VolumeRecord, node: NodeRecord, change:
 export function releaseEngineId(tables: Tables, node: NodeRecord, change: Change): void {
   const others = withSameEngineId(tables.nodes.rows.values(), node);
   const heir = heirOf(tables.data, node);
-  if (heir !== undefined) inheritKept(tables, node.id, heir);
+  if (heir !== undefined) inheritKeptAndSets(tables, node.id, heir, change);
+  // What is in a set goes to its mirror.
   for (const row of tables.keptData.rows.where(nodeOfKept, node.id))
-    if (others.length > 0 || node.engineId === null) tables.keptData.remove(keptKey(row));
+    if ((others.length > 0 || node.engineId === null) && setsOfParts(row).length === 0)
+      tables.keptData.remove(keptKey(row));
   for (const record of tables.volumes.rows.where(nodeOfVolume, node.id)) {
     if (heir !== undefined) {
       inherit(tables, record, heir, change);
