@@ -64,7 +64,9 @@ test("the printed steps keep every order and upload", SLOW, async () => {
     await Promise.all(lab.servers.map((server) => server.sh(`${stop}`)));
     expect((await one.attempt(`${apt} 2>&1`)).stdout).toContain("It waits for s2 and s3");
     expect(await operator.sh("! orch ps --host ssh://root@s1")).toContain("It waits for s2 and s3");
-    await Promise.all([two.sh(`${apt}`), three.sh(`${tar}`)]);
+    // Only the last node can start at once, so the other two say for whom they wait.
+    expect((await two.attempt(`${apt} 2>&1`)).stdout).toMatch(/It waits for .*s3/);
+    await three.sh(`${tar}`);
     await expect.poll(() => operator.sh("orch status || true"), SOON).toContain("All is well");
     await visitors.served();
   });
