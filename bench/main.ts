@@ -19,6 +19,7 @@ const PARTS: Readonly<Record<string, string>> = {
   compose: "bench:take-over",
   clone: "bench:data -- --only clone --large-mb 2000",
   plug: "bench:plug -- --faults power",
+  mirror: "bench:mirror",
   "sick-servers": "bench:plug -- --faults sick --builds this",
   loss: "bench:loss -- --swarm --rounds 3 --swarm-rounds 3 --only loss.*node$",
   failover: "bench:failover -- --kills 20 --cuts 8 --transfers 10 --etcd-kills 5",

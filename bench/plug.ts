@@ -16,10 +16,11 @@ import { say } from "./runtime/machine.ts";
  * three servers loses power, is cut off, and reboots. Then servers get sick. Needs root. Exits
  * with 1 if a goal is missed.
  *
- *     npm run bench:plug -- [--databases replicated,plain] [--faults power,cut,reboot,sick]
+ *     npm run bench:plug -- [--databases replicated,mirrored,plain] [--faults power,cut,reboot,sick]
  *                           [--builds this,7ce84b8] [--targets holder,other]
  *
  * - replicated: examples/postgres. Other visitors use an address of a keepalived set up by hand.
+ * - mirrored: one PostgreSQL with a mirror.
  * - plain: one PostgreSQL with a copy each minute, which is recovered automatically.
  * - sick: loss-5, loss-20, delay, cpu, disk-stall, read-only and flapping, with the replicated
  *   database. `--builds` and `--targets` are for these. Only this build has goals.
@@ -27,7 +28,7 @@ import { say } from "./runtime/machine.ts";
 const LIMIT_MS = 10_800_000;
 const BUILDS = ["this", "7ce84b8"];
 const DISK_MIB = 8_000;
-const DATABASES = ["replicated", "plain"];
+const DATABASES = ["replicated", "mirrored", "plain"];
 const WITH_COPIES = `cat >compose.override.yaml <<END
 services:
   db:
@@ -37,6 +38,8 @@ volumes:
     x-orch: { copies: 2, every: 1m, recover: { after: 10s, max_age: 1h } }
 END
 :`;
+
+const WITH_MIRROR = `sed -i "s/data: {.*/data: { mirror: true }/" compose.yaml`;
 
 const { values } = parseArgs({
   options: {
@@ -69,9 +72,10 @@ for (const database of faults.length > 0 ? databases : []) {
   const isReplicated = database === "replicated";
   const lab = await Lab.start({ servers: 3 });
   try {
-    const shop = await openShop(lab, { isReplicated }, isReplicated ? ":" : WITH_COPIES);
+    const edit = database === "plain" ? WITH_COPIES : isReplicated ? ":" : WITH_MIRROR;
+    const shop = await openShop(lab, { isReplicated }, edit);
     // The first copy may be older than the shop's tables.
-    if (!isReplicated) await shop.operator.sh("orch volume copy shop_db");
+    if (database === "plain") await shop.operator.sh("orch volume copy shop_db");
     const peers = isReplicated ? await setUpByHand(lab) : null;
     say(`\nThe shop with a ${database} database`);
     for (const fault of faults)

@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import { pause, pollUntil, within } from "../../../io/waits.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { MIRROR_PROGRAMS, type Program } from "../../../lib/programs.ts";
@@ -162,8 +163,13 @@ export class Keepers {
       const isSettled = (): boolean => {
         const keeper = this.#keepers.get(set);
         if (keeper === undefined) return false;
-        return keeper.isServing || keeper.order.role !== "owner" || keeper.failure !== null;
+        const { role, isMounted, wholeEpoch } = keeper.order;
+        // The tasks of a lost mount are replaced, and their stop must not wait for the next one.
+        const isLost = role !== "owner" || (!isMounted && wholeEpoch > 0);
+        return keeper.isServing || isLost || keeper.failure !== null;
       };
+      // The orders that came with the task are taken first.
+      await setImmediate();
       await pollUntil(isSettled, MOUNT_MS, POLL_MS);
       const keeper = this.#keepers.get(set);
       if (keeper?.isServing === true) continue;

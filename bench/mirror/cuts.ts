@@ -1,0 +1,185 @@
+import { createInterface } from "node:readline";
+import { SOON } from "../../test/fixtures/databases/drill.ts";
+import { allBack, longestGapS, mirrored } from "../../test/fixtures/databases/mirrors.ts";
+import { PGDATA } from "../../test/fixtures/databases/postgres.ts";
+import { until } from "../../test/fixtures/node-process.ts";
+import type { Lab } from "../../test/fixtures/servers/lab.ts";
+import { CLIENT, COMPOSE_FILE, importImages } from "../../test/fixtures/wordpress.ts";
+import { say } from "../runtime/machine.ts";
+
+const GOAL_S = { owner: 10, mirror: 5 } as const;
+const CLIENT_S = 7_200;
+const MIRROR = { "x-orch": { data: { mirror: true } } };
+
+/** No health check, and no key of orch. */
+export const PLAIN_POSTGRES = {
+  image: "postgres:17",
+  environment: { POSTGRES_PASSWORD_FILE: "/etc/debian_version" },
+  volumes: [`data:${PGDATA}`],
+};
+
+export function fileOf(db: object, isMirrored = true): string {
+  return JSON.stringify({ ...(isMirrored && MIRROR), services: { db }, volumes: { data: {} } });
+}
+
+export function median(values: readonly number[]): number {
+  return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? NaN;
+}
+
+interface Database {
+  readonly job: string;
+  readonly volume: string;
+  /** Runs on the laptop. It asks each server in turn, and prints each key that one confirms. */
+  readonly client: string;
+  /** These run in the service `db`. The first prints all keys, and the second fails on damage. */
+  readonly keys: string;
+  readonly check: string;
+}
+
+/** It writes to all servers at once, so it waits for no dead one, and a second writer would show. */
+function pythonClient({ servers }: Lab, write: string): string {
+  return `docker run -i --network host debian:13-slim python3 - ${servers.map(({ host }) => host).join(" ")} <<'END'
+import os, psycopg, sys, threading, time, urllib.request
+def write(host):
+    while True:
+        key = f"{host}-{time.time_ns()}"
+        try:
+            ${write}
+            os.write(1, f"{key}\\n".encode())
+        except Exception:
+            pass
+        time.sleep(0.1)
+threads = [threading.Thread(target=write, args=[host]) for host in sys.argv[1:]]
+for each in threads: each.start()
+for each in threads: each.join()
+END`;
+}
+
+const SQLITE = `import http.server, sqlite3
+db = sqlite3.connect("/data/db", isolation_level=None)
+db.executescript("pragma journal_mode = wal; create table if not exists entries (key)")
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        db.execute("insert into entries values (?)", [self.path[1:]])
+        self.send_response(204)
+        self.end_headers()
+http.server.HTTPServer(("", 8000), Handler).serve_forever()`;
+
+function inSqlite(code: string): string {
+  return `python3 -c "import sqlite3; ask = sqlite3.connect('/data/db').execute; ${code}"`;
+}
+
+export const DATABASES: Readonly<Record<string, (lab: Lab) => Promise<Database>>> = {
+  async postgres(lab) {
+    const file = fileOf({ ...PLAIN_POSTGRES, ports: ["5432:5432"] });
+    await lab.laptop.sh("orch run --name pg -", file, 900);
+    const sql = "orch exec --user postgres pg.db psql -h 127.0.0.1 -c";
+    await lab.laptop
+      .sh(`until ${sql} "create table entries (key text primary key)"; do sleep 1; done
+      ${sql} "alter user postgres password 'bench'"`);
+    const connect = `psycopg.connect(host=host, user="postgres", password="bench", connect_timeout=2, tcp_user_timeout=2000, keepalives_idle=1, keepalives_interval=1)`;
+    return {
+      job: "pg",
+      volume: "pg_data",
+      client: pythonClient(
+        lab,
+        `with ${connect} as db: db.execute("insert into entries values (%s)", [key])`,
+      ),
+      keys: `psql -U postgres -Atc "select key from entries"`,
+      check: "pg_amcheck -U postgres --install-missing --heapallindexed",
+    };
+  },
+  async mariadb(lab) {
+    await importImages(lab.laptop);
+    const file = JSON.stringify({ ...MIRROR, ...JSON.parse(COMPOSE_FILE) });
+    await lab.laptop.sh("mkdir -p blog/uploads; cd blog; cat >compose.yaml; orch run", file, 900);
+    const hosts = lab.servers.map(({ host }) => host);
+    await lab.laptop.sh(`URL=http://${hosts[0]}; ${CLIENT}; until install_site; do sleep 1; done`);
+    return {
+      job: "blog",
+      volume: "blog_db_data",
+      client: `${CLIENT.replace("-m 30", "--connect-timeout 1 -m 2")}
+        for host in ${hosts.join(" ")}; do
+          while URL=http://$host word=w$host-$(date +%s%N); do
+            if comment $word 2>/dev/null; then echo $word; fi; sleep 0.3
+          done &
+        done; wait`,
+      keys: "mariadb -Ne 'SELECT comment_content FROM wordpress.wp_comments'",
+      check: `sh -c "mariadb -Ne 'CHECK TABLE wp_comments, wp_posts, wp_options EXTENDED' wordpress | grep -c OK | grep -x 3"`,
+    };
+  },
+  async sqlite(lab) {
+    const command = ["python3", "-c", SQLITE];
+    const service = { image: "debian:13-slim", command, init: true, volumes: ["data:/data"] };
+    await lab.laptop.sh(
+      "orch run --name lite -",
+      fileOf({ ...service, ports: ["8000:8000"] }),
+      900,
+    );
+    return {
+      job: "lite",
+      volume: "lite_data",
+      client: pythonClient(lab, `urllib.request.urlopen(f"http://{host}:8000/{key}", timeout=1)`),
+      keys: inSqlite("[print(key) for key, in ask('select key from entries')]"),
+      check: inSqlite("assert ask('pragma integrity_check').fetchall() == [('ok',)]"),
+    };
+  },
+};
+
+/** Each second cut also hits the manager. Returns whether the goals were met. */
+export async function measureCuts(
+  lab: Lab,
+  name: string,
+  { job, volume, client, keys, check }: Database,
+  cuts: number,
+): Promise<boolean> {
+  const [confirmed, timesMs]: [string[], number[]] = [[], []];
+  const writer = lab.laptop.spawn(client, CLIENT_S);
+  writer.stderr.resume();
+  createInterface(writer.stdout).on(
+    "line",
+    (key) => confirmed.push(key) + timesMs.push(Date.now()),
+  );
+  const goesOn = async (): Promise<void> => {
+    const wanted = confirmed.length + 20;
+    await until(
+      () => `${name} confirms nothing`,
+      () => confirmed.length > wanted || null,
+      SOON.timeout,
+    );
+  };
+  const gaps = { owner: [] as number[], mirror: [] as number[] };
+  let lost = 0;
+  for (const [round, role] of [
+    ...Array<"owner">(cuts).fill("owner"),
+    "mirror" as const,
+  ].entries()) {
+    await allBack(lab);
+    const holders = await mirrored(lab, volume);
+    const manager = round % 2 === 0 ? holders.third : holders[role];
+    await lab.laptop.sh(`orch cluster transfer ${manager.name}`);
+    await goesOn();
+    const sinceMs = Date.now();
+    await holders[role].powerOff();
+    const { owner } = await mirrored(lab, volume);
+    await goesOn();
+    gaps[role].push(longestGapS(timesMs, sinceMs));
+    const before = [...confirmed];
+    const stored = new Set((await owner.sh(`orch exec ${job}.db ${keys}`)).split("\n"));
+    lost = before.filter((key) => !stored.has(key)).length;
+    await owner.sh(`orch exec ${job}.db ${check}`);
+    await holders[role].powerOn();
+  }
+  const all = (values: readonly number[]): string =>
+    values.map((each) => each.toFixed(1)).join(" ");
+  say(`${name}: ${lost} of ${confirmed.length} confirmed writes lost, and each check has passed`);
+  say(
+    `  owner lost:  median ${median(gaps.owner).toFixed(1)} s without writes (${all(gaps.owner)})`,
+  );
+  say(`  mirror lost: ${all(gaps.mirror)} s`);
+  await allBack(lab);
+  await lab.laptop.sh(
+    `orch down ${job} --volumes --yes; docker ps -q | xargs -r docker kill; pkill -f '[x]mlrpc' || true`,
+  );
+  return lost === 0 && median(gaps.owner) <= GOAL_S.owner && median(gaps.mirror) <= GOAL_S.mirror;
+}
