@@ -121,7 +121,7 @@ export function parseDocument(
   if (services === undefined && !isNothing(root) && root.tree.kind === "map") {
     refuse(reading, root, "the file has no services", "Add `services:` with at least one service.");
   }
-  const data = { job: name, root };
+  const data = { job: name, root, featureLevel: scope.featureLevel };
   const specs = services === undefined ? [] : readServices(reading, services, scope, data);
   const outcome = finish(reading, { name, services: specs }, fields.has("name"));
   if (outcome.kind === "invalid") return outcome;

@@ -11,11 +11,12 @@ import { type Field, readSection, refuse, warn } from "../reading.ts";
 import { checkEmptyStart, checkRecovery } from "./recovery.ts";
 import { withReplicaChoices } from "./replica-data.ts";
 import { DATA } from "../sections.ts";
-import { checkMirror } from "./mirror.ts";
+import { checkMirror, refuseMirror } from "./mirror.ts";
 
 export interface DataScope {
   readonly job: string;
   readonly root: Field;
+  readonly featureLevel: number;
 }
 
 /**
@@ -24,7 +25,7 @@ export interface DataScope {
  */
 export function withData(
   outer: Reading,
-  { job, root }: DataScope,
+  { job, root, featureLevel }: DataScope,
   services: readonly ServiceSpec[],
   fields: readonly Field[],
 ): readonly ServiceSpec[] {
@@ -71,6 +72,8 @@ export function withData(
     return { service, wide, uses };
   });
   const all = read.flatMap(({ uses }) => uses);
+  if (featureLevel < 5)
+    refuseMirror(reading, [...read.map(({ wide }) => wide), ...all.map(({ own }) => own)]);
   checkMounts(reading, all);
   noteLeftOut(reading, all);
   if (reading.problems.size === 0) checkRecovery(reading, { name: job, services }, all);
@@ -212,7 +215,7 @@ function checkMounts(reading: Reading, uses: readonly DataUse[]): void {
       refuse(
         reading,
         idle,
-        `orch cannot copy ${labelOf(mount)}, because ${obstacle}`,
+        `orch cannot ${idle === own.fields.get("mirror") ? "mirror" : "copy"} ${labelOf(mount)}, because ${obstacle}`,
         "Remove the key, and protect this data in another way.",
       );
   }
@@ -224,16 +227,23 @@ function noteLeftOut(reading: Reading, uses: readonly DataUse[]): void {
     uses.flatMap(({ data, all }) => (data && all.fields.size > 0 ? data.name : [])),
   );
   for (const { mount, item, data, obstacle, wide, all } of uses) {
-    const { copies = 0, backup = false } = wide.setting;
+    const { copies = 0, backup = false, mirror = false } = wide.setting;
     // Backups cover an absolute path by themselves.
     if (
-      (copies === 0 && (backup === false || obstacle === null)) ||
+      (copies === 0 && !mirror && (backup === false || obstacle === null)) ||
       all.fields.size > 0 ||
       (data && covered.has(data.name))
     )
       continue;
     if (writtenData({ job: "", volumes: [mount] }).length + anonymousTargets([mount]).length === 0)
       continue;
+    if (mirror && obstacle === null) {
+      const message = `x-orch.data does not mirror ${labelOf(mount)}, because it is an absolute path of the machine`;
+      const hint =
+        "If it holds data, give the mount `x-orch: {mirror: true}`, and otherwise `x-orch: {shared: true}`.";
+      warn(reading, item, message, hint);
+      continue;
+    }
     const hint =
       obstacle === null
         ? `If it needs copies, give the mount \`x-orch: {copies: ${copies}}\`. If it holds no data, give it \`x-orch: {copies: 0, backup: false}\`.`

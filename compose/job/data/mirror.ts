@@ -3,6 +3,7 @@ import { asksForMirror } from "../../../state/data/protection.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import type { Reading } from "../../document/problem.ts";
 import { type Field, refuse } from "../reading.ts";
+import type { DataKeys } from "./data-keys.ts";
 import { type DataUse, labelOf } from "./data-use.ts";
 
 /**
@@ -29,6 +30,13 @@ export function checkMirror(reading: Reading, job: JobSpec, uses: readonly DataU
   }
 }
 
+/** Nodes of the last release do not know the key, whatever its value is. */
+export function refuseMirror(reading: Reading, keys: readonly DataKeys[]): void {
+  const hint = "Upgrade all nodes, and run `orch cluster finalize`.";
+  for (const field of new Set(keys.flatMap(({ fields }) => fields.get("mirror") ?? [])))
+    refuse(reading, field, "mirror needs feature level 5, which the cluster has not reached", hint);
+}
+
 function checkGroup(
   reading: Reading,
   field: Field,
@@ -46,10 +54,5 @@ function checkGroup(
         ? `Give that mount \`x-orch: {mirror: true}\`. ${shared}`
         : `orch cannot mirror it, because ${left.obstacle}. ${shared}`;
     refuse(reading, field, message, hint);
-  }
-  const process = group.find(({ service }) => service.image === null)?.service;
-  if (process !== undefined) {
-    const message = `${process.name} cannot use mirrored data, because it runs without a container`;
-    refuse(reading, field, message, "Give it an image.");
   }
 }
