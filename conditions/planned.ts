@@ -6,6 +6,7 @@ import { nodeOfVolume } from "../state/indexes.ts";
 import { keyOf, openOperations } from "../state/data/records.ts";
 import type { NodeRecord } from "../state/nodes/node-record.ts";
 import { jobOf } from "./condition.ts";
+import { setsOn } from "../state/data/mirror-sets.ts";
 
 /** Planned work that has taken longer than this no longer explains a problem. */
 export const PLANNED_MS = 600_000;
@@ -53,12 +54,13 @@ export function plannedTest(facts: PlannedFacts): (condition: Condition) => bool
   };
 }
 
-/** The jobs that have tasks, data or copies on these nodes. */
+/** The jobs that have tasks, data, copies or mirrors on these nodes. */
 function jobsOn(state: ClusterState, nodes: readonly NodeRecord[]): ReadonlySet<string> {
   const rows = nodes.flatMap(({ id }) => [
     ...state.tasksOfNode(id),
     ...state.volumes.where(nodeOfVolume, id),
     ...state.keptData.where(nodeOfKept, id),
+    ...setsOn(state, id),
   ]);
   return new Set(rows.map(({ job }) => job));
 }

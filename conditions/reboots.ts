@@ -26,6 +26,11 @@ const IGNORED: ReadonlySet<Condition["code"]> = new Set([
 ]);
 /** A reboot would disturb this work, which ends by itself. */
 const BUSY: ReadonlySet<Condition["code"]> = new Set(["updating", "data-moving"]);
+const OF_MIRRORS: ReadonlySet<Condition["code"]> = new Set([
+  "one-disk",
+  "mirror-unmounted",
+  "mirror-pending",
+]);
 
 export interface RebootFacts {
   readonly state: ClusterState;
@@ -164,7 +169,9 @@ export function whyNotNow(facts: RebootFacts, node: NodeRecord): string | null {
   }
   const rebuilt = facts.state.mirrorSets.values().find(({ mirror }) => mirror?.isCurrent === false);
   if (rebuilt !== undefined) return `the mirror of ${rebuilt.job} is catching up`;
-  const busy = facts.conditions.find(({ code }) => BUSY.has(code));
+  const busy = facts.conditions.find(
+    ({ code, severity }) => BUSY.has(code) || (severity === "progress" && OF_MIRRORS.has(code)),
+  );
   return busy === undefined ? null : `other work is under way (${busy.summary})`;
 }
 

@@ -28,6 +28,8 @@ const CODES: Readonly<Record<Code, readonly [Consequence["severity"], string]>> 
   preempted: ["warning", "# (has|have) to make room"],
   "address-lost": ["warning", "Visitors who use its address get no answer"],
 };
+/** The fewest voters of which one may fail. */
+export const SAFE_VOTERS = 3;
 const ORDER: readonly string[] = Object.keys(CODES);
 const MAY_HOLD: ReadonlySet<string> = new Set(["ready", "holds"]);
 

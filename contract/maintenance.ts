@@ -34,6 +34,10 @@ export const drainSchema = shape("Drain", {
     )
     .optional()
     .describe("Anonymous volumes and files that stay on the node when a task moves away"),
+  mirrored: z
+    .array(z.object({ name: z.string(), to: z.string().describe("The name of the mirror's node") }))
+    .optional()
+    .describe("The volumes that go on at their mirror, if the node is drained or leaves"),
   missingCopies: z
     .array(
       operationSchema.shape.volumes.element.omit({ isCovered: true }).extend({
@@ -43,7 +47,7 @@ export const drainSchema = shape("Drain", {
         ...conditionSchema.pick({ summary: true, cause: true, remedy: true }).shape,
       }),
     )
-    .describe("The volumes that lack copies without this node"),
+    .describe("The volumes that lack copies or a mirror without this node"),
 });
 export interface DrainView extends DataOf<typeof drainSchema> {}
 export type DrainTaskView = DrainView["tasks"][number];

@@ -21,6 +21,8 @@ import { MASS_FAILURE_HOLD_MS, MASS_FAILURE_WINDOW_MS } from "./mass-failure.ts"
 import { PassCache } from "./pass-cache.ts";
 import { endingOfTask, faultlessReport } from "./preview.ts";
 import { type PassOptions, schedule } from "./schedule.ts";
+import { mirrorOrders } from "../state/data/mirror-orders.ts";
+import { dueMirrorSteps } from "./data/mirrors.ts";
 
 /* The manager does nothing else meanwhile, so the work for one node has limits. */
 const MAX_ACTIONS = 2_000;
@@ -50,9 +52,9 @@ type Options = Pick<PassOptions, "busyNodes" | "massFailurePercent"> &
   Pick<StepContext, "describe">;
 
 /**
- * Declares a node down in a copy of the state, and lets the scheduler and the automatic recovery
- * work until nothing more would happen. Tasks start and stop at once, and data is in place at once.
- * Does not change `original`.
+ * Declares a node down in a copy of the state, and lets the scheduler, the mirrors and the
+ * automatic recovery work until nothing more would happen. Tasks start and stop at once, and data
+ * is in place at once. Does not change `original`.
  */
 export function rehearseLoss(
   original: ClusterState,
@@ -106,6 +108,7 @@ class Rehearsal {
     while (this.#empty().length > 0) {
       if (this.#actionsLeft <= 0 || this.#visitsLeft <= 0) return end(true);
       const before = state.hash();
+      this.#promoteMirrors();
       this.#recover();
       const wakeAtMs = this.#schedule(cache);
       this.#work();
@@ -177,6 +180,20 @@ class Rehearsal {
       const preemptedBy = message.code === "preempted" ? message.by : null;
       if (task !== undefined && isAtWork(task) && !this.#casualties.has(task.id))
         this.#casualties.set(task.id, { task, preemptedBy, waitMs: null });
+    }
+  }
+
+  /** Lets the mirrors of the node take over, and mount their images. */
+  #promoteMirrors(): void {
+    const state = this.#state;
+    for (const command of [...dueMirrorSteps(state, this.#timeMs)]) {
+      const { owner, mirror = null } = state.mirrorSets.get(command.set) ?? {};
+      if (command.step.kind !== "promote" || owner !== this.#node || mirror === null) continue;
+      this.#apply(command);
+      const { node } = mirror;
+      for (const { id, operation } of mirrorOrders(state, node))
+        if (operation === command.set)
+          this.#apply({ kind: "data-result", node, order: id, result: { mirror: "mounted" } });
     }
   }
 

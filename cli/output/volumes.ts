@@ -15,6 +15,7 @@ function size(count: number | null = null): string {
 export function printVolumes(volumes: readonly VolumeDetails[], nowMs: number): void {
   const details = Object.entries<(volume: VolumeDetails) => string>({
     SIZE: (volume) => size(volume.bytes),
+    MIRROR: mirrorText,
     COPIES: (volume) => copiesText(volume, nowMs),
     PAUSE: ({ pauseMs }) => (pauseMs === null ? "-" : `${pauseMs}ms`),
     BACKUPS: ({ backups }) =>
@@ -32,8 +33,19 @@ export function printVolumes(volumes: readonly VolumeDetails[], nowMs: number): 
         age(volume.createdAt, nowMs),
       ].concat(details.map(([, cell]) => cell(volume))),
     ),
-    (row) => (statusOf(volumes[row]) === "ready" ? null : "yellow"),
+    (row) => (isWell(volumes[row]) ? null : "yellow"),
   );
+}
+
+function isWell(volume: VolumeDetails | undefined): boolean {
+  return statusOf(volume) === "ready" && (volume?.mirror?.state ?? "current") === "current";
+}
+
+function mirrorText({ mirror }: VolumeDetails): string {
+  if (mirror === undefined) return "-";
+  const { state, nodeName, percent } = mirror;
+  if (state === "none") return "none (one disk)";
+  return [nodeName, state, percent === null ? null : `${percent}%`].filter(Boolean).join(" ");
 }
 
 function statusOf(volume: VolumeDetails | undefined): string {
@@ -69,8 +81,8 @@ export function printKept(kept: readonly KeptView[], nowMs: number): void {
 export function printOperations(operations: readonly OperationView[], nowMs: number): void {
   printTable(
     ["OPERATION", "OF", "AGE", "DONE", "LEFT", "STATE"],
-    operations.map(({ kind, subject, createdAt, progress, message, failure, trouble }) => [
-      kind,
+    operations.map(({ kind, mirror, subject, createdAt, progress, message, failure, trouble }) => [
+      mirror === "switch" ? mirror : kind,
       subject,
       age(createdAt, nowMs),
       size(progress?.doneBytes) + (progress?.totalBytes ? ` / ${size(progress.totalBytes)}` : ""),

@@ -36,26 +36,21 @@ test("it names what stops and the lines that prevent it, and changes nothing", a
 If b dies:
   critical: shop.db stops until somebody acts
     The data shop_db is on this machine. Needed by shop.web.
-    Let orch recover from a copy, without the later writes, with the snippet for shop below and: orch node label a disk=ssd
+    Mirror the data, and lose no confirmed write, with the snippet for shop below and: orch node label a disk=ssd
   critical: All of shop_db is lost
     It has no backup, and no copy on a node that is up.
-    Keep a copy, with the snippet for shop below.
+    Mirror the data, and lose no confirmed write, with the snippet for shop below and: orch node label a disk=ssd
 
 If a or c dies, nothing stops.
 
 Snippet for shop (merge it into the job's file, or add it with -f):
 
-services:
-  db:
-    x-orch: { partition: at-most-one }
 volumes:
   db:
-    x-orch: { copies: 1, recover: { after: 5m, max_age: 1h } }
+    x-orch: { mirror: true }
 
 Its price:
-  - With at-most-one, db can have no canary. Each release stops first, so clients get errors for some seconds. Tasks stop when their node loses the manager.
-  - Each copy of changed data pauses the writers for a moment. The data needs its size again on its own disk, and on each node with a copy.
-  - An automatic recovery loses the writes after the last copy. Copies are 15 minutes apart, unless you set \`every\`.
+  - With a mirror, the services with data restart once, and then share one node. Each commit waits for the mirror, and the data needs its size there too. Over a slow or distant link, \`copies\` are better, and lose the latest writes. A service that replicates itself is better if it must not restart when a node fails.
 `,
   });
   expect(await run("--what-if", "c")).toMatchObject({
@@ -73,7 +68,7 @@ Its price:
   const after = await run("--what-if");
   expect(after.code).toBe(0);
   expect(after.stdout).toMatch(
-    /shop.db stops until the automatic recovery\n.*after 5 minutes.*\n.*latest writes to shop_db.*\n.*The copy on a is \d+ seconds old/,
+    /shop.db stops for a moment\n.*Its mirror on a takes over with every confirmed write/,
   );
 });
 

@@ -86,6 +86,10 @@ export const operationSchema = shape("VolumeOperation", {
     "snapshot",
   ]),
   isScheduled: z.boolean(),
+  mirror: z
+    .enum(["switch", "into", "out-of"])
+    .exactOptional()
+    .describe("Set if a move hands the data to its mirror, or takes it into or out of its set"),
   subject: text.describe("Its data, in words"),
   volumes: z.array(names.extend({ isCovered: z.boolean().describe("It has data for the volume") })),
   datasets: z

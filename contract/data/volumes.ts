@@ -5,6 +5,18 @@ import { shape, time } from "../common.ts";
 import { NAME_SCHEMA, nodeParams, READ_QUERY } from "../input.ts";
 import { listOf, one, read, write } from "../route.ts";
 
+export const MIRROR_STATES = ["current", "catching-up", "none", "unmounted"] as const;
+
+const mirrorSchema = z.object({
+  state: z
+    .enum(MIRROR_STATES)
+    .describe("Only `current` means two disks. `unmounted`: no node serves the data now"),
+  nodeName: z.string().nullable().describe("The node of the mirror, if there is one"),
+  percent: z.number().nullable().describe("How far it has caught up, if that is known"),
+  message: z.string().describe("The state in words, with what it waits for"),
+});
+export interface MirrorView extends DataOf<typeof mirrorSchema> {}
+
 /** Where the data of one slot is. */
 export const volumeSchema = shape("Volume", {
   name: z.string().describe("<job>_<volume>, or <job>:<path> for a path of the machine"),
@@ -17,6 +29,7 @@ export const volumeSchema = shape("Volume", {
     .describe("removed: the node is no longer a member"),
   isMissing: z.boolean().describe("The node's engine no longer has the volume"),
   mirrorSet: z.string().optional().describe("The mirror set that has the data, if it is mirrored"),
+  mirror: mirrorSchema.exactOptional().describe("Set if the data is in a mirror set"),
   isUsed: z.boolean().describe("A task has started with the data"),
   tasks: z.array(z.string()).describe("The tasks that use the data and have not ended"),
   createdAt: time,

@@ -8,7 +8,7 @@ import { faultSchema, problemSchema, shape } from "../common.ts";
 import { flag, jobParams, NAME_SCHEMA, READ_QUERY } from "../input.ts";
 import { listOf, one, read, write } from "../route.ts";
 import { submissionParams, submissionSchema } from "./submission.ts";
-import { dataWarningsSchema } from "./jobs.ts";
+import { dataWarningsSchema, mirrorNotesSchema } from "./jobs.ts";
 
 const text = z.string();
 
@@ -69,6 +69,7 @@ export const previewSchema = z.object({
     .describe("The first 1,000 steps"),
   counts: z.record(action, z.int()).describe("Includes the steps that were left out"),
   dataWarnings: dataWarningsSchema,
+  mirrorNotes: mirrorNotesSchema.exactOptional(),
   takeOver: takeOverViewSchema.exactOptional(),
   notices: z.array(noticeSchema).exactOptional().describe("What an upgrade changes for the job"),
 });

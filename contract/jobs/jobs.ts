@@ -49,6 +49,31 @@ export const dataWarningsSchema = z
   .exactOptional()
   .describe("Where the job's data is less safe than it may seem; absent in lists");
 
+export const mirrorNotesSchema = z
+  .array(z.string())
+  .describe("Which data will move into or out of the mirror, and what a new mirror will cost");
+
+const mirroringSchema = z.object({
+  wait: z
+    .object({
+      message: z.string(),
+      percent: z.number().nullable().describe("How far the mirror has caught up"),
+      hasFailed: z.boolean().describe("It cannot end until somebody acts"),
+      failedAt: time
+        .nullable()
+        .describe("When a try last failed, if no other node is likely to help"),
+    })
+    .nullable()
+    .describe(
+      "Null if the data is where `mirror` wants it, with two disks if there are two machines",
+    ),
+  moves: z
+    .array(z.object({ index: count, finishedAt: time.nullable() }))
+    .describe("The recent operations that move data into or out of the mirror"),
+  notes: mirrorNotesSchema,
+});
+export interface MirroringView extends DataOf<typeof mirroringSchema> {}
+
 const canaryViewSchema = tallySchema.extend({
   state: z
     .enum(["starting", "serving", "undecided", "passed", "promoted"])
@@ -108,7 +133,7 @@ export interface ScheduleView extends DataOf<typeof scheduleViewSchema> {}
 
 const lossRuleSchema = z
   .object({
-    rule: z.enum(["moves", "waits-for-data", "not-replaced", "starts-empty"]),
+    rule: z.enum(["moves", "waits-for-data", "not-replaced", "starts-empty", "fails-over"]),
     afterMs: z
       .int()
       .min(0)
@@ -173,6 +198,9 @@ export const jobSchema = shape("Job", {
     .exactOptional()
     .describe("What is wrong with it, or under way"),
   dataWarnings: dataWarningsSchema,
+  mirroring: mirroringSchema
+    .exactOptional()
+    .describe("Set if its data is mirrored, should be, or was until lately; absent in lists"),
   snapshot: z
     .object({
       id: count,

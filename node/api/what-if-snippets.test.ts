@@ -26,8 +26,18 @@ services:
   web: {image: web, depends_on: [db], volumes: ["html:/html", "up:/up"]}
 volumes: {db: {}, html: {}, up: {}}`;
 
+const COPIED = BLOG.replace("{db: {},", "{db: {x-orch: {copies: 1}},");
+
+test("unprotected data gets a mirror, whose price says when other ways are better", async () => {
+  const [snippet] = await snippetsFor(sceneOf(BLOG));
+  expect(snippet?.text.match(/x-orch.*/g)).toEqual(Array(3).fill("x-orch: { mirror: true }"));
+  expect(snippet?.prices).toEqual([
+    expect.stringMatching(/commit waits.*`copies`.*replicates itself/),
+  ]);
+});
+
 test("a job gets one snippet that names each key once, with its price", async () => {
-  const [snippet, ...others] = await snippetsFor(sceneOf(BLOG));
+  const [snippet, ...others] = await snippetsFor(sceneOf(COPIED));
   expect(others).toEqual([]);
   expect(snippet?.text.match(/partition/g)).toHaveLength(2);
   expect(snippet?.text.match(/copies: 1, recover/g)).toHaveLength(3);
@@ -39,6 +49,7 @@ test("a job gets one snippet that names each key once, with its price", async ()
 
 test.each([
   ["named volumes", BLOG],
+  ["copies of one volume", COPIED],
   [
     "a canary",
     `services: {web: {image: web, volumes: ["up:/up"], deploy: {update_config: {order: start-first}},

@@ -9,6 +9,8 @@ import type { JobSpec } from "../../state/spec.ts";
 
 /** What a key costs. `#` stands for the services or volumes that get it. */
 const PRICES: Readonly<Record<string, string>> = {
+  mirror:
+    "With a mirror, the services with data restart once, and then share one node. Each commit waits for the mirror, and the data needs its size there too. Over a slow or distant link, `copies` are better, and lose the latest writes. A service that replicates itself is better if it must not restart when a node fails.",
   partition:
     "With at-most-one, # can have no canary. Each release stops first, so clients get errors for some seconds. Tasks stop when their node loses the manager.",
   canary: "It removes the canary of #.",

@@ -4,6 +4,7 @@ import { editIndex } from "../../state/tasks/maintenance.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { hasChangingSlots, isBatch } from "../../state/services/slots.ts";
 import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
+import { awaitsMirrors } from "./switches.ts";
 
 /** How long a leaving node stays after a move has failed, so that its user hears of it. */
 const TELL_MS = 5_000;
@@ -49,10 +50,13 @@ function hasArrived(task: Task): boolean {
 
 /**
  * Whether a leaving node should stay for a replacement that is on trial. `orch node leave` often
- * talks to that node, and could not tell the result otherwise.
+ * talks to that node, and could not tell the result otherwise. It stays for a switch however long
+ * that takes, because it may have the only whole image.
  */
 export function awaitsReplacement(state: ClusterState, node: NodeRecord, now: Millis): boolean {
-  if (!node.leaving || now >= (node.emptyByMs ?? 0) || node.liveness !== "ready") return false;
+  if (!node.leaving || node.liveness !== "ready") return false;
+  if (awaitsMirrors(state, node)) return true;
+  if (now >= (node.emptyByMs ?? 0)) return false;
   return departures(state, node).some(({ current }) => {
     const { movedFrom, moveFailure } = current;
     const isTold = moveFailure?.retry === "later" && moveFailure.atMs + TELL_MS <= now;

@@ -27,6 +27,7 @@ import { needsReplacement } from "./sick.ts";
 import type { Answers } from "../../state/ingress/answers.ts";
 import { waitsForBoot } from "./shutdown.ts";
 import { mayFlee } from "./degraded.ts";
+import { switchesFrom } from "./switches.ts";
 
 type Cause = Extract<Reason, { readonly code: "moves" }>["cause"];
 
@@ -138,6 +139,9 @@ export class Moves {
     if (isUnknown(task, node) && !isHeld) return true;
     this.#pass.wakeAt(node.emptyByMs);
     if (isHeld) return false;
+    // The switch stops the task when the mirror is ready for it.
+    if (switchesFrom(this.#pass.state, node).some(({ tasks }) => tasks.includes(task)))
+      return false;
     if (runsToItsEnd(job, task)) return task.released === null;
     return !isUp(task) || this.#obstacles.of(job, task) !== null;
   }

@@ -41,12 +41,31 @@ export function Volumes({ volumes }: { readonly volumes: readonly Volume[] | nul
             />
           ),
         Size: ({ bytes }) => size(bytes),
+        ...(volumes?.some(({ mirror }) => mirror) && { Mirror }),
         Copies,
         Pause: ({ pauseMs = null }) => pauseMs !== null && `${pauseMs} ms`,
         Backups,
         Created: ({ createdAt }) => <Ago time={createdAt} />,
       }}
     />
+  );
+}
+
+const MIRROR_TONES = {
+  current: "good",
+  "catching-up": "busy",
+  none: "warn",
+  unmounted: "bad",
+} as const;
+
+function Mirror({ mirror }: Volume): VNode | null {
+  if (mirror === undefined) return null;
+  const { state, nodeName, percent, message } = mirror;
+  const text = state === "none" ? "one disk" : state + (percent === null ? "" : ` ${percent} %`);
+  return (
+    <div title={message}>
+      {nodeName && <NodeLink name={nodeName} />} <Badge tone={MIRROR_TONES[state]} text={text} />
+    </div>
   );
 }
 
@@ -135,7 +154,7 @@ export function Operations({ rows }: { readonly rows: readonly OperationView[] }
         keyOf={({ id }) => id}
         columns={{
           Data: ({ subject }) => <strong>{subject}</strong>,
-          Operation: ({ kind }) => kind,
+          Operation: ({ kind, mirror }) => (mirror === "switch" ? mirror : kind),
           Began: ({ createdAt }) => <Ago time={createdAt} />,
           Done: ({ progress }) =>
             progress &&

@@ -55,7 +55,9 @@ export async function nodeDrain(
   const staying = dataOn(await readData(client), node).filter(({ isTied }) => isTied);
   if (staying.length > 0 && verdict.kind !== "cancelled") {
     const message = `The data of ${volumesInWords(staying)} stays on ${name}`;
-    const hint = `\`orch node drain ${name} --with-data\` moves it.`;
+    const hint = staying.every(({ mirror }) => mirror)
+      ? "It switches to its mirror when that is current. `orch status` says what that waits for."
+      : `\`orch node drain ${name} --with-data\` moves it.`;
     if (withData) throw new OrchError(fault("conflict", message, hint, { node }));
     if (!json && !quiet) note(`${message}. ${hint}`);
   }

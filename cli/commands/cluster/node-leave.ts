@@ -61,7 +61,7 @@ export async function nodeLeave(
   const asks = yes !== true && !json && !quiet && canAsk();
   if (asks && !(await mayLeaveData(client, node).catch(onWorker(() => mayStopTasks(client, node)))))
     return note("Nothing was changed.");
-  const data = await dataNotes(client, node).catch(onWorker(() => [DATA_STAYS]));
+  const data = await dataNotes(client, node, true).catch(onWorker(() => [DATA_STAYS]));
   const members = await client.get("/v1/nodes").catch(onWorker(() => []));
   const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
   const before = await findDrain(client, node);
@@ -109,10 +109,11 @@ async function mayStopTasks(client: Client, node: NodeView): Promise<boolean> {
 /** Asks if the node has data that could still move, or if a volume would be without a copy. */
 async function mayLeaveData(client: Client, node: NodeView): Promise<boolean> {
   const { id, name } = node;
-  const own = dataOn(await readData(client), id).filter(
-    ({ nodeStatus, startsEmpty }) => nodeStatus === "ready" && !startsEmpty,
-  );
-  const bare = (await findDrain(client, node))?.missingCopies.filter(({ copies }) => !copies) ?? [];
+  const drain = await findDrain(client, node);
+  const own = dataOn(await readData(client), id)
+    .filter(({ nodeStatus, startsEmpty }) => nodeStatus === "ready" && !startsEmpty)
+    .filter((volume) => !drain?.mirrored?.some((each) => each.name === volume.name));
+  const bare = drain?.missingCopies.filter(({ copies }) => !copies) ?? [];
   for (const line of copyWarnings(bare)) note(line);
   if (own.length === 0) return bare.length === 0 || confirms("Leave without a new copy?");
   note(`The data of ${volumesInWords(own)} would stay on ${name}, out of reach of its services.`);
@@ -127,7 +128,7 @@ async function mayLeaveData(client: Client, node: NodeView): Promise<boolean> {
 export async function nodeRm(context: CommandContext, name: string, force: boolean): Promise<void> {
   const { client, json, quiet } = context;
   const node = await client.get("/v1/nodes/{id}", { id: name });
-  const data = await dataNotes(client, node);
+  const data = await dataNotes(client, node, false);
   const written = await client.remove("/v1/nodes/{id}", { id: node.id, force: force || undefined });
   const remaining = await findNode(client, node);
   if (remaining !== null) await untilGone(context, remaining, REMOVAL);
@@ -140,26 +141,41 @@ export async function nodeRm(context: CommandContext, name: string, force: boole
 
 /**
  * Says which data stays on the machine of a node that goes. Call this before the node leaves,
- * because the client may be connected to that node.
+ * because the client may be connected to that node. `isGentle`: the node stays for a switch.
  */
-async function dataNotes(client: Client, member: NodeView): Promise<readonly string[]> {
+async function dataNotes(
+  client: Client,
+  member: NodeView,
+  isGentle: boolean,
+): Promise<readonly string[]> {
   const { id, name, status } = member;
   const data = await readData(client);
   const volumes = await client.get("/v1/volumes");
   const names = new Set(volumes.filter(({ node }) => node === id).map((volume) => volume.name));
   const replicas = data.volumes.filter(({ node, startsEmpty }) => node === id && startsEmpty);
   for (const replica of replicas) names.delete(replica.name);
-  const own = dataOn(data, id).filter(({ isTied, startsEmpty }) => isTied && !startsEmpty);
+  const drain = await findDrain(client, member);
+  const mirrored = dataOn(data, id).filter(
+    ({ name: volume, mirror }) =>
+      mirror?.state === "current" ||
+      (isGentle && drain?.mirrored?.some((each) => each.name === volume)),
+  );
+  for (const volume of mirrored) names.delete(volume.name);
+  const own = dataOn(data, id).filter(
+    (each) => each.isTied && !each.startsEmpty && !mirrored.includes(each),
+  );
   const copied = own.filter(({ copies }) => copies.length > 0);
   const saved = own.filter((each) => !copied.includes(each) && each.backups.some(({ at }) => at));
   const exposed =
     data?.volumes.filter(
       ({ copies }) => copies.length > 0 && copies.every(({ node }) => node === id),
     ) ?? [];
-  const short = (await findDrain(client, member))?.missingCopies.filter(
+  const short = drain?.missingCopies.filter(
     (each) => !exposed.some((other) => other.name === each.name && other.slot === each.slot),
   );
   return [
+    mirrored.length > 0 &&
+      `The data of ${volumesInWords(mirrored)} goes on at its mirror, and its services restart there.`,
     replicas.length > 0 &&
       `The data of ${volumesInWords(replicas)} stays on the machine of ${name}. Each replica starts empty on a free node, once the other replicas are healthy.`,
     names.size > 0 &&

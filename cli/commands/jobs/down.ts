@@ -98,11 +98,17 @@ export async function declaredExternal(job: string): Promise<readonly string[]> 
 
 async function noteFolders(client: Client, job: string): Promise<void> {
   const [records, data] = [await client.get("/v1/volumes"), await readData(client)];
-  for (const { name, nodeName } of records.filter((each) => each.name.startsWith(`${job}:`))) {
+  for (const { name, nodeName, mirrorSet } of records.filter((each) =>
+    each.name.startsWith(`${job}:`),
+  )) {
     const place = `${name.slice(job.length + 1)} on ${nodeName}`;
     // Once the job is gone, only a folder in its home has a short name.
     const short = data.volumes.find((each) => each.name === name)?.shortName ?? name;
     const command = orchWith(ownCommand())("volume", "rm", short);
+    if (mirrorSet !== undefined && short === name) {
+      note(`Kept the mirrored data of ${place}. \`orch volume forget ${name}\` gives it up.`);
+      continue;
+    }
     note(
       short === name
         ? `Kept ${place}, because it is a path of the machine.`

@@ -78,6 +78,7 @@ function lossRuleLines({ services }: JobView): readonly string[] {
 
 function ruleText({ type, whenLost: { rule, afterMs, because } }: ServiceView): string {
   if (rule === "waits-for-data") return `wait for it, because ${because ?? "it has their data"}`;
+  if (rule === "fails-over") return "go on at the mirror of their data, if that is current";
   if (rule === "starts-empty")
     return `start empty on another node after ${Math.ceil(afterMs / 1_000)} s`;
   if (rule === "not-replaced" && type === "batch")

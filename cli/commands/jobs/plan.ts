@@ -58,6 +58,7 @@ function printPlan(view: PlanView): void {
   }
   for (const line of view.takeOver ? takeOverLines(view.takeOver) : []) print(line);
   if (view.snapshot !== undefined) print(snapshotLine(view.snapshot));
+  for (const line of view.mirrorNotes ?? []) print(line);
   const waiting = wait === 0 ? "" : `, ${wait} without a node`;
   print(
     `${place} to place, ${restart} to restart, ${stop} to stop${waiting}. Nothing was changed.`,

@@ -1,5 +1,5 @@
 import { isProblem } from "../../../conditions/condition.ts";
-import type { DataWarning, JobPutView } from "../../../contract/jobs/jobs.ts";
+import type { DataWarning, JobPutView, JobView } from "../../../contract/jobs/jobs.ts";
 import { showConditions } from "../../output/conditions.ts";
 import type { OrchError } from "../../../lib/errors.ts";
 import type { ImageFlags } from "../../build/prepare.ts";
@@ -14,7 +14,7 @@ import { reachableUrls, versionNotes } from "../../submit/run-notes.ts";
 import { type ComposeSubmission, readSubmission, submit } from "../../submit/submission.ts";
 import { requireName } from "../../target.ts";
 import { bySlot } from "../../output/views.ts";
-import { type JobSnapshot, waitForJob } from "../../wait/job.ts";
+import { type JobSnapshot, readJob, waitForJob } from "../../wait/job.ts";
 import { PortWatch } from "../../wait/port-watch.ts";
 import { usageError } from "../../errors.ts";
 import { withFlags } from "../../submit/choice.ts";
@@ -50,6 +50,7 @@ export interface RunFlags {
   readonly constraint?: readonly string[];
 }
 
+const MIRROR_CODES: ReadonlySet<string> = new Set(["one-disk", "no-failover", "mirror-full"]);
 /** The default timeout. A node may need minutes to pull a large image. */
 const DEFAULT_WAIT_MS = 300_000;
 
@@ -72,10 +73,13 @@ export async function run(
   const { name } = written;
   if (!silent && !written.changed && !flags.takeOver)
     note(`Job ${name} has not changed, and stays at version ${written.version}.`);
-  const [lines, emptied] = silent
-    ? [[], []]
-    : await Promise.all([versionNotes(client, written), emptyPaths(client, written)]);
-  for (const line of lines) note(line);
+  const sinceMs = client.dateMs;
+  const [lines, first] = silent
+    ? [[], null]
+    : await Promise.all([versionNotes(client, written), changedJob(client, written)]);
+  const emptied = first?.dataWarnings?.filter(({ code }) => code === "starts-empty") ?? [];
+  const ofMirror = first?.mirroring?.notes ?? [];
+  for (const line of [...lines, ...ofMirror]) note(line);
   noteDataWarnings(emptied);
   if (!flags.wait || flags.detach === true) {
     // The job was submitted, so a failure of this read must not fail the command.
@@ -91,16 +95,7 @@ export async function run(
     const { followTakeOver } = await import("../../wait/take-over.ts");
     await followTakeOver(client, name, { quiet: silent, limitMs: context.timeoutMs ?? Infinity });
   }
-  const { job, tasks } = await waitForJob(client, {
-    name,
-    timeoutMs: context.timeoutMs ?? DEFAULT_WAIT_MS,
-    version: written.version,
-    changed: written.changed,
-    isPatient: context.timeoutMs === null,
-    ports: new PortWatch({ notesRoutes: !written.hasRoutes }),
-    progress: !silent,
-    signal: null,
-  });
+  const { job, tasks } = await waitForRun(context, written, sinceMs, silent || ofMirror.length > 0);
   // The volumes that an image declares are known only now.
   const isNews = ({ code, message }: DataWarning): boolean =>
     code !== "starts-empty" ||
@@ -112,14 +107,40 @@ export async function run(
   if (written.hasRoutes || job.deployment?.failure) await requireRoutes(context, job);
 }
 
-/** The user must hear of these before the wait, which may fail for this very reason. */
-async function emptyPaths(
+/** Waits for the deployment, and then for the mirror. `isTold`: its notes need no printing. */
+async function waitForRun(
+  context: CommandContext,
+  { name, version, changed, hasRoutes }: JobPutView,
+  sinceMs: number,
+  isTold: boolean,
+): Promise<JobSnapshot> {
+  const { client, json, quiet, timeoutMs } = context;
+  const deployed = await waitForJob(client, {
+    name,
+    timeoutMs: timeoutMs ?? DEFAULT_WAIT_MS,
+    version,
+    changed,
+    isPatient: timeoutMs === null,
+    ports: new PortWatch({ notesRoutes: !hasRoutes }),
+    progress: !json && !quiet,
+    signal: null,
+  });
+  if (deployed.job.mirroring === undefined || deployed.job.deployment?.failure) return deployed;
+  if (!isTold) for (const line of deployed.job.mirroring.notes) note(line);
+  const { waitForMirror } = await import("../../wait/mirror.ts");
+  await waitForMirror(context, deployed.job, sinceMs);
+  // A move has replaced the tasks.
+  const [job, tasks] = await readJob(client, name);
+  return { job, tasks: tasks.filter(({ state }) => state === "running") };
+}
+
+/** The user must hear what happens to the data before the wait, which may fail for that reason. */
+async function changedJob(
   client: Client,
   { name, version, changed }: JobPutView,
-): Promise<readonly DataWarning[]> {
-  if (!changed || version === 1) return [];
-  const job = await client.get("/v1/jobs/{name}", { name }).catch(() => null);
-  return job?.dataWarnings?.filter(({ code }) => code === "starts-empty") ?? [];
+): Promise<JobView | null> {
+  if (!changed || version === 1) return null;
+  return client.get("/v1/jobs/{name}", { name }).catch(() => null);
 }
 
 async function report(
@@ -139,8 +160,8 @@ async function report(
   noteIsolation(job, note);
   // A new job that is over as a whole was a one-off command.
   if (!hasChanged || job.status !== "complete") noteEnded(job);
-  const others = job.conditions?.filter(
-    (each) => each.subject.kind === "service" && each.code !== "service-ended",
+  const others = job.conditions?.filter(({ subject, code }) =>
+    subject.kind === "service" ? code !== "service-ended" : MIRROR_CODES.has(code),
   );
   const shown = others?.filter((each) => isProblem(each) || each.code === "start-repeated");
   showConditions(shown ?? [], client.dateMs, note);

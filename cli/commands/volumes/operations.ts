@@ -42,13 +42,15 @@ export async function volumeMove(
       `--with needs an absolute path, not "${relative}"`,
       "A job's relative folders move without it.",
     );
-  const { name, slot, shortName, nodeName, nodeStatus } = await readReplica(
+  const { name, slot, shortName, nodeName, nodeStatus, mirror } = await readReplica(
     client,
     text,
     flags.slot,
   );
   if (nodeStatus === "down" || nodeStatus === "removed") {
-    const hint = `Bring the node back, or start from a copy with \`orch volume recover ${shortName} --slot ${slot}\`.`;
+    const hint = mirror?.nodeName
+      ? `${mirror.message}.`
+      : `Bring the node back, or start from a copy with \`orch volume recover ${shortName} --slot ${slot}\`.`;
     throw new OrchError(
       fault("unreachable", `${shortName} is on ${nodeName}, which is ${nodeStatus}`, hint),
     );
@@ -58,7 +60,16 @@ export async function volumeMove(
     body: { slot, node, paths },
   });
   if (index === null) return report(context, [], [`${shortName} is already on ${nodeName}.`]);
-  for (const { subject, services } of await readOperations(context, [index])) {
+  for (const { subject, services, mirror: kind } of await readOperations(context, [index])) {
+    if (kind === "switch") {
+      const isThere = mirror?.state === "current" && mirror.nodeName === node;
+      const how = isThere
+        ? "which has every write"
+        : "which first catches up while the services run";
+      tell(context, `Switching ${subject} from ${nodeName} to the mirror on ${node}, ${how}.`);
+      if (services.length > 0) tell(context, `${listInWords(services)} will restart there.`);
+      continue;
+    }
     tell(context, `Moving ${subject} from ${nodeName} to ${node}.`);
     if (services.length > 0)
       tell(context, `${listInWords(services)} will stop for the last changes, and move too.`);
@@ -122,6 +133,14 @@ export async function tellPlaces(
       continue;
     }
     tell(context, `The data of ${subject} is now on ${targets[0]?.nodeName}.`);
+    if (operation.mirror === "switch") {
+      if (record?.mirror && record.mirror.state !== "current")
+        tell(
+          context,
+          "It has one disk until a new mirror has caught up. `orch volume ls` shows that.",
+        );
+      continue;
+    }
     tellLeftBehind(context, operation);
     const staying = kept.filter((row) => isOwn(row) && row.node !== targets[0]?.node);
     for (const line of snapshotNotes(staying)) tell(context, line);

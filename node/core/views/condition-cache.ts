@@ -37,6 +37,7 @@ import { servicesOnOneNode, togetherConditions } from "./jobs/together.ts";
 import { isVerification } from "../../../state/data/clones.ts";
 import { portConditions } from "../../../conditions/ports.ts";
 import { filteredExposures } from "./overlay/ports.ts";
+import { mirrorConditions } from "./data/mirroring.ts";
 
 /**
  * Keeps the conditions of a state. It judges a job again only if the job, its tasks or data, their
@@ -209,6 +210,7 @@ export class ConditionCache {
       ...failoverConditions(this.#failover),
       ...pageConditions(this.#page),
       ...clusterDataConditions(state, context),
+      ...mirrorConditions(state, context),
       ...receiverConditions(state.receivers.values()),
     ];
     return (this.#ofMachines = this.#dated(all, this.#ofMachines, context.timeMs));

@@ -56,6 +56,8 @@ import { deploymentSnapshot, listSnapshots, restorePlan } from "./data/snapshots
 import { cloneView, isolationField } from "./data/clones.ts";
 import { isolationOf } from "../../../state/data/clones.ts";
 import { listPorts, portWarnings } from "./overlay/ports.ts";
+import { mirrorConditions, mirroringField } from "./data/mirroring.ts";
+import { worstFirst } from "../../../conditions/condition.ts";
 
 /** These need nothing but the state. */
 const OF_STATE = [
@@ -283,15 +285,21 @@ function answerForData(
 function showJobs(
   state: ClusterState,
   query: Extract<Query, { kind: "jobs" | "job" | "job-spec" }>,
-  { timeMs }: ViewContext,
+  context: QueryContext,
   conditions: ConditionCache,
 ): QueryResult {
+  const { timeMs } = context;
   conditions.outdated(timeMs);
+  const ofMirrors = Map.groupBy(mirrorConditions(state, context), ({ subject }) => subject.name);
   const view = (job: Job): JobView => ({
     ...(query.kind === "job-spec" ? jobSpecView : jobView)(state, job, timeMs),
-    conditions: conditions.ofJob(job.name, timeMs),
+    conditions: worstFirst([
+      ...conditions.ofJob(job.name, timeMs),
+      ...(ofMirrors.get(job.name) ?? []),
+    ]),
     ...isolationField(state, job.name),
     ...(query.kind !== "jobs" && dataWarnings(state, job.spec)),
+    ...(query.kind !== "jobs" && mirroringField(state, job, context)),
     ...(query.kind !== "jobs" && deploymentSnapshot(state, job)),
   });
   if (query.kind === "jobs") return ok(inOrder(state.jobs.values()).map(view));

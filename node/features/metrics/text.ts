@@ -12,6 +12,7 @@ import { routeName } from "../../../state/ingress/routes.ts";
 import type { IngressSurvey } from "../ingress/survey.ts";
 import { ROLLOUT_STATES, type ServiceFigures } from "./services.ts";
 import type { ProofView } from "../../../contract/data/backups.ts";
+import { MIRROR_STATES } from "../../../contract/data/volumes.ts";
 
 /** A metric with one value for each thing. It is a counter if its name ends with `_total`. */
 interface Metric<Thing> {
@@ -271,6 +272,20 @@ const VOLUME_METRICS: Metrics<VolumeDetails> = [
   },
 ];
 
+const MIRROR_METRICS: Metrics<VolumeDetails> = [
+  {
+    name: "orch_volume_mirror",
+    help: "1 for the state of the mirror. Only current means that the data has two disks.",
+    states: MIRROR_STATES,
+    of: ({ mirror }) => mirror?.state ?? null,
+  },
+  {
+    name: "orch_volume_mirror_progress_ratio",
+    help: "How far a mirror that catches up has come, from 0 to 1.",
+    of: ({ mirror }) => (typeof mirror?.percent === "number" ? mirror.percent / 100 : null),
+  },
+];
+
 const KEPT_METRIC: Metric<readonly KeptView[]> = {
   name: "orch_node_kept_bytes",
   help: "The size of the copies, captures and old data that the node keeps.",
@@ -325,6 +340,14 @@ function dataLines({ volumes, kept }: VolumeDataView): readonly string[] {
   );
   return [
     ...lines(VOLUME_METRICS, volumes, volumeLabels),
+    ...lines(
+      MIRROR_METRICS,
+      volumes.filter(({ mirror }) => mirror),
+      (volume) => ({
+        ...volumeLabels(volume),
+        node_name: volume.mirror?.nodeName ?? "",
+      }),
+    ),
     ...lines([momentMetric("copy")], copies, ({ labels }) => labels),
     ...lines([momentMetric("backup")], backups, ({ labels }) => labels),
     ...lines(PROOF_METRICS, [...proofs.values()], ({ job, target }) => ({ job_name: job, target })),

@@ -42,7 +42,7 @@ export function forgetPlan(
       return false;
     if (records.length === 0 && holdsVolume(node, volume)) return true;
     return (
-      records.some((each) => each.node === node.id) ||
+      records.some((each) => each.node === node.id && each.mirrorSet === undefined) ||
       (node.volumes?.includes(volume) === true && !holdsVolume(node, volume))
     );
   };
@@ -71,6 +71,11 @@ function adoption(
   const [node, [record, other]] = [state.findNode(name), records];
   if (node === undefined) return noSuchNode(state, name);
   if (record === undefined) return noSuchVolume(state, volume);
+  if (record.mirrorSet !== undefined && record.node === node.id) {
+    const message = `The volume ${volume} is mirrored, so that of the engine on ${node.name} has older data`;
+    const hint = `\`orch volume recover ${volume} --from ${node.name}\` returns to data that the node keeps.`;
+    return { kind: "refused", fault: fault("conflict", message, hint) };
+  }
   const refusal =
     other !== undefined
       ? fault("conflict", `Several replicas have a volume ${volume}`, "Choose one with `--slot N`.")

@@ -7,6 +7,7 @@ import {
   type VolumeRecord,
 } from "../../../../state/tasks/volume.ts";
 import { mayBeLost } from "../reason.ts";
+import { failoverOf } from "./mirrors.ts";
 
 /** Returns the record of the data for which a pending task waits. */
 export function awaitedRecord(
@@ -37,6 +38,7 @@ export function forgetArguments(state: ClusterState, task: Task): readonly strin
   if (message.code !== "data-elsewhere" && message.code !== "data-missing") return null;
   if (message.code === "data-elsewhere" && !mayBeLost(message.exclusion)) return null;
   const record = awaitedRecord(state, task);
+  if (record !== undefined && failoverOf(state, record) !== null) return null;
   // The data has another owner by now, so the command would give up the wrong data.
   if (record === undefined && state.volumes.has(volumeKey(message.volume, task.slot))) return null;
   const { slot } = record ?? task;

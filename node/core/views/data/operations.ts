@@ -21,6 +21,7 @@ import { namesOf, placeOf, serviceNames } from "./names.ts";
 import { stayingUsers } from "./staying-users.ts";
 import { dateOf } from "../date.ts";
 import { causeOf } from "../reason.ts";
+import { switchedSet } from "../../../../state/data/mirror-sets.ts";
 
 export type DataContext = Pick<QueryContext, "manager" | "timeMs" | "dataReports">;
 
@@ -67,11 +68,14 @@ function operationView(
     (node) => progressOn(context, node, orderId(operation)) ?? [],
   );
   const nodes = listInWords(targets.map(({ nodeName }) => nodeName));
+  const mirror = mirrorKind(operation);
+  const ofMirror = mirror && mirrorPhaseText(mirror, phase, nodes);
   return {
     id,
     index,
     kind: request.kind,
     isScheduled,
+    ...(mirror && { mirror }),
     subject:
       request.kind === "delete" ? request.name : volumesInWords(changed) || "the cluster's state",
     volumes,
@@ -86,11 +90,12 @@ function operationView(
     phase,
     message:
       waitsFor === null
-        ? phaseText(
+        ? (ofMirror ??
+          phaseText(
             request.kind === "snapshot" && phase === "precopy" ? "capture" : phase,
             nodes,
             backupTarget,
-          )
+          ))
         : `waiting for ${waitsFor}`,
     waitsFor,
     progress: totalOf(reports),
@@ -131,6 +136,33 @@ function totalOf(reports: readonly DataProgress[]): OperationView["progress"] {
     totalBytes: totals.length < reports.length ? null : sum(totals),
     leftMs: times.length < reports.length ? null : Math.max(...times),
   };
+}
+
+function mirrorKind(operation: DataOperation): OperationView["mirror"] {
+  const { request } = operation;
+  if (switchedSet(operation) !== undefined) return "switch";
+  if (request.kind !== "move" || request.isMirrored === undefined) return undefined;
+  return request.isMirrored ? "into" : "out-of";
+}
+
+function mirrorPhaseText(
+  kind: NonNullable<OperationView["mirror"]>,
+  phase: Phase,
+  node: string,
+): string | undefined {
+  const way = `${kind === "into" ? "into" : "out of"} the mirror`;
+  const texts: Partial<Record<Phase, string>> =
+    kind === "switch"
+      ? {
+          precopy: `preparing the switch to the mirror on ${node}`,
+          final: "writing the last changes to both disks",
+          install: `switching to the mirror on ${node}`,
+        }
+      : {
+          precopy: `copying ${way} while the services run`,
+          final: `copying the last changes ${way}`,
+        };
+  return texts[phase];
 }
 
 function phaseText(phase: Phase, nodes: string, target: string | null): string {

@@ -26,6 +26,8 @@ import { clockTime } from "../reason.ts";
 import { pointsFor } from "./recovery-plan.ts";
 import { emptyStartAdvice } from "./empty-start.ts";
 import { replicaOf } from "../../../../state/data/empty-start.ts";
+import { failoverOf } from "./mirrors.ts";
+import { switchedSet } from "../../../../state/data/mirror-sets.ts";
 
 /* What helps a task that waits for its data, short of giving the data up. */
 
@@ -35,6 +37,11 @@ const PASSING: Rescue = { text: "", remedy: null, isPassing: true };
 export function rescueHint(state: ClusterState, task: Task): string | null {
   const record = awaitedRecord(state, task);
   if (record === undefined) return null;
+  const failover = failoverOf(state, record);
+  if (failover !== null)
+    return failover.isPassing
+      ? "its mirrored data returns by itself"
+      : "its mirror has every confirmed write, and takes over when it is back";
   const words = volumeWords(state, record).join(" ");
   if (isAvailable(state, record)) return `\`orch volume move ${words} NODE\` moves the data`;
   if (!isReady(state, record.node) && replicaOf(state, record) !== null)
@@ -96,8 +103,12 @@ export function rescueOf(
       )
     : awaitedRecord(state, task);
   if (record === undefined || isAvailable(state, record)) return undefined;
+  const failover = failoverOf(state, record);
+  if (failover !== null) return { ...failover, remedy: null };
   const replacements = operationsOn(state, [record]).filter(replacesData);
-  const [last, open] = [replacements.at(-1), replacements.findLast(isOpen)];
+  const open = replacements.findLast(isOpen);
+  // A switch that has failed has left the data as it was.
+  const last = replacements.findLast((each) => switchedSet(each) === undefined);
   if (open && awaited(open).every((node) => isReady(state, node))) {
     const text = `A ${OPERATION_NOUNS[open.request.kind]} is under way`;
     return { text, remedy: null, isPassing: message.code === "data-held" };

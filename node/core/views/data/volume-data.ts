@@ -8,6 +8,7 @@ import {
   asksForBackup,
   isAbandoned,
   isHostFolder,
+  mirrorChange,
   protectionOf,
   usesOf,
   wantsBackup,
@@ -15,6 +16,7 @@ import {
 } from "../../../../state/data/protection.ts";
 import { isTied } from "../../../../state/data/ties.ts";
 import {
+  type DataOperation,
   IN_PLACE,
   isOpen,
   type KeptData,
@@ -35,6 +37,8 @@ import { byNameAndSlot, noSuchVolume, volumeView } from "./volumes.ts";
 import { replicaOf } from "../../../../state/data/empty-start.ts";
 import { verificationOf } from "../../../../state/clones/proofs.ts";
 import { proofView } from "./clones.ts";
+import { wantsSwitch } from "../../../../scheduler/data/mirror-moves.ts";
+import { switchedSet } from "../../../../state/data/mirror-sets.ts";
 
 /** Lists the records and the kept data of one volume, or of all if `volume` is null. */
 export function volumeData(
@@ -63,7 +67,7 @@ export function volumeData(
   const viewOf = operationViews(state, context);
   return ok({
     unmeasured: Object.fromEntries(unmeasured.map((each) => [keyOf(each), each.parts])),
-    volumes: records.toSorted(byNameAndSlot).map((each) => detailsOf(state, each, viewOf)),
+    volumes: records.toSorted(byNameAndSlot).map((each) => detailsOf(state, each, viewOf, context)),
     kept: [...withoutPhantoms(state, copies), ...others, ...records.flatMap(captureOf)]
       .toSorted((a, b) => byNameAndSlot(a, b) || b.atMs - a.atMs)
       .map((row) => keptView(state, row, context)),
@@ -74,12 +78,15 @@ function detailsOf(
   state: ClusterState,
   record: VolumeRecord,
   viewOf: ReturnType<typeof operationViews>,
+  context: DataContext,
 ): VolumeDetails {
   const { copies, everyMs } = protectionOf(state, [record]);
   const past = operationsOn(state, [record]);
-  const shown = past.some(isOpen) ? past.filter(isOpen) : past.slice(-1);
+  const shown = past.some(isOpen)
+    ? past.filter(isOpen)
+    : past.slice(-1).filter((each) => !isMoot(state, each, record));
   return {
-    ...volumeView(state, record),
+    ...volumeView(state, record, context),
     ...namesOf(state, record),
     isTied: isTied(state, record),
     ...(replicaOf(state, record) && { startsEmpty: true }),
@@ -105,6 +112,15 @@ function detailsOf(
     }),
     operations: shown.map((each) => viewOf(each)),
   };
+}
+
+/** Whether a move that a mirror has asked for has failed, and is no longer wanted. */
+function isMoot(state: ClusterState, operation: DataOperation, record: VolumeRecord): boolean {
+  const { request, isScheduled, failure } = operation;
+  if (!isScheduled || failure === null || request.kind !== "move") return false;
+  if (request.isMirrored !== undefined) return mirrorChange(state, record) !== request.isMirrored;
+  const set = state.mirrorSets.get(switchedSet(operation) ?? "");
+  return set !== undefined && !wantsSwitch(state, set);
 }
 
 function captureOf(record: VolumeRecord): readonly KeptData[] {

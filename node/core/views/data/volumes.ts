@@ -7,11 +7,12 @@ import { dataOfTask, nameOfVolume } from "../../../../state/indexes.ts";
 import { isTerminal } from "../../../../state/tasks/task.ts";
 import { usesData, type VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { dateOf } from "../date.ts";
-import { compare, ok, type QueryResult } from "../answer.ts";
+import { compare, ok, type QueryContext, type QueryResult } from "../answer.ts";
 import { namesOf, placeOf } from "./names.ts";
 import type { VolumeId } from "../../../../state/data/records.ts";
 import type { VolumeView } from "../../../../contract/data/volumes.ts";
-import { lacksData } from "../../../../state/data/mirror-sets.ts";
+import { lacksData, setOf } from "../../../../state/data/mirror-sets.ts";
+import { mirrorView } from "./mirrors.ts";
 
 /**
  * Lists where data is, sorted by name and slot. `volume`: only the data with this name, or null.
@@ -44,9 +45,13 @@ export function noSuchVolume(state: ClusterState, volume: string): QueryResult {
   return { kind: "refused", fault: fault("not-found", message, hint, { volume }) };
 }
 
-export function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
+export function volumeView(
+  state: ClusterState,
+  record: VolumeRecord,
+  context: Pick<QueryContext, "dataReports"> = {},
+): VolumeView {
   const { name, slot, job, createdAtMs } = record;
-  const node = state.nodes.get(record.node);
+  const [node, set] = [state.nodes.get(record.node), setOf(state, record)];
   const near = record.anonymous
     ? state.tasksOfSlot(job, record.anonymous.service, slot)
     : state.tasks.where(dataOfTask, name);
@@ -62,6 +67,7 @@ export function volumeView(state: ClusterState, record: VolumeRecord): VolumeVie
       record.isMissing === true || (record.isUsed && node !== undefined && lacksData(node, record)),
     isUsed: record.isUsed,
     ...(record.mirrorSet !== undefined && { mirrorSet: record.mirrorSet }),
+    ...(set && { mirror: mirrorView(state, set, context) }),
     tasks: tasks.map(({ id }) => id),
     createdAt: dateOf(createdAtMs, state),
   };

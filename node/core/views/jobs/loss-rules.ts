@@ -10,6 +10,7 @@ import { startsOnce } from "../../../../state/tasks/one-start.ts";
 import { isOnceStep } from "../../../../state/jobs/second-starts.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import type { LossRuleView } from "../../../../contract/jobs/jobs.ts";
+import { mirrors } from "../../../../state/data/protection.ts";
 
 /** Returns a function that says what happens to a service's task if its node is lost. */
 export function lossRules(state: DataState, job: Job): (service: ServiceSpec) => LossRuleView {
@@ -27,6 +28,10 @@ export function lossRules(state: DataState, job: Job): (service: ServiceSpec) =>
     if (service.startsEmptyAfterMs !== undefined)
       return { rule: "starts-empty", afterMs: service.startsEmptyAfterMs };
     const group = groups.get(service.name);
+    const isMirrored = (each: ServiceSpec): boolean =>
+      each.volumes.some((mount) => mirrors(state, job.name, each, mount));
+    if (group?.mounts[0] && group.services.some(isMirrored))
+      return { rule: "fails-over", afterMs: 0 };
     if ((group?.mounts.length ?? 0) > 0) return { rule: "waits-for-data", afterMs: 0 };
     const ties = [...new Set((group?.services ?? [service]).flatMap(heldBy))];
     if (ties.length > 0)

@@ -15,12 +15,13 @@ import type { QueryResult, ViewContext } from "../answer.ts";
 import { messageText } from "../reason.ts";
 import { plannedSnapshot } from "../data/snapshots.ts";
 import { dataWarnings } from "../data/warnings.ts";
+import { type Distances, mirrorNotes } from "../data/mirror-notes.ts";
 
 const MAX_STEPS = 1_000;
 /** What can hurt comes first, because a long list is cut. */
 const ORDER = ["wait", "stop", "restart", "place"] as const;
 
-type PlanContext = Pick<ViewContext, "timeMs" | "massFailurePercent" | "usage">;
+type PlanContext = Pick<ViewContext, "timeMs" | "massFailurePercent" | "usage"> & Distances;
 
 function previewOf(
   state: ClusterState,
@@ -69,12 +70,14 @@ export function answerPlan(
   const from = state.versionsOf(command.spec.name).at(-1) ?? null;
   const present = state.jobs.get(command.spec.name);
   const notices = present === undefined ? [] : noticesOf(present, state);
+  const notes = job === undefined ? [] : mirrorNotes(result.state, job, context);
   const body = {
     from,
     to: job === undefined ? from : { version: job.version, services: job.spec.services },
     ...stepsOf(state, result),
     changed: outcome.changed,
     ...(job && dataWarnings(state, job.spec, job)),
+    ...(notes.length > 0 && { mirrorNotes: notes }),
     ...(notices.length > 0 && { notices }),
     ...(job && plannedSnapshot(state, command, context.timeMs)),
     ...(job &&

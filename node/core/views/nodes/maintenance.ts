@@ -20,17 +20,23 @@ import { missingCopies } from "./missing-copies.ts";
 import { messageText } from "../reason.ts";
 import { holdOn, holdText } from "../../../../state/data/disruption.ts";
 import { freeingText, tiesInWords } from "../../../../state/data/ties.ts";
+import { switchesFrom } from "../../../../scheduler/maintenance/switches.ts";
+import { missingMirrors, switchText } from "./mirror-moves.ts";
+import { recordsIn } from "../../../../state/data/mirror-sets.ts";
 
 /** Says what a drain does with each task of the node, or would do if it began now. */
 export function drainView(state: ClusterState, node: NodeRecord): DrainView {
   const pool = new NodePool(state, new Map());
   const obstacles = new Obstacles(state, () => pool);
+  const switches = switchesFrom(state, node);
   const stepOf = (task: Task): Step => {
     if (task.desired === "stopped" || isTerminal(task.state)) return { step: "stops", message: "" };
     if (runsToItsEnd(state.jobs.get(task.job), task)) return { step: "finishes", message: "" };
     if (isGlobal(task.spec)) return { step: "last", message: "" };
     const failed = failedStep(state, node, task);
     if (failed !== null) return failed;
+    const own = switches.find(({ tasks }) => tasks.includes(task));
+    if (own !== undefined) return { step: "moves", message: switchText(state, own) };
     const obstacle = obstacles.of(present(state.jobs.get(task.job), "a task has a job"), task);
     const hold = holdOn(state, task);
     const wait = hold && `it waits for ${holdText(task, hold)}`;
@@ -45,6 +51,9 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
     .filter((task) => (isTerminal(task.state) ? mayReturn(state, node, task) : !task.isCheck));
   const left = departureSteps(state, node).filter(([task]) => !live.includes(task));
   const behind = leftBehind(state, node, obstacles);
+  const mirrored = switches.flatMap(({ set, heir }) =>
+    recordsIn(state, set.id).map(({ name }) => ({ name, to: heir.name })),
+  );
   const steps = [...live.map((task) => [task, stepOf(task)] as const), ...left];
   return {
     node: node.id,
@@ -52,7 +61,8 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
     availability: isEmptying(node) ? "draining" : (node.availability ?? "active"),
     tasks: steps.map(([task, step]) => ({ ...namesOf(task), ...step })),
     ...(behind.length > 0 && { leftBehind: behind }),
-    missingCopies: missingCopies(state, node),
+    ...(mirrored.length > 0 && { mirrored }),
+    missingCopies: [...missingCopies(state, node), ...missingMirrors(state, node)],
   };
 }
 

@@ -13,6 +13,7 @@ import type { NodeId } from "../../../../state/ids.ts";
 import { isEmptying, type NodeRecord } from "../../../../state/nodes/node-record.ts";
 import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { namesOf, placeOf, volumeWords } from "../data/names.ts";
+import { failoverOf } from "../data/mirrors.ts";
 
 /** A copy that is due within this time is worth a wait. It covers the rest between operations. */
 const SOON_MS = 60_000;
@@ -57,6 +58,7 @@ function prospectOf(
   safe: readonly NodeId[],
 ): Prospect {
   const words = volumeWords(state, record);
+  if (failoverOf(state, record)?.isPassing) return coming("A new copy waits for the mirrored data");
   if (!isAvailable(state, record))
     return never(
       `No copy can be made while the data on ${placeOf(state, record.node).nodeName} is out of reach`,

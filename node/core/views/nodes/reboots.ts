@@ -20,6 +20,7 @@ import { isBatch, isGlobal } from "../../../../state/services/slots.ts";
 import { isUp, type Task } from "../../../../state/tasks/task.ts";
 import { inOrder, type QueryContext } from "../answer.ts";
 import { obstacleText } from "./maintenance.ts";
+import { switchesFrom } from "../../../../scheduler/maintenance/switches.ts";
 
 export function rebootFacts(
   state: ClusterState,
@@ -96,6 +97,8 @@ function whyPaused(
   if (replicas.some((other) => other.node !== node.id && isUp(other)))
     return task.isActive === true ? "another replica must become active" : null;
   if (isGlobal(task.spec)) return "it runs on no other node";
+  const own = switchesFrom(state, node).find(({ tasks }) => tasks.includes(task));
+  if (own !== undefined) return `it restarts on ${own.heir.name}, which has the mirror of its data`;
   const obstacle = obstacles.of(job, task);
   if (obstacle !== null) return obstacleText(state, node, obstacle);
   if (waitsForBoot(job, task))

@@ -21,8 +21,10 @@ import { isPhantom, isScaledAway } from "../../../../state/data/scaled-away.ts";
 import {
   isAbandoned,
   isCopyable,
+  mirrorChange,
   pathOf,
   protectionOf,
+  type Setting,
   settingOf,
   type Use,
   usesOf,
@@ -59,6 +61,9 @@ import {
 } from "./what-if-constraints.ts";
 import { twinMachine } from "./what-if-room.ts";
 import type { SpareRoom } from "./what-if-spare.ts";
+import { setOf } from "../../../../state/data/mirror-sets.ts";
+import { currentMirror, mirrorView } from "../data/mirrors.ts";
+import { mirrorAdvice } from "./what-if-mirror.ts";
 
 /** The `after` that is advised. Most machines are back from a reboot by then. */
 const AFTER_MS = 300_000;
@@ -81,6 +86,7 @@ export class DataAtStake {
   /** The tasks that can run only where their data is. */
   readonly #tied = new Map<Task, readonly [VolumeRecord, Dataset]>();
   readonly #heirs = new Map<Dataset, Heir | string>();
+  readonly #mirrorAdvice = new Map<string, Prevention | null>();
   readonly #spare: SpareRoom;
 
   /** `after` is the state at the end of the rehearsal. */
@@ -109,12 +115,43 @@ export class DataAtStake {
     return this.#tied.has(task);
   }
 
+  /** The node whose mirror has the data of the task, and takes over. */
+  mirrorOf(task: Task): NodeRecord | undefined {
+    const [record] = this.#tied.get(task) ?? [];
+    return record && this.#survivingMirror(record);
+  }
+
+  #survivingMirror(record: VolumeRecord): NodeRecord | undefined {
+    const mirror = currentMirror(this.#state, record);
+    return mirror && this.#survives(mirror.id) ? mirror : undefined;
+  }
+
+  #forMirror({ job }: VolumeRecord): Prevention | null {
+    const state = this.#state;
+    const editOf = (record: VolumeRecord): Edit | null => {
+      const uses = usesOf(state, record);
+      const use = bestOf(uses);
+      return use && mayCopy(record, uses) ? mirrorEdit(use) : null;
+    };
+    if (!this.#mirrorAdvice.has(job))
+      this.#mirrorAdvice.set(job, mirrorAdvice(state, job, this.#spare, editOf));
+    return this.#mirrorAdvice.get(job) ?? null;
+  }
+
+  /** Says why a mirror that the data has, or should have, is no help now. */
+  #mirrorText(record: VolumeRecord): string | null {
+    const set = setOf(this.#state, record);
+    if (set !== undefined) return mirrorView(this.#state, set, {}).message;
+    return mirrorChange(this.#state, record) ? "It is not in its mirror yet" : null;
+  }
+
   /** A finding for each volume. */
   losses(): readonly Found[] {
     const state = this.#state;
     return this.#records.flatMap((record): Found | readonly Found[] => {
       const { name, slot, bytes = null } = record;
       if (replicaOf(state, record) !== null && this.#hasSibling(record)) return [];
+      if (this.#survivingMirror(record) !== undefined) return [];
       const uses = usesOf(state, record);
       if (!isTied(state, record) && uses.length > 0 && uses.every(isUnread)) return [];
       const services = uses.map(({ job, service }) => `${job.name}.${service.name}`);
@@ -127,8 +164,12 @@ export class DataAtStake {
       }
       // `copies: 0` says that an anonymous volume may be lost.
       if (record.anonymous && uses.every((use) => settingOf(use)?.copies === 0)) return [];
-      const cause = sentences(this.#whyUnsaved(record), disposalOf(state, record, uses));
-      const prevention = this.#forReplica(record) ?? this.#forCopy(record, uses);
+      const ofMirror = this.#mirrorText(record);
+      const cause = sentences(ofMirror, this.#whyUnsaved(record), disposalOf(state, record, uses));
+      const prevention =
+        ofMirror === null
+          ? (this.#forReplica(record) ?? this.#forMirror(record) ?? this.#forCopy(record, uses))
+          : null;
       return { code: "data-lost", cause, data, prevention, ...about };
     });
   }
@@ -254,8 +295,12 @@ export class DataAtStake {
     );
     // The new owner may have room for only some of the replicas that share the data.
     if (tried?.phase === "done") return undefined;
-    const heir = this.#heirs.get(dataset) ?? this.#heirOf(record, dataset);
-    this.#heirs.set(dataset, heir);
+    // If the mirror takes over, something else keeps the task from running there.
+    if (this.#survivingMirror(record) !== undefined) return undefined;
+    const ofMirror = this.#mirrorText(record);
+    const mirror = this.#forReplica(record) ? null : this.#forMirror(record);
+    const heir = ofMirror ?? mirror ?? this.#heirs.get(dataset) ?? this.#heirOf(record, dataset);
+    if (typeof heir === "string" || "copies" in heir) this.#heirs.set(dataset, heir);
     const job = dataset.records.every(({ anonymous }) => anonymous) && state.jobs.get(task.job);
     const ties = job ? tiesOf(state, job, task.spec) : [];
     const cause = sentences(
@@ -265,6 +310,7 @@ export class DataAtStake {
       !tried?.failure && typeof heir === "string" ? heir : null,
     );
     if (typeof heir === "string") return { cause, prevention: null };
+    if ("purpose" in heir) return { cause, prevention: heir };
     // A file cannot have both kinds of `recover`, so all findings must advise the same one.
     return { cause, prevention: this.#forReplica(record) ?? this.#forRecovery(found, heir) };
   }
@@ -391,14 +437,30 @@ function recoveryEdits(
   return edits;
 }
 
-/** Chooses the usual place for the keys, unless a key of the mount could override them there. */
 function dataEdit(
-  { job, service, mount, target }: Use,
+  use: Use,
   { copies, recover }: { readonly copies: number; readonly recover?: string },
 ): Edit {
   const text = `copies: ${copies}${recover === undefined ? "" : `, recover: ${recover}`}`;
-  const own = service.protection?.find((each) => each.target === target);
+  const own = ownSetting(use);
   const mayOverride = (own?.copies ?? Infinity) < copies || (recover && own?.recover) !== undefined;
+  return placedEdit(use, text, mayOverride);
+}
+
+function mirrorEdit(use: Use): Edit {
+  return placedEdit(use, "mirror: true", ownSetting(use)?.mirror === false);
+}
+
+function ownSetting({ service, target }: Use): Setting | undefined {
+  return service.protection?.find((each) => each.target === target);
+}
+
+/** Chooses the usual place for the keys, unless a key of the mount could override them there. */
+function placedEdit(
+  { job, service, mount, target }: Use,
+  text: string,
+  mayOverride: boolean,
+): Edit {
   const usual = { job: job.name, name: service.name, target: null, line: `x-orch: {${text}}` };
   if (mayOverride || (mount?.kind === "bind" && mount.relative === undefined))
     return { ...usual, kind: "mount", target };

@@ -47,11 +47,11 @@ test("services that share data have one finding, and one advice recovers them al
 services:
   app: {image: app, volumes: ["files:/files", "logs:/logs"], x-orch: {${LIKES_B}}}
   web: {image: web, volumes: ["files:/files:ro"], x-orch: {${LIKES_B}}}
-volumes: {files: {}, logs: {}}`);
+volumes: {files: {x-orch: {copies: 1}}, logs: {}}`);
   expect(summaries(scene)).toEqual([
     "j.app and j.web stop until somebody acts",
-    "All of j_files is lost",
     "All of j_logs is lost",
+    "The latest writes to j_files are lost",
   ]);
   follow(scene, "service-stops");
   expect(findingOf(scene, "service-recovers")).toMatchObject({
@@ -64,6 +64,32 @@ volumes: {files: {}, logs: {}}`);
   expect([...scene.running().keys()].toSorted()).toEqual(["j.app", "j.web"]);
 });
 
+const PLAIN = `services: {db: {image: db, volumes: ["db:/db"], x-orch: {${LIKES_B}}}}\nvolumes: {db: {}}`;
+
+test("unprotected data is advised a mirror, where its service then goes on without a loss", () => {
+  const scene = sceneOf(PLAIN);
+  for (const code of ["service-stops", "data-lost"] as const)
+    expect(findingOf(scene, code).prevention?.edits).toMatchObject([
+      { kind: "volume", name: "db", line: "x-orch: {mirror: true}" },
+    ]);
+  follow(scene, "data-lost");
+  expect(scene.whatIf("b").findings).toMatchObject([
+    { code: "service-pauses", cause: expect.stringContaining("with every confirmed write") },
+  ]);
+  scene.kill("b");
+  scene.world.pass(30_000);
+  expect([...scene.running().keys()]).toEqual(["j.db"]);
+});
+
+test("without a quorum, the loss of the mirror stops the service too, and loses no data", () => {
+  const scene = sceneOf(`${PLAIN}\nx-orch: {data: {mirror: true}}`, { b: {} });
+  expect(summaries(scene, "a")).toEqual([
+    "The cluster loses its quorum",
+    "j.db stops until somebody acts",
+  ]);
+  expect(scene.problems).toContain("no-failover");
+});
+
 function cacheFile(keys: string): string {
   return `services: {cache: {image: redis, volumes: [/data], x-orch: {${LIKES_B}, ${keys}}}}`;
 }
@@ -72,7 +98,8 @@ test("an anonymous volume is lost and stops its service, unless it may be lost",
   const scene = sceneOf(cacheFile(""));
   expect(summaries(scene)).toEqual(["j.cache stops until somebody acts", "All of j.cache is lost"]);
   follow(scene, "data-lost");
-  expect(summaries(scene)).toContain("The latest writes to j.cache are lost");
+  expect(findingOf(scene, "service-pauses").cause).toMatch(/^Its mirror on . takes over/);
+  expect(summaries(scene)).toEqual(["j.cache stops for a moment"]);
   const freed = sceneOf(cacheFile("data: {copies: 0}"));
   expect(summaries(freed)).toEqual(["j.cache stops for a moment"]);
   // A second replica would have other data.

@@ -2,6 +2,7 @@ import {
   findingsOf,
   type Found,
   newMachine,
+  SAFE_VOTERS,
   worstFindingsFirst,
 } from "../../../../conditions/what-if.ts";
 import type { NodeLossView } from "../../../../contract/what-if.ts";
@@ -34,9 +35,7 @@ import { freeingLine, tiesInWords } from "../../../../state/data/ties.ts";
 import { serviceEdit } from "./what-if-constraints.ts";
 import { lostPorts } from "../../../../conditions/ports.ts";
 import { exposuresOf } from "../../../../state/ports/exposure.ts";
-
-/** The fewest voters of which one may fail. */
-const SAFE_VOTERS = 3;
+import { setsOfTask } from "../../../../state/data/mirror-sets.ts";
 
 /** A service that loses tasks. */
 interface Hit {
@@ -137,11 +136,16 @@ function lostQuorum(
   return { code: "quorum-lost", cause, prevention: newMachine(purpose, lacking) };
 }
 
-/** No task is replaced, and no lease is renewed. */
+/** No task is replaced, no lease is renewed, and no mirror is dropped. */
 function withoutManager(state: ClusterState, node: NodeRecord): NodeLoss {
+  const waitsForMirror = (task: Task): boolean =>
+    setsOfTask(task).some((id) => state.mirrorSets.get(id)?.mirror?.node === node.id);
   const casualties = [...state.tasks.values()]
     .filter((task) => isAtWork(task))
-    .filter((task) => task.node === node.id || task.spec.partition === "at-most-one")
+    .filter(
+      (task) =>
+        task.node === node.id || task.spec.partition === "at-most-one" || waitsForMirror(task),
+    )
     .map((task) => ({ task, preemptedBy: null, waitMs: null }));
   return { after: state, casualties, isCut: false };
 }
@@ -192,7 +196,9 @@ function fateWithoutManager(hit: Hit): readonly Found[] {
   const cause =
     service.partition === "at-most-one"
       ? "Without a quorum, `at-most-one` tasks stop on all nodes"
-      : "Without a quorum, no task is replaced";
+      : hit.casualties.some(({ task }) => task.mirrored)
+        ? "Without a quorum, no mirror takes over, and writes wait for a lost mirror"
+        : "Without a quorum, no task is replaced";
   if (isBatch(service)) return [{ code: "work-stops", cause, services: [fullName(hit)] }];
   if (survivors === 0) return [{ code: "service-stops", cause, ...outage(hit) }];
   if (hit.losesActive) {
@@ -232,6 +238,11 @@ function fateOf(hit: Hit, judging: Judging): readonly Found[] {
 
 function pauseOf(hit: Hit, { task, waitMs }: Casualty, { data, room }: Judging): Found {
   const after = waitMs ? `after ${spanInWords(waitMs + 999)}` : "at once";
+  const mirror = data.mirrorOf(task);
+  if (mirror !== undefined) {
+    const cause = `Its mirror on ${mirror.name} takes over with every confirmed write, and a new task starts there ${after}`;
+    return { code: "service-pauses", cause, waitMs, ...outage(hit) };
+  }
   if (data.holds(task)) {
     const cause = `The recovery from a copy begins ${after}`;
     return { code: "service-recovers", cause, waitMs, ...outage(hit) };
