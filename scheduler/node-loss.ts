@@ -186,7 +186,8 @@ class Rehearsal {
   /** Lets the mirrors of the node take over, and mount their images. */
   #promoteMirrors(): void {
     const state = this.#state;
-    for (const command of [...dueMirrorSteps(state, this.#timeMs)]) {
+    const steps = [...dueMirrorSteps(state, this.#timeMs)];
+    for (const command of steps) {
       const { owner, mirror = null } = state.mirrorSets.get(command.set) ?? {};
       if (command.step.kind !== "promote" || owner !== this.#node || mirror === null) continue;
       this.#apply(command);

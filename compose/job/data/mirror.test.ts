@@ -9,6 +9,10 @@ function file(db: string, volume = "", rest = ""): string {
   return `services:\n  db: {${db}}\nvolumes: {w: {}, v: {${volume}}}\n${rest}`;
 }
 
+function settingsOf(compose: string) {
+  return submissionOf("j", { compose }).spec.services[0]?.protection;
+}
+
 function messagesOf(text: string): readonly string[] {
   const outcome = parseText(text);
   const all = outcome.kind === "invalid" ? outcome.problems : outcome.warnings;
@@ -18,8 +22,6 @@ function messagesOf(text: string): readonly string[] {
 }
 
 test("the key comes from the job, the service or the volume, and the nearest one counts", () => {
-  const settingsOf = (compose: string) =>
-    submissionOf("j", { compose }).spec.services[0]?.protection;
   const db = "image: db, volumes: [v:/v]";
   expect(settingsOf(file(db, "", ON))).toEqual([{ target: null, mirror: true }]);
   expect(settingsOf(file(`${db}, ${ON}`))).toEqual([{ target: null, mirror: true }]);

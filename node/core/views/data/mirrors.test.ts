@@ -53,7 +53,7 @@ class Cluster extends DataCluster {
   /** Does what the manager and the nodes would do in some seconds. */
   go(): this {
     for (let round = 0; round < 10; round++) {
-      for (const step of [...dueMirrorSteps(this.state, this.now)]) this.apply(step);
+      for (const step of dueMirrorSteps(this.state, this.now)) this.apply(step);
       this.wait(2_000);
     }
     return this;
