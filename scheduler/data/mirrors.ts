@@ -16,9 +16,9 @@ import { isAvoided } from "../../state/nodes/degradation.ts";
 import { isEmptying, type NodeRecord } from "../../state/nodes/node-record.ts";
 import { hasRoom, mayHoldCopy, otherMachines, suits } from "./targets.ts";
 
-/* Decides when a mirror takes over, and which node is the mirror. See decision 0150. */
+/* Decides when a mirror takes over, and which node is the mirror. See decision 0151. */
 
-/** A node that has failed to become the mirror rests for the first time, and comes last for both. */
+/** A node that has failed to become the mirror is left out at first, and then comes last. */
 const TROUBLE_MS = { rest: 10_000, last: 120_000 } as const;
 
 type Step = CommandOf<"mirror-step">["step"];

@@ -14,7 +14,7 @@ import {
   type VolumeParts,
 } from "./records.ts";
 
-/* Finds mirror sets, and what is in them. Decision 0150 has the protocol. */
+/* Finds mirror sets, and what is in them. Decision 0151 has the protocol. */
 
 export const MIRROR_SETS: TableDescriptor<string, MirrorSet> = {
   name: "mirrorSets",
@@ -29,7 +29,7 @@ export const MIRROR_RUN_FOLDER = "/run/orch-mirrors";
 /** Matches the start of `mirrorVolume`. */
 export const MIRROR_VOLUME: RegExp = /^orch-mirror\.[a-z0-9-]+\./u;
 
-/** The engine's name for a mirrored volume. Its files from before the mirror keep the usual name. */
+/** The engine's name for a mirrored volume. Its earlier files keep the usual name. */
 export function mirrorVolume(set: string, name: string): string {
   return `orch-mirror.${set}.${name}`;
 }

@@ -103,7 +103,8 @@ export class MirrorDrill {
     const machines = [...this.#machines.values()];
     // A manager may have died with a newer state.
     if (isRetired || machines.some((it) => (it.images.get(id)?.notedEpoch ?? 0) > epoch)) return;
-    for (const machine of [owner, ...(mirror?.isCurrent ? [mirror.node] : [])].map(this.#on, this))
+    const holders = [owner, ...(mirror?.isCurrent ? [mirror.node] : [])];
+    for (const machine of holders.map((node) => this.#on(node)))
       if (!this.#faults.forgetful.has(machine) && !this.#ledger.isWhole(id, machine.images.get(id)))
         throw new Violation("on both disks", `${machine.id} lacks a write in epoch ${epoch}`);
   }
@@ -259,7 +260,8 @@ export class MirrorDrill {
     const [set] = prng.shuffle(all);
     const manager = this.#world.running().find(({ node }) => node?.isManager)?.id;
     const anyNode = prng.pick([...this.#machines.keys()]);
-    const victim = prng.pick([set?.owner, set?.owner, set?.mirror?.node, manager]) ?? anyNode;
+    const roles = [set?.owner, set?.owner, set?.mirror?.node, manager];
+    const victim = roles[prng.below(roles.length)] ?? set?.owner ?? anyNode;
     const forMs = prng.between(50, prng.chance(250) ? 30_000 : 8_000);
     this.#faults.begin(prng.pick(FAULTS), this.#on(victim), set, forMs);
   }

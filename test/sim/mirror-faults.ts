@@ -56,7 +56,7 @@ export class MirrorFaults {
   copyDisks(): void {
     for (const machine of this.#around.machines.values())
       if (!this.forgetful.has(machine))
-        this.#copies.getOrInsert(machine, []).push(new Map(machine.images));
+        this.#copies.set(machine, [...(this.#copies.get(machine) ?? []), new Map(machine.images)]);
   }
 
   begin(how: MirrorFault, victim: MirrorMachine, set: MirrorSet | undefined, forMs: number): void {

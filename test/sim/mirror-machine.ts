@@ -78,7 +78,9 @@ export class MirrorMachine implements KeeperHost, OrderHost {
   }
 
   keeperOf(set: string): SimKeeper {
-    return this.keepers.getOrInsertComputed(set, () => new SimKeeper(set, this));
+    const keeper = this.keepers.get(set) ?? new SimKeeper(set, this);
+    this.keepers.set(set, keeper);
+    return keeper;
   }
 
   hasUsers(set: string): boolean {

@@ -2,6 +2,7 @@ import type { Mutant } from "./mutant.ts";
 import { DATA_MUTANTS } from "./mutants-data.ts";
 import { LEASE_MUTANTS } from "./mutants-lease.ts";
 import { LINEAGE_MUTANTS } from "./mutants-lineage.ts";
+import { MIRROR_MUTANTS } from "./mutants-mirror.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
@@ -17,4 +18,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...DATA_MUTANTS,
   ...LINEAGE_MUTANTS,
   ...REPLICA_MUTANTS,
+  ...MIRROR_MUTANTS,
 ];

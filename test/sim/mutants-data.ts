@@ -40,7 +40,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     name: "a failed copy deletes the last good one",
     needs: (run) => run.movesData,
     file: "state/apply/data/steps.ts",
-    find: "if (mayHaveFetched) dropWork(tables, volume, node, change, generation);",
+    find: "if (mayHaveFetched) dropWork(tables, arriving(volume), node, change, generation);",
     replace:
       "if (!isDone) for (const row of tables.keptData.rows.values()) tables.keptData.put({ ...row, dropped: { index: change.index, atMs: change.timeMs } });",
   },

@@ -113,7 +113,7 @@ export function advanceAll(tables: Tables, operation: DataOperation, change: Cha
   }
 }
 
-/** A recovery or restore on the owner of a mounted set stays in that set. Elsewhere it leaves it. */
+/** A recovery or restore stays in a mounted set only if it happens on the set's owner. */
 function withDestinations({ data: state }: Tables, operation: DataOperation): DataOperation {
   if (operation.phase !== "queued" || !isRescue(operation) || state.mirrorSets.size === 0)
     return operation;
