@@ -16,7 +16,8 @@ import { say } from "./runtime/machine.ts";
  * three servers loses power, is cut off, and reboots. Then servers get sick. Needs root. Exits
  * with 1 if a goal is missed.
  *
- *     npm run bench:plug -- [--databases replicated,mirrored,plain] [--faults power,cut,reboot,sick]
+ *     npm run bench:plug -- [--databases replicated,mirrored,plain]
+ *                           [--faults power,cut,reboot,sick]
  *                           [--builds this,7ce84b8] [--targets holder,other]
  *
  * - replicated: examples/postgres. Other visitors use an address of a keepalived set up by hand.

@@ -69,6 +69,14 @@ export function replaceFileNow(
   if (sync === "folder") syncFolderNow(dirname(path));
 }
 
+/** Creates or replaces a symbolic link in one step. */
+export async function replaceLink(path: string, target: string): Promise<void> {
+  const draft = draftOf(path, false);
+  await fs.promises.rm(draft, { force: true });
+  await fs.promises.symlink(target, draft);
+  await fs.promises.rename(draft, path);
+}
+
 function draftOf(path: string, isShared: boolean): string {
   return isShared ? `${path}.${process.pid}.tmp` : `${path}.tmp`;
 }

@@ -36,7 +36,7 @@ interface Database {
   readonly check: string;
 }
 
-/** It writes to all servers at once, so it waits for no dead one, and a second writer would show. */
+/** It writes to all servers at once, so that it waits for no dead one. */
 function pythonClient({ servers }: Lab, write: string): string {
   return `docker run -i --network host debian:13-slim python3 - ${servers.map(({ host }) => host).join(" ")} <<'END'
 import os, psycopg, sys, threading, time, urllib.request

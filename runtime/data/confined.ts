@@ -11,6 +11,7 @@ import { isWithin, withoutLinks } from "./paths.ts";
 import { statOrNull } from "./tools.ts";
 import type { DataHost } from "./work.ts";
 import { usualPath } from "../../state/data/mirror-sets.ts";
+import { inMirrorSets } from "../worker/mirrored-mounts.ts";
 
 type Assigned = Pick<Assignment, "task" | "desired"> & {
   readonly container: Pick<ContainerSpec, "job" | "volumes" | "seeds">;
@@ -40,8 +41,14 @@ export async function requireConfined(
       throw new OrchError(fault("conflict", message, "", { task }));
     }
   }
-  for (const path of paths) {
-    for (let step = path; step !== dataHome(job); step = dirname(step)) {
+  // The tasks of a mirrored job change the paths in its set, and not those in the usual home.
+  const inSets = [
+    ...inMirrorSets(container).volumes.flatMap((it) => ("source" in it ? it.source : [])),
+    ...sources,
+  ].filter((source) => source !== usualPath(source) && paths.has(usualPath(source)));
+  for (const real of [...paths, ...inSets]) {
+    const path = usualPath(real);
+    for (let step = real; usualPath(step) !== dataHome(job); step = dirname(step)) {
       if ((await statOrNull(step))?.isSymbolicLink() !== true) continue;
       if (confinement?.trusted.includes(path) && (await leavesHome(step, job))) continue;
       const message = `${slot} cannot mount ${path}, because ${step} is a symbolic link`;

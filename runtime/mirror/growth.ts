@@ -44,6 +44,8 @@ export async function growIfDue(
       try {
         await reserveOnMirror(bytes);
         await reserve(folders, bytes, signal);
+        // A mirror that was recruited meanwhile has got the earlier size.
+        await reserveOnMirror(bytes);
         return void (await runTool(["xfs_growfs", "-D", `${bytes / BLOCK_BYTES}`, point], signal));
       } catch (error) {
         if (faultOf(error).code !== "too-large" || more <= STEP_BYTES) throw error;

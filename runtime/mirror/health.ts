@@ -22,11 +22,16 @@ export interface Ailment {
 }
 
 /** Sends one flush through both disks. Null if all is well, or `signal` has aborted. */
-export async function probe(folders: SetFolders, signal: AbortSignal): Promise<Ailment | null> {
+export async function probe(
+  folders: SetFolders,
+  signal: AbortSignal,
+  onFlush: () => void,
+): Promise<Ailment | null> {
   const ended = new AbortController();
   try {
     const flushing = flushBoth(folders, AbortSignal.any([signal, ended.signal])).then(() => true);
     if (await hasStalled(folders, flushing)) return await causeOfStall(folders);
+    onFlush();
     // XFS answers this with an error after it has shut down.
     await stat(mountPointOf(folders));
     return null;

@@ -1,5 +1,5 @@
 import { constants, existsSync } from "node:fs";
-import { mkdir, open, readFile, rm, statfs } from "node:fs/promises";
+import { mkdir, open, readFile, rename, rm, statfs } from "node:fs/promises";
 import { z } from "zod";
 import { syncFolder } from "../../io/files.ts";
 import { fault, OrchError, orNull } from "../../lib/errors.ts";
@@ -45,7 +45,20 @@ export async function readNote({ disk }: SetFolders): Promise<Note> {
 }
 
 /** It overwrites the note in place, because an owner must be able to go on with a full disk. */
-export async function writeNote(folders: SetFolders, changes: Partial<Note>): Promise<void> {
+export function writeNote(folders: SetFolders, changes: Partial<Note>): Promise<void> {
+  // Growth runs beside the keeper's actions, and neither may undo the other's change.
+  const before = noteWrites.get(folders.disk) ?? Promise.resolve();
+  const write = before.then(() => changeNote(folders, changes));
+  const ended = write.catch(() => undefined);
+  noteWrites.set(folders.disk, ended);
+  return write.finally(
+    () => noteWrites.get(folders.disk) === ended && noteWrites.delete(folders.disk),
+  );
+}
+
+const noteWrites = new Map<string, Promise<unknown>>();
+
+async function changeNote(folders: SetFolders, changes: Partial<Note>): Promise<void> {
   const [path, note] = [`${folders.disk}/note`, { ...(await readNote(folders)), ...changes }];
   const isNew = !existsSync(path);
   await mkdir(folders.disk, { recursive: true, mode: 0o700 });
@@ -80,6 +93,12 @@ export async function makeImage(
 export async function deleteImage(folders: SetFolders): Promise<void> {
   await writeNote(folders, { reservedBytes: 0, checkpoint: null });
   await rm(imageOf(folders), { force: true });
+}
+
+/** Keeps the image beside the set's folder, where only a user deletes it. */
+export async function setImageAside(folders: SetFolders, epoch: number): Promise<void> {
+  await rename(imageOf(folders), `${folders.disk}.before-recovery-${epoch}`);
+  await syncFolder(`${folders.disk}/..`);
 }
 
 /** How much more of the disk images may take. */

@@ -7,12 +7,13 @@ import type { DataReport, DataResult } from "../../state/data/records.ts";
 import { type MirrorAction, type MirrorObservation, nextMirrorAction } from "../worker/mirror.ts";
 import type { SetFolders } from "./folders.ts";
 import { headroomBytes } from "./growth.ts";
-import { deleteImage, formatImage, imageOf, readNote, writeNote } from "./image.ts";
+import { deleteImage, formatImage, imageOf, readNote, setImageAside, writeNote } from "./image.ts";
 import type { MirrorPeer } from "./link.ts";
 import { closeMount, exposeMount, observeMount, openMount } from "./mount.ts";
 import { Ownership } from "./ownership.ts";
 import { diskErrorOf, fence, servedEpoch } from "./server.ts";
 import { rm } from "node:fs/promises";
+import { LOST_EPOCHS } from "../../state/data/mirror-sets.ts";
 
 const POLL_MS = 500;
 /** Each failure of an owner becomes an entry of the log, so it tries again ever more rarely. */
@@ -70,7 +71,7 @@ export class MirrorKeeper {
 
   update(order: MirrorOrder): void {
     if (order.id === this.#order.id) return;
-    this.#order = order;
+    [this.#order, this.#reported] = [order, null];
     this.#wake.abort();
   }
 
@@ -125,7 +126,7 @@ export class MirrorKeeper {
     if (action === "wait" || (action === "open" && performance.now() < this.#retryAtMs))
       return false;
     if (typeof action === "string") {
-      await this.#perform(action, order, this.#ended.signal);
+      await this.#perform(action, order, seen, this.#ended.signal);
       return true;
     }
     if (action.report === "image-lost") return this.#fail(order, lostImage(this.#parts.folders));
@@ -141,6 +142,7 @@ export class MirrorKeeper {
   async #perform(
     action: Exclude<MirrorAction, object | "wait">,
     order: MirrorOrder,
+    seen: MirrorObservation,
     signal: AbortSignal,
   ): Promise<void> {
     const { folders, prepare } = this.#parts;
@@ -152,6 +154,9 @@ export class MirrorKeeper {
         this.#ownership.stop();
         return closeMount(folders, signal);
       case "note-epoch":
+        // The recovered log may not know that this node was the owner, and has the newest writes.
+        if (order.role !== "owner" && order.epoch > seen.epoch + LOST_EPOCHS && seen.hasImage)
+          await setImageAside(folders, order.epoch);
         return writeNote(folders, { epoch: order.epoch });
       case "open":
         await prepare(signal);

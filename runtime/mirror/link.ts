@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { mkdir, rm, statfs, writeFile } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { z } from "zod";
-import { readFileText } from "../../io/files.ts";
+import { readFileText, replaceLink } from "../../io/files.ts";
 import { pollUntil, whileWaiting } from "../../io/waits.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { Command } from "../daemon/launch.ts";
@@ -12,7 +12,7 @@ import type { Work } from "../data/work.ts";
 import type { SetFolders } from "./folders.ts";
 import { isRunning, killHelpers, readProcess, startHelper } from "./helpers.ts";
 import { IMAGE_BYTES, readNote } from "./image.ts";
-import { mountPointOf, pointLink } from "./mount.ts";
+import { mountPointOf } from "./mount.ts";
 import { daemonOf, flushBoth, qmp } from "./qemu.ts";
 import { KEY_USER, type Offer, type Stream } from "./server.ts";
 
@@ -125,7 +125,7 @@ async function relay(folders: SetFolders, peer: MirrorPeer, stream: Stream): Pro
   const command: Command = ["socat", "-b262144", `UNIX-LISTEN:${name}.relay`, "STDIO"];
   const readyFile = `${name}.relay`;
   await peer.connect(stream, (socket) => startHelper(name, command, { socket, readyFile }));
-  await pointLink(name, `${stream}.relay`);
+  await replaceLink(name, `${stream}.relay`);
   return name;
 }
 
@@ -246,7 +246,7 @@ export async function releaseLink(
     const command: Command = ["nbdkit", ...listen, ...tls, "null", String(IMAGE_BYTES)];
     await startHelper(`${link}/sink`, command, { readyFile: `${link}/sink.ready` });
   }
-  for (const stream of ["live", "changes"]) await pointLink(`${link}/${stream}`, "sink.socket");
+  for (const stream of ["live", "changes"]) await replaceLink(`${link}/${stream}`, "sink.socket");
   await killHelpers(`UNIX-LISTEN:${link}/`);
   // It fails if there is no job, or if that has ended.
   await ask("job-cancel", { id: "catch-up" }).catch(() => undefined);

@@ -1,5 +1,5 @@
-import { mkdir, readlink, rename, rm, symlink, writeFile } from "node:fs/promises";
-import { readFileText } from "../../io/files.ts";
+import { mkdir, readlink, rm, writeFile } from "node:fs/promises";
+import { readFileText, replaceLink } from "../../io/files.ts";
 import type { Command } from "../daemon/launch.ts";
 import { mountPoints } from "../data/paths.ts";
 import { runTool } from "../data/tools.ts";
@@ -8,6 +8,7 @@ import type { SetFolders } from "./folders.ts";
 import { isRunning, killHelpers, startHelper } from "./helpers.ts";
 import { flushImage, IMAGE_BYTES, imageOf, writeNote } from "./image.ts";
 import { daemonOf } from "./qemu.ts";
+import { sendSignal } from "../../io/signals.ts";
 
 /*
  * The owner's mount: XFS → loop device → nbdfuse → qemu-storage-daemon → both images. qemu's quorum
@@ -46,7 +47,7 @@ export async function openMount(
   const [daemon, fuse, point] = [daemonOf(folders), fuseOf(folders), mountPointOf(folders)];
   for (const folder of [fuse, point]) await mkdir(folder, { recursive: true, mode: 0o700 });
   await writeFile(`${folders.run}/path/epoch`, String(epoch));
-  await pointLink(`${folders.run}/files`, "closed");
+  await replaceLink(`${folders.run}/files`, "closed");
   // From now on the image gets writes that no former owner has recorded.
   await writeNote(folders, { checkpoint: null });
   await flushImage(folders, signal);
@@ -77,14 +78,7 @@ export async function openMount(
 }
 
 export function exposeMount({ run }: SetFolders): Promise<void> {
-  return pointLink(`${run}/files`, "mnt");
-}
-
-/** Creates or replaces a symbolic link in one step. */
-export async function pointLink(path: string, target: string): Promise<void> {
-  await rm(`${path}.next`, { force: true });
-  await symlink(target, `${path}.next`);
-  await rename(`${path}.next`, path);
+  return replaceLink(`${run}/files`, "mnt");
 }
 
 /**
@@ -94,12 +88,18 @@ export async function pointLink(path: string, target: string): Promise<void> {
 export async function closeMount(folders: SetFolders, signal: AbortSignal): Promise<void> {
   const { run } = folders;
   // A link that leads nowhere keeps `mkdir -p` from making the data anew in memory.
-  await pointLink(`${run}/files`, "closed");
+  await replaceLink(`${run}/files`, "closed");
   await killHelpers(`${run}/path/`);
   for (const point of [mountPointOf(folders), fuseOf(folders)])
     if ((await mountPoints()).includes(point))
       await runTool(["umount", "--lazy", "--no-canonicalize", point], signal);
   await rm(`${run}/path`, { recursive: true, force: true });
+}
+
+/** Makes all held writes fail. It needs none of the node's threads for files. */
+export function killDaemon(folders: SetFolders): void {
+  const daemon = daemonOf(folders);
+  if (isRunning(daemon)) sendSignal(Number(readFileText(`${daemon}.pid`)), "SIGKILL");
 }
 
 export async function observeMount(folders: SetFolders): Promise<MirrorObservation["mount"]> {

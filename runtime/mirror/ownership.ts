@@ -1,4 +1,5 @@
-import { pause } from "../../io/waits.ts";
+import { stat } from "node:fs/promises";
+import { pause, within } from "../../io/waits.ts";
 import { type Fault, fault, faultOf } from "../../lib/errors.ts";
 import type { MirrorOrder } from "../../state/data/mirror-orders.ts";
 import type { DataProgress, DataReport, DataResult } from "../../state/data/records.ts";
@@ -15,6 +16,7 @@ import {
   observeLink,
   releaseLink,
 } from "./link.ts";
+import { killDaemon } from "./mount.ts";
 
 const PROBE_MS = 1_000;
 /** A mirror that was away gets the changes of its absence, and of at most this time before it. */
@@ -23,6 +25,7 @@ const CHECKPOINT_MS = 60_000;
 const RELEASE_MS = 60_000;
 /** Each one that has failed leaves a bitmap, which the mirror may have noted. */
 const MAX_CHECKPOINTS = 16;
+const STARVED_MS = 30_000;
 const NO_BYTES = { doneBytes: 0, totalBytes: null, leftMs: null } as const;
 
 interface OwnershipParts {
@@ -50,6 +53,8 @@ export class Ownership {
   #mountFault: Fault | null = null;
   #progress: DataProgress = NO_BYTES;
   #growthFault: Fault | null = null;
+  /** Set from the start of a probe until a flush has passed. */
+  #isHolding = false;
 
   constructor(parts: OwnershipParts) {
     this.#parts = parts;
@@ -81,6 +86,7 @@ export class Ownership {
     const { signal } = (this.#watching = new AbortController());
     void this.#repeat(() => this.#probe(signal), PROBE_MS, signal);
     void this.#repeat(() => this.#grow(signal), PROBE_MS / 2, signal);
+    void this.#repeat(() => this.#freeThreads(signal), STARVED_MS, signal);
     void this.#repeat(() => this.#checkpoint(), CHECKPOINT_MS, signal);
   }
 
@@ -127,7 +133,8 @@ export class Ownership {
   async #probe(signal: AbortSignal): Promise<void> {
     const [link, { folders, order, wake }] = [this.#link, this.#parts];
     const isLinked = this.#isLinked();
-    const ailment = await probe(folders, signal);
+    this.#isHolding = true;
+    const ailment = await probe(folders, signal, () => (this.#isHolding = false));
     if (ailment === null || signal.aborted) return;
     // The end of a slow mount helps only if a current mirror can take over.
     const mayHandOver = isLinked && this.#isLinked() && order().mirror?.isCurrent === true;
@@ -135,6 +142,15 @@ export class Ownership {
     else if (ailment.of === "mount" || (ailment.of === "stall" && mayHandOver))
       this.#mountFault = ailment.fault;
     wake();
+  }
+
+  /**
+   * The node's own `fsync` calls on held file systems can take all its threads for files. It could
+   * then neither log nor release anything, so it makes the held writes fail.
+   */
+  async #freeThreads(signal: AbortSignal): Promise<void> {
+    const isStarved = (await within(Promise.allSettled([stat("/")]), STARVED_MS)) === null;
+    if (isStarved && !signal.aborted && this.#isHolding) killDaemon(this.#parts.folders);
   }
 
   /** Whether the link is that of the present order, and so not about to be released. */

@@ -1,5 +1,5 @@
-import { mkdir } from "node:fs/promises";
-import { dirname } from "node:path";
+import { mkdir, readdir } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { mirrorPath, mirrorRoot } from "../../state/data/mirror-sets.ts";
 import { engineVolumeName, hostPath } from "../../state/tasks/volume.ts";
@@ -8,27 +8,41 @@ import type { ContainerSpec } from "../engine.ts";
 import { setOfTarget } from "../worker/mirrored-mounts.ts";
 
 /**
- * Makes the folders of a container's new mirrored volumes. Throws OrchError if one that has had data
- * is gone, or if a task has put a link on the way to a path, which the engine would follow as root.
+ * Makes the folders of a container's new mirrored volumes. Throws OrchError if one that has had
+ * data is gone, or if a new path would hide files.
  */
 export async function provideFolders(container: ContainerSpec): Promise<void> {
-  const { job, slot, task, usedVolumes } = container;
+  const { job, slot, task, usedVolumes, newMounts } = container;
   const refuse = (message: string, hint: string): never => {
     throw new OrchError(fault("engine-refused", message, hint, { task }));
   };
   for (const mount of container.volumes) {
     const set = setOfTarget(container, mount.target);
-    if (set !== undefined && mount.kind === "named") {
-      const name = engineVolumeName(job, mount);
-      if ((await statOrNull(mirrorPath(set, name))) !== null) continue;
-      const hint = `Restore it, or start empty with \`orch volume forget ${name}\`.`;
-      if (usedVolumes.includes(name)) refuse(`The mirrored volume ${name} was deleted`, hint);
-      await mkdir(mirrorPath(set, name), { recursive: true });
-    }
-    if (set === undefined || mount.kind !== "bind") continue;
-    const path = hostPath(mount.source) ?? mount.source;
-    for (let step = mirrorPath(set, path); step !== mirrorRoot(set); step = dirname(step))
+    if (set === undefined || (mount.kind !== "named" && mount.kind !== "bind")) continue;
+    const name =
+      mount.kind === "named" ? engineVolumeName(job, mount) : (hostPath(mount.source) ?? "");
+    const path = mirrorPath(set, name);
+    // The engine would follow a link as root.
+    for (let step = path; step !== mirrorRoot(set); step = dirname(step))
       if ((await statOrNull(step))?.isSymbolicLink() === true)
-        refuse(`${slot} cannot mount ${path}, because ${step} is a symbolic link`, "Remove it.");
+        refuse(`${slot} cannot mount ${name}, because ${step} is a symbolic link`, "Remove it.");
+    if (mount.kind === "bind" && newMounts.includes(mount.target) && (await hides(path, name)))
+      refuse(
+        `${slot} cannot begin with an empty mirror of ${name}, which has files on this node`,
+        "Run the job once without `mirror`, so that its files then move into the mirror.",
+      );
+    if (mount.kind === "bind" || (await statOrNull(path)) !== null) continue;
+    const hint = `Restore it, or start empty with \`orch volume forget ${name}\`.`;
+    if (usedVolumes.includes(name)) refuse(`The mirrored volume ${name} was deleted`, hint);
+    await mkdir(path, { recursive: true });
   }
+}
+
+/** Whether the usual place has something that its place in the set lacks. */
+async function hides(inSet: string, usual: string): Promise<boolean> {
+  const stats = await statOrNull(usual);
+  if (stats === null) return false;
+  const names = stats.isDirectory() ? await readdir(usual) : [""];
+  for (const name of names) if ((await statOrNull(join(inSet, name))) === null) return true;
+  return false;
 }

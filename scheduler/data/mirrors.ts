@@ -4,6 +4,7 @@ import type { CommandOf } from "../../state/command.ts";
 import { type Dataset, datasetOf } from "../../state/data/dataset.ts";
 import {
   isUnused,
+  mayPair,
   operationsIn,
   recordsIn,
   setsOn,
@@ -39,7 +40,9 @@ function nextMirrorStep(state: ClusterState, set: MirrorSet, now: Millis): Step 
   if (isUnused(state, set)) return { kind: "retire" };
   const hasFailed = !isReady(state, owner) || (!isMounted && trouble?.node === owner);
   if (hasFailed)
-    return mirror?.isCurrent && isReady(state, mirror.node) ? { kind: "promote" } : null;
+    return mirror?.isCurrent && isReady(state, mirror.node) && mayPair(state, owner, mirror.node)
+      ? { kind: "promote" }
+      : null;
   if (!isMounted || mirror?.isDismissed) return null;
   if (mirror !== null) return mustGo(state, set, mirror, now) ? { kind: "dismiss" } : null;
   const [best] = mirrorCandidates(state, set, now);
@@ -55,6 +58,7 @@ function mustGo(
 ): boolean {
   const [node, target] = [state.nodes.get(id), switchTarget(state, set)];
   if (node?.liveness !== "ready" || node.shutdown !== undefined) return true;
+  if (!mayPair(state, set.owner, id)) return true;
   if (target !== undefined) return target !== id;
   const isUnfit = isEmptying(node) || !suits(state, datasetIn(state, set), node);
   if (isCurrent && !isUnfit) return false;
@@ -98,6 +102,7 @@ export function mirrorCandidates(
   const load = ({ id }: NodeRecord): number =>
     setsOn(state, id).filter((each) => each !== set).length;
   return otherMachines(state, { node: set.owner })
+    .filter((node) => mayPair(state, set.owner, node.id))
     .filter((node) => node.shutdown === undefined && !isTroubled(node, TROUBLE_MS.rest))
     .filter((node) =>
       target === undefined

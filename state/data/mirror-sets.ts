@@ -13,6 +13,7 @@ import {
   type Part,
   type VolumeParts,
 } from "./records.ts";
+import { isWorker } from "../nodes/role.ts";
 
 /* Finds mirror sets, and what is in them. Decision 0151 has the protocol. */
 
@@ -23,6 +24,9 @@ export const MIRROR_SETS: TableDescriptor<string, MirrorSet> = {
   hashedText: ({ id, epoch, owner, mirror }) =>
     `${id} ${epoch} ${owner} ${mirror?.node} ${mirror?.isCurrent}`,
 };
+
+/** No log lacks so many epochs. A larger leap shows a node that its cluster was recovered. */
+export const LOST_EPOCHS = 1_000_000;
 
 /** Each set has a folder here, with its mount and its sockets. A reboot empties it. */
 export const MIRROR_RUN_FOLDER = "/run/orch-mirrors";
@@ -138,4 +142,10 @@ export function isMirrored({ isMounted, mirror }: MirrorSet): boolean {
 /** Whether nothing is left in the set, and nothing is on its way there. */
 export function isUnused(state: DataState, { id }: MirrorSet): boolean {
   return [recordsIn, keptIn, operationsIn].every((usersOf) => usersOf(state, id).length === 0);
+}
+
+/** A full member would mount a worker's image as root, and a worker would get a member's data. */
+export function mayPair({ nodes }: DataState, one: NodeId, other: NodeId): boolean {
+  const [a, b] = [nodes.get(one), nodes.get(other)];
+  return a === undefined || b === undefined || isWorker(a) === isWorker(b);
 }

@@ -1,6 +1,6 @@
 import { fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
-import { isMirrored, switchedSet } from "./mirror-sets.ts";
+import { isMirrored, mayPair, switchedSet } from "./mirror-sets.ts";
 import type { DataOperation, DataState } from "./records.ts";
 import { fail, type Verdict } from "./step.ts";
 
@@ -33,6 +33,10 @@ export function switchVerdict(state: DataState, operation: DataOperation): Verdi
   if (set === undefined || phase === "queued") return null;
   const [{ mirror, owner, trouble }, [target]] = [set, targets];
   const name = (target && state.nodes.get(target)?.name) ?? "the target";
+  if (target !== undefined && !mayPair(state, owner, target)) {
+    const message = "Mirrored data cannot move between a worker and a full member";
+    return fail(fault("conflict", message, "Turn `mirror` off for the move."));
+  }
   if (trouble !== undefined && trouble.node === target && trouble.atMs >= phaseAtMs)
     return fail(trouble.fault);
   if (phase === "install" && owner === target)

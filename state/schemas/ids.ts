@@ -9,3 +9,6 @@ export const countSchema = z.int().min(0);
 
 /** The number of a node in Raft. */
 export const raftIdSchema = z.int().min(1);
+
+/** The id of a mirror set. It is short, because it is a part of the paths of sockets. */
+export const mirrorSetIdSchema = z.string().regex(/^[a-z0-9][a-z0-9-]{0,31}$/);

@@ -9,7 +9,7 @@ import { testShop } from "../fixtures/shop/test-shop.ts";
 // Covers: runtime/mirror/ node/features/mirrors/ runtime/worker/mirror scheduler/data/mirror
 // Covers: state/data/mirror state/apply/data/mirror node/network/libp2p/bulk/program-sockets
 
-/* A busy Postgres gets a mirror, loses each of its servers, and gives it up. The tests run in order. */
+/* A busy Postgres gets a mirror, loses its servers, and gives it up. The tests run in order. */
 
 const VOLUME = `${LEDGER}_data`;
 /** No health check and no other key of orch, as in most files. */

@@ -21,7 +21,13 @@ import { normalRepository } from "./address.ts";
 import { presentState, type TaskContext, write } from "./context.ts";
 import { listSnapshots, openRepository, snapshotsToRestore } from "./repository.ts";
 import { missingJobs, proxiesOf, requireFit, requireNoOwnData } from "./restore-checks.ts";
-import { chooseBackup, isLost, planDatasets, savedRecords } from "./restore-plan.ts";
+import {
+  chooseBackup,
+  isInUnknownSet,
+  isLost,
+  planDatasets,
+  savedRecords,
+} from "./restore-plan.ts";
 import { belongsTo, type Lineage, type Snapshot, snapshotView } from "./snapshots.ts";
 import {
   readState,
@@ -137,7 +143,7 @@ function planData(
       if (isLost(state, own) || own.isPartial) now.push(own);
     } else if (usesOf(saved, record).some(({ job }) => !state.jobs.has(job.name))) {
       const hasHeir = !state.nodes.has(record.node) && engines.has(record.engineId ?? "");
-      if (isLost(state, own ?? record) && !hasHeir)
+      if (isLost(state, own ?? record) && (!hasHeir || isInUnknownSet(state, record)))
         later.push(saved.volumes.get(keyOf(record)) ?? record);
     }
   }

@@ -36,7 +36,7 @@ import {
   roundsOf,
 } from "./writers.ts";
 import { isDenied } from "../../../state/data/clones.ts";
-import { lacksData } from "../../../state/data/mirror-sets.ts";
+import { lacksData, setOf } from "../../../state/data/mirror-sets.ts";
 
 /* Decides which data a restore takes from which snapshot. */
 
@@ -242,9 +242,15 @@ export function savedRecords(
   });
 }
 
+/** A restored cluster does not know which image of a mirror set has the newest data. */
+export function isInUnknownSet(state: ClusterState, record: VolumeRecord): boolean {
+  return record.mirrorSet !== undefined && setOf(state, record) === undefined;
+}
+
 /** A member that is only down may still have newer data. */
 export function isLost(state: ClusterState, record: VolumeRecord): boolean {
   const owner = state.nodes.get(record.node);
+  if (isInUnknownSet(state, record)) return true;
   return owner === undefined || (record.isUsed && lacksData(owner, record));
 }
 

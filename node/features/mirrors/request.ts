@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { mirrorSetIdSchema } from "../../../state/schemas/data/mirror-set.ts";
+import { mirrorSetIdSchema } from "../../../state/schemas/ids.ts";
 import { since } from "../../../state/schemas/levels.ts";
 
 const bytes = z.int().min(0);

@@ -64,6 +64,14 @@ export function dataOrders(parts: OrderParts): DataOrders {
     nodeName: () => loop.node.local().name,
     log,
   });
+  const check: Watcher["check"] = (container) => {
+    const checks = [
+      container.confinement && requireConfined(host, container, loop.node.worker.assignments),
+      container.isOfClone && requireNoSocket(container),
+    ].filter((each) => each !== undefined);
+    if (checks.length === 0) return watcher.check(container);
+    return Promise.all(checks).then(() => watcher.check(container) ?? undefined);
+  };
   return {
     takeOrders: (orders) => {
       watcher.update(orders && orders.filter((order) => order.kind === "watch"));
@@ -71,14 +79,9 @@ export function dataOrders(parts: OrderParts): DataOrders {
       runner.update(orders?.filter(({ kind }) => kind !== "watch" && kind !== "mirror") ?? []);
     },
     between: runner.between,
-    checkData: (container) => {
-      const checks = [
-        container.mirrored && parts.mirrors.check(container),
-        container.confinement && requireConfined(host, container, loop.node.worker.assignments),
-        container.isOfClone && requireNoSocket(container),
-      ].filter((check) => check !== undefined);
-      if (checks.length === 0) return watcher.check(container);
-      return Promise.all(checks).then(() => watcher.check(container) ?? undefined);
-    },
+    checkData: (container) =>
+      container.mirrored === undefined
+        ? check(container)
+        : Promise.resolve(parts.mirrors.check(container)).then(() => check(container) ?? undefined),
   };
 }

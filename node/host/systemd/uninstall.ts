@@ -33,6 +33,8 @@ import {
   unitOf,
 } from "./systemd.ts";
 import { CACHE_FOLDER, pathsOf, variablesOf } from "./unit.ts";
+import { runtimeFolder } from "../../../runtime/engines.ts";
+import { endOtherSets } from "../../../runtime/mirror/machine.ts";
 
 /** How long an engine or a node may take to answer on a slow machine. */
 const ANSWER_MS = 30_000;
@@ -70,6 +72,12 @@ export async function uninstall(settings: NodeSettings, flags: UninstallFlags): 
   const step = (what: string, work: Promise<void>): Promise<unknown> =>
     work.catch((error: unknown) => problems.push(`${what} (${messageOf(error)})`));
   await step("the tasks", endTasks(footprint));
+  const host = { folder: runtimeFolder(dataDir), docker: () => engine };
+  if (isRoot())
+    await step(
+      "the mirrors",
+      endOtherSets(host, () => false, true),
+    );
   if (isRoot()) await step("the overlay", removeOverlay(footprint));
   // The watchdog must stay as long as a task with a lease may run.
   if (problems.length === 0)

@@ -78,8 +78,10 @@ export function isUsersFolder(
 
 /** Has the node delete the data. A folder that the user has made is only forgotten. */
 export function drop(tables: Tables, row: KeptData, { index, timeMs }: Change): void {
-  if (!tables.nodes.rows.has(row.node) || (row.generation === IN_PLACE && isUsersFolder(row)))
-    tables.keptData.remove(keptKey(row));
+  const isUsers = row.generation === IN_PLACE && isUsersFolder(row);
+  // Another job may have its live data at the same path of a mirror set.
+  const isLive = setsOfParts(row).length > 0 && liveAround(tables.data, row) !== undefined;
+  if (!tables.nodes.rows.has(row.node) || isUsers || isLive) tables.keptData.remove(keptKey(row));
   else if (tables.keptData.rows.get(keptKey(row))?.dropped === undefined)
     tables.keptData.put({ ...row, dropped: { index, atMs: timeMs } });
 }

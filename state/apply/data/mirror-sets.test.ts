@@ -4,8 +4,10 @@ import { db, named } from "../../../test/fixtures/data-cluster.ts";
 import { MirrorCluster, withMirror } from "../../../test/fixtures/mirror-cluster.ts";
 import { fault } from "../../../lib/errors.ts";
 import { mirrorOrders } from "../../data/mirror-orders.ts";
-import { keptIn } from "../../data/mirror-sets.ts";
+import { keptIn, LOST_EPOCHS } from "../../data/mirror-sets.ts";
 import { snapshotsOf } from "../../job-snapshots/snapshots.ts";
+import { present } from "../../../lib/assert.ts";
+import { checkSpec } from "../../tasks/check-task.ts";
 
 const LATER_MS = 600_000;
 
@@ -184,17 +186,72 @@ test("a machine that joins again gets a set that has only kept data", () => {
   expect(cluster.state.mirrorSets.get(id)).toMatchObject({ owner: idOf("d"), isMounted: true });
 });
 
-test.each(["a", "b"])(
-  "a cluster that is recovered from %s goes on in a far later epoch",
-  (name) => {
-    const cluster = mirrored();
-    const { epoch } = cluster.set;
-    cluster.apply({ kind: "cluster-recover", clusterId: "new", joinSecret: "s", node: idOf(name) });
-    cluster.run();
-    expect([cluster.disks, cluster.places]).toEqual([[name], [name]]);
-    expect(cluster.set.epoch).toBeGreaterThan(epoch + 1_000);
-  },
-);
+test.each([
+  ["a", "running"],
+  ["b", "pending"],
+])("a cluster that is recovered from %s keeps its owner, in a far later epoch", (name, state) => {
+  const cluster = mirrored();
+  const { epoch } = cluster.set;
+  cluster.apply({ kind: "cluster-recover", clusterId: "new", joinSecret: "s", node: idOf(name) });
+  cluster.run();
+  // The log of b may lack the entry that has dropped it.
+  expect([cluster.disks, cluster.live("j").map((task) => task.state)]).toEqual([["a"], [state]]);
+  expect(cluster.set.epoch).toBeGreaterThan(epoch + LOST_EPOCHS);
+});
+
+const PATH = {
+  kind: "bind",
+  source: "/srv/db",
+  target: "/db",
+  readOnly: false,
+  shared: false,
+} as const;
+
+/** `j` mirrors an absolute path, and `k` writes to it too. Both run on `a`. */
+function withCommonPath(): MirrorCluster {
+  const service = { ...db(), volumes: [...db().volumes, PATH] };
+  const protection = [null, PATH.target].map((target) => ({ target, mirror: true }));
+  const cluster = new MirrorCluster(service);
+  deploy(cluster, { ...service, protection });
+  cluster.put("k", {
+    ...db(),
+    volumes: [PATH],
+    constraints: [{ attribute: "node.name", operator: "==", value: "a" }],
+  });
+  cluster.run();
+  cluster.wait(LATER_MS);
+  return cluster;
+}
+
+test("another job gets a mirrored path from its set, and its prune leaves the files", () => {
+  const cluster = withCommonPath();
+  const { id } = cluster.set;
+  expect(cluster.live("k")[0]?.mirrored).toContainEqual({ target: PATH.target, set: id });
+  cluster.apply({ kind: "job-remove", job: "k", force: true });
+  cluster.run();
+  cluster.apply({ kind: "volume-forget", volume: "k:/srv/db", slot: null });
+  const kept = keptIn(cluster.state, id).map(({ name, ...row }) => ({ volume: name, ...row }));
+  expect(kept.map(({ volume }) => volume)).toEqual(["k:/srv/db"]);
+  cluster.apply({ kind: "data-prune", kept });
+  expect(keptIn(cluster.state, id)).toEqual([]);
+});
+
+test("the check before an update does not look for a mirrored path on the machine", () => {
+  const cluster = withCommonPath();
+  const task = present(cluster.live("j")[0], "j has a task");
+  const volumes = checkSpec(task, (key) => cluster.state.volumes.get(key)).volumes;
+  expect(volumes).toEqual([]);
+});
+
+test("a worker never mirrors the data of a full member", () => {
+  const cluster = mirrored();
+  for (const name of ["b", "c"]) {
+    cluster.apply({ kind: "node-role", node: idOf(name), role: "worker" });
+    cluster.apply({ kind: "node-demoted", node: idOf(name) });
+  }
+  cluster.run();
+  expect(cluster.set.mirror).toBeNull();
+});
 
 test("a restored cluster starts no task on a set that it does not know", () => {
   const [old, cluster] = [mirrored(), new TestCluster()];

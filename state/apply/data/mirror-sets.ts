@@ -1,7 +1,7 @@
 import { fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { mirrorOrders } from "../../data/mirror-orders.ts";
-import { isUnused, operationsIn } from "../../data/mirror-sets.ts";
+import { isUnused, operationsIn, LOST_EPOCHS } from "../../data/mirror-sets.ts";
 import type { DataResult, MirrorSet } from "../../data/records.ts";
 import type { NodeId } from "../../ids.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
@@ -130,12 +130,10 @@ function troubleOf(
 }
 
 /**
- * Called when a cluster is recovered from one node's log. That log may lack the last epochs, and a
- * node ignores an order from before the epoch that it knows.
+ * Called when a cluster is recovered from one node's log. That log may lack the last epochs. So it
+ * may call a dropped mirror current, and nodes would ignore its orders as outdated.
  */
 export function renewEpochs(tables: Tables, change: Change): void {
   for (const set of tables.mirrorSets.rows.values())
-    putSet(tables, { ...set, epoch: set.epoch + LOST_EPOCHS }, change, null);
+    putSet(tables, { ...withoutMirror(set), epoch: set.epoch + 2 * LOST_EPOCHS }, change, null);
 }
-
-const LOST_EPOCHS = 1_000_000;

@@ -14,6 +14,7 @@ import {
   anonymousName,
   type DataMount,
   dataMounts,
+  engineVolumeName,
   holdsVolume,
   hostPath,
   isInHome,
@@ -57,7 +58,11 @@ export function mirroredOn(
     // A reader of a path has no record, and another job has its own, but they need the same files.
     const path = mount.kind === "bind" ? hostPath(mount.source) : null;
     const [around] = recordsAround(state, node.id, path).flatMap((each) => each.mirrorSet ?? []);
-    const set = around ?? (data && setFor(mount, data));
+    // A global service has no record either, but reads the volume of its node.
+    const name = mount.kind === "named" && data === undefined && engineVolumeName(job, mount);
+    const volume = name ? state.volumes.get(volumeKey(name, 1)) : undefined;
+    const set =
+      around ?? (volume?.node === node.id ? volume.mirrorSet : data && setFor(mount, data));
     return set === undefined ? [] : [{ target: mount.target, set }];
   });
   const anonymous = state.volumes.get(volumeKey(anonymousName(job, spec.name), slot));

@@ -85,7 +85,8 @@ export function applyDataRequest(tables: Tables, asked: Asked, change: Change): 
   if (request.kind === "move" && request.node === operation.source) return UNCHANGED;
   const isEntering = request.kind === "move" && request.isMirrored === true;
   const routed = isEntering ? intoMirrorSet(tables, operation, change) : operation;
-  if (routed === null) return UNCHANGED;
+  if (routed === null)
+    return refused(fault("conflict", "Older data is being deleted in the mirror", "Try again."));
   queue(tables, routed, change);
   return { kind: "done", changed: true, version: change.index };
 }

@@ -4,7 +4,7 @@ import type { CommandOf } from "../../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { applyJobStop } from "./jobs.ts";
-import { dropCapture } from "../data/kept-data.ts";
+import { dropCapture, noteAbandoned } from "../data/kept-data.ts";
 import { missingJob } from "../../jobs/missing-job.ts";
 
 /**
@@ -48,6 +48,8 @@ export function finishRemoval(tables: Tables, name: string, change: Change): voi
     for (const record of tables.volumes.rows.where(jobOfVolume, name))
       if (record.anonymous !== undefined) {
         dropCapture(tables, record, change);
+        // The engine keeps an unlisted volume, but a mirror set without records is deleted.
+        if (record.mirrorSet !== undefined) noteAbandoned(tables, record, change.timeMs);
         tables.removeVolume(record, change, null);
       }
   }

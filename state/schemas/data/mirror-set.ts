@@ -1,9 +1,6 @@
 import { z } from "zod";
 import { faultSchema } from "../fault.ts";
-import { countSchema, nodeIdSchema } from "../ids.ts";
-
-/** The id of a mirror set. It is short, because it is a part of the paths of sockets. */
-export const mirrorSetIdSchema = z.string().regex(/^[a-z0-9][a-z0-9-]{0,31}$/);
+import { countSchema, mirrorSetIdSchema, nodeIdSchema } from "../ids.ts";
 
 /** Who may write to the images of a mirror set. Its nodes get this with their orders. */
 export const mirrorTermsSchema = z.object({
@@ -23,7 +20,7 @@ export const mirrorSchema = z.object({
   isDismissed: z.boolean(),
 });
 
-/** One file system with data of a job, in images on its owner and its mirror. See decision 0150. */
+/** One file system with data of a job, in images on its owner and its mirror. See decision 0151. */
 export const mirrorSetSchema = mirrorTermsSchema.extend({
   id: mirrorSetIdSchema,
   job: z.string(),
@@ -61,8 +58,3 @@ export const mirrorStepSchema = z.object({
     z.object({ kind: z.literal("recruit"), node: nodeIdSchema }),
   ]),
 });
-
-/** The mounts of a task that are in a mirror set. A null `target` means its anonymous volumes. */
-export const mirroredMountsSchema = z.array(
-  z.object({ target: z.string().nullable(), set: mirrorSetIdSchema }),
-);

@@ -7,12 +7,12 @@ import {
   volumePartsSchema,
 } from "./order.ts";
 import { faultSchema } from "../fault.ts";
-import { countSchema, nodeIdSchema } from "../ids.ts";
+import { countSchema, mirrorSetIdSchema, nodeIdSchema } from "../ids.ts";
 import { since } from "../levels.ts";
 import { stampSchema } from "../jobs/stamp.ts";
 import { backupTargetSchema } from "../services/protection.ts";
 import { provenanceSchema } from "./lineage.ts";
-import { mirrorSetIdSchema, mirrorStepSchema } from "./mirror-set.ts";
+import { mirrorStepSchema } from "./mirror-set.ts";
 
 const text = z.string();
 const volume = z.object({ volume: text, slot: z.int().min(1) });
@@ -33,7 +33,7 @@ export const dataRequestSchema = z.discriminatedUnion("kind", [
     kind: z.literal("move"),
     node: nodeIdSchema.nullable(),
     paths: z.array(text),
-    /** Set if the data moves into its job's mirror set, or out of it. The node may stay the same. */
+    /** Set if the data moves into its job's mirror set, or out of it, often on one node. */
     isMirrored: since(5, z.boolean()).optional(),
   }),
   volume.extend({ kind: z.literal("copy") }),

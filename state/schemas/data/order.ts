@@ -1,18 +1,13 @@
 import { z } from "zod";
 import { composeWorkSchema } from "./take-over.ts";
 import { faultSchema } from "../fault.ts";
-import { countSchema, nodeIdSchema } from "../ids.ts";
+import { countSchema, mirrorSetIdSchema, nodeIdSchema } from "../ids.ts";
 import { since } from "../levels.ts";
 import { pathSchema } from "../services/mount.ts";
 import { backupTargetSchema, findingsSchema } from "../services/protection.ts";
 import { containerFields } from "../services/service.ts";
 import { expectationSchema, provenanceSchema, sightsSchema, surveySchema } from "./lineage.ts";
-import {
-  mirrorEventSchema,
-  mirrorSchema,
-  mirrorSetIdSchema,
-  mirrorTermsSchema,
-} from "./mirror-set.ts";
+import { mirrorEventSchema, mirrorSchema, mirrorTermsSchema } from "./mirror-set.ts";
 
 /*
  * What the manager tells a node to do with data, and what the node answers. Beside the live data,

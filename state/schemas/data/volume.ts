@@ -1,9 +1,8 @@
 import { z } from "zod";
-import { countSchema, nodeIdSchema } from "../ids.ts";
+import { countSchema, mirrorSetIdSchema, nodeIdSchema } from "../ids.ts";
 import { since } from "../levels.ts";
 import { dataLineageSchema, surveySchema } from "./lineage.ts";
 import { imagePinSchema } from "../services/image.ts";
-import { mirrorSetIdSchema } from "./mirror-set.ts";
 
 /**
  * Where the data of one slot is. The record is made when the slot's first task is placed, and it

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { decisionOrTieSchema } from "./decision.ts";
-import { countSchema, nodeIdSchema, taskIdSchema } from "../ids.ts";
+import { countSchema, nodeIdSchema, taskIdSchema, mirrorSetIdSchema } from "../ids.ts";
 import { since } from "../levels.ts";
 import { moveFailureSchema } from "./move.ts";
 import { ipv4Schema } from "../overlay/overlay.ts";
@@ -18,7 +18,6 @@ import { portNumberSchema, protocolSchema } from "../ip.ts";
 import { swarmIdentitySchema } from "../swarm/swarm.ts";
 import { imageDigestSchema } from "../services/image.ts";
 import { confinementSchema, mountTargetSchema, seedSchema } from "../services/mount.ts";
-import { mirroredMountsSchema } from "../data/mirror-set.ts";
 
 export const taskStateSchema = z.enum([
   "pending",
@@ -108,6 +107,12 @@ export const taskPortSchema = z.object({
   host: portNumberSchema,
   protocol: protocolSchema,
 });
+
+/** The mounts of a task that are in a mirror set. A null `target` means its anonymous volumes. */
+const mirroredSchema = since(
+  5,
+  z.array(z.object({ target: z.string().nullable(), set: mirrorSetIdSchema })).optional(),
+);
 
 /** One placement of one slot on one node, in the replicated state. */
 export const taskSchema = z.object({
@@ -212,7 +217,6 @@ export const taskSchema = z.object({
   anonymous: anonymousSchema,
   /** It names the anonymous volumes. If it is absent, that of the service's record does. */
   volumesSinceMs: countSchema.optional(),
-  mirrored: since(5, mirroredMountsSchema).optional(),
   /** How many attempts came before its last long run. They count as no crash loop. */
   forgivenAttempts: countSchema.optional(),
   isActive: isActiveSchema,
@@ -234,6 +238,7 @@ export const taskSchema = z.object({
   /** The ports on which it listened before it was resumed. Its trial waits for them. */
   formerListens: since(5, z.array(portNumberSchema).max(MAX_LISTENS)).optional(),
   otherImage: otherImageSchema,
+  mirrored: mirroredSchema,
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
@@ -307,7 +312,7 @@ export const containerSchema = containerPartSchema.extend({
   usedVolumes: z.array(z.string()),
   /** Keeps anonymous volumes apart from those of an earlier service. Absent if it was removed. */
   volumesSinceMs: countSchema.optional(),
-  mirrored: since(5, mirroredMountsSchema).optional(),
+  mirrored: mirroredSchema,
   /** The targets of the anonymous volumes that have copies, and so must not begin empty. */
   usedAnonymous: anonymousSchema,
   /** The targets of the mounts whose folder on the machine is created if it is missing. */

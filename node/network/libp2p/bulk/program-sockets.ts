@@ -39,7 +39,7 @@ export class ProgramSockets {
     return this.#waiting.delete(ticket);
   }
 
-  /** `take` gets the socket before the ticket is shown, so the node reads nothing of the program. */
+  /** `take` gets the socket before the ticket is shown, so that the node reads no NBD. */
   async dialSocket(
     peer: Peer,
     ticket: string,
