@@ -79,6 +79,7 @@ export class MirrorFaults {
     } else if (how === "cut between the images") {
       const peers = others.filter(({ id }) => id === set?.owner || id === set?.mirror?.node);
       this.#cut(victim, peers, this.#around.prng.pick(["cut", "deafness", "muteness"]), forMs);
+      this.#after(UNACKNOWLEDGED_MS, () => this.#cut(victim, peers, "cut", forMs));
     } else if (how === "slow links") {
       world.network.impair(victim.id, { delayMs: this.#around.prng.between(100, 1_500) });
       this.#after(forMs, () => world.network.impair(victim.id, null));
