@@ -115,24 +115,26 @@ export class MirrorDrill {
     return () => this.#user.targets.find((target) => counts.get(target) === before.get(target));
   }
 
-  /** Repeats `attempt` each second, until it finds nothing missing. */
-  #await(invariant: string, limitMs: number, attempt: () => string | null | undefined): void {
+  /** Repeats `attempt` each second, until it finds nothing missing. Returns what stays missing. */
+  #await(attempt: () => string | null | undefined): string | null {
     for (let waitedMs = 0; ; waitedMs += 1_000) {
       const missing = attempt() ?? null;
-      if (missing === null) return;
-      if (waitedMs >= limitMs) throw this.#stuck(invariant, missing);
+      if (missing === null) return null;
+      if (waitedMs >= SETTLE_MS) {
+        this.#traceRecords();
+        return missing;
+      }
       this.#pass(1_000);
     }
   }
 
   /** Ends the trace with the records that a reader needs next. */
-  #stuck(invariant: string, missing: string): Violation {
+  #traceRecords(): void {
     const { mirrorSets, volumes, keptData, tasks } = this.#state;
     for (const { id, node, state, desired, message, mirrored } of tasks.values())
       this.#world.say(JSON.stringify({ id, node, state, desired, message, mirrored }));
     for (const rows of [mirrorSets, volumes, keptData])
       for (const row of rows.values()) this.#world.say(JSON.stringify(row));
-    return new Violation(invariant, missing);
   }
 
   #awaitCalm(): void {
@@ -143,13 +145,14 @@ export class MirrorDrill {
   #settle(): void {
     this.#awaitCalm();
     let silent = this.#watchWrites();
-    this.#await("two disks again", SETTLE_MS, () => {
+    const missing = this.#await(() => {
       const [state, mount] = [this.#state, silent()];
       silent = this.#watchWrites();
       this.#user.tidy(state);
       if (mount !== undefined) return `nothing is written to ${mount}`;
       return this.#unsettled(state) ?? convergence(this.#world.hosts);
     });
+    if (missing !== null) throw new Violation("two disks again", missing);
     this.#faults.forgetful.clear();
     this.#faults.copyDisks();
     this.#checkKept(this.#state);
@@ -213,12 +216,13 @@ export class MirrorDrill {
   }
 
   #forget(): void {
-    this.#await("liveness", SETTLE_MS, () => {
+    const missing = this.#await(() => {
       if (!this.#state.volumes.has(`${ORDERS}.1`)) return null;
       this.#user.send({ kind: "job-stop", job: SHOP, service: "db" });
       this.#user.send({ kind: "volume-forget", volume: ORDERS, slot: null });
       return `${ORDERS} cannot be forgotten`;
     });
+    if (missing !== null) throw new Violation("liveness", missing);
     this.#ledger.giveUp((key) => key === liveKey(ORDERS));
   }
 
@@ -268,7 +272,7 @@ export class MirrorDrill {
 
   /** A user who deletes all data of the job gets all disks back. */
   #deleteAll(): void {
-    this.#await("no image is left", SETTLE_MS, () => {
+    const missing = this.#await(() => {
       const [state, user] = [this.#state, this.#user];
       const records = [...state.volumes.values()].filter(({ job }) => job === SHOP);
       if (state.jobs.has(SHOP)) user.send({ kind: "job-remove", job: SHOP, force: true });
@@ -286,5 +290,6 @@ export class MirrorDrill {
       const [set] = state.mirrorSets.keys();
       return set === undefined ? holder && `${holder.id} has an image` : `${set} is still there`;
     });
+    if (missing !== null) throw new Violation("no image is left", missing);
   }
 }
