@@ -9,6 +9,7 @@ import { HOMES, isWithin, mountOf, mountPoints, withoutLinks } from "./paths.ts"
 import { statOrNull } from "./tools.ts";
 import type { DataHost } from "./work.ts";
 import { mirrorPath, mirrorRoot } from "../../state/data/mirror-sets.ts";
+import { pollUntil } from "../../io/waits.ts";
 
 /** Where a part is on this node, or would be. See docs/internals/data-on-disk.md. */
 export interface Place {
@@ -30,6 +31,7 @@ type Named = Pick<Place, "name" | "part">;
 export type DataKind = "folder" | "file";
 
 export const STORES = ".orch-store";
+const EXPOSE_MS = 2_000;
 
 /**
  * Finds the place of a part, and creates nothing. Throws OrchError `invalid` if this node cannot
@@ -115,12 +117,14 @@ function deviceOf(named: Named, driver: VolumeDriver | null): string | null {
 
 /** Stores are in the set's file system too, so a snapshot is a reflink, and is mirrored. */
 async function placeInSet(part: Part, set: string): Promise<Place> {
-  const [name, top] = [nameOf(part), await withoutLinks(mirrorRoot(set))];
-  if (!(await mountPoints()).includes(top)) {
+  const [name, findTop] = [nameOf(part), (): Promise<string> => withoutLinks(mirrorRoot(set))];
+  const isExposed = async (): Promise<boolean> => (await mountPoints()).includes(await findTop());
+  // An order may arrive together with the one that makes the owner expose its mount.
+  if (!(await pollUntil(isExposed, EXPOSE_MS, EXPOSE_MS / 100))) {
     const message = `The mirrored data of ${name} is not mounted on this node`;
     throw new OrchError(fault("conflict", message, "`orch status` says what it waits for."));
   }
-  const path = part.kind === "path" ? resolve(name) : name;
+  const [top, path] = [await findTop(), part.kind === "path" ? resolve(name) : name];
   const live = join(top, relative(mirrorRoot(set), mirrorPath(set, path)));
   return { part, name, live, anchor: top, store: storeIn(top, part) };
 }

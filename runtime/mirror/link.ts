@@ -34,6 +34,8 @@ export interface MirrorPeer {
 /** The longest time that qemu accepts, which is 136 years. */
 const RECONNECT_S = 2 ** 32 - 1;
 const POLL_MS = 50;
+/** With a pre-shared key, GnuTLS would choose ChaCha20, which most servers compute far slower. */
+const CIPHERS = "NORMAL:-CIPHER-ALL:+AES-128-GCM:+CHACHA20-POLY1305";
 
 const nodesSchema = z.array(
   z.object({
@@ -97,7 +99,7 @@ export async function catchUp(
   const offer = await peer.begin({ bytes: (await readNote(folders)).reservedBytes, checkpoints });
   await writeFile(`${link}/keys.psk`, `${KEY_USER}:${offer.key}\n`);
   const bitmap = offer.checkpoint ?? (await seed(folders, peer, bytesPerSecond, work));
-  const key = { id: "key", dir: link, endpoint: "client", username: KEY_USER };
+  const key = { id: "key", dir: link, endpoint: "client", username: KEY_USER, priority: CIPHERS };
   await ask("object-add", { "qom-type": "tls-creds-psk", ...key });
   for (const stream of ["changes", "live"] as const) {
     const server = { type: "unix", path: await relay(folders, peer, stream) };

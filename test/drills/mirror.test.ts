@@ -130,7 +130,7 @@ test("the data leaves its mirror whole, and the images go with the last of it", 
   await ledger.servedBy(owner);
   expect(await ledger.lostOn(owner)).toEqual([]);
   expect(await inPostgres(owner, LEDGER, "pg_amcheck --install-missing --heapallindexed")).toBe("");
-  await laptop.sh(`orch down ${LEDGER} --volumes --yes; orch volume prune --yes ${VOLUME}`);
+  await laptop.sh(`orch down ${LEDGER} --volumes --yes`);
   const left = "ls /var/lib/orch-mirrors; grep orch-mirrors /proc/mounts || true";
   for (const server of servers) await expect.poll(() => server.sh(left), SOON).toBe("");
 });
