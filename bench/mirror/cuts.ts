@@ -1,4 +1,5 @@
 import { createInterface } from "node:readline";
+import { setTimeout as delay } from "node:timers/promises";
 import { SOON } from "../../test/fixtures/databases/drill.ts";
 import { allBack, longestGapS, mirrored } from "../../test/fixtures/databases/mirrors.ts";
 import { PGDATA } from "../../test/fixtures/databases/postgres.ts";
@@ -150,6 +151,8 @@ export async function measureCuts(
   };
   const gaps = { owner: [] as number[], mirror: [] as number[] };
   let lost = 0;
+  // The first start of an image writes settings without a flush.
+  await delay(10_000);
   for (const [round, role] of [
     ...Array<"owner">(cuts).fill("owner"),
     "mirror" as const,

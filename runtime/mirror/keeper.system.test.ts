@@ -1,7 +1,8 @@
 import { execFile } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { readFile, statfs } from "node:fs/promises";
+import { readFile, statfs, writeFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type Holder, MirrorPair, type Writer } from "../../test/fixtures/mirror-pair.ts";
@@ -180,6 +181,17 @@ test("the file system grows on both disks while it is written", async () => {
   await expect.poll(sizeBytes).toBeGreaterThan(before + 200 * MIB);
   expect((await readNote(pair.b.folders)).reservedBytes).toBeGreaterThan(await sizeBytes());
   await writer.goesOn();
+});
+
+test("a file that nobody flushes reaches the mirror", async () => {
+  await pair.recruit();
+  const text = randomUUID();
+  await writeFile(pair.a.file("upload"), text);
+  // Linux itself would write it only after 30 seconds.
+  const search = `head --bytes=64M "$0" | grep --count --text "$1" || true`;
+  const count = async (): Promise<string> =>
+    (await run("sh", ["-c", search, imageOf(pair.b.folders), text])).stdout.trim();
+  await expect.poll(count, { timeout: 25_000, interval: 500 }).toBe("1");
 });
 
 test("the image can be mounted without orch", async () => {

@@ -16,7 +16,8 @@ import {
   observeLink,
   releaseLink,
 } from "./link.ts";
-import { killDaemon } from "./mount.ts";
+import { killDaemon, mountPointOf } from "./mount.ts";
+import { runProgram } from "../../io/programs.ts";
 
 const PROBE_MS = 1_000;
 /** A mirror that was away gets the changes of its absence, and of at most this time before it. */
@@ -25,6 +26,8 @@ const CHECKPOINT_MS = 60_000;
 const RELEASE_MS = 60_000;
 /** Each one that has failed leaves a bitmap, which the mirror may have noted. */
 const MAX_CHECKPOINTS = 16;
+/** Many programs never flush their uploads or settings, and Linux would wait 30 seconds. */
+const FLUSH_MS = 5_000;
 const STARVED_MS = 30_000;
 const NO_BYTES = { doneBytes: 0, totalBytes: null, leftMs: null } as const;
 
@@ -86,6 +89,8 @@ export class Ownership {
     const { signal } = (this.#watching = new AbortController());
     void this.#repeat(() => this.#probe(signal), PROBE_MS, signal);
     void this.#repeat(() => this.#grow(signal), PROBE_MS / 2, signal);
+    const flush = ["--file-system", mountPointOf(this.#parts.folders)];
+    void this.#repeat(() => runProgram("sync", flush, { signal }), FLUSH_MS, signal);
     void this.#repeat(() => this.#freeThreads(signal), STARVED_MS, signal);
     void this.#repeat(() => this.#checkpoint(), CHECKPOINT_MS, signal);
   }
