@@ -186,12 +186,8 @@ async function start(
   const { worked } = memory.saved;
   const search = { dataDir: dataDir.path, isNew: mode.kind === "join", worked };
   closers.add(followSearch(loop.node, network, search, log));
-  const stopFollowing = followAddresses(
-    () => ownAddresses(settings, network.addresses()),
-    (addresses) => memory.setOwn(addresses),
-    LIMITS.lookMs,
-  );
-  closers.add(stopFollowing);
+  const own = (): readonly string[] => ownAddresses(settings, network.addresses());
+  closers.add(followAddresses(own, (addresses) => memory.setOwn(addresses), LIMITS.lookMs));
   if (settings.worker) closers.add(followDocker(parts));
   closers.add(parts.relay.follow(parts));
   closers.add(followHealth(settings, parts, network, backend.fullDisks));

@@ -60,9 +60,9 @@ export async function measureIdle(lab: Lab): Promise<void> {
   const service = { image: "debian:13-slim", command: "sleep infinity", init: true };
   const jobs = Array.from({ length: IDLE.jobs }, (_, at) => `idle${at}`);
   const patterns = { helpers: "[/]run/orch-mirrors/", nodes: "[n]ode start|[d]ist/bundle/node" };
+  const read = (): Promise<(readonly number[])[]> =>
+    Promise.all(Object.values(patterns).map((pattern) => usageOf(lab.servers, pattern)));
   const show = async (when: string): Promise<void> => {
-    const read = (): Promise<(readonly number[])[]> =>
-      Promise.all(Object.values(patterns).map((pattern) => usageOf(lab.servers, pattern)));
     const before = await read();
     await delay(IDLE.ms);
     for (const [at, [kib = 0, ticks = 0]] of (await read()).entries()) {

@@ -127,6 +127,10 @@ export const DATABASES: Readonly<Record<string, (lab: Lab) => Promise<Database>>
   },
 };
 
+function all(values: readonly number[]): string {
+  return values.map((each) => each.toFixed(1)).join(" ");
+}
+
 /** Each second cut also hits the manager. Returns whether the goals were met. */
 export async function measureCuts(
   lab: Lab,
@@ -173,8 +177,6 @@ export async function measureCuts(
     await owner.sh(`orch exec ${job}.db ${check}`);
     await holders[role].powerOn();
   }
-  const all = (values: readonly number[]): string =>
-    values.map((each) => each.toFixed(1)).join(" ");
   say(`${name}: ${lost} of ${confirmed.length} confirmed writes lost, and each check has passed`);
   say(
     `  owner lost:  median ${median(gaps.owner).toFixed(1)} s without writes (${all(gaps.owner)})`,

@@ -39,14 +39,16 @@ export async function growIfDue(
   // The log of XFS is not among its blocks. A growth that has failed may have reserved more.
   const sizeBytes = Math.min(reservedBytes, inSteps(blocks * bsize) + STEP_BYTES);
   try {
-    for (let more = lackingBytes; lackingBytes > headroom / 2; more /= 2) {
+    if (lackingBytes <= headroom / 2) return;
+    for (let more = lackingBytes; ; more /= 2) {
       const bytes = Math.min(IMAGE_BYTES, sizeBytes + inSteps(more));
       try {
         await reserveOnMirror(bytes);
         await reserve(folders, bytes, signal);
         // A mirror that was recruited meanwhile has got the earlier size.
         await reserveOnMirror(bytes);
-        return void (await runTool(["xfs_growfs", "-D", `${bytes / BLOCK_BYTES}`, point], signal));
+        await runTool(["xfs_growfs", "-D", `${bytes / BLOCK_BYTES}`, point], signal);
+        return;
       } catch (error) {
         if (faultOf(error).code !== "too-large" || more <= STEP_BYTES) throw error;
       }

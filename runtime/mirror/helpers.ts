@@ -29,10 +29,10 @@ export async function startHelper(
 ): Promise<void> {
   const [log, stream] = [openSync(`${name}.log`, "w", 0o600), socket ?? "ignore"] as const;
   const env = { PATH: process.env["PATH"], LC_ALL: "C" };
+  const isReady = (): boolean => readyFile === undefined || existsSync(readyFile);
   try {
     await launch(command, { env, stdio: [stream, stream, log] }, async (child) => {
       writeFileSync(`${name}.pid`, String(child.pid));
-      const isReady = (): boolean => readyFile === undefined || existsSync(readyFile);
       const hasEnded = (): boolean => (child.exitCode ?? child.signalCode) !== null;
       await pollUntil(() => isReady() || hasEnded(), START_MS, POLL_MS);
       if (isReady()) return;

@@ -29,7 +29,7 @@ function groupOf({ folders }: Holder, helper: string): string {
 }
 
 function signal(holder: Holder, helper: string, name: NodeJS.Signals): void {
-  process.kill(-groupOf(holder, helper), name);
+  process.kill(-Number(groupOf(holder, helper)), name);
 }
 
 /** A flush that has no answer for two seconds shows that the path is held. */

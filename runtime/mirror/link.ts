@@ -143,9 +143,13 @@ async function seed(
 ): Promise<string> {
   const name = await recordChanges(folders, signal);
   try {
+    const reader = ["nbdkit", "-r", "--exit-with-parent", "--filter=truncate", "--filter=rate"];
     const source = [
-      ...["nbdkit", "-r", "--exit-with-parent", "--filter=truncate", "--filter=rate", "nbd"],
-      ...[`socket=${daemonOf(folders)}.nbd`, "export=local", `rate=${8 * bytesPerSecond}`],
+      ...reader,
+      "nbd",
+      `socket=${daemonOf(folders)}.nbd`,
+      "export=local",
+      `rate=${8 * bytesPerSecond}`,
       `truncate=${(await readNote(folders)).reservedBytes}`,
     ];
     const query = `socket=${await relay(folders, peer, "seed")}&tls-psk-file=${linkOf(folders)}/keys.psk`;

@@ -18,22 +18,27 @@ import { flush } from "../data/tools.ts";
 const USERS_MS = 120_000;
 const FLUSH_MS = 10_000;
 
+function refusal(reason: string, hint: string): OrchError {
+  return new OrchError(fault("invalid", `The node cannot mirror data, because ${reason}`, hint));
+}
+
+function lackingInKernel(): string | undefined {
+  if (!/\txfs$/mu.test(readFileText("/proc/filesystems") ?? "")) return "XFS";
+  return ["/dev/fuse", "/dev/loop-control"].find((path) => !existsSync(path));
+}
+
 /** Throws OrchError unless this machine can mount an image. */
 export async function requireKernel(): Promise<void> {
-  const refuse = (reason: string, hint: string): never => {
-    const message = `The node cannot mirror data, because ${reason}`;
-    throw new OrchError(fault("invalid", message, hint));
-  };
   if (process.platform !== "linux" || process.getuid?.() !== 0)
-    refuse("it does not run as root on Linux", "Run the node as root.");
-  const lacks = (): string | undefined => {
-    if (!/\txfs$/mu.test(readFileText("/proc/filesystems") ?? "")) return "XFS";
-    return ["/dev/fuse", "/dev/loop-control"].find((path) => !existsSync(path));
-  };
-  if (lacks() !== undefined) await runProgram("modprobe", ["--all", "xfs", "fuse", "loop"]);
-  const lack = lacks();
-  if (lack !== undefined)
-    refuse(`its machine lacks ${lack}`, "Use a whole or virtual machine, and not a container.");
+    throw refusal("it does not run as root on Linux", "Run the node as root.");
+  if (lackingInKernel() === undefined) return;
+  await runProgram("modprobe", ["--all", "xfs", "fuse", "loop"]);
+  const lack = lackingInKernel();
+  if (lack === undefined) return;
+  throw refusal(
+    `its machine lacks ${lack}`,
+    "Use a whole or virtual machine, and not a container.",
+  );
 }
 
 /** Two nodes on one machine would write to the same image. Throws OrchError for the second. */

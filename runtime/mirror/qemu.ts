@@ -47,9 +47,10 @@ function refusal(command: string, reason: string): OrchError {
 }
 
 /** The client's flags, and the option that chooses the export with the empty name. */
-const NBD_HELLO = Buffer.from("00000003" + "49484156454f5054" + "00000001" + "00000000", "hex");
-const NBD_FLUSH = Buffer.from(`25609513${"0000"}${"0003"}${"00".repeat(20)}`, "hex");
-const NBD_BYE = Buffer.from(`25609513${"0000"}${"0002"}${"00".repeat(20)}`, "hex");
+const NBD_HELLO = Buffer.from("\0\0\0\u0003IHAVEOPT\0\0\0\u0001\0\0\0\0", "latin1");
+/** A request has the magic number, two bytes of flags, two of its type, and 20 that stay empty. */
+const NBD_FLUSH = Buffer.from(`2560951300000003${"00".repeat(20)}`, "hex");
+const NBD_BYE = Buffer.from(`2560951300000002${"00".repeat(20)}`, "hex");
 /** The server's greeting and export precede the reply, whose second word is its error. */
 const NBD_REPLY = { at: 18 + 10, bytes: 16 } as const;
 

@@ -86,7 +86,9 @@ test("writes go on while no node runs", SLOW, async () => {
     await Promise.all(
       servers.map((each) => each.sh("systemctl kill --kill-who main -s STOP orch")),
     );
+    const before = ledger.confirmed.length;
     await ledger.servedBy(owner);
+    expect(ledger.confirmed.length).toBeGreaterThan(before);
     await Promise.all(
       servers.map((each) => each.sh("systemctl kill --kill-who main -s KILL orch")),
     );

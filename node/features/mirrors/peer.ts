@@ -40,7 +40,11 @@ export function peerOf(
       const ticket = (await send({ kind: "connect", stream })).ticket ?? lacking();
       await programSockets.dialSocket({ ...peer, id: node.id }, ticket, take, signal);
     },
-    checkpoint: async (checkpoint) => void (await send({ kind: "checkpoint", checkpoint })),
-    reserve: async (bytes) => void (await send({ kind: "reserve", bytes })),
+    checkpoint: async (checkpoint) => {
+      await send({ kind: "checkpoint", checkpoint });
+    },
+    reserve: async (bytes) => {
+      await send({ kind: "reserve", bytes });
+    },
   };
 }
