@@ -5,7 +5,9 @@ import { familyOf, ownReleaseHint, PROGRAMS } from "../lib/programs.ts";
 const PAGE = readFileSync(new URL("../docs/reference/programs.md", import.meta.url), "utf8");
 
 test("the manual has the lowest versions and the commands that orch uses", () => {
-  const rows = [...PAGE.matchAll(/^\| `(\w+)` +\|[^|]+\| ([\d.]+) /gm)].map((row) => row.slice(1));
+  const rows = [...PAGE.matchAll(/^\| `([\w-]+)` +\|[^|]+\| ([\d.]+) /gm)].map((row) =>
+    row.slice(1),
+  );
   expect(rows).toEqual(
     Object.entries(PROGRAMS).flatMap(([name, { lowest }]) =>
       lowest ? [[name, lowest.version]] : [],

@@ -70,6 +70,7 @@ describe("the assignments that a worker gets", () => {
           seeds: true,
           edits: true,
           usedAnonymous: true,
+          mirrored: true,
         }).shape,
       ).toSorted(),
     );

@@ -58,6 +58,7 @@ test("the keys that only the fixture's other services have are judged too", () =
     site: "domain=a.example domain=xn--bcher-kva.example",
     guarded: "domain=b.example domain=www.b.example secret=outer",
     safe: "host-path=/safe",
+    mirrored: "host-path=/twice",
     single: "alias=single",
     train: "device=gpu",
     db: "driver=d driver=macvlan network=b privileged",

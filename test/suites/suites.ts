@@ -84,13 +84,20 @@ function byLoad(steps: readonly Step[]): Partial<Record<"alone" | "shared", Phas
   return Object.groupBy(steps, ({ load }) => (load === "exclusive" ? "alone" : "shared"));
 }
 
+/** Long steps come first, so that the last ones end together. */
+function longestFirst(steps: readonly Step[]): Phase {
+  return steps.toSorted((a, b) => expectedCost(b).totalS - expectedCost(a).totalS);
+}
+
 function ciPhases(change: Change): readonly Phase[] {
   const drills = allDrills();
   const names = new Set(["shop", "shop-upgrade", `release-${lastRelease()}`]);
   const certain = drills.filter(({ name }) => names.has(name));
   const chosen = chosenSteps(rankDrills(drills, certain, change));
   const { alone = [], shared = [] } = byLoad(certain.map(drillStep));
-  return [[OPEN_SHOP, ...LINT], alone, [...SYSTEM, ...shared, ...chosen]];
+  const required = [...SYSTEM, ...shared, ...chosen.filter(({ isOptional }) => !isOptional)];
+  const optional = chosen.filter(({ isOptional }) => isOptional);
+  return [[OPEN_SHOP, ...LINT], alone, [...longestFirst(required), ...optional]];
 }
 
 function changedPhases(change: Change): readonly Phase[] {
@@ -99,11 +106,8 @@ function changedPhases(change: Change): readonly Phase[] {
   return [steps.some(({ after }) => after === OPEN_SHOP.name) ? [OPEN_SHOP, ...steps] : steps];
 }
 
-/** Long steps come first, so that the last ones end together. */
 function allPhases(): readonly Phase[] {
-  const steps = [...SYSTEM, ...allDrills().map(drillStep), ...RARE].toSorted(
-    (a, b) => expectedCost(b).totalS - expectedCost(a).totalS,
-  );
+  const steps = longestFirst([...SYSTEM, ...allDrills().map(drillStep), ...RARE]);
   const { alone = [], shared = [] } = byLoad(steps);
   return [QUICK, [...LINT, OPEN_SHOP, ...shared], alone];
 }
