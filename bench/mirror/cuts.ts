@@ -87,7 +87,7 @@ export const DATABASES: Readonly<Record<string, (lab: Lab) => Promise<Database>>
         `with ${connect} as db: db.execute("insert into entries values (%s)", [key])`,
       ),
       keys: `psql -U postgres -Atc "select key from entries"`,
-      check: "pg_amcheck -U postgres --install-missing --heapallindexed",
+      check: "pg_amcheck -U postgres --install-missing --heapallindexed postgres",
     };
   },
   async mariadb(lab) {

@@ -58,7 +58,7 @@ export class MirrorUser {
     const services = this.#services.map((each) => ({
       ...each,
       ...setting,
-      image: `sim:${each.name === "db" ? this.#release : 0}`,
+      image: `sim:${this.#release}`,
     }));
     this.send(jobPut(SHOP, ...services));
   }
