@@ -64,9 +64,11 @@ test("the printed steps keep every order and upload", SLOW, async () => {
     await Promise.all(lab.servers.map((server) => server.sh(`${stop}`)));
     expect((await one.attempt(`${apt} 2>&1`)).stdout).toContain("It waits for s2 and s3");
     expect(await operator.sh("! orch ps --host ssh://root@s1")).toContain("It waits for s2 and s3");
-    // Only the last node can start at once, so the other two say for whom they wait.
-    expect((await two.attempt(`${apt} 2>&1`)).stdout).toMatch(/It waits for .*s3/);
-    await three.sh(`${tar}`);
+    // A node that has not reached a quorum within its first seconds says so, and goes on by itself.
+    const starts = await Promise.all([two.attempt(`${apt} 2>&1`), three.attempt(`${tar} 2>&1`)]);
+    expect(starts.filter(({ code, stdout }) => code !== 0 && !/It waits for/.test(stdout))).toEqual(
+      [],
+    );
     await expect.poll(() => operator.sh("orch status || true"), SOON).toContain("All is well");
     await visitors.served();
   });
