@@ -39,7 +39,10 @@ async function setUp() {
       report: (report) => reports.push(report),
       log: expect.unreachable,
     });
-    onTestFinished(() => watcher.update(null));
+    onTestFinished(async () => {
+      watcher.update(null);
+      await watcher.saved();
+    });
     return watcher;
   };
   const volumes = [{ kind: "bind", source: live, target: "/data", ...MOUNT }] as const;

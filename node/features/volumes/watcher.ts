@@ -96,6 +96,11 @@ export class Watcher {
       void this.#follow(entries, this.#rounds.signal);
   }
 
+  /** Resolves when the last watches are in their file, so that its folder may go. */
+  async saved(): Promise<void> {
+    await this.#saving;
+  }
+
   lookAgain(): void {
     for (const entry of this.#entries.values()) entry.isDue = true;
     if (this.#rounds?.signal.aborted === false)
