@@ -178,7 +178,7 @@ export class MirrorDrill {
     return dropped ? `${dropped.node} has not deleted ${dropped.generation}` : null;
   }
 
-  /** Snapshots and other kept data must be where their rows say, whoever owns their set now. */
+  /** Checks that each snapshot and other kept data is on the node that its record names. */
   #checkKept(state: ClusterState): void {
     for (const { job, node, generation, parts } of state.keptData.values())
       for (const part of job === SHOP ? parts : []) {

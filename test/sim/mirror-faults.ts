@@ -19,7 +19,7 @@ export const LOSSES = [
   "disk of an earlier epoch",
   "shutdown",
 ] as const;
-/** The messages of a deaf or mute node pass in one direction for ever, which no TCP stream does. */
+/** Deafness and muteness are not among `LOSSES`, because a TCP stream stalls in both directions. */
 export const FAULTS = [
   ...LOSSES,
   "deafness",

@@ -14,7 +14,7 @@ import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
 
 export const SHOP = "mirrored";
-/** An order that cannot go on for this many tries fails, unless it must be repeated for ever. */
+/** A blocked order fails after this many tries, unless its kind requires endless retries. */
 const MAX_TRIES = 60;
 
 /** What the machines of one run have in common. */
