@@ -11,3 +11,8 @@ export interface SetFolders {
 export function foldersOf(set: string): SetFolders {
   return { disk: `/var/lib/orch-mirrors/${set}`, run: `${MIRROR_RUN_FOLDER}/${set}` };
 }
+
+/** It has the owner's files of one link, and goes when that is released. */
+export function linkOf({ run }: SetFolders): string {
+  return `${run}/path/link`;
+}

@@ -1,11 +1,12 @@
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { readFile, statfs, writeFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type Holder, MirrorPair, type Writer } from "../../test/fixtures/mirror-pair.ts";
+import { flushForHandover } from "./handover.ts";
 import { imageOf, MIB, readNote, writeNote } from "./image.ts";
 import { flushBoth } from "./qemu.ts";
 import { need } from "../../test/needs/need.ts";
@@ -83,6 +84,52 @@ test("a new owner shuts the old one out, and has each write that it has confirme
   pair.send(pair.a);
   expect(await ended).toEqual([1, null]);
   expect(writer.confirmed).toBe(confirmed);
+});
+
+/** Each step comes between the old owner's last flush and the next mount. */
+const HANDOVERS = {
+  nothing: { isKept: true, step: () => Promise.resolve() },
+  "the mirror's reboot": { isKept: true, step: () => pair.b.powerOff() },
+  "a confirmed write": {
+    isKept: false,
+    step: () => writeFile(pair.a.file("late"), "late", { flush: true }),
+  },
+  "a write that only the old owner has": {
+    isKept: false,
+    step: async () => {
+      await pair.b.powerOff();
+      const before = statSync(imageOf(pair.a.folders)).mtimeMs;
+      pair.write("held");
+      await expect.poll(() => statSync(imageOf(pair.a.folders)).mtimeMs).not.toBe(before);
+    },
+  },
+};
+
+test.each(Object.entries(HANDOVERS))(
+  "after a switch with %s between, the old owner gets what it lacks",
+  async (_between, { isKept, step }) => {
+    (await mirrored()).child.kill("SIGKILL");
+    await flushForHandover(pair.a.folders, new AbortController().signal);
+    await step();
+    await pair.mountOn(pair.b);
+    await pair.write("next").goesOn();
+    await pair.recruit();
+    expect(pair.a.wasKept).toEqual([isKept]);
+    await expectEqualImages();
+  },
+);
+
+test("an owner that has gone on alone shares no checkpoint with its last mirror", async () => {
+  const writer = await mirrored();
+  pair.drop();
+  await expect.poll(() => observeLink(pair.a.folders)).toBeNull();
+  await writer.goesOn();
+  writer.child.kill("SIGKILL");
+  await flushForHandover(pair.a.folders, new AbortController().signal);
+  await pair.mountOn(pair.a);
+  await pair.recruit();
+  expect(pair.b.wasKept).toEqual([false, false]);
+  await expectEqualImages();
 });
 
 const BREAKS: Readonly<Record<string, () => void>> = {

@@ -9,7 +9,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import type { Command } from "../daemon/launch.ts";
 import { runTool } from "../data/tools.ts";
 import type { Work } from "../data/work.ts";
-import type { SetFolders } from "./folders.ts";
+import { linkOf, type SetFolders } from "./folders.ts";
 import { isRunning, killHelpers, readProcess, startHelper } from "./helpers.ts";
 import { IMAGE_BYTES, readNote } from "./image.ts";
 import { mountPointOf } from "./mount.ts";
@@ -51,10 +51,6 @@ const jobsSchema = z.array(
     "total-progress": z.number(),
   }),
 );
-
-function linkOf({ run }: SetFolders): string {
-  return `${run}/path/link`;
-}
 
 export interface LinkObservation {
   readonly epoch: number;
@@ -211,6 +207,7 @@ export async function checkpoint(
   await flushBoth(folders, signal);
   signal.throwIfAborted();
   await peer.checkpoint(name);
+  await writeFile(`${linkOf(folders)}/checkpoint`, name);
   for (const old of earlier)
     await qmp(folders, signal, "block-dirty-bitmap-remove", { node: "disk", name: old });
 }
@@ -245,6 +242,8 @@ export async function releaseLink(
 ): Promise<void> {
   const [link, ask] = [linkOf(folders), qmp.bind(null, folders, signal)];
   await idle;
+  // From now on the images differ, so `takeCheckpoint` must find nothing.
+  await rm(`${link}/checkpoint`, { force: true });
   if (existsSync(`${link}/keys.psk`) && !isRunning(`${link}/sink`)) {
     for (const file of ["socket", "ready"]) await rm(`${link}/sink.${file}`, { force: true });
     const tls = ["--tls=require", `--tls-psk=${link}/keys.psk`];

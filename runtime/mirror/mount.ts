@@ -5,9 +5,10 @@ import { mountPoints } from "../data/paths.ts";
 import { runTool } from "../data/tools.ts";
 import type { MirrorObservation } from "../worker/mirror.ts";
 import type { SetFolders } from "./folders.ts";
+import { takeCheckpoint } from "./handover.ts";
 import { isRunning, killHelpers, startHelper } from "./helpers.ts";
-import { flushImage, IMAGE_BYTES, imageOf, writeNote } from "./image.ts";
-import { daemonOf } from "./qemu.ts";
+import { flushImage, IMAGE_BYTES, imageOf, readNote, writeNote } from "./image.ts";
+import { daemonOf, qmp } from "./qemu.ts";
 import { sendSignal } from "../../io/signals.ts";
 
 /*
@@ -48,6 +49,7 @@ export async function openMount(
   for (const folder of [fuse, point]) await mkdir(folder, { recursive: true, mode: 0o700 });
   await writeFile(`${folders.run}/path/epoch`, String(epoch));
   await replaceLink(`${folders.run}/files`, "closed");
+  const { checkpoint } = await readNote(folders);
   // From now on the image gets writes that no former owner has recorded.
   await writeNote(folders, { checkpoint: null });
   await flushImage(folders, signal);
@@ -62,6 +64,9 @@ export async function openMount(
     `--pidfile=${daemon}.ready`,
   ];
   await startHelper(daemon, command, { readyFile: `${daemon}.ready` });
+  // Another node has this checkpoint only if its image equals this one.
+  if (checkpoint !== null)
+    await qmp(folders, signal, "block-dirty-bitmap-add", { node: "disk", name: checkpoint });
   const words = ["-C", "1", "-P", `${fuse}.ready`, fuse, "--unix", `${daemon}.nbd`];
   await startHelper(fuse, ["nbdfuse", ...words], { readyFile: `${fuse}.ready` });
   const attach: Command = ["losetup", "--find", "--show", "--direct-io=on", `${fuse}/nbd`];
@@ -93,6 +98,7 @@ export async function closeMount(folders: SetFolders, signal: AbortSignal): Prom
   for (const point of [mountPointOf(folders), fuseOf(folders)])
     if ((await mountPoints()).includes(point))
       await runTool(["umount", "--lazy", "--no-canonicalize", point], signal);
+  await takeCheckpoint(folders);
   await rm(`${run}/path`, { recursive: true, force: true });
 }
 

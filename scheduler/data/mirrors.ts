@@ -2,14 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { CommandOf } from "../../state/command.ts";
 import { type Dataset, datasetOf } from "../../state/data/dataset.ts";
-import {
-  isUnused,
-  mayPair,
-  operationsIn,
-  recordsIn,
-  setsOn,
-  switchedSet,
-} from "../../state/data/mirror-sets.ts";
+import { isUnused, mayPair, recordsIn, setsOn, switchOf } from "../../state/data/mirror-sets.ts";
 import type { MirrorSet } from "../../state/data/records.ts";
 import { isReady } from "../../state/data/verdict.ts";
 import type { NodeId } from "../../state/ids.ts";
@@ -69,8 +62,7 @@ function mustGo(
 
 /** The node to which a move that has begun hands the set over. */
 function switchTarget(state: ClusterState, set: MirrorSet): NodeId | undefined {
-  const move = operationsIn(state, set.id).find((each) => switchedSet(each) === set.id);
-  return move?.targets.find((node) => node !== set.owner);
+  return switchOf(state, set)?.targets.find((node) => node !== set.owner);
 }
 
 export function datasetIn(state: ClusterState, set: MirrorSet): Dataset {

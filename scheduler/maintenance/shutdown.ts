@@ -9,7 +9,7 @@ import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { Obstacles, replacementOf } from "./obstacles.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { operationsIn, recordsIn, setsOn, switchedSet } from "../../state/data/mirror-sets.ts";
+import { recordsIn, setsOn, switchOf } from "../../state/data/mirror-sets.ts";
 import { wantsSwitch } from "../data/mirror-moves.ts";
 import type { MirrorSet } from "../../state/data/records.ts";
 
@@ -34,7 +34,7 @@ export function hasHandedOver(state: ClusterState, node: NodeRecord, now: Millis
 /** The owner waits for its switch, and the mirror until the owner no longer needs its answers. */
 function isHandingOver(state: ClusterState, set: MirrorSet, { id }: NodeRecord): boolean {
   if (set.owner !== id) return set.mirror?.node === id;
-  const isSwitching = operationsIn(state, set.id).some((each) => switchedSet(each) === set.id);
+  const isSwitching = switchOf(state, set) !== undefined;
   return isSwitching || (wantsSwitch(state, set) && recordsIn(state, set.id).length > 0);
 }
 

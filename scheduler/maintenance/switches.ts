@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../state/cluster.ts";
-import { operationsIn, setsOn, switchedSet } from "../../state/data/mirror-sets.ts";
+import { setsOn, switchOf } from "../../state/data/mirror-sets.ts";
 import type { MirrorSet } from "../../state/data/records.ts";
 import { isAvoided } from "../../state/nodes/degradation.ts";
 import { isEmptying, type NodeRecord } from "../../state/nodes/node-record.ts";
@@ -29,7 +29,7 @@ export function switchesFrom(state: ClusterState, node: NodeRecord): readonly Sw
     const mirror = set.mirror ? state.nodes.get(set.mirror.node) : undefined;
     const stays = mirror?.liveness === "ready" && !isEmptying(mirror) && !set.mirror?.isDismissed;
     const heir = stays ? mirror : possibleMirrors(state, set)[0];
-    const isUnderWay = operationsIn(state, set.id).some((each) => switchedSet(each) === set.id);
+    const isUnderWay = switchOf(state, set) !== undefined;
     return heir === undefined || (isAvoided(heir) && !isUnderWay) ? [] : { set, heir, tasks };
   });
 }

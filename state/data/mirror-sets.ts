@@ -122,6 +122,11 @@ export function switchedSet({ request, volumes }: DataOperation): string | undef
   return volumes.flatMap(setsOfParts)[0];
 }
 
+/** The open move that hands the set over. */
+export function switchOf(state: DataState, { id }: MirrorSet): DataOperation | undefined {
+  return operationsIn(state, id).find((each) => switchedSet(each) === id);
+}
+
 /** Whether the record is in a set that has had data, and that no owner has mounted now. */
 export function isUnmounted(state: DataState, record: VolumeRecord): boolean {
   if (record.mirrorSet === undefined) return false;

@@ -17,8 +17,9 @@ import { sightsOf } from "../../../runtime/data/sights.ts";
 import { compare } from "../../../runtime/data/compare.ts";
 import type { Folders } from "../artifacts/folders.ts";
 import type { Overlay } from "../overlay/overlay.ts";
-import { flush } from "../../../runtime/data/tools.ts";
-import { mirrorRoot, setsOfParts } from "../../../state/data/mirror-sets.ts";
+import { foldersOf } from "../../../runtime/mirror/folders.ts";
+import { flushForHandover } from "../../../runtime/mirror/handover.ts";
+import { setsOfParts } from "../../../state/data/mirror-sets.ts";
 import { assert } from "../../../lib/assert.ts";
 
 export interface HandlerParts extends ServiceParts {
@@ -69,7 +70,7 @@ function handlersOf(
       sights: await sightsOf(await placesOf(host, order.parts)),
     }),
     flush: async (order, { signal }) => {
-      for (const set of setsOfParts(order)) await flush(`${mirrorRoot(set)}/`, signal);
+      for (const set of setsOfParts(order)) await flushForHandover(foldersOf(set), signal);
       return {};
     },
     drop: (order, work) => drop(host, order, work),

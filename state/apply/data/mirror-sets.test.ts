@@ -110,6 +110,22 @@ test("a snapshot follows the owner, and the files from before the mirror do not"
   expect(cluster.kept).toEqual(["aside b", "left a"]);
 });
 
+test("after a switch the old owner is the mirror, even if a third node has begun", () => {
+  const cluster = mirrored();
+  cluster.move("b");
+  cluster.run("install");
+  cluster.tell("b", { mirror: "mounted" });
+  cluster.liveness("a", "down");
+  cluster.silent.add("b");
+  cluster.run();
+  expect(cluster.set.mirror).toMatchObject({ node: idOf("c"), isCurrent: false });
+  cluster.liveness("a", "ready");
+  cluster.run();
+  cluster.silent.clear();
+  cluster.run();
+  expect(cluster.disks).toEqual(["b", "a"]);
+});
+
 test("forgotten data keeps its set from being retired", () => {
   const cluster = mirrored();
   const { id, epoch } = cluster.set;

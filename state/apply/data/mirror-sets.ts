@@ -1,7 +1,7 @@
 import { fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { mirrorOrders } from "../../data/mirror-orders.ts";
-import { isUnused, operationsIn, LOST_EPOCHS } from "../../data/mirror-sets.ts";
+import { isUnused, LOST_EPOCHS, operationsIn, switchOf } from "../../data/mirror-sets.ts";
 import type { DataResult, MirrorSet } from "../../data/records.ts";
 import type { NodeId } from "../../ids.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
@@ -86,7 +86,8 @@ function followOwner(tables: Tables, set: MirrorSet, result: DataResult, change:
     // The other image may differ in writes that nobody has confirmed, so it is no mirror any more.
     const terms = { epoch: epoch + 1, wholeEpoch: epoch, isMounted: true, changedAtMs };
     const message = `the mirrored data is mounted on ${nameOf(tables, owner)}`;
-    putSet(tables, { ...withoutMirror(sound), ...terms }, change, message);
+    const last = switchOf(tables.data, set) && mirror && { lastMirror: mirror.node };
+    putSet(tables, { ...withoutMirror(sound), ...terms, ...last }, change, message);
   } else if (result.mirror === "current" && set.isMounted && mirror?.isCurrent === false) {
     const current = { mirror: { ...mirror, isCurrent: true }, wholeEpoch: epoch, changedAtMs };
     const message = `the mirror on ${nameOf(tables, mirror.node)} is current`;

@@ -28,7 +28,7 @@ export const mirrorSetSchema = mirrorTermsSchema.extend({
   mirror: mirrorSchema.nullable(),
   /** The other nodes that may have an image. */
   former: z.array(nodeIdSchema),
-  /** The last current mirror of this mount, which needs only the changed blocks. */
+  /** It needs only the changed blocks: the last current mirror, or the owner before a switch. */
   lastMirror: nodeIdSchema.optional(),
   /** Why a node has failed as the owner, or has not become current. */
   trouble: z.object({ node: nodeIdSchema, fault: faultSchema, atMs: countSchema }).optional(),
