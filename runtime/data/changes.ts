@@ -64,7 +64,7 @@ export async function changedSinceGeneration(
 ): Promise<string | null> {
   const older = listingOf(place, generation);
   if (!(await isReliable(place, older))) return null;
-  return changedNames(older, listingOf(place, requireCapture(place)), signal);
+  return changedNames(older, listingOf(place, await requireCapture(place)), signal);
 }
 
 async function changedNames(older: string, newer: string, signal: AbortSignal): Promise<string> {

@@ -34,7 +34,7 @@ export async function requireSource(place: Place): Promise<DataKind> {
 export async function requireInstallable(host: DataHost, place: Place): Promise<void> {
   await requireReplaceable(host, place);
   const isNoted =
-    (await statOrNull(sizeNote(place))) !== null && sealOf(incomingFolder(place)) === null;
+    (await statOrNull(sizeNote(place))) !== null && (await sealOf(incomingFolder(place))) === null;
   if (isNoted || (await statOrNull(place.live)) === null) return;
   const bytes = await treeBytes(place.live, AbortSignal.timeout(MEASURE_MS)).catch(() => 0);
   await makeFolder(place, place.store);

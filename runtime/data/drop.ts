@@ -1,6 +1,6 @@
 import { rename, rm, rmdir } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { readFileText, syncFolder } from "../../io/files.ts";
+import { syncFolder } from "../../io/files.ts";
 import { fault } from "../../lib/errors.ts";
 import type { DataResult, OrderOf, Part } from "../../state/data/records.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
@@ -20,7 +20,7 @@ import {
   sizeNote,
   unfinishedFolder,
 } from "./store.ts";
-import { removeTree, runTool, statOrNull } from "./tools.ts";
+import { removeTree, runTool, statOrNull, textOrNull } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost, Work } from "./work.ts";
 import { removeMark } from "./sights.ts";
@@ -101,7 +101,7 @@ async function dropWork(place: Place, signal: AbortSignal): Promise<void> {
 async function dropLeft(host: DataHost, place: Place, signal: AbortSignal): Promise<boolean> {
   const { part, name } = place;
   // Two nodes on one machine share the place, so it may have the new owner's data.
-  const installer = readFileText(installerNote(place)) ?? host.folder;
+  const installer = (await textOrNull(installerNote(place))) ?? host.folder;
   if (installer !== host.folder && (await statOrNull(dirname(installer))) !== null) return false;
   await requireUnused(host, [place], "any");
   let isGone = true;

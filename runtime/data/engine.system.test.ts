@@ -160,7 +160,7 @@ test("a capture that needs too long a pause is discarded", async () => {
   const taking = capture(host, { ...captureOrder("a", place), maxPauseMs: 500 }, WORK);
   await expect(taking).rejects.toMatchObject({ fault: { details: { maxPauseMs: 500 } } });
   expect(await statesOf(writer)).toEqual(["running"]);
-  expect(sealOf(captureFolder(place))).toBeNull();
+  expect(await sealOf(captureFolder(place))).toBeNull();
 });
 
 test("a capture outlasts one pause that a stall of the machine has made too long", async () => {
@@ -228,7 +228,7 @@ test.each(["node", "capture", "both", "unit"])(
     if (who !== "capture") node.kill("SIGKILL");
     if (who === "both") await resumeLeftPaused(host.folder);
     await expect.poll(() => statesOf(writer)).toEqual(["running"]);
-    expect(sealOf(captureFolder(place))).toBeNull();
+    expect(await sealOf(captureFolder(place))).toBeNull();
   },
 );
 

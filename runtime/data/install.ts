@@ -1,6 +1,6 @@
 import { mkdir, opendir, rename, rm, rmdir } from "node:fs/promises";
 import { dirname } from "node:path";
-import { readFileText, replaceFile, syncFolder } from "../../io/files.ts";
+import { replaceFile, syncFolder } from "../../io/files.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { DataResult, OrderOf } from "../../state/data/records.ts";
 import { requireInstallable, requireReplaceable } from "./checks.ts";
@@ -19,7 +19,7 @@ import {
   sizeNote,
   unseal,
 } from "./store.ts";
-import { statOrNull, treeBytes } from "./tools.ts";
+import { statOrNull, textOrNull, treeBytes } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost } from "./work.ts";
 
@@ -34,10 +34,13 @@ export async function install(host: DataHost, order: OrderOf<"install">): Promis
   const places = await placesOf(host, order.parts);
   const cleared = await possiblePlaces(host, order.cleared);
   const [toFill, toClear]: [Place[], Place[]] = [[], []];
-  const sourceOf = (place: Place): string => installSource(place, order.operation);
+  const sourceOf = (place: Place): Promise<string> => installSource(place, order.operation);
+  let hasConsumed = false;
   for (const place of places) {
-    requireSealed(place, order.operation);
-    if (await exists(dataIn(sourceOf(place)))) toFill.push(place);
+    await requireSealed(place, order.operation);
+    const source = await sourceOf(place);
+    if (await exists(dataIn(source))) toFill.push(place);
+    hasConsumed ||= source !== incomingFolder(place);
   }
   const asideOf = (place: Place): string => dataIn(generationFolder(place, order.aside));
   // All clearing precedes the first part, which may lie inside a cleared folder.
@@ -54,14 +57,14 @@ export async function install(host: DataHost, order: OrderOf<"install">): Promis
   }
   for (const place of toFill) {
     await replaceFile(installerNote(place), host.folder);
-    await withPinned(place.live, (live) => rename(dataIn(sourceOf(place)), live));
-    await syncFolder(sourceOf(place));
+    const source = await sourceOf(place);
+    await withPinned(place.live, (live) => rename(dataIn(source), live));
+    await syncFolder(source);
   }
   // A cleared volume needs its folder. A cleared path begins anew, as on a node without it.
   for (const place of cleared)
     if (place.part.kind !== "path" && (await exists(asideOf(place))))
       await withPinned(place.live, (live) => mkdir(live, { recursive: true }));
-  const hasConsumed = places.some((place) => sourceOf(place) !== incomingFolder(place));
   const aside = await describeAside([...places, ...cleared], asideOf);
   return { ...aside, ...(hasConsumed && { hasConsumed }) };
 }
@@ -99,14 +102,14 @@ async function describeAside(
       await makeFolder(place, dirname(asideOf(place)));
       await mkdir(asideOf(place));
     }
-    const noted = (): number => Number(readFileText(sizeNote(place)));
+    const noted = async (): Promise<number> => Number(await textOrNull(sizeNote(place)));
     bytes[place.part.id] = await treeBytes(asideOf(place), limit).catch(noted);
   }
   return { bytes };
 }
 
-function requireSealed(place: Place, operation: string): void {
-  if (sealOf(incomingFolder(place)) === operation) return;
+async function requireSealed(place: Place, operation: string): Promise<void> {
+  if ((await sealOf(incomingFolder(place))) === operation) return;
   const message = `The new data of ${place.name} is missing from ${incomingFolder(place)}`;
   const hint = "Check that its disk is mounted. `orch volume ls` shows its copies.";
   throw new OrchError(fault("not-found", message, hint));

@@ -1,13 +1,12 @@
 import { rm, stat, statfs, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
-import { readJsonFile } from "../../io/files.ts";
 import { machineUptimeMs } from "../clock.ts";
 import { bootId } from "../local/boot-id.ts";
 import type { Place } from "./places.ts";
 import { canConfine } from "./rsync.ts";
 import { makeFolder } from "./store.ts";
-import { flush, runTool } from "./tools.ts";
+import { flush, jsonOrNull, runTool } from "./tools.ts";
 
 /*
  * A listing is a folder that describes live data. `all` has a sorted entry for each file, and
@@ -72,7 +71,7 @@ export async function list(
 
 /** Whether the listing is complete, and every write since then shows in a new one. */
 export async function isReliable(place: Place, folder: string): Promise<boolean> {
-  const [before, now] = [readJsonFile(join(folder, "moment"), momentSchema), thisMoment()];
+  const [before, now] = [await jsonOrNull(join(folder, "moment"), momentSchema), thisMoment()];
   if (before?.boot !== now.boot) return false;
   const jumpMs = now.dateMs - before.dateMs - (now.uptimeMs - before.uptimeMs);
   if (Math.abs(jumpMs) > CLOCK_JUMP_MS) return false;

@@ -1,9 +1,9 @@
 import { mkdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { readFileText, replaceFile, syncFolder } from "../../io/files.ts";
+import { replaceFile, syncFolder } from "../../io/files.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { Place } from "./places.ts";
-import { flush, removeTree, statOrNull } from "./tools.ts";
+import { flush, removeTree, statOrNull, textOrNull } from "./tools.ts";
 
 /* The folders in a part's store. Each has the data itself under the name `data`. */
 
@@ -77,8 +77,8 @@ export async function sealGeneration(
 }
 
 /** The folder whose data this operation installs. */
-export function installSource(place: Place, operation: string): string {
-  const generation = readFileText(sourceNote(place, operation));
+export async function installSource(place: Place, operation: string): Promise<string> {
+  const generation = await textOrNull(sourceNote(place, operation));
   return generation === null ? incomingFolder(place) : generationFolder(place, generation);
 }
 
@@ -87,16 +87,16 @@ function sourceNote(place: Place, operation: string): string {
 }
 
 /** Returns the generation of the capture. Throws OrchError `not-found` if it is not complete. */
-export function requireCapture(place: Place): string {
-  const generation = sealOf(captureFolder(place));
+export async function requireCapture(place: Place): Promise<string> {
+  const generation = await sealOf(captureFolder(place));
   if (generation !== null) return generation;
   const message = `The node has no complete capture of ${place.name}`;
   throw new OrchError(fault("not-found", message, "Try again."));
 }
 
 /** The operation that has completed the data in this folder. Null if it is not complete. */
-export function sealOf(folder: string): string | null {
-  return readFileText(join(folder, "seal"));
+export function sealOf(folder: string): Promise<string | null> {
+  return textOrNull(join(folder, "seal"));
 }
 
 /** Throws OrchError `not-found`, also for a link, which could lead to files of this machine. */

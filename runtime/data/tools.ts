@@ -1,7 +1,8 @@
 import type { Stats } from "node:fs";
-import { lstat } from "node:fs/promises";
+import { lstat, readFile } from "node:fs/promises";
+import type { ZodType } from "zod";
 import { runProgram } from "../../io/programs.ts";
-import { codeOf, fault, OrchError } from "../../lib/errors.ts";
+import { codeOf, fault, OrchError, orNull } from "../../lib/errors.ts";
 import type { Command } from "../daemon/launch.ts";
 
 /* Programs walk the trees, so that the node's memory does not grow with the number of files. */
@@ -41,6 +42,19 @@ export async function statOrNull(path: string): Promise<Stats | null> {
     if (codeOf(error) === "ENOENT" || codeOf(error) === "ENOTDIR") return null;
     throw error;
   }
+}
+
+/**
+ * Null if the file cannot be read. A mirrored file system can hold a call until this process has
+ * released it, so no call on the files of a job may block the main thread.
+ */
+export function textOrNull(path: string): Promise<string | null> {
+  return readFile(path, "utf8").catch(() => null);
+}
+
+export async function jsonOrNull<T>(path: string, schema: ZodType<T>): Promise<T | null> {
+  const text = await textOrNull(path);
+  return orNull(() => schema.parse(JSON.parse(text ?? "")));
 }
 
 /** Deletes a tree or file, if it exists. It follows no link in the tree. */

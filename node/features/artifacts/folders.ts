@@ -15,7 +15,7 @@ import { type Artifacts, REPORT_MS } from "./artifacts.ts";
 import { Edits, type WithContent } from "./edits/edits.ts";
 import type { EditsAnswer, EditsAsked } from "./edits/request.ts";
 import type { Keeper } from "./keeper.ts";
-import { fillOnce, homeAround, flush } from "./seeds.ts";
+import { fillOnce, homeAround, flush, isPresent } from "./seeds.ts";
 
 const SWEEP_MS = 30_000;
 
@@ -84,7 +84,7 @@ export class Folders {
     const { job, seeds = [], edits } = container;
     const create = async (seed: Seed): Promise<boolean> => {
       const { path } = seed;
-      const isMissing = !existsSync(path);
+      const isMissing = !(await isPresent(path).catch(() => false));
       await this.#share(path, waiter, (waiters) =>
         fillOnce(path, homeAround(path, dataHome(job)), (into) =>
           this.#unpack(seed, waiters, into),

@@ -1,15 +1,15 @@
 import { createHash, randomUUID } from "node:crypto";
-import { lstatSync } from "node:fs";
-import { link, mkdir, readdir, rename, rm } from "node:fs/promises";
+import { link, lstat, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { outputOf } from "../../../io/programs.ts";
+import { statOrNull } from "../../../runtime/data/tools.ts";
 import { TOP } from "../../../runtime/folder-archive.ts";
 import { usualPath } from "../../../state/data/mirror-sets.ts";
 
 /* Gives a new path of a job its first content. See decision 0100. */
 
-function isPresent(path: string): boolean {
-  return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+export async function isPresent(path: string): Promise<boolean> {
+  return (await statOrNull(path)) !== null;
 }
 
 /**
@@ -22,11 +22,11 @@ export async function fillOnce(
   home: string,
   unpack: (into: string) => Promise<void>,
 ): Promise<void> {
-  if (isPresent(path)) return;
+  if (await isPresent(path)) return;
   const parent = dirname(path);
   // A task may have left a link, through which root must not write.
   for (let above = parent; above.startsWith(`${home}/`); above = dirname(above))
-    if (lstatSync(above, { throwIfNoEntry: false })?.isSymbolicLink() === true)
+    if ((await statOrNull(above))?.isSymbolicLink() === true)
       throw new Error(`${above} is a symbolic link`);
   await mkdir(parent, { recursive: true });
   const prefix = `.orch-${createHash("sha256").update(path).digest("hex").slice(0, 16)}-`;
@@ -43,10 +43,11 @@ export async function fillOnce(
     await flush(part);
     // A rename would replace an empty folder or a file. It fails for a folder with content.
     const top = join(part, TOP);
-    if (!isPresent(path)) await (lstatSync(top).isDirectory() ? rename : link)(top, path);
+    if (!(await isPresent(path)))
+      await ((await lstat(top)).isDirectory() ? rename : link)(top, path);
     await flush(parent);
   } catch (error) {
-    if (!isPresent(path)) throw error;
+    if (!(await isPresent(path))) throw error;
   } finally {
     await rm(part, { recursive: true, force: true });
   }

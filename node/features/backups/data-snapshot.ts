@@ -35,7 +35,7 @@ async function finds(script: string, path: string, signal: AbortSignal): Promise
 
 /** Throws if the data is missing, because restic would leave it out and still succeed. */
 async function pathToUpload(place: Place, generation: string | undefined): Promise<string> {
-  if (generation === undefined) requireCapture(place);
+  if (generation === undefined) await requireCapture(place);
   const folder =
     generation === undefined ? captureFolder(place) : generationFolder(place, generation);
   await requireData(folder);

@@ -157,13 +157,13 @@ describe.each(RESTICS)("with %s", (_name, find) => {
     await sh(captured(), "echo 2 >twin; touch -d @5 twin");
     await upload(2);
     expect(await sh(await download(placeOn("b")), DESCRIBE)).toBe(await sh(captured(), DESCRIBE));
-    expect(sealOf(incomingFolder(placeOn("b")))).toBe("op");
+    expect(await sealOf(incomingFolder(placeOn("b")))).toBe("op");
   });
 
   test("a file can be taken from a saved folder, but not through a link", async () => {
     expect(await outputOf("cat", [await download(placeOn("b", "/data/inner/file"))])).toBe("2\n");
     await expect(download(placeOn("b", "/data/outside"))).rejects.toThrow("does not have");
-    expect(sealOf(incomingFolder(placeOn("b")))).toBeNull();
+    expect(await sealOf(incomingFolder(placeOn("b")))).toBeNull();
   });
 
   test("a download fails if the install could not follow it", async () => {

@@ -29,6 +29,7 @@ import {
 } from "../store.ts";
 import {
   flush,
+  jsonOrNull,
   removeTree,
   runTool,
   statOrNull,
@@ -38,7 +39,7 @@ import {
 } from "../tools.ts";
 import { areEqual, patchFiles, type Trees } from "./blocks.ts";
 import { fingerprintOf } from "./fingerprint.ts";
-import { readJsonFile, replaceFile, syncFolder } from "../../../io/files.ts";
+import { replaceFile, syncFolder } from "../../../io/files.ts";
 
 /** A peer with an older generation than these compares all files. */
 const KEPT_LISTINGS = 4;
@@ -70,12 +71,16 @@ export class PartCapture {
   /** The listing whose settled files are known to be in the copy. */
   #copied: string | null;
 
-  constructor(place: Place) {
+  static async open(place: Place): Promise<PartCapture> {
+    return new PartCapture(place, await sealOf(captureFolder(place)));
+  }
+
+  private constructor(place: Place, earlier: string | null) {
     this.place = place;
     this.#folder = captureFolder(place);
     this.#copy = dataIn(this.#folder);
     this.#scratch = join(this.#folder, "scratch");
-    this.earlier = sealOf(this.#folder);
+    this.earlier = earlier;
     this.#prepared = join(this.#folder, "prepared");
     this.#copied = this.earlier === null ? this.#prepared : listingOf(place, this.earlier);
   }
@@ -126,7 +131,7 @@ export class PartCapture {
 
   /** Leaves the prepared copy to a later order, which then has little to compare. */
   async suspend(signal: AbortSignal): Promise<void> {
-    const fingerprint = fingerprintOf(this.place.live, this.#flushed.dateMs - SETTLE_MS);
+    const fingerprint = this.#fingerprint(this.#flushed.dateMs - SETTLE_MS);
     // The pass may fail if the data changes meanwhile. The later order then copies as usual.
     const isExact =
       fingerprint !== null &&
@@ -144,9 +149,9 @@ export class PartCapture {
    * It starts no program, so that a service is not down for longer with each small mount.
    */
   async exactBytes(): Promise<number | null> {
-    const exact = readJsonFile(join(this.#prepared, "exact"), exactSchema);
+    const exact = await jsonOrNull(join(this.#prepared, "exact"), exactSchema);
     if (!exact || (await statOrNull(this.#copy)) === null) return null;
-    const isSame = fingerprintOf(this.place.live) === exact.fingerprint;
+    const isSame = this.#fingerprint() === exact.fingerprint;
     return isSame && (await isReliable(this.place, this.#prepared)) ? exact.bytes : null;
   }
 
@@ -196,7 +201,7 @@ export class PartCapture {
     await removeTree(listing, signal);
     await pruneListings(dirname(listing));
     await rename(this.#latest, listing);
-    if (sealOf(this.#folder) !== generation) await seal(this.#folder, generation, signal);
+    if ((await sealOf(this.#folder)) !== generation) await seal(this.#folder, generation, signal);
   }
 
   /** Turns the complete capture into a generation. A rename needs neither time nor room. */
@@ -226,7 +231,16 @@ export class PartCapture {
     return changes;
   }
 
-  async #trees(mayBlock = true): Promise<Trees> {
+  /** See `textOrNull`. */
+  get #mayBlock(): boolean {
+    return this.place.part.mirrorSet === undefined;
+  }
+
+  #fingerprint(untilMs?: number): string | null {
+    return this.#mayBlock ? fingerprintOf(this.place.live, untilMs) : null;
+  }
+
+  async #trees(mayBlock = this.#mayBlock): Promise<Trees> {
     return { live: this.place.live, copy: dataIn(await realpath(this.#folder)), mayBlock };
   }
 

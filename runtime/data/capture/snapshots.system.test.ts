@@ -47,7 +47,10 @@ test.each(["ext4", "xfs"] as const)(
     const { folder, file, take } = await setUp(type);
     await take("a");
     expect(await take("s", { snapshot: "prepare" })).toEqual({});
-    expect([sealOf(captureFolder(folder)), existsSync(keptIn(folder))]).toEqual([null, false]);
+    expect([await sealOf(captureFolder(folder)), existsSync(keptIn(folder))]).toEqual([
+      null,
+      false,
+    ]);
     shell(folder.live, `${SLY_CHANGE}; rm fifo; echo more > added; echo new > ../file`);
     const tree = describeTree(folder.live);
     expect(await take("s", { snapshot: "keep" })).toMatchObject({ generation: "s" });

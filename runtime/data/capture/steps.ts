@@ -31,7 +31,7 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
   // A snapshot that cannot return would only promise an undo.
   for (const place of snapshot === "prepare" ? places : []) await requireReplaceable(host, place);
   await requireDescendants(places, expected);
-  const parts = places.map((place) => new PartCapture(place));
+  const parts = await Promise.all(places.map((place) => PartCapture.open(place)));
   const keptPath = ({ place }: PartCapture): string => dataIn(generationFolder(place, operation));
   const isKept = await each(
     parts,
@@ -55,7 +55,7 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
   }
   if (snapshot === "prepare") return {};
   await each(snapshot === "keep" ? parts.filter((_, i) => !isKept[i]) : [], async (part) => {
-    requireCapture(part.place);
+    await requireCapture(part.place);
     await part.keep(operation);
   });
   const sizes = await each(parts, async (part) => {

@@ -45,7 +45,7 @@ export async function offeredData({
   place,
 }: Offer): Promise<{ readonly path: string; readonly kind: DataKind }> {
   if (from !== "capture") return { path: place.live, kind: await requireSource(place) };
-  requireCapture(place);
+  await requireCapture(place);
   const path = dataIn(captureFolder(place));
   return { path, kind: (await lstat(path)).isDirectory() ? "folder" : "file" };
 }
@@ -58,7 +58,7 @@ export async function makePlan(
 ): Promise<Plan> {
   const { from, place, lists } = offer;
   const { path, kind } = await offeredData(offer);
-  const mark = from === "capture" ? requireCapture(place) : randomUUID();
+  const mark = from === "capture" ? await requireCapture(place) : randomUUID();
   const abilities = await ownAbilities(signal);
   const listChanges = async (): Promise<Plan["changes"]> => {
     const names = await changedNames(offer, since, mark, signal);

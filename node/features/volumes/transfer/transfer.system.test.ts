@@ -171,7 +171,7 @@ test.for([
   expect(reports[0]).toEqual({ doneBytes: 0, totalBytes: bytes?.["db"], leftMs: null });
   expect(reports.at(-1)).toMatchObject({ doneBytes: reports.at(-1)?.totalBytes, leftMs: 0 });
   expect(contentOf(data)).toBe(contentOf(from.live));
-  expect(sealOf(incoming)).toBeNull();
+  expect(await sealOf(incoming)).toBeNull();
   const inodes = sh(data, "stat -c %i large stays");
   sh(from.live, CHANGE);
   if (restarts) fetcher = newFetcher();
@@ -180,7 +180,7 @@ test.for([
   expect(sentBytes).toBeLessThan(500_000);
   expect(sh(data, "stat -c %i large stays") === inodes).toBe(name === "in place");
   expect(Number(sh(data, "stat -c %b sparse"))).toBeLessThan(100);
-  expect(sealOf(incoming)).toBe("op");
+  expect(await sealOf(incoming)).toBe("op");
 });
 
 test.for([
