@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 import { bound } from "../test/fixtures/process-cluster.ts";
 import { Lab } from "../test/fixtures/servers/lab.ts";
 import { installOrch, packCheckout } from "../test/fixtures/servers/orch.ts";
-import { importShopImages } from "../test/fixtures/shop/images.ts";
+import { importPostgresImage, importReplicatedShopImage } from "../test/fixtures/shop/images.ts";
 import { refuse } from "./arguments.ts";
 import { measureIdle, measureSpeed } from "./mirror/costs.ts";
 import { DATABASES, measureCuts } from "./mirror/cuts.ts";
@@ -12,11 +12,12 @@ import { say } from "./runtime/machine.ts";
  * What a mirror saves and what it costs, on three servers with the installed package. Needs root.
  * Exits with 1 if a write is lost or a goal is missed.
  *
- *     npm run bench:mirror -- [--only speed,idle,postgres,mariadb,sqlite] [--cuts 10]
+ *     npm run bench:mirror -- [--only speed,idle,postgres,recipe,mariadb,sqlite] [--cuts 10]
  *
- * - speed: commits and sequential writes of PostgreSQL, in a plain volume and in a mirrored one.
+ * - speed: commits and sequential writes of PostgreSQL, plain, mirrored, and with the recipe.
  * - idle: the memory and processor time of the helper programs of ten quiet jobs.
  * - the databases: their owner loses power `--cuts` times during writes, and their mirror once.
+ *   `recipe` is examples/postgres, which has a primary and standbys instead.
  */
 const LIMIT_MS = 7_200_000;
 const PARTS = ["speed", "idle", ...Object.keys(DATABASES)];
@@ -36,7 +37,11 @@ bound(LIMIT_MS);
 const lab = await Lab.start({ servers: 3 });
 try {
   const packed = await packCheckout(lab.folder);
-  await Promise.all([installOrch(lab.laptop, packed), importShopImages(lab.laptop)]);
+  await Promise.all([
+    installOrch(lab.laptop, packed),
+    importPostgresImage(lab.laptop),
+    importReplicatedShopImage(lab.all),
+  ]);
   await lab.laptop.sh("orch node add root@s1 root@s2 root@s3", "", 900);
   const met: boolean[] = [];
   if (parts.includes("speed")) met.push(await measureSpeed(lab));

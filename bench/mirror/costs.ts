@@ -5,6 +5,7 @@ import { PGDATA } from "../../test/fixtures/databases/postgres.ts";
 import type { Lab } from "../../test/fixtures/servers/lab.ts";
 import type { Server } from "../../test/fixtures/servers/server.ts";
 import { say } from "../runtime/machine.ts";
+import { openRecipe } from "./recipe.ts";
 import { fileOf, median, PLAIN_POSTGRES } from "./cuts.ts";
 
 /** Shares of a plain volume's rate. */
@@ -18,29 +19,33 @@ async function ratesOf({ laptop }: Lab, job: string): Promise<readonly number[]>
   const rates: number[] = [];
   for (const clients of [1, 8])
     rates.push(Number(/tps = (\d+)/.exec(await run(`pgbench -nN -c ${clients} -T 5`))?.[1]));
+  // The recipe replicates no file, so a file's rate would say nothing about it.
+  if (job === "recipe") return rates;
   const dd = await run(`cd ${PGDATA}; dd if=/dev/zero of=f bs=1M count=256 conv=fsync; rm f`);
   return [...rates, (256 * 1.048_576) / Number(/copied, ([\d.]+) s/.exec(dd)?.[1])];
 }
 
-/** The two databases take turns, so that both meet the same state of the machine. */
+/** The databases take turns, so that all meet the same state of the machine. */
 export async function measureSpeed(lab: Lab): Promise<boolean> {
-  const jobs = ["plain", "mirrored"] as const;
+  const jobs = ["plain", "mirrored", "recipe"] as const;
   for (const job of jobs) {
     const file = fileOf(PLAIN_POSTGRES, job === "mirrored");
-    await lab.laptop.sh(`orch run --name ${job} -`, file, 900);
+    await (job === "recipe"
+      ? openRecipe(lab)
+      : lab.laptop.sh(`orch run --name ${job} -`, file, 900));
     await lab.laptop.sh(`until orch exec ${job}.db pg_isready -qh 127.0.0.1; do sleep 1; done
       orch exec --user postgres ${job}.db pgbench -iqs 5`);
   }
-  const rounds = { plain: [] as (readonly number[])[], mirrored: [] as (readonly number[])[] };
+  const rounds = jobs.map((): (readonly number[])[] => []);
   for (let round = 0; round < ROUNDS; round++)
-    for (const job of jobs) rounds[job].push(await ratesOf(lab, job));
-  const [plain = [], own = []] = jobs.map((job) =>
-    [0, 1, 2].map((at) => median(rounds[job].map((rates) => rates[at] ?? NaN))),
+    for (const [at, job] of jobs.entries()) rounds[at]?.push(await ratesOf(lab, job));
+  const [plain = [], own = [], recipe = []] = rounds.map((all) =>
+    [0, 1, 2].map((at) => median(all.map((rates) => rates[at] ?? NaN))),
   );
   const shares = own.map((rate, at) => rate / (plain[at] ?? NaN));
   for (const [at, what] of ["commits/s, 1 client", "commits/s, 8 clients", "MB/s"].entries())
     say(
-      `${what}: plain ${plain[at]?.toFixed(0)}, mirrored ${own[at]?.toFixed(0)} (${shares[at]?.toFixed(2)})`,
+      `${what}: plain ${plain[at]?.toFixed(0)}, mirrored ${own[at]?.toFixed(0)} (${shares[at]?.toFixed(2)}), recipe ${at < 2 ? recipe[at]?.toFixed(0) : "none"}`,
     );
   for (const job of jobs) await lab.laptop.sh(`orch down ${job} --volumes --yes`);
   return (shares[1] ?? 0) >= GOAL.commits && (shares[2] ?? 0) >= GOAL.sequential;
