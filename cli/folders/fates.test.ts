@@ -21,6 +21,7 @@ function fates(volumes: string, changes: Partial<Situation>): string {
     elsewhere: [],
     services: [],
     recorded: [],
+    mirrored: [],
     lost: [],
     list: (path) =>
       /huge$|gone$/.test(path)
@@ -30,7 +31,10 @@ function fates(volumes: string, changes: Partial<Situation>): string {
     emptyKey: "empty",
     ...changes,
   });
-  return [...found.values()].map((fate) => ("source" in fate ? fate.source : fate.kind)).join(" ");
+  const words = [...found.values()].map((fate) =>
+    "source" in fate ? `${fate.source}${fate.hasLeft ? " (unsent)" : ""}` : fate.kind,
+  );
+  return words.join(" ");
 }
 
 function marked(source: string, marks: string): string {
@@ -109,4 +113,15 @@ test("a checkout on another node sends its files to the node that has the path",
   const old = { ...having("/shop/data", false), ...NODE };
   expect(fates("./data:/d", old)).toBe("here");
   expect(fates("./data:/d", { ...old, elsewhere: ["shop:/shop/data"] })).toBe("/shop/data");
+});
+
+test("a folder whose data has moved into a mirror is never sent, unless it is read-only", () => {
+  const old = { ...having("/shop/data", true), mirrored: ["shop:/shop/data"] };
+  for (const from of [LAPTOP, NODE, { ...NODE, elsewhere: old.mirrored }]) {
+    expect(fates("./data:/d", { ...old, ...from })).toBe("/shop/data (unsent)");
+    expect(fates("./data:/d:ro", { ...old, ...from })).toBe("copy");
+  }
+  const moved = { ...having("/old/data", false), mirrored: ["shop:/old/data"] };
+  expect(fates("./data:/d", { ...moved, ...NODE })).toBe("/old/data (unsent)");
+  expect(fates("./data:/d", moved)).toBe("/old/data");
 });

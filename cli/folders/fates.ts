@@ -24,6 +24,8 @@ export interface Situation {
   readonly recorded: readonly string[];
   /** Those of them on other machines, if this one is a node. */
   readonly elsewhere: readonly string[];
+  /** Those of them in a mirror set, which no folder of a project has. */
+  readonly mirrored: readonly string[];
   /** The paths whose seed the cluster has lost, and may need. */
   readonly lost: readonly string[];
   readonly list: (path: string) => Listing;
@@ -38,8 +40,16 @@ export type Fate =
   | { readonly kind: "empty" }
   /** It stays this machine's path. `reason` is set if it would otherwise have travelled. */
   | { readonly kind: "here"; readonly reason: string | null }
-  /** It is a path on a node, which gets this machine's files as a seed. */
-  | { readonly kind: "away"; readonly source: string; readonly isNew: boolean }
+  /**
+   * It is a path on a node, which gets this machine's files as a seed. It gets none if it
+   * `hasLeft` this machine's folder for a mirror set, because that has the outdated data.
+   */
+  | {
+      readonly kind: "away";
+      readonly source: string;
+      readonly isNew: boolean;
+      readonly hasLeft?: true;
+    }
   | { readonly kind: "refused"; readonly message: string; readonly hint: string };
 
 export type Away = readonly [RelativeMount, Extract<Fate, { kind: "away" }>];
@@ -66,8 +76,13 @@ export function liveMounts(
 }
 
 /** The machine or another job may write to a path that Compose or the job reads on a node. */
-function isLive(mount: RelativeMount, before: readonly Bind[], { isTakeOver }: Situation): boolean {
-  return (isTakeOver || before.some(({ readOnly }) => readOnly)) && !mount.mustTravel;
+function isLive(mount: RelativeMount, before: readonly Bind[], situation: Situation): boolean {
+  const isRead = situation.isTakeOver || before.some(({ readOnly }) => readOnly);
+  return isRead && !mount.mustTravel && !isMirrored(before, situation);
+}
+
+function isMirrored([known]: readonly Bind[], { job, mirrored }: Situation): boolean {
+  return known !== undefined && mirrored.includes(pathName(job, known.source));
 }
 
 /** Returns the mounts of the same path in the job's present version. */
@@ -96,7 +111,9 @@ function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situat
   const known = before[0]?.source;
   const homed = known === undefined ? recorded : [pathName(job, known)];
   const isElsewhere = known !== undefined && situation.elsewhere.includes(pathName(job, known));
-  const isHere = isNode && !isElsewhere && !homed.some((name) => isInHome(job, name));
+  const isHomed = homed.some((name) => isInHome(job, name));
+  const hasLeft = isMirrored(before, situation) && !isHomed && (isNode || known === mount.path);
+  const isHere = isNode && !isElsewhere && !isHomed && !hasLeft;
   if (listing !== null && (mount.mustTravel || (!isHere && known === undefined))) {
     if (!mount.mustExist && listing.isMissing === true) return missingFate(mount, situation);
     const message = `${mount.written} cannot travel to the nodes, because ${listing.reason}`;
@@ -105,7 +122,7 @@ function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situat
   if (isHere) return { kind: "here", reason: listing?.reason ?? null };
   const source = known ?? homeOf(mount, situation);
   const isNew = known === undefined && !recorded.includes(pathName(job, source));
-  return { kind: "away", source, isNew };
+  return { kind: "away", source, isNew, ...(hasLeft && mount.copy === null && { hasLeft }) };
 }
 
 /** A checkout that lacks a generated folder must not empty it for a service that runs. */

@@ -25,12 +25,17 @@ export function readRecords(
 
 export function awayNotes(
   job: string,
-  [{ written }, { source, isNew }]: Away,
+  [{ written }, { source, isNew, hasLeft }]: Away,
   records: readonly VolumeView[],
   starts: readonly Start[],
 ): readonly string[] {
   const node = records.find(({ name }) => name === pathName(job, source))?.nodeName;
   const where = node === undefined ? "the node that `orch volume ls` will show" : `node ${node}`;
+  if (hasLeft)
+    return [
+      `The data of ${written} is in the mirror on ${where}. Your copy is outdated, and tasks do not see its edits.`,
+      "  `orch cp` changes a file there. Settings travel with the job if you mount them with `:ro`.",
+    ];
   const place = `The data of ${written} ${isNew ? "will live" : "lives"} in ${source} on ${where}.`;
   const namesake = records.find(
     ({ name, tasks }) =>

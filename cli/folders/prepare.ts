@@ -140,6 +140,7 @@ async function survey(
     sender,
     services,
     recorded,
+    mirrored: records.flatMap((record) => (record.mirrorSet === undefined ? [] : record.name)),
     lost: await lostPaths(client, { job, services, sender }, records),
     list: (path) => {
       const listing = listings.get(path) ?? listEntries(path);

@@ -53,6 +53,7 @@ async function run(
     elsewhere: [],
     services: seeds ? [{ name: "web", volumes: [], files: [], seeds }] : [],
     recorded: before ? [`shop:${PATH}`] : [],
+    mirrored: [],
     lost: [],
     list: listEntries,
     isFile: (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true,

@@ -65,11 +65,11 @@ async function startOf(
   { job, recorded, lost, services, isFile, sender: checkout }: Situation,
   file: string,
 ): Promise<Start> {
-  const named = (fits: (each: RelativeMount) => boolean): readonly string[] =>
-    inner.flatMap(([each, { source }]) => (fits(each) ? posix.relative(path, source) : []));
+  const named = (fits: (...each: Away) => boolean): readonly string[] =>
+    inner.flatMap(([each, fate]) => (fits(each, fate) ? posix.relative(path, fate.source) : []));
   const choice = {
     all: named(({ copy }) => copy === "all"),
-    none: named(({ copy }) => copy === "none"),
+    none: named(({ copy }, { hasLeft }) => copy === "none" || hasLeft === true),
     onlyTracked: inner.some(([each, { source }]) => source === path && each.copy === "tracked"),
   };
   const files = named((each) => isFile(each.path));

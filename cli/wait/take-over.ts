@@ -13,7 +13,7 @@ export function takeOverLines(view: TakeOverView): readonly string[] {
   const { nodeName, containers, folders, anonymous, steps, hasSnapshot } = view;
   return [
     `The job takes over ${someInWords(containers)} on ${nodeName}, ${hasSnapshot ? "with" : "without"} a snapshot.`,
-    ...new Set(folders.map(({ relative, source }) => `  ./${relative} stays in ${source}.`)),
+    ...new Set(folders.map(({ relative, source }) => `  ./${relative} is ${source}.`)),
     ...new Set(
       anonymous.map(
         ({ service, target }) => `  ${service} keeps its anonymous volume at ${target}.`,

@@ -28,6 +28,8 @@ const noteSchema = z.object({
   reservedBytes: z.int(),
   /** The image has all writes from before its owner began to record changes under this name. */
   checkpoint: z.string().nullable(),
+  /** Set from the start of a catch-up to its end. */
+  isTorn: z.boolean().optional(),
 });
 export type Note = z.infer<typeof noteSchema>;
 
@@ -91,7 +93,7 @@ export async function makeImage(
 }
 
 export async function deleteImage(folders: SetFolders): Promise<void> {
-  await writeNote(folders, { reservedBytes: 0, checkpoint: null });
+  await writeNote(folders, { reservedBytes: 0, checkpoint: null, isTorn: false });
   await rm(imageOf(folders), { force: true });
 }
 

@@ -7,10 +7,11 @@ import { promisify } from "node:util";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type Holder, MirrorPair, type Writer } from "../../test/fixtures/mirror-pair.ts";
 import { flushForHandover } from "./handover.ts";
-import { imageOf, MIB, readNote, writeNote } from "./image.ts";
+import { imageOf, MIB, type Note, readNote, writeNote } from "./image.ts";
 import { flushBoth } from "./qemu.ts";
 import { need } from "../../test/needs/need.ts";
 import { observeLink } from "./link.ts";
+import { LOST_EPOCHS } from "../../state/data/mirror-sets.ts";
 
 /* The data path, on the real programs: it must fail closed. */
 
@@ -215,6 +216,33 @@ test("a mirror whose disk has gone back in time says so, and gets all data anew"
   pair.drop();
   await pair.recruit();
   expect(pair.b.wasKept).toEqual([false, false]);
+});
+
+test("an image from the time of a catch-up does not pass as whole", async () => {
+  const notes: Note[] = [];
+  const peer = pair.b.peer.bind(pair.b);
+  pair.b.peer = (...call) => {
+    const real = peer(...call);
+    const checkpoint = async (name: string): Promise<void> => {
+      notes.push(await readNote(pair.b.folders));
+      await real.checkpoint(name);
+    };
+    return { ...real, checkpoint };
+  };
+  await mirrored();
+  expect(notes.map(({ isTorn }) => isTorn)).toEqual([true, true]);
+  await pair.b.powerOff();
+  await writeNote(pair.b.folders, { ...notes[1] });
+  pair.send(pair.b);
+  expect(await pair.result(pair.b)).toMatchObject({ mirror: "image-lost" });
+});
+
+test("an owner keeps its image if a recovered log knows no mount of it", async () => {
+  const { folders, keeper } = pair.a;
+  const epoch = 3 * LOST_EPOCHS;
+  keeper?.update({ ...pair.orderOf(pair.a), id: "lost", epoch, wholeEpoch: 0, isMounted: false });
+  await expect.poll(() => pair.a.results.get("lost")).toEqual({ mirror: "mounted" });
+  expect(statSync(`${folders.disk}.before-recovery-${epoch}`).blocks).toBeGreaterThan(0);
 });
 
 test("the file system grows on both disks while it is written", async () => {

@@ -100,8 +100,10 @@ export class MirrorKeeper {
     const mount = own && { ...own, isWorking: own.isWorking && !this.#ownership.hasFailed };
     this.#isServing = mount?.isWorking === true && mount.isExposed;
     if (this.#isServing) this.#ownership.watch();
+    const { epoch, isTorn = false } = await readNote(folders);
     return {
-      epoch: (await readNote(folders)).epoch,
+      epoch,
+      isTorn,
       hasImage: existsSync(imageOf(folders)),
       servedEpoch: servedEpoch(folders),
       hasDiskError: diskErrorOf(folders) !== undefined,
@@ -155,7 +157,7 @@ export class MirrorKeeper {
         return closeMount(folders, signal);
       case "note-epoch":
         // The recovered log may not know that this node was the owner, and has the newest writes.
-        if (order.role !== "owner" && order.epoch > seen.epoch + LOST_EPOCHS && seen.hasImage)
+        if (!mountsImage(order) && order.epoch > seen.epoch + LOST_EPOCHS && seen.hasImage)
           await setImageAside(folders, order.epoch);
         return writeNote(folders, { epoch: order.epoch });
       case "open":
@@ -189,6 +191,11 @@ export class MirrorKeeper {
     if (this.#reported !== id) this.#parts.report({ order: id, result });
     this.#reported = id;
   }
+}
+
+/** An owner formats a new image until the log has its first mount. */
+function mountsImage({ role, wholeEpoch }: MirrorOrder): boolean {
+  return role === "owner" && wholeEpoch > 0;
 }
 
 function lostImage(folders: SetFolders): Fault {

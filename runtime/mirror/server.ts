@@ -52,6 +52,7 @@ export async function beginServing(
   const isKnown = checkpoint !== null && owner.checkpoints.includes(checkpoint);
   const isKept = isKnown && existsSync(imageOf(folders));
   await (isKept ? reserve : makeImage)(folders, owner.bytes, signal);
+  await writeNote(folders, { isTorn: true });
   return { key, checkpoint: isKept ? checkpoint : null };
 }
 
@@ -91,7 +92,9 @@ export async function noteCheckpoint(
   signal: AbortSignal,
 ): Promise<void> {
   await flushImage(folders, signal);
-  await writeNote(folders, { checkpoint });
+  // Only the checkpoint after the seed comes before that stream.
+  const isTorn = !existsSync(`${folders.run}/server/live.taken`);
+  await writeNote(folders, { checkpoint, isTorn });
 }
 
 /** When this returns, no former owner can write to the image. Nothing starts a server at boot. */

@@ -10,6 +10,8 @@ export interface MirrorObservation {
   /** The newest epoch that the node has noted on the disk of its image. Zero without a note. */
   readonly epoch: number;
   readonly hasImage: boolean;
+  /** Whether a catch-up has begun to write to the image, and has not ended. */
+  readonly isTorn: boolean;
   /** The epoch in which the node lets an owner write to its image. Null if it lets none. */
   readonly servedEpoch: number | null;
   /** Whether a write of that owner has failed on this disk. It is never answered. */
@@ -58,8 +60,8 @@ export function nextMirrorAction(order: MirrorOrder, seen: MirrorObservation): M
     return "close";
   // The disk is not mounted, or has gone back in time. A new note would hide that.
   const countsAsWhole = role === "owner" || (role === "mirror" && mirror?.isCurrent === true);
-  if (countsAsWhole && wholeEpoch > 0 && (!seen.hasImage || seen.epoch < wholeEpoch))
-    return { report: "image-lost" };
+  const isWhole = seen.hasImage && !seen.isTorn && seen.epoch >= wholeEpoch;
+  if (countsAsWhole && wholeEpoch > 0 && !isWhole) return { report: "image-lost" };
   if (seen.hasDiskError) return { report: "image-lost" };
   if (role === "delete" && seen.hasImage) return "delete";
   if (role === "delete") return { report: "deleted" };

@@ -16,6 +16,8 @@ import { isInFirstStart } from "../../state/jobs/first-start.ts";
 import { isAvoided } from "../../state/nodes/degradation.ts";
 import { isEmptying, type NodeRecord } from "../../state/nodes/node-record.ts";
 import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
+import { datasetIn } from "./mirrors.ts";
+import { hasRoom } from "./targets.ts";
 
 /* Finds the moves that `mirror` asks for: into a set, out of it, and away from a node that goes. */
 
@@ -25,7 +27,8 @@ const RETRY_MS = { change: 300_000, switch: 30_000 } as const;
 export function* dueMirrorMoves(state: ClusterState, now: Millis): Iterable<DataRequest> {
   for (const set of state.mirrorSets.values()) {
     const [record] = recordsIn(state, set.id);
-    if (record === undefined || set.mirror === null || !wantsSwitch(state, set)) continue;
+    if (record === undefined || set.mirror === null) continue;
+    if (!wantsSwitch(state, set) && !isStranded(state, set)) continue;
     if (isRested(state, [record], RETRY_MS.switch, now, true))
       yield { ...moveOf(record), node: set.mirror.node };
   }
@@ -47,6 +50,21 @@ export function wantsSwitch(state: ClusterState, set: MirrorSet): boolean {
   const owner = state.nodes.get(set.owner);
   if (!isMirrored(set) || owner?.liveness !== "ready" || !mirror) return false;
   return isGoing(owner) && !isGoing(mirror);
+}
+
+/** Whether the owner runs none of the services, and only the mirror's node could. */
+function isStranded(state: ClusterState, set: MirrorSet): boolean {
+  const [owner, mirror] = [
+    state.nodes.get(set.owner),
+    state.nodes.get(set.mirror?.node ?? set.owner),
+  ];
+  if (!isMirrored(set) || owner?.liveness !== "ready" || !mirror || isGoing(mirror)) return false;
+  const dataset = datasetIn(state, set);
+  const isIdle =
+    dataset.tasks.length === 0 &&
+    owner.engineLostAtMs === null &&
+    !hasRoom(state, dataset, owner.id);
+  return isIdle && hasRoom(state, dataset, mirror.id);
 }
 
 function isGoing(node: NodeRecord): boolean {

@@ -2,7 +2,14 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { CommandOf } from "../../state/command.ts";
 import { type Dataset, datasetOf } from "../../state/data/dataset.ts";
-import { isUnused, mayPair, recordsIn, setsOn, switchOf } from "../../state/data/mirror-sets.ts";
+import {
+  hasBreak,
+  isUnused,
+  mayPair,
+  recordsIn,
+  setsOn,
+  switchOf,
+} from "../../state/data/mirror-sets.ts";
 import type { MirrorSet } from "../../state/data/records.ts";
 import { isReady } from "../../state/data/verdict.ts";
 import type { NodeId } from "../../state/ids.ts";
@@ -14,6 +21,11 @@ import { hasRoom, mayHoldCopy, otherMachines, suits } from "./targets.ts";
 
 /** A node that has failed to become the mirror is left out at first, and then comes last. */
 const TROUBLE_MS = { rest: 10_000, last: 120_000 } as const;
+
+/** A restart or an upgrade of Docker takes less time. */
+const ENGINE_MS = 120_000;
+/** Within this time after a mount, the owner reports data that has gone back in time. */
+const LINEAGE_MS = 10_000;
 
 type Step = CommandOf<"mirror-step">["step"];
 
@@ -32,14 +44,24 @@ function nextMirrorStep(state: ClusterState, set: MirrorSet, now: Millis): Step 
   if (isRetired) return former.some((node) => state.nodes.has(node)) ? null : { kind: "retire" };
   if (isUnused(state, set)) return { kind: "retire" };
   const hasFailed = !isReady(state, owner) || (!isMounted && trouble?.node === owner);
-  if (hasFailed)
-    return mirror?.isCurrent && isReady(state, mirror.node) && mayPair(state, owner, mirror.node)
-      ? { kind: "promote" }
-      : null;
+  const canPromote =
+    mirror?.isCurrent && isReady(state, mirror.node) && mayPair(state, owner, mirror.node);
+  if (hasFailed) return canPromote ? { kind: "promote" } : null;
+  // Without its engine, the owner cannot stop the tasks for a switch.
+  const isEngineGone = canPromote && lacksEngine(state.nodes.get(owner), now);
+  if (isEngineGone && state.nodes.get(mirror.node)?.engineLostAtMs === null)
+    return { kind: "promote" };
   if (!isMounted || mirror?.isDismissed) return null;
   if (mirror !== null) return mustGo(state, set, mirror, now) ? { kind: "dismiss" } : null;
   const [best] = mirrorCandidates(state, set, now);
-  return best === undefined ? null : { kind: "recruit", node: best.id };
+  if (best === undefined) return null;
+  // Its image would be overwritten, and may be the only one with the latest writes.
+  const isNeeded = hasBreak(state, set) || (!set.lastMirror && now < set.changedAtMs + LINEAGE_MS);
+  return isNeeded && former.includes(best.id) ? null : { kind: "recruit", node: best.id };
+}
+
+function lacksEngine(node: NodeRecord | undefined, now: Millis): boolean {
+  return now >= (node?.engineLostAtMs ?? Infinity) + ENGINE_MS;
 }
 
 /** A current mirror goes only for a lasting reason, because the data has one disk meanwhile. */
@@ -53,11 +75,16 @@ function mustGo(
   if (node?.liveness !== "ready" || node.shutdown !== undefined) return true;
   if (!mayPair(state, set.owner, id)) return true;
   if (target !== undefined) return target !== id;
-  const isUnfit = isEmptying(node) || !suits(state, datasetIn(state, set), node);
-  if (isCurrent && !isUnfit) return false;
+  const dataset = datasetIn(state, set);
+  const isUnfit = isEmptying(node) || !suits(state, dataset, node);
+  const isBlocked =
+    node.engineLostAtMs === null ? !hasRoom(state, dataset, id) : lacksEngine(node, now);
+  if (isCurrent && !isUnfit && !isBlocked) return false;
   const [best] = mirrorCandidates(state, set, now);
   if (best === undefined || best.id === id) return false;
-  return isUnfit || best.id === set.lastMirror;
+  if (isUnfit || (!isCurrent && best.id === set.lastMirror)) return true;
+  // A node that has just failed would leave the data with one disk for nothing.
+  return isBlocked && set.trouble?.node !== best.id && hasRoom(state, dataset, best.id);
 }
 
 /** The node to which a move that has begun hands the set over. */

@@ -1,6 +1,6 @@
 import type { NodeId } from "../ids.ts";
 import { datasetOf } from "./dataset.ts";
-import { isMirrored, recordsIn, setsOn } from "./mirror-sets.ts";
+import { hasBreak, isMirrored, recordsIn, setsOn } from "./mirror-sets.ts";
 import { protectionOf } from "./protection.ts";
 import type { DataState, MirrorSet, OrderOf } from "./records.ts";
 import { suppliesOf } from "./supplies-of.ts";
@@ -12,15 +12,16 @@ export function mirrorOrders(state: DataState, node: NodeId): readonly MirrorOrd
   return setsOn(state, node).flatMap((set) => mirrorOrder(state, set, node) ?? []);
 }
 
-function roleOf(set: MirrorSet, node: NodeId): MirrorOrder["role"] | null {
+function roleOf(state: DataState, set: MirrorSet, node: NodeId): MirrorOrder["role"] | null {
   // An outdated image is better than none, so it stays until the data has two disks again.
-  if (set.former.includes(node)) return set.isRetired || isMirrored(set) ? "delete" : "former";
+  if (set.former.includes(node))
+    return set.isRetired || (isMirrored(set) && !hasBreak(state, set)) ? "delete" : "former";
   if (set.isRetired) return null;
   return set.owner === node ? "owner" : "mirror";
 }
 
 function mirrorOrder(state: DataState, set: MirrorSet, node: NodeId): MirrorOrder | null {
-  const [role, { epoch, wholeEpoch, isMounted, mirror }] = [roleOf(set, node), set];
+  const [role, { epoch, wholeEpoch, isMounted, mirror }] = [roleOf(state, set, node), set];
   if (role === null) return null;
   const records = recordsIn(state, set.id);
   const users = role === "mirror" && records[0] ? datasetOf(state, records[0]).services : [];

@@ -144,6 +144,11 @@ export function isMirrored({ isMounted, mirror }: MirrorSet): boolean {
   return isMounted && mirror !== null && mirror.isCurrent && !mirror.isDismissed;
 }
 
+/** Whether the owner's files are not the known ones, so that another image may be newer. */
+export function hasBreak(state: DataState, { id }: MirrorSet): boolean {
+  return recordsIn(state, id).some(({ lineage }) => lineage?.break !== undefined);
+}
+
 /** Whether nothing is left in the set, and nothing is on its way there. */
 export function isUnused(state: DataState, { id }: MirrorSet): boolean {
   return [recordsIn, keptIn, operationsIn].every((usersOf) => usersOf(state, id).length === 0);

@@ -81,6 +81,16 @@ test("an owner that was cut off ends its task, and confirms nothing more", SLOW,
   });
 });
 
+test("the mirror takes over from an owner that can only send", SLOW, async () => {
+  await survive("The owner's deafness", async ({ owner, mirror, third }) => {
+    const rule = `INPUT -s ${mirror.host},${third.host} -j DROP`;
+    await owner.sh(`iptables -I ${rule}`);
+    await expect.poll(() => mirror.sh(`echo ${containerOf(LEDGER)}`), SOON).not.toBe("");
+    await ledger.servedBy(mirror);
+    await owner.sh(`iptables -D ${rule}`);
+  });
+});
+
 test("writes go on while no node runs", SLOW, async () => {
   await survive("No orch", async ({ owner }) => {
     await Promise.all(

@@ -139,7 +139,10 @@ export class MirrorFaults {
     // No node can tell an image that has gone back within an epoch from the true one.
     const isEarlier = (copy: ReadonlyMap<string, Image>): boolean =>
       [...on.keepers].every(
-        ([id, { order }]) => order === null || (copy.get(id)?.notedEpoch ?? -1) < order.wholeEpoch,
+        ([id, { order }]) =>
+          order === null ||
+          copy.get(id)?.files === "torn" ||
+          (copy.get(id)?.notedEpoch ?? -1) < order.wholeEpoch,
       );
     const [copy] =
       how === "disk that goes back"

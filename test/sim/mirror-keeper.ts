@@ -165,6 +165,7 @@ export class SimKeeper {
     return {
       epoch: this.#image.notedEpoch,
       hasImage: this.#image.files !== null,
+      isTorn: this.#image.files === "torn",
       servedEpoch: server?.epoch ?? null,
       hasDiskError: server?.hasDiskError === true,
       mount: mount && { ...mount, isWorking: mount.isWorking && mount !== failedMount },

@@ -5,6 +5,7 @@ import { ChangeWatch } from "../../wait/change-watch.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, print, printJson } from "../../output/output.ts";
+import type { VolumeView } from "../../../contract/data/volumes.ts";
 
 /** The default timeout. Tasks that were just stopped may need minutes to end. */
 const WAIT_MS = 300_000;
@@ -35,8 +36,9 @@ export async function jobRm(
     else if (!json) note(`Job ${name} was removed.`);
   }
   const volumes = await volumesOf(client, removing);
-  if (json) printJson(removing.map((name) => ({ name, volumes: volumes.get(name) ?? [] })));
-  else if (!quiet) noteVolumes([...volumes.values()].flat());
+  const own = (job: string): string[] => namesOf(volumes.filter((each) => each.job === job));
+  if (json) printJson(removing.map((name) => ({ name, volumes: own(name) })));
+  else if (!quiet) noteVolumes(volumes);
   const [first] = refusals;
   if (first === undefined) return;
   const message = refusals.map((refusal) => refusal.message).join("\n");
@@ -86,26 +88,25 @@ function tooLate({ name, services }: JobView): Fault {
   return fault("unknown", `Job ${name} is still being removed (${waits})`, hint, { job: name });
 }
 
-/** The names of the volumes that each removed job has left behind. */
-async function volumesOf(
-  client: Client,
-  jobs: readonly string[],
-): Promise<ReadonlyMap<string, readonly string[]>> {
-  if (jobs.length === 0) return new Map();
-  const all = await client.get("/v1/volumes");
-  return new Map(
-    jobs.map((job) => {
-      const own = all.filter((volume) => volume.job === job);
-      return [job, [...new Set(own.map(({ name }) => name))]];
-    }),
-  );
+/** The volumes that the removed jobs have left behind. */
+async function volumesOf(client: Client, jobs: readonly string[]): Promise<readonly VolumeView[]> {
+  const all = jobs.length === 0 ? [] : await client.get("/v1/volumes");
+  return all.filter(({ job }) => jobs.includes(job));
 }
 
-function noteVolumes(volumes: readonly string[]): void {
+function namesOf(volumes: readonly VolumeView[]): string[] {
+  return [...new Set(volumes.map(({ name }) => name))];
+}
+
+function noteVolumes(volumes: readonly VolumeView[]): void {
   if (volumes.length === 0) return;
   note(
-    `The data of ${listInWords(volumes)} stays. \`orch volume ls\` shows where it is. A new job with the same name uses it again.`,
+    `The data of ${listInWords(namesOf(volumes))} stays. \`orch volume ls\` shows where it is. A new job with the same name uses it again.`,
   );
+  if (volumes.some(({ mirrorSet }) => mirrorSet !== undefined))
+    note(
+      "Warning: Docker Compose would not find the mirrored data, only files from before the mirror. To give the project back, first run the job without `mirror`.",
+    );
 }
 
 /** Stops and removes jobs, and waits until they are gone. A missing job is no error. */

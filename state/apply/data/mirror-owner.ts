@@ -4,6 +4,8 @@ import { keptKey, type MirrorSet } from "../../data/records.ts";
 import type { NodeId } from "../../ids.ts";
 import { blank, type Change, type Tables } from "../../tables/tables.ts";
 import { stopTask } from "../stop-task.ts";
+import { referencesOf } from "../../schemas/services/sidecar.ts";
+import type { Task } from "../../tasks/task.ts";
 
 /* Makes mirror sets, and gives them another owner. */
 
@@ -78,6 +80,17 @@ export function changeSetOwner(tables: Tables, set: MirrorSet, id: NodeId, chang
 
 /** A container keeps the mount with which it has started, so only a new one reaches the data. */
 export function stopUsers(tables: Tables, { id }: MirrorSet, why: string, change: Change): void {
-  for (const task of tables.tasks.all.where(setsOfTask, id))
-    stopTask(tables, { ...task, mustRestart: true }, why, change);
+  const users = new Set(tables.tasks.all.where(setsOfTask, id));
+  // The loop also visits the tasks that it adds.
+  for (const user of users) {
+    stopTask(tables, { ...user, mustRestart: true }, why, change);
+    for (const task of tables.data.tasksOfJob(user.job))
+      if (task.node === user.node && takesVolumesOf(task, user)) users.add(task);
+  }
+}
+
+function takesVolumesOf({ spec }: Task, { service }: Task): boolean {
+  return referencesOf(spec.options).some(
+    ({ option, name }) => option === "volumesFrom" && name === service,
+  );
 }

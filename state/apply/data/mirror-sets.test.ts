@@ -76,6 +76,11 @@ test("a move into a set that cannot be mounted fails with the node's reason", ()
   cluster.run();
   expect(cluster.last).toMatchObject({ phase: "failed", failure });
   expect([cluster.places, cluster.state.mirrorSets.size]).toEqual([["a"], 0]);
+
+  cluster.put("j", withMirror(db()));
+  cluster.endDeployment();
+  cluster.wait(1_000);
+  expect(cluster.disks).toEqual(["a", "b"]);
 });
 
 test("the volumes of services on two nodes enter one set", () => {

@@ -8,6 +8,7 @@ import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { changeSetOwner, nameOf, putSet, stopUsers, withoutMirror } from "./mirror-owner.ts";
 import { endOperation } from "./steps.ts";
+import { restartReaders } from "./mirrored-mounts.ts";
 
 /* Applies the manager's decisions about mirror sets, and the reports of their nodes. */
 
@@ -88,6 +89,7 @@ function followOwner(tables: Tables, set: MirrorSet, result: DataResult, change:
     const message = `the mirrored data is mounted on ${nameOf(tables, owner)}`;
     const last = switchOf(tables.data, set) && mirror && { lastMirror: mirror.node };
     putSet(tables, { ...withoutMirror(sound), ...terms, ...last }, change, message);
+    restartReaders(tables, owner, change);
   } else if (result.mirror === "current" && set.isMounted && mirror?.isCurrent === false) {
     const current = { mirror: { ...mirror, isCurrent: true }, wholeEpoch: epoch, changedAtMs };
     const message = `the mirror on ${nameOf(tables, mirror.node)} is current`;

@@ -7,7 +7,7 @@ import { jobOfVolume } from "../../indexes.ts";
 import type { NodeRecord } from "../../nodes/node-record.ts";
 import { MAX_NODE_VOLUMES } from "../../schemas/nodes/node.ts";
 import { ownerOf } from "../../services/owner.ts";
-import type { VolumeSpec } from "../../spec.ts";
+import type { JobSpec, VolumeSpec } from "../../spec.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import type { Task } from "../../tasks/task.ts";
 import {
@@ -22,6 +22,8 @@ import {
   volumeKey,
 } from "../../tasks/volume.ts";
 import { createSet } from "./mirror-owner.ts";
+import { stopTask } from "../stop-task.ts";
+import { type Fault, fault } from "../../../lib/errors.ts";
 
 /*
  * Decides which mounts of a placed task are in a mirror set. New data begins there, because a later
@@ -55,14 +57,7 @@ export function mirroredOn(
   };
   const mirrored = spec.volumes.flatMap((mount): NonNullable<Task["mirrored"]> => {
     const [data] = dataMounts(job, { ...spec, volumes: [mount] });
-    // A reader of a path has no record, and another job has its own, but they need the same files.
-    const path = mount.kind === "bind" ? hostPath(mount.source) : null;
-    const [around] = recordsAround(state, node.id, path).flatMap((each) => each.mirrorSet ?? []);
-    // A global service has no record either, but reads the volume of its node.
-    const name = mount.kind === "named" && data === undefined && engineVolumeName(job, mount);
-    const volume = name ? state.volumes.get(volumeKey(name, 1)) : undefined;
-    const set =
-      around ?? (volume?.node === node.id ? volume.mirrorSet : data && setFor(mount, data));
+    const set = setAround(state, node.id, job, mount) ?? (data && setFor(mount, data));
     return set === undefined ? [] : [{ target: mount.target, set }];
   });
   const anonymous = state.volumes.get(volumeKey(anonymousName(job, spec.name), slot));
@@ -71,6 +66,54 @@ export function mirroredOn(
   const set = anonymous?.node === node.id ? anonymous.mirrorSet : isBeside ? beside : undefined;
   if (set !== undefined && spec.type === "service") mirrored.push({ target: null, set });
   return mirrored.length > 0 ? { mirrored } : {};
+}
+
+/**
+ * Returns the set in which the node has the files of the mount. A reader of a path and a global
+ * service have no record, and another job has its own, but all need the same files.
+ */
+function setAround(
+  state: DataState,
+  node: NodeId,
+  job: string,
+  mount: VolumeSpec,
+): string | undefined {
+  if (mount.kind === "bind")
+    return recordsAround(state, node, hostPath(mount.source)).find((it) => it.mirrorSet)?.mirrorSet;
+  if (mount.kind !== "named") return undefined;
+  const record = state.volumes.get(volumeKey(engineVolumeName(job, mount), 1));
+  return record?.node === node ? record.mirrorSet : undefined;
+}
+
+/** Restarts the node's tasks that still read the files which a move has left behind. */
+export function restartReaders(tables: Tables, node: NodeId, change: Change): void {
+  const isOutdated = ({ job, spec, mirrored }: Task, mount: VolumeSpec): boolean =>
+    dataMounts(job, { ...spec, volumes: [mount] }).length === 0 &&
+    setAround(tables.data, node, job, mount) !==
+      mirrored?.find(({ target }) => target === mount.target)?.set;
+  for (const task of tables.tasks.ofNode(node))
+    if (task.spec.volumes.some((mount) => isOutdated(task, mount)))
+      stopTask(tables, { ...task, mustRestart: true }, "the data that it reads has moved", change);
+}
+
+/** Forgets the job's failed moves into a set or out of it, so that the next try need not wait. */
+export function retryMirrorMoves({ data, dataOperations }: Tables, job: string): void {
+  for (const { id, request, phase } of operationsOn(data, data.volumes.where(jobOfVolume, job)))
+    if (request.kind === "move" && request.isMirrored !== undefined && phase === "failed")
+      dataOperations.remove(id);
+}
+
+/** Refuses a service with data in another job's set and other data, which would stay behind. */
+export function checkSets({ volumes }: DataState, { name: job, services }: JobSpec): Fault | null {
+  for (const service of services) {
+    const records = dataMounts(job, service).map(({ name }) => volumes.get(volumeKey(name, 1)));
+    const foreign = records.find((each) => each?.mirrorSet !== undefined && each.job !== job);
+    if (!foreign || records.every((each) => each?.mirrorSet === foreign.mirrorSet)) continue;
+    const message = `Service "${service.name}" could not follow the mirror of ${foreign.name}, because it has other data too`;
+    const hint = `Move the service into job ${foreign.job}, or give its other mounts \`x-orch: {shared: true}\`.`;
+    return fault("conflict", message, hint, { job, service: service.name });
+  }
+  return null;
 }
 
 /** Returns the set that has the job's live data, or to which some of that is on its way. */

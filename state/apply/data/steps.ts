@@ -45,6 +45,7 @@ import { dropConsumed, dropCopies, recordCopies, recordSnapshot } from "./genera
 import { predates } from "../../replay-rules.ts";
 import { arriving, setOf, switchedSet } from "../../data/mirror-sets.ts";
 import { changeSetOwner } from "./mirror-owner.ts";
+import { restartReaders } from "./mirrored-mounts.ts";
 
 /** An ended operation stays for the client that follows it, and longer if it is the last one. */
 const FOLLOWED_MS = 3_600_000;
@@ -342,6 +343,8 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
       if (result?.sights) followSights(tables, record, result, change);
     }
   }
+  if (request.kind === "move" && request.isMirrored !== undefined)
+    for (const node of operation.targets) restartReaders(tables, node, change);
   if (result?.hasConsumed) dropConsumed(tables, operation, change);
   if (replacesData(operation)) forgetInnerFolders(tables, operation, change);
   return null;

@@ -48,6 +48,7 @@ import { machineTies } from "../../data/ties.ts";
 import { withImpliedSharing } from "../../data/replicas.ts";
 import { withBindings } from "../overlay/bindings.ts";
 import { writerConflict } from "../../clones/writers.ts";
+import { checkSets, retryMirrorMoves } from "../data/mirrored-mounts.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -85,6 +86,7 @@ export function applyJobPut(
   for (const path of settled.records)
     tables.putVolume(path, change, `the relative path ${path.name} stays on ${path.nodeName}`);
   settleSharing(tables, old?.spec, spec, change);
+  retryMirrorMoves(tables, spec.name);
   // To submit a job again resumes its paused rollouts.
   const paused = (old?.rollouts ?? []).filter(
     ({ state, service }) => state === "paused" && isChosen(only, service),
@@ -154,6 +156,7 @@ function checkWhole(
     checkSwarmNames(tables, spec) ??
     checkClaims(tables, old?.spec, spec) ??
     checkModes(old, spec) ??
+    checkSets(tables.data, spec) ??
     checkSharing(tables, old?.spec, spec)
   );
 }

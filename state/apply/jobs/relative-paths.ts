@@ -57,8 +57,9 @@ export function settlePaths(
   const keep = (volume: VolumeSpec): VolumeSpec => {
     if (!isRelative(volume)) return volume;
     const before = earlier.get(pathName(job, volume.source));
-    const isElsewhere = before !== undefined && nearSubmitter(before.record) === undefined;
-    return isElsewhere ? { ...volume, source: before.source } : volume;
+    if (before === undefined) return volume;
+    const isHere = before.record.mirrorSet === undefined && nearSubmitter(before.record);
+    return isHere ? volume : { ...volume, source: before.source };
   };
   const services = submitted.services.map((each) => ({ ...each, volumes: each.volumes.map(keep) }));
   const records = new Map<string, VolumeRecord>();

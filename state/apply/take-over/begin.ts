@@ -93,9 +93,9 @@ function begin(
   const names = dataOf(job, fates);
   const rival = names
     .flatMap((name) => tables.volumes.rows.get(volumeKey(name, 1)) ?? [])
-    .find((record) => record.node !== node.id);
+    .find((record) => record.node !== node.id || record.mirrorSet !== undefined);
   if (rival !== undefined) {
-    const message = `Cannot take ${job} over, because the cluster has other data for ${rival.name} on ${rival.nodeName}`;
+    const message = `Cannot take ${job} over, because the cluster has other data for ${rival.name} ${rival.mirrorSet ? "in a mirror " : ""}on ${rival.nodeName}`;
     const hint = `If Compose's data is the right one, first run \`orch volume forget ${rival.name}\`.`;
     return refused(conflict(spec, node, message, hint));
   }

@@ -74,7 +74,7 @@ function pendingOf(
   const { request, failure = null, phase } = past.findLast(isMirrorMove) ?? {};
   if (request?.kind === "move" && request.isMirrored === isWanted && phase !== "done") {
     const end = failure === null ? "was cancelled" : `has failed: ${failure.message}`;
-    const again = "orch tries again five minutes after each try";
+    const again = "orch tries again after five minutes, or at once with `orch run`";
     const cause = sentences(`The last move ${end}`, failure?.hint ?? null, again);
     return { ...facts, hasFailed: true, cause };
   }

@@ -7,7 +7,7 @@ import { otherMachines, suits } from "../../../../scheduler/data/targets.ts";
 import { possibleMirrors } from "../../../../scheduler/maintenance/switches.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { mirrorOrders } from "../../../../state/data/mirror-orders.ts";
-import { isMirrored, recordsIn, setOf } from "../../../../state/data/mirror-sets.ts";
+import { hasBreak, isMirrored, recordsIn, setOf } from "../../../../state/data/mirror-sets.ts";
 import { mirrorChange } from "../../../../state/data/protection.ts";
 import type { DataProgress, MirrorSet } from "../../../../state/data/records.ts";
 import { isReady } from "../../../../state/data/verdict.ts";
@@ -108,6 +108,10 @@ function standingOf(state: ClusterState, set: MirrorSet): Standing {
   }
   const [next] = possibleMirrors(state, set);
   if (next === undefined) return { state: "none", message: whyNoMirror(state, set), isStuck: true };
+  if (hasBreak(state, set) && set.former.includes(next.id)) {
+    const message = `The image on ${next.name} may be newer than the owner's, so it stays until you accept or replace the data`;
+    return { state: "none", message, isStuck: true };
+  }
   return { state: "none", message: "A new mirror is about to begin", isStuck: false };
 }
 
