@@ -29,14 +29,15 @@ export function awayNotes(
   records: readonly VolumeView[],
   starts: readonly Start[],
 ): readonly string[] {
-  const node = records.find(({ name }) => name === pathName(job, source))?.nodeName;
+  const record = records.find(({ name }) => name === pathName(job, source));
+  const node = record?.nodeName;
   const where = node === undefined ? "the node that `orch volume ls` will show" : `node ${node}`;
   if (hasLeft)
     return [
       `The data of ${written} is in the mirror on ${where}. Your copy is outdated, and tasks do not see its edits.`,
       "  `orch cp` changes a file there. Settings travel with the job if you mount them with `:ro`.",
     ];
-  const place = `The data of ${written} ${isNew ? "will live" : "lives"} in ${source} on ${where}.`;
+  const place = `The data of ${written} ${isNew ? "will live" : "lives"} in ${record?.mirrorSet ? "the mirror" : source} on ${where}.`;
   const namesake = records.find(
     ({ name, tasks }) =>
       name.startsWith(`${job}:`) &&

@@ -121,7 +121,9 @@ export function chooseHolders(
   const tiers = Map.groupBy(nodes, (node) => {
     // A degraded node keeps its copies, because a new one would cost a whole transfer.
     if (hasFailed(node) || (isAvoided(node) && !holders.has(node.id))) return "failed";
-    if (!suits(state, dataset, node)) return "unsuited";
+    // A copy on the mirror's node would be lost together with the mirror.
+    if (!suits(state, dataset, node) || node.id === setOf(state, record)?.mirror?.node)
+      return "unsuited";
     return hasRoom(state, dataset, node.id) ? "free" : "full";
   });
   const rated = (node: NodeRecord): Rated => {

@@ -10,7 +10,7 @@ import { placeOf } from "./data-content.ts";
 import { FAULTS, LOSSES, MirrorFaults, RUINS } from "./mirror-faults.ts";
 import { STEP_MS } from "./mirror-keeper.ts";
 import { liveKey, MirrorLedger } from "./mirror-ledger.ts";
-import { MirrorMachine, SHOP } from "./mirror-machine.ts";
+import { MirrorMachine, type MirrorWorld, SHOP } from "./mirror-machine.ts";
 import { MirrorUser, ORDERS } from "./mirror-user.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
@@ -37,17 +37,15 @@ export class MirrorDrill {
   /** The states of sets and operations that the drill has seen. */
   readonly #seen: Set<string> = new Set();
   #seenIndex = 0;
+  readonly #around: MirrorWorld;
   #newest: ClusterState | null = null;
 
   constructor(world: SimWorld) {
     const prng = new Prng(world.options.seed ^ 0x3144);
     [this.#world, this.#prng, this.#user] = [world, prng, new MirrorUser(world, prng)];
-    this.#faults = new MirrorFaults({
-      world,
-      prng,
-      ledger: this.#ledger,
-      machines: this.#machines,
-    });
+    const isLost: MirrorWorld["isLost"] = (task) => this.#state.tasks.get(task)?.state === "lost";
+    this.#around = { world, prng, ledger: this.#ledger, machines: this.#machines, isLost };
+    this.#faults = new MirrorFaults(this.#around);
   }
 
   /** Returns false if the cluster cannot mirror data. */
@@ -55,9 +53,8 @@ export class MirrorDrill {
     const [world, prng, { nodes, featureLevel }] = [this.#world, this.#prng, this.#state];
     const able = [...nodes.values()].filter(({ leaving, mayWork }) => mayWork && !leaving);
     if (featureLevel < 5 || able.length < Math.max(3, nodes.size) || nodes.size > 9) return false;
-    const around = { world, prng, ledger: this.#ledger, machines: this.#machines };
     for (const host of world.running())
-      if (nodes.has(host.id)) this.#machines.set(host.id, new MirrorMachine(host, around));
+      if (nodes.has(host.id)) this.#machines.set(host.id, new MirrorMachine(host, this.#around));
     this.#settle();
     this.#user.wantsMirror = true;
     this.#settle();

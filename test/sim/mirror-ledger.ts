@@ -58,6 +58,11 @@ export class MirrorLedger {
     throw new Violation("no confirmed write is lost", text);
   }
 
+  /** Whether a user has chosen other data since the branch of this write began. */
+  isReplaced(key: string, { branch }: Write): boolean {
+    return branch < (this.#heads.get(key)?.write.branch ?? 0);
+  }
+
   /** Called when the user forgets or deletes the data. */
   giveUp(isMeant: (key: string) => boolean): void {
     for (const key of this.#heads.keys().filter(isMeant)) this.#heads.delete(key);

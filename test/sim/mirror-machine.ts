@@ -23,6 +23,8 @@ export interface MirrorWorld {
   readonly prng: Prng;
   readonly ledger: MirrorLedger;
   readonly machines: ReadonlyMap<NodeId, MirrorMachine>;
+  /** Whether the cluster has given the task up together with its node. */
+  readonly isLost: (task: TaskId) => boolean;
 }
 
 interface Use {
@@ -57,11 +59,13 @@ export class MirrorMachine implements KeeperHost, OrderHost {
   /** A container keeps the mounts with which it has started. */
   readonly #bound: Map<TaskId, ReadonlyMap<string, Mount>> = new Map();
   readonly #machines: MirrorWorld["machines"];
+  readonly #isLost: MirrorWorld["isLost"];
   #life: number;
   #powerLosses: number;
   #toldVolumes = "";
 
-  constructor(host: SimHost, { world, prng, ledger, machines }: MirrorWorld) {
+  constructor(host: SimHost, { world, prng, ledger, machines, isLost }: MirrorWorld) {
+    this.#isLost = isLost;
     [this.id, this.host, this.world, this.prng] = [host.id, host, world, prng];
     [this.ledger, this.#machines] = [ledger, machines];
     [this.#life, this.#powerLosses] = [host.life, host.powerLosses];
@@ -157,7 +161,11 @@ export class MirrorMachine implements KeeperHost, OrderHost {
     const mount = set === undefined ? undefined : this.#bound.get(task)?.get(set);
     if (set !== undefined && mount?.isWorking !== true) return;
     const before = (mount?.files ?? this.#usual).get(liveKey(place)) ?? null;
-    this.#write(mount, liveKey(place), { before, branch: before?.branch ?? 0 });
+    const write = { before, branch: before?.branch ?? 0 };
+    // Outside a mirror, nothing stops a node that is only cut off when a user restores elsewhere.
+    if (set === undefined && this.#isLost(task) && this.ledger.isReplaced(liveKey(place), write))
+      return;
+    this.#write(mount, liveKey(place), write);
     const { counts } = this.ledger;
     const count = (): void => void counts.set(target, (counts.get(target) ?? 0) + 1);
     if (mount === undefined) count();

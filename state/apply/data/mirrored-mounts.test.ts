@@ -199,3 +199,18 @@ test("a take-over is refused while the mirror has other data than Compose", () =
     fault: { message: expect.stringContaining("other data for j_db in a mirror") },
   });
 });
+
+test("a copy is on a third node, also after the mirror has moved", () => {
+  const cluster = mirrored(db());
+  const protection = [{ target: null, mirror: true, copies: 1, everyMs: 60_000 }];
+  deploy(cluster, "j", db({ protection }));
+  expect(cluster.kept).toContain("copy c");
+  cluster.liveness("b", "down");
+  settle(cluster);
+  cluster.liveness("b", "ready");
+  settle(cluster);
+  expect([cluster.disks, cluster.kept]).toEqual([
+    ["a", "c"],
+    ["copy b", "left a"],
+  ]);
+});
