@@ -426,6 +426,8 @@ test("only images that the node has pulled, and that nobody uses, are removed", 
   const after = (hours: number, isUrgent: boolean): Promise<readonly string[]> =>
     new DockerStorage(client, owner).removeImages(isUrgent, nowMs + hours * 3_600_000);
 
+  await storage.reserve(`${prefix}:unused`);
+  expect(await storage.removeImages(true, nowMs + 60_000)).toEqual([]);
   expect(await after(1, false)).toEqual([]);
   expect(await after(1, true)).toEqual([`${prefix}:unused`]);
   await container.remove();

@@ -15,8 +15,8 @@ export const MIB: number = 2 ** 20;
  * mounted, although no program between it and the images can change its size.
  */
 export const IMAGE_BYTES: number = 2 ** 42;
-/** Images leave this much of a disk to the other services and the node's log. */
-const RESERVE = { share: 0.05, maxBytes: 2048 * MIB } as const;
+/** Images never shrink, so they must leave as much of a disk as ends its disk pressure. */
+const RESERVE = { share: 0.15, maxBytes: 3072 * MIB } as const;
 /** Disks write a sector whole or not at all. */
 const NOTE_BYTES = 512;
 /** With it, a newer mkfs uses no feature that the kernel of another node may lack. */

@@ -26,6 +26,8 @@ const TROUBLE_MS = { rest: 10_000, last: 120_000 } as const;
 const ENGINE_MS = 120_000;
 /** Within this time after a mount, the owner reports data that has gone back in time. */
 const LINEAGE_MS = 10_000;
+/** A mirror that could not run the services makes way for another at most this often. */
+const RELOCATION_MS = 300_000;
 
 type Step = CommandOf<"mirror-step">["step"];
 
@@ -77,14 +79,15 @@ function mustGo(
   if (target !== undefined) return target !== id;
   const dataset = datasetIn(state, set);
   const isUnfit = isEmptying(node) || !suits(state, dataset, node);
-  const isBlocked =
-    node.engineLostAtMs === null ? !hasRoom(state, dataset, id) : lacksEngine(node, now);
+  const isCramped = (each: NodeRecord): boolean =>
+    each.diskPressure !== null || !hasRoom(state, dataset, each.id);
+  const isBlocked = node.engineLostAtMs === null ? isCramped(node) : lacksEngine(node, now);
   if (isCurrent && !isUnfit && !isBlocked) return false;
   const [best] = mirrorCandidates(state, set, now);
   if (best === undefined || best.id === id) return false;
   if (isUnfit || (!isCurrent && best.id === set.lastMirror)) return true;
-  // A node that has just failed would leave the data with one disk for nothing.
-  return isBlocked && set.trouble?.node !== best.id && hasRoom(state, dataset, best.id);
+  // The other node may fail, and each try leaves the data with one disk.
+  return isBlocked && !isCramped(best) && now >= set.changedAtMs + RELOCATION_MS;
 }
 
 /** The node to which a move that has begun hands the set over. */

@@ -136,14 +136,12 @@ export class MirrorFaults {
       return this.#after(forMs, () => (on.disk = "works"));
     }
     const copies = this.#around.prng.shuffle(this.#copies.get(on) ?? []);
-    // No node can tell an image that has gone back within an epoch from the true one.
+    // No node can tell a whole image from after `wholeEpoch` from the true one.
     const isEarlier = (copy: ReadonlyMap<string, Image>): boolean =>
-      [...on.keepers].every(
-        ([id, { order }]) =>
-          order === null ||
-          copy.get(id)?.files === "torn" ||
-          (copy.get(id)?.notedEpoch ?? -1) < order.wholeEpoch,
-      );
+      [...on.keepers].every(([id, { order }]) => {
+        const [image, wholeEpoch] = [copy.get(id), (id === set.id ? set : order)?.wholeEpoch ?? 0];
+        return image === undefined || image.files === "torn" || image.notedEpoch < wholeEpoch;
+      });
     const [copy] =
       how === "disk that goes back"
         ? copies

@@ -92,10 +92,13 @@ export class Keepers {
         await this.#prepare();
         await awaitEndOfUsers(host, set, signal);
       },
-      report: ({ result, ...news }: DataReport): void => {
-        const failure = result?.failure && failureOf(new OrchError(result.failure), nodeName());
-        if (result) log(`Mirror set ${set}: ${result.mirror}. ${failure?.message ?? ""}`.trim());
-        report({ ...news, ...(result && { result: { ...result, ...(failure && { failure }) } }) });
+      report: ({ order: id, result, progress }: DataReport): void => {
+        const cause = result?.failure ?? progress?.trouble;
+        const failure = cause && failureOf(new OrchError(cause), nodeName());
+        if (progress) report({ order: id, progress: { ...progress, trouble: failure } });
+        if (!result) return;
+        log(`Mirror set ${set}: ${result.mirror}. ${failure?.message ?? ""}`.trim());
+        report({ order: id, result: { ...result, ...(failure && { failure }) } });
       },
     };
     return new MirrorKeeper(parts, order);
@@ -135,7 +138,13 @@ export class Keepers {
   }
 
   /** Answers the request `MIRROR`. Only the owner that this node's order names gets anything. */
-  async answer({ set, epoch, call }: MirrorAsked, { from }: Call): Promise<MirrorAnswer> {
+  answer(asked: MirrorAsked, call: Call): Promise<MirrorAnswer> {
+    return this.#answer(asked, call).catch((error: unknown) => {
+      throw new OrchError(failureOf(error, this.#parts.nodeName()));
+    });
+  }
+
+  async #answer({ set, epoch, call }: MirrorAsked, { from }: Call): Promise<MirrorAnswer> {
     const [keeper, folders] = [this.#keepers.get(set), foldersOf(set)];
     if (keeper === undefined || keeper.order.epoch < epoch) return { isEarly: true };
     if (keeper.order.owner !== from) throw notServed();

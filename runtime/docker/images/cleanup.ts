@@ -16,6 +16,8 @@ import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";
  */
 const USUAL = { everyMs: 10 * 60_000, keptMs: 24 * 3_600_000 };
 const URGENT = { everyMs: 15_000, keptMs: 30_000 };
+/** A mirror asks for the images of its services more often than this. */
+const RESERVED_MS = 120_000;
 
 const pulledSchema = z.object({
   /** The name of the last pull. */
@@ -48,6 +50,8 @@ export class DockerStorage implements EngineStorage {
   readonly #path: string;
   /** By the id of the image. */
   readonly #pulled: Map<string, Pulled>;
+  /** When each image was last reserved, by its id. */
+  readonly #reserved = new Map<string, number>();
   #lookedAtMs = 0;
 
   constructor(client: Docker, { folder }: Pick<Owner, "folder">) {
@@ -91,6 +95,12 @@ export class DockerStorage implements EngineStorage {
     this.#save();
   }
 
+  /** Lets the image count as used for a while, because a task may have to start with it. */
+  async reserve(name: string): Promise<void> {
+    const id = (await this.#inspect(name))?.Id;
+    if (id !== undefined) this.#reserved.set(id, Date.now());
+  }
+
   async removeImages(isUrgent: boolean, nowMs: number): Promise<readonly string[]> {
     const { everyMs, keptMs } = isUrgent ? URGENT : USUAL;
     // The date may have been set back.
@@ -101,6 +111,9 @@ export class DockerStorage implements EngineStorage {
       this.#client.listContainers({ all: true, abortSignal }),
     );
     const used = new Set(containers.map(({ ImageID }) => ImageID));
+    for (const [id, atMs] of this.#reserved)
+      if (isOver(atMs, RESERVED_MS)) this.#reserved.delete(id);
+      else used.add(id);
     const removed: string[] = [];
     for (const [id, pulled] of this.#pulled) {
       const image = await this.#inspect(id);

@@ -44,9 +44,11 @@ export class Images implements ImageSource {
   readonly #client: Docker;
   readonly #local: LocalImages;
   readonly #pulls: Pulls;
+  readonly #storage: DockerStorage;
 
   constructor(client: Docker, storage: DockerStorage) {
     this.#client = client;
+    this.#storage = storage;
     this.loader = new Loader(client, storage);
     this.#local = new LocalImages(client);
     this.#pulls = new Pulls(client, storage);
@@ -118,6 +120,7 @@ export class Images implements ImageSource {
     const look = async (name: string): Promise<void> => {
       if ((await this.local(name, spec.options.platform ?? null)) === null)
         await this.#get(spec, null, context);
+      await this.#storage.reserve(name);
     };
     return this.use(spec, look, context);
   }

@@ -214,3 +214,30 @@ test("a copy is on a third node, also after the mirror has moved", () => {
     ["copy b", "left a"],
   ]);
 });
+
+test("a mirror leaves a full disk, but not again and again for a node that fails", () => {
+  const cluster = mirrored(db());
+  const facts = nodeFacts("b", { diskPressure: { disk: "engine", lacks: "bytes" } });
+  cluster.apply({ kind: "node-facts", node: idOf("b"), facts });
+  const resultOf = cluster.resultOf.bind(cluster);
+  cluster.resultOf = (order, node) =>
+    order.kind === "mirror" && order.role === "owner" && order.mirror?.node === idOf("c")
+      ? { mirror: "link-lost" }
+      : resultOf(order, node);
+  cluster.run();
+  const { epoch } = cluster.set;
+  cluster.wait(200_000);
+  expect([cluster.disks, cluster.set.epoch]).toEqual([["a", "b"], epoch]);
+  cluster.resultOf = resultOf;
+  settle(cluster);
+  expect(cluster.disks).toEqual(["a", "c"]);
+});
+
+test("data whose mirror is off moves to another node without its image", () => {
+  const cluster = mirrored(db());
+  cluster.put("j", db());
+  cluster.move("c");
+  settle(cluster);
+  expect(running(cluster)).toEqual(["db c"]);
+  expect([...cluster.state.mirrorSets.values()]).toMatchObject([{ owner: idOf("a") }]);
+});

@@ -55,8 +55,9 @@ type OnVolume = Extract<DataRequest, { volume: string }>;
 type Scope = Pick<DataOperation, "source" | "volumes"> & Partial<DataOperation>;
 
 /** A request that is already queued, or a move that is under way, is not begun again. */
-export function applyDataRequest(tables: Tables, asked: Asked, change: Change): Outcome {
-  const [state, { request }] = [tables.data, asked];
+export function applyDataRequest(tables: Tables, given: Asked, change: Change): Outcome {
+  const [state, request] = [tables.data, leavingMirror(tables.data, given.request)];
+  const asked = { ...given, request };
   if ("target" in request && !state.backupTargets.has(request.target))
     return noSuchTarget(tables, request.target);
   const open = openOperations(state);
@@ -89,6 +90,14 @@ export function applyDataRequest(tables: Tables, asked: Asked, change: Change): 
     return refused(fault("conflict", "Older data is being deleted in the mirror", "Try again."));
   queue(tables, routed, change);
   return { kind: "done", changed: true, version: change.index };
+}
+
+/** Data whose mirror is off goes to a named node as plain files, which need less room. */
+function leavingMirror(state: DataState, request: Asked["request"]): Asked["request"] {
+  if (request.kind !== "move" || request.node === null) return request;
+  const record = state.volumes.get(volumeKey(request.volume, request.slot ?? 1));
+  const isLeaving = record?.mirrorSet !== undefined && mirrorChange(state, record) === false;
+  return isLeaving ? { ...request, isMirrored: false } : request;
 }
 
 /** The data joins the set of its dataset or its job, or gets a new one. Null if it must wait. */

@@ -1,0 +1,114 @@
+import { expect, test } from "vitest";
+import { SLOW, SOON } from "../fixtures/databases/drill.ts";
+import { mirrored } from "../fixtures/databases/mirrors.ts";
+import { installS3, REPOSITORY, SECRETS, startS3 } from "../fixtures/shop/s3.ts";
+import { testShop } from "../fixtures/shop/test-shop.ts";
+
+// Covers: runtime/mirror/growth runtime/mirror/handover runtime/mirror/task-data
+// Covers: runtime/worker/mirrored-mounts state/apply/data/mirrored-mounts
+
+/* The other features for data, on a mirrored job. The tests run in order. */
+
+const VOLUME = "notes_data";
+const FILE = `x-orch: { data: { mirror: true } }
+services:
+  app:
+    image: debian:13-slim
+    command: sleep infinity
+    init: true
+    volumes: [data:/data, ./uploads:/uploads, "./app.ini:/app.ini:rw"]
+volumes: { data: }`;
+const { lab } = await testShop({ disk: { sizeMib: 6_000 } });
+const { laptop } = lab;
+
+function sh(script: string): Promise<string> {
+  return laptop.sh(`exec 2>&1; cd notes; ${script}`);
+}
+
+function inJob(script: string, job = "notes"): Promise<string> {
+  return sh(`orch exec ${job}.app sh -c '${script}'`);
+}
+
+function files(job = "notes"): Promise<string> {
+  return inJob("echo $(cat /data/a /uploads/b /app.ini)", job);
+}
+
+test("a volume, a folder and a single file follow a failover", SLOW, async () => {
+  await laptop.sh("mkdir -p notes/uploads; cat >notes/compose.yaml", FILE);
+  await sh("echo logo >uploads/b; echo plain >app.ini; orch run");
+  await inJob("echo first >/data/a; sync /data/a");
+  const { owner } = await mirrored(lab, VOLUME);
+  await owner.powerOff();
+  await mirrored(lab, VOLUME);
+  await owner.powerOn();
+  await expect.poll(() => files().catch(String), SOON).toBe("first logo plain");
+});
+
+test("an edit reaches the mirror, and goes back with the data", SLOW, async () => {
+  await sh("orch snapshot create notes; echo dark >app.ini; orch run");
+  await inJob("echo second >/data/a");
+  expect(await files()).toBe("second logo dark");
+  await sh("orch rollback notes --with-data --yes; echo plain >app.ini");
+  expect(await files()).toBe("first logo plain");
+});
+
+test("a backup returns single files and whole volumes into the mirror", SLOW, async () => {
+  await installS3(laptop);
+  await startS3(laptop);
+  await sh(`cd; orch backup add far ${REPOSITORY} ${SECRETS} --every never; orch backup run`);
+  await inJob("echo broken | tee /data/a /uploads/b");
+  await sh("orch volume restore notes:./uploads --path b --yes");
+  expect(await files()).toBe("broken logo plain");
+  await sh(`orch volume restore ${VOLUME} --yes`);
+  expect(await files()).toBe("first logo plain");
+  await mirrored(lab, VOLUME);
+});
+
+test("a restart of Docker leaves the data path alone", SLOW, async () => {
+  const { owner, mirror } = await mirrored(lab, VOLUME);
+  const relay = (): Promise<string> => owner.sh("cat /run/orch-mirrors/*/path/link/live.pid");
+  const before = await relay();
+  await Promise.all([owner, mirror].map((each) => each.sh("systemctl restart docker")));
+  await expect.poll(() => files().catch(String), SOON).toBe("first logo plain");
+  expect(await relay()).toBe(before);
+});
+
+test("after a switch, the old owner keeps its image", SLOW, async () => {
+  const { owner, mirror } = await mirrored(lab, VOLUME);
+  const image = (): Promise<string> => owner.sh("stat -c '%i %w' /var/lib/orch-mirrors/*/image");
+  const before = await image();
+  await sh(`orch volume move ${VOLUME} ${mirror.name}`);
+  expect(await mirrored(lab, VOLUME)).toMatchObject({ owner: mirror, mirror: owner });
+  expect(await image()).toBe(before);
+});
+
+test.each(["owner", "mirror"] as const)(
+  "a full disk of the %s means no space",
+  SLOW,
+  async (role) => {
+    const before = await mirrored(lab, VOLUME);
+    const fill = "fallocate -l $(($(df -B1 --output=avail /var/lib | tail -n 1) - 800000000))";
+    await before[role].sh(`${fill} /var/lib/filler`);
+    expect(await inJob("dd if=/dev/zero of=/data/large bs=1M conv=fsync || true")).toContain(
+      "No space left on device",
+    );
+    await expect
+      .poll(() => sh("orch status || true"), SOON)
+      .toContain(`On node ${before[role].name}: The disk lacks`);
+    await before[role].sh("rm /var/lib/filler");
+    const more = "dd if=/dev/zero of=/data/more bs=1M count=50 conv=fsync";
+    await expect.poll(() => inJob(more).catch(String), SOON).toContain("50+0 records out");
+    await inJob("rm /data/large /data/more");
+    expect(await mirrored(lab, VOLUME)).toEqual(before);
+  },
+);
+
+test("a clone has its own files, and a renamed job its own mirror", SLOW, async () => {
+  await sh("orch job clone notes stage");
+  await inJob("echo staged >/data/a", "stage");
+  expect([await files("stage"), await files()]).toEqual(["staged logo plain", "first logo plain"]);
+  await sh("orch down -v -y stage; orch job rename notes journal --yes");
+  await mirrored(lab, "journal_data");
+  await sh("orch down -v -y notes");
+  await expect.poll(() => files("journal").catch(String), SOON).toBe("first logo plain");
+});
