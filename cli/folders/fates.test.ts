@@ -121,6 +121,8 @@ test("a folder whose data has moved into a mirror is never sent, unless it is re
     expect(fates("./data:/d", { ...old, ...from })).toBe("/shop/data (unsent)");
     expect(fates("./data:/d:ro", { ...old, ...from })).toBe("copy");
   }
+  const shared = { ...old, ...NODE, recorded: [...old.mirrored, "writer:/shop"] };
+  expect(fates("./data:/d:ro", shared)).toBe("/shop/data (unsent)");
   const moved = { ...having("/old/data", false), mirrored: ["shop:/old/data"] };
   expect(fates("./data:/d", { ...moved, ...NODE })).toBe("/old/data (unsent)");
   expect(fates("./data:/d", moved)).toBe("/old/data");

@@ -4,6 +4,7 @@ import type { FolderEntry } from "../../runtime/folder-archive.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { dataHome, isInHome, pathName } from "../../state/tasks/volume.ts";
 import type { Listing } from "./listing.ts";
+import { isSeeded } from "../../state/tasks/seeds.ts";
 
 /* Decides what becomes of each relative path that is too large for the log. See decision 0086. */
 
@@ -78,7 +79,19 @@ export function liveMounts(
 /** The machine or another job may write to a path that Compose or the job reads on a node. */
 function isLive(mount: RelativeMount, before: readonly Bind[], situation: Situation): boolean {
   const isRead = situation.isTakeOver || before.some(({ readOnly }) => readOnly);
-  return isRead && !mount.mustTravel && !isMirrored(before, situation);
+  if (!isRead || mount.mustTravel) return false;
+  // In a mirror set, only another job can write to it.
+  const { job, recorded } = situation;
+  const path = before[0]?.source ?? "";
+  const isShared = recorded.some((name) => {
+    const [, owner, other = ""] = /^([^:]*):(.*)$/su.exec(name) ?? [];
+    return (
+      owner !== job &&
+      other !== "" &&
+      (isSeeded(path, { path: other }) || isSeeded(other, { path }))
+    );
+  });
+  return isShared || !isMirrored(before, situation);
 }
 
 function isMirrored([known]: readonly Bind[], { job, mirrored }: Situation): boolean {

@@ -55,7 +55,8 @@ export async function containersUsing(
       const given = device ?? source;
       const path = given.startsWith("/") ? await withoutLinks(given) : null;
       const uses = (place: Place): boolean =>
-        place.name === volume || (path !== null && reaches(path, isWritable, place));
+        (place.name === volume && place.part.mirrorSet === undefined) ||
+        (path !== null && reaches(path, isWritable, place));
       if (places.some(uses)) users.add(container);
     }
   }

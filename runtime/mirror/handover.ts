@@ -12,15 +12,18 @@ import { imageOf, writeNote } from "./image.ts";
 
 /** Any write to the image replaces this time of its last change. */
 const EQUAL_AT_S = 1;
-/** A frozen file system has no write on its way. The shell thaws it even if the node dies. */
-const MARK = `cd "$0" && fsfreeze -f . && { sync "$1" && touch -md @${EQUAL_AT_S} "$2"; fsfreeze -u .; }`;
+/**
+ * A frozen file system has no write on its way. The shell thaws it even if the node dies, so no
+ * argument may name the folder of the helpers, which `closeMount` kills.
+ */
+const MARK = `cd "$0" && fsfreeze -f . && { sync ../path/fuse/nbd && touch -md @${EQUAL_AT_S} "$1"; fsfreeze -u .; }`;
 
 /** Puts all that the stopped tasks have written on both disks, and marks the images as equal. */
 export async function flushForHandover(folders: SetFolders, signal: AbortSignal): Promise<void> {
   const top = `${folders.run}/files/`;
   await flush(top, signal);
   // Without the mark, the old owner merely gets all blocks.
-  await runProgram("sh", ["-c", MARK, top, `${folders.run}/path/fuse/nbd`, imageOf(folders)]);
+  await runProgram("sh", ["-c", MARK, top, imageOf(folders)]);
 }
 
 /** Call it when the daemon has ended. The next mount records changes under the checkpoint's name. */

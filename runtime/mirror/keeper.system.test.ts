@@ -90,7 +90,7 @@ test("a new owner shuts the old one out, and has each write that it has confirme
 /** Each step comes between the old owner's last flush and the next mount. */
 const HANDOVERS = {
   nothing: { isKept: true, step: () => Promise.resolve() },
-  "the mirror's reboot": { isKept: true, step: () => pair.b.powerOff() },
+  "the mirror's reboot": { isKept: false, step: () => pair.b.powerOff() },
   "a confirmed write": {
     isKept: false,
     step: () => writeFile(pair.a.file("late"), "late", { flush: true }),

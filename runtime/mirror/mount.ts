@@ -7,7 +7,7 @@ import type { MirrorObservation } from "../worker/mirror.ts";
 import type { SetFolders } from "./folders.ts";
 import { takeCheckpoint } from "./handover.ts";
 import { isRunning, killHelpers, startHelper } from "./helpers.ts";
-import { flushImage, IMAGE_BYTES, imageOf, readNote, writeNote } from "./image.ts";
+import { flushImage, IMAGE_BYTES, imageOf, writeNote } from "./image.ts";
 import { daemonOf, qmp } from "./qemu.ts";
 import { sendSignal } from "../../io/signals.ts";
 
@@ -49,7 +49,9 @@ export async function openMount(
   for (const folder of [fuse, point]) await mkdir(folder, { recursive: true, mode: 0o700 });
   await writeFile(`${folders.run}/path/epoch`, String(epoch));
   await replaceLink(`${folders.run}/files`, "closed");
-  const { checkpoint } = await readNote(folders);
+  // The note's name would also be there after a reboot, when the disk may have gone back in time.
+  const checkpoint = readFileText(`${folders.run}/checkpoint`);
+  await rm(`${folders.run}/checkpoint`, { force: true });
   // From now on the image gets writes that no former owner has recorded.
   await writeNote(folders, { checkpoint: null });
   await flushImage(folders, signal);

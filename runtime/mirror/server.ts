@@ -95,6 +95,7 @@ export async function noteCheckpoint(
   // Only the checkpoint after the seed comes before that stream.
   const isTorn = !existsSync(`${folders.run}/server/live.taken`);
   await writeNote(folders, { checkpoint, isTorn });
+  await writeFile(`${folders.run}/checkpoint`, checkpoint);
 }
 
 /** When this returns, no former owner can write to the image. Nothing starts a server at boot. */

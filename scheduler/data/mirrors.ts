@@ -50,16 +50,23 @@ function nextMirrorStep(state: ClusterState, set: MirrorSet, now: Millis): Step 
     mirror?.isCurrent && isReady(state, mirror.node) && mayPair(state, owner, mirror.node);
   if (hasFailed) return canPromote ? { kind: "promote" } : null;
   // Without its engine, the owner cannot stop the tasks for a switch.
-  const isEngineGone = canPromote && lacksEngine(state.nodes.get(owner), now);
+  const isRested = isMounted && now >= set.changedAtMs + ENGINE_MS;
+  const isEngineGone = canPromote && isRested && lacksEngine(state.nodes.get(owner), now);
   if (isEngineGone && state.nodes.get(mirror.node)?.engineLostAtMs === null)
     return { kind: "promote" };
   if (!isMounted || mirror?.isDismissed) return null;
   if (mirror !== null) return mustGo(state, set, mirror, now) ? { kind: "dismiss" } : null;
-  const [best] = mirrorCandidates(state, set, now);
-  if (best === undefined) return null;
-  // Its image would be overwritten, and may be the only one with the latest writes.
-  const isNeeded = hasBreak(state, set) || (!set.lastMirror && now < set.changedAtMs + LINEAGE_MS);
-  return isNeeded && former.includes(best.id) ? null : { kind: "recruit", node: best.id };
+  const [best] = recruits(state, set, now);
+  return best === undefined ? null : { kind: "recruit", node: best.id };
+}
+
+/** A former holder's image would be overwritten, and may be the only one with the latest writes. */
+function recruits(state: ClusterState, set: MirrorSet, now: Millis): readonly NodeRecord[] {
+  const [all, isBroken] = [mirrorCandidates(state, set, now), hasBreak(state, set)];
+  const [best] = all;
+  if (isBroken) return all.filter(({ id }) => !set.former.includes(id));
+  const isUnproven = set.lastMirror === undefined && now < set.changedAtMs + LINEAGE_MS;
+  return isUnproven && best !== undefined && set.former.includes(best.id) ? [] : all;
 }
 
 function lacksEngine(node: NodeRecord | undefined, now: Millis): boolean {
@@ -83,7 +90,7 @@ function mustGo(
     each.diskPressure !== null || !hasRoom(state, dataset, each.id);
   const isBlocked = node.engineLostAtMs === null ? isCramped(node) : lacksEngine(node, now);
   if (isCurrent && !isUnfit && !isBlocked) return false;
-  const [best] = mirrorCandidates(state, set, now);
+  const [best] = recruits(state, set, now);
   if (best === undefined || best.id === id) return false;
   if (isUnfit || (!isCurrent && best.id === set.lastMirror)) return true;
   // The other node may fail, and each try leaves the data with one disk.

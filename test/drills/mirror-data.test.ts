@@ -103,6 +103,20 @@ test.each(["owner", "mirror"] as const)(
   },
 );
 
+test("off, a prune and on again give a new, small image", SLOW, async () => {
+  const { owner } = await mirrored(lab, VOLUME);
+  await sh(
+    "sed -i 's/mirror: true/mirror: false/' compose.yaml; orch run; orch volume prune --yes",
+  );
+  const snapshots: { id: number }[] = JSON.parse(await laptop.sh("orch snapshot ls notes --json"));
+  await sh(`orch snapshot rm notes ${snapshots.map(({ id }) => id).join(" ")}`);
+  await sh("orch volume prune --yes");
+  await expect.poll(() => owner.sh("ls /var/lib/orch-mirrors"), SOON).toBe("");
+  await sh("sed -i 's/mirror: false/mirror: true/' compose.yaml; orch run");
+  await mirrored(lab, VOLUME);
+  expect(await files()).toBe("first logo plain");
+});
+
 test("a clone has its own files, and a renamed job its own mirror", SLOW, async () => {
   await sh("orch job clone notes stage");
   await inJob("echo staged >/data/a", "stage");

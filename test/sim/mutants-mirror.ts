@@ -50,8 +50,8 @@ export const MIRROR_MUTANTS: readonly Mutant[] = [
     ...MIRROR,
     name: "an image from an earlier epoch is mounted",
     file: "runtime/worker/mirror.ts",
-    find: "(!seen.hasImage || seen.epoch < wholeEpoch)",
-    replace: "!seen.hasImage",
+    find: " && seen.epoch >= wholeEpoch",
+    replace: "",
   },
   {
     ...MIRROR,

@@ -7,6 +7,7 @@ import { composeContainer } from "../../../test/fixtures/take-over.ts";
 import { mirrorOrders } from "../../data/mirror-orders.ts";
 import { watchOf } from "../../data/watches.ts";
 import type { ServiceSpec } from "../../spec.ts";
+import { dueMirrorSteps } from "../../../scheduler/data/mirrors.ts";
 
 /* How mirrored data meets other jobs, other nodes and Compose. */
 
@@ -240,4 +241,17 @@ test("data whose mirror is off moves to another node without its image", () => {
   settle(cluster);
   expect(running(cluster)).toEqual(["db c"]);
   expect([...cluster.state.mirrorSets.values()]).toMatchObject([{ owner: idOf("a") }]);
+});
+
+test("a set does not go back and forth between a node without Docker and one without an image", () => {
+  const cluster = mirrored(db());
+  loseEngine(cluster, "a");
+  cluster.liveness("c", "down");
+  cluster.silent.add("b");
+  cluster.wait(LATER_MS);
+  cluster.tell("b", { mirror: "image-lost" });
+  const { epoch } = cluster.set;
+  for (let round = 0; round < 20; round++)
+    for (const step of dueMirrorSteps(cluster.state, cluster.now)) cluster.apply(step);
+  expect(cluster.set).toMatchObject({ owner: idOf("a"), epoch: epoch + 1 });
 });

@@ -108,7 +108,10 @@ function standingOf(state: ClusterState, set: MirrorSet): Standing {
   }
   const [next] = possibleMirrors(state, set);
   if (next === undefined) return { state: "none", message: whyNoMirror(state, set), isStuck: true };
-  if (hasBreak(state, set) && set.former.includes(next.id)) {
+  if (
+    hasBreak(state, set) &&
+    possibleMirrors(state, set).every(({ id }) => set.former.includes(id))
+  ) {
     const message = `The image on ${next.name} may be newer than the owner's, so it stays until you accept or replace the data`;
     return { state: "none", message, isStuck: true };
   }
