@@ -111,7 +111,9 @@ describe.each([
 
   test("waits for a container of its own slot, but for none of another", () => {
     expect(restored({ ...RUNNING, slot: container.slot }).steps).toEqual([]);
-    expect(restored({ ...RUNNING, slot: "other.web.1" }).after(REBOOT_WAIT_MS).steps).toEqual([step]);
+    expect(restored({ ...RUNNING, slot: "other.web.1" }).after(REBOOT_WAIT_MS).steps).toEqual([
+      step,
+    ]);
   });
 
   test("needs no manager if the unknown container has ended, as after a reboot", () => {

@@ -177,9 +177,10 @@ test("a job shows its copies, backups and snapshots, and what was proven", async
     backups: [{ target: "far", at, ...backup }],
   });
   const failed = { ...proof, provenAt: null, failure: "The check has failed" };
+  const mirror = { state: "catching-up", nodeName: "n3", percent: 40, message: "" };
   const volumes = [
     volume("files", { proof }),
-    volume("rows", { proof: failed, onNode: "n1" }),
+    { ...volume("rows", { proof: failed, onNode: "n1" }), mirror },
     volume("foreign", {}, "other"),
   ];
   const snapshot = { id: 41, at, version: 3, isComplete: true, hasWorked: true, bytes: 2_048 };
@@ -194,7 +195,7 @@ test("a job shows its copies, backups and snapshots, and what was proven", async
     .poll(textOf(page, `${rows}:first-child`))
     .toMatch(/^files.*n2 2 h ago.*far 2 h ago\s+proven 2 h ago in 7 s \(without db\)/s);
   expect(await textOf(page, `${rows}:last-child`)()).toMatch(
-    /^rows.*not proven.*The check has failed.*on a disk of n1/s,
+    /^rows.*n3 catching-up 40 %.*not proven.*The check has failed.*on a disk of n1/s,
   );
   expect(await textOf(page, "[aria-label=snapshots] tbody")()).toMatch(
     /^41\s+2 h ago\s+3\s+manual\s+partial\s+2 KiB\s+files on n1\s+It lacks rows/,
