@@ -6,8 +6,8 @@ import { linkOf, type SetFolders } from "./folders.ts";
 import { imageOf, writeNote } from "./image.ts";
 
 /*
- * After a switch, the old owner's image equals the one that the new owner mounts, unless a write has
- * come between. The old owner then takes the mirror's checkpoint, and needs only later changes.
+ * After a switch, the old owner's image equals the one that the new owner mounts, unless a write
+ * has come between. The old owner then takes the mirror's checkpoint, and needs only later changes.
  */
 
 /** Any write to the image replaces this time of its last change. */
@@ -26,7 +26,7 @@ export async function flushForHandover(folders: SetFolders, signal: AbortSignal)
   await runProgram("sh", ["-c", MARK, top, imageOf(folders)]);
 }
 
-/** Call it when the daemon has ended. The next mount records changes under the checkpoint's name. */
+/** Call it when the daemon has ended. The new owner records changes under that name. */
 export async function takeCheckpoint(folders: SetFolders): Promise<void> {
   const checkpoint = readFileText(`${linkOf(folders)}/checkpoint`);
   const image = checkpoint ? await stat(imageOf(folders)).catch(() => null) : null;

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
 import { assignment, NEVER, status, T0, WorkerBench } from "../../test/fixtures/worker-bench.ts";
-import { REBOOT_WAIT_MS } from "./worker.ts";
 
 const FAILS = { startedAtMs: T0, health: "unhealthy", message: "exit code 2" } as const;
 const PASSES = { startedAtMs: T0, health: "healthy" } as const;
@@ -29,7 +28,7 @@ describe.each<[string, () => WorkerBench]>([
     "a recovery from a loss of power",
     () => {
       const bench = begun().seen("running", PASSES).after(3_600_000).reborn();
-      bench.list(status("exited", { startedAtMs: T0, exitCode: 255 })).after(REBOOT_WAIT_MS);
+      bench.list(status("exited", { startedAtMs: T0, exitCode: 255 }));
       return bench.seen("running", { ...FAILS, startedAtMs: bench.now }).ended("start");
     },
   ],

@@ -11,7 +11,6 @@ import {
 } from "../../test/fixtures/worker-bench.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
-import { REBOOT_WAIT_MS } from "./worker.ts";
 
 type Part = Partial<ContainerSpec>;
 
@@ -111,21 +110,11 @@ describe.each([
 
   test("waits for a container of its own slot, but for none of another", () => {
     expect(restored({ ...RUNNING, slot: container.slot }).steps).toEqual([]);
-    expect(restored({ ...RUNNING, slot: "other.web.1" }).after(REBOOT_WAIT_MS).steps).toEqual([
-      step,
-    ]);
+    expect(restored({ ...RUNNING, slot: "other.web.1" }).steps).toEqual([step]);
   });
 
   test("needs no manager if the unknown container has ended, as after a reboot", () => {
-    const bench = restored(status("exited", { exitCode: 0 }));
-    expect([bench.steps, bench.last.wakeAtMs]).toEqual([[], bench.now + REBOOT_WAIT_MS]);
-    expect(bench.after(REBOOT_WAIT_MS).steps).toEqual([step]);
-  });
-
-  test("starts as soon as a manager confirms it, and never if its data has gone elsewhere", () => {
-    const rebooted = (): WorkerBench => restored(status("exited", { exitCode: 0 })).after(100);
-    expect(rebooted().full(assignment({ container })).steps).toContain(step);
-    expect(rebooted().full().after(REBOOT_WAIT_MS).steps).not.toContain(step);
+    expect(restored(status("exited", { exitCode: 0 })).steps).toEqual([step]);
   });
 });
 

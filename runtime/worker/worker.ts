@@ -33,12 +33,6 @@ import { judgeStart, reportCutOff } from "./first-start.ts";
 
 const UNCHECKED = "nobody has seen its container since its node started";
 
-/**
- * After a reboot, a task with data waits this long for a manager's assignments, because a user may
- * have recovered that data on another node.
- */
-export const REBOOT_WAIT_MS = 3_000;
-
 /** A whole checkpoint follows after this many changes for each task. It lets go of the changes. */
 const CHANGES_PER_TASK = 4;
 
@@ -90,9 +84,6 @@ export class Worker {
   /** When each task's next probe is due. It is at rest until then. */
   readonly #probes = new Timers();
   #listed = false;
-  #firstListMs: Millis = 0;
-  /** The tasks that only the checkpoint has named so far. */
-  readonly #unconfirmed = new Set<TaskId>();
   /**
    * Whether a full set of assignments has arrived since this process started. Containers without an
    * assignment are removed only then.
@@ -122,7 +113,6 @@ export class Worker {
     for (const assignment of options.memory?.assignments ?? []) {
       const remembered = reports.get(assignment.task) ?? null;
       this.#add(newTask(assignment.task, assignment, remembered));
-      this.#unconfirmed.add(assignment.task);
     }
     for (const { task: id, graceMs } of options.memory?.ending ?? []) {
       // The process that was stopping this task is gone. `lastLeaseMs: 0` means that the task's
@@ -157,7 +147,6 @@ export class Worker {
     this.#lease.apply(this.#activeTasks(), now);
     const first = !this.#listed;
     this.#listed = true;
-    if (first) this.#firstListMs = now;
     const there = new Set<TaskId>(leftovers.map(({ status }) => status.task));
     for (const leftover of leftovers) this.#inherit(leftover);
     for (const status of statuses) {
@@ -195,7 +184,6 @@ export class Worker {
     for (const assignment of change.upsert) {
       if (change.full) this.#rewind(assignment);
       this.#upsert(assignment, now);
-      this.#unconfirmed.delete(assignment.task);
     }
     const named = change.full ? new Set(change.upsert.map((assignment) => assignment.task)) : null;
     if (change.full) this.#hasFullSet = true;
@@ -463,9 +451,7 @@ export class Worker {
       refuseSecondStart(task, now);
       const kind = nextStep(task);
       const isDue = kind === "start" || kind === "create";
-      const heldMs = isDue
-        ? (heldUntilMs(task, findTool, now) ?? this.#dataHeldMs(task, now))
-        : null;
+      const heldMs = isDue ? heldUntilMs(task, findTool, now) : null;
       if (kind === null) {
         this.#finish(task, now);
       } else if (heldMs !== null) {
@@ -500,12 +486,6 @@ export class Worker {
     }
     wakeAtMs = earlier(wakeAtMs, this.#probes.nextAtMs);
     return { steps, lease, reports, checkpoint: this.#changedCheckpoint(), wakeAtMs };
-  }
-
-  #dataHeldMs({ id, spec }: WorkerTask, now: Millis): Millis | null {
-    const untilMs = this.#firstListMs + REBOOT_WAIT_MS;
-    if (!this.#unconfirmed.has(id) || now >= untilMs) return null;
-    return spec?.volumes.some((mount) => "readOnly" in mount && !mount.readOnly) ? untilMs : null;
   }
 
   /**

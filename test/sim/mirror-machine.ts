@@ -12,7 +12,6 @@ import { type Files, type Image, liveKey, type MirrorLedger, type Write } from "
 import { carryOut, type OrderHost } from "./mirror-orders.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
-import { REBOOT_WAIT_MS } from "../../runtime/worker/worker.ts";
 
 export const SHOP = "mirrored";
 /** A blocked order fails after this many tries, unless its kind requires endless retries. */
@@ -64,8 +63,6 @@ export class MirrorMachine implements KeeperHost, OrderHost {
   #life: number;
   #powerLosses: number;
   #toldVolumes = "";
-  /** When the machine last had neither a node nor a task. */
-  #offAtMs = 0;
 
   constructor(host: SimHost, { world, prng, ledger, machines, isLost }: MirrorWorld) {
     this.#isLost = isLost;
@@ -136,7 +133,6 @@ export class MirrorMachine implements KeeperHost, OrderHost {
   step(): void {
     this.follow();
     for (const keeper of this.keepers.values()) keeper.step();
-    if (!this.host.isUp && this.#running().length === 0) this.#offAtMs = this.world.queue.nowMs;
     if (this.isFrozen) return;
     for (const spec of this.#running())
       for (const use of usesOf(spec)) if (this.prng.chance(400)) this.#serveClient(spec.task, use);
@@ -167,8 +163,8 @@ export class MirrorMachine implements KeeperHost, OrderHost {
     const before = (mount?.files ?? this.#usual).get(liveKey(place)) ?? null;
     const write = { before, branch: before?.branch ?? 0 };
     // Outside a mirror, nothing stops a node that is only cut off when a user restores elsewhere.
-    const isCutOff = this.#isLost(task) && this.world.queue.nowMs >= this.#offAtMs + REBOOT_WAIT_MS;
-    if (set === undefined && isCutOff && this.ledger.isReplaced(liveKey(place), write)) return;
+    if (set === undefined && this.#isLost(task) && this.ledger.isReplaced(liveKey(place), write))
+      return;
     this.#write(mount, liveKey(place), write);
     const { counts } = this.ledger;
     const count = (): void => void counts.set(target, (counts.get(target) ?? 0) + 1);
