@@ -40,6 +40,8 @@ export class MirrorLedger {
   /** How many writes of tasks were confirmed, by the target of their mount. */
   readonly counts: Map<string, number> = new Map();
   readonly #heads: Map<string, Origin & { readonly write: Write }> = new Map();
+  /** The last confirmed write of each branch of each key. */
+  readonly #tips: Map<string, Write> = new Map();
   #turns = 0;
 
   nextTurn(): number {
@@ -48,10 +50,13 @@ export class MirrorLedger {
 
   confirm(key: string, write: Write, origin: Origin): void {
     const head = this.#heads.get(key);
-    if (head === undefined || covers(write, head.write))
+    const branch = `${key} ${write.branch}`;
+    if (head === undefined || covers(write, head.write)) {
+      this.#tips.set(branch, write);
       return void this.#heads.set(key, { ...origin, write });
-    // The answer is late, and the next owner has got the write.
-    if (write.branch === head.write.branch && covers(head.write, write)) return;
+    }
+    // The answer is late, and the next owner has got the write. A restore may have followed.
+    if (covers(this.#tips.get(branch), write)) return;
     if (origin.set !== undefined && origin.set === head.set && origin.turn < head.turn)
       throw new Violation("one node confirms", `${origin.node} confirms after ${head.node}`);
     const text = `${key} on ${origin.node} lacks a write that ${head.node} has confirmed`;
