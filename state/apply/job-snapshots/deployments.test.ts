@@ -158,6 +158,17 @@ test.each(
   }
 });
 
+test("a release that the user has taken back does not fail with its snapshot", () => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.answers.set("prepare", null);
+  cluster.deploy(v("v2")).put("j", v("v1"));
+  const { open } = cluster;
+  expect(open).toHaveLength(1);
+  for (const { id } of open) cluster.apply({ kind: "data-cancel", operation: id });
+  expect(cluster.state.deploymentOf("j")?.end?.failure ?? null).toBeNull();
+  expect([cluster.run().images, cluster.trace.join().includes("v2")]).toEqual(["v1", false]);
+});
+
 const stopping = (image: string) => [v(image), web(image, { update: { order: "stop-first" } })];
 
 test("a release without room stops no service, and names the flag that goes on", () => {

@@ -35,6 +35,7 @@ import { predates } from "../../replay-rules.ts";
 import { hasSwarmMeaning } from "../../jobs/job.ts";
 import { lackOfSnapshot } from "../../job-snapshots/requirement.ts";
 import { rememberImages } from "../jobs/kept-images.ts";
+import { same } from "../../equal.ts";
 
 /* Where snapshots and the versions of a job meet. */
 
@@ -201,6 +202,12 @@ function callOff(
   for (const task of tables.tasks.ofJob(job.name))
     if (awaiting.includes(task.service) && task.released === null)
       stopTask(tables, task, "its snapshot has failed", change);
+  const { version } = snapshot;
+  const services = tables.history.of(job.name).find((each) => each.version === version)?.services;
+  // The user has gone back meanwhile, so the present version needs no snapshot.
+  const isBack = job.version > version + 1 && same(services, job.spec.services);
+  const isOwed = coveredRecords(tables.data, job).some(({ lastJob }) => lastJob !== undefined);
+  if (tables.cluster.featureLevel >= 5 && isBack && !isOwed) return;
   const { message, hint } =
     tables.cluster.featureLevel >= 5
       ? lackOfSnapshot(why)
@@ -224,8 +231,6 @@ function callOff(
   if (returnTo(tables, job, snapshot.version, reason, change).kind !== "refused") return;
   applyJobStop(tables, { kind: "job-stop", job: job.name, service: null }, change);
   // The job keeps the new version, so its data must remember that this needs a snapshot.
-  const { version } = snapshot;
-  const services = tables.history.of(job.name).find((each) => each.version === version)?.services;
   const earlier = services && identitiesOf({ ...job.spec, services }, () => false);
   const allowed = identitiesOf(job.spec, ({ name }) => awaiting.includes(name));
   for (const record of coveredRecords(tables.data, job)) {
