@@ -480,3 +480,17 @@ test.each<[string, Partial<ServiceSpec>, readonly string[]]>([
   });
   expect(cluster.run().data()).toBe("v1");
 });
+
+const apart = (image: string) => [v(image), serviceSpec("web", { image, ...pinnedTo("b") })];
+
+test("a lost task of the later version is not taken back after a restore", () => {
+  const cluster = new DiskCluster(...apart("v1")).deploy(...apart("v2"));
+  const { id } = present(
+    cluster.live("j").find(({ service }) => service === "web"),
+    "it runs",
+  );
+  cluster.liveness("b", "down");
+  undo(cluster).run();
+  cluster.liveness("b", "ready", [id]);
+  expect(cluster.state.tasks.get(id)).toMatchObject({ state: "lost", desired: "stopped" });
+});

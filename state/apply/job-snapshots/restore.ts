@@ -21,6 +21,7 @@ import { beingRemoved, versionMismatch } from "../jobs/jobs.ts";
 import { returnFault, returnTo } from "../jobs/verbs.ts";
 import { clonesAtWork } from "../../data/clones.ts";
 import { completeSteps } from "../data/completed-steps.ts";
+import { isOutdated } from "../../jobs/rollout.ts";
 
 /* A restore is a recovery on each node. The job gets its version when all tasks have stopped. */
 
@@ -144,6 +145,10 @@ export function switchVersion(
   );
   if (outcome.kind === "refused") return outcome.fault;
   const next = tables.jobs.rows.get(job.name) ?? job;
+  // Such a task would be taken back with its node, and use the restored data with other code.
+  for (const task of tables.cluster.featureLevel >= 5 ? tables.tasks.ofJob(job.name) : [])
+    if (task.state === "lost" && task.spec.type === "service" && isOutdated(next, task))
+      tables.putTask({ ...task, desired: "stopped", modifiedIndex: change.index }, change, null);
   if (version === snapshot.version)
     completeSteps(tables, next, snapshot.completedSteps ?? [], change);
   if (next.stopped.length < next.spec.services.length)
