@@ -1,10 +1,11 @@
 import { posix, relative, sep } from "node:path";
 import type { RelativeMount } from "../../compose/document/relative-mounts.ts";
 import type { FolderEntry } from "../../runtime/folder-archive.ts";
+import { areNested } from "../../state/data/kept.ts";
+import { pathOf } from "../../state/data/protection.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { dataHome, isInHome, pathName } from "../../state/tasks/volume.ts";
 import type { Listing } from "./listing.ts";
-import { isSeeded } from "../../state/tasks/seeds.ts";
 
 /* Decides what becomes of each relative path that is too large for the log. See decision 0086. */
 
@@ -80,18 +81,14 @@ export function liveMounts(
 function isLive(mount: RelativeMount, before: readonly Bind[], situation: Situation): boolean {
   const isRead = situation.isTakeOver || before.some(({ readOnly }) => readOnly);
   if (!isRead || mount.mustTravel) return false;
-  // In a mirror set, only another job can write to it.
-  const { job, recorded } = situation;
-  const path = before[0]?.source ?? "";
-  const isShared = recorded.some((name) => {
-    const [, owner, other = ""] = /^([^:]*):(.*)$/su.exec(name) ?? [];
-    return (
-      owner !== job &&
-      other !== "" &&
-      (isSeeded(path, { path: other }) || isSeeded(other, { path }))
-    );
-  });
-  return isShared || !isMirrored(before, situation);
+  return !isMirrored(before, situation) || isOfOtherJob(before[0]?.source ?? "", situation);
+}
+
+/** In a mirror set, only such a job can write to a path that this job only reads. */
+function isOfOtherJob(path: string, { job, recorded }: Situation): boolean {
+  return recorded
+    .flatMap((name) => (name.startsWith(`${job}:`) ? [] : (pathOf({ name }) ?? [])))
+    .some((other) => other === path || areNested(other, path));
 }
 
 function isMirrored([known]: readonly Bind[], { job, mirrored }: Situation): boolean {

@@ -54,10 +54,8 @@ export function wantsSwitch(state: ClusterState, set: MirrorSet): boolean {
 
 /** Whether the owner runs none of the services, and only the mirror's node could. */
 function isStranded(state: ClusterState, set: MirrorSet): boolean {
-  const [owner, mirror] = [
-    state.nodes.get(set.owner),
-    state.nodes.get(set.mirror?.node ?? set.owner),
-  ];
+  const mirror = set.mirror && state.nodes.get(set.mirror.node);
+  const owner = state.nodes.get(set.owner);
   if (!isMirrored(set) || owner?.liveness !== "ready" || !mirror || isGoing(mirror)) return false;
   const dataset = datasetIn(state, set);
   const isIdle =
