@@ -134,7 +134,8 @@ test(
       expect(stderr).toContain("/var/lib/sites/blog/uploads");
     }
     const plan = await onLaptop("blog", "orch plan --take-over");
-    expect(plan).toMatchObject({ code: 2, stdout: expect.stringContaining("./uploads stays in") });
+    expect(plan.code).toBe(2);
+    expect(plan.stdout).toContain("./uploads is /var/lib/sites/blog/uploads.");
     const ignoring = await onLaptop("blog", "orch plan --ignore-compose");
     expect(ignoring.stderr).toContain("cannot publish port 8080");
     const other = await onLaptop("blog", "orch run --take-over --name shop");
