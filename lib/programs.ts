@@ -1,6 +1,6 @@
 /* The programs that orch installs, their lowest versions and their sources. See decision 0099. */
 
-/** The programs of a mirror. Nodes below feature level 5 do not know them. */
+/** The programs of a mirror. */
 export const MIRROR_PROGRAMS = [
   "qemu-storage-daemon",
   "nbdkit",
@@ -8,6 +8,9 @@ export const MIRROR_PROGRAMS = [
   "socat",
   "mkfs.xfs",
 ] as const;
+
+/** Nodes below feature level 5 do not know these. */
+export const LEVEL_5_PROGRAMS = ["ssh", ...MIRROR_PROGRAMS] as const;
 
 export const PROGRAM_NAMES = [
   "conntrack",
@@ -23,7 +26,7 @@ export const PROGRAM_NAMES = [
   "tar",
   "wg",
   "wireguard-go",
-  ...MIRROR_PROGRAMS,
+  ...LEVEL_5_PROGRAMS,
 ] as const;
 export type Program = (typeof PROGRAM_NAMES)[number];
 
@@ -56,6 +59,7 @@ export const PROGRAMS: Readonly<Record<Program, Row>> = {
   nsenter: { package: "util-linux" },
   restic: { package: "restic", lowest: { version: "0.12", askWith: "version" } },
   rsync: { package: "rsync", lowest: { version: "3.1.3", askWith: "--version" } },
+  ssh: { package: "openssh-client" },
   tar: { package: "tar" },
   wg: { package: "wireguard-tools" },
   "wireguard-go": { package: "wireguard-go" },
@@ -92,12 +96,13 @@ const OWN_RELEASES: Readonly<Record<"lego" | "restic", string>> = {
 
 export const APT = "apt-get update && apt-get install -y";
 export const DNF = "dnf install -y";
-const COMMON = { conntrack: "conntrack-tools", "docker.io": "docker" };
+const COMMON = { conntrack: "conntrack-tools", "docker.io": "docker", "openssh-client": "openssh" };
 const RPM = {
   ...COMMON,
   iproute2: "iproute",
   kernel: "kernel kernel-modules-extra",
   libatomic1: "libatomic",
+  "openssh-client": "openssh-clients",
   "qemu-system-common qemu-utils": "qemu-img",
   nbdkit: "nbdkit nbdkit-nbd-plugin",
   "libnbd-bin": "libnbd nbdfuse",
@@ -138,7 +143,13 @@ const FAMILIES: ReadonlyMap<string, Family> = new Map([
   // Oracle Linux calls itself similar to Fedora, but has the packages of RHEL.
   ["ol", RHEL],
   ["amzn", { install: "yum install -y", names: RPM }],
-  ["suse", { install: "zypper install -y", names: { ...COMMON, kernel: "kernel-default" } }],
+  [
+    "suse",
+    {
+      install: "zypper install -y",
+      names: { ...COMMON, kernel: "kernel-default", "openssh-client": "openssh-clients" },
+    },
+  ],
   [
     "arch",
     {

@@ -21,6 +21,7 @@ test.for([
   ['ID=rocky\nID_LIKE="rhel fedora"', "restic", /epel-release.* && dnf install -y restic`/],
   ['ID=rocky\nID_LIKE="rhel fedora"', "lego", /go-acme\/lego\/releases/],
   ["ID=fedora", "lego", /dnf install -y golang-github-acme-lego/],
+  ["ID=fedora", "ssh", /dnf install -y openssh-clients`/],
 ] as const)("%j is told where it gets %s", ([osRelease, program, command]) => {
   const machine = { ...FIT, isRoot: false, family: familyOf(osRelease) };
   expect(obstacleOf(program, machine)?.hint).toMatch(command);

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { programSchema } from "../../../contract/programs.ts";
-import { MIRROR_PROGRAMS, PROGRAM_NAMES } from "../../../lib/programs.ts";
+import { LEVEL_5_PROGRAMS, PROGRAM_NAMES } from "../../../lib/programs.ts";
 import type { Inspector } from "../../api/backend.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import { beginInstallation, programState } from "./installation.ts";
@@ -12,8 +12,8 @@ export const PROGRAM = {
     kind: z.literal("program"),
     program: z
       .enum(PROGRAM_NAMES)
-      .exclude([...MIRROR_PROGRAMS])
-      .or(since(5, z.enum(MIRROR_PROGRAMS))),
+      .exclude([...LEVEL_5_PROGRAMS])
+      .or(since(5, z.enum(LEVEL_5_PROGRAMS))),
     install: z.boolean(),
   }),
   answer: programSchema,
