@@ -29,7 +29,7 @@ export async function fullName(
     return text;
   // The reader of Compose files is large, so it is loaded only now.
   const { readProject, requireOwnJob } = await import("./project.ts");
-  const project: Project | string = await readProject(envFiles).catch((error: unknown) => {
+  const project: Project | string = await readProject(client, envFiles).catch((error: unknown) => {
     if (text === undefined || !(error instanceof OrchError)) throw error;
     return text;
   });

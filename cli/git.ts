@@ -1,7 +1,8 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import type { Commit } from "../state/jobs/job-history.ts";
+import { plain } from "../lib/plain.ts";
+import type { Stamp } from "../state/jobs/job-history.ts";
 
 /* Asks git about a folder. Each function returns null without git or without a repository. */
 
@@ -58,11 +59,22 @@ function isAbove(path: string, next: string | undefined): boolean {
 }
 
 /** The commit that is checked out. New files count as changes, because they can enter a build. */
-export function commitOf(folder: string): Commit | null {
+export function commitOf(folder: string): Pick<Stamp, "commit" | "release"> | null {
   const status = ["status", "--porcelain=v2", "--branch", "--untracked-files=normal"];
   const output = git(folder, ["--no-optional-locks", ...status], STATUS_TIMEOUT_MS) ?? "";
   const [, hash] = /^# branch\.oid ([0-9a-f]{40}|[0-9a-f]{64})$/m.exec(output) ?? [];
-  return hash === undefined ? null : { hash, isDirty: /^[12u?] /m.test(output) };
+  if (hash === undefined) return null;
+  const [branch, subject] = [
+    /^# branch\.head (?!\(detached\)$)(.+)$/m.exec(output)?.[1],
+    git(folder, ["log", "-1", "--no-show-signature", "--format=%s"], STATUS_TIMEOUT_MS),
+  ].map((text) =>
+    plain(text ?? "")
+      .trim()
+      .slice(0, 120)
+      .toWellFormed(),
+  );
+  const release = { ...(branch && { branch }), ...(subject && { subject }) };
+  return { commit: { hash, isDirty: /^[12u?] /m.test(output) }, release };
 }
 
 /** Whether the folder, which must exist, or one above it has `.git`. It needs no git. */

@@ -14,6 +14,10 @@ export async function main(): Promise<void> {
     const { runKeeper } = await import("./commands/machine/ssh-keeper.ts");
     await runKeeper();
   }
+  if (words[0] === "runner") {
+    const { runRunner } = await import("./runner/main.ts");
+    return runRunner();
+  }
   if (words[0] === "page-server") {
     const { runPageServer } = await import("./published-page/main.ts");
     return runPageServer();

@@ -4,7 +4,9 @@ import { fault, OrchError } from "../lib/errors.ts";
 import type { Origin } from "../state/jobs/job.ts";
 import { jobNameFrom } from "../state/names.ts";
 import { usageError } from "./errors.ts";
-import { readComposeFiles } from "./submit/submission.ts";
+import { readComposeFiles } from "./submit/project-files.ts";
+import type { Client } from "./client/client.ts";
+import { keptBy } from "./submit/kept-variables.ts";
 
 /** The job that `orch run` would submit from the current folder. */
 export interface Project {
@@ -16,15 +18,21 @@ export interface Project {
 }
 
 /** Throws OrchError `usage` if there is no Compose file, and `invalid` if it has a problem. */
-export async function readProject(envFiles: readonly string[] = []): Promise<Project> {
+export async function readProject(
+  client: Pick<Client, "find">,
+  envFiles: readonly string[] = [],
+): Promise<Project> {
   const choice = { files: [], name: null, profiles: [], envFiles };
-  const { name, document, defaultName, origin } = await readComposeFiles(choice).catch(
-    (error: unknown) => {
+  const { name, document, defaultName, origin } = await readComposeFiles(choice)
+    // The files may need a variable that only the cluster has.
+    .catch((error: unknown) =>
+      readComposeFiles({ ...choice, kept: keptBy(client) }).catch(() => Promise.reject(error)),
+    )
+    .catch((error: unknown) => {
       if (!(error instanceof OrchError) || error.fault.code !== "usage") throw error;
       const hint = "Name the job, or run this in its folder. `orch job ls` lists the jobs.";
       throw usageError(error.fault.message, hint);
-    },
-  );
+    });
   const chosen = name ?? (jobNameFrom(textAt(document, "name") ?? "") || null);
   return {
     name: chosen ?? defaultName,

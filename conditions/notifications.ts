@@ -66,8 +66,9 @@ export function nextNotification(row: Receiver, facts: NotifyFacts): CommandOf<"
   // Problems that have ended together share a notification.
   const isEnding = [...waits.values()].some((waitMs) => waitMs > 0 && waitMs < calmMs(row));
   const isEffect = effectTest([...waits.keys()], facts.timeMs);
+  const { notes = [] } = row;
   const isDue =
-    row.deployments.length > 0 ||
+    row.deployments.length + notes.length > 0 ||
     fresh.some((each) => isRipe(each, known, row) && !isEffect(each.condition, each.forMs)) ||
     (!isEnding && ended.some((each) => !isEffect(each, 0)));
   if (!isDue) return null;
@@ -87,7 +88,7 @@ export function nextNotification(row: Receiver, facts: NotifyFacts): CommandOf<"
       ...ended.map((each) => Object.assign({}, each, { isOpen: false, atMs: facts.timeMs })),
       ...rest.filter(({ isOpen, atMs }) => !isOpen && facts.timeMs < atMs + MEMORY_MS),
     ].slice(0, 2 * MAX_PROBLEMS),
-    news: newsOf(problems, ended, ongoing.length),
+    news: { ...newsOf(problems, ended, ongoing.length), ...(notes.length > 0 && { notes }) },
   };
 }
 
@@ -177,7 +178,17 @@ function toldOf(condition: Condition, known: ReadonlyMap<string, Told>, facts: N
   return { ...headlineOf(condition), isOpen: true, atMs, relapses, run: runOf(condition, facts) };
 }
 
-function failureOf({ job, version, cause, task }: Receiver["deployments"][number]): Item {
+function failureOf({ job, version, code, cause, task }: Receiver["deployments"][number]): Item {
+  if (code === "commit-failed")
+    return {
+      subject: { kind: "job", name: job },
+      code,
+      severity: "warning",
+      summary: `A commit of ${job} was not deployed`,
+      cause: sentences(cause),
+      remedy: null,
+      diagnosis: advice("Read its log", "git", "log", job),
+    };
   return {
     subject: { kind: "job", name: job },
     code: "deployment-failed",

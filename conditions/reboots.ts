@@ -23,6 +23,7 @@ const IGNORED: ReadonlySet<Condition["code"]> = new Set([
   "backup-late",
   "run-failed",
   "receiver-failing",
+  "git-failing",
 ]);
 /** A reboot would disturb this work, which ends by itself. */
 const BUSY: ReadonlySet<Condition["code"]> = new Set(["updating", "data-moving"]);

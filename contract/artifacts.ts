@@ -89,6 +89,19 @@ export const imageRemovalSchema = shape("ImageRemoval", {
 });
 export interface ImageRemovalView extends DataOf<typeof imageRemovalSchema> {}
 
+export const outdatedSchema = shape("OutdatedImage", {
+  job: z.string(),
+  service: z.string(),
+  image: z.string(),
+  hasMoved: z.boolean().describe("Whether its tag stands for another image now"),
+  newer: z
+    .array(z.string())
+    .readonly()
+    .describe("The newest tag of the same form with the same first number, and the newest one"),
+  failure: z.string().nullable().describe("Why it was not checked"),
+});
+export interface OutdatedView extends DataOf<typeof outdatedSchema> {}
+
 export const ARTIFACT_ROUTES = {
   findArtifacts: route({
     method: "POST",
@@ -124,6 +137,12 @@ export const ARTIFACT_ROUTES = {
     query: z.strictObject({}),
     answer: listOf(imageViewSchema),
     faults: ["no-manager", "unreachable"],
+  }),
+  listOutdatedImages: read({
+    path: "/v1/images/outdated",
+    summary: "Lists the services whose registries have a newer image; changes nothing",
+    answer: listOf(outdatedSchema),
+    faults: ["too-old", "no-manager", "unreachable"],
   }),
   deleteImage: route({
     method: "DELETE",

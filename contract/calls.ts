@@ -30,6 +30,8 @@ import type { SNAPSHOT_ROUTES } from "./data/snapshots.ts";
 import type { VOLUME_DATA_ROUTES } from "./data/volume-data.ts";
 import type { VOLUME_ROUTES } from "./data/volumes.ts";
 import type { WHAT_IF_ROUTES } from "./what-if.ts";
+import type { GIT_ROUTES } from "./git.ts";
+import type { VARIABLE_ROUTES } from "./jobs/variables.ts";
 
 /* What a client sends to each route and gets back. These are only types, so it loads no schema. */
 
@@ -52,6 +54,8 @@ type Tables = typeof API_CA_ROUTES &
   typeof OVERLAY_ROUTES &
   typeof PROGRAM_ROUTES &
   typeof RECEIVER_ROUTES &
+  typeof GIT_ROUTES &
+  typeof VARIABLE_ROUTES &
   typeof REGISTRY_ROUTES &
   typeof REQUEST_ROUTES &
   typeof SECRET_ROUTES &

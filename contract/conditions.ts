@@ -13,6 +13,7 @@ export const CONDITION_CODES = [
   "cluster-overloaded",
   "link-degraded",
   "receiver-failing",
+  "git-failing",
   "node-down",
   "node-silent",
   "node-degraded",

@@ -2,9 +2,14 @@ import { z } from "zod";
 import { parseDurationMs } from "../lib/duration.ts";
 import { fault, type Fault, orNull } from "../lib/errors.ts";
 import type { Moment } from "../lib/moment.ts";
-import type { Commit } from "../state/jobs/job-history.ts";
+import type { Commit, Stamp } from "../state/jobs/job-history.ts";
 import { MAX_SENDER_LENGTH } from "../state/names.ts";
-import { commitSchema, flagsSchema, senderSchema } from "../state/schemas/jobs/stamp.ts";
+import {
+  commitSchema,
+  flagsSchema,
+  releaseSchema,
+  senderSchema,
+} from "../state/schemas/jobs/stamp.ts";
 import { problemAt } from "./common.ts";
 
 /** The parsers and schemas for the parts of requests that several routes share. */
@@ -87,6 +92,10 @@ function parseCommit(text: string): Commit | null {
 
 function parseFlags(text: string): readonly string[] | null {
   return orNull(() => flagsSchema.parse(JSON.parse(decodeURIComponent(text))));
+}
+
+function parseRelease(text: string): NonNullable<Stamp["release"]> | null {
+  return orNull(() => releaseSchema.partial().parse(JSON.parse(decodeURIComponent(text))));
 }
 
 function parseSender(text: string): string | null {
@@ -215,6 +224,9 @@ export const HEADERS = {
   "orch-flags": parsed(parseFlags, "a percent-encoded JSON list of flags that choose a job")
     .optional()
     .describe("How `orch run` chose the job, for advice that repeats the command"),
+  "orch-release": parsed(parseRelease, "a percent-encoded JSON object with branch and subject")
+    .optional()
+    .describe("The commit's branch and the first line of its message, for the job's history"),
   "last-event-id": parsed(parseEventId, "the id of an event of this stream")
     .optional()
     .describe("The id of the last event that the client received; takes precedence over since"),

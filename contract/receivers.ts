@@ -6,7 +6,7 @@ import { count, shape, time, writeSchema } from "./common.ts";
 import { listOf, one, read, write } from "./route.ts";
 
 const text = z.string();
-const { kind, host, delayMs } = receiverSettingsSchema.shape;
+const { kind, host, delayMs, topics } = receiverSettingsSchema.shape;
 const mailbox = text
   .max(254)
   .regex(
@@ -19,6 +19,7 @@ export const receiverViewSchema = shape("Receiver", {
   kind,
   host: host.describe("The rest of the address is a secret"),
   delayMs: delayMs.describe("How long a problem must last, or the time between two heartbeats"),
+  topics: topics.describe("What it hears of besides problems"),
   mutedUntil: time.nullable(),
   waiting: count.describe("The messages that it has yet to get"),
   deliveredAt: time.nullable().describe("When it last got a message that was no test"),
@@ -32,6 +33,7 @@ export const receiverInputSchema = z.strictObject({
   to: z.array(mailbox).min(1).max(20).optional().describe("Needed for e-mail"),
   from: mailbox.optional().describe("For e-mail. By default the login, or else the first `to`"),
   delayMs: delayMs.optional().describe("By default 30 s, and 60 s for a heartbeat"),
+  topics: topics.describe("Successful deployments, and a weekly list of outdated images"),
   skipsTest: z.boolean().optional(),
 });
 export interface ReceiverInput extends DataOf<typeof receiverInputSchema> {}

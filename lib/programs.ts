@@ -10,7 +10,7 @@ export const MIRROR_PROGRAMS = [
 ] as const;
 
 /** Nodes below feature level 5 do not know these. */
-export const LEVEL_5_PROGRAMS = ["ssh", ...MIRROR_PROGRAMS] as const;
+export const LEVEL_5_PROGRAMS = ["git", "ssh", ...MIRROR_PROGRAMS] as const;
 
 export const PROGRAM_NAMES = [
   "conntrack",
@@ -41,6 +41,7 @@ interface Row {
 
 export const PROGRAMS: Readonly<Record<Program, Row>> = {
   conntrack: { package: "conntrack" },
+  git: { package: "git", lowest: { version: "2.31", askWith: "--version" } },
   haproxy: {
     package: "haproxy",
     unit: "haproxy.service",

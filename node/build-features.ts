@@ -55,6 +55,10 @@ import { Verifier } from "./features/clones/verifier.ts";
 import { type Mirrors, mirrors } from "./features/mirrors/mirrors.ts";
 import type { ProgramSockets } from "./network/libp2p/bulk/program-sockets.ts";
 import type { DataHost } from "../runtime/data/work.ts";
+import { Follower } from "./features/git/follower.ts";
+import { HookServer } from "./features/git/hooks.ts";
+import { ImageNews } from "./features/images/news/news.ts";
+import { runners } from "./features/runner/runner.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
@@ -65,7 +69,7 @@ export interface FeatureParts {
   readonly engines: Pick<Engines, "logs" | "logOrigin" | "tasks" | "open" | "measure"> &
     Partial<Pick<Engines, "images" | "perform" | "volumes" | "dockerAddress">>;
   readonly overlay: Overlay;
-  readonly vault: Pick<Vault, "login" | "open" | "seal">;
+  readonly vault: Pick<Vault, "login" | "open" | "seal" | "unseal">;
   readonly keys: Pick<KeyRotation, "held">;
   readonly log: (line: string) => void;
 }
@@ -89,7 +93,7 @@ export function buildFeatures(parts: FeatureParts): Features {
   const meter = new TaskMeter(peers, engines);
   const artifacts = new Artifacts({ ...parts, local: loop });
   const listenersOf = taskPorts(peers, engines);
-  const ingress = buildIngress(parts, listenersOf);
+  const ingress = buildIngress(parts, listenersOf, (job) => deploying.pollRepository(job));
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
   const host = {
     folder: runtimeFolder(settings.dataDir),
@@ -109,13 +113,15 @@ export function buildFeatures(parts: FeatureParts): Features {
   const open = taskChannels(peers, engines);
   const verifier = new Verifier({ ...parts, logs: output.logs, open, listenersOf, repositories });
   const { between, ...orders } = dataFeatures({ ...parts, ...images, host, repositories });
+  const tls = apiTlsFeatures(parts);
+  const { start, ...deploying } = deployFeatures({ ...parts, ...host, ...tls }, repositories);
   return {
     ...images,
     ...output,
-    ...notifyFeatures(parts, startingAll(images, output, verifier)),
+    ...notifyFeatures(parts, startingAll(images, output, verifier, { start })),
     ...orders,
+    ...deploying,
     openFiles: volumeFiles(peers, { ...parts, host, repositories, between }),
-    askRepository: (task, signal) => repositories.ask(task, signal),
     get isWorker() {
       return loop.node.isWorker;
     },
@@ -143,7 +149,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       askProgram: nodePrograms(peers),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
-    ...apiTlsFeatures(parts),
+    ...tls,
     ...metricsFeatures(parts, clusterMetrics(peers, loop, ingress, withSizes)),
     ingress,
     usageRecorder: usage.recorder,
@@ -164,10 +170,43 @@ function dataFeatures(
   return { ...dataOrders({ ...parts, mirrors: sets }), closeMirrors: sets.close };
 }
 
-function buildIngress(parts: FeatureParts, listenersOf: ReturnType<typeof taskPorts>): Ingress {
+const AUTHORITY_MS = 10_000;
+
+function deployFeatures(
+  given: FeatureParts & DataHost & Pick<Backend, "apiAuthority">,
+  repositories: Repositories,
+): Pick<
+  Features,
+  "askRepository" | "openRunner" | "pollRepository" | "imageNews" | "unseal" | "start"
+> {
+  const fingerprint = (): Promise<string> => given.apiAuthority.fingerprint(AUTHORITY_MS);
+  const parts = { ...given, fingerprint, ensureProgram };
+  const askRepository: Backend["askRepository"] = (task, signal) => repositories.ask(task, signal);
+  const openRunner = runners(parts.peers, parts);
+  const [follower, news] = [
+    new Follower({ ...parts, askRepository, openRunner }),
+    new ImageNews(parts),
+  ];
+  const unseal: Backend["unseal"] = (name, data) => parts.vault.unseal(name, data);
+  return {
+    start: startingAll(follower, news),
+    askRepository,
+    openRunner,
+    unseal,
+    pollRepository: follower.poll,
+    imageNews: news.list,
+  };
+}
+
+function buildIngress(
+  parts: FeatureParts,
+  listenersOf: ReturnType<typeof taskPorts>,
+  poll: Follower["poll"],
+): Ingress {
   const { settings, loop } = parts;
   return new Ingress({
     ...parts,
+    hooks: new HookServer({ ...parts, poll }),
     ensureProgram,
     closedPorts: (ports, vrrpDevice) => closedIngressPorts(settings, ports, vrrpDevice),
     listenersOf,

@@ -30,6 +30,8 @@ export interface FolderEntry {
   /** 0 unless it is a file. */
   readonly size: number;
   readonly linkname: string | null;
+  /** Where a file is read, if not at its path. */
+  readonly source?: string;
 }
 
 /**
@@ -37,7 +39,7 @@ export interface FolderEntry {
  * dates, so equal entries give equal bytes. Throws if a file cannot be read, or has another size.
  */
 export async function* packEntries(root: string, entries: readonly FolderEntry[]): Bytes {
-  for (const { path, mode, ...entry } of entries) {
+  for (const { path, mode, source = join(root, path), ...entry } of entries) {
     const { uid, gid, size } = entry;
     const isPlain = Math.max(uid, gid) <= MAX_PLAIN_ID;
     yield* tarHeader({
@@ -49,9 +51,9 @@ export async function* packEntries(root: string, entries: readonly FolderEntry[]
       ...(!isPlain && { pax: { uid: String(uid), gid: String(gid) } }),
     });
     if (entry.type !== "file") continue;
-    const file = createReadStream(join(root, path), { end: size });
+    const file = createReadStream(source, { end: size });
     yield* file;
-    if (file.bytesRead !== size) throw new Error(`${join(root, path)} has changed meanwhile`);
+    if (file.bytesRead !== size) throw new Error(`${source} has changed meanwhile`);
     yield Buffer.alloc((BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES);
   }
   yield Buffer.alloc(2 * BLOCK_BYTES);

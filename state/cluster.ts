@@ -36,6 +36,7 @@ import type { NetworkRecord } from "./overlay/networks.ts";
 import { refuseSealed } from "./apply/access/keys.ts";
 import { FIRST_KEYS, type Keys } from "./keys.ts";
 import type { Clone } from "./data/clones.ts";
+import type { Branch, Repository } from "./git/repository.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of
@@ -215,6 +216,14 @@ export class ClusterState {
 
   get receivers(): Rows<string, Receiver> {
     return this.#tables.receivers.rows;
+  }
+
+  get repositories(): Rows<string, Repository> {
+    return this.#tables.repositories.rows;
+  }
+
+  get branches(): Rows<string, Branch> {
+    return this.#tables.branches.rows;
   }
 
   /** The tokens for the API, by id. */

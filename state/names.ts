@@ -114,6 +114,7 @@ export function isBackupName(name: string): boolean {
 /** The address of a receiver of notifications is the secret `notify:<receiver>`. */
 export const RECEIVER_PREFIX = "notify:";
 export const RECEIVER_KINDS = ["json", "slack", "discord", "ntfy", "email", "heartbeat"] as const;
+export const RECEIVER_TOPICS = ["deployments", "images"] as const;
 export const RECEIVER_NAME: RegExp = /^[a-z0-9][a-z0-9-]{0,39}$/;
 export const RECEIVER_NAME_RULE =
   "must have 1 to 40 characters (a-z, 0-9 and -) and start with a letter or digit";
@@ -130,9 +131,30 @@ export function isLevel3Name(name: string): boolean {
   return isBackupName(name) || isReceiverName(name) || name === API_CA_SECRET;
 }
 
+/**
+ * The secrets that orch keeps for a job: its variables, those of its previews, the files that it
+ * was last run from, and the credentials of its repository.
+ */
+export const JOB_SECRETS = ["env", "preview-env", "source", "git"] as const;
+export type JobSecret = (typeof JOB_SECRETS)[number];
+
+export function jobSecretName(kind: JobSecret, job: string): string {
+  return `${kind}:${job}`;
+}
+
+export function readJobSecretName(name: string): { kind: JobSecret; job: string } | null {
+  const kind = JOB_SECRETS.find((each) => name.startsWith(`${each}:`));
+  const job = name.slice(`${kind}:`.length);
+  return kind !== undefined && NAME.test(job) ? { kind, job } : null;
+}
+
+export function isJobSecretName(name: string): boolean {
+  return readJobSecretName(name) !== null;
+}
+
 /** Whether orch itself keeps this config or secret, so that no service can use it. */
 export function isReservedName(name: string): boolean {
-  return isLoginName(name) || isIngressName(name) || isLevel3Name(name);
+  return isLoginName(name) || isIngressName(name) || isLevel3Name(name) || isJobSecretName(name);
 }
 
 /** The name of the engine's driver for a volume. A plugin has a name like that of an image. */

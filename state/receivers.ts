@@ -32,3 +32,10 @@ export const SETTINGS_LABEL = "settings";
 export function takesNotifications({ kind, mutedUntilMs }: Receiver, timeMs: number): boolean {
   return kind !== "heartbeat" && mutedUntilMs <= timeMs;
 }
+
+const WEEK_MS = 7 * 86_400_000;
+
+export function awaitsImages(row: Receiver, timeMs: number): boolean {
+  const isDue = row.imagesAtMs === undefined || timeMs >= row.imagesAtMs + WEEK_MS;
+  return isDue && row.topics?.includes("images") === true && takesNotifications(row, timeMs);
+}

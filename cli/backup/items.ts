@@ -118,7 +118,7 @@ function itemsOf({ backup: { state }, key, records, isTrial }: Source): Item[] {
       runs: false,
     }));
   const secrets = [...state.secrets.values()].filter(
-    ({ name }) => key !== null && !(isTrial && isReceiverName(name)),
+    ({ name }) => key !== null && !(isTrial && (isReceiverName(name) || name.startsWith("git:"))),
   );
   const sharedSecrets = secrets.filter(isShared).map(({ name, version, data, labels }): Item => ({
     kind: "secret",

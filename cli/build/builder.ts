@@ -15,6 +15,7 @@ import { ownBuilder, ownImages } from "./docker.ts";
 import type { OwnImage } from "../artifacts/inspected.ts";
 import { showsTrigger, stepOf } from "./output.ts";
 import type { BuildTags } from "./tags.ts";
+import type { RunnerSettings } from "../../contract/runner.ts";
 
 const PARALLEL_BUILDS = 4;
 /** How much of the builder's output an error shows. */
@@ -24,6 +25,16 @@ export interface BuildOptions extends Pick<BuildCommand, "pull" | "flags"> {
   readonly progress: Progress;
   /** The caller removes the temporary tags when it no longer needs the images. */
   readonly tags: BuildTags;
+  readonly node?: NodeBuilder | undefined;
+}
+
+/** What differs if this process builds on a node, for somebody else. */
+export interface NodeBuilder {
+  readonly limits: RunnerSettings["limits"];
+  /** Throws OrchError if the build would reach something of the node. */
+  readonly require: (build: Build) => void;
+  /** Gets all that the builder prints. */
+  readonly onLine: (service: string, line: string) => void;
 }
 
 interface Shared extends BuildOptions, Pick<BuildCommand, "hasBuildx"> {
@@ -59,7 +70,11 @@ export async function buildImages(
   const done = new Map<string, readonly Built[]>();
   const failed = new AbortController();
   const running = new Set<Promise<void>>();
-  const shared: Shared = { ...options, hasBuildx, started: new Map() };
+  const flags = [
+    ...options.flags,
+    ...(options.node?.limits[hasBuildx ? "buildx" : "classic"] ?? []),
+  ];
+  const shared: Shared = { ...options, flags, hasBuildx, started: new Map() };
   const start = (build: Build, platforms: readonly Platform[]): void => {
     const task = buildService(build, platforms, done, shared, failed.signal)
       .then((images) => void done.set(build.service, images))
@@ -80,7 +95,7 @@ export async function buildImages(
 }
 
 /** A base is built for each platform of the builds that use it. */
-function withBases(
+export function withBases(
   all: readonly Build[],
   wanted: ReadonlyMap<string, readonly Platform[]>,
 ): Map<Build, readonly Platform[]> {
@@ -105,8 +120,18 @@ function requireBuilder(build: Build, problem: string | null, isBuildx: boolean)
     throw failure(
       build,
       problem,
-      "orch builds with the Docker of this machine. Install or start it, or name another engine with DOCKER_HOST. `orch run --no-build` keeps the image that the service has.",
+      "orch builds with the Docker of this machine. Install or start it, or let a node build with `--build-on NODE`. `orch run --no-build` keeps the image that the service has.",
     );
+  requireInputs(build);
+  if (!isBuildx && build.buildxKeys.length > 0)
+    throw failure(
+      build,
+      `Docker needs its plugin buildx for ${listInWords(build.buildxKeys)}`,
+      "Install the package docker-buildx or docker-buildx-plugin.",
+    );
+}
+
+export function requireInputs(build: Build): void {
   if (!hasContext(build))
     throw failure(
       build,
@@ -118,12 +143,6 @@ function requireBuilder(build: Build, problem: string | null, isBuildx: boolean)
       build,
       build.missingSecret,
       "A build takes a secret from the `file` or `environment` of the top-level `secrets`. It cannot read the cluster's secrets.",
-    );
-  if (!isBuildx && build.buildxKeys.length > 0)
-    throw failure(
-      build,
-      `Docker needs its plugin buildx for ${listInWords(build.buildxKeys)}`,
-      "Install the package docker-buildx or docker-buildx-plugin.",
     );
 }
 
@@ -140,8 +159,8 @@ async function buildService(
   const main = platforms.find((each) => isFor(each, process.arch)) ?? platforms[0];
   for (const platform of platforms) {
     const names = [build.image, ...build.tags];
-    const tags =
-      platform === main ? names : names.map((name) => taggedFor(name, platform ?? "own"));
+    const own = platform === main ? names : names.map((name) => taggedFor(name, platform ?? "own"));
+    const tags = options.tags.givesNames ? own : [];
     const bases = Object.entries(build.bases).map(([name, base]) => {
       const built = done.get(base) ?? [];
       const fitting = built.find((each) => isFor(platform, architectureOf(each.platform)));
@@ -151,7 +170,7 @@ async function buildService(
     const key = buildKey(command);
     const making =
       options.started.get(key) ??
-      buildOne({ ...command, tag: options.tags.temporary() }, options.progress, signal);
+      buildOne({ ...command, tag: options.tags.temporary() }, options, signal);
     options.started.set(key, making);
     const image = await making;
     const problem = await options.tags.name(image.tag, tags);
@@ -161,7 +180,7 @@ async function buildService(
         `its image cannot be named: ${problem}`,
         "Check `image` and `build.tags`.",
       );
-    images.push({ ...image, tag: tags[0] ?? build.image });
+    images.push({ ...image, tag: tags[0] ?? image.tag });
   }
   const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
   const where = listInWords(images.map(({ platform }) => platform));
@@ -175,11 +194,11 @@ function isFor(platform: Platform, architecture: string): boolean {
 
 async function buildOne(
   command: BuildCommand,
-  progress: Progress,
+  options: BuildOptions,
   signal: AbortSignal,
 ): Promise<Built> {
-  const { build, platform, tag } = command;
-  const { hasTriggers } = await runBuilder(command, progress, signal);
+  const [{ build, platform, tag }, { progress }] = [command, options];
+  const { hasTriggers } = await runBuilder(command, options, signal);
   const found = await ownImages([tag], (reason) => progress.note(`Warning: ${reason}`));
   const image = found.get(tag);
   if (image === undefined)
@@ -199,7 +218,7 @@ async function buildOne(
 
 async function runBuilder(
   command: BuildCommand,
-  progress: Progress,
+  { progress, node }: BuildOptions,
   signal: AbortSignal,
 ): Promise<Pick<Built, "hasTriggers">> {
   const { build, platform } = command;
@@ -218,7 +237,8 @@ async function runBuilder(
       if (line.trim() !== "" && kept.push(line) > KEPT.lines) kept.shift();
       hasTriggers ||= showsTrigger(line);
       const step = stepOf(line);
-      if (step !== null) progress.set({ key, ...step });
+      if (node !== undefined && line.trim() !== "") node.onLine(key, line);
+      else if (step !== null) progress.set({ key, ...step });
     });
   await once(child, "close");
   if (child.exitCode === 0) return { hasTriggers };
@@ -228,7 +248,7 @@ async function runBuilder(
   const output = kept.map((line) => `\n  ${line}`).join("");
   throw failure(
     build,
-    `the builder has failed. Its last output was:${output}`,
+    `the builder has failed${node ? "" : `. Its last output was:${output}`}`,
     `Nothing was deployed. ${hint}`,
   );
 }

@@ -29,7 +29,7 @@ export async function hashOfContext(
   return hash.digest("hex");
 }
 
-function entriesOf(root: string, paths: readonly string[], ignores: Ignores): FolderEntry[] {
+export function entriesOf(root: string, paths: readonly string[], ignores: Ignores): FolderEntry[] {
   const sources = paths.map(namesOf);
   const listing = listEntries(
     root,

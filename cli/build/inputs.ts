@@ -12,6 +12,7 @@ import type { Platform } from "./command.ts";
 import { hashOfContext } from "./context-hash.ts";
 import { type Reads, readsOf } from "./dockerfile.ts";
 import { type IgnoreRule, ignoreRules } from "./dockerignore.ts";
+import { IMAGE_CONTEXT } from "./paths.ts";
 
 /* Hashes all that a build depends on, as far as this machine can know it. See decision 0101. */
 
@@ -30,7 +31,6 @@ export type Inputs =
 
 /** The paths in these flags differ between machines. What the files contain counts instead. */
 const LOCAL_FLAG = /^--(?:file|build-context|secret|ssh|cache-from|cache-to)=/;
-const IMAGE_CONTEXT = "docker-image://";
 
 export async function inputsOf(
   build: Build,
@@ -123,7 +123,7 @@ function rulesOf(context: string): readonly IgnoreRule[] {
   return existsSync(path) ? rulesIn(path) : [];
 }
 
-function rulesIn(path: string): readonly IgnoreRule[] {
+export function rulesIn(path: string): readonly IgnoreRule[] {
   const rules = ignoreRules(readFileSync(path, "utf8"));
   if (rules === null) throw new Error(`${path} has a pattern that orch does not know`);
   return rules;

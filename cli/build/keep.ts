@@ -37,15 +37,20 @@ interface Options {
   /** Whether the user has asked for a build in any case. */
   readonly isForced: boolean;
   readonly progress: Progress;
+  /** Whether a node builds. */
+  readonly isRemote: boolean;
 }
 
 /** Returns null if the cluster keeps no inputs, or if this machine cannot build. */
 export async function compareBuilds(
   client: Client,
   all: Comparison["wanted"],
-  { builds, advice, isForced, progress }: Options,
+  { builds, advice, isForced, progress, isRemote }: Options,
 ): Promise<Comparison | null> {
-  const machine = await machineFor(builds);
+  // The base images on a node are not known here, so they count by their names.
+  const machine = isRemote
+    ? { builds, hasBuildx: true, identify: async () => null }
+    : await machineFor(builds);
   if (machine === null) return null;
   const rebuilt = new Map<string, readonly OwnImage[]>();
   const kept = new Map<string, ChosenImage>();
@@ -63,7 +68,9 @@ export async function compareBuilds(
       continue;
     }
     const held = await keptBy(client, users, now.inputs, platforms);
-    const anew = await findRebuilt(build, platforms, machine, (images) => replaces(images, held));
+    const anew = isRemote
+      ? []
+      : await findRebuilt(build, platforms, machine, (images) => replaces(images, held));
     if (anew.length > 0) {
       rebuilt.set(build.service, anew);
       before.set(build, now);

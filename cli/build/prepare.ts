@@ -6,12 +6,13 @@ import { present } from "../../lib/assert.ts";
 import { type ImagePin, isPublished } from "../../state/services/image.ts";
 import type { Client } from "../client/client.ts";
 import { Progress } from "../output/progress.ts";
-import { buildImages, hasContext } from "./builder.ts";
+import { buildImages, hasContext, type NodeBuilder } from "./builder.ts";
 import { type Platform, platformsOf } from "./command.ts";
 import { ownBuilder, ownImages, variantsOf } from "./docker.ts";
 import type { OwnImage } from "../artifacts/inspected.ts";
 import { BuildTags } from "./tags.ts";
 import type { InputOf } from "../../contract/calls.ts";
+import { CACHE_IMAGE } from "../../contract/runner.ts";
 
 /* Gets the images of a job from this machine into the cluster. See decision 0083. */
 
@@ -19,6 +20,10 @@ export interface ImageFlags {
   /** True for --build, false for --no-build. */
   readonly build?: boolean | undefined;
   readonly pull?: boolean;
+  /** The node that builds in place of this machine. */
+  readonly buildOn?: string | undefined;
+  /** Set if this process is that node's runner. */
+  readonly node?: NodeBuilder;
 }
 
 /** A job, and the request that submits it. */
@@ -47,23 +52,28 @@ export async function prepareImages(
   if (job.request.body.takeOver) return {};
   const progress = new Progress({ json: false, quiet: options.quiet });
   const pull = options.pull === true;
-  const tags = new BuildTags();
+  const { buildOn, node } = options;
+  const tags = new BuildTags(node && CACHE_IMAGE);
   // Docker answers while the cluster is asked.
-  if (job.builds.length > 0 && options.build !== false) void ownBuilder();
+  if (job.builds.length > 0 && options.build !== false && !buildOn) void ownBuilder();
   try {
     const { offers, own } = await withVariants(client, job, await offersOf(job, options, progress));
     if (offers.length === 0 && !pull) return {};
     const advice = await askAdvice(client, job, offers, pull);
     const { builds } = job;
     const all = wantedBuilds(builds, advice);
-    const how = { builds, advice, isForced: pull || options.build === true, progress };
+    const isForced = pull || options.build === true;
+    const how = { builds, advice, isForced, progress, isRemote: !!buildOn };
     const comparison =
       all.size === 0 ? null : await (await import("./keep.ts")).compareBuilds(client, all, how);
     const open = advice.filter(({ service }) => comparison?.kept.has(service) !== true);
     for (const { service, remark } of open)
       if (remark !== "") progress.note(`${service}: ${remark}`);
     const wanted = comparison?.wanted ?? all;
-    const built = await buildImages(builds, wanted, { progress, tags, pull, flags: [] });
+    const remote = buildOn ? await import("./remote.ts") : null;
+    const built =
+      (await remote?.buildRemotely(client, builds, wanted, { ...options, pull, progress })) ??
+      (await buildImages(builds, wanted, { progress, tags, pull, flags: [], node }));
     const confirmed = comparison?.confirm(built);
     const sent = new Map<string, ImagePin>();
     const images = [...(comparison?.kept.values() ?? [])];
@@ -78,7 +88,7 @@ export async function prepareImages(
       const key = sources.map(({ id, platform }) => `${id} ${platform}`).join();
       const known =
         sent.get(key) ??
-        (options.sends ? await send(client, each, sources, progress) : await pinOf(sources));
+        (options.sends ? await sendBuilt(client, each, sources, progress) : await pinOf(sources));
       sent.set(key, known);
       // With `platform`, a node may emulate another processor.
       const architectures = sources.map(({ platform }) => architectureOf(platform)).toSorted();
@@ -109,10 +119,14 @@ interface Offers {
 /** An image that was pulled is left to its registry. */
 async function offersOf(job: JobRequest, flags: ImageFlags, progress: Progress): Promise<Offers> {
   const tags = [...job.images].filter(([, image]) => TAG.test(image));
-  const mayFallBack = flags.build === undefined && job.builds.some(({ mayPull }) => mayPull);
+  const mayFallBack =
+    flags.build === undefined && !flags.buildOn && job.builds.some(({ mayPull }) => mayPull);
+  // The images in a node's engine belong to other jobs.
+  const isOwn = (service: string): boolean =>
+    !flags.node && !(flags.buildOn && job.builds.some((build) => build.service === service));
   const [own, problem] = await Promise.all([
     ownImages(
-      tags.map(([, image]) => image),
+      tags.flatMap(([service, image]) => (isOwn(service) ? image : [])),
       (reason) => progress.note(`Warning: ${reason}, so none of its images is sent`),
     ),
     mayFallBack ? ownBuilder().then((builder) => builder.problem) : null,
@@ -202,9 +216,10 @@ export function wantedBuilds(
   );
 }
 
-async function send(
+/** An image that a node has built and sent is only confirmed, so no engine is asked for it. */
+export async function sendBuilt(
   client: Client,
-  { service, image }: ImageAdvice,
+  { service, image }: Pick<ImageAdvice, "service" | "image">,
   sources: readonly OwnImage[],
   progress: Progress,
 ): Promise<ImagePin> {

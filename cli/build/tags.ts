@@ -9,10 +9,23 @@ import { docker } from "./docker.ts";
 export class BuildTags {
   readonly #temporary: string[] = [];
   #naming: Promise<unknown> = Promise.resolve();
+  readonly #cache: string | null;
+
+  /**
+   * On a node, the images stay as tags of `cache`. They get no other name, because a build could
+   * otherwise replace the image of another job.
+   */
+  constructor(cache: string | null = null) {
+    this.#cache = cache;
+  }
+
+  get givesNames(): boolean {
+    return this.#cache === null;
+  }
 
   temporary(): string {
-    const tag = `${TRAVEL_HOST}/build:${randomUUID()}`;
-    this.#temporary.push(tag);
+    const tag = `${this.#cache ?? `${TRAVEL_HOST}/build`}:${randomUUID()}`;
+    if (this.givesNames) this.#temporary.push(tag);
     return tag;
   }
 

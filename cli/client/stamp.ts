@@ -22,6 +22,7 @@ export function stampHeaders({
   commit,
   sender = "",
   flags,
+  release,
 }: Stamp): Readonly<Record<string, string>> {
   const name = plain(sender).slice(0, MAX_SENDER_LENGTH).toWellFormed();
   // Some of the flags would choose another job, so they go together or not at all.
@@ -29,6 +30,7 @@ export function stampHeaders({
   const fits = all !== undefined && all.length <= MAX_FLAGS_LENGTH && isPlain(all);
   return {
     ...(fits && { "orch-flags": encodeURIComponent(JSON.stringify(flags)) }),
+    ...(release && { "orch-release": encodeURIComponent(JSON.stringify(release)) }),
     ...(commit && { "orch-commit": `${commit.hash}${commit.isDirty ? "-dirty" : ""}` }),
     ...(name !== "" && { "orch-sender": encodeURIComponent(name) }),
   };

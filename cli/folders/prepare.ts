@@ -40,6 +40,7 @@ interface Submission {
   readonly warnings: readonly Problem[];
   readonly only?: readonly string[];
   readonly compose?: { readonly takeOver?: unknown };
+  readonly stamp?: unknown;
 }
 
 export interface Placed<S> {
@@ -112,7 +113,7 @@ function awayOf(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Aw
 /** Returns null if the job has no name, which the node then refuses. */
 async function survey(
   client: Client,
-  { name, defaultName, origin, file, compose }: Submission,
+  { name, defaultName, origin, file, compose, stamp }: Submission,
   document: Tree,
 ): Promise<Situation | null> {
   const job = name ?? jobNameFrom(textAt(document, "name") ?? defaultName);
@@ -129,7 +130,7 @@ async function survey(
   const checkout =
     origin?.kind === "file" ? `${origin.machine} ${dirname(origin.path)}` : process.cwd();
   const sender = machine.featureLevel >= 5 ? checkout : null;
-  const isNode = machine.bootId === bootId();
+  const isNode = stamp === undefined && machine.bootId === bootId();
   const listings = new Map<string, Listing>();
   return {
     job,

@@ -27,6 +27,13 @@ export function addImage(program: Command): void {
       await withContext(command, imageLs);
     });
   image
+    .command("outdated")
+    .description("list the services whose tag has moved, or has a newer version; changes nothing")
+    .action(async (_flags: unknown, command: Command) => {
+      const { imageOutdated } = await import("../commands/jobs/image.ts");
+      await withContext(command, imageOutdated);
+    });
+  image
     .command("rm")
     .description("delete the images with a name or key, except those that a job needs")
     .argument("<image...>")

@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import { RECEIVER_KINDS } from "../../state/names.ts";
+import { RECEIVER_KINDS, RECEIVER_TOPICS } from "../../state/names.ts";
 import type * as Notify from "../commands/cluster/notify.ts";
 import { withContext } from "../context.ts";
 
@@ -25,6 +25,12 @@ export function addNotify(program: Command): void {
     .option("--from <address>", "the sender of e-mail (default: the login, or the first recipient)")
     .option("--after <duration>", "how long a problem must last (default: 30s)")
     .option("--every <duration>", "make it a heartbeat with this interval (default: 1m)")
+    .addOption(
+      new Option(
+        "--also <topic...>",
+        "also report successful deployments, or outdated images once a week",
+      ).choices(RECEIVER_TOPICS),
+    )
     .option("--no-test", "store it without a test message")
     .action(async (name: string, url: string, flags: Notify.AddFlags, command: Command) => {
       const { notifyAdd } = await commands();

@@ -33,6 +33,8 @@ import { addNotify } from "./notify.ts";
 import { addToken } from "./token.ts";
 import { addBackup } from "./backup.ts";
 import { addClones } from "./clone.ts";
+import { addEnv } from "./env.ts";
+import { addGit } from "./git.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
 
@@ -133,6 +135,8 @@ function addCommands(program: Command): void {
   addTask(program);
   addVolume(program);
   addSnapshot(program);
+  addEnv(program);
+  addGit(program);
   addImage(program);
   addWhy(program);
   addNetwork(program);

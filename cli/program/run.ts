@@ -84,6 +84,7 @@ function withJobOptions(command: Command): Command {
     .option("--overwrite", "let your edits replace mounted files that a task has changed too")
     .option("--build", "build also if the inputs are unchanged, or the image could be pulled")
     .option("--no-build", "build nothing, and use the earlier builds")
+    .option("--build-on <node>", "send the contexts to this node, and let its Docker build")
     .option("--pull [always]", "use the newest image of every tag, also for the bases of builds")
     .option("--no-snapshot", "go on without a snapshot, so that no rollback can return the data")
     .option("--image <image>", "run this image instead of a file")
@@ -134,6 +135,7 @@ function withFileOptions(command: Command): Command {
       "read variables from this file instead of .env (repeatable)",
       collect,
     )
+    .option("--local-env", "let your variables and env files win over those in the cluster")
     .option(
       "--name <job>",
       "the job's name (default: the name in the file, or else the name of the folder or image)",

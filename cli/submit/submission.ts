@@ -1,43 +1,32 @@
-import { basename, dirname, join, resolve } from "node:path";
-import type { JobSubmission } from "../../contract/jobs/submission.ts";
-import { buffer as readAll } from "node:stream/consumers";
+import { dirname } from "node:path";
 import type { Build } from "../../compose/build/build.ts";
 import { documentData, type DocumentData } from "../../compose/document/data.ts";
-import { withEnvFiles } from "../../compose/document/dotenv.ts";
-import { readEnvText, readText } from "../../compose/document/files.ts";
-import { MAX_FILE_BYTES } from "../../compose/document/limits.ts";
-import { loadProject, type MainFile, type Project } from "../../compose/document/load.ts";
+import type { Project } from "../../compose/document/load.ts";
+import { invalidFault, type Problem, ProblemList } from "../../compose/document/problem.ts";
 import { withInactive } from "../../compose/document/profiles.ts";
-import {
-  invalidFault,
-  ProblemList,
-  type Problem,
-  type Reading,
-} from "../../compose/document/problem.ts";
-import { textAt, type Tree, valueAt } from "../../compose/document/tree.ts";
+import { problemAtMount, relativeMounts } from "../../compose/document/relative-mounts.ts";
 import { withTravellingFiles } from "../../compose/document/travelling-files.ts";
-import { valueOf, type Variables } from "../../compose/document/variables.ts";
-import { OrchError } from "../../lib/errors.ts";
-import { decodeText } from "../../lib/typed-text.ts";
-import { bootId } from "../../runtime/local/boot-id.ts";
+import { textAt, type Tree, valueAt } from "../../compose/document/tree.ts";
+import type { InputOf } from "../../contract/calls.ts";
 import type { PlanView } from "../../contract/jobs/history.ts";
 import type { JobPutView } from "../../contract/jobs/jobs.ts";
+import type { JobSubmission } from "../../contract/jobs/submission.ts";
+import { OrchError } from "../../lib/errors.ts";
+import { bootId } from "../../runtime/local/boot-id.ts";
+import type { Stamp } from "../../state/jobs/job-history.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
 import { type ImageFlags, prepareImages } from "../build/prepare.ts";
 import type { Client } from "../client/client.ts";
 import { ownSender } from "../client/stamp.ts";
-import { commitOf } from "../git.ts";
-import { usageError } from "../errors.ts";
 import { prepareFolders } from "../folders/prepare.ts";
-import { findComposeFiles, MACHINE_FILES, nameOf } from "./compose-files.ts";
-import { fileOrigin } from "./origin.ts";
 import { lookAtPath } from "../folders/travelling-paths.ts";
+import { commitOf } from "../git.ts";
 import { note } from "../output/output.ts";
+import { overrideNotes, withoutBuildValues } from "./kept-variables.ts";
+import { type ComposeChoice, readComposeFiles, type ReadProject } from "./project-files.ts";
 import { proxyWarnings } from "./proxy-warning.ts";
 import { warningLines } from "./warning-lines.ts";
-import { requireName } from "../target.ts";
-import type { InputOf } from "../../contract/calls.ts";
 
 /** A job with everything that the node needs to parse it. */
 export interface ComposeSubmission {
@@ -72,18 +61,10 @@ export interface ComposeSubmission {
   readonly skipSnapshot?: true;
   /** The flags that have chosen the job. See `flagsSchema`. */
   readonly flags?: readonly string[];
-}
-
-/** Which Compose files to read, and how. */
-export interface ComposeChoice {
-  /** The files; `-` is stdin. If there is none, they are found as Docker Compose finds them. */
-  readonly files: readonly string[];
-  /** The value of --name. */
-  readonly name: string | null;
-  /** The profiles to activate. If there is none, COMPOSE_PROFILES names them. */
-  readonly profiles: readonly string[];
-  /** Replace the file `.env`. */
-  readonly envFiles: readonly string[];
+  /** Absent unless the cluster was asked for the job's variables. */
+  readonly variables?: ReadProject["variables"];
+  /** Set for a commit that a node deploys. Nothing of that node's machine belongs to the job. */
+  readonly stamp?: Stamp;
 }
 
 /** A job that was read from its Compose files but is not submitted yet. */
@@ -128,118 +109,42 @@ function imagesOf(document: Tree): ReadonlyMap<string, string> {
  */
 export async function readJob(choice: ComposeChoice): Promise<ReadJob> {
   const job = await withBuilds(await readComposeFiles(choice));
+  const outside = (choice.checkout ? relativeMounts(job.document, true) : [])
+    .filter(({ path }) => choice.checkout?.isInside(path) === false)
+    .map((mount) =>
+      problemAtMount(
+        mount,
+        `${mount.written} is outside the repository`,
+        "Use a path inside it, or a named volume.",
+      ),
+    );
+  if (outside.length > 0) throw new OrchError(invalidFault(job.file, outside));
   return { ...job, mounted: job.document, document: withTravellingFiles(job.document, lookAtPath) };
 }
 
-type ReadProject = Omit<ReadJob, "builds"> & Project;
-
 /** Loads the reader of builds only for a file that has one, because it is slow to load. */
-async function withBuilds({ secrets, variables, ...job }: ReadProject): Promise<ReadJob> {
+async function withBuilds({ project, ...job }: ReadProject): Promise<ReadJob> {
   const { document, name, defaultName, file } = job;
   if (servicesOf(document).every(([, service]) => valueAt(service, "build") === null))
     return { ...job, builds: [] };
   const { takeBuilds } = await import("../../compose/build/read.ts");
   const reading = { problems: new ProblemList(), warnings: new ProblemList() };
   const jobName = name ?? jobNameFrom(textAt(document, "name") || defaultName);
-  const taken = takeBuilds({ ...job, secrets, variables }, jobName, reading);
+  const taken = takeBuilds(project, jobName, reading);
   if (reading.problems.size > 0) throw new OrchError(invalidFault(file, reading.problems.list()));
-  return { ...job, ...taken, warnings: [...job.warnings, ...reading.warnings.list()] };
-}
-
-/** Like `readJob`, but builds and the mounts of small files stay as Docker Compose has them. */
-export async function readComposeFiles(choice: ComposeChoice): Promise<ReadProject> {
-  const reading = { problems: new ProblemList(), warnings: new ProblemList() };
-  const paths = chosenFiles(choice);
-  const [first = "-"] = paths;
-  const origin = fileOrigin(first);
-  const folder = origin === null ? process.cwd() : dirname(resolve(first));
-  const environment = userVariables(choice.envFiles, folder, reading);
-  const name = choice.name ?? projectName(environment);
-  const variables = {
-    ...environment,
-    ...(name === null ? {} : { COMPOSE_PROJECT_NAME: name }),
-    ...(choice.profiles.length === 0 ? {} : { COMPOSE_PROFILES: choice.profiles.join(",") }),
+  const [builds, rest] = [
+    JSON.stringify(taken.builds),
+    JSON.stringify(documentData(taken.document)),
+  ];
+  const variables = job.variables?.source && {
+    variables: { ...job.variables, source: withoutBuildValues(job.variables.source, builds, rest) },
   };
-  const main: MainFile[] = [];
-  for (const path of paths) main.push(await readMain(path));
-  const defaultName = origin === null ? "" : jobNameFrom(basename(folder));
-  const file = main[0]?.name ?? "stdin";
-  const source = { main, folder, defaultName, files: MACHINE_FILES, variables };
-  const project = loadProject(source, reading);
-  if (project === null || reading.problems.size > 0)
-    throw new OrchError(invalidFault(file, reading.problems.list()));
   return {
-    ...project,
-    file,
-    name,
-    defaultName,
-    origin,
-    warnings: reading.warnings.list(),
+    ...job,
+    ...taken,
+    ...variables,
+    warnings: [...job.warnings, ...reading.warnings.list()],
   };
-}
-
-/** Returns the paths of the files that the user named, or otherwise of the default files. */
-function chosenFiles(choice: ComposeChoice): readonly string[] {
-  if (choice.files.length > 0) return choice.files;
-  // COMPOSE_FILE can be set in the .env file of this folder. The file's other variables do not
-  // matter here.
-  const reading = { problems: new ProblemList(), warnings: new ProblemList() };
-  const variables = userVariables(choice.envFiles, process.cwd(), reading);
-  const problems = reading.problems.list().filter(({ path }) => path === "COMPOSE_FILE");
-  if (problems.length > 0 && process.env["COMPOSE_FILE"] === undefined)
-    throw new OrchError(invalidFault(".env", problems));
-  const named = valueOf(variables, "COMPOSE_FILE") ?? "";
-  if (named !== "") return named.split(valueOf(variables, "COMPOSE_PATH_SEPARATOR") || ":");
-  const found = findComposeFiles(process.cwd());
-  if (found.length > 0) return found;
-  const hint = "Name one: `orch run FILE`. To run an image without a file, use `--image IMAGE`.";
-  throw usageError("There is no compose.yaml in this folder or in one above it", hint);
-}
-
-/**
- * The variables of this process and of the env files or `.env`. The process's variables take
- * precedence.
- */
-function userVariables(envFiles: readonly string[], folder: string, reading: Reading): Variables {
-  const paths =
-    envFiles.length > 0 ? envFiles.map((file) => resolve(file)) : [join(folder, ".env")];
-  const texts = paths.flatMap((path) => {
-    const read = readEnvText(MACHINE_FILES, path);
-    if (read.kind === "text") return [{ name: nameOf(path), text: read.text }];
-    // Like Docker Compose, ignore a folder with this name.
-    const isFile = read.kind !== "missing" && MACHINE_FILES.read(path, 0).kind === "file";
-    if (envFiles.length === 0 && !isFile) return [];
-    throw usageError(capitalized(read.message), read.hint);
-  });
-  return withEnvFiles(texts, ownVariables(), reading);
-}
-
-function ownVariables(): Variables {
-  const set = Object.entries(process.env).filter(
-    (entry): entry is [string, string] => entry[1] !== undefined,
-  );
-  return Object.fromEntries(set);
-}
-
-function projectName(variables: Variables): string | null {
-  const name = valueOf(variables, "COMPOSE_PROJECT_NAME") ?? "";
-  if (name === "") return null;
-  requireName("job", name, "COMPOSE_PROJECT_NAME");
-  return name;
-}
-
-async function readMain(file: string): Promise<MainFile> {
-  if (file === "-")
-    return { name: "stdin", path: null, text: decodeText(await readAll(process.stdin)) };
-  const path = resolve(file);
-  const read = readText(MACHINE_FILES, path, MAX_FILE_BYTES);
-  if (read.kind === "text") return { name: nameOf(path), path, text: read.text };
-  const hint = "Name a Compose file. To run an image without a file, use `orch run --image IMAGE`.";
-  throw usageError(capitalized(read.message), read.hint || hint);
-}
-
-function capitalized(sentence: string): string {
-  return sentence.slice(0, 1).toUpperCase() + sentence.slice(1);
 }
 
 /**
@@ -253,8 +158,12 @@ export async function submit(
   flags: ImageFlags = {},
 ): Promise<JobPutView> {
   // The user may go on working while the images are built.
-  const commit = given.origin?.kind === "file" ? commitOf(dirname(given.origin.path)) : null;
-  const stamp = { ...(commit && { commit }), sender: ownSender(), flags: given.flags };
+  const stamp = given.stamp ?? {
+    ...(given.origin?.kind === "file" && commitOf(dirname(given.origin.path))),
+    sender: ownSender(),
+    flags: given.flags,
+  };
+  if (!quiet) for (const line of overrideNotes(given.variables?.origins ?? [])) note(line);
   const { submission, tell } = await prepareFolders(client, given, { quiet, sends: true });
   const request = requestOf(submission);
   const images = await prepareImages(
@@ -262,7 +171,8 @@ export async function submit(
     { ...submission, request },
     { ...flags, quiet, sends: true },
   );
-  const input = { ...request, body: { ...request.body, ...images } };
+  const variables = given.variables && { tag: given.variables.tag, source: given.variables.source };
+  const input = { ...request, body: { ...request.body, ...images, variables } };
   const answer = await client.write("PUT /v1/jobs/{name}", input, { stamp });
   await tell();
   return withWarnings(submission, quiet, answer);
@@ -293,7 +203,8 @@ export async function submitPlan(
 export function requestOf(submission: ComposeSubmission): InputOf<"PUT /v1/jobs/{name}"> {
   const { name, content, file, defaultName, origin, only, compose, skipSnapshot, overwrite } =
     submission;
-  const body = { ...content, file, defaultName, origin, bootId: bootId(), only, ...compose };
+  const machine = submission.stamp ? null : bootId();
+  const body = { ...content, file, defaultName, origin, bootId: machine, only, ...compose };
   return { name: name ?? "-", body: { ...body, skipSnapshot, overwrite } };
 }
 

@@ -1,7 +1,7 @@
 import { textAt, valueAt } from "../../compose/document/tree.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { jobNameFrom } from "../../state/names.ts";
-import { readComposeFiles } from "./submission.ts";
+import { readComposeFiles } from "./project-files.ts";
 
 /**
  * Explains a service that this folder's Compose file has, but the cluster lacks. `text` is

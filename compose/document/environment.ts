@@ -45,6 +45,7 @@ export function withOuterValues(root: Tree, variables: Variables, reading: Readi
   );
 }
 
+const IMPORT_HINT = "With `orch env import`, the cluster keeps such a file for its job.";
 const HOOKS = ["pre_start", "post_start", "pre_stop"];
 
 /** Maps each key that names settings files to the key that receives their settings. */
@@ -108,13 +109,14 @@ function readEnvFile(
   }
   const required = valueAt(item, "required");
   const isOptional = required?.kind === "scalar" && valueText(required) === "false";
-  const text = readEnvText(files, file.value);
+  const format = textAt(item, "format");
+  const text = readEnvText(files, file.value, format === "raw");
   if (text.kind === "missing" && isOptional) return none;
   if (text.kind !== "text") {
-    reading.problems.add(path, file.at, text.message, text.hint);
+    const hint = text.kind === "missing" ? IMPORT_HINT : "";
+    reading.problems.add(path, file.at, text.message, text.hint || hint);
     return none;
   }
-  const format = textAt(item, "format");
   const name = files.nameOf(file.value);
   if (format === "raw") return parseRawEnvFile(text.text, name, known, reading);
   if (format !== null && format !== "")

@@ -8,6 +8,16 @@ export interface Files {
   read(path: string, maxBytes: number): FileContent;
   /** Returns the name of a file for messages, such as `conf/app.env`. */
   nameOf(path: string): string;
+  /** Returns what the cluster keeps for the env file at this path. */
+  standIn?(path: string): StandIn | null;
+  /** Hears of each Compose file and env file that was read. */
+  onText?(path: string, text: string): void;
+}
+
+export interface StandIn {
+  readonly values: Readonly<Record<string, string>>;
+  /** Set if the values replace the file, which had this format. Otherwise they add to it. */
+  readonly imported: "dotenv" | "raw" | null;
 }
 
 export type FileContent =
@@ -60,13 +70,37 @@ export function readText(
   maxBytes: number,
 ): { readonly kind: "text"; readonly text: string } | FileProblem {
   const content = readBytes(files, path, maxBytes);
-  return content.kind === "file" ? { kind: "text", text: decodeText(content.bytes) } : content;
+  if (content.kind !== "file") return content;
+  const text = decodeText(content.bytes);
+  files.onText?.(path, text);
+  return { kind: "text", text };
 }
 
-/** Like `readText`, but the lines of the result end with line feeds. */
-export function readEnvText(files: Files, path: string): ReturnType<typeof readText> {
-  const read = readText(files, path, MAX_FILE_BYTES);
+/** Like `readText`, with the cluster's variables. The lines of the result end with line feeds. */
+export function readEnvText(
+  files: Files,
+  path: string,
+  isRaw: boolean = false,
+): ReturnType<typeof readText> {
+  const { values = {}, imported = null } = files.standIn?.(path) ?? {};
+  if (imported !== null && isRaw !== (imported === "raw")) {
+    const message = `the cluster has ${files.nameOf(path)} in another format`;
+    const hint = `Import it again ${isRaw ? "with" : "without"} --raw.`;
+    return { kind: "unreadable", message, hint };
+  }
+  const read = imported
+    ? ({ kind: "text", text: "" } as const)
+    : readText(files, path, MAX_FILE_BYTES);
+  if (read.kind !== "text") return read;
   // In a file with line feeds, a lone carriage return is part of a value, as in Docker Compose.
-  if (read.kind !== "text" || read.text.includes("\n")) return read;
-  return { kind: "text", text: read.text.replaceAll("\r", "\n") };
+  const text = read.text.includes("\n") ? read.text : read.text.replaceAll("\r", "\n");
+  const lines = Object.entries(values).map(
+    ([name, value]) => `\n${name}=${isRaw ? value : quoted(value)}`,
+  );
+  return { kind: "text", text: text + lines.join("") };
+}
+
+function quoted(value: string): string {
+  const escaped = value.replaceAll(/["\\$]/g, String.raw`\$&`);
+  return `"${escaped.replaceAll("\n", String.raw`\n`).replaceAll("\r", String.raw`\r`)}"`;
 }

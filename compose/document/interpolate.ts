@@ -197,6 +197,6 @@ function substitute(
 function required(name: string, reason: string): Refusal {
   return new Refusal(
     `the variable ${name} is required${reason === "" ? "" : `: ${reason}`}`,
-    `Set ${name} in the environment of \`orch run\`.`,
+    `Set ${name} in .env, in the environment of \`orch run\`, or with \`orch env set\`.`,
   );
 }

@@ -6,7 +6,7 @@ import { interpolate } from "./interpolate.ts";
 import { MAX_EXPANDED_CHARACTERS } from "./limits.ts";
 import { settled } from "./merge.ts";
 import { PartReader, type Scope } from "./parts.ts";
-import type { Reading } from "./problem.ts";
+import { ProblemList, type Reading } from "./problem.ts";
 import { leftOut, withProfiles } from "./profiles.ts";
 import { expandedSize, textAt, type Tree, valueAt, withEntries } from "./tree.ts";
 import { valueOf, type Variables } from "./variables.ts";
@@ -98,8 +98,23 @@ export function loadProject(options: LoadOptions, reading: Reading): Project | n
 
 const MAX_NAME_CHARACTERS = 1000;
 
+/** The name of the job that these files describe, even if they lack variables. May be empty. */
+export function projectNameOf(
+  main: readonly MainFile[],
+  variables: Variables,
+  defaultName: string,
+): string {
+  const reading = { problems: new ProblemList(), warnings: new ProblemList() };
+  const named = valueOf(variables, "COMPOSE_PROJECT_NAME") ? [] : main;
+  const trees = named.flatMap(({ text, name }) => parseTrees(text, name, reading) ?? []);
+  return valueOf(withProjectName({ variables, defaultName }, trees), "COMPOSE_PROJECT_NAME") ?? "";
+}
+
 /** Files can use the name of their job as `COMPOSE_PROJECT_NAME`. */
-function withProjectName(options: LoadOptions, trees: readonly Tree[]): Variables {
+function withProjectName(
+  options: Pick<LoadOptions, "variables" | "defaultName">,
+  trees: readonly Tree[],
+): Variables {
   const { variables, defaultName } = options;
   const known = valueOf(variables, "COMPOSE_PROJECT_NAME") ?? "";
   if (known !== "") return variables;

@@ -32,8 +32,8 @@ export type Place =
   | { readonly content: string }
   | { readonly source: string; readonly seed: Seed | null };
 
-/** Leaves out shared mounts, whose path all nodes have. */
-export function relativeMounts(root: Tree): readonly RelativeMount[] {
+/** Shared mounts, whose path all nodes have, count only `withShared`. */
+export function relativeMounts(root: Tree, withShared: boolean = false): readonly RelativeMount[] {
   const services = valueAt(root, "services");
   const writes = writtenPaths(root);
   return [...(services?.kind === "map" ? services.entries : [])].flatMap(([service, { value }]) =>
@@ -41,7 +41,7 @@ export function relativeMounts(root: Tree): readonly RelativeMount[] {
       const [source, target] = [valueAt(tree, "source"), textAt(tree, "target")];
       if (source?.kind !== "scalar" || source.relative === undefined || target === null) return [];
       const shared = valueAt(valueAt(tree, "x-orch") ?? source, "shared");
-      if (shared?.kind === "scalar" && String(shared.value) === "true") return [];
+      if (!withShared && shared?.kind === "scalar" && String(shared.value) === "true") return [];
       const mustTravel = travelMark(tree) === true;
       // Such a mount expects disks to appear below it.
       const spreads = /slave|shared/.test(

@@ -3,7 +3,7 @@ import { noticeSchema } from "../cluster.ts";
 import { takeOverViewSchema } from "./take-over.ts";
 import { replicaCountsSchema } from "../../state/schemas/command.ts";
 import type { DataOf } from "../../state/schemas/data-of.ts";
-import { commitSchema } from "../../state/schemas/jobs/stamp.ts";
+import { commitSchema, releaseSchema } from "../../state/schemas/jobs/stamp.ts";
 import { faultSchema, problemSchema, shape } from "../common.ts";
 import { flag, jobParams, NAME_SCHEMA, READ_QUERY } from "../input.ts";
 import { listOf, one, read, write } from "../route.ts";
@@ -28,6 +28,8 @@ export const versionSchema = shape("Version", {
     .optional()
     .describe("What the names of the first 20 images stood for, where that is known"),
   commit: commitSchema.optional().describe("The git commit of its code, as the client claimed"),
+  release: releaseSchema.partial().optional().describe("The branch and subject of that commit"),
+  variables: z.int().optional().describe("The revision of the variables that the cluster keeps"),
   by: text.optional().describe("The user who made it: `token NAME` or `admin on NODE`"),
   sender: text.optional().describe("Who sent it, as the client claimed"),
   flags: z.array(text).optional().describe("How `orch run` chose the job, as the client claimed"),

@@ -261,7 +261,7 @@ export const JOB_ROUTES = {
     path: "/v1/jobs/{name}",
     summary: "Submits a job as a Compose file or as a spec",
     params: submissionParams,
-    headers: ["if-match", "orch-commit", "orch-sender", "orch-flags"],
+    headers: ["if-match", "orch-commit", "orch-sender", "orch-flags", "orch-release"],
     body: submissionSchema,
     answer: one(jobPutSchema),
     faults: [

@@ -4,6 +4,7 @@ import { buildInputsSchema, imagePinSchema } from "../../state/schemas/services/
 import { jobSpecSchema, MAX_SERVICES, originSchema } from "../../state/schemas/jobs/job.ts";
 import { volumeSchema } from "../../state/schemas/services/mount.ts";
 import { MAX_VOLUMES, nameSchema, serviceSchema } from "../../state/schemas/services/service.ts";
+import { sourceSchema } from "./variables.ts";
 
 /**
  * The spec of a job as a client sends it. The fields below may be left out.
@@ -108,6 +109,12 @@ export const submissionSchema = z
       .boolean()
       .nullish()
       .describe("Lets edited files replace those that were changed on their node too"),
+    variables: z
+      .strictObject({
+        tag: z.string().max(100).describe("That of the cluster's variables which the job uses"),
+        source: sourceSchema.nullable().describe("For a later change of them; its form can change"),
+      })
+      .nullish(),
     spec: specInputSchema.nullish().describe("The job as data, instead of a Compose file"),
   })
   .refine(

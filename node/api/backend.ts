@@ -32,6 +32,8 @@ import type { NodeVolumes } from "../features/volumes/node-volumes.ts";
 import type { Courier } from "../features/notify/courier.ts";
 import type { Repositories } from "../features/backups/repositories.ts";
 import type { HeldKeys } from "../features/secrets/key-rotation.ts";
+import type { OpenRunner } from "../features/runner/runner.ts";
+import type { ImageNews } from "../features/images/news/news.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -53,6 +55,12 @@ export interface Backend {
    * `configKey`. Throws OrchError `key-missing` or `unreachable`.
    */
   seal(name: string, content: Uint8Array): Promise<string>;
+  /** Opens a secret that orch keeps for a job. */
+  unseal(name: string, data: string): Promise<Uint8Array>;
+  readonly openRunner: OpenRunner;
+  /** Has the manager list a repository's branches now. */
+  readonly pollRepository: (job: string) => Promise<void>;
+  readonly imageNews: ImageNews["list"];
   /**
    * Yields the events after the log index `since`, and then new events as they happen, until
    * `signal` aborts. With `isSwarmPast`, yields only the past events that the Docker API shows.

@@ -16,6 +16,7 @@ import type { Query, UserCommand } from "../core/request.ts";
 import { METRICS_TYPE } from "../features/metrics/cluster-metrics.ts";
 import type { Backend } from "./backend.ts";
 import { within } from "../../io/waits.ts";
+import { tooEarlyFault } from "../../state/feature-level.ts";
 
 /**
  * Joins the routes of contract/ with their handlers. A handler receives parsed input and returns
@@ -161,6 +162,12 @@ export function handlersOf<Table extends Record<keyof Table, RouteDefinition>>(
   return keysOf(table).map((id) => withHandler(id, table[id], handlers[id]));
 }
 
+/** For a request whose commands do not show that it needs level 5. Throws OrchError `too-old`. */
+export function requireLevel5({ featureLevel }: Pick<Backend, "featureLevel">): void {
+  if (featureLevel < 5)
+    throw new OrchError(tooEarlyFault({ level: 5, place: "" }, featureLevel, null));
+}
+
 /** A handler that sends one query to the cluster and returns the answer. */
 export function reads<C extends Call>(query: (call: C) => Query): Handler<C> {
   return async (call) => {
@@ -194,7 +201,10 @@ function withHandler<D extends RouteDefinition>(
     ...route,
     id,
     run: async (raw, context, token) => {
-      const { stamp, ...headers } = headersOf(route.headers, raw.headers);
+      const known = route.headers.filter(
+        (name) => name !== "orch-release" || context.backend.featureLevel >= 5,
+      );
+      const { stamp, ...headers } = headersOf(known, raw.headers);
       const params = parse<D["params"]>("path", route.params, raw.params);
       const query = parse<D["query"]>("query", route.query, raw.query);
       const body = parse<D["body"]>("body", route.body, raw.body);
@@ -262,6 +272,7 @@ function headersOf(
     ...(commit && { commit }),
     ...(sender !== undefined && { sender }),
     ...(flags && { flags }),
+    ...(parsed["orch-release"] && { release: parsed["orch-release"] }),
   };
   return {
     stamp: Object.keys(stamp).length === 0 ? null : stamp,

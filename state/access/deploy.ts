@@ -12,7 +12,7 @@ import { type AccessState, Neighbours } from "./neighbours.ts";
 import { type Lack, lackFault, linkHint } from "./refusal.ts";
 import { serviceNeeds } from "./services.ts";
 import { snapshotsOf } from "../job-snapshots/snapshots.ts";
-import { SITE_GRANT, siteFault, SNAPSHOTS_GRANT } from "./grants.ts";
+import { rightFault, SITE_GRANT, siteFault, SNAPSHOTS_GRANT, VARIABLES_GRANT } from "./grants.ts";
 import { datasetOf } from "../data/dataset.ts";
 import { jobOfVolume } from "../indexes.ts";
 import { byService, type JobIndex } from "../jobs/service-index.ts";
@@ -20,6 +20,7 @@ import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
 import { homePaths, nestedPaths } from "../jobs/home.ts";
 import { hasSwarmMeaning } from "../jobs/job.ts";
 import { predates } from "../replay-rules.ts";
+import { readJobSecretName } from "../names.ts";
 
 /* What a token with the role `deploy` may do. See decision 0121. */
 
@@ -63,6 +64,12 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "data-request": refuseCopy,
   "job-backup": refuseBackup,
   "data-accept": DENIED,
+  "task-enter": (state, token, { task }) => refuseEntering(state, token, state.tasks.get(task)),
+  "git-deploy": (state, token, { job }) => refuseChange(state, token, job),
+  "git-listing": DENIED,
+  "git-begin": DENIED,
+  "git-end": DENIED,
+  "receiver-images": DENIED,
   "job-restore": DENIED,
   "service-put": DENIED,
   "service-rollback": DENIED,
@@ -87,8 +94,8 @@ const COMMAND_RULES: { readonly [Kind in keyof Commands]: Rule<Commands[Kind]> |
   "config-put": DENIED,
   "config-remove": DENIED,
   "config-restore": DENIED,
-  "secret-put": DENIED,
-  "secret-remove": DENIED,
+  "secret-put": refuseSecret,
+  "secret-remove": refuseSecret,
   "secret-restore": DENIED,
   "config-labels": DENIED,
   "network-create": DENIED,
@@ -290,6 +297,20 @@ export function refuseClone(
   );
 }
 
+/** An admin's `orch run` fills its file with the variables too, so a change needs a grant. */
+function refuseSecret(
+  state: AccessState,
+  token: Deployer,
+  { name }: { readonly name: string },
+): Fault | null {
+  const { kind, job } = readJobSecretName(name) ?? {};
+  if (job === undefined || kind === "git") return roleFault(token, "make this change");
+  return (
+    refuseChange(state, token, job) ??
+    (kind === "source" ? null : rightFault(token, VARIABLES_GRANT, "change a job's variables"))
+  );
+}
+
 function refuseForeign(
   state: AccessState,
   token: Deployer,
@@ -326,7 +347,7 @@ interface Wish {
  * The services of a job share networks, volumes and namespaces. So a token that puts its own code
  * into one of them needs the powers of all, also of those that are about to be replaced.
  */
-function refuseChange(
+export function refuseChange(
   state: AccessState,
   token: Deployer,
   job: string,

@@ -23,6 +23,11 @@ const READ_ONLY = ":ro";
 export const SNAPSHOTS_GRANT = "snapshots";
 /** Lets a token look after the data and the visitors of its jobs. */
 export const SITE_GRANT = "site";
+/** Lets a token change the variables of its jobs. */
+export const VARIABLES_GRANT = "variables";
+/** Lets a token build on a node. */
+export const BUILD_GRANT = "build";
+const LEVEL_5_GRANTS: readonly string[] = [VARIABLES_GRANT, BUILD_GRANT];
 const LEVEL_4_GRANTS: readonly string[] = [SNAPSHOTS_GRANT, SITE_GRANT];
 
 const FLAG: Kind = { value: null, isPower: true };
@@ -36,6 +41,8 @@ const KINDS = {
   priority: FLAG,
   [SNAPSHOTS_GRANT]: { value: null, isPower: false },
   [SITE_GRANT]: { value: null, isPower: false },
+  [VARIABLES_GRANT]: { value: null, isPower: false },
+  [BUILD_GRANT]: { value: null, isPower: false },
   capability: kind("NET_ADMIN", true, /^(?!CAP_)[A-Z_*]+$/),
   device: kind("/dev/dri/*", true, /^[\w./:=*-]+$/),
   driver: kind("nfs", true, /^[\w./:*-]+$/),
@@ -53,7 +60,7 @@ const KINDS = {
 
 type KindName = keyof typeof KINDS;
 type Flag = "privileged" | "process" | "docker-socket" | "priority";
-type Right = typeof SNAPSHOTS_GRANT | typeof SITE_GRANT;
+type Right = "snapshots" | "site" | "variables" | "build";
 type Named = Exclude<KindName, Flag | Right | "host-path" | "domain" | "port">;
 
 function kind(example: string, isPower: boolean, form: Pick<RegExp, "test">): Kind {
@@ -82,9 +89,9 @@ function portsIn(text: string): readonly [first: number, last: number] | null {
 
 /** Returns why a text is no grant, or null if it is one. */
 export function grantFault(text: string, featureLevel = Infinity): Fault | null {
-  const kinds = keysOf(KINDS).filter(
-    (each) => !predates(featureLevel, "site-grants") || !LEVEL_4_GRANTS.includes(each),
-  );
+  const kinds = keysOf(KINDS)
+    .filter((each) => !predates(featureLevel, "site-grants") || !LEVEL_4_GRANTS.includes(each))
+    .filter((each) => featureLevel >= 5 || !LEVEL_5_GRANTS.includes(each));
   const [, word, value] = /^([^=]*)(?:=(.*))?$/s.exec(text) ?? [];
   const name = kinds.find((each) => each === word);
   const refusal = (hint: string): Fault =>
@@ -113,10 +120,23 @@ export const PRIVILEGED: Need = flagNeed("privileged");
 
 /** Returns why the token may not do `what`, or null if it has the grant `site`. */
 export function siteFault(token: Pick<Token, "name" | "grants">, what: string): Fault | null {
-  if (token.grants.includes(SITE_GRANT)) return null;
-  const hint = `An admin can make a token that may, by adding \`--allow ${SITE_GRANT}\` to \`orch token create\`.`;
-  const message = `The token "${token.name}" lacks the grant ${SITE_GRANT}, which it needs to ${what}`;
-  return fault("forbidden", message, hint, { token: token.name, grants: [SITE_GRANT] });
+  return rightFault(token, SITE_GRANT, what);
+}
+
+export function rightFault(
+  token: Pick<Token, "name" | "grants">,
+  right: Right,
+  what: string,
+): Fault | null {
+  if (token.grants.includes(right)) return null;
+  const hint = `An admin can make a token that may, by adding \`--allow ${right}\` to \`orch token create\`.`;
+  const message = `The token "${token.name}" lacks the grant ${right}, which it needs to ${what}`;
+  return fault("forbidden", message, hint, { token: token.name, grants: [right] });
+}
+
+/** See `Kind`. */
+export function grantsPower(grant: string): boolean {
+  return Object.entries(KINDS).some(([name, each]) => each.isPower && grant.split("=")[0] === name);
 }
 
 /** What no grant can name needs the highest one. */

@@ -52,7 +52,7 @@ import { applyPlan } from "./plan.ts";
 import { applyReports } from "./tasks/reports.ts";
 import { applyVolumeAdopt } from "./data/volume-adopt.ts";
 import { applyVolumeForget, applyVolumeGone } from "./data/volumes.ts";
-import type { Command } from "../command.ts";
+import type { Command, CommandOf } from "../command.ts";
 import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { applyServiceRemove, applyServiceRollback, applyWithLogin } from "./services/services.ts";
@@ -63,6 +63,7 @@ import { applyStartEmpty } from "./data/empty-start.ts";
 import {
   applyNotify,
   applyReceiverDelivery,
+  applyReceiverImages,
   applyReceiverMute,
   applyReceiverTold,
   withReceiver,
@@ -91,6 +92,9 @@ import { withRestoredRights, withWorkerRights } from "./jobs/workers.ts";
 import { applyComparison } from "./jobs/comparison.ts";
 import { applyPortsFilter } from "./overlay/kept-ports.ts";
 import { applyMirrorResult, applyMirrorStep } from "./data/mirror-sets.ts";
+import { applyGitDeploy, applyGitListing, withRepository } from "./git/repositories.ts";
+import { applyGitBegin, applyGitEnd } from "./git/runs.ts";
+import { applyTaskEnter } from "./tasks/enter.ts";
 
 /** Applies a command by the rule for its kind. */
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
@@ -202,16 +206,23 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "config-restore":
       return applyConfigRestore(tables, "config", command, change);
     case "secret-put":
-      if (command.name === API_CA_SECRET) return applyApiCa(tables, command, change);
-      return withReceiver(tables, command, () => applyConfigPut(tables, "secret", command, change));
     case "secret-remove":
-      return withReceiver(tables, command, () =>
-        applyConfigRemove(tables, "secret", command, change),
-      );
     case "secret-restore":
-      return withReceiver(tables, command, () =>
-        applyConfigRestore(tables, "secret", command, change),
+      return withRepository(tables, command, change, () =>
+        withReceiver(tables, command, () => applySecret(tables, command, change)),
       );
+    case "git-listing":
+      return applyGitListing(tables, command, change);
+    case "git-begin":
+      return applyGitBegin(tables, command, change);
+    case "git-end":
+      return applyGitEnd(tables, command, change);
+    case "git-deploy":
+      return applyGitDeploy(tables, command, change);
+    case "task-enter":
+      return applyTaskEnter(tables, command, change);
+    case "receiver-images":
+      return applyReceiverImages(tables, command, change);
     case "config-labels":
       return applyConfigLabels(tables, command, change);
     case "task-restart":
@@ -301,4 +312,16 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     default:
       return unreachable(command);
   }
+}
+
+function applySecret(
+  tables: Tables,
+  command: CommandOf<"secret-put" | "secret-remove" | "secret-restore">,
+  change: Change,
+): Outcome {
+  if (command.kind === "secret-remove") return applyConfigRemove(tables, "secret", command, change);
+  if (command.kind === "secret-restore")
+    return applyConfigRestore(tables, "secret", command, change);
+  if (command.name === API_CA_SECRET) return applyApiCa(tables, command, change);
+  return applyConfigPut(tables, "secret", command, change);
 }

@@ -5,13 +5,14 @@ import type { CommandOf } from "../command.ts";
 import { isReceiverName, RECEIVER_PREFIX } from "../names.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import {
+  awaitsImages,
   MAX_OUTBOX,
   MAX_RECEIVERS,
   type Receiver,
   SETTINGS_LABEL,
   takesNotifications,
 } from "../receivers.ts";
-import { receiverSettingsSchema } from "../schemas/receiver.ts";
+import { MAX_NOTES, receiverSettingsSchema } from "../schemas/receiver.ts";
 import { blank, type Change, type Tables } from "../tables/tables.ts";
 import { predates } from "../replay-rules.ts";
 
@@ -49,7 +50,8 @@ export function withReceiver(
   const outcome = apply();
   const old = rows.get(name);
   const kept = old !== undefined && settings.kind !== "heartbeat" ? old : FRESH;
-  if (outcome.kind === "done") tables.receivers.put({ ...kept, ...settings, name, failure: null });
+  const { topics: _replaced, ...rest } = { topics: [], ...kept };
+  if (outcome.kind === "done") tables.receivers.put({ ...rest, ...settings, name, failure: null });
   return outcome;
 }
 
@@ -130,6 +132,7 @@ export function applyNotify(
     revision: revision + 1,
     told,
     deployments: row.deployments.slice(deployments),
+    ...(row.notes && { notes: row.notes.slice(news.notes?.length ?? 0) }),
     outbox: [...row.outbox, { ...news, id, dateMs }],
   });
   return CHANGED;
@@ -144,4 +147,25 @@ export function noteFailedDeployment(
   for (const row of Array.from(tables.receivers.rows.values()))
     if (takesNotifications(row, timeMs) && row.deployments.length < MAX_OUTBOX)
       tables.receivers.put({ ...row, deployments: [...row.deployments, failed] });
+}
+
+export function noteSuccess(tables: Tables, line: string, { timeMs }: Change): void {
+  for (const row of Array.from(tables.receivers.rows.values()))
+    if (takesNotifications(row, timeMs) && row.topics?.includes("deployments"))
+      tables.receivers.put(withNotes(row, [line]));
+}
+
+export function applyReceiverImages(
+  tables: Tables,
+  { notes }: CommandOf<"receiver-images">,
+  { timeMs }: Change,
+): Outcome {
+  const due = [...tables.receivers.rows.values()].filter((row) => awaitsImages(row, timeMs));
+  for (const row of due) tables.receivers.put({ ...withNotes(row, notes), imagesAtMs: timeMs });
+  return due.length === 0 ? UNCHANGED : CHANGED;
+}
+
+function withNotes(row: Receiver, lines: readonly string[]): Receiver {
+  const added = lines.map((line) => line.slice(0, 1_000).toWellFormed());
+  return { ...row, notes: [...(row.notes ?? []), ...added].slice(0, MAX_NOTES) };
 }

@@ -9,6 +9,7 @@ import { jobOfVolume } from "../indexes.ts";
 import { isTerminal } from "../tasks/task.ts";
 import { type Clone, namesOfJob, supersedes } from "../data/clones.ts";
 import { commandsOf } from "./overlaps.ts";
+import { isPreview } from "../git/repository.ts";
 
 /* Decides whether a clone may leave its phase. */
 
@@ -88,5 +89,6 @@ function isObsolete(state: DataState, clone: Clone, now: Millis): boolean {
   if (clone.isPast) return ![...namesOfJob(state, name)].some((each) => state.jobs.has(each));
   if (phase === "gone" || purpose === "rename")
     return now > phaseAtMs + FOLLOWED_MS && !supersedes(state, clone);
-  return !state.jobs.has(name) && !state.volumes.hasAny(jobOfVolume, name);
+  // A preview is isolated before it has a job, and ends only with its branch.
+  return !isPreview(clone) && !state.jobs.has(name) && !state.volumes.hasAny(jobOfVolume, name);
 }

@@ -176,11 +176,17 @@ export class JobHistory {
   }
 
   /** The stamp for a new version that has the code of version `from`, and its own sender. */
-  stampFrom(job: string, from: number, own: Stamp = {}): Stamp | undefined {
-    const commit = this.of(job).find(({ version }) => version === from)?.stamp?.commit;
-    const { sender } = own;
-    if (sender === undefined) return commit && { commit };
-    return { ...(commit && { commit }), sender };
+  stampFrom(job: string, from: number, { sender }: Stamp = {}): Stamp | undefined {
+    const versions = this.of(job);
+    const earlier = versions.find(({ version }) => version === from)?.stamp;
+    const { commit, release, variables = 0 } = earlier ?? {};
+    const stamp = {
+      ...(commit && { commit }),
+      ...(sender !== undefined && { sender }),
+      ...(release && { release }),
+      ...(versions.at(-1)?.stamp?.variables !== undefined && { variables }),
+    };
+    return Object.keys(stamp).length === 0 ? undefined : stamp;
   }
 
   /** Saves a copy of the tables the work of adding up all sizes. */

@@ -46,6 +46,7 @@ import {
   isolationSchema,
 } from "./data/clone.ts";
 import { since } from "./levels.ts";
+import { gitCommands } from "./git/repository.ts";
 
 /** Set if the tasks later go on in their containers, as under Docker Compose. */
 const keepsContainers = since(5, z.literal(true)).optional();
@@ -333,6 +334,9 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     stamp,
   }),
   ...receiverUserCommands,
+  ...gitCommands,
+  /** Changes nothing but the events. `how` is the message. */
+  since(5, z.object({ kind: z.literal("task-enter"), task: text.brand<"task">(), how: text })),
   keyRotateSchema,
   ...tokenUserCommands,
   z.object({ kind: z.literal("config-put"), ...put }),

@@ -1,7 +1,8 @@
 import { z } from "zod";
-import { RECEIVER_KINDS } from "../names.ts";
+import { RECEIVER_KINDS, RECEIVER_TOPICS } from "../names.ts";
 import { deploymentFailureSchema } from "./jobs/deployment.ts";
 import { countSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 
 const text = z.string();
 const DAY_MS = 86_400_000;
@@ -12,7 +13,13 @@ export const receiverSettingsSchema = z.object({
   host: text.max(300),
   /** How long a problem must last. For a heartbeat, the time between two requests. */
   delayMs: z.int().min(1_000).max(DAY_MS),
+  /** What it hears of besides problems. */
+  topics: since(5, z.array(z.enum(RECEIVER_TOPICS)).optional()),
 });
+
+export const MAX_NOTES = 20;
+/** Lines that report no problem. */
+const notes = z.array(text.max(1_000)).max(MAX_NOTES);
 
 const subject = z.object({ kind: z.enum(["cluster", "node", "job", "service"]), name: text });
 const advice = z.object({ purpose: text, arguments: z.array(text) }).nullable();
@@ -39,6 +46,7 @@ export const newsSchema = z.object({
   moreResolved: countSchema,
   /** How many problems of earlier notifications go on. */
   ongoing: countSchema,
+  notes: since(5, notes.optional()),
 });
 
 export const notificationSchema = newsSchema.extend({ id: text, dateMs: z.int() });
@@ -51,6 +59,10 @@ export const receiverSchema = receiverSettingsSchema.extend({
   told: z.array(toldSchema),
   /** The failed deployments that no notification has yet. */
   deployments: z.array(deploymentFailureSchema.extend({ job: text, version: countSchema })),
+  /** The notes that no notification has yet. */
+  notes: since(5, notes.optional()),
+  /** When the images were last checked for it. */
+  imagesAtMs: since(5, countSchema.optional()),
   /** The notifications that the receiver has yet to accept, the oldest first. */
   outbox: z.array(notificationSchema),
   deliveredAtMs: countSchema.nullable(),
@@ -72,6 +84,8 @@ export const receiverUserCommands = [
   }),
   /** A log holder has told the receiver of a problem while nobody could write to the log. */
   z.object({ kind: z.literal("receiver-told"), receiver: text, ...headline }),
+  /** The result of the weekly check of images, for the receivers that are due to get one. */
+  since(5, z.object({ kind: z.literal("receiver-images"), notes })),
 ] as const;
 
 /** Queues a notification. It has the first `deployments` of the receiver's failed ones. */

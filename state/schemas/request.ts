@@ -116,6 +116,13 @@ const queries = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("worker-token") }),
   z.object({ kind: z.literal("connection-key") }),
   z.object({ kind: z.literal("receivers") }),
+  /** The sealed secrets that orch keeps for a job, which need not exist. */
+  since(5, z.object({ kind: z.literal("job-secrets"), job: text })),
+  since(5, z.object({ kind: z.literal("repositories") })),
+  /** Without `job`, the last deployment of each job. */
+  since(5, z.object({ kind: z.literal("deployments"), job: text.nullable() })),
+  /** Without `commit`, that of the newest run. */
+  since(5, z.object({ kind: z.literal("run-log"), job: text, commit: text.nullable() })),
   /** These two have no answer. They are refused if a token may not submit, or enter the task. */
   jobPutSchema.pick({ spec: true, only: true }).extend({ kind: z.literal("submission-access") }),
   z.object({ kind: z.literal("task-access"), task: text }),

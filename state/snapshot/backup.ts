@@ -25,6 +25,8 @@ const LEFT_OUT: ReadonlySet<string> = new Set([
   "keptData",
   "backupTargets",
   "receivers",
+  "repositories",
+  "branches",
   // A restore would bring back the tokens that were revoked since.
   "tokens",
 ]);

@@ -64,6 +64,9 @@ import { type Clone, CLONES } from "../data/clones.ts";
 import { predates } from "../replay-rules.ts";
 import { withKeptPorts } from "../ports/kept-ports.ts";
 import { MIRROR_SETS, setsOfParts } from "../data/mirror-sets.ts";
+import { type Branch, BRANCHES, REPOSITORIES, type Repository } from "../git/repository.ts";
+import { REVISION_LABEL, revisionOf } from "../jobs/variables.ts";
+import { type JobSecret, jobSecretName } from "../names.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {
@@ -151,6 +154,8 @@ export class Tables {
   readonly takeOvers: Table<string, TakeOver> = this.#table(TAKE_OVERS);
   readonly mirrorSets: Table<string, MirrorSet> = this.#table(MIRROR_SETS);
   readonly receivers: Table<string, Receiver> = this.#table(RECEIVERS);
+  readonly repositories: Table<string, Repository> = this.#table(REPOSITORIES);
+  readonly branches: Table<string, Branch> = this.#table(BRANCHES);
   readonly tokens: Table<string, Token> = this.#table(TOKENS);
   readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
   readonly formerAddresses: Table<string, FormerAddress> = this.#table(FORMER_ADDRESSES);
@@ -330,7 +335,8 @@ export class Tables {
       followAddresses(this.formerAddresses, before, after);
     const swarm = this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
-    if (this.history.record(job, cause, stamp, change.by).some(hasFiles))
+    const stamped = job.version === old?.version ? stamp : this.#withVariables(job, stamp, change);
+    if (this.history.record(job, cause, stamped, change.by).some(hasFiles))
       this.#mayHaveUnused = true;
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
       this.history.mark(job.name, first, last, true);
@@ -341,11 +347,28 @@ export class Tables {
     change.events.push({ ...blank(change, "job"), job: job.name, service, message, swarm });
   }
 
+  /** Puts the stamp's revision of the variables into effect, or else stamps the one in effect. */
+  #withVariables({ name }: Job, stamp: Stamp | undefined, change: Change): Stamp | undefined {
+    const secret = this.secrets.rows.get(jobSecretName("env", name));
+    if (secret === undefined) return stamp;
+    const variables = stamp?.variables ?? revisionOf(secret);
+    const labels = { [REVISION_LABEL]: String(variables) };
+    if (variables !== revisionOf(secret))
+      this.putConfig("secret", { ...secret, labels }, change, null);
+    return { ...stamp, variables };
+  }
+
+  removeJobSecret(kind: JobSecret, job: string, change: Change): void {
+    const secret = this.secrets.rows.get(jobSecretName(kind, job));
+    if (secret !== undefined) this.removeConfig("secret", secret, change);
+  }
+
   /** Removes the record of a job that has no tasks. Another job can then get its name. */
   removeJob(job: Job, change: Change): void {
     this.#mayHaveUnused ||= job.spec.services.some(hasFiles);
     this.#dropTimetables(job.spec, []);
     this.jobs.remove(job.name);
+    this.removeJobSecret("source", job.name, change);
     if (!predates(this.cluster.featureLevel, "former-addresses"))
       followAddresses(this.formerAddresses, job.spec, undefined);
     if (this.history.remove(job.name).some(hasFiles)) this.#mayHaveUnused = true;

@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readComposeFiles } from "../../cli/submit/submission.ts";
+import { readComposeFiles } from "../../cli/submit/project-files.ts";
 import { valueAt, withEntries, type Tree } from "../../compose/document/tree.ts";
 import { OrchError } from "../../lib/errors.ts";
 

@@ -18,6 +18,7 @@ export interface AddFlags {
   readonly from?: string;
   readonly after?: string;
   readonly every?: string;
+  readonly also?: ReceiverView["topics"];
   readonly test: boolean;
 }
 
@@ -26,7 +27,7 @@ export async function notifyAdd(
   { client, json, quiet }: CommandContext,
   name: string,
   given: string,
-  { after, every, kind = every ? "heartbeat" : undefined, to, from, test }: AddFlags,
+  { after, every, kind = every ? "heartbeat" : undefined, to, from, also, test }: AddFlags,
 ): Promise<void> {
   if (kind === "heartbeat" ? after !== undefined : every !== undefined)
     throw usageError("A heartbeat takes --every, and the other kinds take --after", "");
@@ -37,7 +38,7 @@ export async function notifyAdd(
   const body = { url, kind, to: to?.flatMap((each) => each.split(",")), from, delayMs };
   const written = await client.write("PUT /v1/receivers/{name}", {
     name,
-    body: { ...body, skipsTest: !test },
+    body: { ...body, topics: also, skipsTest: !test },
   });
   const receiver = (await client.get("/v1/receivers")).find((each) => each.name === name);
   if (json) return printJson({ ...receiver, test: written.test });

@@ -12,12 +12,14 @@ import { print, printJson } from "../../output/output.ts";
 import { Progress } from "../../output/progress.ts";
 import { type ComposeSubmission, readSubmission, requestOf } from "../../submit/submission.ts";
 import { requireName } from "../../target.ts";
+import { keptBy, type KeptLookup } from "../../submit/kept-variables.ts";
 
 export interface BuildFlags {
   readonly name?: string;
   readonly file?: readonly string[];
   readonly profile?: readonly string[];
   readonly envFile?: readonly string[];
+  readonly localEnv?: boolean;
   readonly pull?: boolean;
   readonly cache: boolean;
   readonly buildArg?: readonly string[];
@@ -29,7 +31,7 @@ export async function build(
   services: readonly string[],
   flags: BuildFlags,
 ): Promise<void> {
-  const job = await readFor(services, flags);
+  const job = await readFor(context.client, services, flags);
   const progress = new Progress(context);
   const tags = new BuildTags();
   try {
@@ -60,12 +62,19 @@ export async function build(
 }
 
 /** As in Docker Compose, a service that is named needs no --profile. */
-async function readFor(services: readonly string[], flags: BuildFlags): Promise<ComposeSubmission> {
+async function readFor(
+  client: Client,
+  services: readonly string[],
+  flags: BuildFlags,
+): Promise<ComposeSubmission> {
   const { name = null, file: files = [], profile: profiles = [], envFile: envFiles = [] } = flags;
   if (name !== null) requireName("job", name);
-  let job = await readSubmission({ files, name, profiles, envFiles });
+  // A build works without a cluster too.
+  const kept: KeptLookup = (job) => keptBy(client)(job).catch(() => null);
+  const choice = { files, name, envFiles, kept, prefersLocal: flags.localEnv };
+  let job = await readSubmission({ ...choice, profiles });
   if (services.some((service) => !job.images.has(service)) && !files.includes("-"))
-    job = await readSubmission({ files, name, profiles: ["*"], envFiles });
+    job = await readSubmission({ ...choice, profiles: ["*"] });
   const known = job.builds.map(({ service }) => service);
   if (known.length === 0)
     throw usageError(

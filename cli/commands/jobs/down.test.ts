@@ -30,6 +30,8 @@ test("only the volumes that a job has created for itself go with it", () => {
   ]);
 });
 
+const NO_CLUSTER = { find: async () => null };
+
 test("the project's file protects its external volumes, also if the user names the job", async () => {
   const folder = mkdtempSync(join(tmpdir(), "orch-down-"));
   onTestFinished(() => {
@@ -38,11 +40,11 @@ test("the project's file protects its external volumes, also if the user names t
   });
   const file = join(folder, "compose.yaml");
   vi.stubEnv("COMPOSE_FILE", file).stubEnv("XDG_STATE_HOME", folder);
-  expect(await declaredExternal("shop")).toEqual([]);
+  expect(await declaredExternal(NO_CLUSTER, "shop")).toEqual([]);
   const volumes = "volumes: {data: {external: true, name: shop_data}}";
   writeFileSync(file, `name: shop\nservices: {db: {image: db}}\n${volumes}`);
-  expect([await declaredExternal("shop"), await declaredExternal("blog")]).toEqual([
-    ["shop_data"],
-    [],
-  ]);
+  expect([
+    await declaredExternal(NO_CLUSTER, "shop"),
+    await declaredExternal(NO_CLUSTER, "blog"),
+  ]).toEqual([["shop_data"], []]);
 });

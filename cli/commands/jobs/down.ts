@@ -26,7 +26,7 @@ export async function down(
   const { client } = context;
   if (text !== undefined && parseTarget(text).kind !== "job-or-task")
     throw usageError("`orch down` removes a whole job", `Use \`orch stop ${text}\`.`);
-  const project = text === undefined ? await readProject() : null;
+  const project = text === undefined ? await readProject(client) : null;
   const name = project?.name ?? text ?? "";
   const all = await client.get("/v1/jobs");
   const job = all.find((each) => each.name === name);
@@ -39,7 +39,7 @@ export async function down(
   const survey =
     flags.volumes === true ? await client.get("/v1/engine-volumes").catch(needsAdmin) : null;
   const external =
-    project?.externalVolumes ?? (survey === null ? [] : await declaredExternal(name));
+    project?.externalVolumes ?? (survey === null ? [] : await declaredExternal(client, name));
   const { doomed, kept } = sortVolumes(name, survey?.volumes ?? [], external);
   const silent = await nodesWithTraces(client, name, survey?.silent ?? []);
   if (jobs.length + doomed.length + silent.length === 0)
@@ -91,8 +91,11 @@ function needsAdmin(error: unknown): never {
 }
 
 /** Once a job is gone, only its file says which of the volumes that it has created are external. */
-export async function declaredExternal(job: string): Promise<readonly string[]> {
-  const project = await readProject().catch(() => null);
+export async function declaredExternal(
+  client: Pick<Client, "find">,
+  job: string,
+): Promise<readonly string[]> {
+  const project = await readProject(client).catch(() => null);
   return project?.name === job ? project.externalVolumes : [];
 }
 

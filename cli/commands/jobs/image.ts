@@ -107,3 +107,34 @@ function shortKey(key: string): string {
 function imageArchitecture(architecture: string): string {
   return architecture === "x64" ? "amd64" : architecture;
 }
+
+/** A registry may need seconds for the tags of one image. */
+const OUTDATED_MS = 300_000;
+
+/** `orch image outdated` */
+export async function imageOutdated({
+  client,
+  json,
+  quiet,
+  timeoutMs,
+}: CommandContext): Promise<void> {
+  const all = await client.get("/v1/images/outdated", {}, timeoutMs ?? OUTDATED_MS);
+  const outdated = all.filter(({ failure }) => failure === null);
+  if (json) printJson(all);
+  else if (quiet) for (const { job, service } of outdated) print(`${job}.${service}`);
+  else if (all.length === 0) note("All images from registries are up to date.");
+  else if (outdated.length > 0)
+    printTable(
+      ["SERVICE", "IMAGE", "TAG HAS MOVED", "NEWER TAGS"],
+      outdated.map((each) => [
+        `${each.job}.${each.service}`,
+        each.image,
+        each.hasMoved ? "yes" : "no",
+        each.newer.join(", ") || "-",
+      ]),
+    );
+  const failures = all.flatMap(({ image, failure }) => (failure ? `${image}: ${failure}` : []));
+  if (failures.length === 0) return;
+  const message = ["Some images were not checked:", ...new Set(failures)].join("\n  ");
+  throw new OrchError(fault("conflict", message, ""));
+}

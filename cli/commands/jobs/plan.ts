@@ -24,9 +24,11 @@ export async function plan(
   flags: PlanFlags,
 ): Promise<void> {
   if (flags.name !== undefined) requireName("job", flags.name);
+  const submission = await chosenSubmission(client, words, flags);
+  const variables = submission.variables?.origins ?? [];
   const view = await submitPlan(
     client,
-    await chosenSubmission(client, words, flags),
+    submission,
     json || quiet,
     imageFlags(flags),
     flags.showValues,
@@ -34,7 +36,10 @@ export async function plan(
   if (!json && !quiet) noteDataWarnings(view.dataWarnings);
   if (!json && !quiet) noteNotices(view.notices ?? []);
   if (view.changed) process.exitCode = HAS_CHANGES;
-  if (json) printJson(view);
+  if (!json && !quiet)
+    for (const [from, all] of Map.groupBy(variables, (each) => each.from))
+      print(`From ${from}: ${all.map(({ name }) => name).join(", ")}`);
+  if (json) printJson({ ...view, ...(variables.length > 0 && { variables }) });
   else if (quiet) print(view.name);
   else if (view.changed) printPlan(view);
   else print(`Job ${view.name} would not change, and stays at version ${view.to}.`);

@@ -20,6 +20,7 @@ import { usageError } from "../../errors.ts";
 import { withFlags } from "../../submit/choice.ts";
 import { noteDataWarnings } from "../../output/data-warnings.ts";
 import { noteIsolation } from "../../output/isolation.ts";
+import { keptBy } from "../../submit/kept-variables.ts";
 
 export interface RunFlags {
   readonly name?: string;
@@ -27,6 +28,8 @@ export interface RunFlags {
   readonly detach?: boolean;
   /** True for --build, false for --no-build. */
   readonly build?: boolean;
+  readonly buildOn?: string;
+  readonly localEnv?: boolean;
   readonly pull?: boolean | string;
   /** False for --no-snapshot. */
   readonly snapshot?: boolean;
@@ -107,10 +110,32 @@ export async function run(
   if (written.hasRoutes || job.deployment?.failure) await requireRoutes(context, job);
 }
 
+/** Waits for a version that the cluster has submitted, and reports it as `orch run` does. */
+export async function awaitVersion(
+  context: CommandContext,
+  name: string,
+  version: number,
+): Promise<void> {
+  const [{ client, quiet }, startedMs] = [context, performance.now()];
+  const { spec } = await client.get("/v1/jobs/{name}/spec", { name });
+  const hasRoutes = spec.services.some(({ routes }) => routes !== undefined);
+  const written = { name, version, changed: true, hasRoutes };
+  const deployed = await waitForRun(context, written, client.dateMs, quiet);
+  if (!quiet) await report(client, true, deployed, startedMs);
+  if (hasRoutes || deployed.job.deployment?.failure) await requireRoutes(context, deployed.job);
+}
+
 /** Waits for the deployment, and then for the mirror. `isTold`: its notes need no printing. */
 async function waitForRun(
   context: CommandContext,
-  { name, version, changed, hasRoutes }: JobPutView,
+  {
+    name,
+    version,
+    changed,
+    hasRoutes,
+  }: Pick<JobPutView, "name" | "version" | "changed"> & {
+    readonly hasRoutes?: boolean | undefined;
+  },
   sinceMs: number,
   isTold: boolean,
 ): Promise<JobSnapshot> {
@@ -172,13 +197,13 @@ async function report(
 const PULL_POLICIES: ReadonlySet<unknown> = new Set(["always", "missing", "never"]);
 
 /** Reads --build, --no-build and --pull. */
-export function imageFlags({ build, pull }: RunFlags): ImageFlags {
+export function imageFlags({ build, buildOn, pull }: RunFlags): ImageFlags {
   if (pull === "never")
     throw usageError(
       "--pull never is not supported, because nodes also pull images after this command has ended",
       "Write `pull_policy: never` in the Compose file.",
     );
-  return { build, pull: pull !== undefined && pull !== "missing" };
+  return { build, buildOn, pull: pull !== undefined && pull !== "missing" };
 }
 
 /** Reads the job that the command line describes, with the services that --only chooses. */
@@ -252,6 +277,8 @@ async function submissionOf(
     name: flags.name ?? null,
     profiles: flags.profile ?? [],
     envFiles: flags.envFile ?? [],
+    kept: keptBy(client),
+    prefersLocal: flags.localEnv,
   });
   return withFlags(client, submission, { ...flags, file: files });
 }
@@ -261,6 +288,7 @@ function fileOnlyFlag(flags: RunFlags): string | null {
   if (flags.profile !== undefined) return "--profile";
   if (flags.only !== undefined) return "--only";
   if (flags.build === true) return "--build";
+  if (flags.buildOn !== undefined) return "--build-on";
   return flags.envFile === undefined ? null : "--env-file";
 }
 

@@ -1,5 +1,5 @@
 import { ask } from "../../../runtime/local/prompt.ts";
-import { isIngressName, isLevel3Name } from "../../../state/names.ts";
+import { isLoginName, isReservedName } from "../../../state/names.ts";
 import { readContent } from "../../submit/content.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, print, printJson } from "../../output/output.ts";
@@ -32,7 +32,7 @@ export async function secretSet(
 /** `orch secret ls` */
 export async function secretLs({ client, json, quiet }: CommandContext): Promise<void> {
   const all = await client.get("/v1/secrets");
-  const secrets = all.filter(({ name }) => !isIngressName(name) && !isLevel3Name(name));
+  const secrets = all.filter(({ name }) => !isReservedName(name) || isLoginName(name));
   if (json) return printJson(secrets);
   if (!quiet) return printConfigs(secrets, client.dateMs);
   for (const secret of secrets) print(secret.name);

@@ -31,6 +31,8 @@ import { WHAT_IF_HANDLERS } from "./what-if.ts";
 import { ONE_OFF_HANDLERS } from "./jobs/one-off.ts";
 import { BACKUP_HANDLERS } from "./data/backups.ts";
 import { CLONE_HANDLERS } from "./data/clones.ts";
+import { GIT_HANDLERS } from "./git.ts";
+import { VARIABLE_HANDLERS } from "./jobs/variables.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
 export const ROUTES: readonly Route[] = [
@@ -40,6 +42,8 @@ export const ROUTES: readonly Route[] = [
   ...REQUEST_HANDLERS,
   ...JOB_HANDLERS,
   ...HISTORY_HANDLERS,
+  ...VARIABLE_HANDLERS,
+  ...GIT_HANDLERS,
   ...TASK_HANDLERS,
   ...OUTPUT_HANDLERS,
   ...CHANNEL_HANDLERS,

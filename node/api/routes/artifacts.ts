@@ -1,7 +1,8 @@
 import { ARTIFACT_ROUTES } from "../../../contract/artifacts.ts";
 import { scopeOf } from "../../features/artifacts/scopes.ts";
-import { handlersOf, json } from "../call.ts";
+import { handlersOf, json, requireLevel5 } from "../call.ts";
 import { jsonStream } from "./streams.ts";
+import { z } from "zod";
 
 export const ARTIFACT_HANDLERS = handlersOf(ARTIFACT_ROUTES, {
   findArtifacts: async ({ body, cluster }, { backend }) =>
@@ -13,5 +14,14 @@ export const ARTIFACT_HANDLERS = handlersOf(ARTIFACT_ROUTES, {
   putArtifact: ({ body, cluster }, { backend }) =>
     jsonStream(() => backend.uploads.put(body, scopeOf(cluster.token)), cluster.left()),
   listImages: async (_call, { backend }) => json(await backend.images.list()),
+  listOutdatedImages: async ({ cluster }, { backend }) => {
+    requireLevel5(backend);
+    const { body } = await cluster.read({ kind: "jobs" });
+    const names = z
+      .array(z.object({ name: z.string() }))
+      .parse(body)
+      .map(({ name }) => name);
+    return json(await backend.imageNews(names, cluster.left()));
+  },
   deleteImage: async ({ query }, { backend }) => json(await backend.images.remove(query.name)),
 });

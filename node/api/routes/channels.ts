@@ -12,6 +12,7 @@ import { OrchError } from "../../../lib/errors.ts";
 import type { ChannelRequest } from "../../../runtime/engine.ts";
 import { type Call, type Handler, handlersOf, type HttpChannel } from "../call.ts";
 import { readTask } from "./tasks.ts";
+import { noteEntry } from "../task-entries.ts";
 
 export const CHANNEL_HANDLERS = handlersOf(CHANNEL_ROUTES, {
   execInTask: opens(execSchema, (options) => ({ kind: "exec", ...options })),
@@ -30,9 +31,11 @@ function opens<S extends z.ZodType>(
     const { task } = await readTask(cluster, params.id);
     if (cluster.token?.role === "deploy")
       await cluster.read({ kind: "task-access", task: task.id });
-    return channelAfter(schema, (options, ...rest) =>
-      backend.open(task, request(options), ...rest),
-    );
+    return channelAfter(schema, async function* (options, ...rest) {
+      const asked = request(options);
+      if (backend.featureLevel >= 5) await noteEntry(cluster, task.id, asked);
+      yield* backend.open(task, asked, ...rest);
+    });
   };
 }
 

@@ -4,11 +4,12 @@ import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { RECEIVER_PREFIX } from "../../../state/names.ts";
 import { SETTINGS_LABEL } from "../../../state/receivers.ts";
 import { readReceiver } from "../../features/notify/address.ts";
-import { type Cluster, handlersOf, json, reads, writes } from "../call.ts";
+import { type Cluster, handlersOf, json, reads, requireLevel5, writes } from "../call.ts";
 
 export const RECEIVER_HANDLERS = handlersOf(RECEIVER_ROUTES, {
   listReceivers: reads(() => ({ kind: "receivers" })),
   putReceiver: async ({ cluster, params, body, key }, { backend }) => {
+    if (body.topics !== undefined) requireLevel5(backend);
     const { address, settings } = readReceiver(body);
     const test =
       body.skipsTest === true

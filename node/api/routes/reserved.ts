@@ -3,6 +3,7 @@ import {
   API_CA_SECRET,
   isBackupName,
   isIngressName,
+  isJobSecretName,
   isReceiverName,
 } from "../../../state/names.ts";
 import { AUTHORITY, ROOT_ID } from "../../features/ingress/certificates/kinds.ts";
@@ -17,6 +18,10 @@ export function removable(name: string): string {
   if (isReceiverName(name)) {
     const message = `"${name}" belongs to a receiver of notifications`;
     throw new OrchError(fault("conflict", message, "Use `orch notify rm`.", { name }));
+  }
+  if (isJobSecretName(name)) {
+    const hint = "Use `orch env rm` or `orch git rm`.";
+    throw new OrchError(fault("conflict", `"${name}" belongs to a job`, hint, { name }));
   }
   if (name === API_CA_SECRET) {
     const hint = "It cannot be removed, but only replaced.";

@@ -11,6 +11,7 @@ import type { Call, Cluster } from "../call.ts";
 import { onlyOf } from "./only.ts";
 import { submissionOf } from "./submission.ts";
 import { TokenImages } from "./token-images.ts";
+import { isolated } from "./job-put.ts";
 
 const architecturesSchema = z.array(z.array(z.string()));
 const buildsSchema = z.array(buildRecordSchema);
@@ -23,7 +24,9 @@ export async function adviseOnImages({
 }: Call<{ readonly name: string }, unknown, DataOf<typeof imageQuestionSchema>>): Promise<
   readonly ImageAdvice[]
 > {
-  const { spec } = submissionOf(params.name === "-" ? null : params.name, body.job);
+  const given = submissionOf(params.name === "-" ? null : params.name, body.job).spec;
+  // A token needs no grant for the ports and domains that a clone does not get.
+  const spec = cluster.token === null ? given : await isolated(given, cluster);
   const only = onlyOf(spec, body.job);
   const confined = await TokenImages.admit(cluster, spec, only);
   const answer = await cluster.read({ kind: "architectures", spec });

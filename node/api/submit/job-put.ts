@@ -120,7 +120,7 @@ function refuseDatabaseFiles(
 }
 
 /** The state separates a clone too, but the checks before that must not see its ports. */
-async function isolated(spec: JobSpec, cluster: Cluster): Promise<JobSpec> {
+export async function isolated(spec: JobSpec, cluster: Cluster): Promise<JobSpec> {
   const { body } = await cluster.read({ kind: "clone-terms", job: spec.name });
   const terms = isolationSchema.nullable().parse(body);
   return terms === null ? spec : separated(spec, { name: spec.name, ...terms });

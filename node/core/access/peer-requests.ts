@@ -31,6 +31,7 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   "sealing-key": ["log-holders", "Fetches the sealing key."],
   "held-key": ["full-members", "Asks how far a node is with replacing a key."],
   seal: ["full-members", "Has a secret sealed."],
+  unseal: ["full-members", "Has a job's variables or a repository's credentials opened."],
   content: [
     "members",
     "Fetches a secret or config. A worker gets only those of its current tasks.",
@@ -51,6 +52,9 @@ export const PEER_REQUESTS: Readonly<Record<string, Rule>> = {
   image: ["full-members", "Asks whether a node's engine has an image."],
   "image-digest": ["full-members", "Has a node look up an image in its registry."],
   catalog: ["full-members", "Lists or removes the cluster's images."],
+  "image-news": ["full-members", "Has the manager ask the registries for newer images."],
+  runner: ["full-members", "Makes a node build images, or deploy a commit."],
+  "git-poll": ["full-members", "Makes the manager list the branches of a repository."],
   holdings: [
     "members",
     "Asks which images a node stores. A worker sees only those of its current tasks, and packages of orch.",

@@ -38,6 +38,7 @@ import { isVerification } from "../../../state/data/clones.ts";
 import { portConditions } from "../../../conditions/ports.ts";
 import { filteredExposures } from "./overlay/ports.ts";
 import { mirrorConditions } from "./data/mirroring.ts";
+import { repositoryConditions } from "../../../conditions/repositories.ts";
 
 /**
  * Keeps the conditions of a state. It judges a job again only if the job, its tasks or data, their
@@ -212,6 +213,7 @@ export class ConditionCache {
       ...clusterDataConditions(state, context),
       ...mirrorConditions(state, context),
       ...receiverConditions(state.receivers.values()),
+      ...repositoryConditions(state.repositories.values()),
     ];
     return (this.#ofMachines = this.#dated(all, this.#ofMachines, context.timeMs));
   }

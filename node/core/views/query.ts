@@ -58,6 +58,8 @@ import { isolationOf } from "../../../state/data/clones.ts";
 import { listPorts, portWarnings } from "./overlay/ports.ts";
 import { mirrorConditions, mirroringField } from "./data/mirroring.ts";
 import { worstFirst } from "../../../conditions/condition.ts";
+import { listDeployments, listRepositories, runLog } from "./git.ts";
+import { jobSecrets } from "./jobs/job-secrets.ts";
 
 /** These need nothing but the state. */
 const OF_STATE = [
@@ -88,6 +90,9 @@ const OF_STATE = [
   "path-search",
   "compose-search",
   "take-over",
+  "job-secrets",
+  "deployments",
+  "run-log",
 ] as const;
 type StateQuery = Extract<Query, { kind: (typeof OF_STATE)[number] }>;
 const STATE_KINDS: ReadonlySet<string> = new Set(OF_STATE);
@@ -118,6 +123,8 @@ export function answerQuery(
       return ok(conditions.all(context));
     case "receivers":
       return ok(listReceivers(state, context.timeMs));
+    case "repositories":
+      return ok(listRepositories(state, context.timeMs));
     case "submission-access":
     case "task-access":
     case "clone-access":
@@ -214,6 +221,12 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
       return ok(composeSearch(state, query));
     case "take-over":
       return ok({ takeOver: takeOverView(state, query.job) });
+    case "job-secrets":
+      return ok(jobSecrets(state, query.job));
+    case "deployments":
+      return listDeployments(state, query.job);
+    case "run-log":
+      return runLog(state, query.job, query.commit);
     case "path-search":
       return ok(pathSearch(state, query.spec));
     default:

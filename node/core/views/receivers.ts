@@ -10,6 +10,7 @@ export function listReceivers(state: ClusterState, timeMs: Millis): readonly Rec
     kind: row.kind,
     host: row.host,
     delayMs: row.delayMs,
+    ...(row.topics && { topics: row.topics }),
     mutedUntil: row.mutedUntilMs > timeMs ? dateOf(row.mutedUntilMs, state) : null,
     waiting: row.outbox.length,
     deliveredAt: row.kind === "heartbeat" ? null : dateOrNull(row.deliveredAtMs, state),

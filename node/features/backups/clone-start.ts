@@ -23,6 +23,7 @@ import { presentState, type TaskContext, write } from "./context.ts";
 import type { CloneTask } from "./requests.ts";
 import { listingOf, targetNamed } from "./targets.ts";
 import { backupSource, latestTarget } from "./clone-source.ts";
+import { jobSecretName } from "../../../state/names.ts";
 
 /** Plans a clone and puts it into the log, from where the cluster completes it. */
 export async function beginClone(context: TaskContext, task: CloneTask): Promise<CloneView> {
@@ -66,6 +67,20 @@ async function create(context: TaskContext, task: CloneTask): Promise<void> {
   const contents = await contentsFor(context, state, of, spec);
   const command = { kind: "clone-create", plan, spec, contents, ...(stamp && { stamp }) } as const;
   await write(context, command, token === undefined ? { isByAdmin: true } : { token });
+  if (purpose !== "verify") await copyVariables(context, state, of, name);
+}
+
+/** The copy has its original's values anyway, and its next `orch run` needs them. */
+async function copyVariables(
+  context: TaskContext,
+  { secrets, branches }: ClusterState,
+  of: string,
+  job: string,
+): Promise<void> {
+  const [name, original] = [jobSecretName("env", job), secrets.get(jobSecretName("env", of))];
+  if (original === undefined || secrets.has(name) || branches.has(job)) return;
+  const data = await context.vault.seal(name, context.vault.open(original.name, original.data));
+  await write(context, { kind: "secret-put", name, data, labels: original.labels, ifVersion: 0 });
 }
 
 function accepted<Result extends object>(result: Result | Fault): Result {

@@ -60,6 +60,7 @@ import { certifiedDomains } from "./page-offer.ts";
 import { PageProcess } from "./page-process.ts";
 import { type DomainFacts, domainViews, type FleetFacts, pageView } from "./views.ts";
 import { runsProxy } from "../../../state/ingress/proxies.ts";
+import type { HookServer } from "../git/hooks.ts";
 
 /** How often a log holder looks whether it has become the manager, with and without an ingress. */
 const LOOK_MS = { used: 1_000, unused: 30_000 } as const;
@@ -87,6 +88,7 @@ interface Parts {
   readonly overlay: Pick<Overlay, "directory" | "silent" | "follow" | "facts" | "yielded">;
   readonly vault: Pick<Vault, "open" | "seal">;
   readonly listenersOf: TaskPorts;
+  readonly hooks?: Pick<HookServer, "follow">;
   readonly closedPorts: ClosedPorts;
   readonly ensureProgram: (program: "lego", signal: AbortSignal) => Promise<void>;
   readonly log: (line: string) => void;
@@ -123,7 +125,7 @@ export class Ingress {
   #logged = "";
 
   constructor(parts: Parts) {
-    const { settings, loop: local, peers, overlay, vault, log } = parts;
+    const { settings, loop: local, peers, vault, log } = parts;
     const records = new IngressRecords(local, vault);
     const folder = proxyFolder(settings.dataDir);
     this.#parts = parts;
@@ -140,12 +142,9 @@ export class Ingress {
     const source = new PlanSource(peers, local, records, this.#offers);
     const accessLog = new AccessLog(join(settings.dataDir, "access-log"));
     [this.#accessLog, this.#readLog] = [accessLog, nodeReader(peers, accessLog)];
-    const page = new PageProcess({
-      folder,
-      apiSocket: resolve(settings.dataDir, "orch.sock"),
-      log,
-    });
-    this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, accessLog, page, log });
+    const apiSocket = resolve(settings.dataDir, "orch.sock");
+    const page = new PageProcess({ folder, apiSocket, log });
+    this.#proxy = new Proxy({ ...parts, folder, publish: settings.publish, accessLog, page });
     const firewall = new FirewallCheck(parts.closedPorts, () => this.#floating.vrrpDevice);
     const reportOf = async (hasNews: boolean, patienceMs?: number): Promise<ProxyReport> => {
       const report = await (hasNews ? this.#fetcher.renew() : this.#proxy.status(patienceMs));

@@ -49,6 +49,8 @@ import { LogReceiver } from "./traffic/log-receiver.ts";
 import { RouteCounter } from "./traffic/route-counter.ts";
 import { type PageProcess, pageReportSchema } from "./page-process.ts";
 import { proxyPorts } from "../../../state/ingress/proxies.ts";
+import type { HookServer } from "../git/hooks.ts";
+import { hookSocket } from "./haproxy/hooks.ts";
 
 /** How often HAProxy is checked, or a failed start is repeated. Its end is noticed at once. */
 const CHECK_MS = 5_000;
@@ -105,6 +107,7 @@ export interface ProxyParts {
   readonly overlay: Pick<Overlay, "directory" | "silent"> & Partial<Pick<Overlay, "yielded">>;
   readonly accessLog: Pick<AccessLog, "take" | "noteSkipped">;
   readonly page?: Pick<PageProcess, "follow" | "report">;
+  readonly hooks?: Pick<HookServer, "follow"> | undefined;
   readonly log: (line: string) => void;
 }
 
@@ -254,6 +257,7 @@ export class Proxy {
     this.#hasMore = false;
     this.#forget();
     this.#parts.page?.follow(undefined);
+    this.#parts.hooks?.follow(null);
     this.#counter.save();
     await this.#receiver.close();
     if (isForGood) await this.#end();
@@ -299,6 +303,7 @@ export class Proxy {
   async #end(): Promise<void> {
     this.#forget();
     this.#parts.page?.follow(undefined);
+    this.#parts.hooks?.follow(null);
     [this.#problem, this.#applied] = [null, undefined];
     if (!existsSync(this.#parts.folder)) return;
     await endHaproxy(this.#parts.folder, "finish");
@@ -313,6 +318,7 @@ export class Proxy {
     if (plan !== undefined && performance.now() >= this.#checkAtMs) await this.#check(plan);
     this.#applied = this.#process === null ? undefined : (this.#applied ?? []);
     this.#parts.page?.follow(this.#process === null ? undefined : plan?.page);
+    this.#parts.hooks?.follow(this.#process && hookSocket(this.#parts.folder));
     if (this.#process === null) return;
     const [lacked, lacking] = [this.#lacked, this.#lackingSecrets(plan)];
     this.#lacked = lacking;

@@ -37,7 +37,7 @@ export function readReceiver(input: ReceiverInput): {
       "Examples: https://ntfy.sh/TOPIC, smtp://USER:PASSWORD@HOST:587. In a user or password, write signs such as # / ? % as %23 %2F %3F %25.",
     );
   const isMail = url.protocol.startsWith("smtp");
-  const { kind = isMail ? "email" : kindOf(url), to = [] } = input;
+  const { kind = isMail ? "email" : kindOf(url), to = [], topics } = input;
   if (isMail !== (kind === "email"))
     throw invalid(
       `The address does not fit the kind ${kind}`,
@@ -52,7 +52,7 @@ export function readReceiver(input: ReceiverInput): {
   const delayMs = input.delayMs ?? DELAY_MS[kind === "heartbeat" ? kind : "message"];
   return {
     address: { kind, url: url.href, to, from: from ?? to[0] ?? "" },
-    settings: { kind, host: url.host.slice(0, 300), delayMs },
+    settings: { kind, host: url.host.slice(0, 300), delayMs, ...(topics && { topics }) },
   };
 }
 

@@ -26,11 +26,14 @@ export interface HttpMessage {
   readonly body: string;
 }
 
-/** Only a test has neither problems nor resolved ones. */
-function statusOf({ problems, resolved }: News): "critical" | "warning" | "resolved" | "test" {
+type Status = "critical" | "warning" | "resolved" | "info" | "test";
+
+/** Only a test is empty. */
+function statusOf({ problems, resolved, notes }: News): Status {
   if (problems.some(({ severity }) => severity === "critical")) return "critical";
   if (problems.length > 0) return "warning";
-  return resolved.length > 0 ? "resolved" : "test";
+  if (resolved.length > 0) return "resolved";
+  return notes === undefined ? "test" : "info";
 }
 
 /** People need not read of a failed deployment if the update's condition has the same cause. */
@@ -48,12 +51,13 @@ function withoutRepeats(news: News): News {
 
 export function titleOf(message: News): string {
   const { problems, resolved, moreProblems, moreResolved } = withoutRepeats(message);
+  const others = resolved.length > 0 ? resolved : message.notes?.map((summary) => ({ summary }));
   const [[first, ...rest], more] =
-    problems.length > 0 ? [problems, moreProblems] : [resolved, moreResolved];
+    problems.length > 0 ? [problems, moreProblems] : [others ?? [], moreResolved];
   if (first === undefined) return "[orch] test: this receiver works";
-  const others = rest.length + more === 0 ? "" : ` (and ${rest.length + more} more)`;
+  const further = rest.length + more === 0 ? "" : ` (and ${rest.length + more} more)`;
   const summary = first.summary.slice(0, MAX_TITLE_LENGTH).toWellFormed();
-  return `[orch] ${statusOf(message)}: ${summary}${others}`;
+  return `[orch] ${statusOf(message)}: ${summary}${further}`;
 }
 
 /** If the text would have more than `maxBytes`, its end is cut off. The last line always stays. */
@@ -69,6 +73,7 @@ export function textOf(message: Message, maxBytes = Infinity): string {
     }),
     moreProblems === 0 ? "" : `\`orch status\` shows ${counted(moreProblems, "more problem")}.`,
     [...ends, ...(moreResolved === 0 ? [] : [`resolved: ${moreResolved} more`])].join("\n"),
+    message.notes?.join("\n") ?? "",
     ongoing === 0 ? "" : `Still open: ${counted(ongoing, "earlier problem")}.`,
   ];
   const last = `${isoTime(message.dateMs)}, from node ${message.sender}, message ${message.id}`;

@@ -15,7 +15,7 @@ import type { Read } from "../../network/peers/request.ts";
 import { open, seal } from "../../../runtime/local/sealing.ts";
 import type { SealingKey } from "./sealing-key.ts";
 import { type Login, parseImage, registryHost } from "../../../state/services/image.ts";
-import { LOGIN_PREFIX } from "../../../state/names.ts";
+import { isJobSecretName, LOGIN_PREFIX } from "../../../state/names.ts";
 import { loginSchema } from "../../../state/schemas/services/image.ts";
 import { ownerOf } from "../../../state/services/owner.ts";
 import { keyIdOf } from "../../../state/keys.ts";
@@ -31,6 +31,12 @@ export const VaultRequest = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("sealing-key") }),
   /** A node without the log needs a user's secret to be sealed. `content` is base64url. */
   z.object({ kind: z.literal("seal"), name: z.string(), content: z.string() }),
+  /** A node without the log serves a request about a job's variables or its repository. */
+  z.object({
+    kind: z.literal("unseal"),
+    name: z.string().refine(isJobSecretName),
+    data: z.string(),
+  }),
   /** A node needs a config or secret of one of its tasks. */
   z.object({ kind: z.literal("content"), job: z.string(), file: fileSchema }),
   /** A node needs a login. `host` may have a repository's path. An empty answer means none. */
@@ -175,6 +181,11 @@ export class Vault {
     return open(key.bytes, name, data);
   }
 
+  /** Like `open`, on any full member, but only for the secrets that orch keeps for a job. */
+  async unseal(name: string, data: string): Promise<Uint8Array> {
+    return this.#node.holdsLog ? this.open(name, data) : this.#ask({ kind: "unseal", name, data });
+  }
+
   /** Answers the vault of another node. Throws OrchError. */
   answer(from: NodeId, request: VaultRequest): Uint8Array {
     const { node } = this.#surroundings;
@@ -192,6 +203,8 @@ export class Vault {
         const content = Buffer.from(request.content, "base64url");
         return Buffer.from(seal(key, request.name, content));
       }
+      case "unseal":
+        return this.open(request.name, request.data);
       case "login": {
         const login = this.#readLogin(request.host);
         if (login.length === 0 || this.#mayHaveLogin(from, request.host)) return login;

@@ -56,6 +56,7 @@ function advance(tables: Tables, clone: Clone, change: Change): Fault | null {
   }
   if (phase === "stop") {
     deleteData(tables, clone, change);
+    tables.removeJobSecret("env", name, change);
     if (tables.jobs.rows.has(name))
       applyJobRemove(tables, { kind: "job-remove", job: name, force: true }, change);
     return enter("remove");

@@ -11,7 +11,7 @@ import {
   titleOf,
 } from "../../config-content.ts";
 import { CHANGED, type Outcome, refused } from "../../outcome.ts";
-import { isIngressName, isLevel3Name } from "../../names.ts";
+import { isIngressName, isJobSecretName, isLevel3Name, readJobSecretName } from "../../names.ts";
 import { predates } from "../../replay-rules.ts";
 import { swarmServiceName } from "../../swarm/names.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
@@ -40,7 +40,7 @@ export function applyConfigPut(
   if (problem !== null) return refused(problem);
   const current = tables.configsOf(kind).rows.get(name)?.version ?? tables.cluster.configFloor;
   const version = current + 1;
-  const message = `version ${version} was set`;
+  const message = readJobSecretName(name)?.kind === "source" ? null : `version ${version} was set`;
   const keepsOld = hasUser(tables, kind, name) || isInHistory(tables, kind, name);
   const isTextStrict = kind === "secret" && tables.cluster.featureLevel >= 5;
   const content = { name, job: null, data, version, labels, ...(isTextStrict && { isTextStrict }) };
@@ -132,7 +132,7 @@ export function putVersion(
   },
   keepsOld: boolean,
   change: Change,
-  message: string,
+  message: string | null,
 ): void {
   const { name, job, version, data } = content;
   const old = tables.configsOf(kind).rows.get(configKey(job, name));
@@ -224,6 +224,7 @@ function unusedBytes(tables: Tables, kind: ConfigKind, name: string): number {
 /** Whether orch itself keeps a config or secret under this name. */
 function isOwnName({ cluster }: Tables, kind: ConfigKind, name: string): boolean {
   if (isIngressName(name)) return !predates(cluster.featureLevel, "ingress-names");
+  if (isJobSecretName(name)) return kind === "secret" && cluster.featureLevel >= 5;
   return (
     kind === "secret" && isLevel3Name(name) && !predates(cluster.featureLevel, "reserved-secrets")
   );

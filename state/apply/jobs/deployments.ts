@@ -4,7 +4,9 @@ import type { Job } from "../../jobs/job.ts";
 import type { Command, CommandOf } from "../../command.ts";
 import { CHANGED, type Outcome, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
-import { noteFailedDeployment } from "../receivers.ts";
+import { noteFailedDeployment, noteSuccess } from "../receivers.ts";
+import { noteOutcome } from "../git/runs.ts";
+import type { JobVersion } from "../../jobs/job-history.ts";
 import { isVerification } from "../../data/clones.ts";
 import { predates } from "../../replay-rules.ts";
 
@@ -101,6 +103,18 @@ export function endDeployment(
     noteFailedDeployment(tables, { ...failure, job, version: open.version }, change);
   const result = failure === null ? "succeeded" : `failed: ${failure.cause}`;
   const message = `the deployment of version ${open.version} has ${result}`;
-  tables.putDeployment(job, { ...open, end: { atMs: change.timeMs, failure } }, change, message);
+  const ended = { ...open, end: { atMs: change.timeMs, failure } };
+  tables.putDeployment(job, ended, change, message);
+  noteOutcome(tables, job, ended);
+  const last = tables.history.of(job).at(-1);
+  if (failure === null && isNew && last !== undefined && !isVerification(tables.data, job))
+    noteSuccess(tables, successLine(job, last), change);
   return CHANGED;
+}
+
+function successLine(job: string, { version, cause, stamp = {}, by }: JobVersion): string {
+  const { commit, release, sender = by } = stamp;
+  const code = commit && [`commit ${commit.hash.slice(0, 8)}`, release?.branch, release?.subject];
+  const about = [cause, ...(code ?? []), sender && `by ${sender}`].filter(Boolean).join(", ");
+  return `${job} runs version ${version} (${about})`;
 }

@@ -123,7 +123,8 @@ export function applyJobPut(
   };
   putAdded(tables, spec.name, pinned.added, change);
   const started = startRollouts(tables, old, withNewestDefaults(job), { kind: "update" }, change);
-  tables.putJob(started, change, null, `version ${version} was submitted`, command.stamp);
+  const cause = command.stamp?.variables === undefined ? "was submitted" : "has new variables";
+  tables.putJob(started, change, null, `version ${version} ${cause}`, command.stamp);
   return { kind: "done", changed: true, version };
 }
 

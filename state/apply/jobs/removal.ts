@@ -6,6 +6,7 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import { applyJobStop } from "./jobs.ts";
 import { dropCapture, noteAbandoned } from "../data/kept-data.ts";
 import { missingJob } from "../../jobs/missing-job.ts";
+import { pauseRepository } from "../git/runs.ts";
 
 /**
  * Begins to remove a job. The scheduler forgets its tasks as they end, and the job disappears with
@@ -33,6 +34,7 @@ export function applyJobRemove(
     const stop = change.events[first];
     if (stop !== undefined) change.events[first] = { ...stop, swarm: [] };
   }
+  pauseRepository(tables, name, change);
   const stopped = tables.jobs.rows.get(name) ?? job;
   const next = { ...stopped, removing: true, updatedAtMs: change.timeMs };
   tables.putJob({ ...next, modifiedIndex: change.index }, change, null, "is being removed");

@@ -7,6 +7,7 @@ import {
   CONFIG_NAME,
   CONFIG_NAME_RULE,
   isIngressName,
+  isJobSecretName,
   isLevel3Name,
   isLoginName,
   isPlainServiceName,
@@ -91,6 +92,7 @@ export const storedNameSchema = z.union(
     z.string().refine((name) => CONFIG_NAME.test(name) || isLoginName(name)),
     z.string().refine(isIngressName),
     z.string().refine(isLevel3Name),
+    since(5, z.string().refine(isJobSecretName)),
   ],
   CONFIG_NAME_RULE,
 );

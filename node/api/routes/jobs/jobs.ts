@@ -13,6 +13,7 @@ import { adviseOnImages } from "../../submit/image-advice.ts";
 import { prepareJobPut, sealContents } from "../../submit/job-put.ts";
 import { requireSnapshotRoom } from "../../submit/snapshot-check.ts";
 import { firewallWarnings } from "../../submit/network-checks.ts";
+import { checkVariables } from "../../variables/submission.ts";
 
 export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   getTakeOver: reads(({ params: { name } }) => ({ kind: "take-over", job: name })),
@@ -25,9 +26,11 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
     const { cluster, key } = call;
     const { command, warnings } = await prepareJobPut(call, backend, "run");
     await requireSnapshotRoom(command, cluster);
+    const keepSource = await checkVariables(command.spec.name, call, backend);
     const done = await cluster.write({ ...command, ...call.stamped }, key);
     const all = [
       ...warnings,
+      ...(await keepSource()),
       ...(await reclaimPorts(command.spec, cluster)),
       ...(await enginesWarning(command.spec, cluster)),
       ...(await ignoredOptionsWarning(command.spec, cluster, backend.featureLevel >= 5)),

@@ -1,6 +1,7 @@
 import { type Fault, fault } from "../../../../lib/errors.ts";
 import { isObject } from "../../../../lib/json.ts";
 import {
+  refuseChange,
   refuseClone,
   refuseCommand,
   refuseEntering,
@@ -22,6 +23,7 @@ import {
 import { QUERY_RULES, type QueryRule } from "../../access/queries.ts";
 import type { Query } from "../../request.ts";
 import { noSuchTask, ok, type QueryResult } from "../answer.ts";
+import { jobSecretName } from "../../../../state/names.ts";
 
 /* Limits the answers to queries to what the holder of a token may see. */
 
@@ -60,6 +62,9 @@ function grantsFault(state: ClusterState, token: Token, query: Query): Fault | n
   if (query.kind === "verb-plan")
     return refuseCommand(state, token, query.command.kind, query.command);
   if (query.kind === "submission-access") return refuseSubmission(state, token, query);
+  // Whoever may change a job can have its tasks print its variables anyway.
+  if (query.kind === "job-secrets" && state.secrets.has(jobSecretName("env", query.job)))
+    return refuseChange(state, token, query.job);
   // The record of a verification outlasts its job, and quotes its output.
   const clone = query.kind === "clone" ? state.clones.get(query.job) : undefined;
   if (clone?.purpose === "verify" && !coversJob(token, clone.of, state.jobs))

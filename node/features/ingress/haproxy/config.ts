@@ -9,6 +9,7 @@ import { REPEATS_SECTION } from "./reuse.ts";
 import { userlistSections } from "./route-rules.ts";
 import { POOLS_FILE } from "./servers.ts";
 import { ifLogged, INNER_FOLDER, innerAddress, type ProxySetup, text } from "./setup.ts";
+import { hookSection } from "./hooks.ts";
 
 /*
  * The configuration of HAProxy. It has no domain, path or task: these are in maps (maps.ts) and
@@ -32,6 +33,7 @@ export function configText(setup: ProxySetup, mark: string): string {
     VISITORS_SECTION,
     ifLogged(setup, logSections(innerAddress(setup, LOG_SOCKET))),
     pageSection(setup),
+    hookSection(setup),
     // Each of these two changes the defaults of the sections after it.
     hop(setup),
     poolRules(setup),

@@ -16,6 +16,7 @@ import {
   WAIT_FOR_SMALL_BODY,
 } from "./setup.ts";
 import { visitorRules } from "./visitor.ts";
+import { HOOK_ROUTE, TO_HOOK } from "./hooks.ts";
 
 /* How HAProxy receives a visitor, and finds the route. */
 
@@ -69,6 +70,7 @@ function receive(setup: ProxySetup, scheme: "http" | "https", port: number): str
       # Without this check, a host with a slash would choose the route of another path.
       http-request set-var(txn.pool) ${POOL} if !crooked !challenge known
       ${pageRoute(setup)}
+      ${HOOK_ROUTE}
       acl routed var(txn.pool) -m found`;
 }
 
@@ -101,6 +103,7 @@ function passOn(setup: ProxySetup): string {
       http-request add-header x-forwarded-port %[var(txn.port)]
       http-request add-header x-forwarded-host %[req.fhdr(host)]
       ${reuseRules(setup)}
+      ${TO_HOOK}
       ${toPage(setup)}
       ${TO_BACKEND}`;
 }

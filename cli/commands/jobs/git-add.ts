@@ -1,0 +1,188 @@
+import { setTimeout as delay } from "node:timers/promises";
+import { posix } from "node:path";
+import { HOOK_PATH, type RepositoryInput, type RepositoryView } from "../../../contract/git.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { decodeText } from "../../../lib/typed-text.ts";
+import { isWildcard } from "../../../state/names.ts";
+import { canAsk, confirms, requireTerminal } from "../../confirm.ts";
+import type { CommandContext } from "../../context.ts";
+import { parseFlagDurationMs } from "../../duration.ts";
+import { usageError } from "../../errors.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { Progress } from "../../output/progress.ts";
+import { passwordIn, readPasswordFile } from "../../password.ts";
+import { requireName } from "../../target.ts";
+import { awaitRun, finishRun, repositoryOf } from "../../wait/commit.ts";
+import { importOf, putVariables } from "./env.ts";
+
+export interface AddFlags {
+  readonly branch?: string;
+  readonly file?: readonly string[];
+  readonly tokenFile?: string;
+  readonly envFile?: string;
+  readonly buildOn?: string;
+  readonly allow?: readonly string[];
+  readonly previews?: string;
+  readonly previewDomain?: string;
+  readonly previewEnvFile?: string;
+  readonly previewClone?: boolean;
+  readonly previewAllow?: readonly string[];
+  readonly previewMax?: string;
+  readonly previewTtl?: string;
+  readonly yes?: boolean;
+  readonly wait: boolean;
+}
+
+/** How long a person has to give the host the deploy key. */
+const KEY_MS = 600_000;
+const KEY_POLL_MS = 3_000;
+const LISTING_POLL_MS = 100;
+
+/** `orch git add JOB URL` */
+export async function gitAdd(
+  context: CommandContext,
+  job: string,
+  url: string,
+  flags: AddFlags,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  requireName("job", job);
+  const { tokenFile, branch = null, buildOn: builder = null, allow = [] } = flags;
+  const token = tokenFile && passwordIn(decodeText(readPasswordFile(tokenFile)), tokenFile);
+  const files = (flags.file ?? []).map((file) => posix.normalize(file.replaceAll("\\", "/")));
+  const settings = { url, branch, files, builder, previews: previewsOf(flags) };
+  for (const [path, previews] of [
+    [flags.envFile, false],
+    [flags.previewEnvFile, true],
+  ] as const) {
+    if (path === undefined) continue;
+    const change = await importOf(client, job, path, { as: ".env", previews });
+    await putVariables(client, job, { ...change, isForPreviews: previews, deploys: false });
+  }
+  const old = (await client.get("/v1/repositories")).find((each) => each.job === job);
+  const grants = [...new Set([...(old?.grants ?? []), ...allow])];
+  const body = { ...settings, grants, token };
+  const added = await client.write("PUT /v1/jobs/{name}/git", { name: job, body });
+  if (json) printJson(added);
+  const say = json || quiet ? (): void => undefined : note;
+  const showKey = (): void => {
+    say("Give the repository this deploy key. It needs no write access:");
+    if (!json) print(added.deployKey ?? "");
+  };
+  if (!flags.wait && added.deployKey !== null) showKey();
+  if (flags.wait) await awaitListing(context, job, added.deployKey === null ? null : showKey);
+  if (flags.wait) await deployWithGrants(context, job, flags);
+  const domains = await client.get("/v1/domains").catch(() => []);
+  const served = domains.filter(({ domain }) => !isWildcard(domain));
+  const domain = (served.find((each) => each.job === job) ?? served[0])?.domain;
+  say("The cluster polls the repository every 30 s. To deploy at once, give it a webhook:");
+  say(`  URL:    https://${domain ?? "ANY-DOMAIN-OF-THE-CLUSTER"}${HOOK_PATH}${job}`);
+  say(`  Secret: ${added.hookSecret}`);
+}
+
+function previewsOf(flags: AddFlags): RepositoryInput["previews"] {
+  const { previews: pattern, previewMax = "5", previewTtl = "7d", previewAllow = [] } = flags;
+  if (pattern === undefined) {
+    if (Object.keys(flags).every((flag) => !flag.startsWith("preview"))) return null;
+    throw usageError("The flags of previews need --previews", "Example: --previews 'feature/*'.");
+  }
+  const lifetimeMs = parseFlagDurationMs(previewTtl);
+  if (lifetimeMs === null)
+    throw usageError(`Invalid --preview-ttl "${previewTtl}"`, "Example: 3d.");
+  if (!/^\d{1,9}$/.test(previewMax)) throw usageError(`Invalid --preview-max "${previewMax}"`, "");
+  const allowed = (["outbound", "schedules"] as const).filter((each) =>
+    previewAllow.includes(each),
+  );
+  if (allowed.length < new Set(previewAllow).size)
+    throw usageError("--preview-allow takes outbound or schedules", "");
+  const domain = flags.previewDomain?.toLowerCase().replace(/^\*\./, "") ?? null;
+  return {
+    pattern,
+    domain,
+    max: Number(previewMax),
+    lifetimeMs,
+    isClone: flags.previewClone ?? false,
+    allowed,
+  };
+}
+
+/** Waits until the cluster has read the repository. `showKey` is null unless it uses SSH. */
+async function awaitListing(
+  context: CommandContext,
+  job: string,
+  showKey: (() => void) | null,
+): Promise<void> {
+  const { client, timeoutMs } = context;
+  const progress = new Progress(context);
+  const endMs = performance.now() + (timeoutMs ?? (canAsk() ? KEY_MS : 0));
+  try {
+    for (let isShown = false; ;) {
+      const { isListed, problem } = await repositoryOf(client, job);
+      if (isListed && problem === null) return;
+      const mayBeKey = showKey !== null && !isListed && problem !== null;
+      if (mayBeKey && !isShown) showKey();
+      isShown ||= mayBeKey;
+      if (problem !== null && (!mayBeKey || performance.now() > endMs)) {
+        const hint = `Correct that, and run the command again. The cluster keeps trying until \`orch git rm ${job}\`.`;
+        throw new OrchError(fault("conflict", problem, hint, { job }));
+      }
+      progress.set({
+        key: job,
+        text: problem === null ? "reads the repository" : `waits for access (${problem})`,
+      });
+      await delay(mayBeKey ? KEY_POLL_MS : LISTING_POLL_MS);
+      if (mayBeKey) await client.write("POST /v1/jobs/{name}/git/deploy", { name: job });
+    }
+  } finally {
+    progress.close();
+  }
+}
+
+/** `orch git allow JOB` */
+export async function gitAllow(
+  context: CommandContext,
+  job: string,
+  flags: Pick<AddFlags, "yes">,
+): Promise<void> {
+  requireName("job", job);
+  await repositoryOf(context.client, job);
+  await deployWithGrants(context, job, flags);
+}
+
+/** The cluster refuses a commit that lacks grants, and names them. So no list here can differ. */
+async function deployWithGrants(
+  context: CommandContext,
+  job: string,
+  { yes }: Pick<AddFlags, "yes">,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  for (;;) {
+    const [run, repository] = [await awaitRun(context, job), await repositoryOf(client, job)];
+    const lacking = run.grants.filter((grant) => !repository.grants.includes(grant));
+    if (run.status !== "failed" || lacking.length === 0) return finishRun(context, run);
+    if (!yes || !(json || quiet)) {
+      note(
+        `Commit ${run.commit?.slice(0, 8)} needs these grants. Whoever can push to ${run.branch} gets them:`,
+      );
+      for (const grant of lacking) note(`  ${grant}`);
+    }
+    if (!yes) requireTerminal({ grants: lacking });
+    if (!yes && !(await confirms("Allow them?")))
+      throw new OrchError(
+        fault("conflict", "Nothing was deployed", `\`orch git allow ${job}\` asks again.`),
+      );
+    const body = { ...settingsOf(repository), grants: [...repository.grants, ...lacking] };
+    await client.write("PUT /v1/jobs/{name}/git", { name: job, body });
+    await awaitListing(context, job, null);
+  }
+}
+
+function settingsOf({
+  url,
+  branch,
+  files,
+  builder,
+  previews,
+}: RepositoryView): Omit<RepositoryInput, "grants"> {
+  return { url, branch, files, builder, previews };
+}

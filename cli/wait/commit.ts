@@ -1,0 +1,65 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type { DeploymentEntry, RepositoryView } from "../../contract/git.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { Client } from "../client/client.ts";
+import { awaitVersion } from "../commands/jobs/run.ts";
+import type { CommandContext } from "../context.ts";
+import { note } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
+
+const POLL_MS = 250;
+
+/** Returns the repository of a job or a preview. Throws OrchError `not-found`. */
+export async function repositoryOf(client: Client, job: string): Promise<RepositoryView> {
+  const all = await client.get("/v1/repositories");
+  const found = all.find((each) => each.job === job || each.branches.some((it) => it.job === job));
+  if (found !== undefined) return found;
+  const hint = "`orch git ls` lists the jobs that do.";
+  throw new OrchError(fault("not-found", `Job "${job}" follows no repository`, hint, { job }));
+}
+
+/** Waits until the newest commit of a job is submitted, or has failed before that. */
+export async function awaitRun(context: CommandContext, job: string): Promise<DeploymentEntry> {
+  const progress = new Progress(context);
+  const endMs = performance.now() + (context.timeoutMs ?? Infinity);
+  try {
+    for (;;) {
+      const { branches, problem, isListed } = await repositoryOf(context.client, job);
+      const run = branches.find((each) => each.job === job)?.last;
+      const isOver = run !== undefined && run.status !== "queued" && run.status !== "building";
+      if (isOver && isListed) return run;
+      if (problem !== null) throw new OrchError(fault("conflict", problem, "", { job }));
+      if (performance.now() > endMs) {
+        const hint = `The cluster goes on. \`orch git log ${job}\` shows the outcome.`;
+        throw new OrchError(
+          fault("rollout-failed", `The commit of ${job} is not deployed yet`, hint),
+        );
+      }
+      const doing = run?.status === "building" ? "is built" : "waits";
+      if (run)
+        progress.set({
+          key: job,
+          text: `commit ${run.commit?.slice(0, 8)} ${doing} ${run.cause}`.trim(),
+        });
+      await delay(POLL_MS);
+    }
+  } finally {
+    progress.close();
+  }
+}
+
+/** Follows the deployment of a submitted commit. Throws OrchError with the log of any other one. */
+export async function finishRun(context: CommandContext, run: DeploymentEntry): Promise<void> {
+  const { job, version, commit, cause } = run;
+  if (version !== null)
+    return awaitVersion(
+      { ...context, json: false, quiet: context.json || context.quiet },
+      job,
+      version,
+    );
+  const { log } = await context.client.get("/v1/jobs/{name}/git/log", { name: job });
+  if (!context.json) for (const line of log.trimEnd().split("\n")) note(`  ${line}`);
+  const message = `Commit ${commit?.slice(0, 8)} was not deployed: ${cause || "it was superseded"}`;
+  const hint = `The next push is tried. \`orch git deploy ${job}\` tries this one again.`;
+  throw new OrchError(fault("conflict", message, hint, { job, commit }));
+}
