@@ -1,11 +1,13 @@
 import type { Credentials } from "../../contract/data/backups.ts";
+import { isSftp } from "../../lib/sftp-address.ts";
 import { decodeText } from "../../lib/typed-text.ts";
 import { ask } from "../../runtime/local/prompt.ts";
 import { canAsk } from "../confirm.ts";
 import { usageError } from "../errors.ts";
 import { BACKUP_STRAY_HINT, passwordIn, readPasswordFile } from "../password.ts";
+import { readSshKeys, type SshFlags } from "./ssh-keys.ts";
 
-export interface CredentialFlags {
+export interface CredentialFlags extends SshFlags {
   readonly passwordFile?: string;
   readonly keysFile?: string;
 }
@@ -16,23 +18,24 @@ export interface CredentialFlags {
  */
 export async function readCredentials(
   repository: string,
-  { passwordFile, keysFile }: CredentialFlags,
+  { passwordFile, keysFile, ...flags }: CredentialFlags,
   mayBeNew: boolean,
   opens: (credentials: Credentials) => Promise<boolean>,
 ): Promise<Credentials> {
   const s3 = repository.startsWith("s3:") ? readKeys(keysFile) : undefined;
+  const ssh = isSftp(repository) ? await readSshKeys(repository, flags) : undefined;
   const bytes =
     passwordFile === undefined
       ? Buffer.from(await askPassword(mayBeNew))
       : readPasswordFile(passwordFile);
-  const [text, earlier] = [decodeText(bytes), { password: earlierPasswordIn(bytes), s3 }];
+  const [text, earlier] = [decodeText(bytes), { password: earlierPasswordIn(bytes), s3, ssh }];
   const differs = earlier.password !== text.trim() && !/[\0\n]/.test(earlier.password);
   if (differs && (await opens(earlier))) return earlier;
   // restic reads the file in the same way, so it opens the repository with the same one.
   const password = passwordIn(text, passwordFile ?? "-", BACKUP_STRAY_HINT);
   if (password === "" || password.includes("\n"))
     throw usageError("The password must be one line that is not empty");
-  return { password, s3 };
+  return { password, s3, ssh };
 }
 
 /** Releases up to 0.4.0 read every file as UTF-8, with U+FFFD in place of other bytes. */

@@ -6,7 +6,7 @@ import { collect, withContext } from "../context.ts";
 export function addBackup(program: Command): void {
   const backup = program
     .command("backup")
-    .summary("back up the cluster with all its data, to S3 or a shared folder")
+    .summary("back up the cluster with all its data, to S3, SFTP or a shared folder")
     .description(
       "Backs up jobs, secrets, certificates, images, folders and data with restic. `orch cluster restore --from` and `orch volume restore` bring them back.",
     )
@@ -14,7 +14,10 @@ export function addBackup(program: Command): void {
   addCredentials(backup.command("add"))
     .description("add a repository as a target, or change its settings")
     .argument("<name>")
-    .argument("<repository>", "s3:HOST/BUCKET, or an absolute path that all nodes share")
+    .argument(
+      "<repository>",
+      "s3:HOST/BUCKET, sftp:USER@HOST:/PATH, or a path that all nodes share",
+    )
     .option("--every <duration>", "such as 6h or 7d, or never (default: daily)")
     .option("--verify-every <duration>", "verify each job so often, such as 7d (default: never)")
     .option("--keep-last <n>", "keep so many of the newest backups (default: 3)")
@@ -100,7 +103,9 @@ export function addCredentials(command: Command): Command {
     .option(
       "--keys-file <file>",
       "sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (default: these variables)",
-    );
+    )
+    .option("--ssh-key <file>", "the private key for an SFTP server")
+    .option("--known-hosts <file>", "has the SFTP server's key (default: ~/.ssh/known_hosts)");
 }
 
 export function addSnapshotChoice(command: Command): Command {

@@ -5,6 +5,7 @@ import {
   backupTargetSchema,
 } from "../../state/schemas/services/protection.ts";
 import { volumeRecordSchema } from "../../state/schemas/data/volume.ts";
+import { since } from "../../state/schemas/levels.ts";
 import { count, named, shape, time } from "../common.ts";
 import { jobParams } from "../input.ts";
 import { listOf, read, route, write } from "../route.ts";
@@ -28,6 +29,13 @@ export const credentialsSchema = z.strictObject({
       region: secret.optional(),
     })
     .optional(),
+  ssh: since(
+    5,
+    z.strictObject({
+      privateKey: text.min(1).max(16_384).describe("For sftp:, without a passphrase"),
+      knownHosts: text.min(1).max(16_384).describe("The server's lines of a known_hosts file"),
+    }),
+  ).optional(),
 });
 export interface Credentials extends DataOf<typeof credentialsSchema> {}
 

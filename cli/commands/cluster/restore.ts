@@ -31,9 +31,10 @@ export async function clusterRestore(
   const { from, passphraseFile, at, cluster, passwordFile, keysFile, install } = flags;
   if (from !== undefined && (file ?? passphraseFile) === undefined)
     return restoreFromRepository(context, from, flags);
+  const credential = passwordFile ?? keysFile ?? flags.sshKey ?? flags.knownHosts;
   if (
     file !== undefined &&
-    (from ?? at ?? cluster ?? flags.snapshot ?? passwordFile ?? keysFile ?? install) === undefined
+    (from ?? at ?? cluster ?? flags.snapshot ?? credential ?? install) === undefined
   )
     return restoreFromFile(context, file, flags);
   throw usageError(

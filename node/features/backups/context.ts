@@ -3,6 +3,7 @@ import { type Credentials, credentialsSchema } from "../../../contract/data/back
 import { writeSchema } from "../../../contract/common.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Program } from "../../../lib/programs.ts";
+import { isSftp } from "../../../lib/sftp-address.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { BACKUP_PREFIX } from "../../../state/names.ts";
 import type { UserCommand } from "../../core/request.ts";
@@ -43,6 +44,16 @@ export interface TaskContext extends BackupParts {
 /** All of these folders may be deleted while no backup or restore runs. */
 export function folderOf({ settings }: BackupParts, name: string): string {
   return join(settings.dataDir, "backups", name);
+}
+
+/** Installs what the node needs for this repository. Throws OrchError. */
+export async function ensurePrograms(
+  { ensureProgram }: BackupParts,
+  repository: string,
+  signal: AbortSignal,
+): Promise<void> {
+  await ensureProgram("restic", signal);
+  if (isSftp(repository)) await ensureProgram("ssh", signal);
 }
 
 /** Returns the state with all confirmed writes. Only the manager has it. */

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { pause } from "../../../io/waits.ts";
 import { fault, faultOf, OrchError, orNull } from "../../../lib/errors.ts";
+import { isSftp } from "../../../lib/sftp-address.ts";
 import { someInWords } from "../../../lib/words.ts";
 import type { Work } from "../../../runtime/data/work.ts";
 import { requireServer } from "./address.ts";
@@ -48,7 +49,8 @@ export async function openRepository(
   access: Access,
   oldNodes: readonly string[] = [],
 ): Promise<void> {
-  await requireServer(access.repository);
+  // restic would try S3 for 15 minutes. ssh gives up soon, and sshd punishes calls without a login.
+  if (!isSftp(access.repository)) await requireServer(access.repository);
   const config = await restic(access, ["cat", "config", "--no-lock"], { stallMs: OPEN_MS });
   if (oldNodes.length === 0 || /"version": *1\b/u.test(config.join(""))) return;
   const message = `The restic of ${someInWords(oldNodes)} is too old for the format of ${access.repository}`;

@@ -12,9 +12,10 @@ import { LineDecoder } from "../../../lib/bytes/line-buffer.ts";
 import { plain } from "../../../lib/plain.ts";
 import { isBefore, ownReleaseHint, versionIn } from "../../../lib/programs.ts";
 import { REPAIR_HINT } from "../../../lib/repair-hint.ts";
+import { isSftp } from "../../../lib/sftp-address.ts";
 import { LABEL_ATTRIBUTE } from "../../../runtime/data/selinux.ts";
 import { bootId } from "../../../runtime/local/boot-id.ts";
-import { isPath } from "./address.ts";
+import { overSsh } from "./sftp.ts";
 
 /* Runs restic, from 0.12 on. Versions before 0.17 tell their failures apart only by words. */
 
@@ -67,10 +68,20 @@ async function underOwnName(): Promise<readonly string[]> {
 }
 
 /** Returns the lines of stdout. Throws the signal's reason, or OrchError unless all went well. */
-export async function restic(
+export function restic(
   access: Access,
   words: readonly string[],
-  { cwd = "/", input, isBackground, stallMs = STALL_MS, onLine, onWritten }: ResticOptions = {},
+  options: ResticOptions = {},
+): Promise<readonly string[]> {
+  const { repository, credentials } = access;
+  if (!isSftp(repository)) return run(access, words, options);
+  return overSsh(repository, credentials, (flags) => run(access, [...flags, ...words], options));
+}
+
+async function run(
+  access: Access,
+  words: readonly string[],
+  { cwd = "/", input, isBackground, stallMs = STALL_MS, onLine, onWritten }: ResticOptions,
 ): Promise<readonly string[]> {
   const env = { ...environmentOf(access), ...(isBackground && { GOMAXPROCS: "2" }) };
   await mkdir(access.cache, { recursive: true, mode: 0o700 });
@@ -79,7 +90,8 @@ export async function restic(
   const nice = isBackground ? ["nice", "-n10", "ionice", "-t", "-c2", "-n7"] : [];
   // If the node dies, no restic may go on writing where the next one does.
   const tied = unprotected("setpriv", ["--pdeathsig", "INT", ...nice, ...command]);
-  const child = spawn(...tied, { cwd, env });
+  // restic would hand the node's terminal to ssh, if the node has one.
+  const child = spawn(...tied, { cwd, env, detached: isSftp(access.repository) });
   const [lines, decoder]: [string[], LineDecoder] = [[], new LineDecoder()];
   const seen = { complaint: "", bytes: 0, atMs: performance.now(), isStalled: false };
   const stop = (): void => {
@@ -141,7 +153,7 @@ function environmentOf({
   cache,
 }: Access): NodeJS.ProcessEnv {
   // Without keys, restic would ask the metadata service of a cloud for some.
-  if (!isPath(repository) && s3 === undefined) {
+  if (repository.startsWith("s3:") && s3 === undefined) {
     const hint = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use --keys-file.";
     throw new OrchError(fault("invalid", "A repository in S3 needs keys", hint));
   }
@@ -186,7 +198,7 @@ const CAUSES: readonly (readonly [RegExp, ErrorCode, hint: string])[] = [
 /** "The repository contains errors" is not among these, because a failing server causes it too. */
 const DAMAGES: readonly RegExp[] = [
   /pack \w+: (?:does not exist|unexpected file size)|packs from index missing|pack size does not/u,
-  /Load\(<data\/.*(?:no such file|key does not exist)/u,
+  /Load\(<data\/.*(?:no such file|(?:key|file) does not exist)/u,
   /Pack ID does not match|ciphertext verification failed|nonce is invalid|invalid data returned/u,
   /not found in (?:the )?(?:new )?(?:index|repository)|Unknown blob/u,
 ];

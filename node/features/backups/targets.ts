@@ -8,11 +8,20 @@ import { isBefore } from "../../../lib/programs.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { BackupTarget, OrderOf } from "../../../state/data/records.ts";
+import { tooEarlyFault } from "../../../state/feature-level.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { BACKUP_PREFIX } from "../../../state/names.ts";
+import { newerPart } from "../../../state/schemas/levels.ts";
 import { backupTargetSchema } from "../../../state/schemas/services/protection.ts";
 import { isPath, normalRepository } from "./address.ts";
-import { folderOf, presentState, storedCredentials, type TaskContext, write } from "./context.ts";
+import {
+  ensurePrograms,
+  folderOf,
+  presentState,
+  storedCredentials,
+  type TaskContext,
+  write,
+} from "./context.ts";
 import { type Listing, listSnapshots, openOrCreate, openRepository } from "./repository.ts";
 import { type Access, FORMAT_2_SINCE } from "./restic.ts";
 import { belongsTo } from "./snapshots.ts";
@@ -28,7 +37,11 @@ export async function accessTo(
   credentials: Credentials,
 ): Promise<Access> {
   const { signal } = context;
-  await context.ensureProgram("restic", signal);
+  // The log would refuse the target too, but only after its repository was created.
+  const { featureLevel } = context.loop.node.replica.state;
+  const part = newerPart(backupTargetSchema.shape.repository, repository, featureLevel);
+  if (part !== null) throw new OrchError(tooEarlyFault(part, featureLevel, null));
+  await ensurePrograms(context, repository, signal);
   return { repository, credentials, cache: folderOf(context, "cache"), signal };
 }
 

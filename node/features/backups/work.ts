@@ -7,7 +7,13 @@ import { removeTree, statOrNull, treeBytes } from "../../../runtime/data/tools.t
 import type { DataHost, Work } from "../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../state/data/records.ts";
 import { isLocal, isPath, requireServer } from "./address.ts";
-import { type BackupParts, folderOf, presentState, type TaskContext } from "./context.ts";
+import {
+  type BackupParts,
+  ensurePrograms,
+  folderOf,
+  presentState,
+  type TaskContext,
+} from "./context.ts";
 import { downloadData, uploadData } from "./data-snapshot.ts";
 import { openRepository, snapshotsToRestore } from "./repository.ts";
 import type { BackupTask } from "./requests.ts";
@@ -44,6 +50,7 @@ export class RepositoryWork {
     const parts = this.#parts;
     return this.#withCache(async (cache) => {
       const access = { repository: order.target.repository, credentials, cache, signal };
+      await ensurePrograms(parts, access.repository, signal);
       await openRepository(access);
       const places = await placesOf(host, order.parts);
       if (order.kind === "download") return downloadData(access, { host, places }, order, progress);
@@ -102,7 +109,7 @@ export class RepositoryWork {
     read: (access: Access) => Promise<Result>,
   ): Promise<Result> {
     return this.#withCache(async (cache) => {
-      await this.#parts.ensureProgram("restic", where.signal);
+      await ensurePrograms(this.#parts, where.repository, where.signal);
       await openRepository({ ...where, cache });
       return read({ ...where, cache });
     });
@@ -116,10 +123,10 @@ export class RepositoryWork {
     ) {
       const message = `It does not share the folder ${repository} with the manager`;
       throw new OrchError(
-        fault("invalid", message, "Mount the same storage there on all nodes, or use S3."),
+        fault("invalid", message, "Mount the same storage there on all nodes, or use S3 or SFTP."),
       );
     }
-    await this.#parts.ensureProgram("restic", signal);
+    await ensurePrograms(this.#parts, repository, signal);
   }
 
   /** restic has no limit for its cache, so the last user deletes one that is too large. */

@@ -59,7 +59,14 @@ export const lineageSchema = z.object({
 /** A restic repository. Its password and its credentials are a secret. */
 export const backupTargetSchema = z.object({
   name: backupTargetNameSchema,
-  repository: z.string().min(1).max(4096),
+  /** The first alternative that fits decides the level. */
+  repository: since(
+    5,
+    z
+      .string()
+      .max(4096)
+      .regex(/^sftp:/),
+  ).or(z.string().min(1).max(4096)),
   /** Null if backups are made only on request. */
   everyMs: z.int().min(MIN_EVERY_MS).nullable(),
   /** How often each job's backup is verified. Absent or null if only on request. */
