@@ -55,7 +55,7 @@ function ifDies(names: readonly string[]): string {
 /** `joined` are the jobs that have a snippet. */
 function shown(finding: Consequence, joined: ReadonlySet<string>, orch: Orch): ShownLoss {
   const { code, severity, summary, cause, dependents, data, prevention } = finding;
-  const size = code === "data-lost" ? (data?.bytes ?? null) : null;
+  const size = code.endsWith("data-lost") ? (data?.bytes ?? null) : null;
   return {
     severity,
     title: size === null ? summary : `${summary} (${bytes(size)})`,

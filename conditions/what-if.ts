@@ -27,6 +27,7 @@ const CODES: Readonly<Record<Code, readonly [Consequence["severity"], string]>> 
   "work-stops": ["warning", "The present run of # does not end"],
   preempted: ["warning", "# (has|have) to make room"],
   "address-lost": ["warning", "Visitors who use its address get no answer"],
+  "unused-data-lost": ["warning", "The unused data # is lost"],
 };
 /** The fewest voters of which one may fail. */
 export const SAFE_VOTERS = 3;

@@ -41,6 +41,7 @@ const consequenceSchema = z.object({
       "preempted",
       "address-lost",
       "port-closed",
+      "unused-data-lost",
     ])
     .describe("docs/reference/conditions.md explains them. Releases add codes"),
   severity: z.enum(["critical", "warning"]),

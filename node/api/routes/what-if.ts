@@ -90,7 +90,7 @@ async function sizesFor(
   cluster: Cluster,
   losses: readonly NodeLossView[],
 ): Promise<ReadonlyMap<string, number | null>> {
-  if (!losses.some(({ findings }) => findings.some(({ code }) => code === "data-lost")))
+  if (!losses.some(({ findings }) => findings.some(({ code }) => code.endsWith("data-lost"))))
     return new Map();
   try {
     const { body } = await cluster.read({ kind: "volume-data", volume: null });

@@ -165,7 +165,11 @@ export class DataAtStake {
       // `copies: 0` says that an anonymous volume may be lost.
       if (record.anonymous && uses.every((use) => settingOf(use)?.copies === 0)) return [];
       const ofMirror = this.#mirrorText(record);
-      const cause = sentences(ofMirror, this.#whyUnsaved(record), disposalOf(state, record, uses));
+      const disposal = disposalOf(state, record, uses);
+      const cause = sentences(ofMirror, this.#whyUnsaved(record), disposal);
+      // Its job goes on without it. A job that was only taken down would need its data again.
+      if (disposal !== null && uses.length === 0 && state.jobs.has(record.job))
+        return { code: "unused-data-lost", cause, data, ...about };
       const prevention =
         ofMirror === null
           ? (this.#forReplica(record) ?? this.#forMirror(record) ?? this.#forCopy(record, uses))

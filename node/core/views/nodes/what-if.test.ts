@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { type Consequence, nodeLossSchema } from "../../../../contract/what-if.ts";
 import { present } from "../../../../lib/assert.ts";
-import { idOf, serviceSpec } from "../../../../test/fixtures/cluster.ts";
+import { idOf, jobPut, serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { type Layout, LossScene, memory } from "../../../../test/fixtures/loss-scenes.ts";
 import { members, replicas, ReplicaScene } from "../../../../test/fixtures/replica-scenes.ts";
 
@@ -88,6 +88,20 @@ test("without a quorum, the loss of the mirror stops the service too, and loses 
     "j.db stops until somebody acts",
   ]);
   expect(scene.problems).toContain("no-failover");
+});
+
+test("data that its job no longer mounts is no critical loss, unlike that of a removed job", () => {
+  const scene = sceneOf(PLAIN);
+  scene.write({ kind: "job-stop", job: "j", service: null });
+  scene.world.pass(30_000);
+  scene.write({ kind: "job-remove", job: "j", force: false });
+  scene.world.pass(30_000);
+  expect(findingOf(scene, "data-lost").severity).toBe("critical");
+  scene.write(jobPut("j", serviceSpec("db")));
+  scene.world.pass(30_000);
+  expect(scene.whatIf("b").findings.filter(({ data }) => data !== null)).toMatchObject([
+    { severity: "warning", summary: "The unused data j_db is lost", prevention: null },
+  ]);
 });
 
 function cacheFile(keys: string): string {
