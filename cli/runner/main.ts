@@ -71,12 +71,14 @@ async function buildAndSend(
   const builds = sent.map((each) => mapPaths(each, (path) => join(root, path)));
   for (const each of builds) node.require(each);
   const progress = new Progress({ json: false, quiet: false });
+  // The caller says itself that the cluster has the images.
+  const silent = new Progress({ json: false, quiet: true });
   const options = { progress, tags: new BuildTags(CACHE_IMAGE), pull, flags: [], node };
   const built = await buildImages(builds, new Map(Object.entries(wanted)), options);
   for (const { service, image } of builds.filter(
     (each) => sends && Object.hasOwn(wanted, each.service),
   ))
-    await sendBuilt(client, { service, image }, built.get(service) ?? [], progress);
+    await sendBuilt(client, { service, image }, built.get(service) ?? [], silent);
   return Object.fromEntries(built);
 }
 

@@ -1,7 +1,7 @@
 import type { Files } from "../../compose/document/files.ts";
 import type { MainFile } from "../../compose/document/load.ts";
 import type { Variables } from "../../compose/document/variables.ts";
-import { DOTENV, valuesOf } from "../../compose/variables/layers.ts";
+import { DOTENV, placeholderOf, valuesOf } from "../../compose/variables/layers.ts";
 import type { Source, VariablesView } from "../../contract/jobs/variables.ts";
 import { faultOf } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
@@ -116,7 +116,7 @@ export class Recording {
   }
 }
 
-/** The arguments and secrets of a build stay on the caller's machine. A word takes their place. */
+/** The arguments and secrets of a build stay on the caller's machine. A hash takes their place. */
 export function withoutBuildValues(source: Source, builds: string, document: string): Source {
   const isOfBuild = (value: string): boolean => {
     const written = JSON.stringify(value).slice(1, -1);
@@ -124,7 +124,7 @@ export function withoutBuildValues(source: Source, builds: string, document: str
   };
   const variables = Object.entries(source.variables).map(([name, value]) => [
     name,
-    isOfBuild(value) ? "hidden" : value,
+    isOfBuild(value) ? placeholderOf(value) : value,
   ]);
   return { ...source, variables: Object.fromEntries(variables) };
 }

@@ -163,7 +163,7 @@ export async function submit(
     sender: ownSender(),
     flags: given.flags,
   };
-  if (!quiet) for (const line of overrideNotes(given.variables?.origins ?? [])) note(line);
+  noteOverrides(given, quiet);
   const { submission, tell } = await prepareFolders(client, given, { quiet, sends: true });
   const request = requestOf(submission);
   const images = await prepareImages(
@@ -186,6 +186,7 @@ export async function submitPlan(
   flags: ImageFlags,
   values?: true,
 ): Promise<PlanView> {
+  noteOverrides(given, quiet);
   const { submission, tell } = await prepareFolders(client, given, { quiet, sends: false });
   const request = requestOf(submission);
   const images = await prepareImages(
@@ -217,4 +218,8 @@ function withWarnings<Answer extends Pick<JobPutView, "warnings">>(
   warnings.push(...proxyWarnings(JSON.stringify(content), process.env));
   if (!quiet) for (const line of warningLines(warnings, file)) note(line);
   return answer;
+}
+
+function noteOverrides({ variables }: ComposeSubmission, quiet: boolean): void {
+  if (!quiet) for (const line of overrideNotes(variables?.origins ?? [])) note(line);
 }

@@ -1,5 +1,6 @@
+import { createHash } from "node:crypto";
 import { posix } from "node:path";
-import type { KeptVariables } from "../../contract/jobs/variables.ts";
+import type { KeptVariables, Source } from "../../contract/jobs/variables.ts";
 import type { Files, StandIn } from "../document/files.ts";
 import type { Variables } from "../document/variables.ts";
 
@@ -29,4 +30,17 @@ export function withStandIns(
     return { values, imported: imported === undefined ? null : imported.isRaw ? "raw" : "dotenv" };
   };
   return { ...files, standIn };
+}
+
+/** Stands in the stored files for a value that only a build has used. */
+export function placeholderOf(value: string): string {
+  return `hidden-${createHash("sha256").update(value).digest("hex").slice(0, 16)}`;
+}
+
+/** Puts back the hidden values that the cluster has got since, so that they count as no change. */
+export function revealed(source: Source, kept: KeptVariables): Source {
+  const known = Object.entries(valuesOf(kept, DOTENV)).filter(
+    ([name, value]) => source.variables[name] === placeholderOf(value),
+  );
+  return { ...source, variables: { ...source.variables, ...Object.fromEntries(known) } };
 }

@@ -131,7 +131,7 @@ export function debianProgram(
 }
 
 /** Returns the path of one program of a package from conda-forge. */
-function fromCondaForge(name: string, wanted: string, program: string): string {
+function fromCondaForge(name: string, wanted: string, program: string, trial = "--help"): string {
   const lack = `Needs ${wanted} from conda-forge.`;
   if (!existsSync(join(CACHE, name)) && pathOf("micromamba") === null)
     throw new MissingNeed(`${lack} Install micromamba.`);
@@ -140,7 +140,7 @@ function fromCondaForge(name: string, wanted: string, program: string): string {
     mkdir bin
     cp conda/bin/${program} bin/
     rm -r conda
-    bin/${program} --help`;
+    bin/${program} ${trial}`;
   return join(cached(name, script, lack), program);
 }
 
@@ -152,6 +152,10 @@ export function docker29Client(): string {
 /** Returns the path of an rclone that has `serve s3`, unlike that of Debian 12. */
 export function rcloneProgram(): string {
   return fromCondaForge("rclone", "rclone", "rclone");
+}
+
+export function giteaProgram(): string {
+  return fromCondaForge("gitea", "gitea", "gitea", "--version");
 }
 
 export function grpcurlProgram(): string {

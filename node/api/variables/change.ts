@@ -21,6 +21,7 @@ import { isolated, sealContents } from "../submit/job-put.ts";
 import { requireSnapshotRoom } from "../submit/snapshot-check.ts";
 import { TokenImages } from "../submit/token-images.ts";
 import { JobSecrets, storedSourceSchema } from "./job-secrets.ts";
+import { revealed } from "../../../compose/variables/layers.ts";
 
 type Changing = Call<{ readonly name: string }, unknown, VariablesChange>;
 
@@ -108,18 +109,19 @@ async function planOf(
   if (stored === null) return "the cluster has no Compose file of the job that uses variables";
   const options = { defaultName: job, hasWorkers: backend.hasWorkers?.() };
   const read = (kept: KeptVariables): ReturnType<typeof replay> => {
-    const result = replay(stored.source, kept, options);
+    const result = replay(revealed(stored.source, after), kept, options);
     return { ...result, spec: withWorkerDefault(result.spec) };
   };
   const [next, last] = [read(after), read(stored.kept)];
   // Variables that were only stored may be invalid, and the change may be what mends them.
   const bases = [last, orNull(() => read(before)) ?? last];
-  if (last.local !== next.local) return "they change a build, a mount or the set of services";
+  if (last.local !== next.local)
+    return "the variables change a build, a mount or the set of services";
   const patch = patchJob(present.spec, bases, next);
   const stopped = patch.services.filter((name) => present.stopped.includes(name));
   if (stopped.length > 0) return `that would start ${listInWords(stopped)}`;
   if (stored.isOfToken && cluster.token?.role !== "deploy" && !patch.fields.isSubsetOf(HARMLESS))
-    return `they change ${listInWords([...patch.fields.difference(HARMLESS)])} of a file that a token has sent`;
+    return `the variables change ${listInWords([...patch.fields.difference(HARMLESS)])} of a file that a token has sent`;
   const known = new Set(last.warnings.map(({ message }) => message));
   return { ...patch, present, warnings: next.warnings.filter((it) => !known.has(it.message)) };
 }

@@ -35,6 +35,7 @@ const TRANSIENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   "no-manager",
   "overloaded",
   "unknown",
+  "unauthorized",
   "key-missing",
   "engine-unavailable",
   "data-unwritable",
@@ -54,6 +55,8 @@ export async function attempt(
   const [secret, { job, of }] = [randomBytes(32), branch];
   const named = { job, run: run.id, attempt: run.attempts + 1 };
   const digest = createHash("sha256").update(secret).digest("hex");
+  // The first question makes the CA, which ends all tokens that exist by then.
+  const token = formatApiToken({ secret, fingerprint: await parts.fingerprint() });
   await write(parts, { kind: "git-begin", ...named, node: builder.id, digest });
   const output = { stdout: "", stderr: "" };
   let failure: Fault | null = null;
@@ -62,7 +65,6 @@ export async function attempt(
     const { commit, branch: name = branch.branch } = run;
     const [domain, { files }] = [previewDomain(repository, branch), repository];
     const order = { kind: "deploy", job, of, branch: name, commit, files, domain, access } as const;
-    const token = formatApiToken({ secret, fingerprint: await parts.fingerprint() });
     const grants = parts.loop.node.replica.state.tokens.get(tokenIdOf(digest))?.grants ?? [];
     const messages = parts.openRunner(builder, { order, token, grants }, nothing(), signal);
     for await (const message of messages) {
