@@ -88,6 +88,7 @@ export function EventTable({ events }: { readonly events: readonly EventRow[] })
           event.config,
           event.to,
           event.message,
+          event.by,
         ].join(" ")
       }
       columns={{
