@@ -4,6 +4,7 @@ import type { DataOf } from "../state/schemas/data-of.ts";
 import type { ImageView } from "./artifacts.ts";
 import type { EventView } from "./cluster.ts";
 import { count } from "./common.ts";
+import type { DeploymentEntry } from "./git.ts";
 import type { JobDiffView, VersionView } from "./jobs/history.ts";
 import type { DomainView, ProxyView } from "./ingress.ts";
 import type { JobView } from "./jobs/jobs.ts";
@@ -37,6 +38,8 @@ const subjectSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["task", "node"]), name }),
   z.object({ kind: z.literal("job"), name, reveals: z.boolean() }),
   z.object({ kind: z.literal("history"), name, version: count.nullable(), reveals: z.boolean() }),
+  /** Without a job, the last deployment of each. Without a `run`, the job's newest build. */
+  z.object({ kind: z.literal("deployments"), name: name.nullable(), run: count.nullable() }),
   /** `aroundMs` asks for the lines before and after that time, instead of a search. */
   z.object({ kind: z.literal("logs"), ...search, aroundMs: z.int().min(0).exactOptional() }),
   z.object({ kind: z.literal("requests"), ...search, status: z.enum(["4xx", "5xx"]).optional() }),
@@ -228,6 +231,12 @@ export interface Plots {
 
 export type Badged<T> = T & { readonly badge: Badge };
 
+/** A deployment that the cluster has built. */
+export interface Build extends Badged<DeploymentEntry> {
+  /** The log, or a sentence that says why there is none. */
+  readonly output: { readonly log: string } | { readonly lack: string };
+}
+
 /** A part that is null could not be read. */
 export type View =
   | { readonly kind: "fault"; readonly fault: Fault }
@@ -279,6 +288,15 @@ export type View =
       readonly job: Badged<JobView>;
       readonly versions: readonly VersionView[] | null;
       readonly diff: JobDiffView | null;
+    }
+  | {
+      readonly kind: "deployments";
+      /** Null for the list of all jobs. */
+      readonly name: string | null;
+      /** Also null for a job whose commits have all failed before they could submit it. */
+      readonly job: Badged<JobView> | null;
+      readonly entries: readonly Badged<DeploymentEntry>[] | null;
+      readonly build: Build | null;
     }
   | {
       readonly kind: "task";

@@ -53,7 +53,7 @@ function searchIn(query: URLSearchParams): LogSearch {
 /** An address that means nothing shows the overview. */
 export function subjectAt(hash: string): Subject {
   const [path = "", ...query] = hash.split("?");
-  const [section, name = "", tab, version = ""] = path.split("/").slice(1).map(decoded);
+  const [section, name = "", tab = "", version = ""] = path.split("/").slice(1).map(decoded);
   if (
     section === "events" ||
     section === "storage" ||
@@ -68,11 +68,16 @@ export function subjectAt(hash: string): Subject {
   if (section === "requests") return { kind: "requests", ...search, status };
   if (section === "tasks" && name) return { kind: "task", name };
   if (section === "nodes") return name ? { kind: "node", name } : { kind: "nodes" };
+  if (section === "deployments")
+    return { kind: section, name: name || null, run: name ? numberIn(tab) : null };
   if (section !== "jobs") return { kind: "overview" };
   if (!name) return { kind: "jobs" };
   if (tab !== "history") return { kind: "job", name, reveals: false };
-  const number = /^\d{1,15}$/.test(version) ? Number(version) : null;
-  return { kind: "history", name, version: number, reveals: false };
+  return { kind: "history", name, version: numberIn(version), reveals: false };
+}
+
+function numberIn(part: string): number | null {
+  return /^\d{1,15}$/.test(part) ? Number(part) : null;
 }
 
 function decoded(part: string): string {

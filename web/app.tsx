@@ -7,6 +7,7 @@ import { ActionDialog } from "./parts/action.tsx";
 import { Banner, LinkState } from "./parts/banner.tsx";
 import { Logout, LogoutPage } from "./parts/login.tsx";
 import { Prose } from "./parts/text.tsx";
+import { Deployments } from "./views/deployments.tsx";
 import { Domains } from "./views/domains.tsx";
 import { Events } from "./views/events.tsx";
 import { History } from "./views/history.tsx";
@@ -24,6 +25,7 @@ import { WhatIf } from "./views/what-if.tsx";
 const SECTIONS: readonly (readonly [label: string, path: string, ...kinds: Subject["kind"][]])[] = [
   ["Overview", "", "overview"],
   ["Jobs", "jobs", "jobs", "job", "history", "task"],
+  ["Deployments", "deployments", "deployments"],
   ["Nodes", "nodes", "nodes", "node"],
   ["Domains", "domains", "domains", "requests"],
   ["Logs", "logs", "logs"],
@@ -92,6 +94,8 @@ function Content({ view }: { readonly view: View }): VNode {
       return <Job {...view} />;
     case "history":
       return <History {...view} />;
+    case "deployments":
+      return <Deployments {...view} />;
     case "task":
       return <Task {...view} />;
     case "nodes":

@@ -3,6 +3,7 @@ import { Clock, jobOf } from "../../conditions/condition.ts";
 import { isTrouble, verdictOf } from "../../conditions/tasks.ts";
 import type { Condition } from "../../contract/conditions.ts";
 import { commandsOf, type Orch } from "../output/command-line.ts";
+import type { DeploymentEntry } from "../../contract/git.ts";
 import type { JobView } from "../../contract/jobs/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { Badge, Finding, Tone } from "../../contract/page.ts";
@@ -16,6 +17,15 @@ import { snapshotState } from "../volume-data.ts";
 const ORDER: readonly Tone[] = ["bad", "warn", "busy", "good", "idle"];
 
 const TONES = { critical: "bad", warning: "warn", progress: "busy", info: "idle" } as const;
+
+const DEPLOYMENT_TONES: Readonly<Record<DeploymentEntry["status"], Tone>> = {
+  queued: "busy",
+  building: "busy",
+  deploying: "busy",
+  deployed: "good",
+  failed: "bad",
+  superseded: "idle",
+};
 
 export function worstFirst(a: Tone, b: Tone): number {
   return ORDER.indexOf(a) - ORDER.indexOf(b);
@@ -58,6 +68,10 @@ export function taskBadge(task: TaskView, isUnseen: boolean, nowMs: number): Bad
 export function snapshotBadge(snapshot: JobSnapshotView): Badge {
   const text = snapshotState(snapshot);
   return { text, tone: text === "worked" ? "good" : "warn" };
+}
+
+export function deploymentBadge({ status }: DeploymentEntry): Badge {
+  return { text: status, tone: DEPLOYMENT_TONES[status] };
 }
 
 export function nodeBadge(node: NodeView): Badge {

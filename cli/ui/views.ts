@@ -3,15 +3,23 @@ import { headline } from "../overview.ts";
 import { isAway } from "../../conditions/machines.ts";
 import type { ImageView } from "../../contract/artifacts.ts";
 import type { EventView } from "../../contract/cluster.ts";
+import type { DeploymentEntry } from "../../contract/git.ts";
 import { withoutValues } from "../../contract/jobs/hidden-values.ts";
 import type { JobView } from "../../contract/jobs/jobs.ts";
-import type { Badged, EventRow, Finding, Subject, View } from "../../contract/page.ts";
+import type { Badged, Build, EventRow, Finding, Subject, View } from "../../contract/page.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { unreachable } from "../../lib/assert.ts";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import { noteworthy } from "../volume-data.ts";
-import { findingOf, jobBadge, nodeBadge, snapshotBadge, taskBadge } from "./badges.ts";
+import {
+  deploymentBadge,
+  findingOf,
+  jobBadge,
+  nodeBadge,
+  snapshotBadge,
+  taskBadge,
+} from "./badges.ts";
 import { domainsView, routeRows } from "./domains.ts";
 import { pictureOf, rowsOf, usageOf } from "./picture.ts";
 import type { Watcher } from "./watcher.ts";
@@ -25,6 +33,8 @@ const IMAGES_MS = 10_000;
 /** In a larger job, the ended tasks of a slot are not looked up. */
 const MAX_LISTED_TASKS = 100;
 const RECENT_EVENTS = 12;
+/** These do not pass by waiting, so "cannot be read now" would mislead. */
+const REFUSALS: readonly Fault["code"][] = ["too-old", "forbidden", "not-found"];
 
 /** Makes the views for all pages, from the watcher's snapshot and a few small reads. */
 export class Views {
@@ -46,7 +56,7 @@ export class Views {
     return this.#watcher.snapshot.conditions.map((each) => findingOf(each, this.#orch));
   }
 
-  /** Throws OrchError `not-found`. */
+  /** Throws OrchError `not-found`, or another refusal of the cluster. */
   async of(subject: Subject): Promise<View> {
     const { snapshot } = this.#watcher;
     const { kind } = subject;
@@ -90,6 +100,8 @@ export class Views {
         return this.#job(subject);
       case "history":
         return this.#history(subject);
+      case "deployments":
+        return this.#deployments(subject);
       case "task":
         return this.#task(subject.name);
       case "node":
@@ -166,6 +178,43 @@ export class Views {
     return { kind: "history", job, versions, diff: shown };
   }
 
+  async #deployments({ name, run }: Extract<Subject, { kind: "deployments" }>): Promise<View> {
+    const list = await this.#read("/v1/deployments", { job: name ?? undefined }, REFUSALS).catch(
+      explainAge,
+    );
+    const entries = list?.map((each) => ({ ...each, badge: deploymentBadge(each) })) ?? null;
+    const built = name === null ? [] : (entries ?? []).filter((each) => each.run !== null);
+    const entry = built.find((each) => run === null || each.run === run);
+    if (entries !== null && run !== null && entry === undefined)
+      throw new OrchError(fault("not-found", "This build is gone", "Only the last ones are kept."));
+    const build = entry ? { ...entry, output: await this.#buildOutput(entry) } : null;
+    const job = this.#watcher.snapshot.jobs.find((each) => each.name === name);
+    return {
+      kind: "deployments",
+      name,
+      job: job ? this.#jobNamed(job.name) : null,
+      entries,
+      build,
+    };
+  }
+
+  async #buildOutput({ job, commit, run }: DeploymentEntry): Promise<Build["output"]> {
+    try {
+      const input = { name: job, commit: commit ?? undefined };
+      const found = await this.#read("/v1/jobs/{name}/git/log", input, REFUSALS);
+      if (found === null) return { lack: "The build log cannot be read now." };
+      // The API finds a log by its commit, so it answers with that commit's last build.
+      if (found.run !== run) return { lack: "This commit was built again. See that build's log." };
+      if (found.log !== "") return { log: found.log };
+      return { lack: "There is no output. A build's log appears when the build ends." };
+    } catch (error) {
+      const { code, message } = faultOf(error);
+      const right =
+        "Your token may not read build logs. That needs the role `deploy` for this job.";
+      return { lack: code === "forbidden" ? right : `${message}.` };
+    }
+  }
+
   async #task(id: string): Promise<View> {
     const { nodes, tasks } = this.#watcher.snapshot;
     const task =
@@ -231,16 +280,30 @@ export class Views {
     return newest.map((event) => ({ ...event, nodeName: names.get(event.node) ?? null }));
   }
 
-  /** Null if the read fails. Without a manager, the answering node says what it knows. */
+  /**
+   * Null if the read fails, but throws the faults in `thrown`. Without a manager, the answering
+   * node says what it knows.
+   */
   async #read<Path extends StalePath>(
     path: Path,
     input: InputOf<`GET ${Path}`>,
+    thrown: readonly Fault["code"][] = [],
   ): Promise<AnswerOf<`GET ${Path}`> | null> {
     const { kind } = this.#watcher.link;
     if (kind === "unreachable") return null;
     const consistency = kind === "live" ? undefined : "stale";
-    return this.#client.get(path, { ...input, consistency }, READ_MS).catch(() => null);
+    return this.#client.get(path, { ...input, consistency }, READ_MS).catch((error: unknown) => {
+      if (thrown.includes(faultOf(error).code)) throw error;
+      return null;
+    });
   }
+}
+
+/** An older manager says only that it cannot read the request. */
+function explainAge(error: unknown): never {
+  const { code, hint } = faultOf(error);
+  if (code !== "too-old") throw error;
+  throw new OrchError(fault(code, "This cluster is too old to list deployments", hint), error);
 }
 
 /** The API keeps the last usage of a node that is away. */

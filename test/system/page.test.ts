@@ -151,6 +151,18 @@ test("an empty cluster says what to do, and a deployment appears by itself", asy
   await expect.poll(() => page.title()).toMatch(/^\w+-\d+ · orch$/);
 });
 
+test("the page says who has deployed a job, and like `orch events` who has entered a task", async () => {
+  await open("deployments", "Deployments");
+  await textOf("tbody").toMatch(/shop.*deployed.*by admin on n1.*was submitted/s);
+
+  expect(await cluster.node(1).orch("exec", "shop.web.1", "true")).toMatchObject({ code: 0 });
+  await open("events", "Events");
+  await textOf("tbody").toContain("exec of true (by admin on n1)");
+  await expect
+    .poll(async () => (await cluster.node(1).orch("events")).stdout)
+    .toMatch(/shop\.web\.1.*by admin on n1 +exec of true/);
+});
+
 test("logs are merged and searchable, and markup stays text", async () => {
   await open("logs/shop", "Logs of shop");
   await textOf(".output").toMatch(
@@ -317,6 +329,8 @@ test("no view has a barrier, or is wider than a phone", async () => {
     "jobs",
     "jobs/shop",
     "jobs/shop/history",
+    "deployments",
+    "deployments/shop",
     `tasks/${task?.id}`,
     "nodes",
     "nodes/n1",

@@ -35,6 +35,12 @@ export function JobHead({ job }: { readonly job: Badged<JobView> }): VNode {
         >
           History
         </a>
+        <a
+          href={href("deployments", name)}
+          aria-current={kind === "deployments" ? "page" : undefined}
+        >
+          Deployments
+        </a>
         <a href={href("logs", name)}>Logs</a>
       </nav>
     </>

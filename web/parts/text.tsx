@@ -54,6 +54,21 @@ export function NodeLink({ name }: { readonly name: string | null }): VNode {
   );
 }
 
+export function Commit({
+  hash,
+  isDirty,
+}: {
+  readonly hash: string;
+  readonly isDirty: boolean;
+}): VNode {
+  return (
+    <code title={hash}>
+      {hash.slice(0, 8)}
+      {isDirty && "-dirty"}
+    </code>
+  );
+}
+
 export function Command({ command }: { readonly command: string }): VNode {
   const [copied, setCopied] = useState("");
   const copy = (): void =>

@@ -5,7 +5,7 @@ import { ActionButton } from "../parts/action.tsx";
 import { Diff } from "../parts/diff.tsx";
 import { JobHead, RevealButton } from "../parts/job-head.tsx";
 import { Table } from "../parts/table.tsx";
-import { Ago, Badge, Section } from "../parts/text.tsx";
+import { Ago, Badge, Commit, Section } from "../parts/text.tsx";
 import type { ViewOf } from "./view.ts";
 
 const TONES = { current: "good", earlier: "idle", failed: "bad" } as const;
@@ -38,13 +38,7 @@ export function History({ job, versions, diff }: ViewOf<"history">): VNode {
             Status: ({ status }) => <Badge text={status} tone={TONES[status]} />,
             Created: ({ createdAt }) => <Ago time={createdAt} />,
             Cause: ({ cause }) => cause,
-            Commit: ({ commit }) =>
-              commit && (
-                <code title={commit.hash}>
-                  {commit.hash.slice(0, 8)}
-                  {commit.isDirty && "-dirty"}
-                </code>
-              ),
+            Commit: ({ commit }) => commit && <Commit {...commit} />,
             Sender: ({ sender }) => sender,
             By: ({ by }) => by,
             Changed: ({ changed }) => changed.join(", "),
