@@ -96,7 +96,6 @@ export const outdatedSchema = shape("OutdatedImage", {
   hasMoved: z.boolean().describe("Whether its tag stands for another image now"),
   newer: z
     .array(z.string())
-    .readonly()
     .describe("The newest tag of the same form with the same first number, and the newest one"),
   failure: z.string().nullable().describe("Why it was not checked"),
 });

@@ -13,9 +13,6 @@ import { listOf, one, read, write } from "./route.ts";
 
 const text = z.string();
 
-/** The ingress takes webhooks at this path of every domain. The name of the job follows it. */
-export const HOOK_PATH = "/.well-known/orch/git/";
-
 export const deploymentViewSchema = shape("DeploymentEntry", {
   job: text,
   version: count.nullable().describe("Null for a commit that has not submitted the job"),
@@ -107,6 +104,7 @@ export const GIT_ROUTES = {
     params: jobParams,
     query: READ_QUERY.extend({
       commit: text.max(64).optional().describe("The start of its hash. By default the newest"),
+      run: z.coerce.number().int().min(0).optional().describe("The `run` of a deployment"),
     }),
     answer: one(runLogSchema),
   }),

@@ -73,9 +73,6 @@ export interface CommitFacts extends DataOf<typeof factsSchema> {}
 /** A line of a runner's stdout. */
 export const runnerResultSchema = factsSchema.extend({ fault: faultSchema.optional() });
 
-/** The name of the images that a node keeps as the cache of its builds. */
-export const CACHE_IMAGE = "orch.invalid/cache";
-
 export const RUNNER_ROUTES = {
   buildOnNode: read({
     path: "/v1/nodes/{node}/build",

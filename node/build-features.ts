@@ -55,10 +55,11 @@ import { Verifier } from "./features/clones/verifier.ts";
 import { type Mirrors, mirrors } from "./features/mirrors/mirrors.ts";
 import type { ProgramSockets } from "./network/libp2p/bulk/program-sockets.ts";
 import type { DataHost } from "../runtime/data/work.ts";
-import { Follower } from "./features/git/follower.ts";
-import { HookServer } from "./features/git/hooks.ts";
+import { Follower } from "./features/pushes/follower.ts";
+import { HookServer } from "./features/pushes/hooks.ts";
 import { ImageNews } from "./features/images/news/news.ts";
 import { runners } from "./features/runner/runner.ts";
+import { newDeployKey } from "./features/git/remote.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
@@ -177,7 +178,13 @@ function deployFeatures(
   repositories: Repositories,
 ): Pick<
   Features,
-  "askRepository" | "openRunner" | "pollRepository" | "imageNews" | "unseal" | "start"
+  | "askRepository"
+  | "openRunner"
+  | "pollRepository"
+  | "imageNews"
+  | "unseal"
+  | "newDeployKey"
+  | "start"
 > {
   const fingerprint = (): Promise<string> => given.apiAuthority.fingerprint(AUTHORITY_MS);
   const parts = { ...given, fingerprint, ensureProgram };
@@ -195,6 +202,8 @@ function deployFeatures(
     unseal,
     pollRepository: follower.poll,
     imageNews: news.list,
+    newDeployKey: (job, leftMs) =>
+      ensureProgram("ssh", AbortSignal.timeout(leftMs)).then(() => newDeployKey(job)),
   };
 }
 

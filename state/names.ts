@@ -138,6 +138,9 @@ export function isLevel3Name(name: string): boolean {
 export const JOB_SECRETS = ["env", "preview-env", "source", "git"] as const;
 export type JobSecret = (typeof JOB_SECRETS)[number];
 
+/** The ingress takes webhooks at this path of every domain. The name of the job follows it. */
+export const HOOK_PATH = "/.well-known/orch/git/";
+
 export function jobSecretName(kind: JobSecret, job: string): string {
   return `${kind}:${job}`;
 }

@@ -3,7 +3,7 @@ import type { ImageAdvice, ImageOffer } from "../../contract/jobs/image-advice.t
 import type { JobSubmission } from "../../contract/jobs/submission.ts";
 import { architectureOf, platformFor } from "../../lib/architecture.ts";
 import { present } from "../../lib/assert.ts";
-import { type ImagePin, isPublished } from "../../state/services/image.ts";
+import { CACHE_IMAGE, type ImagePin, isPublished } from "../../state/services/image.ts";
 import type { Client } from "../client/client.ts";
 import { Progress } from "../output/progress.ts";
 import { buildImages, hasContext, type NodeBuilder } from "./builder.ts";
@@ -12,7 +12,6 @@ import { ownBuilder, ownImages, variantsOf } from "./docker.ts";
 import type { OwnImage } from "../artifacts/inspected.ts";
 import { BuildTags } from "./tags.ts";
 import type { InputOf } from "../../contract/calls.ts";
-import { CACHE_IMAGE } from "../../contract/runner.ts";
 
 /* Gets the images of a job from this machine into the cluster. See decision 0083. */
 

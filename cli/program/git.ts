@@ -60,7 +60,10 @@ export function addGit(program: Command): void {
       const { gitRm } = await commands();
       await withContext(command, (context) => gitRm(context, job, flags));
     });
-  program
+}
+
+export function addDeployments(jobs: Command): void {
+  jobs
     .command("deployments")
     .summary("list who has deployed which commit")
     .description("Lists the last deployment of each job, or the recent ones of one job.")

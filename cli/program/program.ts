@@ -34,7 +34,7 @@ import { addToken } from "./token.ts";
 import { addBackup } from "./backup.ts";
 import { addClones } from "./clone.ts";
 import { addEnv } from "./env.ts";
-import { addGit } from "./git.ts";
+import { addDeployments, addGit } from "./git.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
 
@@ -318,6 +318,7 @@ function addJob(program: Command): void {
   addTrigger(job);
   addPromote(job);
   addClones(job);
+  addDeployments(job);
   addFetch(job);
   job
     .command("rm")

@@ -25,7 +25,7 @@ test.each([
     "You need not create a network. In the overlay, it exists as soon as a job names it, also with `external: true`. `docker network create -d overlay` works too, with DOCKER_HOST=unix:///run/orch/docker.sock.",
   ],
   ["top", "Did you mean `orch node ls`?"],
-  ["set", "Did you mean `orch config set` or `orch secret set`?"],
+  ["set", "Did you mean `orch env set`, `orch config set` or `orch secret set`?"],
   ["frobnicate", "Run `orch --help` to see the commands and options."],
   ["node lss", "Did you mean `orch node ls`?"],
   ["job stop hello", "Did you mean `orch stop`?"],

@@ -34,7 +34,7 @@ export function confinedFiles(root: string): Files {
   };
 }
 
-/** The flags that reach nothing of the builder. An argument without a value would read its variable. */
+/** These reach nothing of the builder. An argument without a value would read a variable there. */
 const HARMLESS = [
   /^--(?:label|target|no-cache-filter|add-host|shm-size|ulimit|provenance|sbom|file)=/,
   /^--(?:no-cache|network=(?:none|default))$/,

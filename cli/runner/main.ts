@@ -1,7 +1,7 @@
 import { Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { type BuildOrder, CACHE_IMAGE, type RunnerSettings } from "../../contract/runner.ts";
+import type { BuildOrder, RunnerSettings } from "../../contract/runner.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { HIDDEN_VALUE } from "../../lib/words.ts";
 import { parseAnswer, problemsOf } from "../boundary.ts";
@@ -18,6 +18,7 @@ import { Progress } from "../output/progress.ts";
 import { keptBy, type KeptLookup } from "../submit/kept-variables.ts";
 import { readSubmission, submit } from "../submit/submission.ts";
 import { confinedFiles, isInside, requireConfined } from "./confinement.ts";
+import { CACHE_IMAGE } from "../../state/services/image.ts";
 
 /* `orch runner`, which a node starts: `orch run` for a commit, or the builds of `--build-on`. */
 
@@ -27,7 +28,7 @@ const MIN_HIDDEN_LENGTH = 8;
 
 type Deploy = Extract<RunnerSettings["work"], { kind: "deploy" }>;
 
-/** The values of the job's variables, the longest first. People who may not see them read errors. */
+/** The values of the job's variables, the longest first. Tokens with the role view read errors. */
 let hidden: readonly string[] = [];
 
 function withoutValues(line: string): string {

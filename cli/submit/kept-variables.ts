@@ -1,7 +1,7 @@
 import type { Files } from "../../compose/document/files.ts";
 import type { MainFile } from "../../compose/document/load.ts";
 import type { Variables } from "../../compose/document/variables.ts";
-import { DOTENV, placeholderOf, valuesOf } from "../../compose/variables/layers.ts";
+import { DOTENV, placeholderOf, valuesOf } from "../../compose/document/kept-variables.ts";
 import type { Source, VariablesView } from "../../contract/jobs/variables.ts";
 import { faultOf } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";

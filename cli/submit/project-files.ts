@@ -16,7 +16,7 @@ import {
   type Reading,
 } from "../../compose/document/problem.ts";
 import { valueOf, type Variables } from "../../compose/document/variables.ts";
-import { DOTENV, valuesOf, withStandIns } from "../../compose/variables/layers.ts";
+import { DOTENV, valuesOf, withStandIns } from "../../compose/document/kept-variables.ts";
 import type { JobSubmission } from "../../contract/jobs/submission.ts";
 import { OrchError } from "../../lib/errors.ts";
 import { decodeText } from "../../lib/typed-text.ts";

@@ -198,13 +198,11 @@ export class Views {
     };
   }
 
-  async #buildOutput({ job, commit, run }: DeploymentEntry): Promise<Build["output"]> {
+  async #buildOutput({ job, run }: DeploymentEntry): Promise<Build["output"]> {
     try {
-      const input = { name: job, commit: commit ?? undefined };
+      const input = { name: job, run: run ?? undefined };
       const found = await this.#read("/v1/jobs/{name}/git/log", input, REFUSALS);
       if (found === null) return { lack: "The build log cannot be read now." };
-      // The API finds a log by its commit, so it answers with that commit's last build.
-      if (found.run !== run) return { lack: "This commit was built again. See that build's log." };
       if (found.log !== "") return { log: found.log };
       return { lack: "There is no output. A build's log appears when the build ends." };
     } catch (error) {

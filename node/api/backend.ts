@@ -34,6 +34,7 @@ import type { Repositories } from "../features/backups/repositories.ts";
 import type { HeldKeys } from "../features/secrets/key-rotation.ts";
 import type { OpenRunner } from "../features/runner/runner.ts";
 import type { ImageNews } from "../features/images/news/news.ts";
+import type { Credentials } from "../features/git/remote.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -60,6 +61,7 @@ export interface Backend {
   readonly openRunner: OpenRunner;
   /** Has the manager list a repository's branches now. */
   readonly pollRepository: (job: string) => Promise<void>;
+  readonly newDeployKey: (job: string, leftMs: number) => Promise<Credentials["key"]>;
   readonly imageNews: ImageNews["list"];
   /**
    * Yields the events after the log index `since`, and then new events as they happen, until

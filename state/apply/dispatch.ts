@@ -92,7 +92,7 @@ import { withRestoredRights, withWorkerRights } from "./jobs/workers.ts";
 import { applyComparison } from "./jobs/comparison.ts";
 import { applyPortsFilter } from "./overlay/kept-ports.ts";
 import { applyMirrorResult, applyMirrorStep } from "./data/mirror-sets.ts";
-import { applyGitDeploy, applyGitListing, withRepository } from "./git/repositories.ts";
+import { applyGitDeploy, applyGitListing, withRepository } from "./repositories.ts";
 import { applyGitBegin, applyGitEnd } from "./git/runs.ts";
 import { applyTaskEnter } from "./tasks/enter.ts";
 

@@ -121,8 +121,16 @@ const queries = z.discriminatedUnion("kind", [
   since(5, z.object({ kind: z.literal("repositories") })),
   /** Without `job`, the last deployment of each job. */
   since(5, z.object({ kind: z.literal("deployments"), job: text.nullable() })),
-  /** Without `commit`, that of the newest run. */
-  since(5, z.object({ kind: z.literal("run-log"), job: text, commit: text.nullable() })),
+  /** Without `commit` and `run`, that of the newest run. */
+  since(
+    5,
+    z.object({
+      kind: z.literal("run-log"),
+      job: text,
+      commit: text.nullable(),
+      run: count.nullable(),
+    }),
+  ),
   /** These two have no answer. They are refused if a token may not submit, or enter the task. */
   jobPutSchema.pick({ spec: true, only: true }).extend({ kind: z.literal("submission-access") }),
   z.object({ kind: z.literal("task-access"), task: text }),

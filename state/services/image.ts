@@ -63,6 +63,8 @@ export function haveSameImage(one: Pinned, other: Pinned): boolean {
 
 /** No registry can have this name, so an engine never pulls such an image. */
 export const TRAVEL_HOST = "orch.invalid";
+/** The name of the images that a node keeps as the cache of its builds. */
+export const CACHE_IMAGE: string = `${TRAVEL_HOST}/cache`;
 
 /** The name under which an engine has an image that has come from the holders. */
 export function travelName(image: string, key: string): string {

@@ -12,7 +12,7 @@ import { RealCluster } from "../fixtures/real-cluster.ts";
 import { PASSWORD, Registry, USER } from "../fixtures/registry.ts";
 import { need } from "../needs/need.ts";
 
-// Covers: runtime/docker/images/ node/features/images/ node/api/submit/
+// Covers: runtime/docker/images/ node/features/images/ node/features/images/news/ node/api/submit/
 
 const folder = mkdtempSync(join(tmpdir(), "orch-registry-"));
 let registry: Registry;
@@ -261,4 +261,19 @@ test("a pull continues after the engine was killed, and its task is not rejected
   await engine.restart();
   await expect.poll(() => labels("crash")).toEqual(["one"]);
   expect(await messages("crash")).not.toContain("rejected");
+});
+
+test("a moved tag is listed, and nothing is changed or pulled for that", async () => {
+  const image = await registry.push("news", "first");
+  await run("news", { image }, "");
+  const listed = async () => JSON.parse((await cli("image outdated --json")).stdout);
+  await registry.push("news", "second");
+  const seen = registry.requests.length;
+  expect(await listed()).toContainEqual(expect.objectContaining({ job: "news", hasMoved: true }));
+  expect(registry.requests.slice(seen).filter((it) => /^GET .*(manifests|blobs)/.test(it))).toEqual(
+    [],
+  );
+  expect(await labels("news")).toEqual(["news first"]);
+  await run("news", { image }, "--pull");
+  expect(await listed()).not.toContainEqual(expect.objectContaining({ job: "news" }));
 });

@@ -19,7 +19,7 @@ const STORED: Readonly<Record<number, string>> = {
   4: `timetable snapshotHead config cachedOutcome command historyRow jobRow networkRecord nodeRecord
     addressCursor formerAddress serviceRecordRow task serviceSlots portCursor volumeRecord
     dataOperation keptData backupTargetRow receiver token clone takeOver`,
-  5: "mirrorSet",
+  5: "mirrorSet repository branch",
 };
 
 /** The schemas of messages, by the file that exports them. */
@@ -68,6 +68,9 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/backups/requests.ts": ["BACKUP_TASK", "BACKUP_CREDENTIALS", "BACKUP_PROBE"],
   "node/features/files/requests.ts": ["VOLUME_FILES", "FILES_ORDER"],
   "node/features/mirrors/request.ts": ["MIRROR"],
+  "node/features/runner/request.ts": ["RUNNER"],
+  "node/features/pushes/follower.ts": ["GIT_POLL"],
+  "node/features/images/news/news.ts": ["IMAGE_NEWS"],
   "node/features/notify/courier.ts": ["RECEIVER_TEST"],
   "node/host/programs/node-programs.ts": ["PROGRAM"],
   "node/features/output/output.ts": ["OUTPUT_EXTENT", "OUTPUT_SEARCH"],

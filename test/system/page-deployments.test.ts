@@ -93,15 +93,18 @@ test("the view follows a build without an event or a reload", async () => {
   expect(await textOf(page, "td .badge.bad")()).toBe("failed");
 });
 
-test("a build never shows the log of another build", async () => {
+test("each build of a commit shows its own log", async () => {
   const again = entry({ run: 9 });
   const page = await openScene(browser, "deployments/shop/7", {
     [LIST]: sendJson([again, entry()]),
-    [LOG]: sendJson({ ...again, log: "second try" }),
+    [LOG]: (request, response) => {
+      const log = `run ${new URL(request.url ?? "", "http://host").searchParams.get("run")}`;
+      sendJson({ ...again, log })(request, response);
+    },
   });
-  await expect.poll(textOf(page, ".empty")).toContain("This commit was built again");
+  await expect.poll(textOf(page, ".output")).toBe("run 7");
   await page.getByRole("link", { name: "Build log" }).first().click();
-  await expect.poll(textOf(page, ".output")).toBe("second try");
+  await expect.poll(textOf(page, ".output")).toBe("run 9");
   await page.goto(page.url().replace(/9$/, "3"));
   await expect.poll(textOf(page, "h1")).toBe("This build is gone");
 });

@@ -2,7 +2,7 @@ import { dirname, posix, relative, resolve, sep } from "node:path";
 import { parseEnvFile, parseRawEnvFile } from "../../../compose/document/dotenv.ts";
 import { readEnvText } from "../../../compose/document/files.ts";
 import { invalidFault, ProblemList } from "../../../compose/document/problem.ts";
-import { DOTENV, valuesOf } from "../../../compose/variables/layers.ts";
+import { DOTENV, valuesOf } from "../../../compose/document/kept-variables.ts";
 import type { VariablesChange, VariablesPutView } from "../../../contract/jobs/variables.ts";
 import { OrchError } from "../../../lib/errors.ts";
 import { decodeText } from "../../../lib/typed-text.ts";

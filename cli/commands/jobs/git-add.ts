@@ -1,9 +1,8 @@
-import { setTimeout as delay } from "node:timers/promises";
 import { posix } from "node:path";
-import { HOOK_PATH, type RepositoryInput, type RepositoryView } from "../../../contract/git.ts";
+import type { RepositoryInput, RepositoryView } from "../../../contract/git.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { decodeText } from "../../../lib/typed-text.ts";
-import { isWildcard } from "../../../state/names.ts";
+import { HOOK_PATH, isWildcard } from "../../../state/names.ts";
 import { canAsk, confirms, requireTerminal } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { parseFlagDurationMs } from "../../duration.ts";
@@ -12,8 +11,9 @@ import { note, print, printJson } from "../../output/output.ts";
 import { Progress } from "../../output/progress.ts";
 import { passwordIn, readPasswordFile } from "../../password.ts";
 import { requireName } from "../../target.ts";
-import { awaitRun, finishRun, repositoryOf } from "../../wait/commit.ts";
+import { awaitRun, finishRun, repositoryOf } from "./git-wait.ts";
 import { importOf, putVariables } from "./env.ts";
+import { poll } from "../../client/poll.ts";
 
 export interface AddFlags {
   readonly branch?: string;
@@ -36,7 +36,6 @@ export interface AddFlags {
 /** How long a person has to give the host the deploy key. */
 const KEY_MS = 600_000;
 const KEY_POLL_MS = 3_000;
-const LISTING_POLL_MS = 100;
 
 /** `orch git add JOB URL` */
 export async function gitAdd(
@@ -114,28 +113,31 @@ async function awaitListing(
 ): Promise<void> {
   const { client, timeoutMs } = context;
   const progress = new Progress(context);
-  const endMs = performance.now() + (timeoutMs ?? (canAsk() ? KEY_MS : 0));
+  const read = (): Promise<RepositoryView> => repositoryOf(client, job);
   try {
-    for (let isShown = false; ;) {
-      const { isListed, problem } = await repositoryOf(client, job);
-      if (isListed && problem === null) return;
-      const mayBeKey = showKey !== null && !isListed && problem !== null;
-      if (mayBeKey && !isShown) showKey();
-      isShown ||= mayBeKey;
-      if (problem !== null && (!mayBeKey || performance.now() > endMs)) {
-        const hint = `Correct that, and run the command again. The cluster keeps trying until \`orch git rm ${job}\`.`;
-        throw new OrchError(fault("conflict", problem, hint, { job }));
-      }
-      progress.set({
-        key: job,
-        text: problem === null ? "reads the repository" : `waits for access (${problem})`,
-      });
-      await delay(mayBeKey ? KEY_POLL_MS : LISTING_POLL_MS);
-      if (mayBeKey) await client.write("POST /v1/jobs/{name}/git/deploy", { name: job });
+    progress.set({ key: job, text: "reads the repository" });
+    let found = await poll(read, ({ isListed, problem }) => isListed || problem !== null, {});
+    if (showKey !== null && isRefused(found)) {
+      progress.close();
+      showKey();
+      const retry = async (): Promise<RepositoryView> => {
+        progress.set({ key: job, text: `waits for access (${found.problem})` });
+        await client.write("POST /v1/jobs/{name}/git/deploy", { name: job });
+        return read();
+      };
+      const limits = { limitMs: timeoutMs ?? (canAsk() ? KEY_MS : 0), everyMs: KEY_POLL_MS };
+      found = await poll(retry, (each) => !isRefused(each), limits);
     }
+    const hint = `Correct that, and run the command again. The cluster keeps trying until \`orch git rm ${job}\`.`;
+    if (found.problem !== null)
+      throw new OrchError(fault("conflict", found.problem, hint, { job }));
   } finally {
     progress.close();
   }
+}
+
+function isRefused({ isListed, problem }: RepositoryView): boolean {
+  return !isListed && problem !== null;
 }
 
 /** `orch git allow JOB` */

@@ -5,7 +5,7 @@ import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
 import { note, print, printJson, printTable } from "../../output/output.ts";
 import { requireName } from "../../target.ts";
-import { awaitRun, finishRun, repositoryOf } from "../../wait/commit.ts";
+import { awaitRun, finishRun, repositoryOf } from "./git-wait.ts";
 
 function commitText({ commit, isDirty }: DeploymentEntry): string {
   return commit === null ? "-" : `${commit.slice(0, 8)}${isDirty ? "-dirty" : ""}`;
@@ -15,7 +15,7 @@ function ageOf({ time }: DeploymentEntry, nowMs: number): string {
   return formatAge(nowMs - Date.parse(time));
 }
 
-/** `orch deployments [JOB]` */
+/** `orch job deployments [JOB]` */
 export async function deployments(
   { client, json, quiet }: CommandContext,
   job: string | undefined,

@@ -95,7 +95,7 @@ test("every reference has a schema, and every schema is used", () => {
   expect(names.filter((name) => !known.includes(name))).toEqual([]);
   // OpenAPI cannot describe the data of event streams and WebSockets, so no `$ref` points to these
   // schemas. Only descriptions mention them.
-  const described = ["Attach", "Connect", "Copy", "Event", "Exec", "VolumeFiles"];
+  const described = ["Attach", "Build", "Connect", "Copy", "Event", "Exec", "VolumeFiles"];
   expect(known.filter((name) => !names.includes(name)).toSorted()).toEqual(described);
   expect(text).not.toContain("$defs");
   expect(text).not.toContain('"$id"');
@@ -113,6 +113,7 @@ test("a write documents its headers, and an open route needs no token", () => {
     "orch-commit",
     "orch-sender",
     "orch-flags",
+    "orch-release",
   ]);
   expect(put?.requestBody?.required).toBe(true);
   expect(Object.keys(put?.responses ?? {})).toEqual([

@@ -11,8 +11,7 @@ import { jobSecretName } from "../../../state/names.ts";
 import { SETTINGS_LABEL } from "../../../state/receivers.ts";
 import { tokenIdOf } from "../../../state/tokens.ts";
 import { isSsh, readAddress } from "../../features/git/address.ts";
-import { credentialsSchema, newDeployKey } from "../../features/git/remote.ts";
-import { ensureProgram } from "../../host/programs/ensure.ts";
+import { credentialsSchema } from "../../features/git/remote.ts";
 import { type Cluster, handlersOf, json, reads, requireLevel5, writes } from "../call.ts";
 import { JobSecrets } from "../variables/job-secrets.ts";
 import { channelAfter } from "./channels.ts";
@@ -21,10 +20,11 @@ export const GIT_HANDLERS = [
   ...handlersOf(GIT_ROUTES, {
     listRepositories: reads(() => ({ kind: "repositories" })),
     listDeployments: reads(({ query: { job = null } }) => ({ kind: "deployments", job })),
-    getRunLog: reads(({ params, query: { commit = null } }) => ({
+    getRunLog: reads(({ params, query: { commit = null, run = null } }) => ({
       kind: "run-log",
       job: params.name,
       commit,
+      run,
     })),
     putRepository: async ({ cluster, params: { name: job }, body, key }, { backend }) => {
       requireLevel5(backend);
@@ -33,10 +33,9 @@ export const GIT_HANDLERS = [
       if (body.builder !== null) await cluster.read({ kind: "node", node: body.builder });
       const secrets = await JobSecrets.read(job, cluster, backend);
       const old = await secrets.open("git", credentialsSchema);
-      if (isSsh(url) && !old?.key) await ensureProgram("ssh", AbortSignal.timeout(cluster.left()));
       const origin = isSsh(url) ? null : new URL(url).origin;
       const credentials = {
-        key: old?.key ?? (isSsh(url) ? await newDeployKey(job) : null),
+        key: old?.key ?? (isSsh(url) ? await backend.newDeployKey(job, cluster.left()) : null),
         // A token stays only for the host that it was given for.
         login: login ?? (old?.login?.origin === origin ? old.login : null),
         hookSecret: old?.hookSecret ?? randomBytes(24).toString("hex"),

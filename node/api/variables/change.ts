@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { type Patch, patchJob } from "../../../compose/variables/patch.ts";
-import { replay } from "../../../compose/variables/replay.ts";
-import { differences, inEffect, type Store, withChange } from "../../../compose/variables/store.ts";
+import { type Patch, patchJob } from "./patch.ts";
+import { replay } from "./replay.ts";
+import { differences, inEffect, type Store, withChange } from "./store.ts";
 import { type ProblemView, writeSchema } from "../../../contract/common.ts";
 import { versionSchema } from "../../../contract/jobs/history.ts";
 import type {
@@ -21,11 +21,11 @@ import { isolated, sealContents } from "../submit/job-put.ts";
 import { requireSnapshotRoom } from "../submit/snapshot-check.ts";
 import { TokenImages } from "../submit/token-images.ts";
 import { JobSecrets, storedSourceSchema } from "./job-secrets.ts";
-import { revealed } from "../../../compose/variables/layers.ts";
+import { revealed } from "../../../compose/document/kept-variables.ts";
 
 type Changing = Call<{ readonly name: string }, unknown, VariablesChange>;
 
-/** What a file may change without a grant. A token's file gets no more through an admin's command. */
+/** The fields that need no grant. A token's file must get no others from an admin's command. */
 const HARMLESS: ReadonlySet<string> = new Set(["environment", "command", "entrypoint", "health"]);
 const presentSchema = z.object({
   spec: jobSpecSchema,
@@ -107,9 +107,10 @@ async function planOf(
   const present = presentSchema.parse(reply.body);
   const stored = await secrets.open("source", storedSourceSchema);
   if (stored === null) return "the cluster has no Compose file of the job that uses variables";
+  const variables = revealed(stored.source.variables, after);
   const options = { defaultName: job, hasWorkers: backend.hasWorkers?.() };
   const read = (kept: KeptVariables): ReturnType<typeof replay> => {
-    const result = replay(revealed(stored.source, after), kept, options);
+    const result = replay({ ...stored.source, variables }, kept, options);
     return { ...result, spec: withWorkerDefault(result.spec) };
   };
   const [next, last] = [read(after), read(stored.kept)];

@@ -1,16 +1,10 @@
 import { z } from "zod";
-import {
-  EMPTY_STORE,
-  inEffect,
-  merged,
-  type Store,
-  storeSchema,
-} from "../../../compose/variables/store.ts";
+import { EMPTY_STORE, inEffect, merged, type Store, storeSchema } from "./store.ts";
 import { keptSchema, sourceSchema, type VariablesView } from "../../../contract/jobs/variables.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { revisionOf } from "../../../state/jobs/variables.ts";
 import { type JobSecret, jobSecretName } from "../../../state/names.ts";
-import { type SealedView, sealedViewsSchema } from "../../core/views/jobs/job-secrets.ts";
+import { type SealedView, sealedViewsSchema } from "../../../contract/jobs/job-secrets.ts";
 import type { Backend } from "../backend.ts";
 import type { Cluster, ClusterReply } from "../call.ts";
 

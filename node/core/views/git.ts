@@ -3,13 +3,14 @@ import type { DeploymentEntry, RepositoryView } from "../../../contract/git.ts";
 import { fault } from "../../../lib/errors.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { previewDomain, previewHeads } from "../../../state/git/previews.ts";
+import { previewDomain, previewHeads } from "../../../state/apply/git/previews.ts";
 import { MAX_HEADS } from "../../../state/schemas/git/repository.ts";
 import { repositoryOfBranch, type Run } from "../../../state/git/repository.ts";
-import { canBuild } from "../../../state/git/work.ts";
+import { canBuild } from "../../../scheduler/git-work.ts";
 import type { JobVersion } from "../../../state/jobs/job-history.ts";
 import { noSuchJob, ok, type QueryResult } from "./answer.ts";
 import { dateOf } from "./date.ts";
+import type { Query } from "../request.ts";
 
 export function listRepositories(state: ClusterState, nowMs: Millis): readonly RepositoryView[] {
   return byJob([...state.repositories.values()]).map((repository) => {
@@ -71,7 +72,7 @@ function entriesOf(state: ClusterState, job: string, most = Infinity): readonly 
       .filter((each) => !isOfRun(each))
       .toReversed()
       .map((each) => entryOfVersion(state, job, each)),
-  ].toSorted((a, b) => Date.parse(b.time) - Date.parse(a.time));
+  ].toSorted((a, b) => Number(a.time < b.time) - Number(a.time > b.time));
 }
 
 function entryOfVersion(state: ClusterState, job: string, entry: JobVersion): DeploymentEntry {
@@ -109,10 +110,18 @@ function causeOf(state: ClusterState, { status, cause, node }: Run): string {
   return "no full member has Docker";
 }
 
-export function runLog(state: ClusterState, job: string, commit: string | null): QueryResult {
-  const run = state.branches.get(job)?.runs.find((each) => each.commit.startsWith(commit ?? ""));
+export function runLog(
+  state: ClusterState,
+  query: Extract<Query, { kind: "run-log" }>,
+): QueryResult {
+  const { job, commit } = query;
+  const run = state.branches
+    .get(job)
+    ?.runs.find(
+      (each) => each.commit.startsWith(commit ?? "") && each.id === (query.run ?? each.id),
+    );
   if (run !== undefined) return ok({ ...entryOfRun(state, job, run), log: run.log });
   const message = `The cluster has no build log of ${commit === null ? "" : `commit ${commit} of `}job "${job}"`;
-  const hint = `It keeps the last logs of a job that follows a branch. See \`orch deployments ${job}\`.`;
+  const hint = `It keeps the last logs of a job that follows a branch. See \`orch job deployments ${job}\`.`;
   return { kind: "refused", fault: fault("not-found", message, hint, { job, commit }) };
 }

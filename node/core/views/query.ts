@@ -226,7 +226,7 @@ function answerFromState(state: ClusterState, query: StateQuery): QueryResult {
     case "deployments":
       return listDeployments(state, query.job);
     case "run-log":
-      return runLog(state, query.job, query.commit);
+      return runLog(state, query);
     case "path-search":
       return ok(pathSearch(state, query.spec));
     default:

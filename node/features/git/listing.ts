@@ -1,5 +1,5 @@
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { isWatched } from "../../../state/git/previews.ts";
+import { isWatched } from "../../../state/apply/git/previews.ts";
 import type { Listing, Repository } from "../../../state/git/repository.ts";
 import { branchNameSchema, MAX_HEADS } from "../../../state/schemas/git/repository.ts";
 import { type Access, withGit } from "./remote.ts";

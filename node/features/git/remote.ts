@@ -52,7 +52,9 @@ export async function withGit<Result>(
     });
     if (end === 0) return stdout;
     const said = signal.aborted ? "the host has not answered in time" : complaintIn(stderr);
-    throw new OrchError(fault("unreachable", `git ${words[0]} has failed: ${said}`, ""));
+    throw new OrchError(
+      fault("unreachable", `The command \`git ${words[0]}\` has failed: ${said}`, ""),
+    );
   };
   return await work(git, () => readFile(hosts, "utf8"));
 }
@@ -122,7 +124,7 @@ export async function newDeployKey(job: string): Promise<NonNullable<Credentials
   const path = join(folder.path, "key");
   const words = ["-q", "-t", "ed25519", "-N", "", "-C", `orch-${job}`, "-f", path];
   const { end, stderr } = await runProgram("ssh-keygen", words);
-  if (end !== 0) throw new OrchError(fault("bug", `ssh-keygen has failed: ${stderr}`, ""));
+  if (end !== 0) throw new OrchError(fault("bug", `Cannot make a deploy key: ${stderr}`, ""));
   const [secret, known] = [await readFile(path, "utf8"), await readFile(`${path}.pub`, "utf8")];
   return { private: secret, public: known.trim() };
 }

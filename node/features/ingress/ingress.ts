@@ -60,7 +60,7 @@ import { certifiedDomains } from "./page-offer.ts";
 import { PageProcess } from "./page-process.ts";
 import { type DomainFacts, domainViews, type FleetFacts, pageView } from "./views.ts";
 import { runsProxy } from "../../../state/ingress/proxies.ts";
-import type { HookServer } from "../git/hooks.ts";
+import type { HookServer } from "../pushes/hooks.ts";
 
 /** How often a log holder looks whether it has become the manager, with and without an ingress. */
 const LOOK_MS = { used: 1_000, unused: 30_000 } as const;

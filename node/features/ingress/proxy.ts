@@ -49,7 +49,7 @@ import { LogReceiver } from "./traffic/log-receiver.ts";
 import { RouteCounter } from "./traffic/route-counter.ts";
 import { type PageProcess, pageReportSchema } from "./page-process.ts";
 import { proxyPorts } from "../../../state/ingress/proxies.ts";
-import type { HookServer } from "../git/hooks.ts";
+import type { HookServer } from "../pushes/hooks.ts";
 import { hookSocket } from "./haproxy/hooks.ts";
 
 /** How often HAProxy is checked, or a failed start is repeated. Its end is noticed at once. */

@@ -2,9 +2,10 @@ import { existsSync, statfsSync } from "node:fs";
 import { glob, mkdir, rm, stat, writeFile } from "node:fs/promises";
 import { freemem } from "node:os";
 import { join } from "node:path";
-import { CACHE_IMAGE, type RunnerSettings } from "../../../contract/runner.ts";
+import type { RunnerSettings } from "../../../contract/runner.ts";
 import { outputOf, runProgram } from "../../../io/programs.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { CACHE_IMAGE } from "../../../state/services/image.ts";
 
 /* Keeps builds from starving a node of processor time, memory and disk. */
 

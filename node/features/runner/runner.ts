@@ -1,27 +1,10 @@
-import { z } from "zod";
-import { buildOrderSchema, deployedSchema } from "../../../contract/runner.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { DataOf } from "../../../state/schemas/data-of.ts";
 import type { Peers } from "../../network/peers/peers.ts";
-import { accessSchema } from "../git/remote.ts";
+import { RUNNER, type RunnerRequest } from "./request.ts";
 import type { RunnerParts } from "./work.ts";
 
 type Messages = AsyncIterable<Uint8Array>;
-
-const requestSchema = z.object({
-  order: z.discriminatedUnion("kind", [
-    buildOrderSchema.extend({ kind: z.literal("build") }),
-    deployedSchema.extend({ kind: z.literal("deploy"), of: z.string(), access: accessSchema }),
-  ]),
-  /** The runner has the rights of this token. Null stands for an admin. */
-  token: z.string().nullable(),
-  grants: z.array(z.string()).nullable(),
-});
-export interface RunnerRequest extends DataOf<typeof requestSchema> {}
-
-export const RUNNER = {
-  schema: requestSchema.extend({ kind: z.literal("runner"), node: z.string().nullable() }),
-} as const;
 
 /**
  * Has a node build, or deploy a commit. Both ends send the messages of lib/channel.ts: the contexts

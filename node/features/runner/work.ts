@@ -21,7 +21,7 @@ import { checkOut } from "../git/checkout.ts";
 import { machineEnvironment, MEMORY_FOLDER } from "../git/remote.ts";
 import type { Vault } from "../secrets/vault.ts";
 import { limitBuilds, trimCaches, watchDisks } from "./limits.ts";
-import type { RunnerRequest } from "./runner.ts";
+import type { RunnerRequest } from "./request.ts";
 import { credentialsFor } from "../../../runtime/docker/images/credentials.ts";
 
 /* Runs the command line as a process beside the node, with the rights of a token. */

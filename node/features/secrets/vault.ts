@@ -21,6 +21,7 @@ import { ownerOf } from "../../../state/services/owner.ts";
 import { keyIdOf } from "../../../state/keys.ts";
 import { type ExchangeParts, KeyExchange, noKey } from "./key-exchange.ts";
 import { RecentSeals } from "./recent-seals.ts";
+import { since } from "../../../state/schemas/levels.ts";
 
 /** How long another node may take to answer. */
 const ASK_MS = 5_000;
@@ -32,11 +33,14 @@ export const VaultRequest = z.discriminatedUnion("kind", [
   /** A node without the log needs a user's secret to be sealed. `content` is base64url. */
   z.object({ kind: z.literal("seal"), name: z.string(), content: z.string() }),
   /** A node without the log serves a request about a job's variables or its repository. */
-  z.object({
-    kind: z.literal("unseal"),
-    name: z.string().refine(isJobSecretName),
-    data: z.string(),
-  }),
+  since(
+    5,
+    z.object({
+      kind: z.literal("unseal"),
+      name: z.string().refine(isJobSecretName),
+      data: z.string(),
+    }),
+  ),
   /** A node needs a config or secret of one of its tasks. */
   z.object({ kind: z.literal("content"), job: z.string(), file: fileSchema }),
   /** A node needs a login. `host` may have a repository's path. An empty answer means none. */

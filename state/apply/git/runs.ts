@@ -3,7 +3,7 @@ import { backoffMs } from "../../../lib/backoff.ts";
 import { fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
 import { barePlan, isolationOf } from "../../data/clones.ts";
-import { grantsOf, previewDomain } from "../../git/previews.ts";
+import { grantsOf, previewDomain } from "./previews.ts";
 import {
   ATTEMPT_MS,
   type Branch,

@@ -1,4 +1,4 @@
-import { inEffect } from "../../../../compose/variables/store.ts";
+import { inEffect } from "../../variables/store.ts";
 import { VARIABLE_ROUTES } from "../../../../contract/jobs/variables.ts";
 import { handlersOf, json, requireLevel5 } from "../../call.ts";
 import { changeVariables } from "../../variables/change.ts";

@@ -12,12 +12,14 @@ import type { Asker } from "../../../network/peers/request.ts";
 import { write } from "../../backups/context.ts";
 import type { Vault } from "../../secrets/vault.ts";
 import type { ImageCheck } from "./check.ts";
+import { since } from "../../../../state/schemas/levels.ts";
+import type { DataOf } from "../../../../state/schemas/data-of.ts";
 
 const TICK_MS = 60_000;
 
 export const IMAGE_NEWS = {
-  schema: z.object({ kind: z.literal("image-news"), jobs: z.array(z.string()) }),
-  answer: z.array(outdatedSchema).readonly(),
+  schema: since(5, z.object({ kind: z.literal("image-news"), jobs: z.array(z.string()) })),
+  answer: since(5, z.array(outdatedSchema)),
 } as const;
 
 interface Parts {
@@ -30,7 +32,7 @@ interface Parts {
 /** Finds outdated images, for a user and once a week for receivers. Only the manager asks. */
 export class ImageNews {
   readonly #parts: Parts;
-  readonly #asker: Asker<z.infer<typeof IMAGE_NEWS.schema>, readonly OutdatedView[]>;
+  readonly #asker: Asker<z.infer<typeof IMAGE_NEWS.schema>, DataOf<typeof IMAGE_NEWS.answer>>;
   #check: Promise<ImageCheck> | undefined;
 
   constructor(parts: Parts) {

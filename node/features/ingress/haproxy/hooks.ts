@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { HOOK_PATH } from "../../../../contract/git.ts";
+import { HOOK_PATH } from "../../../../state/names.ts";
 import { INNER_FOLDER, innerAddress, type ProxySetup, text } from "./setup.ts";
 
 /* How HAProxy passes the webhooks of git hosts to this node. They need no route, only a domain. */

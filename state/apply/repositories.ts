@@ -1,23 +1,23 @@
-import { fault, orNull } from "../../../lib/errors.ts";
-import { parseJson } from "../../../lib/json.ts";
-import { grantFault } from "../../access/grants.ts";
-import type { CommandOf } from "../../command.ts";
-import { isolationOf } from "../../data/clones.ts";
-import { datedHeads, previewHeads, previewName } from "../../git/previews.ts";
+import { fault, orNull } from "../../lib/errors.ts";
+import { parseJson } from "../../lib/json.ts";
+import { grantFault } from "../access/grants.ts";
+import type { CommandOf } from "../command.ts";
+import { isolationOf } from "../data/clones.ts";
+import { datedHeads, previewHeads, previewName } from "./git/previews.ts";
 import {
   type Branch,
   MAX_REPOSITORIES,
   ownsClone,
   type Repository,
   repositoryOfBranch,
-} from "../../git/repository.ts";
-import { jobSecretName, readJobSecretName } from "../../names.ts";
-import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
-import { SETTINGS_LABEL } from "../../receivers.ts";
-import { repositorySettingsSchema } from "../../schemas/git/repository.ts";
-import { blank, type Change, type Tables } from "../../tables/tables.ts";
-import { beginRemoval, CANCELLED } from "../clones/steps.ts";
-import { isNameTaken, queueRun, supersede } from "./runs.ts";
+} from "../git/repository.ts";
+import { jobSecretName, readJobSecretName } from "../names.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
+import { SETTINGS_LABEL } from "../receivers.ts";
+import { repositorySettingsSchema } from "../schemas/git/repository.ts";
+import { blank, type Change, type Tables } from "../tables/tables.ts";
+import { beginRemoval, CANCELLED } from "./clones/steps.ts";
+import { isNameTaken, queueRun, supersede } from "./git/runs.ts";
 
 /** Applies a command for a secret. If that has a repository's credentials, the record follows. */
 export function withRepository(

@@ -1,15 +1,15 @@
-import type { KeptVariables, Source } from "../../contract/jobs/variables.ts";
-import { OrchError } from "../../lib/errors.ts";
-import type { JobContent, JobSpec } from "../../state/spec.ts";
-import { takeBuilds } from "../build/read.ts";
-import type { Files } from "../document/files.ts";
-import { loadProject } from "../document/load.ts";
-import { invalidFault, type Problem, ProblemList } from "../document/problem.ts";
-import { relativeMounts, withPlaces } from "../document/relative-mounts.ts";
-import { type DocumentOptions, parseDocument } from "../job/parse.ts";
-import { DOTENV, valuesOf, withStandIns } from "./layers.ts";
+import type { KeptVariables, Source } from "../../../contract/jobs/variables.ts";
+import { OrchError } from "../../../lib/errors.ts";
+import type { JobContent, JobSpec } from "../../../state/spec.ts";
+import { takeBuilds } from "../../../compose/build/read.ts";
+import type { Files } from "../../../compose/document/files.ts";
+import { loadProject } from "../../../compose/document/load.ts";
+import { invalidFault, type Problem, ProblemList } from "../../../compose/document/problem.ts";
+import { relativeMounts, withPlaces } from "../../../compose/document/relative-mounts.ts";
+import { type DocumentOptions, parseDocument } from "../../../compose/job/parse.ts";
+import { DOTENV, valuesOf, withStandIns } from "../../../compose/document/kept-variables.ts";
 
-/** A job without its caller's machine: the contents of its files are empty, and nothing is built. */
+/** A job without its caller's machine: its files are empty, and nothing is built. */
 export interface Replay {
   readonly spec: JobSpec;
   readonly contents: readonly JobContent[];

@@ -1,8 +1,8 @@
-import { isObject } from "../../lib/json.ts";
-import { storedFiles } from "../../state/configs/stored-files.ts";
-import { same } from "../../state/equal.ts";
-import { serviceSchema } from "../../state/schemas/services/service.ts";
-import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
+import { isObject } from "../../../lib/json.ts";
+import { storedFiles } from "../../../state/configs/stored-files.ts";
+import { same } from "../../../state/equal.ts";
+import { serviceSchema } from "../../../state/schemas/services/service.ts";
+import type { JobContent, JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import type { Replay } from "./replay.ts";
 
 /** The job with new variables, and what of it has changed. */

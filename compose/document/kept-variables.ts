@@ -1,10 +1,16 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
-import type { KeptVariables, Source } from "../../contract/jobs/variables.ts";
-import type { Files, StandIn } from "../document/files.ts";
-import type { Variables } from "../document/variables.ts";
+import type { Files, StandIn } from "./files.ts";
+import type { Variables } from "./variables.ts";
 
 /* Puts the variables that the cluster keeps for a job over the files of its caller. */
+
+export interface KeptVariables {
+  /** `file` is the path of an env file, from the project's folder. */
+  readonly variables: readonly Readonly<Record<"file" | "name" | "value", string>>[];
+  /** The files that the variables replace. They only add to any other one. */
+  readonly imported: readonly { readonly file: string; readonly isRaw: boolean }[];
+}
 
 /** The file whose variables fill `${…}`. */
 export const DOTENV = ".env";
@@ -38,9 +44,9 @@ export function placeholderOf(value: string): string {
 }
 
 /** Puts back the hidden values that the cluster has got since, so that they count as no change. */
-export function revealed(source: Source, kept: KeptVariables): Source {
+export function revealed(stored: Variables, kept: KeptVariables): Variables {
   const known = Object.entries(valuesOf(kept, DOTENV)).filter(
-    ([name, value]) => source.variables[name] === placeholderOf(value),
+    ([name, value]) => stored[name] === placeholderOf(value),
   );
-  return { ...source, variables: { ...source.variables, ...Object.fromEntries(known) } };
+  return { ...stored, ...Object.fromEntries(known) };
 }

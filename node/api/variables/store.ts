@@ -1,7 +1,7 @@
 import { z } from "zod";
-import type { KeptVariables, VariablesChange } from "../../contract/jobs/variables.ts";
-import { keptSchema } from "../../contract/jobs/variables.ts";
-import type { DataOf } from "../../state/schemas/data-of.ts";
+import type { KeptVariables, VariablesChange } from "../../../contract/jobs/variables.ts";
+import { keptSchema } from "../../../contract/jobs/variables.ts";
+import type { DataOf } from "../../../state/schemas/data-of.ts";
 
 /*
  * The content of the secret with a job's variables. An entry is in effect once the job runs with

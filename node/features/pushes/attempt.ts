@@ -9,9 +9,9 @@ import { shellLine } from "../../../lib/shell.ts";
 import { listInWords, sentences } from "../../../lib/words.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import { isolationOf } from "../../../state/data/clones.ts";
-import { previewDomain } from "../../../state/git/previews.ts";
+import { previewDomain } from "../../../state/apply/git/previews.ts";
 import { cloneKeyOf } from "../../../state/git/repository.ts";
-import type { Work } from "../../../state/git/work.ts";
+import type { Work } from "../../../scheduler/git-work.ts";
 import { tokenRightsSchema } from "../../../state/schemas/access/token.ts";
 import { MAX_CAUSE_CHARACTERS, MAX_LOG_CHARACTERS } from "../../../state/schemas/git/repository.ts";
 import { tokenIdOf } from "../../../state/tokens.ts";
@@ -19,7 +19,7 @@ import type { LocalNode } from "../../local-node.ts";
 import { write } from "../backups/context.ts";
 import type { Repositories } from "../backups/repositories.ts";
 import type { OpenRunner } from "../runner/runner.ts";
-import type { Access } from "./remote.ts";
+import type { Access } from "../git/remote.ts";
 
 export interface AttemptParts {
   readonly loop: LocalNode;
@@ -44,7 +44,7 @@ const TRANSIENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 const CLONE_POLL_MS = 250;
 
-/** Has the builder deploy a run's commit, and records what came of it. Throws if it cannot record. */
+/** Has the builder deploy a run's commit, and records the outcome. Throws if it cannot record. */
 export async function attempt(
   parts: AttemptParts,
   work: Work,

@@ -1,10 +1,10 @@
-import type { Millis } from "../../lib/millis.ts";
-import type { ClusterState } from "../cluster.ts";
-import { same } from "../equal.ts";
-import type { NodeId } from "../ids.ts";
-import type { NodeRecord } from "../nodes/node-record.ts";
-import { isWorker } from "../nodes/role.ts";
-import { datedHeads, previewHeads } from "./previews.ts";
+import type { Millis } from "../lib/millis.ts";
+import type { ClusterState } from "../state/cluster.ts";
+import { same } from "../state/equal.ts";
+import type { NodeId } from "../state/ids.ts";
+import type { NodeRecord } from "../state/nodes/node-record.ts";
+import { isWorker } from "../state/nodes/role.ts";
+import { datedHeads, previewHeads } from "../state/apply/git/previews.ts";
 import {
   type Branch,
   isPending,
@@ -12,7 +12,7 @@ import {
   type Repository,
   repositoryOfBranch,
   type Run,
-} from "./repository.ts";
+} from "../state/git/repository.ts";
 
 /* Decides what the manager's node does next for the repositories. */
 

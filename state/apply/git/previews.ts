@@ -1,8 +1,8 @@
-import { RollingHash } from "../../lib/bytes/rolling-hash.ts";
-import type { Millis } from "../../lib/millis.ts";
-import { grantsPower, SITE_GRANT } from "../access/grants.ts";
-import { fitsPattern } from "../tokens.ts";
-import type { Branch, Listing, Repository } from "./repository.ts";
+import { RollingHash } from "../../../lib/bytes/rolling-hash.ts";
+import type { Millis } from "../../../lib/millis.ts";
+import { grantsPower, SITE_GRANT } from "../../access/grants.ts";
+import { fitsPattern } from "../../tokens.ts";
+import type { Branch, Listing, Repository } from "../../git/repository.ts";
 
 /* Decides which branches have a preview, and what each is called and may do. */
 

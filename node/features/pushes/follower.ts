@@ -6,7 +6,7 @@ import type { Program } from "../../../lib/programs.ts";
 import { sentences } from "../../../lib/words.ts";
 import { onPulse } from "../../../runtime/pulse.ts";
 import { ATTEMPT_MS, type Listing, type Repository } from "../../../state/git/repository.ts";
-import { canBuild, dueWork, isNews, type Work } from "../../../state/git/work.ts";
+import { canBuild, dueWork, isNews, type Work } from "../../../scheduler/git-work.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { jobSecretName } from "../../../state/names.ts";
 import { MAX_CAUSE_CHARACTERS } from "../../../state/schemas/git/repository.ts";
@@ -15,11 +15,12 @@ import type { Peers } from "../../network/peers/peers.ts";
 import type { Asker } from "../../network/peers/request.ts";
 import { write } from "../backups/context.ts";
 import type { Vault } from "../secrets/vault.ts";
-import { isSsh } from "./address.ts";
+import { isSsh } from "../git/address.ts";
 import { attempt, type AttemptParts } from "./attempt.ts";
-import { listBranches } from "./listing.ts";
-import { type Access, credentialsSchema } from "./remote.ts";
+import { listBranches } from "../git/listing.ts";
+import { type Access, credentialsSchema } from "../git/remote.ts";
 import { pause } from "../../../io/waits.ts";
+import { since } from "../../../state/schemas/levels.ts";
 
 const TICK_MS = { repositories: 1_000, none: 5_000 } as const;
 /** However many webhooks arrive, a host is asked at most once in `least`. */
@@ -28,8 +29,8 @@ const MAX_POLLS = 4;
 const ASK_MS = 5_000;
 
 export const GIT_POLL = {
-  schema: z.object({ kind: z.literal("git-poll"), job: z.string() }),
-  answer: z.object({}),
+  schema: since(5, z.object({ kind: z.literal("git-poll"), job: z.string() })),
+  answer: since(5, z.object({})),
 } as const;
 
 interface Parts extends AttemptParts {

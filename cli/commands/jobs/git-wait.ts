@@ -1,13 +1,11 @@
-import { setTimeout as delay } from "node:timers/promises";
-import type { DeploymentEntry, RepositoryView } from "../../contract/git.ts";
-import { fault, OrchError } from "../../lib/errors.ts";
-import type { Client } from "../client/client.ts";
-import { awaitVersion } from "../commands/jobs/run.ts";
-import type { CommandContext } from "../context.ts";
-import { note } from "../output/output.ts";
-import { Progress } from "../output/progress.ts";
-
-const POLL_MS = 250;
+import type { DeploymentEntry, RepositoryView } from "../../../contract/git.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import type { Client } from "../../client/client.ts";
+import { awaitVersion } from "./run.ts";
+import type { CommandContext } from "../../context.ts";
+import { note } from "../../output/output.ts";
+import { Progress } from "../../output/progress.ts";
+import { poll } from "../../client/poll.ts";
 
 /** Returns the repository of a job or a preview. Throws OrchError `not-found`. */
 export async function repositoryOf(client: Client, job: string): Promise<RepositoryView> {
@@ -21,31 +19,20 @@ export async function repositoryOf(client: Client, job: string): Promise<Reposit
 /** Waits until the newest commit of a job is submitted, or has failed before that. */
 export async function awaitRun(context: CommandContext, job: string): Promise<DeploymentEntry> {
   const progress = new Progress(context);
-  const endMs = performance.now() + (context.timeoutMs ?? Infinity);
-  try {
-    for (;;) {
-      const { branches, problem, isListed } = await repositoryOf(context.client, job);
-      const run = branches.find((each) => each.job === job)?.last;
-      const isOver = run !== undefined && run.status !== "queued" && run.status !== "building";
-      if (isOver && isListed) return run;
-      if (problem !== null) throw new OrchError(fault("conflict", problem, "", { job }));
-      if (performance.now() > endMs) {
-        const hint = `The cluster goes on. \`orch git log ${job}\` shows the outcome.`;
-        throw new OrchError(
-          fault("rollout-failed", `The commit of ${job} is not deployed yet`, hint),
-        );
-      }
-      const doing = run?.status === "building" ? "is built" : "waits";
-      if (run)
-        progress.set({
-          key: job,
-          text: `commit ${run.commit?.slice(0, 8)} ${doing} ${run.cause}`.trim(),
-        });
-      await delay(POLL_MS);
-    }
-  } finally {
-    progress.close();
-  }
+  const read = async (): Promise<DeploymentEntry | null> => {
+    const { branches, problem, isListed } = await repositoryOf(context.client, job);
+    const run = branches.find((each) => each.job === job)?.last;
+    if (isListed && run && run.status !== "queued" && run.status !== "building") return run;
+    if (problem !== null) throw new OrchError(fault("conflict", problem, "", { job }));
+    const doing = `${run?.status === "building" ? "is built" : "waits"} ${run?.cause}`.trim();
+    if (run) progress.set({ key: job, text: `commit ${run.commit?.slice(0, 8)} ${doing}` });
+    return null;
+  };
+  const limits = { limitMs: context.timeoutMs ?? Infinity };
+  const run = await poll(read, (found) => found !== null, limits).finally(() => progress.close());
+  if (run !== null) return run;
+  const hint = `The cluster goes on. \`orch git log ${job}\` shows the outcome.`;
+  throw new OrchError(fault("rollout-failed", `The commit of ${job} is not deployed yet`, hint));
 }
 
 /** Follows the deployment of a submitted commit. Throws OrchError with the log of any other one. */

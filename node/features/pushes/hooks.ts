@@ -1,14 +1,13 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { createServer, type IncomingMessage, type Server } from "node:http";
-import { HOOK_PATH } from "../../../contract/git.ts";
 import { messageOf, OrchError } from "../../../lib/errors.ts";
-import { jobSecretName, NAME } from "../../../state/names.ts";
+import { HOOK_PATH, jobSecretName, NAME } from "../../../state/names.ts";
 import { parseJson } from "../../../lib/json.ts";
-import { sealedViewsSchema } from "../../core/views/jobs/job-secrets.ts";
+import { sealedViewsSchema } from "../../../contract/jobs/job-secrets.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Vault } from "../secrets/vault.ts";
-import { credentialsSchema } from "./remote.ts";
+import { credentialsSchema } from "../git/remote.ts";
 
 /*
  * A webhook says nothing but "poll now". So a repeated one deploys nothing new, and its signature
