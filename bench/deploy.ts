@@ -20,13 +20,13 @@ import { say } from "./runtime/machine.ts";
  * `push` and `stack deploy` on Swarm. Fails if a goal is missed. Needs root.
  *
  *     npm run bench:deploy -- [orch] [swarm] [--base-mb 500] [--rounds 3] [--store containerd]
- *                             [--release COMMIT] [--programs]
+ *                             [--release COMMIT] [--programs] [--link-mbits 20]
  *
  * `--base-mb 250,1000` shows whether a change takes longer on a larger base. `--release` adds that
- * commit as a contender. `--programs` shows which programs have used the processor.
+ * commit as a contender. `--programs` shows which programs have used the processor. With
+ * `--link-mbits`, the laptop's link is slow, the base is in the servers' registry, and a node builds.
  */
 const LIMIT_MS = 3_600_000;
-const TIMES_SWARM = { first: 1, change: 1 } as const;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -35,11 +35,18 @@ const { values, positionals } = parseArgs({
     rounds: { type: "string", default: "3" },
     store: { type: "string", default: "classic" },
     release: { type: "string" },
+    "link-mbits": { type: "string" },
     programs: { type: "boolean", default: false },
   },
 });
 const sizesMb = values["base-mb"].split(",").map((word) => count(word, "--base-mb"));
 const rounds = count(values.rounds, "--rounds");
+const link = values["link-mbits"];
+const [isSlow, linkMbits] = [
+  link !== undefined,
+  link === undefined ? Infinity : count(link, "--link-mbits"),
+];
+const TIMES_SWARM = { first: isSlow ? 0.5 : 1, change: 1 } as const;
 if (rounds === 0) refuse("--rounds must be at least 1");
 if (!positionals.every((name) => ["orch", "swarm"].includes(name)))
   refuse("The contenders are orch and swarm");
@@ -59,7 +66,7 @@ async function measure(contender: Contender, baseMb: number): Promise<Result> {
   const machines = new Machines(3, [engine, engine, engine], engine);
   const all: Round[] = [];
   try {
-    const prelude = await openSite(machines, contender.orch, baseMb);
+    const prelude = await openSite(machines, contender.orch, baseMb, linkMbits);
     await contender.start(machines);
     const title = `${contender.name}, base of ${baseMb} MB, load ${loadavg()[0]?.toFixed(1)}`;
     heading(title, "container", "first page", "all pages", "processor");
@@ -72,10 +79,9 @@ async function measure(contender: Contender, baseMb: number): Promise<Result> {
     await machines.stop();
   }
   const { allPagesS, cpuS } = present(all[0], "it has deployed");
-  // Node.js calls its processes MainThread.
   const timesDocker = machines.all.map(
     ({ name }) =>
-      (cpuS.get(`MainThread on ${name}`) ?? NaN) / (cpuS.get(`dockerd on ${name}`) ?? NaN),
+      (cpuS.get(`node-MainThread on ${name}`) ?? NaN) / (cpuS.get(`dockerd on ${name}`) ?? NaN),
   );
   const changesS = all.slice(1).map((round) => round.allPagesS);
   return { first: allPagesS, change: quantile(changesS, 0.5), timesDocker };
@@ -93,7 +99,7 @@ async function released(commit: string): Promise<Contender> {
   const folder = await releaseFolder(commit).catch((error: unknown) =>
     refuse(`--release: ${messageOf(error)}`),
   );
-  return orchFrom(await install(folder), `orch ${commit}`);
+  return orchFrom(await install(folder), `orch ${commit}`, isSlow);
 }
 
 const isChosen = (name: string): boolean => positionals.length === 0 || positionals.includes(name);
@@ -102,8 +108,8 @@ const before = values.release === undefined ? null : await released(values.relea
 say(`The laptop is ${ROUND_TRIP_MS} ms away. All engines have the ${values.store} store.`);
 for (const baseMb of sizesMb) {
   if (before !== null) await measure(before, baseMb);
-  const own = isChosen("orch") ? await measure(orchFrom(today, "orch"), baseMb) : null;
-  const peer = isChosen("swarm") ? await measure(swarm(today), baseMb) : null;
+  const own = isChosen("orch") ? await measure(orchFrom(today, "orch", isSlow), baseMb) : null;
+  const peer = isChosen("swarm") ? await measure(swarm(today, isSlow), baseMb) : null;
   if (own === null || peer === null) continue;
   say("");
   for (const key of ["first", "change"] as const) {

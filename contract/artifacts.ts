@@ -18,6 +18,9 @@ const blobSchema = shape("Blob", {
   hash: hashSchema.describe("Of the uncompressed bytes"),
   bytes: count.describe("Uncompressed"),
   storedBytes: count,
+  storedHash: hashSchema
+    .optional()
+    .describe("Of the stored bytes, on the node that has unpacked them"),
 });
 export interface BlobView extends DataOf<typeof blobSchema> {}
 

@@ -66,7 +66,11 @@ const addedSchema = shape("RepositoryPut", {
   hookSecret: text,
 });
 
-export const runLogSchema = shape("RunLog", { ...deploymentViewSchema.shape, log: text });
+export const runLogSchema = shape("RunLog", {
+  ...deploymentViewSchema.shape,
+  log: text,
+  task: text.nullable().describe("The task that has failed the deployment"),
+});
 export interface RunLogView extends DataOf<typeof runLogSchema> {}
 
 export const GIT_ROUTES = {

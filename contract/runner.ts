@@ -49,8 +49,8 @@ export const buildRequestSchema = named(
 export interface RunnerSettings {
   /** The job may read no file outside this folder. */
   readonly root: string;
-  /** Whether a build may use the machine's network, or run with privileges. */
-  readonly isPrivileged: boolean;
+  /** Those of the token. Null for an admin. */
+  readonly grants: readonly string[] | null;
   /** The words that limit a build, for each of Docker's builders. */
   readonly limits: Readonly<Record<"buildx" | "classic", readonly string[]>>;
   readonly work:

@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { createHash, type Hash } from "node:crypto";
 import { PassThrough, type Transform } from "node:stream";
 import { constants, createGunzip, createZstdDecompress } from "node:zlib";
 import { noteGarbage } from "../io/garbage.ts";
@@ -21,6 +21,7 @@ export interface Checked {
   readonly hash: string;
   readonly bytes: number;
   readonly storedBytes: number;
+  readonly storedHash: string;
 }
 
 /**
@@ -34,9 +35,16 @@ export class BlobCheck {
   readonly #result: Promise<Checked | null>;
   #added: Promise<unknown> = Promise.resolve();
 
-  /** `start` has at least the first four bytes, which tell the compression. */
-  constructor(start: Uint8Array) {
-    this.#unpacker = UNPACKERS[compressionIn(start) ?? "none"]();
+  readonly #stored: Hash | null;
+
+  /**
+   * `start` has at least the first four bytes, which tell the compression. If it is null, the bytes
+   * are hashed as they are stored.
+   */
+  constructor(start: Uint8Array | null) {
+    const compression = start && compressionIn(start);
+    this.#unpacker = UNPACKERS[compression ?? "none"]();
+    this.#stored = compression && createHash("sha256");
     this.#result = this.#hash();
   }
 
@@ -46,6 +54,7 @@ export class BlobCheck {
     this.#added = written.promise;
     for (const chunk of chunks) {
       this.storedBytes += chunk.length;
+      this.#stored?.update(chunk);
       this.#unpacker.write(chunk);
     }
     this.#unpacker.write(new Uint8Array(), written.resolve);
@@ -76,7 +85,9 @@ export class BlobCheck {
       // The unpacker may stop before the end, such as at noise after the last frame.
       unpacker.once("end", () => {
         const storedBytes = unpacker.bytesWritten ?? bytes;
-        resolve({ hash: `sha256:${sum.digest("hex")}`, bytes, storedBytes });
+        const hash = `sha256:${sum.digest("hex")}`;
+        const storedHash = this.#stored ? `sha256:${this.#stored.digest("hex")}` : hash;
+        resolve({ hash, bytes, storedBytes, storedHash });
         unpacker.destroy();
       });
     });

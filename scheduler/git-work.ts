@@ -4,7 +4,7 @@ import { same } from "../state/equal.ts";
 import type { NodeId } from "../state/ids.ts";
 import type { NodeRecord } from "../state/nodes/node-record.ts";
 import { isWorker } from "../state/nodes/role.ts";
-import { datedHeads, previewHeads } from "../state/apply/git/previews.ts";
+import { datedHeads, hasExpired, previewHeads } from "../state/apply/git/previews.ts";
 import {
   type Branch,
   isPending,
@@ -26,11 +26,17 @@ export interface Work {
 }
 
 /** Whether a listing would change anything. Most do not, and stay out of the log. */
-export function isNews(state: State, old: Repository, listing: Listing, nowMs: Millis): boolean {
-  const next = { ...old, ...listing, heads: datedHeads(old, listing, nowMs) };
+export function isNews(
+  state: State,
+  old: Repository,
+  listing: Listing | null,
+  nowMs: Millis,
+): boolean {
   const previews = state.branches
     .where(repositoryOfBranch, old.job)
     .filter(({ job }) => job !== old.job);
+  if (listing === null) return previews.some((each) => hasExpired(old, each, nowMs));
+  const next = { ...old, ...listing, heads: datedHeads(old, listing, nowMs) };
   const wanted = previewHeads(next, previews, nowMs);
   return (
     !same(next, old) || previews.some((it) => wanted.every(({ branch }) => branch !== it.branch))
@@ -56,7 +62,9 @@ export function dueWork(
       if (repository === undefined || run === undefined || busy.has(branch.job)) return [];
       const isListed = repository.followed !== null && repository.failure === null;
       if (!isListed || repository.pause !== null || nowMs < run.dueAtMs) return [];
-      const builder = chooseBuilder(state, repository, run, manager);
+      // A preview waits for the best builder, but must not hold up a followed branch.
+      const avoided = branch.job === branch.of ? taken : new Set<NodeId>();
+      const builder = chooseBuilder(state, repository, run, { manager, avoided });
       if (builder === undefined || taken.has(builder.id)) return [];
       taken.add(builder.id);
       return { repository, branch, run, builder };
@@ -78,7 +86,7 @@ function chooseBuilder(
   state: State,
   repository: Repository,
   run: Run,
-  manager: NodeId,
+  { manager, avoided }: { readonly manager: NodeId; readonly avoided: ReadonlySet<NodeId> },
 ): NodeRecord | undefined {
   const withCache = state.branches
     .where(repositoryOfBranch, repository.job)
@@ -90,6 +98,7 @@ function chooseBuilder(
       node.diskPressure === null && node.degradation === undefined,
       node.name === repository.builder,
       node.availability === undefined,
+      !avoided.has(node.id),
       node.id === withCache,
       node.id !== manager,
     ].reduce((score, isMet) => 2 * score + Number(isMet), 0);

@@ -37,6 +37,7 @@ import { refuseSealed } from "./apply/access/keys.ts";
 import { FIRST_KEYS, type Keys } from "./keys.ts";
 import type { Clone } from "./data/clones.ts";
 import type { Branch, Repository } from "./git/repository.ts";
+import { withBranch } from "./apply/git/guard.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of
@@ -409,7 +410,8 @@ export class ClusterState {
       forgottenOn: [],
     };
     const { token, command } = envelope;
-    const run = (): Outcome => dispatch(this.#tables, command, change);
+    const run = (): Outcome =>
+      withBranch(this.#tables, envelope, () => dispatch(this.#tables, command, change));
     const outcome =
       token === undefined ? run() : withToken(this.#tables, token, command, change, run);
     if (outcome.kind === "done") beginDeployment(this.#tables, envelope.command, change);

@@ -31,34 +31,36 @@ function web(): object {
   return { command, healthcheck, ports, deploy: { replicas: REPLICAS, update_config: update } };
 }
 
-export function orchFrom(orch: string, name: string): Contender {
+/** The command that makes the shop's Dockerfile take its base from the registry. */
+function baseFrom(host: string): string {
+  return `sed -i '1c FROM ${host}:${REGISTRY_PORT}/base' app/Dockerfile`;
+}
+
+export function orchFrom(orch: string, name: string, isSlow: boolean): Contender {
   return {
     name,
     orch,
     start: (machines) => machines.form(3, orch),
-    deploy: () => ({
-      script: "cat >compose.yaml; orch --host ssh://server run",
+    deploy: (machines) => ({
+      script: isSlow
+        ? `cat >compose.yaml; ${baseFrom(machines.at(1).host)}; orch --host ssh://server run --build-on m1`
+        : "cat >compose.yaml; orch --host ssh://server run",
       compose: { name: "shop", services: { web: { ...web(), build: "app" } } },
     }),
   };
 }
 
 /** Its registry runs on the first server, without TLS or a login. */
-export function swarm(orch: string): Contender {
+export function swarm(orch: string, isSlow: boolean): Contender {
   return {
     name: "Swarm",
     orch,
-    async start(machines) {
-      const storage = { filesystem: { rootdirectory: "registry" } };
-      const config = { version: "0.1", storage, http: { addr: `:${REGISTRY_PORT}` } };
-      await machines.at(1).sh("cat >registry.yml", JSON.stringify(config));
-      await machines.at(1).daemon("registry", "docker-registry serve registry.yml");
-      await formSwarm(machines);
-    },
+    start: formSwarm,
     deploy(machines, version) {
       const on = (host: string): string => `${host}:${REGISTRY_PORT}/shop:${version}`;
       return {
         script: `cat >compose.yaml
+          ${isSlow ? baseFrom("127.0.0.1") : ""}
           BUILDX_NO_DEFAULT_ATTESTATIONS=1 docker build -t ${on("127.0.0.1")} app
           docker push ${on("127.0.0.1")}
           docker -H ssh://server stack deploy --detach=false -c compose.yaml shop`,

@@ -12,8 +12,16 @@ export const REGISTRY_PORT = 5000;
 export const STEP_S = 900;
 const MB = 1_000_000;
 
-/** Starts the machines. Returns how a script on the laptop begins, so that it finds its tools. */
-export async function openSite(machines: Machines, orch: string, baseMb: number): Promise<string> {
+/**
+ * Starts the machines, with a registry on the first server. If the laptop's link is limited, only
+ * that registry has the base image. Returns how a script on the laptop begins, to find its tools.
+ */
+export async function openSite(
+  machines: Machines,
+  orch: string,
+  baseMb: number,
+  linkMbits: number,
+): Promise<string> {
   need("docker-registry", "ssh", "/usr/sbin/sshd");
   const [laptop, first] = [machines.client, machines.at(1)];
   const tools = `${dirname(orch)}:${newestDockerCliFolder()}`;
@@ -28,18 +36,26 @@ export async function openSite(machines: Machines, orch: string, baseMb: number)
   await Promise.all([laptop, ...machines.all].map((each) => each.startEngine("", pulling)));
   await openSsh(machines, tools);
   const relay = join(import.meta.dirname, "relay.ts");
-  await laptop.daemon("relay", `node ${relay} ${first.host} ${ROUND_TRIP_MS} 22 ${REGISTRY_PORT}`);
+  const way = `${first.host} ${ROUND_TRIP_MS} 22 ${REGISTRY_PORT}`;
+  await laptop.daemon("relay", `env LINK_MBITS=${linkMbits} node ${relay} ${way}`);
+  const storage = { filesystem: { rootdirectory: "registry" } };
+  const config = { version: "0.1", storage, http: { addr: `:${REGISTRY_PORT}` } };
+  await first.sh("cat >registry.yml", JSON.stringify(config));
+  await first.daemon("registry", "docker-registry serve registry.yml");
   const prelude = `export PATH=$HOME/bin:${tools}:$PATH; exec 2>&1`;
+  await laptop.sh(`${prelude}; cp -r ${SHOP}/app .; mkdir -p .docker
+    ln -s ${newestDockerCliFolder()}/cli-plugins .docker/; ssh server true`);
+  const isSlow = linkMbits < Infinity;
+  const base = isSlow ? `127.0.0.1:${REGISTRY_PORT}/base` : "debian:13-slim";
   // The padding compresses by a quarter.
-  const script = `${prelude}; cp -r ${SHOP}/app .; mkdir -p base .docker
-    ln -s ${newestDockerCliFolder()}/cli-plugins .docker/
+  const script = `${prelude}; mkdir base
     tar -c --numeric-owner -C ${debian()} . | docker import -c 'ENV PATH=/usr/sbin:/usr/bin' - plain
     lacking=$((${baseMb * MB} - $(du -sb ${debian()} | cut -f1)))
     head -c $((lacking > 0 ? lacking * 3 / 4 : 0)) /dev/urandom | base64 -w0 >base/padding
     printf '%s\\n' 'FROM plain' 'COPY padding /' >base/Dockerfile
-    DOCKER_BUILDKIT=0 docker build -q -t debian:13-slim base; rm -r base
-    ssh server true`;
-  await laptop.sh(script, "", STEP_S);
+    DOCKER_BUILDKIT=0 docker build -q -t ${base} base; rm -r base
+    ${isSlow ? `docker push -q ${base}; docker system prune -af` : ""}`;
+  await (isSlow ? first : laptop).sh(script, "", STEP_S);
   return prelude;
 }
 

@@ -33,6 +33,8 @@ export interface NodeBuilder {
   readonly limits: RunnerSettings["limits"];
   /** Throws OrchError if the build would reach something of the node. */
   readonly require: (build: Build) => void;
+  /** Returns further variables for the builder. Throws OrchError like `require`. */
+  readonly environment: (build: Build) => Promise<Readonly<Record<string, string>>>;
   /** Gets all that the builder prints. */
   readonly onLine: (service: string, line: string) => void;
 }
@@ -225,7 +227,12 @@ async function runBuilder(
   const key = build.service;
   progress.set({ key, text: "builds" });
   // An attestation has the date of the build, and would give an unchanged image a new id.
-  const env = { BUILDX_NO_DEFAULT_ATTESTATIONS: "1", ...process.env, ...build.environment };
+  const env = {
+    BUILDX_NO_DEFAULT_ATTESTATIONS: "1",
+    ...process.env,
+    ...build.environment,
+    ...(await node?.environment(build)),
+  };
   const child = spawn("docker", buildWords(command), { env, signal });
   // A builder that fails early does not read its input. Its exit code reports that.
   child.stdin.on("error", () => undefined).end(build.inline ?? "");

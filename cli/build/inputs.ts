@@ -162,7 +162,7 @@ function makes({ image, tags }: Build, name: string): boolean {
   return [image, ...tags].some((each) => isSameName(each, name));
 }
 
-function imagesNamedBy(build: Build): readonly string[] {
+export function imagesNamedBy(build: Build): readonly string[] {
   try {
     const contexts = pairsOf(build, "--build-context");
     return dockerfileOf(build)

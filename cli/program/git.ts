@@ -78,21 +78,32 @@ function addGitAdd(git: Command): void {
   git
     .command("add")
     .description(
-      "deploy a branch now and after each push; this replaces the job's earlier settings",
+      "deploy a branch now and after each push; when repeated, it changes only the given settings",
     )
     .argument("<job>")
-    .argument("<url>", "an SSH address gets a deploy key; a private https one needs --token-file")
+    .argument(
+      "<url>",
+      "an SSH address gets a deploy key; a private https one needs --git-token-file",
+    )
     .option("--branch <branch>", "the branch to follow (default: the repository's default)")
     .option("-f, --file <file>", "a Compose file in the repository (repeatable)", collect)
-    .option("--token-file <file>", "read an access token for the host from this file; - is stdin")
+    .option(
+      "--git-token-file <file>",
+      "read an access token for the host from this file; - is stdin",
+    )
     .option("--env-file <file>", "import this file as the job's .env first")
     .option("--build-on <node>", "the node that builds while it is up (default: chosen by orch)")
     .option("--allow <grant>", "a grant, as for `orch token create` (repeatable)", collect)
     .option("--previews <pattern>", "give each branch that fits it a job, such as 'feature/*'")
+    .option("--no-previews", "remove all previews with their data, and make no new ones")
     .option("--preview-domain <domain>", "give each preview a subdomain of this domain")
     .option("--preview-env-file <file>", "import this file as the .env of all previews first")
     .option("--preview-clone", "begin each preview with a copy of the job's data, and its grants")
-    .option("--preview-allow <what>", "outbound or schedules, as for a clone (repeatable)", collect)
+    .option(
+      "--preview-allow <what>",
+      "outbound, schedules or none, as for a clone (repeatable)",
+      collect,
+    )
     .option("--preview-max <n>", "the most previews at a time (default: 5)")
     .option("--preview-ttl <duration>", "how long a preview lasts without a push (default: 7d)")
     .option(...YES)

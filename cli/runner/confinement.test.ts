@@ -73,7 +73,7 @@ const READERS: Readonly<Record<string, (path: string) => Parameters<typeof read>
 
 test.each(Object.entries(READERS))("%s reads nothing outside the repository", async (_, reader) => {
   for (const path of WAYS_OUT)
-    await expect(read(...reader(path)), path).rejects.toThrow("outside the repository");
+    await expect(read(...reader(path))).rejects.toThrow("outside the repository");
 });
 
 test.each(["../repo-private", "./door", "./key", "./door/new", "~/.ssh"])(

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -19,6 +20,8 @@ import { keptBy, type KeptLookup } from "../submit/kept-variables.ts";
 import { readSubmission, submit } from "../submit/submission.ts";
 import { confinedFiles, isInside, requireConfined } from "./confinement.ts";
 import { CACHE_IMAGE } from "../../state/services/image.ts";
+import { PRIVILEGED } from "../../state/access/grants.ts";
+import { confineBases } from "./base-images.ts";
 
 /* `orch runner`, which a node starts: `orch run` for a commit, or the builds of `--build-on`. */
 
@@ -38,12 +41,17 @@ function withoutValues(line: string): string {
 /** Prints the log to stderr, and the result to stdout. */
 export async function runRunner(): Promise<void> {
   const settings = parseAnswer<RunnerSettings>(await text(new Socket({ fd: 4 })));
-  const { root, work, limits, isPrivileged } = settings;
+  const { root, work, limits, grants } = settings;
+  const isPrivileged = grants === null || PRIVILEGED.isMetBy(grants);
   const client = clientFor({}, TIMEOUT_MS);
+  // Without this, any branch could write into the cache mounts of production's build.
+  const owner = work.kind === "deploy" ? work.job : hash("sha256", process.env["ORCH_TOKEN"] ?? "");
+  const ownCache = `--build-arg=BUILDKIT_CACHE_MOUNT_NS=${owner}`;
   // The token must not reach Docker.
   delete process.env["ORCH_TOKEN"];
   const node: NodeBuilder = {
-    limits,
+    limits: { ...limits, buildx: [...limits.buildx, ownCache] },
+    environment: async (build) => (grants === null ? {} : confineBases(build, grants)),
     require: (build) => requireConfined(build, root, isPrivileged),
     onLine: (service, line) => note(withoutValues(`${service} | ${line}`)),
   };

@@ -166,7 +166,7 @@ function containersOfJob({ spec }: Job): readonly string[] {
   ]);
 }
 
-function domainsOfJob({ spec }: Job): readonly string[] {
+export function domainsOfJob({ spec }: Job): readonly string[] {
   return spec.services.flatMap(({ routes = [] }) => routes.map(({ domain }) => domain));
 }
 

@@ -46,14 +46,14 @@ import {
 } from "./nodes/maintenance.ts";
 import { applyNetworkCreate, applyNetworkRemove } from "./overlay/networks.ts";
 import { applyDemoted, applyRole } from "./nodes/roles.ts";
-import { API_CA_SECRET } from "../names.ts";
+import { API_CA_SECRET, jobSecretName } from "../names.ts";
 import { applyApiCa } from "./access/api-ca.ts";
 import { applyPlan } from "./plan.ts";
 import { applyReports } from "./tasks/reports.ts";
 import { applyVolumeAdopt } from "./data/volume-adopt.ts";
 import { applyVolumeForget, applyVolumeGone } from "./data/volumes.ts";
 import type { Command, CommandOf } from "../command.ts";
-import type { Outcome } from "../outcome.ts";
+import { type Outcome, refused } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { applyServiceRemove, applyServiceRollback, applyWithLogin } from "./services/services.ts";
 import { applyOneOffCreate, applyOneOffStart } from "./jobs/one-off.ts";
@@ -95,9 +95,15 @@ import { applyMirrorResult, applyMirrorStep } from "./data/mirror-sets.ts";
 import { applyGitDeploy, applyGitListing, withRepository } from "./repositories.ts";
 import { applyGitBegin, applyGitEnd } from "./git/runs.ts";
 import { applyTaskEnter } from "./tasks/enter.ts";
+import { variablesChanged } from "../jobs/variables.ts";
 
 /** Applies a command by the rule for its kind. */
 export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
+  if (command.kind === "job-put" && command.ifVariables !== undefined) {
+    const { name } = command.spec;
+    const version = tables.secrets.rows.get(jobSecretName("env", name))?.version ?? 0;
+    if (version !== command.ifVariables) return refused(variablesChanged(name));
+  }
   return (
     applyToTakeOver(tables, command, change) ??
     withIsolation(tables, command, change, (own) =>

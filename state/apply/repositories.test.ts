@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { nextNotification } from "../../conditions/notifications.ts";
-import { present } from "../../lib/assert.ts";
+import { assert, present } from "../../lib/assert.ts";
 import { dueWork, isNews } from "../../scheduler/git-work.ts";
 import { idOf, jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { tokenCreate, withToken } from "../../test/fixtures/tokens.ts";
@@ -93,7 +93,7 @@ class Scene extends TestCluster {
 
   deploy(job = "shop") {
     const attempt = this.begin(job);
-    expect(attempt.submit()).toMatchObject({ kind: "done" });
+    assert(attempt.submit().kind === "done", "the commit is submitted");
     attempt.end();
     this.judge(job, null);
   }
@@ -165,7 +165,7 @@ test("a failed commit is told once, and not tried again", () => {
 test("a commit that is not to blame is tried on other builders, but not for ever", () => {
   const scene = new Scene();
   scene.list({ main: 1 });
-  const builders = [];
+  const builders: unknown[] = [];
   while (scene.due().length > 0) {
     scene.begin().end({ isTransient: true });
     builders.push(scene.run().node);
@@ -343,4 +343,71 @@ test("a receiver that asks for it hears of images once a week", () => {
     ["team", undefined],
     ["news", ["first", "second"]],
   ]);
+});
+
+test("a rollback ends a build, and holds when the settings change", () => {
+  const scene = new Scene();
+  for (const main of [1, 2]) {
+    scene.list({ main });
+    scene.deploy();
+  }
+  scene.list({ main: 3 });
+  const building = scene.begin();
+  scene.apply({ kind: "job-rollback", job: "shop", to: null, ifVersion: null });
+  expect(building.submit()).toMatchObject({ kind: "refused" });
+  scene.add({ builder: "c" });
+  scene.list({ main: 3 });
+  expect([scene.running, scene.due()]).toEqual([sha(1), []]);
+  scene.apply({ kind: "git-deploy", job: "shop" });
+  expect(scene.due()).toHaveLength(1);
+});
+
+test.each(["pr-a.pv.test", "*.pv.test"])("a preview takes no visitors from %s", (domain) => {
+  const scene = new Scene({ previews: PREVIEWS });
+  const routes = [{ domain, path: "", port: 80 }];
+  scene.put("site", serviceSpec("web", { driver: "docker", image: "web", routes }));
+  scene.list({ main: 1, "pr/a": 2 });
+  scene.begin("shop-pr-a");
+  expect(scene.run("shop-pr-a").cause).toBe("Another job serves pr-a.pv.test");
+});
+
+test("a user's job cannot take the name of a preview whose first build has failed", () => {
+  const scene = new Scene({ previews: PREVIEWS });
+  scene.list({ main: 1, "pr/a": 2 });
+  scene.begin("shop-pr-a").end({ isTransient: false });
+  const outcome = scene.apply(jobPut("shop-pr-a", serviceSpec("db")));
+  expect(outcome).toMatchObject({ fault: { message: expect.stringContaining("a preview of") } });
+});
+
+test("a preview's build does not hold up the followed branch", () => {
+  const scene = new Scene({ previews: PREVIEWS });
+  scene.list({ main: 1, "pr/a": 2 });
+  const busy = new Map([["shop-pr-a", present(scene.due()[0], "main is due").builder.id]]);
+  const [work] = dueWork(scene.state, busy, idOf("a"), scene.now);
+  expect(work?.branch.job).toBe("shop");
+  expect(work?.builder.id).not.toBe(busy.get("shop-pr-a"));
+});
+
+test("a preview expires while the host is down, and loses a permission with its repository", () => {
+  const scene = new Scene({ previews: { ...PREVIEWS, allowed: ["outbound"] } });
+  scene.list({ main: 1, "pr/a": 2 });
+  scene.begin("shop-pr-a");
+  scene.add({ previews: PREVIEWS });
+  expect(isolationOf(scene.state, "shop-pr-a")?.allowed).toEqual([]);
+  expect(isNews(scene.state, scene.repository, null, scene.now)).toBe(false);
+  scene.now += DAY_MS;
+  expect(isNews(scene.state, scene.repository, null, scene.now)).toBe(true);
+  scene.list(null);
+  expect(scene.previews).toEqual([]);
+});
+
+test("a deployment fails if the variables were written since it has read them", () => {
+  const scene = new Scene();
+  const write = (data: string, ifVersion: number) =>
+    scene.apply({ kind: "secret-put", name: "env:shop", data: data.repeat(80), ifVersion }).kind;
+  const put = { ...jobPut("shop", serviceSpec("web")), stamp: { variables: 2 } };
+  expect([write("A", 0), write("B", 1)]).toEqual(["done", "done"]);
+  expect(scene.apply({ ...put, ifVariables: 1 }).kind).toBe("refused");
+  expect(scene.apply({ ...put, ifVariables: 2 }).kind).toBe("done");
+  expect(write("C", 2)).toBe("refused");
 });

@@ -3,12 +3,13 @@ import { parseJson } from "../../lib/json.ts";
 import { grantFault } from "../access/grants.ts";
 import type { CommandOf } from "../command.ts";
 import { isolationOf } from "../data/clones.ts";
-import { datedHeads, previewHeads, previewName } from "./git/previews.ts";
+import { datedHeads, hasExpired, previewHeads, previewName } from "./git/previews.ts";
 import {
   type Branch,
   MAX_REPOSITORIES,
   ownsClone,
   type Repository,
+  type RepositorySettings,
   repositoryOfBranch,
 } from "../git/repository.ts";
 import { jobSecretName, readJobSecretName } from "../names.ts";
@@ -18,6 +19,7 @@ import { repositorySettingsSchema } from "../schemas/git/repository.ts";
 import { blank, type Change, type Tables } from "../tables/tables.ts";
 import { beginRemoval, CANCELLED } from "./clones/steps.ts";
 import { isNameTaken, queueRun, supersede } from "./git/runs.ts";
+import { applyCloneAllow } from "./clones/requests.ts";
 
 /** Applies a command for a secret. If that has a repository's credentials, the record follows. */
 export function withRepository(
@@ -53,13 +55,41 @@ export function withRepository(
   const outcome = apply();
   if (outcome.kind === "refused") return outcome;
   // The tokens of running attempts have the old grants.
-  for (const each of branchesOf(tables, job)) supersede(tables, each);
+  for (const each of branchesOf(tables, job)) {
+    supersede(tables, each);
+    if (old !== undefined) passOnPermissions(tables, each, [old, settings], change);
+  }
   const { heads = [], hostKeys = "" } = old?.url === settings.url ? old : {};
   // A restored cluster must not deploy a job before it has got that job's data back.
   const pause = command.kind === "secret-restore" ? "restored" : null;
   const fresh = { revision: change.index, pause, failure: null, followed: null } as const;
   tables.repositories.put({ ...settings, ...fresh, job, heads, hostKeys });
   return outcome;
+}
+
+/** Gives a preview what has changed in `--preview-allow`. One that cannot lose a permission goes. */
+function passOnPermissions(
+  tables: Tables,
+  branch: Branch,
+  settings: readonly [before: RepositorySettings, after: RepositorySettings],
+  change: Change,
+): void {
+  const [{ job }, clone] = [branch, isolationOf(tables.data, branch.job)];
+  const [before = [], after = []] = settings.map(({ previews }) => previews?.allowed);
+  if (clone === undefined || !ownsClone(branch, clone)) return;
+  const [lost, gained] = [
+    new Set(before).difference(new Set(after)),
+    new Set(after).difference(new Set(before)),
+  ];
+  const allow = (permissions: typeof lost, isAllowed: boolean): Outcome =>
+    applyCloneAllow(
+      tables,
+      { kind: "clone-allow", job, permissions: [...permissions], isAllowed },
+      change,
+    );
+  if (!tables.jobs.rows.has(job)) return tables.clones.put({ ...clone, allowed: after });
+  if (gained.size > 0) allow(gained, true);
+  if (lost.size > 0 && allow(lost, false).kind === "refused") removeBranch(tables, branch, change);
 }
 
 function notFollowed(job: string): Outcome {
@@ -71,19 +101,24 @@ function branchesOf(tables: Tables, job: string): readonly Branch[] {
   return tables.branches.rows.where(repositoryOfBranch, job);
 }
 
-/** Only a successful listing changes a job or a preview. */
+/** Without a successful listing, nothing is deployed, and a preview goes only when it expires. */
 export function applyGitListing(
   tables: Tables,
   { job, revision, listing, failure }: CommandOf<"git-listing">,
   change: Change,
 ): Outcome {
   const old = tables.repositories.rows.get(job);
-  if (old?.revision !== revision || old.pause !== null) return UNCHANGED;
-  const found = listing && { ...listing, heads: datedHeads(old, listing, change.timeMs) };
+  if (old?.revision !== revision) return UNCHANGED;
+  const found = listing &&
+    old.pause === null && { ...listing, heads: datedHeads(old, listing, change.timeMs) };
   const repository = { ...old, ...found, failure, revision: change.index };
   tables.repositories.put(repository);
-  if (found === null) return CHANGED;
   const previews = branchesOf(tables, job).filter((each) => each.job !== job);
+  if (!found) {
+    for (const each of previews)
+      if (hasExpired(old, each, change.timeMs)) removeBranch(tables, each, change);
+    return CHANGED;
+  }
   const wanted = previewHeads(repository, previews, change.timeMs);
   for (const preview of previews)
     if (wanted.every(({ branch }) => branch !== preview.branch))
@@ -95,10 +130,10 @@ export function applyGitListing(
         ? job
         : (previews.find((each) => each.branch === branch)?.job ??
           previewName(job, branch, (each) => isNameTaken(tables, each) || hasRecord(tables, each)));
-    const [last] = tables.branches.rows.get(name)?.runs ?? [];
+    const { runs: [last] = [], isHeld = false } = tables.branches.rows.get(name) ?? {};
     // `orch git add` deploys its job, and its new settings may mend a preview.
     const isRetried = old.followed === null && (name === job || last?.status !== "deployed");
-    if (last?.commit !== commit || isRetried)
+    if (last?.commit !== commit || (isRetried && !isHeld))
       queueRun(tables, { job: name, of: job, branch }, commit, change);
   }
   return CHANGED;

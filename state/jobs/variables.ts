@@ -1,3 +1,4 @@
+import { type Fault, fault } from "../../lib/errors.ts";
 import type { Config } from "../configs/config.ts";
 
 /*
@@ -10,4 +11,9 @@ export const REVISION_LABEL = "revision";
 
 export function revisionOf({ labels }: Pick<Config, "labels">): number {
   return Number(labels?.[REVISION_LABEL] ?? 0);
+}
+
+export function variablesChanged(job: string): Fault {
+  const message = `The variables of job "${job}" have changed meanwhile, so nothing was deployed`;
+  return fault("version-mismatch", message, "Run the command again.", { job });
 }

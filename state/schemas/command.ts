@@ -188,6 +188,8 @@ export const jobPutSchema = z.object({
   compose: composeFindingsSchema.optional(),
   /** Set if the user lets this release go on without a snapshot. */
   skipsSnapshot: since(5, z.literal(true).optional()),
+  /** The version that the secret with the job's variables must have. 0 stands for none. */
+  ifVariables: since(5, countSchema.optional()),
   contents,
   stamp,
 });

@@ -353,8 +353,9 @@ export class Tables {
     if (secret === undefined) return stamp;
     const variables = stamp?.variables ?? revisionOf(secret);
     const labels = { [REVISION_LABEL]: String(variables) };
+    // The new version fails a change of variables that has read the old revision.
     if (variables !== revisionOf(secret))
-      this.putConfig("secret", { ...secret, labels }, change, null);
+      this.putConfig("secret", { ...secret, labels, version: secret.version + 1 }, change, null);
     return { ...stamp, variables };
   }
 

@@ -48,6 +48,15 @@ function curl(domain: string, path: string, flags = ""): Promise<string> {
   return laptop.sh(`curl -sS --cacert /root/root.crt ${flags} ${address}`);
 }
 
+const status = (job: string, header: string) =>
+  curl(DOMAIN, `/.well-known/orch/git/${job}`, `-o /dev/null -w %{http_code} -d {} -H '${header}'`);
+
+const kill = (name: string | undefined) =>
+  present(
+    lab.servers.find((each) => each.name === name),
+    "it is a server",
+  ).sh("systemctl kill --kill-whom main --signal KILL orch");
+
 async function expectServed(work: () => Promise<unknown>) {
   expect((await visitors.during(work)).filter((visit) => !isConfirmed(visit))).toEqual([]);
 }
@@ -121,19 +130,13 @@ test("a broken commit changes nothing or goes back, and its author reads why", S
     await expect.poll(() => json("git log shop"), SOON).toMatchObject(failed);
   });
   expect(await curl(DOMAIN, "/")).toBe("forced");
-  expect(await operator.sh("orch logs --all shop.web || true")).toContain("no_such_module");
+  expect(await operator.sh("orch git log shop")).toContain("no_such_module");
   await operator.sh("git read-tree -u --reset good");
 });
 
 test("forged and repeated webhooks deploy nothing", SLOW, async () => {
   const before = await json("job deployments shop");
   const [, secret] = /Secret: (\S+)/.exec(added) ?? [];
-  const status = (job: string, header: string) =>
-    curl(
-      DOMAIN,
-      `/.well-known/orch/git/${job}`,
-      `-o /dev/null -w %{http_code} -d {} -H '${header}'`,
-    );
   expect(await status("shop", "x-hub-signature-256: sha256=00")).toBe("403");
   expect(await status("blog", `x-gitlab-token: ${secret}`)).toBe("403");
   for (const _ of [1, 2, 3]) expect(await status("shop", `x-gitlab-token: ${secret}`)).toBe("202");
@@ -143,12 +146,7 @@ test("forged and repeated webhooks deploy nothing", SLOW, async () => {
 test("a commit outlasts the death of its builder and of the manager", SLOW, async () => {
   await push("echo 'RUN sleep 6' >>app/Dockerfile; echo 'PAGE = \"slow\"' >>app/web.py", "slow");
   const building = { status: "building" };
-  await expect.poll(last, SOON).toMatchObject(building);
-  const kill = (name: string | undefined) =>
-    present(
-      lab.servers.find((each) => each.name === name),
-      "it is a server",
-    ).sh("systemctl kill --kill-whom main --signal KILL orch");
+  await expect.poll(() => last(), SOON).toMatchObject(building);
   const first = (await last())?.cause;
   await kill(first?.replace("on ", ""));
   await expect
@@ -194,10 +192,10 @@ test("a revoked key is reported, and a token takes its place", SLOW, async () =>
   const problem = async () => (await json<RepositoryView[]>("git ls"))[0]?.problem;
   await expect.poll(problem, SOON).toContain("Permission denied");
   await laptop.sh(
-    `orch git add shop ${gitea.url("shop", "http")} --token-file -`,
+    `orch git add shop ${gitea.url("shop", "http")} --git-token-file - --yes`,
     await gitea.newToken(),
   );
-  expect(await problem()).toBeNull();
+  expect(await json("git ls")).toMatchObject([{ problem: null, previews: { pattern: "try/*" } }]);
 });
 
 test(
@@ -215,10 +213,21 @@ test(
       stderr: expect.stringContaining("grant build"),
     });
     expect(await run("--allow build")).toMatchObject({
+      code: 77,
+      stderr: expect.stringContaining("grant image=debian"),
+    });
+    expect(await run("--allow build --allow image=debian")).toMatchObject({
       code: 0,
       stderr: expect.stringContaining("/orch-build/"),
     });
     const listed = await laptop.sh("orch logs tool");
     expect([listed.includes("Dockerfile"), listed.includes("ignored")]).toEqual([true, false]);
+
+    await lab.server(3).sh("docker tag debian:13-slim private:1");
+    await laptop.sh(`printf 'ARG A=1\\nFROM \${A:+private}:1\\n' >tool/Dockerfile`);
+    expect(await run("--allow image=debian --allow=build")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("denied by policy"),
+    });
   },
 );

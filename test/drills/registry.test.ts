@@ -266,14 +266,17 @@ test("a pull continues after the engine was killed, and its task is not rejected
 test("a moved tag is listed, and nothing is changed or pulled for that", async () => {
   const image = await registry.push("news", "first");
   await run("news", { image }, "");
-  const listed = async () => JSON.parse((await cli("image outdated --json")).stdout);
   await registry.push("news", "second");
   const seen = registry.requests.length;
-  expect(await listed()).toContainEqual(expect.objectContaining({ job: "news", hasMoved: true }));
+  expect(JSON.parse((await cli("image outdated --json")).stdout)).toContainEqual(
+    expect.objectContaining({ job: "news", hasMoved: true }),
+  );
   expect(registry.requests.slice(seen).filter((it) => /^GET .*(manifests|blobs)/.test(it))).toEqual(
     [],
   );
   expect(await labels("news")).toEqual(["news first"]);
   await run("news", { image }, "--pull");
-  expect(await listed()).not.toContainEqual(expect.objectContaining({ job: "news" }));
+  expect(JSON.parse((await cli("image outdated --json")).stdout)).not.toContainEqual(
+    expect.objectContaining({ job: "news" }),
+  );
 });

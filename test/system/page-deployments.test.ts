@@ -97,9 +97,9 @@ test("each build of a commit shows its own log", async () => {
   const again = entry({ run: 9 });
   const page = await openScene(browser, "deployments/shop/7", {
     [LIST]: sendJson([again, entry()]),
-    [LOG]: (request, response) => {
+    [LOG]: (request, ...rest) => {
       const log = `run ${new URL(request.url ?? "", "http://host").searchParams.get("run")}`;
-      sendJson({ ...again, log })(request, response);
+      sendJson({ ...again, log })(request, ...rest);
     },
   });
   await expect.poll(textOf(page, ".output")).toBe("run 7");

@@ -114,6 +114,30 @@ test("a value that breaks the job goes back, and one that was only stored stays"
   expect(await as("nowhere", "env ls -q shop")).toBe("0: LATER\nPASSWORD\nMAIL\nOLD\n");
 });
 
+test("after a rollback to other files, a change brings back nothing of the newer ones", async () => {
+  const before = await spec();
+  const newer = COMPOSE.replace("DEBUG: }", 'DEBUG: , NEW: "${HOST:-db}" }');
+  writeFileSync(join(root, "bare", "compose.yaml"), newer);
+  expect(await as("bare", "run")).toMatch(/^0:/);
+  writeFileSync(join(root, "bare", "compose.yaml"), COMPOSE);
+  expect(await as("nowhere", `rollback shop --to ${before.version}`)).toMatch(/^0:/);
+  expect(await as("nowhere", "env set shop HOST=other")).toContain("after a rollback");
+  expect((await spec()).environment).toEqual(before.environment);
+  await as("nowhere", "env rm shop HOST");
+});
+
+test("of changes that are made at once, each is refused or kept", async () => {
+  expect(await as("bare", "run")).toMatch(/^0:/);
+  const names = ["MODE", "DEBUG", "HOST"];
+  const said = await Promise.all(
+    names.map((name) => as("nowhere", `env set shop ${name}=x --no-wait`)),
+  );
+  const done = names.filter((_, nth) => said[nth]?.startsWith("0:"));
+  const kept = (await as("nowhere", "env ls -q shop")).split(/\s/);
+  expect([done.length > 0, done.filter((name) => !kept.includes(name))]).toEqual([true, []]);
+  for (const name of done) await as("nowhere", `env rm shop ${name}`);
+});
+
 test("a token deploys with the variables, and needs a grant to change them", async () => {
   const create = async (name: string, rights: string) => ({
     ORCH_TOKEN: /orchapi1-\S+/.exec(await as("nowhere", `token create ${name} ${rights}`))?.[0],

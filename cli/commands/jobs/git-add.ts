@@ -18,11 +18,11 @@ import { poll } from "../../client/poll.ts";
 export interface AddFlags {
   readonly branch?: string;
   readonly file?: readonly string[];
-  readonly tokenFile?: string;
+  readonly gitTokenFile?: string;
   readonly envFile?: string;
   readonly buildOn?: string;
   readonly allow?: readonly string[];
-  readonly previews?: string;
+  readonly previews?: string | false;
   readonly previewDomain?: string;
   readonly previewEnvFile?: string;
   readonly previewClone?: boolean;
@@ -33,6 +33,9 @@ export interface AddFlags {
   readonly wait: boolean;
 }
 
+type Previews = RepositoryInput["previews"];
+
+const PREVIEWS = { max: 5, lifetimeMs: 7 * 86_400_000 } as const;
 /** How long a person has to give the host the deploy key. */
 const KEY_MS = 600_000;
 const KEY_POLL_MS = 3_000;
@@ -46,10 +49,17 @@ export async function gitAdd(
 ): Promise<void> {
   const { client, json, quiet } = context;
   requireName("job", job);
-  const { tokenFile, branch = null, buildOn: builder = null, allow = [] } = flags;
+  const { gitTokenFile: tokenFile, allow = [] } = flags;
   const token = tokenFile && passwordIn(decodeText(readPasswordFile(tokenFile)), tokenFile);
-  const files = (flags.file ?? []).map((file) => posix.normalize(file.replaceAll("\\", "/")));
-  const settings = { url, branch, files, builder, previews: previewsOf(flags) };
+  const old = (await client.get("/v1/repositories")).find((each) => each.job === job);
+  const settings = {
+    url,
+    branch: flags.branch ?? old?.branch ?? null,
+    files:
+      flags.file?.map((file) => posix.normalize(file.replaceAll("\\", "/"))) ?? old?.files ?? [],
+    builder: flags.buildOn ?? old?.builder ?? null,
+    previews: previewsOf(flags, old?.previews ?? null),
+  };
   for (const [path, previews] of [
     [flags.envFile, false],
     [flags.previewEnvFile, true],
@@ -58,8 +68,8 @@ export async function gitAdd(
     const change = await importOf(client, job, path, { as: ".env", previews });
     await putVariables(client, job, { ...change, isForPreviews: previews, deploys: false });
   }
-  const old = (await client.get("/v1/repositories")).find((each) => each.job === job);
-  const grants = [...new Set([...(old?.grants ?? []), ...allow])];
+  // Other people may push to another repository.
+  const grants = [...new Set([...(old?.url === url ? old.grants : []), ...allow])];
   const body = { ...settings, grants, token };
   const added = await client.write("PUT /v1/jobs/{name}/git", { name: job, body });
   if (json) printJson(added);
@@ -79,28 +89,30 @@ export async function gitAdd(
   say(`  Secret: ${added.hookSecret}`);
 }
 
-function previewsOf(flags: AddFlags): RepositoryInput["previews"] {
-  const { previews: pattern, previewMax = "5", previewTtl = "7d", previewAllow = [] } = flags;
-  if (pattern === undefined) {
-    if (Object.keys(flags).every((flag) => !flag.startsWith("preview"))) return null;
+function previewsOf(flags: AddFlags, old: Previews): Previews {
+  const { previews: pattern = old?.pattern ?? false, previewMax, previewTtl, previewAllow } = flags;
+  if (pattern === false) {
+    if (Object.keys(flags).every((flag) => !/^preview[A-Z]/.test(flag))) return null;
     throw usageError("The flags of previews need --previews", "Example: --previews 'feature/*'.");
   }
-  const lifetimeMs = parseFlagDurationMs(previewTtl);
+  const lifetimeMs =
+    previewTtl === undefined
+      ? (old?.lifetimeMs ?? PREVIEWS.lifetimeMs)
+      : parseFlagDurationMs(previewTtl);
   if (lifetimeMs === null)
     throw usageError(`Invalid --preview-ttl "${previewTtl}"`, "Example: 3d.");
-  if (!/^\d{1,9}$/.test(previewMax)) throw usageError(`Invalid --preview-max "${previewMax}"`, "");
-  const allowed = (["outbound", "schedules"] as const).filter((each) =>
-    previewAllow.includes(each),
-  );
-  if (allowed.length < new Set(previewAllow).size)
-    throw usageError("--preview-allow takes outbound or schedules", "");
-  const domain = flags.previewDomain?.toLowerCase().replace(/^\*\./, "") ?? null;
+  if (!/^\d{1,9}$/.test(previewMax ?? "0"))
+    throw usageError(`Invalid --preview-max "${previewMax}"`, "");
+  const wanted = previewAllow?.filter((each) => each !== "none") ?? old?.allowed ?? [];
+  const allowed = (["outbound", "schedules"] as const).filter((each) => wanted.includes(each));
+  if (allowed.length < new Set(wanted).size)
+    throw usageError("--preview-allow takes outbound, schedules or none", "");
   return {
     pattern,
-    domain,
-    max: Number(previewMax),
+    domain: flags.previewDomain?.toLowerCase().replace(/^\*\./, "") ?? old?.domain ?? null,
+    max: Number(previewMax ?? old?.max ?? PREVIEWS.max),
     lifetimeMs,
-    isClone: flags.previewClone ?? false,
+    isClone: flags.previewClone ?? old?.isClone ?? false,
     allowed,
   };
 }

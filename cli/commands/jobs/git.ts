@@ -6,6 +6,7 @@ import { formatAge } from "../../duration.ts";
 import { note, print, printJson, printTable } from "../../output/output.ts";
 import { requireName } from "../../target.ts";
 import { awaitRun, finishRun, repositoryOf } from "./git-wait.ts";
+import { lastLines, outputLines } from "../../wait/job-errors.ts";
 
 function commitText({ commit, isDirty }: DeploymentEntry): string {
   return commit === null ? "-" : `${commit.slice(0, 8)}${isDirty ? "-dirty" : ""}`;
@@ -91,8 +92,12 @@ export async function gitLog(
   );
   for (const line of run.log.split("\n").filter(Boolean)) print(line);
   print(`Status: ${run.status}${run.cause && ` (${run.cause})`}`);
-  if (run.status === "failed" && run.version !== null)
-    note(`\`orch logs ${job}\` has the output of its tasks.`);
+  const output = await lastLines(client, {
+    code: "update-rolled-back",
+    cause: run.cause,
+    task: run.task,
+  });
+  for (const line of outputLines(run.task, output)) print(line);
 }
 
 /** `orch git deploy JOB` */

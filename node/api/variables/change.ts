@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { type Patch, patchJob } from "./patch.ts";
+import { hasDrifted, type Patch, patchJob } from "./patch.ts";
 import { replay } from "./replay.ts";
 import { differences, inEffect, type Store, withChange } from "./store.ts";
 import { type ProblemView, writeSchema } from "../../../contract/common.ts";
@@ -70,8 +70,9 @@ export async function changeVariables(call: Changing, backend: Backend): Promise
   const isFirst = stored.imported.length !== store.imported.length;
   const next = isFirst ? present : Math.max(ifVersion, present) + 1;
   const put = await keep(isFirst ? stored : withChange(store, body, { present, next }), ifVersion);
-  const { version, warnings } = await deploy(call, plan, next);
-  if (version === null && !isFirst) await keep(stored, writeSchema.parse(put?.body).version ?? 0);
+  const written = put === null ? 0 : (writeSchema.parse(put.body).version ?? 0);
+  const { version, warnings } = await deploy(call, plan, next, written);
+  if (version === null && !isFirst) await keep(stored, written);
   const source = await secrets.open("source", storedSourceSchema);
   await secrets.put("source", source && { ...source, kept: after }, null);
   return { changed, version, reason: "", warnings: [...plan.warnings, ...warnings] };
@@ -118,6 +119,8 @@ async function planOf(
   const bases = [last, orNull(() => read(before)) ?? last];
   if (last.local !== next.local)
     return "the variables change a build, a mount or the set of services";
+  if (hasDrifted(present.spec, bases, next))
+    return "the job differs from its last Compose files, as it does after a rollback";
   const patch = patchJob(present.spec, bases, next);
   const stopped = patch.services.filter((name) => present.stopped.includes(name));
   if (stopped.length > 0) return `that would start ${listInWords(stopped)}`;
@@ -132,6 +135,7 @@ async function deploy(
   { cluster, key, stamped }: Changing,
   { present, services: only, ...patch }: Plan,
   variables: number,
+  ifVariables: number,
 ): Promise<{ readonly version: number | null; readonly warnings: readonly ProblemView[] }> {
   const spec = await isolated(patch.spec, cluster);
   const confined = await TokenImages.admit(cluster, spec, only);
@@ -152,7 +156,10 @@ async function deploy(
   const history = await cluster.read({ kind: "job-history", job: spec.name });
   const [{ commit, release } = {}] = z.array(versionSchema).parse(history.body);
   const stamp = { ...(commit && { commit }), ...(release && { release }), ...stamped.stamp };
-  const done = await cluster.write({ ...command, stamp: { ...stamp, variables } }, key);
+  const done = await cluster.write(
+    { ...command, ifVariables, stamp: { ...stamp, variables } },
+    key,
+  );
   const { changed, version } = writeSchema.parse(done.body);
   return { version: changed ? version : null, warnings };
 }

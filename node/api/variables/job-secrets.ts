@@ -64,7 +64,7 @@ export class JobSecrets {
   /** Changes with the job's variables, also by a rollback. */
   get tag(): string {
     const secrets = [this.sealed("env"), this.#sealed.inherited];
-    return secrets.map((each) => (each ? `${each.version}.${revisionOf(each)}` : "")).join();
+    return secrets.map((each) => each?.version).join();
   }
 
   /** A preview has those of all previews, and its own over them. */

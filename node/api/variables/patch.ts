@@ -37,6 +37,42 @@ export function patchJob(present: JobSpec, bases: readonly Replay[], next: Repla
   return { spec: { ...present, services }, contents: used, services: [...changed], fields };
 }
 
+/** Whether the job comes from other files than `bases`, as it does after a rollback. */
+export function hasDrifted(present: JobSpec, bases: readonly Replay[], next: Replay): boolean {
+  return present.services.some((service) => {
+    const [wanted, ...earlier] = [next, ...bases].map(({ spec }) =>
+      spec.services.find(({ name }) => name === service.name),
+    );
+    const changed = earlier.flatMap((base) => differingKeys(base ?? {}, wanted ?? {}));
+    // A new list replaces the whole old one, so it could bring back other parts of its file.
+    const keys = [
+      "environment",
+      "command",
+      "entrypoint",
+      ...changed.filter((key) => key === "ports" || key === "routes" || key === "health"),
+    ];
+    const pick = (each: object = {}): object =>
+      Object.fromEntries(keys.map((key) => [key, fieldOf(each, key)]));
+    return !isMixture(
+      pick(service),
+      earlier.map((base) => pick(base)),
+    );
+  });
+}
+
+function isMixture(present: unknown, bases: readonly unknown[]): boolean {
+  if (bases.some((base) => same(base, present))) return true;
+  if (!isObject(present) || !bases.every(isObject)) return false;
+  return [present, ...bases]
+    .flatMap((each) => Object.keys(each))
+    .every((key) =>
+      isMixture(
+        fieldOf(present, key),
+        bases.map((base) => fieldOf(base, key)),
+      ),
+    );
+}
+
 function patched(present: unknown, bases: readonly unknown[], next: unknown): unknown {
   if (bases.every((base) => same(base, next))) return present;
   if (!isObject(present) || !isObject(next) || !bases.every(isObject)) return next;

@@ -1,28 +1,32 @@
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
 import type { JobSubmission } from "../../../contract/jobs/submission.ts";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { messageOf, OrchError } from "../../../lib/errors.ts";
+import { variablesChanged } from "../../../state/jobs/variables.ts";
 import type { Backend } from "../backend.ts";
 import type { Call } from "../call.ts";
 import { JobSecrets } from "./job-secrets.ts";
 
+interface Checked {
+  readonly terms: { readonly ifVariables?: number };
+  /** Stores the submission's files. Call it once the job is submitted. */
+  readonly keepSource: () => Promise<readonly ProblemView[]>;
+}
+
 /**
  * Refuses a submission whose variables have changed while it was built, because it would take that
- * change back. Returns a function that stores its files once the job is submitted.
+ * change back.
  */
 export async function checkVariables(
   job: string,
   { cluster, body }: Call<unknown, unknown, JobSubmission>,
   backend: Backend,
-): Promise<() => Promise<readonly ProblemView[]>> {
-  if (!body.variables) return async () => [];
+): Promise<Checked> {
+  if (!body.variables) return { terms: {}, keepSource: async () => [] };
   const { tag, source } = body.variables;
   const secrets = await JobSecrets.read(job, cluster, backend);
-  if (tag !== secrets.tag) {
-    const message = `The variables of job "${job}" have changed meanwhile, so nothing was deployed`;
-    throw new OrchError(fault("version-mismatch", message, "Run the command again.", { job }));
-  }
+  if (tag !== secrets.tag) throw new OrchError(variablesChanged(job));
   const isOfToken = cluster.token?.role === "deploy";
-  return async () => {
+  const keepSource: Checked["keepSource"] = async () => {
     try {
       const { variables, imported } = await secrets.variables();
       const stored = source && { source, kept: { variables, imported }, isOfToken };
@@ -33,4 +37,5 @@ export async function checkVariables(
       return [problemAt("", message, "`orch env set` needs them to deploy a change.")];
     }
   };
+  return { terms: { ifVariables: secrets.sealed("env")?.version ?? 0 }, keepSource };
 }

@@ -120,7 +120,8 @@ export function runLog(
     ?.runs.find(
       (each) => each.commit.startsWith(commit ?? "") && each.id === (query.run ?? each.id),
     );
-  if (run !== undefined) return ok({ ...entryOfRun(state, job, run), log: run.log });
+  if (run !== undefined)
+    return ok({ ...entryOfRun(state, job, run), log: run.log, task: run.task ?? null });
   const message = `The cluster has no build log of ${commit === null ? "" : `commit ${commit} of `}job "${job}"`;
   const hint = `It keeps the last logs of a job that follows a branch. See \`orch job deployments ${job}\`.`;
   return { kind: "refused", fault: fault("not-found", message, hint, { job, commit }) };

@@ -33,7 +33,8 @@ export class PartChecks {
     const [first] = chunks;
     if (offset + fileBytes === 0 && first !== undefined && first.length >= MIN_CHECKED_BYTES) {
       for (const older of [...this.#checks.values()].slice(0, 1 - OPEN_CHECKS)) void older.end();
-      this.#checks.set(part, new BlobCheck(first));
+      // A copy from another node has its blob's name. That node has unpacked it already.
+      this.#checks.set(part, new BlobCheck(part.startsWith("sha256:") ? null : first));
     }
     await this.#checks.get(part)?.add(chunks);
   }

@@ -118,7 +118,7 @@ test.each([
   expect(own.store.blob(blob.hash)).toBeUndefined();
   const admit = vi.spyOn(own.store, "admit");
   await own.transfers.fetch([blob], [b.id], NEVER);
-  expect(admit).toHaveBeenCalledWith(blob.hash, blob.hash, CONTENT.length);
+  expect(admit).toHaveBeenCalledWith(blob.hash, blob.hash, CONTENT.length, blob);
   expect(hashOf(await buffer(own.store.content(blob.hash)))).toBe(blob.hash);
   expect(sent["b"]).toBeLessThan(mostMib * MIB);
 });
@@ -201,6 +201,16 @@ test.each<[string, Write[], string]>([
     return vi.mocked(contentOfBlob).mock.calls.length > 0 ? "is read" : "is not read again";
   }, String);
   expect(outcome).toContain(fate);
+});
+
+test("an exact copy is not unpacked again, and no other one passes for it", async () => {
+  const { a, own } = network();
+  const [blob, other] = [await put(a.store, CONTENT), await put(a.store, randomBytes(MIB))];
+  vi.mocked(contentOfBlob).mockClear();
+  await own.transfers.fetch([blob], [a.id], NEVER);
+  expect([own.store.blob(blob.hash), vi.mocked(contentOfBlob).mock.calls]).toEqual([blob, []]);
+  writeFileSync(a.store.blobPath(other.hash), PACKED);
+  await expect(own.transfers.fetch([other], [a.id], NEVER)).rejects.toThrow("is damaged");
 });
 
 test("many parts can arrive in turns, and none may exceed its limit", async () => {

@@ -5,7 +5,7 @@ import { type BlobView, type Manifest, manifestSchema } from "../../../contract/
 import { readJsonFile, replaceFile, syncFolder } from "../../../io/files.ts";
 import { sum } from "../../../lib/collections.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
-import { contentOfBlob } from "../../../runtime/blobs.ts";
+import { contentOfBlob, hashOfFile } from "../../../runtime/blobs.ts";
 import { noteGarbage, withGarbage } from "../../../io/garbage.ts";
 import { idOf } from "./manifest.ts";
 import { PartChecks } from "./part-checks.ts";
@@ -114,17 +114,29 @@ export class ArtifactStore {
   /**
    * Makes a complete part a blob. Deletes it and throws OrchError `data-damaged` if it is not, and
    * `too-large` if it has more than `maxBytes` uncompressed.
+   * An exact copy of the blob `verified` of another node is not unpacked again.
    */
-  admit(part: string, hash: string, maxBytes: number = Infinity): Promise<BlobView> {
-    return this.#checks.inTurn(part, () => this.#admit(part, hash, maxBytes));
+  admit(
+    part: string,
+    hash: string,
+    maxBytes: number = Infinity,
+    verified?: BlobView,
+  ): Promise<BlobView> {
+    return this.#checks.inTurn(part, () => this.#admit(part, hash, maxBytes, verified));
   }
 
-  async #admit(part: string, hash: string, maxBytes: number): Promise<BlobView> {
+  async #admit(
+    part: string,
+    hash: string,
+    maxBytes: number,
+    verified?: BlobView,
+  ): Promise<BlobView> {
     const path = this.partPath(part);
     const early = await this.#checks.end(part);
-    const isChecked =
-      early?.hash === hash && early.storedBytes === this.partBytes(part) && early.bytes <= maxBytes;
-    let bytes = isChecked ? early.bytes : 0;
+    const whole = early?.storedBytes === this.partBytes(part) ? early : null;
+    const known = whole && whole.storedHash === verified?.storedHash ? verified : whole;
+    const isChecked = known?.hash === hash && known.bytes <= maxBytes;
+    let bytes = isChecked ? known.bytes : 0;
     try {
       for await (const chunk of isChecked ? [] : withGarbage(contentOfBlob(path, hash))) {
         bytes += chunk.length;
@@ -137,7 +149,8 @@ export class ArtifactStore {
     }
     await using file = await open(path);
     await file.sync();
-    const blob = { hash, bytes, storedBytes: (await file.stat()).size };
+    const storedHash = whole?.storedHash ?? (await hashOfFile(path));
+    const blob = { hash, bytes, storedBytes: (await file.stat()).size, storedHash };
     await this.#change(async () => {
       await mkdir(join(this.folder, "blobs"), { recursive: true, mode: 0o700 });
       await rename(path, this.blobPath(hash));

@@ -135,7 +135,7 @@ export class Transfers {
         if (!(await this.#download({ hash }, maxBytes, source, pace, signal)))
           await rm(this.#store.partPath(hash), { force: true });
         // The first bytes may be from any client's upload, so they may unpack to any size.
-        await this.#store.admit(hash, hash, blob.bytes).catch((error: unknown) => {
+        await this.#store.admit(hash, hash, blob.bytes, blob).catch((error: unknown) => {
           throw faultOf(error).code === "too-large" ? damaged(hash, "it is too long") : error;
         });
         return;

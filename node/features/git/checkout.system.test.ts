@@ -1,7 +1,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -17,7 +17,7 @@ const { signal } = new AbortController();
 const TOKEN = "hu'sh $(id)";
 let origin = "";
 
-const host = createServer(async (request, response) => {
+async function answer(request: IncomingMessage, response: ServerResponse) {
   const wanted = `Basic ${Buffer.from(`ann:${TOKEN}`).toString("base64")}`;
   if (request.headers.authorization !== wanted)
     return void response.writeHead(401, { "www-authenticate": "Basic" }).end();
@@ -36,7 +36,9 @@ const host = createServer(async (request, response) => {
   const at = answer.indexOf("\r\n\r\n");
   const type = /Content-Type: (.*)/.exec(answer.slice(0, at))?.[1] ?? "text/plain";
   response.writeHead(200, { "content-type": type }).end(answer.slice(at + 4), "latin1");
-});
+}
+
+const host = createServer((request, response) => void answer(request, response));
 
 function inRepository(name: string, script: string): string {
   const who = "-c user.name=Ann -c user.email=ann@example.com";

@@ -75,14 +75,16 @@ export async function attempt(
       );
     }
   } catch (error) {
-    failure = faultOf(error);
+    const isLate = signal.reason instanceof DOMException && signal.reason.name === "TimeoutError";
+    failure = isLate ? fault("too-large", "It has taken more than an hour", "") : faultOf(error);
   }
   const results = output.stdout.split("\n").filter(Boolean);
   const { fault: reason = failure, ...facts } = runnerResultSchema.parse(
     Object.assign({}, ...results.map((line): unknown => JSON.parse(line))),
   );
-  const ending =
-    reason === null ? "" : `Error: ${reason.message}\n${reason.hint && `Hint: ${reason.hint}\n`}`;
+  // The hint for a missing grant is about tokens, and the cause has the one for repositories.
+  const hint = reason?.hint && !("grants" in reason.details) ? `Hint: ${reason.hint}\n` : "";
+  const ending = reason === null ? "" : `Error: ${reason.message}\n${hint}`;
   const log = plainLines(output.stderr + ending)
     .slice(-MAX_LOG_CHARACTERS)
     .toWellFormed();

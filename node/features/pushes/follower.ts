@@ -108,8 +108,7 @@ export class Follower {
       const fresh = { dueMs: 0, beganMs: -Infinity, isBusy: false };
       const poll = this.#polls.getOrInsert(repository.job, fresh);
       const busy = [...this.#polls.values()].filter(({ isBusy }) => isBusy).length;
-      if (poll.isBusy || nowMs < poll.dueMs || repository.pause !== null || busy >= MAX_POLLS)
-        continue;
+      if (poll.isBusy || nowMs < poll.dueMs || busy >= MAX_POLLS) continue;
       Object.assign(poll, { dueMs: nowMs + POLL_MS.usual, beganMs: nowMs, isBusy: true });
       void this.#list(repository)
         .catch((error: unknown) => this.#complain(repository.job, error))
@@ -127,7 +126,8 @@ export class Follower {
     try {
       await ensureProgram("git", signal);
       if (isSsh(url)) await ensureProgram("ssh", signal);
-      listing = await listBranches(repository, this.#accessTo(repository), signal);
+      if (repository.pause === null)
+        listing = await listBranches(repository, this.#accessTo(repository), signal);
     } catch (error) {
       const { message, hint } = faultOf(error);
       failure = sentences(message, hint).slice(0, MAX_CAUSE_CHARACTERS).toWellFormed();
@@ -135,7 +135,7 @@ export class Follower {
     const { replica, timeMs, isManager } = loop.node;
     // The words of a failure may differ each time, and must not fill the log.
     const hasChanged =
-      (listing !== null && isNews(replica.state, repository, listing, timeMs)) ||
+      isNews(replica.state, repository, listing, timeMs) ||
       failure?.replaceAll(/\d/g, "") !== repository.failure?.replaceAll(/\d/g, "");
     if (hasChanged && isManager && !signal.aborted)
       await write(this.#parts, { kind: "git-listing", job, revision, listing, failure });

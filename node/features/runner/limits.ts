@@ -4,7 +4,7 @@ import { freemem } from "node:os";
 import { join } from "node:path";
 import type { RunnerSettings } from "../../../contract/runner.ts";
 import { outputOf, runProgram } from "../../../io/programs.ts";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { fault, messageOf, OrchError, orNull } from "../../../lib/errors.ts";
 import { CACHE_IMAGE } from "../../../state/services/image.ts";
 
 /* Keeps builds from starving a node of processor time, memory and disk. */
@@ -86,7 +86,8 @@ export async function watchDisks(
 }
 
 function isNearlyFull(folder: string): boolean {
-  const { bavail, blocks, bsize } = statfsSync(folder);
+  // A disk that cannot be read counts as full.
+  const { bavail = 0, blocks = 1, bsize = 1 } = orNull(() => statfsSync(folder)) ?? {};
   return bavail * bsize < Math.min(RESERVE.bytes, blocks * bsize * RESERVE.share);
 }
 

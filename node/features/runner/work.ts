@@ -13,7 +13,7 @@ import type { Program } from "../../../lib/programs.ts";
 import type { EngineAddress } from "../../../runtime/docker/address.ts";
 import { TOP, unpackEntries } from "../../../runtime/folder-archive.ts";
 import { programFile } from "../../../runtime/installation.ts";
-import { nameNeed, PRIVILEGED } from "../../../state/access/grants.ts";
+import { nameNeed } from "../../../state/access/grants.ts";
 import { isLoginName, LOGIN_PREFIX } from "../../../state/names.ts";
 import type { LocalNode } from "../../local-node.ts";
 import { isSsh } from "../git/address.ts";
@@ -118,7 +118,6 @@ async function run(parts: RunnerParts, request: RunnerRequest, given: Turn): Pro
   const limits = await limitBuilds((line) => given.say("stderr", line));
   try {
     const files = await filesFor(parts, request, { ...given, signal });
-    const isPrivileged = grants === null || PRIVILEGED.isMetBy(grants);
     const env = {
       ...given.env,
       HOME: home.path,
@@ -127,7 +126,7 @@ async function run(parts: RunnerParts, request: RunnerRequest, given: Turn): Pro
       ORCH_HOST: `unix://${resolve(parts.settings.dataDir, "orch.sock")}`,
       ...(token !== null && { ORCH_TOKEN: token }),
     };
-    await runCli({ ...files, isPrivileged, limits }, { ...given, env, signal });
+    await runCli({ ...files, grants, limits }, { ...given, env, signal });
   } finally {
     await rm(join(folder, "upload"), { recursive: true, force: true });
     signal.throwIfAborted();

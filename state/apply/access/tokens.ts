@@ -16,7 +16,6 @@ import {
   validToken,
   withoutForeignNames,
 } from "../../tokens.ts";
-import { noteSubmission } from "../git/runs.ts";
 
 /** Who has sent an entry, as events and histories name them. Undefined if no user has. */
 export function authorOf(tables: Tables, { token, adminOn }: Envelope): string | undefined {
@@ -42,8 +41,6 @@ export function withToken(
     ? () => withConfinement(tables, command, change, apply)
     : apply;
   const outcome = refusal === null ? run() : refused(refusal);
-  if (outcome.kind === "done" && command.kind === "job-put")
-    noteSubmission(tables, command.spec.name, id);
   if (outcome.kind === "done") return outcome;
   return refused(withoutForeignNames(token, outcome.fault, tables.jobs.rows));
 }

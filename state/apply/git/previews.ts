@@ -39,6 +39,16 @@ export function previewHeads(
     .slice(0, previews.max);
 }
 
+export function hasExpired(
+  { previews, heads }: Repository,
+  { job, of, branch, runs }: Branch,
+  nowMs: Millis,
+): boolean {
+  const pushedAtMs =
+    heads.find((each) => each.branch === branch)?.seenAtMs ?? runs[0]?.queuedAtMs ?? 0;
+  return job !== of && nowMs >= pushedAtMs + (previews?.lifetimeMs ?? 0);
+}
+
 /** Returns `JOB-BRANCH`, with a hash after it if that name is taken, too long or has no letter. */
 export function previewName(
   job: string,

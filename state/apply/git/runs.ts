@@ -22,6 +22,7 @@ import { MAX_CAUSE_CHARACTERS } from "../../schemas/git/repository.ts";
 import { blank, type Change, type Tables } from "../../tables/tables.ts";
 import { tokenIdOf } from "../../tokens.ts";
 import { noteFailedDeployment } from "../receivers.ts";
+import { domainsOfJob } from "../../access/neighbours.ts";
 
 /*
  * Each attempt has a token of its own, which ends with the attempt. So a builder that is late, or
@@ -57,7 +58,7 @@ export function supersede(tables: Tables, branch: Branch): void {
   if (run !== undefined) update(tables, branch, run, { status: "superseded", token: null });
 }
 
-function update(tables: Tables, { job }: Branch, run: Run, changes: Partial<Run>): void {
+export function update(tables: Tables, { job }: Branch, run: Run, changes: Partial<Run>): void {
   const branch = present(tables.branches.rows.get(job), "the branch of a run");
   if (run.token !== null && changes.token !== undefined) tables.tokens.remove(run.token);
   const runs = branch.runs.map((each) => (each.id === run.id ? { ...each, ...changes } : each));
@@ -124,6 +125,10 @@ function claimPreview(
     domain: previewDomain(repository, branch),
     allowed: repository.previews?.allowed ?? [],
   };
+  // Whoever pushes a branch chooses its subdomain, and must not get another job's visitors by that.
+  const domains = terms.domain === null ? [] : [terms.domain, terms.domain.replace(/^[^.]+/, "*")];
+  if (tables.jobs.rows.where(domainsOfJob, ...domains).some((job) => job.name !== name))
+    return `Another job serves ${terms.domain}`;
   const clone = isolationOf(tables.data, name);
   if (clone !== undefined && ownsClone(branch, clone)) {
     tables.clones.put({ ...clone, domain: terms.domain });
@@ -180,14 +185,6 @@ function titleOf({ commit, branch }: Run): string {
   return `commit ${commit.slice(0, 8)} of ${branch}`;
 }
 
-/** Records the version that a run's token has just submitted. */
-export function noteSubmission(tables: Tables, job: string, token: string): void {
-  const [branch, version] = [tables.branches.rows.get(job), tables.jobs.rows.get(job)?.version];
-  const run = branch?.runs.find((each) => each.token === token);
-  if (branch === undefined || run === undefined || version === undefined) return;
-  update(tables, branch, run, { status: "deploying", version, cause: "" });
-}
-
 /** Gives the runs that a deployment covers its outcome. Earlier ones never get one. */
 export function noteOutcome(
   tables: Tables,
@@ -200,12 +197,13 @@ export function noteOutcome(
     const isCovered =
       nth === 0 && firstVersion <= (run.version ?? 0) && (run.version ?? 0) <= version;
     const cause = end?.failure?.cause.slice(0, MAX_CAUSE_CHARACTERS).toWellFormed();
+    const task = end?.failure?.task;
     const status = cause === undefined ? "deployed" : "failed";
     update(
       tables,
       branch,
       run,
-      isCovered ? { status, cause: cause ?? "" } : { status: "superseded" },
+      isCovered ? { status, cause: cause ?? "", ...(task && { task }) } : { status: "superseded" },
     );
   }
 }
@@ -213,7 +211,9 @@ export function noteOutcome(
 /** A job that a user removes must not come back with the next push. */
 export function pauseRepository(tables: Tables, job: string, { index }: Change): void {
   const [repository, branch] = [tables.repositories.rows.get(job), tables.branches.rows.get(job)];
-  if (repository === undefined) return;
-  tables.repositories.put({ ...repository, pause: "removed", revision: index });
-  if (branch !== undefined) supersede(tables, branch);
+  if (repository !== undefined)
+    tables.repositories.put({ ...repository, pause: "removed", revision: index });
+  if (branch === undefined) return;
+  for (const run of branch.runs.filter((each) => isPending(each) || each.status === "deploying"))
+    update(tables, branch, run, { status: "superseded", token: null });
 }

@@ -88,6 +88,8 @@ export const runSchema = releaseSchema.partial().extend({
   version: countSchema.nullable(),
   author: line(200).optional(),
   cause,
+  /** The task that has failed its deployment. */
+  task: text.optional(),
   /** The grants that the commit needs and the repository lacks. */
   grants,
   log: text.max(MAX_LOG_CHARACTERS),
@@ -102,6 +104,8 @@ export const branchSchema = z.object({
   index: countSchema,
   /** The newest comes first. */
   runs: z.array(runSchema).min(1),
+  /** Set from a user's rollback until the next run. */
+  isHeld: z.literal(true).optional(),
 });
 
 const attempt = { job: text, run: countSchema, attempt: countSchema };

@@ -26,8 +26,8 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
     const { cluster, key } = call;
     const { command, warnings } = await prepareJobPut(call, backend, "run");
     await requireSnapshotRoom(command, cluster);
-    const keepSource = await checkVariables(command.spec.name, call, backend);
-    const done = await cluster.write({ ...command, ...call.stamped }, key);
+    const { terms, keepSource } = await checkVariables(command.spec.name, call, backend);
+    const done = await cluster.write({ ...command, ...terms, ...call.stamped }, key);
     const all = [
       ...warnings,
       ...(await keepSource()),

@@ -47,7 +47,7 @@ async function registry() {
     response.end(JSON.stringify({ tags: url.includes("last") ? ["17"] : ["15", "16"] }));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   const check = new ImageCheck(async () => ({
     kind: "password",
     username: "ann",
