@@ -44,7 +44,7 @@ export async function openSite(
   await first.daemon("registry", "docker-registry serve registry.yml");
   const prelude = `export PATH=$HOME/bin:${tools}:$PATH; exec 2>&1`;
   await laptop.sh(`${prelude}; cp -r ${SHOP}/app .; mkdir -p .docker
-    ln -s ${newestDockerCliFolder()}/cli-plugins .docker/; ssh server true`);
+    ln -s ${newestDockerCliFolder()}/cli-plugins .docker/`);
   const isSlow = linkMbits < Infinity;
   const base = isSlow ? `127.0.0.1:${REGISTRY_PORT}/base` : "debian:13-slim";
   // The padding compresses by a quarter.
@@ -56,6 +56,7 @@ export async function openSite(
     DOCKER_BUILDKIT=0 docker build -q -t ${base} base; rm -r base
     ${isSlow ? `docker push -q ${base}; docker system prune -af` : ""}`;
   await (isSlow ? first : laptop).sh(script, "", STEP_S);
+  await laptop.sh(`${prelude}; ssh -o ConnectionAttempts=10 server true`);
   return prelude;
 }
 

@@ -263,9 +263,9 @@ test("a preview never takes a user's job, nor removes it", () => {
   ]);
 });
 
-test("every branch gives a preview a name that is valid and free", () => {
+test("every branch gives a preview a name that is valid and free", async () => {
   const job = fc.stringMatching(NAME);
-  fc.assert(
+  await fc.assert(
     fc.property(job, fc.string({ unit: "binary", minLength: 1 }), (of, branch) => {
       const first = previewName(of, branch, (name) => name === of);
       const second = previewName(of, branch, (name) => name === of || name === first);
@@ -287,10 +287,10 @@ test("a deploy token needs a grant for variables, and never changes a repository
   expect(names.filter((name) => put("t1", name) === "done")).toEqual(names.slice(0, 3));
 });
 
-test("whatever managers and builders do, the newest commit wins and no older one follows", () => {
+test("whatever managers and builders do, the newest commit wins and no older one follows", async () => {
   const kinds = ["push", "poll", "answer", "down", "begin", "submit", "end", "fail"] as const;
   const step = fc.tuple(fc.constantFrom(...kinds), fc.nat(5));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const scene = new Scene();
       const attempts: ReturnType<Scene["begin"]>[] = [];

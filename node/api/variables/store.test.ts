@@ -8,10 +8,10 @@ import { EMPTY_STORE, inEffect, withChange } from "./store.ts";
 
 const TERMS = { file: ".env", isForPreviews: false, deploys: true };
 
-test("a rollback takes deployed changes back, and keeps those that were only stored", () => {
+test("a rollback takes deployed changes back, and keeps those that were only stored", async () => {
   const values = fc.dictionary(fc.constantFrom("A", "B", "C"), fc.constantFrom("1", "2", null));
   const step = fc.tuple(fc.constantFrom("deploy", "refused", "store", "rollback"), values);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 9 }), (steps) => {
       let [store, next] = [EMPTY_STORE, 0];
       // What each version that a rollback can reach should have.
@@ -55,9 +55,9 @@ test("a variable that changes often keeps its value, and the store stays small",
   ]);
 });
 
-test("any value reaches a task through an env_file as it is", () => {
+test("any value reaches a task through an env_file as it is", async () => {
   const unit = fc.constantFrom(..."\"'\\$ {}#=\n\r\tnaü`".split(""));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit }), (value) => {
       const kept = {
         variables: [{ file: "web.env", name: "A", value }],
