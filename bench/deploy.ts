@@ -24,7 +24,7 @@ import { say } from "./runtime/machine.ts";
  *
  * `--base-mb 250,1000` shows whether a change takes longer on a larger base. `--release` adds that
  * commit as a contender. `--programs` shows which programs have used the processor. With
- * `--link-mbits`, the laptop's link is slow, the base is in the servers' registry, and a node builds.
+ * `--link-mbits`, the laptop's link is slow, a registry has the base, and a node builds.
  */
 const LIMIT_MS = 3_600_000;
 

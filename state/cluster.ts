@@ -37,7 +37,7 @@ import { refuseSealed } from "./apply/access/keys.ts";
 import { FIRST_KEYS, type Keys } from "./keys.ts";
 import type { Clone } from "./data/clones.ts";
 import type { Branch, Repository } from "./git/repository.ts";
-import { withBranch } from "./apply/git/guard.ts";
+import { withBranch } from "./apply/branch-guard.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of

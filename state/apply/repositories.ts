@@ -67,7 +67,7 @@ export function withRepository(
   return outcome;
 }
 
-/** Gives a preview what has changed in `--preview-allow`. One that cannot lose a permission goes. */
+/** Gives a preview the change of `--preview-allow`. One that cannot lose a permission goes. */
 function passOnPermissions(
   tables: Tables,
   branch: Branch,

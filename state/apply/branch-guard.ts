@@ -1,11 +1,11 @@
-import { fault } from "../../../lib/errors.ts";
-import type { Command, Envelope } from "../../command.ts";
-import { isolationOf } from "../../data/clones.ts";
-import { ownsClone } from "../../git/repository.ts";
-import { type Outcome, refused } from "../../outcome.ts";
-import type { Tables } from "../../tables/tables.ts";
-import { deployedJob } from "../jobs/deployments.ts";
-import { supersede, update } from "./runs.ts";
+import { fault } from "../../lib/errors.ts";
+import type { Command, Envelope } from "../command.ts";
+import { isolationOf } from "../data/clones.ts";
+import { ownsClone } from "../git/repository.ts";
+import { type Outcome, refused } from "../outcome.ts";
+import type { Tables } from "../tables/tables.ts";
+import { deployedJob } from "./jobs/deployments.ts";
+import { supersede, update } from "./git/runs.ts";
 
 const ROLLBACKS: ReadonlySet<Command["kind"]> = new Set<Command["kind"]>([
   "job-rollback",
