@@ -36,6 +36,11 @@ export const EVERYTHING: readonly string[] = [
   "listSecrets",
   "listRegistries",
   "listImages",
+  "listOutdatedImages",
+  "listRepositories",
+  "listDeployments",
+  // Only a real git host gives a job a log.
+  "getRunLog",
   "deleteImage",
   "getTraefik",
   "getIngress",
@@ -124,6 +129,7 @@ export const STATELESS: readonly string[] = [
   "getCaller",
   "getMachine",
   "getNodeOverlay",
+  "buildOnNode",
   "findArtifacts",
   "uploadBlob",
   "putArtifact",
@@ -204,6 +210,9 @@ function files(round: Round): void {
   const login = { kind: "password", username: "u", password: "p" };
   round.add("putRegistry", { id: "registry.example", body: login });
   round.add("restoreNetwork", { body: {} });
+  round.add("changeVariables", { body: { values: { A: "1" }, deploys: false } });
+  round.add("putRepository", { body: { url: "http://127.0.0.1:9/r.git" } });
+  round.add("getVariables, deployBranch, deleteRepository");
 }
 
 function jobReads(round: Round): void {

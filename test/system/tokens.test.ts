@@ -122,7 +122,7 @@ beforeAll(async () => {
   await addToken("deploy", {
     role: "deploy",
     jobs: ["shop", "alien-*"],
-    grants: [...grants, "snapshots", "site"],
+    grants: [...grants, "snapshots", "site", "build"],
   });
   await addToken("admin", { role: "admin" });
   await addToken("revoked", { role: "admin" });
@@ -167,6 +167,7 @@ function sampleOf(route: Route, job: string): Sample {
     getJobDiff: { path: `${path}?values=true` },
     removeJob: { path: `${path}?force=true` },
     endLogin: { body: { login: "a" } },
+    changeVariables: { body: { values: {}, deploys: false } },
     putJob: { body: submission },
     planJob: { body: submission },
     adviseOnImages: { body: { job: submission, offers: [], pull: false } },
@@ -254,10 +255,12 @@ function verdictFor(role: "view" | "deploy", isLimited: boolean, { id }: Route):
 
 function verdictOf({ id }: Route, { status, said }: { status: number; said: string }): Verdict {
   if (status === 401 || status === 403) return status === 401 ? "unauthorized" : "forbidden";
-  // The job has no data and is no clone, so a caller who sees it still finds neither.
+  // The job has no data or repository and is no clone, so a caller who sees it finds none of them.
   if (
     status === 404 &&
-    /has no (?:snapshot|data for a|record of a volume)|have no volume|is no clone/.test(said)
+    /has no (?:snapshot|data for a|record of a volume|build log)|have no volume|is no clone|follows no/.test(
+      said,
+    )
   )
     return "allowed";
   return status === 404 && ROUTE_RULES[id]?.reach === "own jobs" ? "hidden" : "allowed";

@@ -117,6 +117,7 @@ const NEED_A_MACHINE: Record<string, ErrorCode> = {
 };
 
 const HASH = `sha256:${createHash("sha256").update("blob").digest("hex")}`;
+const REPOSITORY = { url: "http://127.0.0.1:9/r.git" };
 const UPLOAD = randomUUID();
 const ABOUT = { kind: "image", name: "app", key: HASH, architecture: "x64", createdMs: null };
 const ARTIFACT_EXAMPLES: Record<string, Example> = {
@@ -195,6 +196,10 @@ test("every answer matches its schema in the document", async () => {
     adoptVolume: { path: "/v1/nodes/a/volumes", body: { volume: "old", slot: 1, job: "shop" } },
     rebalance: { path: "/v1/rebalance", body: { tasks: [id] } },
     putJoinToken: { path: "/v1/nodes/token", body: { secret: "A".repeat(43) } },
+    changeVariables: { path: "/v1/jobs/later/variables", body: { values: { A: "1" } } },
+    putRepository: { path: "/v1/jobs/later/git", body: REPOSITORY },
+    deleteRepository: { path: "/v1/jobs/later/git" },
+    deployBranch: { path: "/v1/jobs/followed/git/deploy" },
     putJob: { path: "/v1/jobs/again", body: { compose: COMPOSE } },
     planJob: { path: "/v1/jobs/planned/plan", body: { compose: COMPOSE } },
     planScaling: { path: "/v1/jobs/shop/scale/plan", body: { replicas: { web: 3 } } },
@@ -226,6 +231,7 @@ test("every answer matches its schema in the document", async () => {
     removeNode: { path: "/v1/nodes/c?force=true" },
   };
   for (const path of ["/v1/configs/app", "/v1/secrets/db"]) await call("PUT", path, "a", OCTETS);
+  await call("PUT", "/v1/jobs/followed/git", REPOSITORY);
   await call("PUT", "/v1/jobs/data", { compose: WITH_DATA });
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");
@@ -304,8 +310,10 @@ const CLONE_EXAMPLES: Record<string, unknown> = {
   allowClone: { permissions: ["schedules"], isAllowed: true },
   removeClone: undefined,
 };
-/** test/system/backups.test.ts and the drills `offsite` and `clones` call these. */
+/** test/system/backups.test.ts and drills call these, with a real repository or registry. */
 const NEED_A_REPOSITORY = new Set([
+  "getRunLog",
+  "listOutdatedImages",
   "addBackupTarget",
   "cloneJob",
   "renameJob",

@@ -123,6 +123,6 @@ export function runLog(
   if (run !== undefined)
     return ok({ ...entryOfRun(state, job, run), log: run.log, task: run.task ?? null });
   const message = `The cluster has no build log of ${commit === null ? "" : `commit ${commit} of `}job "${job}"`;
-  const hint = `It keeps the last logs of a job that follows a branch. See \`orch job deployments ${job}\`.`;
+  const hint = "It keeps the last logs of a job that follows a branch. See `orch job deployments`.";
   return { kind: "refused", fault: fault("not-found", message, hint, { job, commit }) };
 }
