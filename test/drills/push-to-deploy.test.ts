@@ -225,7 +225,7 @@ test(
 
     await lab.server(3).sh("docker tag debian:13-slim private:1");
     await laptop.sh(`printf 'ARG A=1\\nFROM \${A:+private}:1\\n' >tool/Dockerfile`);
-    expect(await run("--allow image=debian --allow=build")).toMatchObject({
+    expect(await run("--allow=image=debian --allow=build --quiet")).toMatchObject({
       code: 1,
       stderr: expect.stringContaining("denied by policy"),
     });

@@ -76,7 +76,9 @@ export async function attempt(
     }
   } catch (error) {
     const isLate = signal.reason instanceof DOMException && signal.reason.name === "TimeoutError";
-    failure = isLate ? fault("too-large", "It has taken more than an hour", "") : faultOf(error);
+    const lost = fault("unreachable", `The attempt on ${builder.name} was interrupted`, "");
+    if (isLate) failure = fault("too-large", "It has taken more than an hour", "");
+    else failure = signal.aborted ? lost : faultOf(error);
   }
   const results = output.stdout.split("\n").filter(Boolean);
   const { fault: reason = failure, ...facts } = runnerResultSchema.parse(
