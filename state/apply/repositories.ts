@@ -94,7 +94,9 @@ function passOnPermissions(
 
 function notFollowed(job: string): Outcome {
   const hint = "`orch git ls` lists the jobs that do.";
-  return refused(fault("not-found", `Job "${job}" follows no repository`, hint, { job }));
+  return refused(
+    fault("not-found", `Job "${job}" follows no repository`, hint, { job, repository: null }),
+  );
 }
 
 function branchesOf(tables: Tables, job: string): readonly Branch[] {
