@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data-of.ts";
+import { since } from "../state/schemas/levels.ts";
 import { count, named, shape, time } from "./common.ts";
 import { listOf, one, read, route } from "./route.ts";
 
@@ -18,9 +19,10 @@ const blobSchema = shape("Blob", {
   hash: hashSchema.describe("Of the uncompressed bytes"),
   bytes: count.describe("Uncompressed"),
   storedBytes: count,
-  storedHash: hashSchema
-    .optional()
-    .describe("Of the stored bytes, on the node that has unpacked them"),
+  storedHash: since(
+    5,
+    hashSchema.optional().describe("Of the stored bytes, on the node that has unpacked them"),
+  ),
 });
 export interface BlobView extends DataOf<typeof blobSchema> {}
 

@@ -71,7 +71,6 @@ export const runLogSchema = shape("RunLog", {
   log: text,
   task: text.nullable().describe("The task that has failed the deployment"),
 });
-export interface RunLogView extends DataOf<typeof runLogSchema> {}
 
 export const GIT_ROUTES = {
   listRepositories: read({

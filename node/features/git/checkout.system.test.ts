@@ -17,7 +17,7 @@ const { signal } = new AbortController();
 const TOKEN = "hu'sh $(id)";
 let origin = "";
 
-async function answer(request: IncomingMessage, response: ServerResponse) {
+async function serve(request: IncomingMessage, response: ServerResponse) {
   const wanted = `Basic ${Buffer.from(`ann:${TOKEN}`).toString("base64")}`;
   if (request.headers.authorization !== wanted)
     return void response.writeHead(401, { "www-authenticate": "Basic" }).end();
@@ -38,7 +38,7 @@ async function answer(request: IncomingMessage, response: ServerResponse) {
   response.writeHead(200, { "content-type": type }).end(answer.slice(at + 4), "latin1");
 }
 
-const host = createServer((request, response) => void answer(request, response));
+const host = createServer((request, response) => void serve(request, response));
 
 function inRepository(name: string, script: string): string {
   const who = "-c user.name=Ann -c user.email=ann@example.com";
