@@ -42,6 +42,7 @@ export const repositoryViewSchema = shape("Repository", {
       branch: text,
       domain: text.nullable().describe("That of a preview"),
       last: deploymentViewSchema,
+      isHeld: z.boolean().describe("Whether a user has rolled the job back since that commit"),
     }),
   ),
   waiting: z.array(text).describe("The branches that would have a preview without its limit"),

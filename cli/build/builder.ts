@@ -21,6 +21,9 @@ const PARALLEL_BUILDS = 4;
 /** How much of the builder's output an error shows. */
 const KEPT = { lines: 100, characters: 2_000 } as const;
 
+/** The output of a build's own steps begins with the step's number. */
+const ENGINE_LOST = /^ERROR: .*(?:code = Unavailable|Cannot connect to the Docker daemon)/;
+
 export interface BuildOptions extends Pick<BuildCommand, "pull" | "flags"> {
   readonly progress: Progress;
   /** The caller removes the temporary tags when it no longer needs the images. */
@@ -249,6 +252,11 @@ async function runBuilder(
     });
   await once(child, "close");
   if (child.exitCode === 0) return { hasTriggers };
+  const lost = kept.find((line) => ENGINE_LOST.test(line));
+  if (lost !== undefined) {
+    const message = `Cannot build ${build.service}, because the builder's Docker has stopped: ${lost}`;
+    throw new OrchError(fault("engine-unavailable", message, "Run the command again."));
+  }
   const hint = isFor(platform, process.arch)
     ? "Correct the build, and run the command again."
     : `To run the steps of a build for ${platform}, this machine needs emulation, such as the package qemu-user-static.`;

@@ -65,13 +65,21 @@ function named(name: string, among: readonly Stage[]): readonly Stage[] {
   return among.filter((stage) => stage.name === name.toLowerCase());
 }
 
-function isStandard(text: string, args: Args): boolean {
+/** Whether another program than Docker's own would read the Dockerfile. It may even be JSON. */
+export function hasOwnFrontend(text: string, args: Args): boolean {
   const syntaxes = [...text.matchAll(/^\s*(?:#|\/\/)\s*syntax\s*=\s*(\S+)/gim)].map(([, it]) => it);
+  return (
+    /^\s*(?:#!.*\s*)?\{/.test(text) ||
+    [...syntaxes, args.get("BUILDKIT_SYNTAX")].some((it) => it && !STANDARD_SYNTAX.test(it))
+  );
+}
+
+function isStandard(text: string, args: Args): boolean {
   // Builders disagree about whether a line that ends with two backslashes continues.
   return (
     !/\\\\[ \t]*$/m.test(text) &&
     !/^\s*#\s*escape\s*=\s*`/im.test(text) &&
-    [...syntaxes, args.get("BUILDKIT_SYNTAX")].every((it) => !it || STANDARD_SYNTAX.test(it))
+    !hasOwnFrontend(text, args)
   );
 }
 

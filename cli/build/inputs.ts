@@ -4,13 +4,13 @@ import { join } from "node:path";
 import type { Build } from "../../compose/build/build.ts";
 import { isRemoteContext } from "../../compose/document/paths.ts";
 import { present } from "../../lib/assert.ts";
-import { messageOf } from "../../lib/errors.ts";
+import { messageOf, orNull } from "../../lib/errors.ts";
 import { hashOfFile } from "../../runtime/blobs.ts";
 import { MAX_BASE_IMAGES } from "../../state/schemas/services/image.ts";
 import { type BuildInputs, isSameName, parseImage } from "../../state/services/image.ts";
 import type { Platform } from "./command.ts";
 import { hashOfContext } from "./context-hash.ts";
-import { type Reads, readsOf } from "./dockerfile.ts";
+import { hasOwnFrontend, type Reads, readsOf } from "./dockerfile.ts";
 import { type IgnoreRule, ignoreRules } from "./dockerignore.ts";
 import { IMAGE_CONTEXT } from "./paths.ts";
 
@@ -160,6 +160,16 @@ function requireIndependent(own: Build, images: Set<string>, builds: readonly Bu
 
 function makes({ image, tags }: Build, name: string): boolean {
   return [image, ...tags].some((each) => isSameName(each, name));
+}
+
+/** Whether the build chooses the program that reads its Dockerfile. A context can replace that. */
+export function choosesFrontend(build: Build): boolean {
+  const text = orNull(() => dockerfileOf(build).bytes.toString()) ?? "";
+  const contexts = [...pairsOf(build, "--build-context").keys(), ...Object.keys(build.bases)];
+  return (
+    hasOwnFrontend(text, pairsOf(build, "--build-arg")) ||
+    contexts.some((name) => name.includes("docker/dockerfile"))
+  );
 }
 
 export function imagesNamedBy(build: Build): readonly string[] {

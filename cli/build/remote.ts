@@ -37,7 +37,8 @@ export async function buildRemotely(
   wanted: ReadonlyMap<string, readonly Platform[]>,
   { buildOn: node = "", pull, sends, progress }: Options,
 ): Promise<ReadonlyMap<string, readonly Built[]>> {
-  if (wanted.size === 0) return new Map();
+  // A mistyped node is an error even if no image has to be built.
+  if (wanted.size === 0) return client.get("/v1/nodes/{id}", { id: node }).then(() => new Map());
   const upload = new ContextUpload();
   const builds = [...withBases(all, wanted).keys()].map((build) => upload.add(build));
   const order = {

@@ -16,7 +16,7 @@ export function noteIsolation({ name, isolation }: JobView, write: (line: string
   write(
     purpose === "trial"
       ? `${name} is the trial of a restore.`
-      : `${name} is a clone of ${of}. It has its own data and networks, and no published ports.`,
+      : `${name} is ${isolation.isPreview ? "a preview" : "a clone"} of ${of}. It has its own data and networks, and no published ports.`,
   );
   if (denied.length > 0)
     write(

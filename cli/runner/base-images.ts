@@ -7,8 +7,9 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import { imageNeed } from "../../state/access/mounts.ts";
 import { isSameName, parseImage, TRAVEL_HOST } from "../../state/services/image.ts";
-import { docker } from "../build/docker.ts";
+import { docker, ownBuilder } from "../build/docker.ts";
 import { imagesNamedBy } from "../build/inputs.ts";
+import { nameNeed } from "../../state/access/grants.ts";
 
 /*
  * A builder prefers the images of its engine, which other jobs have pulled with their logins. So a
@@ -25,6 +26,11 @@ export async function confineBases(
   build: Build,
   grants: readonly string[],
 ): Promise<Record<string, string>> {
+  if (!(await ownBuilder()).hasBuildx) {
+    if (nameNeed("image", "*").isMetBy(grants)) return {};
+    const message = `Cannot build ${build.service} on a node without Docker's plugin buildx: it needs the grant image=*, because the older builder gives it every image of that node`;
+    throw new OrchError(fault("forbidden", message, "", { grants: ["image=*"] }));
+  }
   const { stdout, failure } = await docker(["image", "ls", "--format={{.Repository}}:{{.Tag}}"]);
   if (failure !== null) throw new OrchError(fault("engine-unavailable", failure, ""));
   // Nobody can guess the tags of the images that orch has named.

@@ -6,6 +6,7 @@ import { isRemoteContext } from "../../compose/document/paths.ts";
 import { fault, OrchError, orNull } from "../../lib/errors.ts";
 import { IMAGE_CONTEXT, mapPaths } from "../build/paths.ts";
 import { MACHINE_FILES } from "../submit/compose-files.ts";
+import { choosesFrontend } from "../build/inputs.ts";
 
 /*
  * A node's runner reads files that strangers have written, with the node's own rights. So each path
@@ -80,4 +81,7 @@ export function requireConfined(build: Build, root: string, isPrivileged: boolea
       refuse(`${relative(root, path) || "its context"} leads outside the repository`);
     return path;
   });
+  // Such a program can open the cache mounts of every job.
+  if (!isPrivileged && choosesFrontend(build))
+    refuse("its own `# syntax` needs the grant privileged", "", { grants: ["privileged"] });
 }

@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { BuildOrder, RunnerSettings } from "../../contract/runner.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
-import { HIDDEN_VALUE } from "../../lib/words.ts";
 import { parseAnswer, problemsOf } from "../boundary.ts";
 import { buildImages, type NodeBuilder } from "../build/builder.ts";
 import { ownBuilder } from "../build/docker.ts";
@@ -16,7 +15,7 @@ import type { Client } from "../client/client.ts";
 import { clientFor } from "../client/connect.ts";
 import { note } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
-import { keptBy, type KeptLookup } from "../submit/kept-variables.ts";
+import { hiding, keptBy, type KeptLookup } from "../submit/kept-variables.ts";
 import { readSubmission, submit } from "../submit/submission.ts";
 import { confinedFiles, isInside, requireConfined } from "./confinement.ts";
 import { CACHE_IMAGE } from "../../state/services/image.ts";
@@ -26,17 +25,11 @@ import { confineBases } from "./base-images.ts";
 /* `orch runner`, which a node starts: `orch run` for a commit, or the builds of `--build-on`. */
 
 const TIMEOUT_MS = 30_000;
-/** A shorter value is no password, and to hide it would garble the log. */
-const MIN_HIDDEN_LENGTH = 8;
 
 type Deploy = Extract<RunnerSettings["work"], { kind: "deploy" }>;
 
-/** The values of the job's variables, the longest first. Tokens with the role view read errors. */
-let hidden: readonly string[] = [];
-
-function withoutValues(line: string): string {
-  return hidden.reduce((rest, value) => rest.replaceAll(value, HIDDEN_VALUE), line);
-}
+/** Tokens with the role view read errors. */
+let withoutValues = hiding(null);
 
 /** Prints the log to stderr, and the result to stdout. */
 export async function runRunner(): Promise<void> {
@@ -100,10 +93,7 @@ async function deploy(
   const { job, branch, commit, domain, facts } = work;
   const kept: KeptLookup = async (name) => {
     const view = await keptBy(client)(name);
-    hidden = (view?.variables ?? [])
-      .flatMap(({ value }) => value.split("\n"))
-      .filter(({ length }) => length >= MIN_HIDDEN_LENGTH)
-      .toSorted((a, b) => b.length - a.length);
+    withoutValues = hiding(view);
     return view;
   };
   const checkout = {

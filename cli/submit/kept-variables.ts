@@ -4,7 +4,7 @@ import type { Variables } from "../../compose/document/variables.ts";
 import { DOTENV, placeholderOf, valuesOf } from "../../compose/document/kept-variables.ts";
 import type { Source, VariablesView } from "../../contract/jobs/variables.ts";
 import { faultOf } from "../../lib/errors.ts";
-import { listInWords } from "../../lib/words.ts";
+import { HIDDEN_VALUE, listInWords } from "../../lib/words.ts";
 import { MAX_SECRET_BYTES } from "../../state/config-content.ts";
 import type { Client } from "../client/client.ts";
 
@@ -12,6 +12,9 @@ import type { Client } from "../client/client.ts";
 
 /** The stored source has the cluster's variables too. */
 const MAX_SOURCE_BYTES = MAX_SECRET_BYTES / 2;
+
+/** A shorter value is no password, and to hide it would garble a log. */
+const MIN_HIDDEN_LENGTH = 8;
 
 export type KeptLookup = (job: string) => Promise<VariablesView | null>;
 
@@ -22,6 +25,15 @@ export function keptBy(client: Pick<Client, "find">): KeptLookup {
       if (faultOf(error).code !== "too-old") throw error;
       return null;
     });
+}
+
+/** Returns a function that hides the values of these variables in a line. */
+export function hiding(kept: VariablesView | null): (line: string) => string {
+  const values = (kept?.variables ?? [])
+    .flatMap(({ value }) => value.split("\n"))
+    .filter(({ length }) => length >= MIN_HIDDEN_LENGTH)
+    .toSorted((a, b) => b.length - a.length);
+  return (line) => values.reduce((rest, value) => rest.replaceAll(value, HIDDEN_VALUE), line);
 }
 
 /** The variables of the caller, by where they are set. */

@@ -343,12 +343,13 @@ describe("run", () => {
     expect(done.stderr).toMatch(
       /^hello\.web\.1 starting on n1\nhello\.web\.1 running on n1\nJob hello runs \(version 1, 1 task, \d+\.\d s\)\.\n$/,
     );
-    const sent: unknown = JSON.parse(api.seen[0]?.body ?? "");
+    const body = api.seen.find(({ method }) => method === "PUT")?.body ?? "";
+    const sent: unknown = JSON.parse(body);
     // The CLI names a file by a relative path if that is shorter.
     const named = expect.toBeOneOf([file, relative(".", file)]);
     expect(sent).toMatchObject({ document: { files: [named] }, file: named });
-    expect(api.seen[0]?.body).toMatch(/"serve".*"80".*"x"/);
-    expect(api.seen[0]?.body).not.toMatch(/SECRET|PORT|FROM_FILE/);
+    expect(body).toMatch(/"serve".*"80".*"x"/);
+    expect(body).not.toMatch(/SECRET|PORT|FROM_FILE/);
   });
 
   test("if the job cannot run, the command ends with 1 and the message of each failed task", async () => {

@@ -93,9 +93,9 @@ test("there is no commit before the first one, and new files count unless git ig
   writeFileSync(join(root, ".gitignore"), ".env");
   const hash = commit(1);
   writeFileSync(join(root, ".env"), "");
-  expect(commitOf(folder)).toEqual({ hash, isDirty: false });
+  expect(commitOf(folder)?.commit).toEqual({ hash, isDirty: false });
   writeFileSync(join(root, "new.py"), "");
-  expect(commitOf(folder)).toEqual({ hash, isDirty: true });
+  expect(commitOf(folder)?.commit).toEqual({ hash, isDirty: true });
 });
 
 test("the history tells apart the images that one name has stood for", async () => {

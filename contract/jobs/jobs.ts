@@ -189,7 +189,7 @@ export const jobSchema = shape("Job", {
     .describe("Set if the job is a one-off command; names the service that it runs like"),
   isolation: clonePlanSchema
     .pick({ of: true, purpose: true })
-    .extend({ denied: z.array(permissionSchema) })
+    .extend({ denied: z.array(permissionSchema), isPreview: z.literal(true).exactOptional() })
     .exactOptional()
     .describe("Set if the job is a clone, or the trial of a restore"),
   deployment: deploymentSchema.exactOptional().describe("The last one, if it is recorded"),

@@ -360,6 +360,7 @@ test("a rollback ends a build, and holds when the settings change", () => {
   expect([scene.running, scene.due()]).toEqual([sha(1), []]);
   scene.apply({ kind: "git-deploy", job: "shop" });
   expect(scene.due()).toHaveLength(1);
+  expect(scene.state.branches.get("shop")?.isHeld).toBeUndefined();
 });
 
 test.each(["pr-a.pv.test", "*.pv.test"])("a preview takes no visitors from %s", (domain) => {

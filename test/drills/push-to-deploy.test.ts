@@ -119,7 +119,7 @@ test("a broken commit changes nothing or goes back, and its author reads why", S
     await untilIt("spy", "failed");
     expect((await last())?.cause).toContain("outside the repository");
     await push(
-      "git read-tree -u --reset good; sed -i '1i import no_such_module' app/web.py",
+      "git read-tree -u --reset good; sed -i '1i raise ImportError(\"no_such_module at shop.test\")' app/web.py",
       "bad start",
     );
     const failed = {
@@ -130,7 +130,7 @@ test("a broken commit changes nothing or goes back, and its author reads why", S
     await expect.poll(() => json("git log shop"), SOON).toMatchObject(failed);
   });
   expect(await curl(DOMAIN, "/")).toBe("forced");
-  expect(await operator.sh("orch git log shop")).toContain("no_such_module");
+  expect(await operator.sh("orch git log shop")).toContain("no_such_module at (hidden)");
   await operator.sh("git read-tree -u --reset good");
 });
 

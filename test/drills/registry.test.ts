@@ -265,7 +265,7 @@ test("a pull continues after the engine was killed, and its task is not rejected
 
 test("a moved tag is listed, and nothing is changed or pulled for that", async () => {
   const image = await registry.push("news", "first");
-  await run("news", { image }, "");
+  await run("news", { image }, "-q");
   await registry.push("news", "second");
   const seen = registry.requests.length;
   expect(JSON.parse((await cli("image outdated --json")).stdout)).toContainEqual(

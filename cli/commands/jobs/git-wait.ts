@@ -47,6 +47,7 @@ export async function finishRun(context: CommandContext, run: DeploymentEntry): 
   const { log } = await context.client.get("/v1/jobs/{name}/git/log", { name: job });
   if (!context.json) for (const line of log.trimEnd().split("\n")) note(`  ${line}`);
   const message = `Commit ${commit?.slice(0, 8)} was not deployed: ${cause || "it was superseded"}`;
-  const hint = `The next push is tried. \`orch git deploy ${job}\` tries this one again.`;
+  const retry = `The next push is tried. \`orch git deploy ${job}\` tries this one again.`;
+  const hint = run.grants.length > 0 ? "" : retry;
   throw new OrchError(fault("conflict", message, hint, { job, commit }));
 }

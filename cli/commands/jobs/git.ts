@@ -7,6 +7,7 @@ import { note, print, printJson, printTable } from "../../output/output.ts";
 import { requireName } from "../../target.ts";
 import { awaitRun, finishRun, repositoryOf } from "./git-wait.ts";
 import { lastLines, outputLines } from "../../wait/job-errors.ts";
+import { hiding, keptBy } from "../../submit/kept-variables.ts";
 
 function commitText({ commit, isDirty }: DeploymentEntry): string {
   return commit === null ? "-" : `${commit.slice(0, 8)}${isDirty ? "-dirty" : ""}`;
@@ -62,7 +63,7 @@ export async function gitLs({ client, json, quiet }: CommandContext): Promise<vo
         each.job,
         each.branch,
         commitText(last),
-        last.status,
+        each.isHeld ? "rolled back" : last.status,
         ageOf(last, client.dateMs),
         each.job === job ? url : domain === null ? "-" : `https://${domain}`,
       ]),
@@ -97,7 +98,8 @@ export async function gitLog(
     cause: run.cause,
     task: run.task,
   });
-  for (const line of outputLines(run.task, output)) print(line);
+  const withoutValues = hiding(output.length > 0 ? await keptBy(client)(job) : null);
+  for (const line of outputLines(run.task, output)) print(withoutValues(line));
 }
 
 /** `orch git deploy JOB` */

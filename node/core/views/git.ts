@@ -33,6 +33,7 @@ export function listRepositories(state: ClusterState, nowMs: Millis): readonly R
           branch: each.branch,
           domain: previewDomain(repository, each),
           last: entryOfRun(state, each.job, run),
+          isHeld: each.isHeld === true,
         })),
       ),
       waiting: previewHeads(unlimited, branches, nowMs)

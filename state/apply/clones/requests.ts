@@ -82,6 +82,10 @@ function rivalFault(tables: Tables, { name, of, purpose }: ClonePlan): Fault | n
     return fault("conflict", `There is already a job "${name}", or its data`, hint, { job: name });
   }
   if (purpose !== "rename") return null;
+  if (tables.repositories.rows.has(of)) {
+    const hint = `Run \`orch git rm ${of}\` first, and \`orch git add ${name}\` afterwards.`;
+    return fault("conflict", `Job "${of}" follows a repository`, hint, { job: of });
+  }
   // The stop would interrupt a migration.
   const commands = commandsOf(tables.data, of).flatMap((each) => tables.tasks.ofJob(each.name));
   const isDeploying = tables.history.rows.get(of)?.deployment?.end === null;

@@ -9,6 +9,7 @@ import type { VolumeRecord } from "../../../../state/tasks/volume.ts";
 import { dateOrNull } from "../date.ts";
 import { shortNameFor } from "./names.ts";
 import { commonData } from "../../../../state/clones/writers.ts";
+import { isPreview } from "../../../../state/git/repository.ts";
 
 const PHASE_TEXTS: Readonly<Record<Clone["phase"], string>> = {
   queued: "waiting for the original",
@@ -49,7 +50,14 @@ export function cloneView(state: ClusterState, clone: Clone): CloneView {
 export function isolationField(state: ClusterState, job: string): Pick<JobView, "isolation"> {
   const clone = isolationOf(state, job);
   if (clone === undefined) return {};
-  return { isolation: { of: clone.of, purpose: clone.purpose, denied: deniedTo(clone) } };
+  return {
+    isolation: {
+      of: clone.of,
+      purpose: clone.purpose,
+      denied: deniedTo(clone),
+      ...(isPreview(clone) && { isPreview: true }),
+    },
+  };
 }
 
 /**
