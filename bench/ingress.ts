@@ -10,12 +10,12 @@ import { measureRequests } from "./ingress/requests.ts";
 import { measureSickness } from "./ingress/sick.ts";
 import { imageAdditions } from "./network/image.ts";
 import { say } from "./runtime/machine.ts";
+import { install } from "./installation.ts";
 
 /**
- * Measures the ingress on three machines: requests to a plain route and to one with all keys,
- * beside an earlier orch, a plain HAProxy and Traefik, the cost of one change with 10 and with
- * 1,000 domains, and the visits that a sick task or release fails. Fails if a goal is missed. Needs
- * root and micromamba, and installs packages.
+ * Measures the installed ingress on three machines: requests to one, two and three replicas beside
+ * Traefik, the cost of one change with 10 and with 1,000 domains, and the visits that a sick task
+ * or release fails. Fails if a goal is missed. Needs root and micromamba, and installs packages.
  *
  *     npm run bench:ingress -- [requests] [changes] [sick] [--rounds 5] [--seconds 4] [--haproxy-3]
  *
@@ -48,7 +48,7 @@ const machines = new Machines(3);
 const goals: Record<string, boolean> = {};
 try {
   await machines.start(imageAdditions(false));
-  await machines.form(3);
+  await machines.form(3, await install());
   const one = machines.at(1);
   await one.sh("orch ingress enable --internal-ca");
   await machines.client.sh("cat >root.crt", await one.sh("orch cert ca"));

@@ -14,6 +14,8 @@ import { say } from "./runtime/machine.ts";
  */
 const PARTS: Readonly<Record<string, string>> = {
   deploy: "bench:deploy",
+  "slow-link": "bench:deploy -- --rounds 1 --link-mbits 20",
+  push: "bench:push",
   command: "bench:command -- --rounds 20",
   stack: "compare:swarm -- --only large --sizes 20,200",
   compose: "bench:take-over",
@@ -24,7 +26,8 @@ const PARTS: Readonly<Record<string, string>> = {
   loss: "bench:loss -- --swarm --rounds 3 --swarm-rounds 3 --only loss.*node$",
   failover: "bench:failover -- --kills 20 --cuts 8 --transfers 10 --etcd-kills 5",
   consensus: "bench:consensus -- --systems orch,etcd --clients 16,128 --seconds 2",
-  ingress: "bench:ingress -- requests --rounds 3 --seconds 3 --haproxy-3",
+  ingress: "bench:ingress -- requests --rounds 3 --seconds 2",
+  "ingress-3": "bench:ingress -- requests --rounds 3 --seconds 2 --haproxy-3",
   "sick-tasks": "bench:ingress -- sick",
   idle: "bench:idle",
   nodes: "bench:scale -- --processes 60",

@@ -7,6 +7,7 @@ import {
   type Route,
 } from "../../../../state/ingress/routes.ts";
 import type { EndpointRow } from "../../../../state/overlay/rows.ts";
+import { STAY_PINNED } from "./reuse.ts";
 
 /*
  * Tasks are servers of HAProxy. It can add servers while it runs, but no backend. So it starts with
@@ -24,8 +25,11 @@ export type Weights = ReadonlyMap<string, number | null>;
 const TLS = "ssl verify none sni var(txn.host)";
 /** Each call gets its own connection. */
 const HTTP2 = "proto h2 pool-max-conn 0";
-/** An idle connection may occupy a worker of the task, and delays its stop. */
-const HTTP1 = "pool-purge-delay 500ms";
+/**
+ * An idle connection may occupy a worker of the task, and delays its stop. In `add server` of
+ * HAProxy 2.6, the default of `pool-max-conn` is 0, which would keep no connection.
+ */
+const HTTP1 = "pool-purge-delay 500ms pool-max-conn -1";
 const OPTIONS: Readonly<Record<Protocol, string>> = {
   http: HTTP1,
   https: `${TLS} alpn http/1.1 ${HTTP1}`,
@@ -102,7 +106,7 @@ export function poolsText(weights: Weights, count: number): string {
       ".endif",
     ];
     const choice = "  use-server %[var(txn.server)] if { var(txn.server) -m found }";
-    return [`backend p${at}`, choice, ...(byBackend.has(`p${at}`) ? both : [])];
+    return [`backend p${at}`, choice, STAY_PINNED, ...(byBackend.has(`p${at}`) ? both : [])];
   });
   return `${backends.flat().join("\n")}\n`;
 }
