@@ -10,7 +10,6 @@ import { measureRequests } from "./ingress/requests.ts";
 import { measureSickness } from "./ingress/sick.ts";
 import { imageAdditions } from "./network/image.ts";
 import { say } from "./runtime/machine.ts";
-import { install } from "./installation.ts";
 
 /**
  * Measures the installed ingress on three machines: requests to one, two and three replicas beside
@@ -48,7 +47,7 @@ const machines = new Machines(3);
 const goals: Record<string, boolean> = {};
 try {
   await machines.start(imageAdditions(false));
-  await machines.form(3, await install());
+  await machines.form(3);
   const one = machines.at(1);
   await one.sh("orch ingress enable --internal-ca");
   await machines.client.sh("cat >root.crt", await one.sh("orch cert ca"));

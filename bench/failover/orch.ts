@@ -15,8 +15,7 @@ export class OrchFailover implements FailoverContender {
   readonly #members: ReadonlyMap<FailoverMember, NodeProcess>;
 
   static async start(parent: string | null): Promise<OrchFailover> {
-    const flags = ["--no-worker"];
-    const options = { nodes: NODES, flags, parent, places: null, docker: null };
+    const options = { nodes: NODES, flags: [], parent, places: null, docker: null };
     return new OrchFailover(await ProcessCluster.start(options));
   }
 
