@@ -22,7 +22,7 @@ interface Stage {
 
 type Args = ReadonlyMap<string, string>;
 
-const STANDARD_SYNTAX = /^(?:docker\.io\/)?docker\/dockerfile(?:[:@]|$)/;
+const STANDARD_SYNTAX = /^(?:(?:index\.)?docker\.io\/)?docker\/dockerfile(?:-upstream)?(?:[:@]|$)/;
 /** The builder expands or unquotes a word with one of these. */
 const SPECIAL = /[$"'\\]/;
 /** A word in which quotes and backslashes protect spaces. */
@@ -67,10 +67,15 @@ function named(name: string, among: readonly Stage[]): readonly Stage[] {
 
 /** Whether another program than Docker's own would read the Dockerfile. It may even be JSON. */
 export function hasOwnFrontend(text: string, args: Args): boolean {
-  const syntaxes = [...text.matchAll(/^\s*(?:#|\/\/)\s*syntax\s*=\s*(\S+)/gim)].map(([, it]) => it);
+  // Directives count only among the first comments. For Docker, U+0085 is a space too.
+  const start = text.replaceAll("\u0085", " ").replace(/^\uFEFF?(?:#!.*\n)?/, "");
+  const [comments = ""] = /^\s*(?:[^\S\n]*(?:#|\/\/)[^\n]*\n?)*/.exec(start) ?? [];
+  const syntaxes = [...comments.matchAll(/^\s*(?:#|\/\/)\s*syntax\s*=\s*(\S+)/gim)];
   return (
-    /^\s*(?:#!.*\s*)?\{/.test(text) ||
-    [...syntaxes, args.get("BUILDKIT_SYNTAX")].some((it) => it && !STANDARD_SYNTAX.test(it))
+    /^\s*\{/.test(start) ||
+    [...syntaxes.map(([, it]) => it), args.get("BUILDKIT_SYNTAX")].some(
+      (it) => it && !STANDARD_SYNTAX.test(it),
+    )
   );
 }
 

@@ -93,7 +93,9 @@ async function partsOf(build: Build, machine: BuildMachine, images: Set<string>)
 function dockerfileOf(build: Build): { bytes: Buffer; reads: Reads; path: string | null } {
   const { context, inline } = build;
   if (isRemoteContext(context)) throw new Error("its context is not on this machine");
-  const [path = join(context, "Dockerfile")] = valuesOf(build, "--file");
+  const named = valuesOf(build, "--file").at(-1) ?? join(context, "Dockerfile");
+  // Docker falls back to this spelling.
+  const path = existsSync(named) ? named : named.replace(/(?<=\/)Dockerfile$/, "dockerfile");
   const bytes = inline === null ? readFileSync(path) : Buffer.from(inline);
   const target = valuesOf(build, "--target")[0] || null;
   const reads = readsOf(bytes.toString(), pairsOf(build, "--build-arg"), target);

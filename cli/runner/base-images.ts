@@ -29,7 +29,11 @@ export async function confineBases(
   if (!(await ownBuilder()).hasBuildx) {
     if (nameNeed("image", "*").isMetBy(grants)) return {};
     const message = `Cannot build ${build.service} on a node without Docker's plugin buildx: it needs the grant image=*, because the older builder gives it every image of that node`;
-    throw new OrchError(fault("forbidden", message, "", { grants: ["image=*"] }));
+    throw new OrchError(
+      fault("forbidden", message, "Or install the package docker-buildx there.", {
+        grants: ["image=*"],
+      }),
+    );
   }
   const { stdout, failure } = await docker(["image", "ls", "--format={{.Repository}}:{{.Tag}}"]);
   if (failure !== null) throw new OrchError(fault("engine-unavailable", failure, ""));

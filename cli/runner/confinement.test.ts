@@ -10,7 +10,13 @@ import { confinedFiles, isInside, requireConfined } from "./confinement.ts";
 
 const builder = mkdtempSync(join(tmpdir(), "orch-confinement-"));
 const [root, outside] = [join(builder, "repo"), join(builder, "repo-private")];
-for (const folder of [outside, `${root}/app/cache`, `${root}/linked`, `${root}/ignoring`])
+for (const folder of [
+  outside,
+  `${root}/app/cache`,
+  `${root}/linked`,
+  `${root}/ignoring`,
+  `${root}/lower`,
+])
   mkdirSync(folder, { recursive: true });
 const FILES = {
   "repo-private/key": "KEY=private",
@@ -18,6 +24,7 @@ const FILES = {
   "repo-private/compose.yaml": "services: {x: {image: private}}",
   "repo/own.env": "KEY=own",
   "repo/app/Dockerfile": "FROM scratch",
+  "repo/lower/dockerfile": "# syntax=acme/own",
   "repo/app/main.js": "",
   "repo/app/cache/big": "",
   "repo/app/.dockerignore": "cache\nDockerfile\n.dockerignore",
@@ -93,6 +100,8 @@ test.each([
   { context: "app", ssh: ["default"] },
   { context: "app", dockerfile_inline: "# syntax=acme/own\nFROM scratch" },
   { context: "app", dockerfile_inline: '{"syntax": "acme/own"}' },
+  { context: "app", dockerfile_inline: "#\u0085syntax=acme/own\nFROM scratch" },
+  { context: "lower" },
   { context: "app", args: { BUILDKIT_SYNTAX: "acme/own" } },
   { context: "app", additional_contexts: { "docker/dockerfile:1": "docker-image://acme/own" } },
   { context: "app", network: "host" },
@@ -101,6 +110,15 @@ test.each([
   { context: "app", cache_to: ["type=local,dest=/etc"] },
 ])("the build %j is refused", async (build) => {
   await expect(read({ build })).rejects.toThrow("Cannot build web on a node");
+});
+
+test.each([
+  "# syntax=docker/dockerfile:1\n\n# syntax=acme/old\nFROM scratch",
+  'FROM scratch\nCOPY <<E /a\n// syntax = "proto2";\nE',
+  "#!/bin/build ${USER}\nFROM scratch",
+])("the Dockerfile %j needs no grant", async (text) => {
+  const build = { context: "app", dockerfile_inline: text.replaceAll("$", "$$$$") };
+  expect((await read({ build })).builds).toHaveLength(1);
 });
 
 test.each(["--build-arg=HOME", "--secret=id=HOME", "--output=/etc", "--tag=postgres"])(

@@ -64,6 +64,8 @@ export function requireConfined(build: Build, root: string, isPrivileged: boolea
   }
   if (Object.keys(build.environment).some((name) => !/^ORCH_BUILD_SECRET_\d+$/.test(name)))
     refuse("it sets a variable of the builder");
+  const files = build.flags.filter((flag) => flag.startsWith("--file="));
+  if (files.length + Number(build.inline !== null) > 1) refuse("it has more than one Dockerfile");
   const foreign = [
     build.context,
     ...build.flags.flatMap((flag) => /^--build-context=[^=]+=(.*)$/s.exec(flag)?.[1] ?? []),
@@ -77,6 +79,7 @@ export function requireConfined(build: Build, root: string, isPrivileged: boolea
       kind === "context"
         ? COMPANIONS.map((name) => join(path, name))
         : [".dockerignore", ".containerignore"].map((ending) => path + ending);
+    if (kind === "dockerfile") beside.push(join(dirname(path), "dockerfile"));
     if (!path.startsWith("/") || [path, ...beside].some((each) => !isInside(root, each)))
       refuse(`${relative(root, path) || "its context"} leads outside the repository`);
     return path;

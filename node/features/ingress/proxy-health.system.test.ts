@@ -40,8 +40,6 @@ const proxy = new Proxy({ folder, publish: HOST, overlay, accessLog: NO_LOG, log
 const troubles = new Map<string, string>();
 const uses = new WeakMap<object, number>();
 let arrived: string[] = [];
-/** The tasks that each URL has reached. */
-const reached = new Map<string, unknown[]>();
 let hasHints = false;
 let pair: KeyPair;
 
@@ -49,12 +47,6 @@ function answer({ url = "", socket }: IncomingMessage, response: ServerResponse)
   const act = troubles.get(socket.localAddress ?? "") ?? url.slice(1).split("?")[0];
   uses.set(socket, (uses.get(socket) ?? 0) + 1);
   arrived.push(url);
-  reached.getOrInsert(url, []).push(socket.localAddress);
-  if (act === "dies")
-    servers
-      .find(({ host }) => host === socket.localAddress)
-      ?.server.close()
-      .closeAllConnections();
   response.statusCode = Number(act) || 200;
   if (hasHints && act !== "waits") response.writeEarlyHints({ link: "</a.css>; rel=preload" });
   if (act === "kills" || (act === "idle" && uses.get(socket) !== 1)) socket.destroy();
@@ -162,36 +154,10 @@ test.for([{}, { isSticky: true }] as const)(
     for (const version of VERSIONS) {
       const path = `/kills?two${version}${Object.keys(options).join()}`;
       expect(await curlVia(HOST, version, `${SHOP}/?[1-9]`, SHOP + path)).toMatch(/ 502$/);
-      expect([new Set(reached.get(path)).size, times(path) <= 2]).toEqual([1, true]);
+      expect(times(path)).toBe(1);
     }
   },
 );
-
-test.for(VERSIONS)(
-  "two tasks share connections, and outlast the idle ones (%s)",
-  async (version) => {
-    await setRows(rowsOf({}, A, B));
-    await expect.poll(() => visit("/uses?[1-8]", version, "-w", "")).toMatch(/[2-9]/);
-    const urls = Array.from({ length: 8 }, () => `${SHOP}/idle`);
-    expect((await curlVia(HOST, version, ...urls)).match(/ 200/g)).toHaveLength(8);
-  },
-);
-
-test("a GET whose task has died of it does not go to the other of two", async () => {
-  await setRows(rowsOf({}, A, B));
-  for (const version of VERSIONS) {
-    const path = `/dies?${version}`;
-    expect(await curlVia(HOST, version, `${SHOP}/?[1-9]`, SHOP + path)).toMatch(/ 50[23]$/);
-    expect(times(path)).toBe(1);
-    for (const { host, server } of servers)
-      if (!server.listening) await once(server.listen(PORT, host), "listening");
-  }
-});
-
-test("a visitor cannot pin a request", async () => {
-  await setRows(rowsOf({}, A, B));
-  expect(await visit("/", "-d", "a=1", "-H", "x-orch-pin: 1")).toMatch(/ 200$/);
-});
 
 test("nor does Chromium repeat it more often", async () => {
   const browser = await launchBrowser(`MAP shop.test ${HOST}`);

@@ -3,7 +3,7 @@ import { TO_BACKEND } from "./backends.ts";
 import { logRules, rateRules } from "./logging.ts";
 import { DECLARED_KEY, NO_CERTIFICATE, STAND_IN } from "./maps.ts";
 import { pageRoute, toPage } from "./page.ts";
-import { PIN_HEADER, reuseRules } from "./reuse.ts";
+import { reuseRules } from "./reuse.ts";
 import { hasOption } from "./route-options.ts";
 import {
   ADDRESS_RULES,
@@ -96,7 +96,7 @@ function passOn(setup: ProxySetup): string {
       http-request deny deny_status 400 if !routed crooked
       ${unrouted("!routed")}
       # CGI and its heirs read an underscore in a name as a dash.
-      http-request del-header ^(x.forwarded|forwarded$|x.(real|client).ip$|${PIN_HEADER}$) -m reg
+      http-request del-header ^(x.forwarded|forwarded$|x.(real|client).ip$) -m reg
       http-request add-header x-forwarded-for %[var(txn.client)]
       http-request add-header x-real-ip %[var(txn.client)]
       http-request add-header x-forwarded-proto %[var(txn.scheme)]

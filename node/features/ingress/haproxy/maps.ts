@@ -10,14 +10,13 @@ import { canariesOf, canaryEntries } from "./canary.ts";
 import { entryOf } from "./route-options.ts";
 import { serverName } from "./servers.ts";
 import { stickyEntries } from "./sticky.ts";
-import { pinEntry } from "./reuse.ts";
 
 /**
  * The maps of HAProxy. An entry refers only to those before it, so that adding in this order and
  * deleting in the reverse one never leaves a request without a task.
  *
  * - `names`: a key of `routes` has the route's name.
- * - `targets`: the servers for some requests, as canary.ts, reuse.ts and sticky.ts describe.
+ * - `targets`: the servers for some requests, as canary.ts and sticky.ts describe.
  * - `headers`: `<route>|<name>` has the value of a response header, in base64url.
  * - `subnets`: `<route>|<digits>|<start>` lets in the addresses that begin so in hexadecimal.
  * - `logins`: the id of a secret has its stamp, and the digest of each login is a key.
@@ -123,9 +122,8 @@ export function routingOf(
         shared ?? poolOf(tasks, canaries, nameOf, sickOf.bind(null, pool));
       pools.set(pool, { routes: [...(shared?.routes ?? []), route], tasks: named, weights });
       const usable = [...named].filter(([name]) => weights.has(name));
-      const pins = usable.map(([name]) => pinEntry(name));
       const sticky = stickyEntries(route, service.routes ?? [], pool, usable);
-      for (const entry of [...pins, ...sticky, ...canaryEntries(pool, canaries, nameOf)])
+      for (const entry of [...sticky, ...canaryEntries(pool, canaries, nameOf)])
         targets.set(...entry);
     }
   }

@@ -7,7 +7,6 @@ import {
   type Route,
 } from "../../../../state/ingress/routes.ts";
 import type { EndpointRow } from "../../../../state/overlay/rows.ts";
-import { STAY_PINNED } from "./reuse.ts";
 
 /*
  * Tasks are servers of HAProxy. It can add servers while it runs, but no backend. So it starts with
@@ -106,7 +105,7 @@ export function poolsText(weights: Weights, count: number): string {
       ".endif",
     ];
     const choice = "  use-server %[var(txn.server)] if { var(txn.server) -m found }";
-    return [`backend p${at}`, choice, STAY_PINNED, ...(byBackend.has(`p${at}`) ? both : [])];
+    return [`backend p${at}`, choice, ...(byBackend.has(`p${at}`) ? both : [])];
   });
   return `${backends.flat().join("\n")}\n`;
 }
