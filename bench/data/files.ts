@@ -1,4 +1,3 @@
-import { mkdirSync, writeFileSync } from "node:fs";
 import { json } from "node:stream/consumers";
 import { get } from "node:http";
 import { z } from "zod";
@@ -8,14 +7,12 @@ import { assert, present } from "../../lib/assert.ts";
 import { RSYNC_FLAGS } from "../../runtime/data/rsync.ts";
 import type { Phase } from "../../state/data/records.ts";
 import { detailsOf, folderOf } from "../../test/fixtures/databases/volumes.ts";
-import { IMAGE } from "../../test/fixtures/machine-image.ts";
 import type { Lab } from "../../test/fixtures/servers/lab.ts";
 import { NODE_SOCKET } from "../../test/fixtures/servers/server.ts";
 import { say } from "../runtime/machine.ts";
-import { deploy, move, orch, secondsOf, STEP_S, watched } from "./site.ts";
+import { writeSmallFiles } from "./shapes.ts";
+import { deploy, IDLE, move, orch, secondsOf, STEP_S, watched } from "./site.ts";
 
-const IDLE = { image: IMAGE, command: ["sleep", "3600"], stop_signal: "SIGKILL" };
-const FOLDER_FILES = 1_000;
 const LOOK_MS = 100;
 
 export async function measureFirstCopy(lab: Lab, sizeMb: number): Promise<void> {
@@ -48,11 +45,7 @@ export async function measureFirstCopy(lab: Lab, sizeMb: number): Promise<void> 
 export async function measureSmallFiles(lab: Lab, count: number): Promise<void> {
   const [source, target, folder] = [lab.server(1), lab.server(2), folderOf("many")];
   await deploy(lab, "many", IDLE, "/data");
-  for (let file = 0; file < count; file++) {
-    const parent = source.path(`${folder}/${Math.floor(file / FOLDER_FILES)}`);
-    if (file % FOLDER_FILES === 0) mkdirSync(parent);
-    writeFileSync(`${parent}/${file}`, `${file}\n`);
-  }
+  writeSmallFiles(source, folder, count);
   await source.sh("sync -f /var");
   await watched(lab, async () => {
     const spentS = await phasesOf(lab, move(lab, "many", target));

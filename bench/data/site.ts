@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import type { LocalView } from "../../contract/local.ts";
+import { IMAGE } from "../../test/fixtures/machine-image.ts";
 import type { Lab } from "../../test/fixtures/servers/lab.ts";
 import { installOrch, packCheckout } from "../../test/fixtures/servers/orch.ts";
 import type { Server } from "../../test/fixtures/servers/server.ts";
@@ -10,20 +11,23 @@ import { say } from "../runtime/machine.ts";
 /* The cluster of the benchmark. Each job has the one volume `data`. */
 
 export const STEP_S = 900;
+export const IDLE: object = { image: IMAGE, command: ["sleep", "3600"], stop_signal: "SIGKILL" };
 const NODE = "/proc/$(systemctl show --value -p MainPID orch)";
 
-/** The first two servers keep their ext4, and the third gets XFS. */
+/** The first two servers keep their ext4, and a third gets XFS. */
 export async function formCluster(lab: Lab): Promise<void> {
-  need("mkfs.xfs");
-  const third = lab.server(3);
-  await third.powerOff();
-  run("mkfs.xfs", "-qf", join(third.folder, "disk.img"));
-  const [file] = await Promise.all([packCheckout(lab.folder), third.powerOn()]);
+  const third = lab.servers[2];
+  if (third !== undefined) {
+    need("mkfs.xfs");
+    await third.powerOff();
+    run("mkfs.xfs", "-qf", join(third.folder, "disk.img"));
+  }
+  const [file] = await Promise.all([packCheckout(lab.folder), third?.powerOn()]);
   await Promise.all([
     installOrch(lab.laptop, file),
-    ...lab.servers.map((each) => each.install("rsync")),
+    ...lab.servers.map((each) => each.install("rsync", "restic")),
   ]);
-  await lab.laptop.sh("orch node add root@s1 root@s2 root@s3");
+  await lab.laptop.sh(`orch node add ${lab.servers.map(({ name }) => `root@${name}`).join(" ")}`);
 }
 
 /** Runs a service whose volume is mounted at `target`, and brings it to the first server. */
