@@ -19,7 +19,7 @@ import {
   sizeNote,
   unseal,
 } from "./store.ts";
-import { statOrNull, textOrNull, treeBytes } from "./tools.ts";
+import { eachPart, statOrNull, textOrNull, treeBytes } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost } from "./work.ts";
 
@@ -78,7 +78,7 @@ export async function requireClearWay(
   places: readonly Place[],
   { cleared, stopping }: Pick<OrderOf<"stage">, "cleared" | "stopping">,
 ): Promise<void> {
-  for (const place of places) await requireInstallable(host, place);
+  await eachPart(places, (place) => requireInstallable(host, place));
   const toClear: Place[] = [];
   for (const place of await possiblePlaces(host, cleared))
     if (!(await isEmpty(place.live))) toClear.push(place);

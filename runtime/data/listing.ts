@@ -1,3 +1,4 @@
+import { createReadStream } from "node:fs";
 import { rm, stat, statfs, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
@@ -10,7 +11,8 @@ import { flush, jsonOrNull, runTool } from "./tools.ts";
 
 /*
  * A listing is a folder that describes live data. `all` has a sorted entry for each file, and
- * `settled` has those that are sure to be different after any later write.
+ * `settled` has those that are sure to be different after any later write. `linked` is empty unless
+ * the data has hard links.
  *
  * Each step is one script, because the steps run while a database is paused, and on a busy machine
  * Node.js needs a tenth of a second to start a program.
@@ -23,14 +25,35 @@ const SORT = 'sort -z -S 32M -T "$0"';
 /** Two writes within this time may leave the same ctime. */
 export const SETTLE_MS = 2_000;
 const CLOCK_JUMP_MS = 1_000;
+export const EXT4 = 0xef53;
 /** On ext4, XFS, btrfs and F2FS, the first write through mmap after a flush changes the ctime. */
-const RELIABLE_TYPES: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010]);
+const RELIABLE_TYPES: ReadonlySet<number> = new Set([EXT4, 0x58465342, 0x9123683e, 0xf2f52010]);
 
 const momentSchema = z.object({ boot: z.string(), dateMs: z.number(), uptimeMs: z.number() });
 export type Moment = Readonly<z.infer<typeof momentSchema>>;
 
 export function thisMoment(): Moment {
   return { boot: bootId(), dateMs: Date.now(), uptimeMs: machineUptimeMs() };
+}
+
+/** Null unless the listing is complete. */
+export function momentOf(folder: string): Promise<Moment | null> {
+  return jsonOrNull(join(folder, "moment"), momentSchema);
+}
+
+/** Reads a file of entries. Names are in Latin-1, which keeps bytes that are not UTF-8. */
+export async function* entriesIn(
+  file: string,
+): AsyncIterable<Readonly<Record<"type" | "inode" | "name", string>>> {
+  let rest = "";
+  for await (const chunk of createReadStream(file, "latin1")) {
+    const lines = (rest + String(chunk)).split("\0");
+    rest = lines.pop() ?? "";
+    for (const line of lines) {
+      const [, type = "", inode = "", name = ""] = /^(.) (\d+) [^ ]+ (.*)$/su.exec(line) ?? [];
+      yield { type, inode, name };
+    }
+  }
 }
 
 /** Flushes and lists data that may be in use. Returns the moment before the flush. */
@@ -63,6 +86,7 @@ export async function list(
   await rm(moment, { force: true });
   const isOld = ["!", "-newerct", `@${(flushed.dateMs - SETTLE_MS) / 1000}`];
   const prints = ["-fprintf", all, ENTRY, ...isOld, "-fprintf", settled, ENTRY];
+  prints.push(",", "!", "-type", "d", "-links", "+1", "-fprintf", join(folder, "linked"), "x");
   const script = `find "$@"; found=$?
     for file in "$0/all" "$0/settled"; do ${SORT} -o "$file" "$file" || exit 2; done; exit $found`;
   await runTool(["sh", "-c", script, folder, place.live, ...prints], signal, goodExits);
@@ -71,7 +95,7 @@ export async function list(
 
 /** Whether the listing is complete, and every write since then shows in a new one. */
 export async function isReliable(place: Place, folder: string): Promise<boolean> {
-  const [before, now] = [await jsonOrNull(join(folder, "moment"), momentSchema), thisMoment()];
+  const [before, now] = [await momentOf(folder), thisMoment()];
   if (before?.boot !== now.boot) return false;
   const jumpMs = now.dateMs - before.dateMs - (now.uptimeMs - before.uptimeMs);
   if (Math.abs(jumpMs) > CLOCK_JUMP_MS) return false;

@@ -28,6 +28,11 @@ export interface Place {
 
 type Named = Pick<Place, "name" | "part">;
 
+/** The engine starts programs to describe itself, so it is asked once for all parts of an order. */
+interface Asked {
+  folder?: Promise<string | null>;
+}
+
 export type DataKind = "folder" | "file";
 
 export const STORES = ".orch-store";
@@ -37,7 +42,7 @@ const EXPOSE_MS = 2_000;
  * Finds the place of a part, and creates nothing. Throws OrchError `invalid` if this node cannot
  * handle such data, or `engine-unavailable`.
  */
-export async function placeOf(host: DataHost, part: Part): Promise<Place> {
+export async function placeOf(host: DataHost, part: Part, asked: Asked = {}): Promise<Place> {
   const name = nameOf(part);
   if (process.platform !== "linux" || process.getuid?.() !== 0)
     throw refusal(
@@ -48,7 +53,10 @@ export async function placeOf(host: DataHost, part: Part): Promise<Place> {
   if (part.mirrorSet !== undefined) return placeInSet(part, part.mirrorSet);
   if (part.kind === "path") return pathPlace(part, part.path);
   const engine = await engineOf(host);
-  const [folder, found] = await Promise.all([engine.folder(), engine.volume(name)]);
+  const [folder, found] = await Promise.all([
+    (asked.folder ??= engine.folder()),
+    engine.volume(name),
+  ]);
   if (folder === null || (await statOrNull(folder)) === null) {
     const hint = "Run the node directly on the machine of its engine.";
     throw refusal({ name, part }, "the node cannot reach the folder of its engine", hint);
@@ -66,8 +74,8 @@ export async function placeOf(host: DataHost, part: Part): Promise<Place> {
 }
 
 export async function placesOf(host: DataHost, parts: readonly Part[]): Promise<readonly Place[]> {
-  const places: Place[] = [];
-  for (const part of parts) places.push(await placeOf(host, part));
+  const [places, asked]: [Place[], Asked] = [[], {}];
+  for (const part of parts) places.push(await placeOf(host, part, asked));
   return places;
 }
 
@@ -76,10 +84,10 @@ export async function possiblePlaces(
   host: DataHost,
   parts: readonly Part[],
 ): Promise<readonly Place[]> {
-  const places: Place[] = [];
+  const [places, asked]: [Place[], Asked] = [[], {}];
   for (const part of parts) {
     try {
-      places.push(await placeOf(host, part));
+      places.push(await placeOf(host, part, asked));
     } catch (error) {
       if (faultOf(error).code !== "invalid") throw error;
     }

@@ -5,8 +5,10 @@ import type { DataKind, Place } from "./places.ts";
 /** These make an exact copy, and compare times to the nanosecond. */
 export const RSYNC_FLAGS: readonly string[] = ["-aHAXS", "--numeric-ids", "--modify-window=-1"];
 
+/** rsync has left out a file for another reason than that it has vanished. */
+export const PARTIAL_EXIT = 23;
 /** The exit codes of a pass over data that changes meanwhile. A later pass must end with 0. */
-export const LIVE_EXITS: readonly number[] = [0, 23, 24];
+export const LIVE_EXITS: readonly number[] = [0, PARTIAL_EXIT, 24];
 
 /** How rsync must be given a source, so that the destination becomes its copy. */
 export function rsyncSource(path: string, kind: DataKind): string {

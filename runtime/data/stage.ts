@@ -20,7 +20,7 @@ import {
   sealGeneration,
   sealIncoming,
 } from "./store.ts";
-import { runTool, statOrNull, treeBytes, treeInodes } from "./tools.ts";
+import { eachPart, runTool, statOrNull, treeBytes, treeInodes } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost, Work } from "./work.ts";
 
@@ -77,11 +77,11 @@ export async function stage(
   }
   if (generation === null) await requireUnused(host, origins, "write");
   await requireClearWay(host, places, order);
-  for (const place of places) {
+  await eachPart(places, async (place) => {
     const own = taken.includes(place) ? generation : consumed;
     if (own === null) await sealIncoming(place, operation, work.signal);
     else await sealGeneration(place, own, operation);
-  }
+  });
   return { bytes: Object.fromEntries(sources.map(({ place, bytes }) => [place.part.id, bytes])) };
 }
 

@@ -1,7 +1,8 @@
 import type { Stats } from "node:fs";
 import { lstat, readFile } from "node:fs/promises";
 import type { ZodType } from "zod";
-import { runProgram } from "../../io/programs.ts";
+import { mapParallel } from "../../io/parallel.ts";
+import { type Outcome, runProgram } from "../../io/programs.ts";
 import { codeOf, fault, OrchError, orNull } from "../../lib/errors.ts";
 import type { Command } from "../daemon/launch.ts";
 
@@ -9,13 +10,44 @@ import type { Command } from "../daemon/launch.ts";
 
 const MAX_REASON_CHARACTERS = 500;
 const NOT_FOUND_EXIT = 127;
+const PARTS_AT_ONCE = 4;
+
+/**
+ * Takes a step for several parts at a time, because small ones mostly wait for programs to start.
+ * The first failure aborts `stop`, and is thrown when no step is still at work.
+ */
+export async function eachPart<Part, Result>(
+  parts: readonly Part[],
+  step: (part: Part) => Promise<Result>,
+  stop: AbortController = new AbortController(),
+): Promise<Result[]> {
+  const results = await mapParallel(parts, PARTS_AT_ONCE, async (part) =>
+    stop.signal.aborted
+      ? null
+      : step(part).then(
+          (result) => ({ result }),
+          (error: unknown) => stop.abort(error),
+        ),
+  );
+  stop.signal.throwIfAborted();
+  return results.flatMap((each) => (each ? [each.result] : []));
+}
 
 /** Returns a program's output. Throws the signal's reason, or OrchError for another exit code. */
 export async function runTool(
-  [program, ...words]: Command,
+  command: Command,
   signal: AbortSignal,
   goodExits: readonly (number | string)[] = [0],
 ): Promise<string> {
+  return (await outcomeOf(command, signal, goodExits)).stdout;
+}
+
+/** Like `runTool`, for a caller that must know which of the good exit codes it was. */
+export async function outcomeOf(
+  [program, ...words]: Command,
+  signal: AbortSignal,
+  goodExits: readonly (number | string)[],
+): Promise<Pick<Outcome, "stdout" | "end">> {
   signal.throwIfAborted();
   const env = { PATH: process.env["PATH"], LC_ALL: "C" };
   const { stdout, stderr, end } = await runProgram(program, words, {
@@ -25,7 +57,7 @@ export async function runTool(
     isTied: true,
   });
   signal.throwIfAborted();
-  if (goodExits.includes(end)) return stdout;
+  if (goodExits.includes(end)) return { stdout, end };
   const reason = stderr.slice(0, MAX_REASON_CHARACTERS).trim().replaceAll("\n", "; ");
   const message = `Cannot work on the data: ${reason || `${program} ended with ${end}`}`;
   const hint =
@@ -72,8 +104,8 @@ export async function flush(path: string, signal: AbortSignal): Promise<void> {
 }
 
 /** The space that a tree takes on the disk, or 0 if it is missing. Files may vanish meanwhile. */
-export async function treeBytes(path: string, signal: AbortSignal): Promise<number> {
-  return Number.parseInt(await runTool(["du", "-sxB1", "--", path], signal, [0, 1]), 10) || 0;
+export function treeBytes(path: string, signal: AbortSignal): Promise<number> {
+  return du("-B1", path, signal);
 }
 
 /** What a copy of a tree takes on a disk. Reflinks spare it the bytes, but not the inodes. */
@@ -83,7 +115,11 @@ export interface TreeSize {
 }
 
 /** The number of files and folders in a tree, or 0 if it is missing. */
-export async function treeInodes(path: string, signal: AbortSignal): Promise<number> {
-  const output = await runTool(["du", "-sx", "--inodes", "--", path], signal, [0, 1]);
-  return Number.parseInt(output, 10) || 0;
+export function treeInodes(path: string, signal: AbortSignal): Promise<number> {
+  return du("--inodes", path, signal);
+}
+
+async function du(unit: string, path: string, signal: AbortSignal): Promise<number> {
+  if ((await statOrNull(path)) === null) return 0;
+  return Number.parseInt(await runTool(["du", "-sx", unit, "--", path], signal, [0, 1]), 10) || 0;
 }

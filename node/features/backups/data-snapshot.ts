@@ -1,21 +1,24 @@
 import { realpath, rename } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
+import { present } from "../../../lib/assert.ts";
 import { sum } from "../../../lib/collections.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { requireClearWay } from "../../../runtime/data/install.ts";
+import { isWithin } from "../../../runtime/data/paths.ts";
 import type { Place } from "../../../runtime/data/places.ts";
 import { keepingReserve, requireRoom } from "../../../runtime/data/room.ts";
 import { hasSelinux } from "../../../runtime/data/selinux.ts";
 import {
   captureFolder,
   dataIn,
+  incomingFolder,
   openIncoming,
   requireCapture,
   sealIncoming,
   generationFolder,
   requireData,
 } from "../../../runtime/data/store.ts";
-import { removeTree, runTool, treeBytes } from "../../../runtime/data/tools.ts";
+import { eachPart, removeTree, runTool, treeBytes } from "../../../runtime/data/tools.ts";
 import type { DataHost, Work } from "../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../state/data/records.ts";
 import { listSnapshots, requireReadable, saveSnapshot } from "./repository.ts";
@@ -49,26 +52,26 @@ export async function uploadData(
   progress: Work["progress"],
 ): Promise<DataResult> {
   const { signal } = access;
-  const parts: SavedPart[] = [];
-  for (const place of places) {
+  const parts = await eachPart(places, async (place): Promise<SavedPart> => {
     const [{ part }, path] = [place, await pathToUpload(place, generation)];
-    if ((await finds(FIND_ODD_LINKS, path, signal)) && (await isResticBefore(access, "0.17"))) {
+    const [bytes, hasHoles, hasOddLinks] = await Promise.all([
+      treeBytes(path, signal),
+      finds(FIND_HOLES, path, signal),
+      finds(FIND_ODD_LINKS, path, signal),
+    ]);
+    if (hasOddLinks && (await isResticBefore(access, "0.17"))) {
       const message = `${place.name} has a link whose target is not UTF-8, which this restic would damage`;
       throw new OrchError(fault("conflict", message, newerResticHint("0.17")));
     }
-    const [bytes, hasHoles] = [
-      await treeBytes(path, signal),
-      await finds(FIND_HOLES, path, signal),
-    ];
-    parts.push({
+    return {
       id: part.id,
       source: part.kind === "path" ? part.path : null,
       path,
       bytes,
       hasHoles,
       hasLabels: hasSelinux(),
-    });
-  }
+    };
+  });
   const ids = volumes.map(({ name, slot, sinceMs }) => ({ name, slot, sinceMs }));
   const about = { dateMs, jobs: null, volumes: ids, parts, provenance, isExtra };
   const how = { cwd: null, isDamaged: target.damage !== undefined };
@@ -88,7 +91,8 @@ export async function downloadData(
     const { part, backup: id = snapshot } = origin ?? { ...place, backup: snapshot };
     const found = listing.snapshots.find((each) => each.id === id);
     if (found === undefined) requireReadable(listing);
-    return { place, saved: { ...savedPart(found, { ...place, part }), id } };
+    const saved = { ...savedPart(found, { ...place, part }), id };
+    return { place, saved, incoming: dataIn(incomingFolder(place)) };
   });
   const totalBytes = sum(wanted.map(({ saved }) => saved.bytes));
   const [bytes, beganMs]: [Record<string, number>, number] = [{}, performance.now()];
@@ -102,18 +106,33 @@ export async function downloadData(
     });
   };
   await requireClearWay(host, places, ahead);
-  for (const { place, saved } of wanted) {
-    const incoming = await openIncoming(place);
-    await removeTree(incoming, access.signal);
-    await removeTree(scratchOf(incoming), access.signal);
-    await requireRoom(place, { bytes: saved.bytes }, origins !== undefined);
+  // Each run of restic takes most of a second to open the repository, so parts share one.
+  const runs = Map.groupBy(wanted, (one) => {
+    const { id, path, hasHoles, hasLabels } = one.saved;
+    const isPiece = wanted.some((other) => other !== one && isWithin(path, other.saved.path));
+    return isPiece ? one : [id, dirname(one.place.store), hasHoles, hasLabels].join();
+  });
+  for (const run of runs.values()) {
+    const free = async (): Promise<void> => {
+      for (const { incoming } of run) await removeTree(incoming);
+    };
+    for (const { place } of run)
+      await removeTree(scratchOf(await openIncoming(place)), access.signal);
+    await free();
+    const { place: first } = present(run[0], "a group has a member");
+    await requireRoom(
+      first,
+      { bytes: sum(run.map(({ saved }) => saved.bytes)) },
+      origins !== undefined,
+    );
     const write = (signal: AbortSignal): Promise<void> =>
-      restorePart({ ...access, signal }, saved, incoming, onWritten);
-    await keepingReserve([place], access.signal, write, () => removeTree(incoming));
-    bytes[place.part.id] = await treeBytes(incoming, access.signal);
+      restoreParts({ ...access, signal }, run, onWritten);
+    await keepingReserve([first], access.signal, write, free);
+    for (const { place, incoming } of run)
+      bytes[place.part.id] = await treeBytes(incoming, access.signal);
   }
   await requireClearWay(host, places, ahead);
-  for (const place of places) await sealIncoming(place, operation, access.signal);
+  await eachPart(places, (place) => sealIncoming(place, operation, access.signal));
   return { bytes };
 }
 
@@ -139,34 +158,49 @@ function scratchOf(incoming: string): string {
   return join(dirname(incoming), "restic");
 }
 
-/** `id` is that of the snapshot. `only` is the one path in the part that is wanted. */
-export async function restorePart(
+/** A saved part, and where it goes. Its `id` is that of the snapshot. */
+interface Wanted {
+  readonly saved: SavedPart;
+  readonly incoming: string;
+}
+
+/**
+ * Restores parts of one snapshot that need the same flags, and go to one disk. `only` is the one
+ * path in each part that is wanted.
+ */
+export async function restoreParts(
   access: Access,
-  { id, path, hasHoles, hasLabels }: SavedPart,
-  incoming: string,
+  wanted: readonly Wanted[],
   onWritten: (bytes: number) => void,
   only: string = "",
 ): Promise<void> {
-  const scratch = scratchOf(incoming);
+  const first = present(wanted[0], "a part is wanted");
+  const [{ id, hasHoles, hasLabels }, scratch] = [first.saved, scratchOf(first.incoming)];
   const fillsHoles = hasHoles && (await isResticBefore(access, "0.15"));
   const words = ["restore", id, "--no-lock", `--target=${scratch}`];
-  words.push(`--include=${join(path, only).replaceAll(/[\\*?[\]]/gu, String.raw`\$&`)}`);
+  for (const { saved } of wanted)
+    words.push(`--include=${join(saved.path, only).replaceAll(/[\\*?[\]]/gu, String.raw`\$&`)}`);
   if (hasHoles && !fillsHoles) words.push("--sparse");
   // Older versions can write wrong content from a bad file, and still succeed.
   if (await isResticBefore(access, "0.13")) words.push("--verify");
   if (!hasLabels) words.push(...(await withoutLabels(access)));
   try {
     await restic(access, words, { onWritten, onLine: () => false });
-    // No link in the snapshot may lead to other files of this machine.
-    const restored = await realpath(join(scratch, path)).catch(() => null);
-    if (restored === null || restored !== join(await realpath(scratch), resolve("/", path)))
-      throw lacks(path);
-    if (fillsHoles)
-      await runTool(
-        ["cp", "-aT", "--sparse=always", "--reflink=never", "--", restored, incoming],
-        access.signal,
-      );
-    else await rename(restored, incoming);
+    for (const {
+      saved: { path },
+      incoming,
+    } of wanted) {
+      // No link in the snapshot may lead to other files of this machine.
+      const restored = await realpath(join(scratch, path)).catch(() => null);
+      if (restored === null || restored !== join(await realpath(scratch), resolve("/", path)))
+        throw lacks(path);
+      if (fillsHoles)
+        await runTool(
+          ["cp", "-aT", "--sparse=always", "--reflink=never", "--", restored, incoming],
+          access.signal,
+        );
+      else await rename(restored, incoming);
+    }
   } finally {
     await removeTree(scratch);
   }

@@ -166,6 +166,22 @@ describe.each(RESTICS)("with %s", (_name, find) => {
     expect(await sealOf(incomingFolder(placeOn("b")))).toBeNull();
   });
 
+  test("parts on one disk share a run of restic, unless one lies in another", async () => {
+    const paths = ["/data/inner", "/data/sparse", "/data/inner/file"];
+    const places = paths.map((path, index) => {
+      const place = placeOn("c", path);
+      return { ...place, store: `${place.store}${index}` };
+    });
+    const { id } = present((await listSnapshots(access)).snapshots[0], "there is a snapshot");
+    const host = { folder: join(folder, "node"), docker: () => null };
+    const order = { ...ORDER, kind: "download", snapshot: id, cleared: [], stopping: [] } as const;
+    wrapRestic(scriptWith('echo "$2" >>calls; exec "$@"'));
+    await downloadData(access, { host, places }, order, () => {}).finally(() => wrapRestic(""));
+    const look = 'cd "[st*re]"; cat part0/*/data/file part2/*/data; stat -c %s part1/*/data';
+    expect(await sh(join(folder, "c"), look)).toBe(`2\n2\n${20 * 2 ** 20}\n`);
+    expect(await sh(folder, "grep -c restore calls")).toBe("2\n");
+  });
+
   test("a download fails if the install could not follow it", async () => {
     mkdirSync(join(folder, "node/runtime"), { recursive: true });
     const cleared = [{ kind: "path", id: "own", path: join(folder, "node") }] as const;

@@ -10,7 +10,7 @@ import { hasReflinks } from "../../../runtime/data/reflinks.ts";
 import { dataIn, generationFolder } from "../../../runtime/data/store.ts";
 import { runTool, statOrNull, treeBytes } from "../../../runtime/data/tools.ts";
 import type { DataHost } from "../../../runtime/data/work.ts";
-import { restorePart } from "../backups/data-snapshot.ts";
+import { restoreParts } from "../backups/data-snapshot.ts";
 import { type Access, restic } from "../backups/restic.ts";
 import type { FilesOrder } from "./requests.ts";
 
@@ -101,7 +101,12 @@ export function backupSource(
       return saved.hasHoles ? Math.min(total, saved.bytes) : total;
     },
     copy: (top, signal) =>
-      restorePart({ ...access, signal }, { ...saved, id: snapshot }, top, () => {}, order.path),
+      restoreParts(
+        { ...access, signal },
+        [{ saved: { ...saved, id: snapshot }, incoming: top }],
+        () => {},
+        order.path,
+      ),
   };
 }
 

@@ -1,22 +1,31 @@
-import { constants, createReadStream, readSync } from "node:fs";
-import { type FileHandle, open, readlink, unlink } from "node:fs/promises";
+import * as fs from "node:fs";
+import { realpath, unlink } from "node:fs/promises";
+import { promisify } from "node:util";
 import { codeOf } from "../../../lib/errors.ts";
+import { entriesIn } from "../listing.ts";
+import { runTool } from "../tools.ts";
 
 /*
  * This file compares live files with their copies. rsync would hash or rewrite the whole of a large
- * file, which takes three times as long. Names are bytes, because they need not be UTF-8.
+ * file, which takes three times as long.
  */
 
 export interface Trees {
   readonly live: string;
   readonly copy: string;
-  /** Blocking reads of cached files take a third of the time, but could outlast a pause's limit. */
+  /** Blocking calls on cached files are several times faster, but could outlast a pause's limit. */
   readonly mayBlock: boolean;
 }
 
 interface Entry {
-  readonly inode: bigint;
-  readonly name: Buffer;
+  readonly inode: string;
+  readonly name: string;
+}
+
+interface Calls {
+  readonly open: (path: Buffer | string, flags: number | string) => number | Promise<number>;
+  readonly stat: (file: number, how: { bigint: true }) => fs.BigIntStats | Promise<fs.BigIntStats>;
+  readonly close: (file: number) => void | Promise<void>;
 }
 
 type Reader = readonly [live: Buffer, copy: Buffer, mayBlock: boolean];
@@ -30,6 +39,16 @@ const FILES_AT_ONCE = 4;
 const BLOCK_BYTES = 4096;
 /** Linux's flag for a handle that only names a file. Opening a device or a fifo has effects. */
 const O_PATH = 0o10000000;
+/** Node.js cannot skip holes, so cp writes a file anew that is this long, and mostly holes. */
+const SPARSE = { bytes: 16 * 1024 * 1024, factor: 10 } as const;
+
+const [read, write, truncate] = [promisify(fs.read), promisify(fs.write), promisify(fs.ftruncate)];
+const BLOCKING: Calls = { open: fs.openSync, stat: fs.fstatSync, close: fs.closeSync };
+const WAITING: Calls = {
+  open: promisify(fs.open),
+  stat: promisify(fs.fstat),
+  close: promisify(fs.close),
+};
 
 /**
  * Gives the copy of each listed file the live content, or deletes the copy. It creates no file, and
@@ -51,25 +70,32 @@ async function patchEach(
   files: AsyncIterable<Entry>,
   signal: AbortSignal,
 ): Promise<void> {
-  const reader = newReader(trees);
-  for await (const { inode, name } of files) {
-    const path = pathOf(trees.copy, name);
-    await withFile(path, "r+", async (copy) => {
-      const isPatched = await withFile(pathOf(trees.live, name), "r", async (live) => {
-        const [wanted, had] = await Promise.all([live.stat({ bigint: true }), copy.stat()]);
-        // The other names of the copy may be separate files by now.
-        if (wanted.ino !== inode || had.nlink > 1) return false;
-        const size = Number(wanted.size);
-        if (had.size !== size) await copy.truncate(size);
-        for await (const [at, bytes] of differences(live, copy, size, reader, signal))
-          for (let done = 0; done < bytes.length;)
-            done += (await copy.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
-        return true;
-      });
-      if (!isPatched) await unlink(path);
+  const [reader, calls] = [newReader(trees), trees.mayBlock ? BLOCKING : WAITING];
+  for await (const { inode, name } of files)
+    await withFile(calls, pathOf(trees.copy, name), "r+", async (copy, had) => {
+      const isPatched = await withFile(
+        calls,
+        pathOf(trees.live, name),
+        "r",
+        async (live, wanted) => {
+          // The other names of the copy may be separate files by now.
+          if (String(wanted.ino) !== inode || had.nlink > 1) return false;
+          const size = Number(wanted.size);
+          if (size > SPARSE.bytes && size > SPARSE.factor * 512 * Number(wanted.blocks)) {
+            const handles = await realpath("/proc/self/fd");
+            await runTool(["cp", "--", `${handles}/${live}`, `${handles}/${copy}`], signal);
+            return true;
+          }
+          if (had.size !== wanted.size) await truncate(copy, size);
+          for await (const [at, bytes] of differences(live, copy, size, reader, signal))
+            for (let done = 0; done < bytes.length;)
+              done += (await write(copy, bytes, done, bytes.length - done, at + done)).bytesWritten;
+          return true;
+        },
+      );
+      if (!isPatched) await unlink(pathOf(trees.copy, name));
       return isPatched;
     });
-  }
 }
 
 /** Whether each listed file has the same content as its copy. */
@@ -78,13 +104,12 @@ export async function areEqual(
   entries: string,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const reader = newReader(trees);
+  const [reader, calls] = [newReader(trees), trees.mayBlock ? BLOCKING : WAITING];
   for await (const { name } of filesIn(entries, signal)) {
-    const isEqual = await withFile(pathOf(trees.copy, name), "r", (copy) =>
-      withFile(pathOf(trees.live, name), "r", async (live) => {
-        const [{ size }, had] = await Promise.all([live.stat(), copy.stat()]);
+    const isEqual = await withFile(calls, pathOf(trees.copy, name), "r", (copy, had) =>
+      withFile(calls, pathOf(trees.live, name), "r", async (live, { size }) => {
         if (size !== had.size) return false;
-        return (await differences(live, copy, size, reader, signal).next()).done === true;
+        return (await differences(live, copy, Number(size), reader, signal).next()).done === true;
       }),
     );
     if (!isEqual) return false;
@@ -99,19 +124,19 @@ function newReader({ mayBlock }: Trees): Reader {
 
 /** Yields the position and the live content of each run of blocks that differ. */
 async function* differences(
-  live: FileHandle,
-  copy: FileHandle,
+  live: number,
+  copy: number,
   size: number,
   [wanted, had, mayBlock]: Reader,
   signal: AbortSignal,
 ): AsyncGenerator<readonly [number, Buffer]> {
   for (let [position, chunk] = [0, 1]; position < size; chunk++) {
     signal.throwIfAborted();
-    const read = async (file: FileHandle, buffer: Buffer): Promise<number> =>
+    const fill = async (file: number, buffer: Buffer): Promise<number> =>
       mayBlock && chunk % BLOCKING_READS !== 0
-        ? readSync(file.fd, buffer, { position })
-        : (await file.read(buffer, { position })).bytesRead;
-    const length = Math.min(...(await Promise.all([read(live, wanted), read(copy, had)])));
+        ? fs.readSync(file, buffer, { position })
+        : (await read(file, buffer, 0, buffer.length, position)).bytesRead;
+    const length = Math.min(...(await Promise.all([fill(live, wanted), fill(copy, had)])));
     if (length === 0) return;
     const differs = (from: number, bytes: number): boolean => {
       const to = Math.min(length, from + bytes);
@@ -128,43 +153,31 @@ async function* differences(
 
 /** Returns false if the path is not a regular file, or leads through a link. */
 async function withFile(
+  calls: Calls,
   path: Buffer,
   flags: "r" | "r+",
-  use: (file: FileHandle) => Promise<boolean>,
+  use: (file: number, stats: fs.BigIntStats) => Promise<boolean>,
 ): Promise<boolean> {
-  const named = await open(path, O_PATH | constants.O_NOFOLLOW).catch((error: unknown) => {
+  await using files = new AsyncDisposableStack();
+  const open = async (at: Buffer | string, how: number | string): Promise<number> =>
+    files.adopt(await calls.open(at, how), calls.close);
+  const named = await open(path, O_PATH | fs.constants.O_NOFOLLOW).catch((error: unknown) => {
     if (["ENOENT", "ENOTDIR", "ELOOP"].includes(codeOf(error) ?? "")) return null;
     throw error;
   });
   if (named === null) return false;
-  try {
-    const link = `/proc/self/fd/${named.fd}`;
-    const [stats, real] = await Promise.all([named.stat(), readlink(link, "buffer")]);
-    if (!stats.isFile() || !real.equals(path)) return false;
-    const file = await open(link, flags);
-    try {
-      return await use(file);
-    } finally {
-      await file.close();
-    }
-  } finally {
-    await named.close();
-  }
+  const [link, stats] = [`/proc/self/fd/${named}`, await calls.stat(named, { bigint: true })];
+  if (!stats.isFile() || !fs.readlinkSync(link, "buffer").equals(path)) return false;
+  return await use(await open(link, flags), stats);
 }
 
-function pathOf(root: string, name: Buffer): Buffer {
-  return name.length === 0 ? Buffer.from(root) : Buffer.concat([Buffer.from(`${root}/`), name]);
+function pathOf(root: string, name: string): Buffer {
+  return Buffer.concat([Buffer.from(root), Buffer.from(name && `/${name}`, "latin1")]);
 }
 
 async function* filesIn(entries: string, signal: AbortSignal): AsyncIterable<Entry> {
-  let rest = "";
-  for await (const chunk of createReadStream(entries, "latin1")) {
-    const lines = (rest + String(chunk)).split("\0");
-    rest = lines.pop() ?? "";
-    for (const line of lines) {
-      signal.throwIfAborted();
-      const [, inode, name = ""] = /^f (\d+) [^ ]+ (.*)$/su.exec(line) ?? [];
-      if (inode !== undefined) yield { inode: BigInt(inode), name: Buffer.from(name, "latin1") };
-    }
+  for await (const entry of entriesIn(entries)) {
+    signal.throwIfAborted();
+    if (entry.type === "f") yield entry;
   }
 }

@@ -1,6 +1,7 @@
-import { readdir, realpath, rename, rm } from "node:fs/promises";
+import { readdir, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
+import type { Command } from "../../daemon/launch.ts";
 import { listingOf } from "../changes.ts";
 import { requireSource } from "../checks.ts";
 import {
@@ -16,7 +17,7 @@ import {
 } from "../listing.ts";
 import type { Place } from "../places.ts";
 import { cloneCommand, hasReflinks } from "../reflinks.ts";
-import { confined, LIVE_EXITS, RSYNC_FLAGS, rsyncSource } from "../rsync.ts";
+import { confined, LIVE_EXITS, PARTIAL_EXIT, RSYNC_FLAGS, rsyncSource } from "../rsync.ts";
 import {
   captureFolder,
   dataIn,
@@ -30,6 +31,7 @@ import {
 import {
   flush,
   jsonOrNull,
+  outcomeOf,
   removeTree,
   runTool,
   statOrNull,
@@ -39,6 +41,7 @@ import {
 } from "../tools.ts";
 import { areEqual, patchFiles, type Trees } from "./blocks.ts";
 import { fingerprintOf } from "./fingerprint.ts";
+import { writeVisits } from "./visits.ts";
 import { replaceFile, syncFolder } from "../../../io/files.ts";
 
 /** A peer with an older generation than these compares all files. */
@@ -49,8 +52,11 @@ const KEPT_LISTINGS = 4;
  * would copy them again. The second rsync repairs whatever the first has left.
  */
 const LAST_PASS = `sed -zn "s|^f [^ ]* [^ ]* |./|p" "$0" |
-  rsync -t --modify-window=-1 --size-only --existing --from0 --files-from=- "$@" 2>/dev/null
+  rsync -t --modify-window=-1 --size-only --existing --from0 --files-from=- "$1" "$2" 2>/dev/null
   exec rsync ${RSYNC_FLAGS.join(" ")} --delete "$@"`;
+
+/** This file in a listing says that the copy has the names and attributes of all its entries. */
+const WHOLE = "whole";
 
 /** Describes a prepared copy that is exact as long as the live data has this fingerprint. */
 const exactSchema = z.object({ fingerprint: z.string(), bytes: z.number() });
@@ -113,19 +119,27 @@ export class PartCapture {
     const isFile = (await requireSource(place)) === "file";
     if (this.#isCloned || (await statOrNull(this.#copy))?.isFile() !== isFile)
       await removeTree(this.#copy, signal);
-    const liveBytes = this.#isCloned ? 0 : await treeBytes(place.live, signal);
-    return {
-      bytes: liveBytes - (await this.bytes(signal)),
-      inodes: (await treeInodes(place.live, signal)) - (await treeInodes(this.#copy, signal)),
-    };
+    const [liveBytes, bytes, liveInodes, inodes] = await Promise.all([
+      this.#isCloned ? 0 : treeBytes(place.live, signal),
+      this.bytes(signal),
+      treeInodes(place.live, signal),
+      treeInodes(this.#copy, signal),
+    ]);
+    return { bytes: liveBytes - bytes, inodes: liveInodes - inodes };
   }
 
   /** Does all that is possible before the pause. */
   async prepare(signal: AbortSignal): Promise<void> {
     if (this.#isCloned) return removeTree(this.#copy, signal);
-    if ((await statOrNull(this.#copy)) !== null)
-      await patchFiles(await this.#trees(), await this.#changes(signal), signal);
-    await this.#rsync([...RSYNC_FLAGS, "--delete", "--size-only"], signal, LIVE_EXITS);
+    let scope: readonly string[] | null = [];
+    if ((await statOrNull(this.#copy)) === null) {
+      // cp is faster than rsync, and reads no holes. If it fails, rsync repairs that or says why.
+      const cp = ["cp", "-aT", "--preserve=xattr", "--"] as const;
+      if ((await this.#run(cp, signal, [0, 1])) === 0) scope = null;
+    } else scope = await this.#patch(await this.#changes(signal), this.#mayBlock, signal);
+    const rsync = ["rsync", ...RSYNC_FLAGS, "--delete", "--size-only", ...(scope ?? [])] as const;
+    if (scope === null || (await this.#run(rsync, signal, LIVE_EXITS)) !== PARTIAL_EXIT)
+      await writeFile(join(this.#latest, WHOLE), "");
     this.#copied = this.#latest;
   }
 
@@ -175,13 +189,15 @@ export class PartCapture {
       await runTool(cloneCommand(this.place.live, this.#copy), signal);
       return;
     }
+    if ((await statOrNull(this.#copy)) === null) await this.prepare(signal);
     const changes = await this.#changes(signal);
-    await patchFiles(await this.#trees(isIdle), changes, signal);
-    if ((await requireSource(this.place)) === "file")
-      return this.#rsync([...RSYNC_FLAGS, "--size-only"], signal);
+    const scope = await this.#patch(changes, isIdle, signal);
+    if (scope === null) return;
     const source = rsyncSource(this.place.live, "folder");
-    const command = ["sh", "-c", LAST_PASS, changes, source, this.#copy] as const;
-    await runTool(await confined(this.place, command), signal);
+    const command = ["sh", "-c", LAST_PASS, changes, source, this.#copy, ...scope] as const;
+    if ((await requireSource(this.place)) === "file")
+      await this.#run(["rsync", ...RSYNC_FLAGS, "--size-only"], signal);
+    else await runTool(await confined(this.place, command), signal);
   }
 
   /** Whether nothing has changed since `listPaused`. This notices writers outside containers. */
@@ -200,6 +216,8 @@ export class PartCapture {
     await makeFolder(this.place, dirname(listing));
     await removeTree(listing, signal);
     await pruneListings(dirname(listing));
+    // The next capture walks the whole copy once, which also repairs what was deleted by hand.
+    await rm(join(this.#latest, WHOLE), { force: true });
     await rename(this.#latest, listing);
     if ((await sealOf(this.#folder)) !== generation) await seal(this.#folder, generation, signal);
   }
@@ -231,6 +249,22 @@ export class PartCapture {
     return changes;
   }
 
+  /** Patches the changed files. Returns the flags that limit rsync, or null if it has no work. */
+  async #patch(
+    changes: string,
+    mayBlock: boolean,
+    signal: AbortSignal,
+  ): Promise<readonly string[] | null> {
+    await patchFiles(await this.#trees(mayBlock), changes, signal);
+    const [older, file] = [this.#copied, join(this.#scratch, "visits")];
+    if (older === null || changes === join(this.#latest, "all")) return [];
+    if ((await statOrNull(join(older, WHOLE))) === null) return [];
+    if ((await statOrNull(this.#copy))?.isDirectory() !== true) return [];
+    const visits = await writeVisits(this.place, [older, this.#latest], changes, file);
+    if (visits === 0) return null;
+    return visits === null ? [] : ["--from0", `--files-from=${file}`, "--ignore-missing-args"];
+  }
+
   /** See `textOrNull`. */
   get #mayBlock(): boolean {
     return this.place.part.mirrorSet === undefined;
@@ -244,14 +278,15 @@ export class PartCapture {
     return { live: this.place.live, copy: dataIn(await realpath(this.#folder)), mayBlock };
   }
 
-  async #rsync(
-    flags: readonly string[],
+  /** Runs a program that takes the live data and its copy. Returns the exit code. */
+  async #run(
+    words: Command,
     signal: AbortSignal,
-    goodExits?: readonly number[],
-  ): Promise<void> {
+    goodExits: readonly number[] = [0],
+  ): Promise<unknown> {
     const source = rsyncSource(this.place.live, await requireSource(this.place));
-    const command = await confined(this.place, ["rsync", ...flags, source, this.#copy]);
-    await runTool(command, signal, goodExits);
+    const command = await confined(this.place, [...words, source, this.#copy]);
+    return (await outcomeOf(command, signal, goodExits)).end;
   }
 }
 

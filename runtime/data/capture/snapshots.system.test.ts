@@ -114,6 +114,83 @@ test("a part that changes while the others are copied is copied too", async () =
   expect(contents([join(root, "a/in/owned")])).toEqual(["late"]);
 });
 
+/** Checks the snapshot of a settled folder that scripts change. Returns the words of each rsync. */
+async function snapshotAround(
+  fill: string,
+  scripts: Readonly<Partial<Record<"beforeCp" | "afterCp" | "beforeEnd", string>>>,
+): Promise<readonly string[]> {
+  const { root, host, place } = dataDisk();
+  shell(root, `mkdir -p home/live; cd home/live; ${fill}`);
+  const [live, bin] = [await place("home/live"), mkdtempSync(join(tmpdir(), "orch-programs-"))];
+  const [path, writtenMs] = [process.env["PATH"], Date.now()];
+  onTestFinished(() => {
+    process.env["PATH"] = path;
+    rmSync(bin, { recursive: true });
+  });
+  // The programs see the data read-only, so the scripts run in the test's own namespace.
+  const outside = (name: keyof typeof scripts): string => {
+    writeFileSync(join(bin, name), `set -e; cd '${live.live}'; ${scripts[name] ?? ""}`);
+    return `nsenter -m -t ${process.pid} sh ${bin}/${name}`;
+  };
+  const around = `${outside("beforeCp")}; cp "$@" && ${outside("afterCp")}`;
+  const programs = {
+    cp: `[ "$1" = -aT ] || exec cp "$@"; ${around}`,
+    rsync: `echo "$@" >>${bin}/log; exec rsync "$@"`,
+  };
+  for (const [name, text] of Object.entries(programs))
+    writeFileSync(join(bin, name), `#!/bin/sh\nPATH='${path}'; ${text}`, { mode: 0o755 });
+  writeFileSync(join(bin, "log"), "");
+  await expect.poll(() => Date.now() - writtenMs, { timeout: 9_000 }).toBeGreaterThan(SETTLE_MS);
+  process.env["PATH"] = `${bin}:${path}`;
+  await capture(host, { ...captureOrder("s", live), snapshot: "prepare" }, WORK);
+  shell(root, outside("beforeEnd"));
+  await capture(host, { ...captureOrder("s", live), snapshot: "keep" }, WORK);
+  expect(describeTree(keptIn(live))).toBe(describeTree(live.live));
+  return readFileSync(join(bin, "log"), "utf8").split("\n").slice(0, -1);
+}
+
+const DEEP = `mkdir -p a/in/deep b/in/deep "$(printf '#\\377')/in"; echo a >a/in/deep/f; echo bb >b/in/deep/f
+  touch a/in/deep/only`;
+const SWAP = "mv a x; mv b a; mv x b";
+const SWAP_TOP = "cd ..; mv live x; mv other live; mv x other";
+
+test("data that stays as it is needs no rsync, which would read its holes", async () => {
+  expect(await snapshotAround(`${ODD_FILES}; seq 2000 | xargs touch`, {})).toEqual([]);
+});
+
+test.each([
+  ["files", ODD_FILES, `printf new 1<> one/hard; chmod 600 one/f; setfattr -n user.a -v b two/f`],
+  ["names", DEEP, "rm a/in/deep/only; mv b/in/deep/f ./#*/in; ln -s x b/in/link; touch top"],
+  ["kinds", DEEP, "rm -r a/in b/in/deep/f; ln -s ../b/in a/in; mkdir -p b/in/deep/f/new"],
+  ["folders", DEEP, `${SWAP}; mv a/in ./#*/in; chmod 700 b/in/deep`],
+])("rsync visits only the folders of changed %s", async (_what, fill, beforeEnd) => {
+  const passes = await snapshotAround(fill, { beforeEnd });
+  expect(passes.filter((words) => !words.includes("--files-from"))).toEqual([]);
+});
+
+test.each([
+  ["two folders that are swapped, and swapped back", DEEP, { beforeCp: SWAP, afterCp: SWAP }],
+  [
+    "its own folder, which is swapped and swapped back",
+    `${DEEP}; cp -a . ../other; rm ../other/a/in/deep/only`,
+    { beforeCp: SWAP_TOP, afterCp: SWAP_TOP },
+  ],
+  ["a renamed folder with a hard link", `${DEEP}; ln a/in/deep/f b/in`, { beforeEnd: "mv a c" }],
+  ["a failure of cp", DEEP, { afterCp: "rm ../../.orch-store/*/capture/data/a/in/deep/f; false" }],
+])("a snapshot is exact in spite of %s", async (_what, fill, scripts) => {
+  await expect(snapshotAround(fill, scripts)).resolves.toBeDefined();
+});
+
+test("a changed file is copied without reading its holes, which would take hours", async () => {
+  const write = "echo new | dd of=a/in/holes bs=1M seek=9 conv=notrunc status=none";
+  const { folder, take } = await setUp("ext4", "mkdir -p a/in; truncate -s 900G a/in/holes");
+  await take("s", { snapshot: "prepare" });
+  shell(folder.live, write);
+  await take("s", { snapshot: "keep" });
+  const look = "stat -c '%s %y' a/in/holes; head -c 10M a/in/holes | cksum";
+  expect(shell(keptIn(folder), look)).toBe(shell(folder.live, look));
+});
+
 // Each script undoes the end of the order, as if the node had been killed there. $1 is the store of
 // the folder, and $2 that of the file, which is kept last.
 const back = (store: string) =>

@@ -1,8 +1,8 @@
 import { dirname } from "node:path";
 import { requireRoom } from "../../../../runtime/data/room.ts";
+import { eachPart } from "../../../../runtime/data/tools.ts";
 import type { Plan } from "./answers.ts";
-import type { Meter } from "./meter.ts";
-import type { Reader } from "./reader.ts";
+import type { Reader, ReaderParts } from "./reader.ts";
 
 /** The passes that bring one part up to date. They are planned before any of them runs. */
 export interface Arrival {
@@ -18,21 +18,24 @@ export interface Arrival {
 /** Plans all parts, checks that they fit together, and reads them. Returns the size of each. */
 export async function receive(
   readers: readonly Reader[],
-  meter: Meter,
+  { meter, stop }: Pick<ReaderParts, "meter" | "stop">,
   plan: (reader: Reader) => Promise<Arrival>,
 ): Promise<Record<string, number>> {
-  const arrivals = new Map<string, Arrival>();
+  const arrivals = await eachPart(
+    readers,
+    async (it) => ({ ...(await plan(it)), place: it.place }),
+    stop,
+  );
   const bytesByDisk = new Map<string, number>();
-  for (const reader of readers) {
-    const [arrival, disk] = [await plan(reader), dirname(reader.place.store)];
-    const neededBytes = (bytesByDisk.get(disk) ?? 0) + Math.max(0, arrival.newBytes);
-    await requireRoom(reader.place, { bytes: neededBytes });
+  for (const { place, newBytes } of arrivals) {
+    const disk = dirname(place.store);
+    const neededBytes = (bytesByDisk.get(disk) ?? 0) + Math.max(0, newBytes);
+    await requireRoom(place, { bytes: neededBytes });
     bytesByDisk.set(disk, neededBytes);
-    arrivals.set(reader.place.part.id, arrival);
   }
-  meter.expect(arrivals.values().reduce((sum, { readBytes }) => sum + readBytes, 0));
-  for (const { run } of arrivals.values()) await run();
-  return Object.fromEntries(arrivals.entries().map(([id, { bytes }]) => [id, bytes]));
+  meter.expect(arrivals.reduce((sum, { readBytes }) => sum + readBytes, 0));
+  await eachPart(arrivals, ({ run }) => run(), stop);
+  return Object.fromEntries(arrivals.map(({ place, bytes }) => [place.part.id, bytes]));
 }
 
 export function changedBytes({ changes, bytes }: Plan): number {

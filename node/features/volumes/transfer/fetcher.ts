@@ -2,7 +2,7 @@ import { requireClearWay } from "../../../../runtime/data/install.ts";
 import { type Place, placesOf } from "../../../../runtime/data/places.ts";
 import { keepingReserve } from "../../../../runtime/data/room.ts";
 import { incomingFolder, sealIncoming, unfinishedFolder } from "../../../../runtime/data/store.ts";
-import { removeTree } from "../../../../runtime/data/tools.ts";
+import { eachPart, removeTree } from "../../../../runtime/data/tools.ts";
 import type { DataHost, Work } from "../../../../runtime/data/work.ts";
 import type { DataResult, OrderOf } from "../../../../state/data/records.ts";
 import { receive } from "./arrival.ts";
@@ -44,12 +44,14 @@ export class Fetcher {
     else await requireClearWay(this.#parts.host, places, order);
     const abilities = await ownAbilities(work.signal);
     const meter = new Meter(work.progress);
-    const read = (signal: AbortSignal): Promise<Sizes> => {
-      const parts = { ...this.#parts, order, meter, abilities, signal };
+    const read = (limit: AbortSignal): Promise<Sizes> => {
+      const stop = new AbortController();
+      const signal = AbortSignal.any([limit, stop.signal]);
+      const parts = { ...this.#parts, order, meter, abilities, signal, stop };
       const readers = places.map((place) => new Reader(parts, place));
       if (from === "live") return this.#precopy(parts, readers);
       if (from === "stopped") return this.#final(parts, readers);
-      return receive(readers, meter, (reader) => planGeneration(reader, generation));
+      return receive(readers, parts, (reader) => planGeneration(reader, generation));
     };
     const free = async (): Promise<void> => {
       for (const place of places)
@@ -79,20 +81,20 @@ export class Fetcher {
       .finally(() => this.#preparing.delete(key));
   }
 
-  async #precopy(
-    { order, meter, signal }: ReaderParts,
-    readers: readonly Reader[],
-  ): Promise<Sizes> {
-    const { operation, services } = order;
+  async #precopy(parts: ReaderParts, readers: readonly Reader[]): Promise<Sizes> {
+    const { operation, services } = parts.order;
     for (let round = 1, lastMs = Infinity; ; round++) {
       // The node may have deleted an unused folder or image during a long first round.
-      if (round <= 2) await this.#parts.provide(services, signal);
+      if (round <= 2) await this.#parts.provide(services, parts.signal);
+      let isCalm = true;
       const begunMs = performance.now();
-      const sizes = await receive(readers, meter, (reader) =>
-        planPrecopy(reader, this.#takePrecopy(reader.place, operation), (precopy) =>
-          this.#precopies.set(reader.place.part.id, { ...precopy, operation }),
-        ),
+      const sizes = await receive(readers, parts, (reader) =>
+        planPrecopy(reader, this.#takePrecopy(reader.place, operation), (precopy, hasRead) => {
+          this.#precopies.set(reader.place.part.id, { ...precopy, operation });
+          isCalm &&= !hasRead;
+        }),
       );
+      if (isCalm) return sizes;
       const tookMs = performance.now() - begunMs;
       if (tookMs < ROUNDS.shortMs || tookMs > ROUNDS.share * lastMs || round === ROUNDS.most)
         return sizes;
@@ -100,12 +102,13 @@ export class Fetcher {
     }
   }
 
-  async #final({ order, meter, signal }: ReaderParts, readers: readonly Reader[]): Promise<Sizes> {
-    const sizes = await receive(readers, meter, (reader) =>
+  async #final(parts: ReaderParts, readers: readonly Reader[]): Promise<Sizes> {
+    const { order, signal } = parts;
+    const sizes = await receive(readers, parts, (reader) =>
       planFinal(reader, this.#takePrecopy(reader.place, order.operation)),
     );
-    for (const reader of readers) await reader.confirm();
-    for (const { place } of readers) await sealIncoming(place, order.operation, signal);
+    await eachPart(readers, (reader) => reader.confirm());
+    await eachPart(readers, ({ place }) => sealIncoming(place, order.operation, signal));
     return sizes;
   }
 

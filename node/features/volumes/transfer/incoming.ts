@@ -17,11 +17,14 @@ export interface Precopy {
 export async function planPrecopy(
   reader: Reader,
   before: Precopy | undefined,
-  keep: (precopy: Precopy) => void,
+  keep: (precopy: Precopy, hasRead: boolean) => void,
 ): Promise<Arrival> {
   const { plan, path, known, sizes } = await prepare(reader, before);
   const run = async (): Promise<void> => {
     let { mark } = plan;
+    // The last round settles names and attributes anyway, and a walk takes long with many files.
+    if (known !== undefined && plan.changes?.changed.files === 0 && plan.changes.large.files === 0)
+      return keep({ ...known, mark }, false);
     if (known === undefined) {
       // If the first pass leaves a file out, no older one may stand in for it.
       await removeTree(path, reader.signal);
@@ -29,7 +32,7 @@ export async function planPrecopy(
     } else if (!(await update(reader, plan, path, known))) mark = known.mark;
     // What is on the disk now need not get there while the service is down.
     await flush(path, reader.signal);
-    keep({ mark, bytes: plan.bytes, hasHardLinks: await hasHardLinks(path, reader.signal) });
+    keep({ mark, bytes: plan.bytes, hasHardLinks: await hasHardLinks(path, reader.signal) }, true);
   };
   return { ...sizes, run };
 }

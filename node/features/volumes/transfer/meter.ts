@@ -22,9 +22,11 @@ export class Meter {
 
   /** Returns what takes the progress of a pass. rsync counts holes, which `bytes` omits. */
   pass(bytes: number): (doneBytes: number) => void {
-    const beforeBytes = this.#doneBytes;
+    let countedBytes = 0;
     return (doneBytes) => {
-      this.#doneBytes = Math.max(this.#doneBytes, beforeBytes + Math.min(bytes, doneBytes));
+      const moreBytes = Math.max(0, Math.min(bytes, doneBytes) - countedBytes);
+      countedBytes += moreBytes;
+      this.#doneBytes += moreBytes;
       if (doneBytes === bytes || performance.now() >= this.#reportedMs + REPORT_MS) this.#tell();
     };
   }

@@ -4,7 +4,12 @@ import { fault, OrchError } from "../../../../lib/errors.ts";
 import { parseJson } from "../../../../lib/json.ts";
 import type { Command } from "../../../../runtime/daemon/launch.ts";
 import type { Place } from "../../../../runtime/data/places.ts";
-import { confined, confinedToStore, LIVE_EXITS } from "../../../../runtime/data/rsync.ts";
+import {
+  confined,
+  confinedToStore,
+  LIVE_EXITS,
+  PARTIAL_EXIT,
+} from "../../../../runtime/data/rsync.ts";
 import { RSYNC_IGNORES_LABELS } from "../../../../runtime/data/selinux.ts";
 import { statOrNull } from "../../../../runtime/data/tools.ts";
 import type { OrderOf } from "../../../../state/data/records.ts";
@@ -15,8 +20,6 @@ import type { Abilities, Bytes, DataCall, Step } from "./request.ts";
 import { startRsync } from "./rsync-process.ts";
 import { readerCommand, type Reading } from "./rsync-words.ts";
 
-/** rsync has left out a file for another reason than that it has vanished. */
-const PARTIAL_EXIT = 23;
 const STALL_LOOKS = 10;
 
 export interface ReaderParts {
@@ -27,6 +30,8 @@ export interface ReaderParts {
   /** A transfer fails if neither end does anything for this long. */
   readonly stallMs: number;
   readonly signal: AbortSignal;
+  /** Aborts `signal`, so that the other parts do not go on after one has failed. */
+  readonly stop: AbortController;
 }
 
 /** This node's end of a channel. */

@@ -27,10 +27,16 @@ const CATCH_UP_MS = 50;
 /** A plan that takes longer counts as a stall. */
 const PLAN_MS = 1_800_000;
 
+interface Pace {
+  dueMs: number;
+}
+
 interface Served {
   readonly order: OrderOf<"serve">;
   readonly signal: AbortSignal;
   readonly places: Map<string, Place>;
+  /** For each reader, when its limit allows more bytes. All its parts share that. */
+  readonly paces: Map<string, Pace>;
   /** The order ends only after the programs that it has started. */
   readonly programs: Promise<unknown>[];
 }
@@ -54,7 +60,7 @@ export class DataSource {
 
   /** Lasts until the order is withdrawn. Its errors go to the readers. */
   async serve(order: OrderOf<"serve">, { signal }: Work): Promise<DataResult> {
-    const served: Served = { order, signal, places: new Map(), programs: [] };
+    const served: Served = { order, signal, places: new Map(), paces: new Map(), programs: [] };
     this.#served.set(order.id, served);
     if (!signal.aborted) await once(signal, "abort");
     this.#served.delete(order.id);
@@ -80,7 +86,7 @@ export class DataSource {
       const use = { ...served, signal: AbortSignal.any([served.signal, call.signal]) };
       const { step } = asked;
       const answer = yield* step.kind === "read"
-        ? send(offer, step, input, use)
+        ? send(offer, step, input, use, served.paces.getOrInsert(call.from, { dueMs: 0 }))
         : this.#examine(offer, step, use);
       yield tagged("answer", Buffer.from(JSON.stringify(answer)));
     } catch (error) {
@@ -114,6 +120,7 @@ async function* send(
   { pass, abilities, bytesPerSecond }: Extract<Step, { kind: "read" }>,
   input: Bytes,
   { signal, programs }: Served,
+  pace: Pace,
 ): AsyncGenerator<Uint8Array, object> {
   const reading = { ...(await offeredData(offer)), pass };
   const command = senderCommand(reading, join(offer.lists, pass), abilities);
@@ -124,7 +131,7 @@ async function* send(
   programs.push(rsync.ended);
   try {
     pipeline(input, rsync.child.stdin).catch(() => undefined);
-    const chunks = paced(rsync.child.stdout, bytesPerSecond, signal);
+    const chunks = paced(rsync.child.stdout, bytesPerSecond, pace, signal);
     for (;;) {
       const { done, value } = yield* showingWork(chunks.next(), rsync.hasWorked);
       if (done === true) return await rsync.ended;
@@ -151,15 +158,16 @@ async function* showingWork<Result extends object>(
 async function* paced(
   chunks: Bytes,
   bytesPerSecond: number | null,
+  pace: Pace,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
   if (bytesPerSecond === null) return yield* chunks;
-  let dueMs = performance.now();
   for await (const chunk of chunks) {
     for (let at = 0; at < chunk.length; at += bytesPerSecond) {
       const [piece, nowMs] = [chunk.subarray(at, at + bytesPerSecond), performance.now()];
-      dueMs = Math.max(dueMs, nowMs - CATCH_UP_MS) + (1000 * piece.length) / bytesPerSecond;
-      if (dueMs > nowMs) await pause(dueMs - nowMs, signal);
+      pace.dueMs =
+        Math.max(pace.dueMs, nowMs - CATCH_UP_MS) + (1000 * piece.length) / bytesPerSecond;
+      if (pace.dueMs > nowMs) await pause(pace.dueMs - nowMs, signal);
       yield piece;
     }
   }

@@ -19,7 +19,7 @@ import {
   unfinishedFolder,
 } from "../../../../runtime/data/store.ts";
 import type { DataHost } from "../../../../runtime/data/work.ts";
-import type { DataProgress, DataResult, OrderOf } from "../../../../state/data/records.ts";
+import type { DataProgress, DataResult, OrderOf, Part } from "../../../../state/data/records.ts";
 import { nodeId } from "../../../../state/ids.ts";
 import { need } from "../../../../test/needs/need.ts";
 import { TAGS } from "./answers.ts";
@@ -85,12 +85,13 @@ async function transfer(
   what: OrderOf<"fetch">["from"],
   more: Partial<OrderOf<"fetch">> = {},
   signal = NEVER,
+  served = [from.part],
 ): Promise<DataResult> {
   [sentBytes, reports] = [0, []];
   const [order, over] = [{ id: what, operation: "op", from: what }, new AbortController()];
   const progress = (report: DataProgress): void => void reports.push(report);
   const serving = source.serve(
-    { ...order, kind: "serve", parts: [from.part], to: [TWO] },
+    { ...order, kind: "serve", parts: served, to: [TWO] },
     { signal: over.signal, progress },
   );
   const usual = { source: ONE, generation: "g1", bytesPerSecond: null, services: [] };
@@ -229,6 +230,40 @@ test("a large file that is renamed before the last round does not travel again",
   await transfer("stopped");
   expect(sentBytes).toBeLessThan(500_000);
   expect(contentOf(dataIn(incomingFolder(to)))).toBe(contentOf(from.live));
+});
+
+test("a round without changed files starts no rsync, and the last round makes up for it", async () => {
+  await settle();
+  await transfer("live");
+  sh(from.live, "rm -r gone; chmod 700 b");
+  await transfer("live");
+  expect(sentBytes).toBeLessThan(500);
+  await transfer("stopped");
+  expect(contentOf(dataIn(incomingFolder(to)))).toBe(contentOf(from.live));
+});
+
+test("parts travel together within one limit, and end together if one fails", async () => {
+  const on = (disk: string): Part[] =>
+    ["a", "b"].map((id) => ({ kind: "path", id, path: join(folder, disk, id) }));
+  sh(folder, "for id in a b; do mkdir one/$id; head -c 9M /dev/urandom >one/$id/f; done");
+  const [bytesPerSecond, begunMs, isOver] = [300_000, performance.now(), new AbortController()];
+  const received = new Map<string, number>();
+  const open: FetcherParts["open"] = async function* (asked, _what, input, signal) {
+    for await (const message of source.answer(asked, input, { from: TWO, signal })) {
+      received.set(asked.part, (received.get(asked.part) ?? 0) + message.length);
+      if (asked.part === "b") isOver.signal.throwIfAborted();
+      yield message;
+    }
+  };
+  fetcher = newFetcher({ open });
+  const move = transfer("live", { parts: on("two"), bytesPerSecond }, NEVER, on("one"));
+  const least = (): number => Math.min(received.get("a") ?? 0, received.get("b") ?? 0);
+  await expect.poll(least, { timeout: 30_000 }).toBeGreaterThan(bytesPerSecond);
+  const allowed = (bytesPerSecond * (performance.now() - begunMs + 100)) / 1000;
+  expect(2 * least()).toBeLessThan(allowed);
+  isOver.abort(new Error("the cable is cut"));
+  await expect(move).rejects.toThrow("the cable is cut");
+  expect(received.get("a")).toBeLessThan(9_000_000);
 });
 
 test("a single file is copied and moved", async () => {
