@@ -274,7 +274,7 @@ test("a moved tag is listed, and nothing is changed or pulled for that", async (
   expect(registry.requests.slice(seen).filter((it) => /^GET .*(manifests|blobs)/.test(it))).toEqual(
     [],
   );
-  expect(await labels("news")).toEqual(["news first"]);
+  expect(await labels("news")).toEqual(["first"]);
   await run("news", { image }, "--pull");
   expect(JSON.parse((await cli("image outdated --json")).stdout)).not.toContainEqual(
     expect.objectContaining({ job: "news" }),
