@@ -82,7 +82,7 @@ function errorsOf({ rounds }: Target): number {
   return sum(rounds.map(({ errors }) => errors));
 }
 
-/** `redirect` and `protocol` are left out of the keys, because they would change the tasks' work. */
+/** The keys lack `redirect` and `protocol`, because these would change the tasks' work. */
 async function deploy(machines: Machines, version: number): Promise<Addresses> {
   const [one, { client }] = [machines.at(1), machines];
   const keys = {

@@ -34,7 +34,7 @@ export function awayNotes(
   const where = node === undefined ? "the node that `orch volume ls` will show" : `node ${node}`;
   if (hasLeft)
     return [
-      `The data of ${written} is in the mirror on ${where}. Your copy is outdated, and tasks do not see its edits.`,
+      `The data of ${written} is in the mirror on ${where}. A copy in your project is outdated, and tasks do not see its edits.`,
       "  `orch cp` changes a file there. Settings travel with the job if you mount them with `:ro`.",
     ];
   const place = `The data of ${written} ${isNew ? "will live" : "lives"} in ${record?.mirrorSet ? "the mirror" : source} on ${where}.`;

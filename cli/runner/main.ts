@@ -21,6 +21,7 @@ import { confinedFiles, isInside, requireConfined } from "./confinement.ts";
 import { CACHE_IMAGE } from "../../state/services/image.ts";
 import { PRIVILEGED } from "../../state/access/grants.ts";
 import { confineBases } from "./base-images.ts";
+import { GIT_MACHINE } from "../../state/git/repository.ts";
 
 /* `orch runner`, which a node starts: `orch run` for a commit, or the builds of `--build-on`. */
 
@@ -113,8 +114,7 @@ async function deploy(
   for (const each of read.builds) node.require(each);
   if (read.origin?.kind !== "file")
     throw new OrchError(fault("invalid", "The job must come from a file of the repository", ""));
-  // Each builder must count as the same checkout.
-  const origin = { ...read.origin, machine: "git", host: "its repository" };
+  const origin = { ...read.origin, machine: GIT_MACHINE, host: "its repository" };
   const release = { branch, ...(facts.subject && { subject: facts.subject }) };
   const stamp = {
     commit: { hash: commit, isDirty: false },

@@ -412,3 +412,13 @@ test("a deployment fails if the variables were written since it has read them", 
   expect(scene.apply({ ...put, ifVariables: 2 }).kind).toBe("done");
   expect(write("C", 2)).toBe("refused");
 });
+
+test("a commit that has got its grants leaves no failure behind", () => {
+  const scene = new Scene();
+  scene.list({ main: 1 });
+  scene.begin().end({ isTransient: false, grants: ["port=80"] });
+  scene.add({ grants: ["process", "port=80"] });
+  scene.list({ main: 1 });
+  scene.deploy();
+  expect(scene.state.branches.get("shop")?.runs).toMatchObject([{ status: "deployed" }]);
+});

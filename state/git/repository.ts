@@ -30,6 +30,8 @@ export const BRANCHES: TableDescriptor<string, Branch> = {
     `${job} ${runs.map(({ id, status, attempts }) => `${id} ${status} ${attempts}`).join()}`,
 };
 
+/** In the origin of a job that a builder has submitted. All builders count as one checkout. */
+export const GIT_MACHINE = "git";
 export const MAX_REPOSITORIES = 100;
 /** How many runs a branch keeps, with their logs. */
 export const MAX_RUNS = 5;

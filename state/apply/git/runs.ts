@@ -43,7 +43,10 @@ export function queueRun(
   const none = { attempts: 0, node: null, token: null, version: null, cause: "", log: "" };
   const run: Run = { ...times, ...none, commit, branch, status: "queued", grants: [] };
   // A burst of pushes must not push out the logs of the commits that were built.
-  const kept = tables.branches.rows.get(job)?.runs.filter((each) => !wasSkipped(each)) ?? [];
+  // An attempt that has only asked for grants is no failure of the commit.
+  const isKept = (each: Run): boolean =>
+    !wasSkipped(each) && (each.commit !== commit || each.grants.length === 0);
+  const kept = tables.branches.rows.get(job)?.runs.filter(isKept) ?? [];
   const runs = [run, ...kept].slice(0, MAX_RUNS);
   tables.branches.put({ job, of, branch, index: known?.index ?? index, runs });
 }

@@ -2,6 +2,7 @@ import { type Fault, fault } from "../../../lib/errors.ts";
 import type { JobSpec } from "../../spec.ts";
 import type { Job, Origin } from "../../jobs/job.ts";
 import { plain } from "../../../lib/plain.ts";
+import { GIT_MACHINE } from "../../git/repository.ts";
 
 /**
  * Refuses to make a running replicated service global, or the reverse, as Docker Swarm does. No
@@ -52,5 +53,6 @@ function placeOf(origin: Origin | null): string {
   if (origin === null) return "the API";
   if (origin.kind === "docker-api") return "the Docker API";
   if (origin.kind === "image") return "an image and not from a file";
+  if (origin.machine === GIT_MACHINE) return "its git repository";
   return `${plain(origin.path)} on ${plain(origin.host)}`;
 }
