@@ -119,10 +119,11 @@ export async function unseal(place: Place, folder: string): Promise<void> {
   await syncFolder(folder);
 }
 
-/** Deletes a capture or incoming data. The seal goes first, so that no remainder counts. */
+/** Deletes a capture or incoming data. What vouches for it goes first, so no remainder counts. */
 export async function removeSealed(folder: string, signal?: AbortSignal): Promise<void> {
   if ((await statOrNull(folder)) === null) return;
-  await rm(join(folder, "seal"), { force: true });
+  for (const name of ["seal", "prepared"])
+    await rm(join(folder, name), { force: true, recursive: true });
   await syncFolder(folder);
   await removeTree(folder, signal);
 }

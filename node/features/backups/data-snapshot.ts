@@ -107,10 +107,15 @@ export async function downloadData(
   };
   await requireClearWay(host, places, ahead);
   // Each run of restic takes most of a second to open the repository, so parts share one.
+  // An old restic fills holes, and all parts of a run would then need their full size at once.
+  const fillsHoles =
+    wanted.some(({ saved }) => saved.hasHoles) && (await isResticBefore(access, "0.15"));
   const runs = Map.groupBy(wanted, (one) => {
     const { id, path, hasHoles, hasLabels } = one.saved;
     const isPiece = wanted.some((other) => other !== one && isWithin(path, other.saved.path));
-    return isPiece ? one : [id, dirname(one.place.store), hasHoles, hasLabels].join();
+    return isPiece || (hasHoles && fillsHoles)
+      ? one
+      : [id, dirname(one.place.store), hasHoles, hasLabels].join();
   });
   for (const run of runs.values()) {
     const free = async (): Promise<void> => {

@@ -14,7 +14,7 @@ import { debianProgram } from "../../../test/needs/newer.ts";
 import { pathOf } from "../../../test/needs/programs.ts";
 import { downloadData, uploadData } from "./data-snapshot.ts";
 import { listSnapshots, openOrCreate, snapshotsToRestore } from "./repository.ts";
-import { type Access, restic } from "./restic.ts";
+import { type Access, isResticBefore, restic } from "./restic.ts";
 import { keepUp, type Upkeep } from "./upkeep.ts";
 
 const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
@@ -179,7 +179,8 @@ describe.each(RESTICS)("with %s", (_name, find) => {
     await downloadData(access, { host, places }, order, () => {}).finally(() => wrapRestic(""));
     const look = 'cd "[st*re]"; cat part0/*/data/file part2/*/data; stat -c %s part1/*/data';
     expect(await sh(join(folder, "c"), look)).toBe(`2\n2\n${20 * 2 ** 20}\n`);
-    expect(await sh(folder, "grep -c restore calls")).toBe("2\n");
+    const runs = (await isResticBefore(access, "0.15")) ? "3\n" : "2\n";
+    expect(await sh(folder, "grep -c restore calls")).toBe(runs);
   });
 
   test("a download fails if the install could not follow it", async () => {

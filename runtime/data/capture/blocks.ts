@@ -122,6 +122,9 @@ function newReader({ mayBlock }: Trees): Reader {
   return [Buffer.alloc(bytes), Buffer.alloc(bytes), mayBlock];
 }
 
+/** Counted across files, so that many small ones let timers and aborts run too. */
+let chunksRead = 0;
+
 /** Yields the position and the live content of each run of blocks that differ. */
 async function* differences(
   live: number,
@@ -130,7 +133,8 @@ async function* differences(
   [wanted, had, mayBlock]: Reader,
   signal: AbortSignal,
 ): AsyncGenerator<readonly [number, Buffer]> {
-  for (let [position, chunk] = [0, 1]; position < size; chunk++) {
+  for (let position = 0; position < size;) {
+    const chunk = ++chunksRead;
     signal.throwIfAborted();
     const fill = async (file: number, buffer: Buffer): Promise<number> =>
       mayBlock && chunk % BLOCKING_READS !== 0

@@ -58,6 +58,9 @@ const LAST_PASS = `sed -zn "s|^f [^ ]* [^ ]* |./|p" "$0" |
 /** This file in a listing says that the copy has the names and attributes of all its entries. */
 const WHOLE = "whole";
 
+/** rsync ends so if a folder above those in its list is renamed meanwhile. */
+const MOVED_EXIT = 2;
+
 /** Describes a prepared copy that is exact as long as the live data has this fingerprint. */
 const exactSchema = z.object({ fingerprint: z.string(), bytes: z.number() });
 
@@ -138,8 +141,12 @@ export class PartCapture {
       if ((await this.#run(cp, signal, [0, 1])) === 0) scope = null;
     } else scope = await this.#patch(await this.#changes(signal), this.#mayBlock, signal);
     const rsync = ["rsync", ...RSYNC_FLAGS, "--delete", "--size-only", ...(scope ?? [])] as const;
-    if (scope === null || (await this.#run(rsync, signal, LIVE_EXITS)) !== PARTIAL_EXIT)
-      await writeFile(join(this.#latest, WHOLE), "");
+    const exits = scope?.length ? [...LIVE_EXITS, MOVED_EXIT] : LIVE_EXITS;
+    const exit = scope === null ? 0 : await this.#run(rsync, signal, exits);
+    // A capture that was killed may have left this file.
+    if (exit === PARTIAL_EXIT || exit === MOVED_EXIT)
+      await rm(join(this.#latest, WHOLE), { force: true });
+    else await writeFile(join(this.#latest, WHOLE), "");
     this.#copied = this.#latest;
   }
 

@@ -19,7 +19,7 @@ import type { Place } from "../places.ts";
 import { bytesUntilCramped } from "../room.ts";
 import { sightsOf } from "../sights.ts";
 import { stage } from "../stage.ts";
-import { captureFolder, dataIn, generationFolder, sealOf } from "../store.ts";
+import { captureFolder, dataIn, generationFolder, removeSealed, sealOf } from "../store.ts";
 import { capture } from "./client.ts";
 
 const keptIn = (place: Place, operation = "s") => dataIn(generationFolder(place, operation));
@@ -179,6 +179,17 @@ test.each([
   ["a failure of cp", DEEP, { afterCp: "rm ../../.orch-store/*/capture/data/a/in/deep/f; false" }],
 ])("a snapshot is exact in spite of %s", async (_what, fill, scripts) => {
   await expect(snapshotAround(fill, scripts)).resolves.toBeDefined();
+});
+
+test("what is left of a prepared capture after an interrupted deletion is not trusted", async () => {
+  const { folder, take } = await setUp("ext4", DEEP);
+  const writtenMs = Date.now();
+  await expect.poll(() => Date.now() - writtenMs, { timeout: 9_000 }).toBeGreaterThan(SETTLE_MS);
+  await take("s", { snapshot: "prepare" });
+  await expect(removeSealed(captureFolder(folder), AbortSignal.abort())).rejects.toThrow("abort");
+  rmSync(join(dataIn(captureFolder(folder)), "a/in"), { recursive: true });
+  await take("s", { snapshot: "keep" });
+  expect(describeTree(keptIn(folder))).toBe(describeTree(folder.live));
 });
 
 test("a changed file is copied without reading its holes, which would take hours", async () => {
