@@ -32,6 +32,10 @@ type Round = Readonly<Record<"perSecond" | "micros" | "mib" | "errors", number>>
 /** The addresses of each service's tasks, in the order of `REPLICAS`. */
 type Addresses = readonly (readonly string[])[];
 
+function byService(entry: (replicas: number, at: number) => object): object {
+  return Object.fromEntries(REPLICAS.map((replicas, at) => [`r${replicas}`, entry(replicas, at)]));
+}
+
 async function startPeers(machine: Machine, addresses: Addresses): Promise<void> {
   const hand = `
     global
@@ -47,10 +51,12 @@ async function startPeers(machine: Machine, addresses: Addresses): Promise<void>
       ${(addresses.at(-1) ?? []).map((address, i) => `server s${i} ${address}:80`).join("\n")}\n`;
   await machine.sh("cat >hand.cfg", hand);
   await machine.daemon("hand", "haproxy -f hand.cfg");
-  const each = (entry: (replicas: number, at: number) => object): object =>
-    Object.fromEntries(REPLICAS.map((replicas, at) => [`r${replicas}`, entry(replicas, at)]));
-  const routers = each((n) => ({ rule: `Host(\`${domainOf(n)}\`)`, service: `r${n}`, tls: {} }));
-  const services = each((_, at) => ({
+  const routers = byService((n) => ({
+    rule: `Host(\`${domainOf(n)}\`)`,
+    service: `r${n}`,
+    tls: {},
+  }));
+  const services = byService((_, at) => ({
     loadBalancer: { servers: addresses[at]?.map((address) => ({ url: `http://${address}` })) },
   }));
   const tls = { certificates: [{ certFile: "both.pem", keyFile: "both.pem" }] };

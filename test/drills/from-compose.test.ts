@@ -1,5 +1,4 @@
 import { readFileSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { allBack, mirrored } from "../fixtures/databases/mirrors.ts";
@@ -206,8 +205,8 @@ test("a push is deployed, with the passwords that only the cluster has", SLOW, a
 
 test("the site outlives its server without a command, and the owner hears", SLOW, async () => {
   expect(await owners()).toEqual(["s1"]);
-  // WordPress does not flush an upload, and orch does so only every five seconds.
-  await sleep(6_000);
+  // A mirror promises only flushed writes, and WordPress does not flush an upload.
+  await lab.server(1).sh("sync");
   await follow("server dies", async (step) => {
     if (step.kind !== "plug" || step.isOn) return;
     await vi.waitFor(() => visitor("visit"), SOON);
