@@ -41,7 +41,7 @@ import {
 } from "../tools.ts";
 import { areEqual, patchFiles, type Trees } from "./blocks.ts";
 import { fingerprintOf } from "./fingerprint.ts";
-import { writeVisits } from "./visits.ts";
+import { addMovedFiles, writeVisits } from "./visits.ts";
 import { replaceFile, syncFolder } from "../../../io/files.ts";
 
 /** A peer with an older generation than these compares all files. */
@@ -139,7 +139,12 @@ export class PartCapture {
       // cp is faster than rsync, and reads no holes. If it fails, rsync repairs that or says why.
       const cp = ["cp", "-aT", "--preserve=xattr", "--"] as const;
       if ((await this.#run(cp, signal, [0, 1])) === 0) scope = null;
-    } else scope = await this.#patch(await this.#changes(signal), this.#mayBlock, signal);
+    } else {
+      const changes = await this.#changes(signal);
+      if (this.#copied !== null && changes !== join(this.#latest, "all"))
+        await addMovedFiles(this.place, [this.#copied, this.#latest], changes);
+      scope = await this.#patch(changes, this.#mayBlock, signal);
+    }
     const rsync = ["rsync", ...RSYNC_FLAGS, "--delete", "--size-only", ...(scope ?? [])] as const;
     const exits = scope?.length ? [...LIVE_EXITS, MOVED_EXIT] : LIVE_EXITS;
     const exit = scope === null ? 0 : await this.#run(rsync, signal, exits);

@@ -118,6 +118,7 @@ test("a part that changes while the others are copied is copied too", async () =
 async function snapshotAround(
   fill: string,
   scripts: Readonly<Partial<Record<"beforeCp" | "afterCp" | "beforeEnd", string>>>,
+  preparesTwice = false,
 ): Promise<readonly string[]> {
   const { root, host, place } = dataDisk();
   shell(root, `mkdir -p home/live; cd home/live; ${fill}`);
@@ -144,6 +145,7 @@ async function snapshotAround(
   process.env["PATH"] = `${bin}:${path}`;
   await capture(host, { ...captureOrder("s", live), snapshot: "prepare" }, WORK);
   shell(root, outside("beforeEnd"));
+  if (preparesTwice) await capture(host, { ...captureOrder("s", live), snapshot: "prepare" }, WORK);
   await capture(host, { ...captureOrder("s", live), snapshot: "keep" }, WORK);
   expect(describeTree(keptIn(live))).toBe(describeTree(live.live));
   return readFileSync(join(bin, "log"), "utf8").split("\n").slice(0, -1);
@@ -179,6 +181,13 @@ test.each([
   ["a failure of cp", DEEP, { afterCp: "rm ../../.orch-store/*/capture/data/a/in/deep/f; false" }],
 ])("a snapshot is exact in spite of %s", async (_what, fill, scripts) => {
   await expect(snapshotAround(fill, scripts)).resolves.toBeDefined();
+});
+
+test("a second preparation mends folders that were swapped, even if their files have one size", async () => {
+  const fill = "mkdir -p a/in b/in; echo a >a/in/f; echo b >b/in/f; touch -d @1 b/in/f";
+  await expect(
+    snapshotAround(fill, { beforeCp: SWAP, afterCp: SWAP }, true),
+  ).resolves.toBeDefined();
 });
 
 test("what is left of a prepared capture after an interrupted deletion is not trusted", async () => {
