@@ -25,7 +25,7 @@ const PARTS: Readonly<Record<string, string>> = {
   "sick-servers": "bench:plug -- --faults sick --builds this",
   loss: "bench:loss -- --swarm --rounds 3 --swarm-rounds 3 --only loss.*node$",
   failover: "bench:failover -- --kills 20 --cuts 8 --transfers 10 --etcd-kills 5",
-  consensus: "bench:consensus -- --systems orch,etcd --clients 16,128 --seconds 2",
+  consensus: "bench:consensus -- --systems orch,api,etcd --clients 16,128 --seconds 2",
   ingress: "bench:ingress -- requests --rounds 3 --seconds 2",
   "ingress-3": "bench:ingress -- requests --rounds 3 --seconds 2 --haproxy-3",
   "sick-tasks": "bench:ingress -- sick",

@@ -7,6 +7,7 @@ import { withLeanAllocator } from "../../runtime/allocator.ts";
 import type { LaneTarget } from "./lane.ts";
 import type { ClientProtocol, NodeArguments, NodeStatus } from "./messages.ts";
 import { type Child, freePort, type Processes, until } from "./processes.ts";
+import { install } from "../installation.ts";
 
 /** A cluster of three processes on this machine. */
 export interface System {
@@ -88,6 +89,7 @@ export async function startOrchApi(processes: Processes, build: Build = CHECKOUT
   const pids: number[] = [];
   const peerPorts: number[] = [];
   const nodes: LaneTarget[] = [];
+  const orch = await install(build.folder);
   let words = ["init"];
   for (let number = 1; number <= NODES; number++) {
     const [listen, port] = [await freePort(), await freePort()];
@@ -102,13 +104,11 @@ export async function startOrchApi(processes: Processes, build: Build = CHECKOUT
     };
     pids.push(
       processes.spawn(
-        process.execPath,
+        orch,
         [
-          ...NODE_FLAGS,
-          join(build.folder, "node/main.ts"),
+          "node",
           ...words,
           ...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]),
-          "--no-worker",
           "--ephemeral",
         ],
         `${name}.log`,

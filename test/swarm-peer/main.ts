@@ -64,7 +64,7 @@ async function compare(cli: string, parts: readonly string[]): Promise<void> {
   const missing = known.filter((name) => !compared.some((step) => commandOf(step) === name));
   if (missing.length > 0) refuse(`These commands of ${cli} have no step: ${missing.join(", ")}`);
   const pair = new Pair(cli);
-  await pair.start();
+  await pair.start(parts.join() === "large" ? "worker" : "manager");
   const results: Result[] = [];
   for (const [part, steps] of Object.entries(PARTS).filter(([name]) => parts.includes(name))) {
     process.stderr.write(`${cli}: ${part}\n`);

@@ -47,12 +47,13 @@ export class Pair {
     need("jq");
   }
 
-  async start(): Promise<void> {
+  /** Of two nodes of orch, only one votes. So `role` must be `worker` for times to compare. */
+  async start(role: "manager" | "worker"): Promise<void> {
     const { swarm, orch } = this.#machines;
     await Promise.all([swarm.start(), orch.start()]);
     const first = swarm.at(1);
     await first.sh(`docker swarm init --advertise-addr ${first.host}`);
-    const token = await first.sh("docker swarm join-token -q manager");
+    const token = await first.sh(`docker swarm join-token -q ${role}`);
     await swarm.at(2).sh(`docker swarm join --token ${token} ${first.host}`);
     await orch.form(2, await install());
     for (const side of ["swarm", "orch"] as const) {
