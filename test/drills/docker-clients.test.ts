@@ -16,7 +16,7 @@ const pair = new Pair("docker");
 beforeAll(async () => {
   need("prometheus");
   need("/usr/lib/python3/dist-packages/docker/client.py");
-  await pair.start();
+  await pair.start("manager");
 }, 600_000);
 afterEach(() => pair.compare(setup("remove_services")));
 afterAll(() => pair.stop());
