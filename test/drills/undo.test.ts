@@ -64,6 +64,11 @@ test("a migration that drops a table is undone with one command", SLOW, async ()
 test("the snapshot outlasts the manager, whose node dies in the pause", SLOW, async () => {
   const owner = await operator.serverOf("db");
   await operator.sh(`orch cluster transfer ${owner.name}`);
+  // Small data that has not changed since the snapshot was prepared needs no pause.
+  const write = "while :; do touch /var/lib/postgresql/data/busy; sleep 0.5; done";
+  await owner.sh(
+    `docker exec -d -u postgres $(docker ps -qf label=orch.service=db) sh -c '${write}'`,
+  );
   closeGate(owner, "pause");
   await operator.sh("orch run --no-wait");
   await expect.poll(() => isAtGate(owner, "pause"), SOON).toBe(true);
