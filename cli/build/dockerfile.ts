@@ -65,18 +65,21 @@ function named(name: string, among: readonly Stage[]): readonly Stage[] {
   return among.filter((stage) => stage.name === name.toLowerCase());
 }
 
-/** Whether another program than Docker's own would read the Dockerfile. It may even be JSON. */
-export function hasOwnFrontend(text: string, args: Args): boolean {
+/** Returns the images that are to read the Dockerfile. JSON may name any, and gives `*`. */
+export function frontendsOf(text: string, args: Args): readonly string[] {
   // Directives count only among the first comments. For Docker, U+0085 is a space too.
   const start = text.replaceAll("\u0085", " ").replace(/^\uFEFF?(?:#!.*\n)?/, "");
+  if (/^\s*\{/.test(start)) return ["*"];
   const [comments = ""] = /^\s*(?:[^\S\n]*(?:#|\/\/)[^\n]*\n?)*/.exec(start) ?? [];
   const syntaxes = [...comments.matchAll(/^\s*(?:#|\/\/)\s*syntax\s*=\s*(\S+)/gim)];
-  return (
-    /^\s*\{/.test(start) ||
-    [...syntaxes.map(([, it]) => it), args.get("BUILDKIT_SYNTAX")].some(
-      (it) => it && !STANDARD_SYNTAX.test(it),
-    )
-  );
+  return [...syntaxes.map(([, it]) => it), args.get("BUILDKIT_SYNTAX")].flatMap((it) => it || []);
+}
+
+/** Whether it is Docker's own, and keeps cache mounts apart. A digest could name an old version. */
+export function isTrustedFrontend(image: string): boolean {
+  const isRecent =
+    /^[^:@]+(?::(?:latest|labs|master|1(?:\.(?:[2-9]|[1-9]\d)(?:\.\d+)?)?)(?:-labs)?)?$/;
+  return STANDARD_SYNTAX.test(image) && isRecent.test(image);
 }
 
 function isStandard(text: string, args: Args): boolean {
@@ -84,7 +87,7 @@ function isStandard(text: string, args: Args): boolean {
   return (
     !/\\\\[ \t]*$/m.test(text) &&
     !/^\s*#\s*escape\s*=\s*`/im.test(text) &&
-    !hasOwnFrontend(text, args)
+    frontendsOf(text, args).every((image) => STANDARD_SYNTAX.test(image))
   );
 }
 

@@ -10,7 +10,7 @@ import { MAX_BASE_IMAGES } from "../../state/schemas/services/image.ts";
 import { type BuildInputs, isSameName, parseImage } from "../../state/services/image.ts";
 import type { Platform } from "./command.ts";
 import { hashOfContext } from "./context-hash.ts";
-import { hasOwnFrontend, type Reads, readsOf } from "./dockerfile.ts";
+import { frontendsOf, isTrustedFrontend, type Reads, readsOf } from "./dockerfile.ts";
 import { type IgnoreRule, ignoreRules } from "./dockerignore.ts";
 import { IMAGE_CONTEXT } from "./paths.ts";
 
@@ -169,7 +169,7 @@ export function choosesFrontend(build: Build): boolean {
   const text = orNull(() => dockerfileOf(build).bytes.toString()) ?? "";
   const contexts = [...pairsOf(build, "--build-context").keys(), ...Object.keys(build.bases)];
   return (
-    hasOwnFrontend(text, pairsOf(build, "--build-arg")) ||
+    !frontendsOf(text, pairsOf(build, "--build-arg")).every(isTrustedFrontend) ||
     contexts.some((name) => name.includes("docker/dockerfile"))
   );
 }

@@ -102,6 +102,8 @@ test.each([
   { context: "app", dockerfile_inline: '{"syntax": "acme/own"}' },
   { context: "app", dockerfile_inline: "#\u0085syntax=acme/own\nFROM scratch" },
   { context: "lower" },
+  { context: "app", args: { BUILDKIT_SYNTAX: "docker/dockerfile:1.0-experimental" } },
+  { context: "app", args: { BUILDKIT_SYNTAX: `docker/dockerfile:1@sha256:${"0".repeat(64)}` } },
   { context: "app", args: { BUILDKIT_SYNTAX: "acme/own" } },
   { context: "app", additional_contexts: { "docker/dockerfile:1": "docker-image://acme/own" } },
   { context: "app", network: "host" },
@@ -115,6 +117,7 @@ test.each([
 test.each([
   "# syntax=docker/dockerfile:1\n\n# syntax=acme/old\nFROM scratch",
   'FROM scratch\nCOPY <<E /a\n// syntax = "proto2";\nE',
+  "# syntax=docker/dockerfile:1.10.0-labs\nFROM scratch",
   "#!/bin/build ${USER}\nFROM scratch",
 ])("the Dockerfile %j needs no grant", async (text) => {
   const build = { context: "app", dockerfile_inline: text.replaceAll("$", "$$$$") };

@@ -86,5 +86,9 @@ export function requireConfined(build: Build, root: string, isPrivileged: boolea
   });
   // Such a program can open the cache mounts of every job.
   if (!isPrivileged && choosesFrontend(build))
-    refuse("its own `# syntax` needs the grant privileged", "", { grants: ["privileged"] });
+    refuse(
+      "its `# syntax` needs the grant privileged",
+      "Or use `# syntax=docker/dockerfile:1`, without a digest.",
+      { grants: ["privileged"] },
+    );
 }

@@ -190,6 +190,12 @@ test("a second preparation mends folders that were swapped, even if their files 
   ).resolves.toBeDefined();
 });
 
+test("a changed file in a renamed folder is patched once", async () => {
+  const fill = "mkdir a; echo a >a/f; ln a/f a/g";
+  const beforeEnd = "mv a x; mv x a; echo b >a/f";
+  await expect(snapshotAround(fill, { beforeEnd }, true)).resolves.toBeDefined();
+});
+
 test("what is left of a prepared capture after an interrupted deletion is not trusted", async () => {
   const { folder, take } = await setUp("ext4", DEEP);
   const writtenMs = Date.now();

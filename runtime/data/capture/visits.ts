@@ -45,8 +45,10 @@ export async function addMovedFiles(
 ): Promise<void> {
   const mayHaveMoved = await movedFolders(place, listings, changes);
   if (mayHaveMoved === null) return;
+  // Several files are patched at a time, so none may be listed twice.
+  const listed = new Set(await Array.fromAsync(entriesIn(changes), ({ name }) => name));
   const lines = Readable.from(entriesIn(join(listings[1], "all")))
-    .filter(({ type, name }) => type === "f" && mayHaveMoved(dirname(name)))
+    .filter(({ type, name }) => type === "f" && !listed.has(name) && mayHaveMoved(dirname(name)))
     .map(({ inode, name }) => Buffer.from(`f ${inode} 0 ${name}\0`, "latin1"));
   await pipeline(lines, createWriteStream(changes, { flags: "a" }));
 }
