@@ -405,3 +405,18 @@ describe("run", () => {
     expect(json.stderr).toBe("");
   });
 });
+
+test("git add waits for its key also if somebody repeats the command meanwhile", async () => {
+  const denied = { job: "shop", grants: [], branches: [], isListed: false, problem: "denied" };
+  const last = { status: "failed", grants: [], version: null, job: "shop", cause: "it was read" };
+  const listed = { ...denied, isListed: true, problem: null, branches: [{ job: "shop", last }] };
+  const answers = [denied, denied, { ...denied, problem: null }, denied];
+  const api = await serve({
+    "GET /v1/repositories": (...call) => sendJson([answers.shift() ?? listed])(...call),
+    "PUT /v1/jobs/shop/git": sendJson({ deployKey: "key" }),
+    "POST /v1/jobs/shop/git/deploy": sendJson({}),
+    "GET /v1/jobs/shop/git/log": sendJson({ log: "" }),
+  });
+  const words = ["git", "add", "shop", "git@host:shop.git", "--timeout", "1m"];
+  expect((await orch(words, { ORCH_HOST: api.host })).stderr).toContain("it was read");
+});

@@ -129,7 +129,7 @@ async function awaitListing(
   try {
     progress.set({ key: job, text: "reads the repository" });
     let found = await poll(read, ({ isListed, problem }) => isListed || problem !== null, {});
-    if (showKey !== null && isRefused(found)) {
+    if (showKey !== null && !found.isListed) {
       progress.close();
       showKey();
       const retry = async (): Promise<RepositoryView> => {
@@ -138,7 +138,7 @@ async function awaitListing(
         return read();
       };
       const limits = { limitMs: timeoutMs ?? (canAsk() ? KEY_MS : 0), everyMs: KEY_POLL_MS };
-      found = await poll(retry, (each) => !isRefused(each), limits);
+      found = await poll(retry, ({ isListed }) => isListed, limits);
     }
     const hint = `Correct that, and run the command again. The cluster keeps trying until \`orch git rm ${job}\`.`;
     if (found.problem !== null)
@@ -146,10 +146,6 @@ async function awaitListing(
   } finally {
     progress.close();
   }
-}
-
-function isRefused({ isListed, problem }: RepositoryView): boolean {
-  return !isListed && problem !== null;
 }
 
 /** `orch git allow JOB` */
