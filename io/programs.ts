@@ -4,7 +4,7 @@ import { codeOf, messageOf } from "../lib/errors.ts";
 import { sendSignal } from "./signals.ts";
 import { spawnTied } from "./tied.ts";
 
-const MAX_OUTPUT_CHARACTERS = 2 ** 28;
+export const MAX_OUTPUT_CHARACTERS: number = 2 ** 28;
 
 export interface RunOptions extends Pick<SpawnOptions, "cwd" | "env" | "shell" | "detached"> {
   /** The program is killed after this time. If it is `detached`, so are its children. */

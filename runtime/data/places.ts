@@ -29,7 +29,7 @@ export interface Place {
 type Named = Pick<Place, "name" | "part">;
 
 /** The engine starts programs to describe itself, so it is asked once for all parts of an order. */
-interface Asked {
+export interface Asked {
   folder?: Promise<string | null>;
 }
 

@@ -1,7 +1,6 @@
 import { randomUUID } from "node:crypto";
-import { rm, writeFile } from "node:fs/promises";
+import { constants, copyFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { runProgram } from "../../io/programs.ts";
 import type { Command } from "../daemon/launch.ts";
 import { mountOf, mountPoints } from "./paths.ts";
 import type { Place } from "./places.ts";
@@ -15,7 +14,8 @@ export async function hasReflinks({ live, store }: Place): Promise<boolean> {
   const files = [probe, `${probe}-clone`] as const;
   try {
     await writeFile(files[0], "probe");
-    return (await runProgram("cp", ["--reflink=always", ...files])).end === 0;
+    const [{ status }] = await Promise.allSettled([copyFile(...files, constants.COPYFILE_FICLONE_FORCE)]);
+    return status === "fulfilled";
   } finally {
     for (const file of files) await rm(file, { force: true });
   }

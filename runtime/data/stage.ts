@@ -6,7 +6,7 @@ import { codeOf, fault, OrchError } from "../../lib/errors.ts";
 import type { DataResult, OrderOf } from "../../state/data/records.ts";
 import { requireSource } from "./checks.ts";
 import { requireClearWay } from "./install.ts";
-import { type Place, placeOf, placesOf } from "./places.ts";
+import { type Asked, type Place, placeOf, placesOf } from "./places.ts";
 import { cloneCommand, hasReflinks } from "./reflinks.ts";
 import { isOutOfRoom, keepingReserve, requireRoom } from "./room.ts";
 import { confined } from "./rsync.ts";
@@ -32,19 +32,20 @@ export async function stage(
 ): Promise<DataResult> {
   const { generation, operation } = order;
   const places = await placesOf(host, order.parts);
-  const sources: { place: Place; origin: Place; path: string; bytes: number }[] = [];
   await requireClearWay(host, places, order);
-  const taken: Place[] = [];
+  const [taken, asked]: [Place[], Asked] = [[], {}];
+  const found: { place: Place; origin: Place; path: string }[] = [];
   for (const place of places) {
     const part = order.origins?.find(({ id }) => id === place.part.id)?.part;
-    const origin = part === undefined ? place : await placeOf(host, part);
+    const origin = part === undefined ? place : await placeOf(host, part, asked);
     if (order.takesOrigins && generation !== null && (await take(origin, place, generation)))
       taken.push(place);
-    else {
-      const path = await sourceOf(origin, generation);
-      sources.push({ place, origin, path, bytes: await treeBytes(path, work.signal) });
-    }
+    else found.push({ place, origin, path: await sourceOf(origin, generation) });
   }
+  const sources = await eachPart(found, async (source) => ({
+    ...source,
+    bytes: await treeBytes(source.path, work.signal),
+  }));
   const origins = sources.map(({ origin }) => origin);
   if (generation === null) await requireUnused(host, origins, "write");
   const totalBytes = sources.reduce((sum, { bytes }) => sum + bytes, 0);

@@ -2,7 +2,8 @@ import type { Stats } from "node:fs";
 import { lstat, readFile } from "node:fs/promises";
 import type { ZodType } from "zod";
 import { mapParallel } from "../../io/parallel.ts";
-import { type Outcome, runProgram } from "../../io/programs.ts";
+import type { Outcome } from "../../io/programs.ts";
+import { runByShell } from "../../io/shells.ts";
 import { codeOf, fault, OrchError, orNull } from "../../lib/errors.ts";
 import type { Command } from "../daemon/launch.ts";
 
@@ -50,12 +51,7 @@ export async function outcomeOf(
 ): Promise<Pick<Outcome, "stdout" | "end">> {
   signal.throwIfAborted();
   const env = { PATH: process.env["PATH"], LC_ALL: "C" };
-  const { stdout, stderr, end } = await runProgram(program, words, {
-    cwd: "/",
-    env,
-    signal,
-    isTied: true,
-  });
+  const { stdout, stderr, end } = await runByShell([program, ...words], env, signal);
   signal.throwIfAborted();
   if (goodExits.includes(end)) return { stdout, end };
   const reason = stderr.slice(0, MAX_REASON_CHARACTERS).trim().replaceAll("\n", "; ");

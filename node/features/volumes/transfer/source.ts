@@ -4,7 +4,7 @@ import { pipeline } from "node:stream/promises";
 import { pause, pollUntil, within } from "../../../../io/waits.ts";
 import { fault, OrchError } from "../../../../lib/errors.ts";
 import { forgetMarks, marksFolder } from "../../../../runtime/data/changes.ts";
-import { type Place, placeOf } from "../../../../runtime/data/places.ts";
+import { type Asked, type Place, placeOf } from "../../../../runtime/data/places.ts";
 import { confined } from "../../../../runtime/data/rsync.ts";
 import { requireUnused } from "../../../../runtime/data/users.ts";
 import type { DataHost, Work } from "../../../../runtime/data/work.ts";
@@ -35,6 +35,7 @@ interface Served {
   readonly order: OrderOf<"serve">;
   readonly signal: AbortSignal;
   readonly places: Map<string, Place>;
+  readonly engine: Asked;
   /** For each reader, when its limit allows more bytes. All its parts share that. */
   readonly paces: Map<string, Pace>;
   /** The order ends only after the programs that it has started. */
@@ -60,7 +61,14 @@ export class DataSource {
 
   /** Lasts until the order is withdrawn. Its errors go to the readers. */
   async serve(order: OrderOf<"serve">, { signal }: Work): Promise<DataResult> {
-    const served: Served = { order, signal, places: new Map(), paces: new Map(), programs: [] };
+    const served: Served = {
+      order,
+      signal,
+      places: new Map(),
+      engine: {},
+      paces: new Map(),
+      programs: [],
+    };
     this.#served.set(order.id, served);
     if (!signal.aborted) await once(signal, "abort");
     this.#served.delete(order.id);
@@ -79,7 +87,10 @@ export class DataSource {
       if (served === undefined || part === undefined || !served.order.to.includes(call.from))
         throw notServed();
       const { isSpare } = served.order;
-      const place = served.places.get(part.id) ?? { ...(await placeOf(this.#host, part)), isSpare };
+      const place = served.places.get(part.id) ?? {
+        ...(await placeOf(this.#host, part, served.engine)),
+        isSpare,
+      };
       served.places.set(part.id, place);
       const lists = join(marksFolder(place), `for-${served.order.to.indexOf(call.from)}`);
       const offer = { from: served.order.from, place, lists };
