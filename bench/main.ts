@@ -6,7 +6,7 @@ import { say } from "./runtime/machine.ts";
 
 /**
  * Measures the figures of docs/performance.md on this build, one benchmark after the other. Needs
- * root and a quiet machine, and takes one to two hours. Fails if a part fails or misses a goal.
+ * root and a quiet machine, and takes two to three hours. Fails if a part fails or misses a goal.
  *
  *     npm run bench -- [PART…]
  *
@@ -20,6 +20,7 @@ const PARTS: Readonly<Record<string, string>> = {
   stack: "compare:swarm -- --only large --sizes 20,200",
   compose: "bench:take-over",
   clone: "bench:data -- --only clone --large-mb 2000",
+  data: "bench:data -- --only operations",
   plug: "bench:plug -- --faults power",
   mirror: "bench:mirror",
   "sick-servers": "bench:plug -- --faults sick --builds this",

@@ -36,23 +36,18 @@ export class Postgres {
     this.#home = lab.server(1);
   }
 
-  /** Starts it if it does not run yet, and gives it tables of about this size. */
+  /** Starts it if it does not run yet, and gives it tables of about this size. Its log is extra. */
   async fill(sizeMb: number): Promise<void> {
     if (this.#sizeMb === sizeMb) return;
     if (this.#sizeMb === null) {
       await importShopImages(this.#lab.laptop);
       await deploy(this.#lab, JOB, SERVICE, PGDATA);
       await this.#ready();
-      // Without these, the filling would write everything twice, and leave a large log.
-      for (const setting of ["max_wal_size = 80", "wal_level = minimal", "max_wal_senders = 0"])
-        await this.#sql(`alter system set ${setting}`);
-      await this.#restart();
     }
     this.#sizeMb = sizeMb;
     await this.#exec(
       `pgbench -iq -s ${Math.max(1, Math.round((sizeMb - SIZE_MB.empty) / SIZE_MB.step))}`,
     );
-    await this.#sql("checkpoint");
   }
 
   async measureMove(): Promise<void> {

@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { type NodeProcess, until } from "../../test/fixtures/node-process.ts";
 import { ProcessCluster } from "../../test/fixtures/process-cluster.ts";
+import { install } from "../installation.ts";
 import type { FailoverContender, FailoverMember } from "./probe.ts";
 
 const NODES = 3;
@@ -8,7 +9,7 @@ const WHOLE_MS = 60_000;
 const END_MS = 10_000;
 export const WRITE_MS = 10_000;
 
-/** Three complete orch nodes. Requests go through the public HTTP API. */
+/** Three installed orch nodes. Requests go through the public HTTP API. */
 export class OrchFailover implements FailoverContender {
   readonly name = "orch";
   readonly cluster: ProcessCluster;
@@ -16,7 +17,7 @@ export class OrchFailover implements FailoverContender {
 
   static async start(parent: string | null): Promise<OrchFailover> {
     const options = { nodes: NODES, flags: [], parent, places: null, docker: null };
-    return new OrchFailover(await ProcessCluster.start(options));
+    return new OrchFailover(await ProcessCluster.start({ ...options, launcher: await install() }));
   }
 
   private constructor(cluster: ProcessCluster) {

@@ -6,6 +6,7 @@ import { type NodeProcess, until } from "../../test/fixtures/node-process.ts";
 import { killTasks } from "../../test/fixtures/orch-process.ts";
 import { ProcessCluster } from "../../test/fixtures/process-cluster.ts";
 import { writeTo } from "../failover/orch.ts";
+import { install } from "../installation.ts";
 import { firstAccepted } from "./accepted.ts";
 import {
   type LossContender,
@@ -34,7 +35,7 @@ interface Arena {
   readonly downs: Map<NodeProcess, number>;
 }
 
-/** Complete orch nodes, each a process in its own network namespace. */
+/** Installed orch nodes, each a process in its own network namespace. */
 export class OrchNodeLoss implements LossContender {
   readonly name = "orch";
   readonly #namespaces: Namespaces;
@@ -125,6 +126,7 @@ export class OrchNodeLoss implements LossContender {
       parent: this.#parent,
       places: this.#namespaces.places.slice(0, this.#nodes),
       docker: null,
+      launcher: await install(),
     });
     this.#arena = { cluster, events: new Events(cluster.nodes), downs: new Map() };
     return this.#arena;

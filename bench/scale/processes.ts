@@ -20,8 +20,6 @@ const HEAR_MS = 500;
 const JOBS = 10;
 const SERVICES_PER_JOB = 10;
 export const SERVICES: number = JOBS * SERVICES_PER_JOB;
-/** An update replaces the tasks of each service in this many turns. */
-const UPDATE_TURNS = 4;
 /** So many nodes fail at once, but at most a fifth of all. */
 const LOST = 10;
 
@@ -112,9 +110,7 @@ async function measure(fleet: Fleet, { tasks, batch }: Options): Promise<number>
 }
 
 async function deploy(node: NodeProcess, { tasks, image }: Wanted): Promise<void> {
-  const replicas = tasks / SERVICES;
-  const update = { parallelism: Math.ceil(replicas / UPDATE_TURNS) };
-  const service = { image, deploy: { replicas, update_config: update } };
+  const service = { image, deploy: { replicas: tasks / SERVICES } };
   const names = Array.from({ length: SERVICES_PER_JOB }, (_, i) => `service-${i}`);
   const services = Object.fromEntries(names.map((name) => [name, service]));
   for (let i = 0; i < JOBS; i++) await node.put(`job-${i}`, { services });
