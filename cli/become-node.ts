@@ -9,6 +9,11 @@ export const NODE_FLAGS: readonly string[] = [
   // V8 never sets the heap's limit lower than this. Buffers count against that limit, so a
   // transfer would otherwise spend half of its processor time on full collections.
   "--initial-old-space-size=96",
+  // V8 drops the compiled code of a function that has not run for so many full collections. The
+  // usual six never pass on a quiet node, which would keep all the code of its start.
+  "--bytecode-old-age=2",
+  // node/machine/heap.ts calls the C library, and Node.js would warn of that in the node's log.
+  "--disable-warning=ExperimentalWarning",
 ];
 
 /** The commands of `orch node` that run or stop a node. node/main.ts reads their flags. */

@@ -13,12 +13,12 @@ const [PAUSE, WAITS] = [".".repeat(14), "w".repeat(14)];
 
 function settled(): HeapPolicy {
   const policy = new HeapPolicy();
-  expect(steps(policy, `${PAUSE}...`, 100)).toBe(`${WAITS}ccw`);
+  expect(steps(policy, `${PAUSE}....`, 100)).toBe(`${WAITS}cccw`);
   return policy;
 }
 
 test("a node collects only after a burst has ended, and not in its short pauses", () => {
-  expect(steps(settled(), `B${PAUSE}B${PAUSE}....`, 200)).toBe(`w${WAITS}w${WAITS}ccww`);
+  expect(steps(settled(), `B${PAUSE}B${PAUSE}....`, 200)).toBe(`w${WAITS}w${WAITS}cccw`);
 });
 
 test("a burst that left nothing behind costs no collection", () => {
@@ -31,5 +31,5 @@ test("slow growth is collected too, counted from the smallest size", () => {
 });
 
 test("collections that keep the node busy and free nothing do not go on for ever", () => {
-  expect(steps(settled(), `.B${PAUSE}.B${PAUSE}..`, 200)).toBe(`cw${WAITS}cw${WAITS}ww`);
+  expect(steps(settled(), `${`.B${PAUSE}`.repeat(3)}..`, 200)).toBe(`${`cw${WAITS}`.repeat(3)}ww`);
 });

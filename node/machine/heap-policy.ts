@@ -6,8 +6,8 @@ const BUSY_SHARE = 0.3;
 const CALM_LOOKS = 15;
 /** A collection is worth its time if the process has grown by this factor since the last one. */
 const GROWTH = 1.05;
-/** The first collection finds the garbage, and the second one closes the gaps that it has left. */
-const COLLECTIONS = 2;
+/** The first collection finds garbage, the second unused code, and the third closes the gaps. */
+const COLLECTIONS = 3;
 
 export type HeapStep = "wait" | "collect";
 

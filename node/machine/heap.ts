@@ -17,13 +17,18 @@ const BAIT_BYTES = 65 << 20;
 export function tendHeap(lookMs: number = LOOK_MS): void {
   const policy = new HeapPolicy();
   let before = performance.eventLoopUtilization();
+  let isCollecting = false;
   every(lookMs, () => {
+    // A collection also frees memory of the C library, but only some time after it has begun.
+    if (isCollecting) trimAllocator();
+    isCollecting = false;
     const bytes = residentBytes();
     if (bytes === null) return;
     const now = performance.eventLoopUtilization();
     const { utilization } = performance.eventLoopUtilization(now, before);
     before = now;
-    if (policy.look(utilization, bytes) === "collect") startCollection();
+    isCollecting = policy.look(utilization, bytes) === "collect";
+    if (isCollecting) startCollection();
   });
 }
 
@@ -48,4 +53,18 @@ function startCollection(): void {
   } finally {
     setFlagsFromString("--no-memory-saver-mode");
   }
+}
+
+/**
+ * By itself, the C library gives back only the end of its heap. The gaps that V8's compilers and
+ * small buffers leave would stay for ever.
+ */
+function trimAllocator(): void {
+  // Only glibc has this function.
+  orNull(() => {
+    using library = process.getBuiltinModule("node:ffi").dlopen(null, {
+      malloc_trim: { arguments: ["uint64"], return: "int32" },
+    });
+    return library.functions.malloc_trim(0n);
+  });
 }
