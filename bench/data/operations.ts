@@ -178,7 +178,7 @@ class Trial {
       await this.#contest("restore", {
         command: `volume restore -y ${job}_v0`,
         tool: "restic restore",
-        byHand: [home, `${restic} restore latest --target /var/by-hand`],
+        byHand: [home, `${restic} restore latest --sparse --target /var/by-hand`],
         starts: [home, job],
       });
     } finally {

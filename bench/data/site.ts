@@ -6,6 +6,7 @@ import { installOrch, packCheckout } from "../../test/fixtures/servers/orch.ts";
 import type { Server } from "../../test/fixtures/servers/server.ts";
 import { run } from "../../test/fixtures/switch.ts";
 import { need } from "../../test/needs/need.ts";
+import { restic18Program } from "../../test/needs/newer.ts";
 import { say } from "../runtime/machine.ts";
 
 /* The cluster of the benchmark. Each job has the one volume `data`. */
@@ -25,7 +26,9 @@ export async function formCluster(lab: Lab): Promise<void> {
   const [file] = await Promise.all([packCheckout(lab.folder), third?.powerOn()]);
   await Promise.all([
     installOrch(lab.laptop, file),
-    ...lab.servers.map((each) => each.install("rsync", "restic")),
+    ...lab.servers.map((each) => each.install("rsync")),
+    // This is the restic of Debian 13. That of Debian 12 cannot restore a file with its holes.
+    ...lab.servers.map((each) => each.put(restic18Program(), "/usr/local/bin")),
   ]);
   await lab.laptop.sh(`orch node add ${lab.servers.map(({ name }) => `root@${name}`).join(" ")}`);
 }

@@ -2,11 +2,11 @@ import { realpath, rename } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { present } from "../../../lib/assert.ts";
 import { sum } from "../../../lib/collections.ts";
-import { fault, OrchError } from "../../../lib/errors.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { requireClearWay } from "../../../runtime/data/install.ts";
 import { isWithin } from "../../../runtime/data/paths.ts";
 import type { Place } from "../../../runtime/data/places.ts";
-import { keepingReserve, requireRoom } from "../../../runtime/data/room.ts";
+import { isOutOfRoom, keepingReserve, requireRoom } from "../../../runtime/data/room.ts";
 import { hasSelinux } from "../../../runtime/data/selinux.ts";
 import {
   captureFolder,
@@ -132,7 +132,12 @@ export async function downloadData(
     );
     const write = (signal: AbortSignal): Promise<void> =>
       restoreParts({ ...access, signal }, run, onWritten);
-    await keepingReserve([first], access.signal, write, free);
+    await keepingReserve([first], access.signal, write, free).catch((error: unknown) => {
+      if (!fillsHoles || !isOutOfRoom(error) || !run.some(({ saved }) => saved.hasHoles))
+        throw error;
+      const hint = `Free some space, or keep the holes of sparse files, which this restic fills. ${newerResticHint("0.15")}`;
+      throw new OrchError({ ...faultOf(error), hint }, error);
+    });
     for (const { place, incoming } of run)
       bytes[place.part.id] = await treeBytes(incoming, access.signal);
   }

@@ -1,10 +1,10 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { outputOf } from "../../../io/programs.ts";
 import { present } from "../../../lib/assert.ts";
-import { OrchError } from "../../../lib/errors.ts";
+import { faultOf, OrchError } from "../../../lib/errors.ts";
 import type { Place } from "../../../runtime/data/places.ts";
 import { captureFolder, dataIn, incomingFolder, sealOf } from "../../../runtime/data/store.ts";
 import type { OrderOf, Part } from "../../../state/data/records.ts";
@@ -181,6 +181,20 @@ describe.each(RESTICS)("with %s", (_name, find) => {
     expect(await sh(join(folder, "c"), look)).toBe(`2\n2\n${20 * 2 ** 20}\n`);
     const runs = (await isResticBefore(access, "0.15")) ? "3\n" : "2\n";
     expect(await sh(folder, "grep -c restore calls")).toBe(runs);
+  });
+
+  test("a sparse file returns to a disk that is shorter, or the failure names restic", async () => {
+    await sh(folder, "mkdir small; mount -t tmpfs -o size=8M tmpfs small");
+    onTestFinished(async () => void (await sh(folder, "umount small")));
+    // The reserve of a real disk lasts until the node has noticed it.
+    wrapRestic(scriptWith('"$@" || exit; [ $(stat -f -c %a small) -gt 0 ] || exec sleep 60'));
+    const outcome = await download(placeOn("small")).then(
+      (data) => sh(data, "stat -c %s sparse"),
+      (error: unknown) => faultOf(error).hint,
+    );
+    wrapRestic("");
+    const isOld = await isResticBefore(access, "0.15");
+    expect(outcome).toMatch(isOld ? /holes.*restic 0\.15 or later/ : String(20 * 2 ** 20));
   });
 
   test("a download fails if the install could not follow it", async () => {
