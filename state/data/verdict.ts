@@ -137,6 +137,8 @@ function isPatient(state: DataState, { request, source }: DataOperation): boolea
   });
 }
 
+export const JOB_REMOVED: Fault = fault("conflict", "The job was removed", "");
+
 function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis): Verdict {
   const { request, source, phase, phaseAtMs, dataAtMs, isScheduled, results } = operation;
   const node = source === null ? undefined : state.nodes.get(source);
@@ -150,7 +152,7 @@ function snapshotVerdict(state: DataState, operation: DataOperation, now: Millis
   const failure = obstacleOf(state, operation) ?? results[0]?.failure;
   if (failure) return fail(failure);
   if (request.kind === "snapshot" && !state.jobs.has(request.snapshot.job))
-    return fails("The job was removed", "");
+    return fail(JOB_REMOVED);
   if (isStandingBy(operation)) return { kind: "wait", reason: "the deployment" };
   const isWorking = awaited(operation).length > 0;
   if (!isWorking && phase === "capture") return GO;

@@ -9,7 +9,7 @@ import { pinnedTo } from "../../../test/fixtures/node-names.ts";
 import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { ON_NETWORK } from "../../data/lineage.ts";
 import { isLastResort } from "../../data/risk.ts";
-import { SNAPSHOT_MS } from "../../data/verdict.ts";
+import { SNAPSHOT_MS, verdictOn } from "../../data/verdict.ts";
 import { restoreScope } from "../../job-snapshots/restore-scope.ts";
 import { AUTOMATIC, releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
@@ -495,6 +495,28 @@ test.each<[string, (cluster: DiskCluster) => DiskCluster]>([
   expect(retry(cluster.deploy(v("spoils", REQUIRED))).data()).toBe("v1");
   cluster.answers.clear();
   expect([retry(cluster).data(), cluster.saved]).toEqual(["v1 spoils", ["v1"]]);
+});
+
+test.each([
+  ["v1", "v1"],
+  ["v2", "v1 v2"],
+])("a job that returns as %s does not fail for the snapshot of its removed self", (image, data) => {
+  const cluster = new DiskCluster(v("v1"));
+  cluster.answers.set("prepare", null);
+  cluster.deploy(v("v2")).apply({ kind: "job-remove", job: "j", force: true });
+  for (const task of cluster.live("j")) cluster.report(task, "stopped");
+  cluster.pass();
+  const operation = present(cluster.open[0], "the snapshot is still open");
+  const verdict = verdictOn(cluster.state, operation, cluster.now);
+  expect(verdict).toMatchObject({ failure: { message: "The job was removed" } });
+  // The manager has proposed that failure, but the new job is logged first.
+  cluster.apply({ ...jobPut("j", v(image)), caller: idOf("a") });
+  const { id, phase, targets } = operation;
+  cluster.apply({ kind: "data-step", operation: id, phase, targets, failure: verdict.failure });
+  cluster.answers.clear();
+  expect(cluster.run().state.deploymentOf("j")?.end).toBeNull();
+  expect([cluster.images, cluster.data()]).toEqual([image, data]);
+  expect(cluster.saved).toEqual(["v1"]);
 });
 
 test("an automatic recovery does not wait for a snapshot on the dead node", () => {

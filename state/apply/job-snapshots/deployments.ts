@@ -9,7 +9,7 @@ import {
   type Snapshot,
 } from "../../job-snapshots/snapshots.ts";
 import { areWorking } from "../../data/provenance.ts";
-import { isDemanded, verdictOn } from "../../data/verdict.ts";
+import { isDemanded, JOB_REMOVED, verdictOn } from "../../data/verdict.ts";
 import { type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { drop } from "../data/kept-data.ts";
@@ -141,6 +141,10 @@ export function applyDataStep(
   const stored = tables.dataOperations.rows.get(step.operation);
   if (stored?.phase !== step.phase || !isOpen(stored)) return UNCHANGED;
   const { request, phase } = stored;
+  // The job has been run again since the proposal, and this failure would call its release off.
+  const isBack = request.kind === "snapshot" && tables.jobs.rows.has(request.snapshot.job);
+  if (tables.cluster.featureLevel >= 5 && isBack && same(step.failure, JOB_REMOVED))
+    return UNCHANGED;
   const operation = phase === "queued" ? { ...stored, targets: step.targets } : stored;
   const restored = request.kind === "recover" && phase === "stop" ? request.snapshot : undefined;
   return takeStep({
