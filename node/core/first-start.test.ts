@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
+import { BOOT_WAIT_MS } from "../../runtime/worker/boot.ts";
 import { openRollout } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, type Task } from "../../state/tasks/task.ts";
@@ -257,7 +258,33 @@ function killWhileOrchIsDown(scene: Scene): void {
   power.boot("b", false);
 }
 
-test.for([rebootThenCrash, killWhileOrchIsDown])("a rollback after %o warns", (outage) => {
+/** The task starts again before its node finds the manager, and so is reinstated. */
+function alone(outage: (scene: Scene) => void): (scene: Scene) => void {
+  return (scene) => {
+    outage(scene);
+    scene.world.lose = ({ from, to }) => from !== to;
+    scene.world.pass(BOOT_WAIT_MS + 1_000);
+    scene.world.lose = () => false;
+  };
+}
+
+function rebootAloneThenCrash(scene: Scene): void {
+  alone(reboot)(scene);
+  scene.world.pass(15_000);
+  crash(scene);
+}
+
+test("a kill while orch is down fails the deployment, like a reboot", () => {
+  const scene = preparing(true, "at-least-one");
+  expect(outcomeAfter(scene, killWhileOrchIsDown)).toEqual([false, "failed", ["start-cut-off"]]);
+  expect(scene.deployment.failure?.cause).toContain("may be incomplete");
+});
+
+test.for([
+  ["a reboot and a crash", rebootThenCrash],
+  ["a reboot without a manager and a crash", rebootAloneThenCrash],
+  ["a kill while orch is down, and a start without a manager", alone(killWhileOrchIsDown)],
+] as const)("a rollback after %s warns", ([, outage]) => {
   const scene = preparing(true, "at-least-one");
   outage(scene);
   scene.world.pass(30_000);

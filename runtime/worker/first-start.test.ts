@@ -28,7 +28,7 @@ describe.each<[string, () => WorkerBench]>([
     "a recovery from a loss of power",
     () => {
       const bench = begun().seen("running", PASSES).after(3_600_000).reborn();
-      bench.list(status("exited", { startedAtMs: T0, exitCode: 255 }));
+      bench.list(status("exited", { startedAtMs: T0, exitCode: 255 })).granted(10_000);
       return bench.seen("running", { ...FAILS, startedAtMs: bench.now }).ended("start");
     },
   ],

@@ -10,6 +10,7 @@ import {
   WorkerBench,
 } from "../../test/fixtures/worker-bench.ts";
 import type { ContainerSpec } from "../engine.ts";
+import { BOOT_WAIT_MS } from "./boot.ts";
 import type { Assignment } from "./checkpoint.ts";
 
 type Part = Partial<ContainerSpec>;
@@ -94,7 +95,8 @@ describe.each([
     new WorkerBench()
       .running({ container })
       .reborn()
-      .list(...own, { ...unknown, task: NEXT });
+      .list(...own, { ...unknown, task: NEXT })
+      .after(BOOT_WAIT_MS);
 
   test("waits while an unknown container runs, which may be its successor", () => {
     const bench = restored();

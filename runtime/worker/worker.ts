@@ -5,6 +5,7 @@ import { IndexedMap } from "../../state/collections/indexed-map.ts";
 import type { TaskReport } from "../../state/tasks/task.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
 import type { ContainerStatus, EngineStep, OtherContainer, StepOutcome } from "../engine.ts";
+import { BootWait } from "./boot.ts";
 import { StartPlaces } from "./start-places.ts";
 import { type LeasedTask, type LeaseGuard, WorkerLease } from "./lease.ts";
 import { beginProbe, endProbe, holdsStop, probeAtMs } from "./probes.ts";
@@ -96,6 +97,7 @@ export class Worker {
   /** The last checkpoint, and how many more changes may follow before the next whole one. */
   #saved: { readonly checkpoint: WorkerCheckpoint; readonly changesLeft: number } | null = null;
   readonly #lease: WorkerLease;
+  readonly #boot: BootWait;
 
   /**
    * `memory` is the checkpoint from the node's disk, or null on a new node. `leaseUntilMs` is when
@@ -114,6 +116,7 @@ export class Worker {
       const remembered = reports.get(assignment.task) ?? null;
       this.#add(newTask(assignment.task, assignment, remembered));
     }
+    this.#boot = new BootWait(this.#tasks.values());
     for (const { task: id, graceMs } of options.memory?.ending ?? []) {
       // The process that was stopping this task is gone. `lastLeaseMs: 0` means that the task's
       // lease has expired, so the watchdog ends the task immediately.
@@ -268,13 +271,16 @@ export class Worker {
 
   /** Called when the node's lease is renewed until `untilMs`, or only that of `restartTasks`. */
   lease(untilMs: Millis, now: Millis, restartTasks?: readonly TaskId[]): WorkerOutput {
-    if (restartTasks === undefined) this.#lease.renew(untilMs);
-    else this.#lease.extend(restartTasks, untilMs);
+    if (restartTasks === undefined) {
+      this.#lease.renew(untilMs);
+      this.#boot.end();
+    } else this.#lease.extend(restartTasks, untilMs);
     return this.#settle(now);
   }
 
   /** Whether any assigned task needs a lease. */
   get needsLease(): boolean {
+    if (this.#boot.needsLease) return true;
     return this.#activeTasks().some(({ leased, assignment }) => leased && assignment !== null);
   }
 
@@ -447,11 +453,12 @@ export class Worker {
       if ((probeAtMs(task) ?? Infinity) <= now) steps.push(beginProbe(task, now));
       steps.push(...beginTest(task, now));
       wakeAtMs = earlier(wakeAtMs, testAtMs(task, now));
+      const bootMs = this.#boot.heldUntilMs(task, now);
       if (task.step !== null || holdsStop(task)) continue;
       refuseSecondStart(task, now);
       const kind = nextStep(task);
       const isDue = kind === "start" || kind === "create";
-      const heldMs = isDue ? heldUntilMs(task, findTool, now) : null;
+      const heldMs = isDue ? (bootMs ?? heldUntilMs(task, findTool, now)) : null;
       if (kind === null) {
         this.#finish(task, now);
       } else if (heldMs !== null) {

@@ -11,6 +11,7 @@ import {
   UNFINISHED_START,
   wasCutOff,
 } from "../../state/jobs/first-start.ts";
+import { reportCode } from "../../state/tasks/report-code.ts";
 
 /* Judges the new tasks of rollouts and moves. */
 
@@ -63,11 +64,18 @@ export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure
   if (trial !== undefined && hasExited && wasCutOff(task))
     return { slot, cause: "ended", detail: UNFINISHED_START };
   if (task.pause === "restart" || (trial !== undefined && hasExited))
-    return { slot, cause: state === "running" ? "ended" : "rejected", detail };
+    return { slot, cause: state === "running" ? "ended" : "rejected", detail: warning(task) };
   const isLate = trial !== undefined && !isUp(task) && now >= deadlineOf(task, terms);
   if (!isLate) return null;
   const isCutOff = isInFirstStart(task) && typeof detail === "string";
   return { slot, cause: "deadline", detail: isCutOff ? `${UNFINISHED_START}; ${detail}` : detail };
+}
+
+/** A worker reports a plain exit if it was an earlier task that was cut off. */
+function warning(task: Task): Task["message"] {
+  const { message, cutOffAtMs } = task;
+  const isUntold = cutOffAtMs !== undefined && reportCode(task) === "exited";
+  return isUntold && typeof message === "string" ? `${message}; ${UNFINISHED_START}` : message;
 }
 
 function isSuccess({ state, spec }: Task): boolean {

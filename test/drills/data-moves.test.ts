@@ -307,6 +307,7 @@ test("the shop recovers on request, and loses only the order after its copy", SL
 test("the old owner returns, runs no database, and keeps its data", SLOW, async () => {
   const { server, order } = death;
   const from = ledger.confirmed.length;
+  const stamp = `find /var/lib/docker/volumes/shop_db -newermt @${Math.floor(Date.now() / 1000)}`;
   await server.powerOn();
   await statusIs("ready", server);
   visitors.servers = servers;
@@ -316,6 +317,7 @@ test("the old owner returns, runs no database, and keeps its data", SLOW, async 
     await server.sh(`docker ps -q --filter volume=shop_db --filter volume=${LEDGER}_data`),
   ).toBe("");
   expect(ledger.confirmed.slice(from).filter(({ host }) => host === server.host)).toEqual([]);
+  expect(await server.sh(stamp), "the old database has not even started").toBe("");
 
   await laptop.sh(`orch volume recover shop_db --from ${server.name} --generation in-place --yes`);
   await expect

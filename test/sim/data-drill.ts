@@ -18,6 +18,7 @@ import type { SimWorld } from "./world.ts";
 const STEP_MS = 50;
 const STORM_MS = 120_000;
 const LONGEST_FAULT_MS = 45_000;
+const OFF_MS = 20_000;
 const EVERY_MS = 10_000;
 const FIRST = { volume: `${BANK}_ledger`, slot: 1 };
 const TARGET = {
@@ -90,6 +91,21 @@ export class DataDrill {
     ledger.failsPerMille = 0;
     this.#pass(this.#calmAtMs - world.queue.nowMs);
     this.#settle();
+    this.#bootAfterRecovery();
+    this.#settle();
+  }
+
+  /** The owner is switched off, and boots when the user has recovered its data elsewhere. */
+  #bootAfterRecovery(): void {
+    const [world, ledger, key] = [this.#world, this.#ledger, `${FIRST.volume}.1`];
+    const owner = world.running().find(({ id }) => id === ledger.state.volumes.get(key)?.node);
+    if (owner === undefined) return;
+    failMachine(world, owner, "power loss", OFF_MS);
+    for (let atMs = 0; atMs < OFF_MS; atMs += 1_000) {
+      const record = ledger.state.volumes.get(key);
+      if (record?.node === owner.id) this.#recover(record);
+      this.#pass(1_000);
+    }
   }
 
   #pass(ms: number): void {
@@ -114,7 +130,8 @@ export class DataDrill {
       const hasCopy =
         record !== undefined && copiesOf(state, record).some(({ atMs }) => atMs > sinceMs);
       const [open] = openOperations(state);
-      if (open === undefined && record?.isPartial) this.#recoverAgain(record);
+      // A recovery that has ended an install may fail too.
+      if (open === undefined && record?.isPartial) this.#recover(record);
       const missing = open
         ? `${open.id} is in ${open.phase}`
         : hasCopy
@@ -126,8 +143,8 @@ export class DataDrill {
     }
   }
 
-  /** A recovery that has ended an install may fail too. The user then follows `orch status`. */
-  #recoverAgain(record: VolumeRecord): void {
+  /** The user follows `orch status`. */
+  #recover(record: VolumeRecord): void {
     const { state, asked } = this.#ledger;
     // Its remedy is `orch volume recover` without flags, which takes this data.
     const point = pointsFor(state, record, datasetOf(state, record)).find((each) => each.isUsable);

@@ -5,9 +5,11 @@ import {
   IN_PLACE,
   type OrderOf,
 } from "../../state/data/records.ts";
+import type { TaskId } from "../../state/ids.ts";
 import { contains, type Content, type Contents, type Place } from "./data-content.ts";
 import type { DataDisk } from "./data-disk.ts";
 import { DataDisks } from "./data-disks.ts";
+import type { SimHost } from "./host.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
 
@@ -55,7 +57,7 @@ export class Ledger extends DataDisks {
               : `${spec.slot} ${spec.volumesSinceMs}`;
           const place = disk.live.get(name) ?? this.newPlace();
           disk.live.set(name, place);
-          this.#checkWriter(mount.target, place, spec.task, `${spec.task} on ${disk.host.id}`);
+          this.#checkWriter(mount.target, place, spec.task, disk.host);
           place.content = { before: place.content };
         }
     this.#checkCopies();
@@ -64,10 +66,11 @@ export class Ledger extends DataDisks {
         throw new Violation("no false break", `${name} counts as ${lineage.break ?? "replaced"}`);
   }
 
-  #checkWriter(mount: string, place: Place, task: string, who: string): void {
+  #checkWriter(mount: string, place: Place, task: TaskId, host: SimHost): void {
+    const who = `${task} on ${host.id}`;
     const home = this.#homes.get(mount) ?? place;
     if (place.operation <= home.operation && place !== home) {
-      if (this.#abandoned.get(place)?.has(task) === true) return;
+      if (this.#abandoned.get(place)?.has(task) === true && !host.boots.isBlind(task)) return;
       throw new Violation("one owner", `${who} writes to ${mount}, which has another owner`);
     }
     this.#homes.set(mount, place);

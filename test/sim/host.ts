@@ -22,6 +22,7 @@ import type { NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { calendar } from "../fixtures/calendar.ts";
 import { Away } from "./away.ts";
+import { Boots } from "./boots.ts";
 import { SimClocks } from "./clocks.ts";
 import { memberKeyOf } from "../fixtures/secrets.ts";
 import { SimDisk } from "./disk.ts";
@@ -89,6 +90,7 @@ export class SimHost {
    */
   life = 0;
   powerLosses = 0;
+  readonly boots: Boots = new Boots();
   isPaused = false;
   /** Inputs that arrived while the process was paused. */
   #backlog: NodeInput[] = [];
@@ -166,6 +168,7 @@ export class SimHost {
     this.life += 1;
     const { life } = this;
     this.clocks.processBegins();
+    this.boots.begin(this.machine, this.now());
     // Sometimes an operator restarts the node with other flags.
     if (life > 1 && this.#prng.chance(200)) {
       this.facts = { ...this.facts, publishAddress: `127.0.0.${this.#prng.between(1, 9)}` };
@@ -375,6 +378,7 @@ export class SimHost {
         const { life } = this;
         const { step } = effect;
         const task = step.kind === "create" ? step.spec.task : step.task;
+        this.boots.performs(step, () => this.node?.local().managerAgeMs !== null, this.now());
         this.link.perform(step, (outcome) => {
           if (this.life !== life) return;
           this.#world.queue.after(0, () => {

@@ -163,8 +163,8 @@ export class MirrorMachine implements KeeperHost, OrderHost {
     const before = (mount?.files ?? this.#usual).get(liveKey(place)) ?? null;
     const write = { before, branch: before?.branch ?? 0 };
     // Outside a mirror, nothing stops a node that is only cut off when a user restores elsewhere.
-    if (set === undefined && this.#isLost(task) && this.ledger.isReplaced(liveKey(place), write))
-      return;
+    const isCutOff = set === undefined && this.#isLost(task) && !this.host.boots.isBlind(task);
+    if (isCutOff && this.ledger.isReplaced(liveKey(place), write)) return;
     this.#write(mount, liveKey(place), write);
     const { counts } = this.ledger;
     const count = (): void => void counts.set(target, (counts.get(target) ?? 0) + 1);
