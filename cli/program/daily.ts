@@ -17,6 +17,7 @@ export function addDown(program: Command): void {
     .argument("[job]", "the job (default: that of this folder)")
     .option("-v, --volumes", "also delete the job's volumes; lists them and asks first")
     .option("-y, --yes", "do not ask; without a terminal, -v needs this")
+    .option("--ignore-compose", "even if Compose would then find files from before the mirror")
     .action(async (job: string | undefined, flags: DownFlags, command: Command) => {
       const { down } = await import("../commands/jobs/down.ts");
       await withContext(command, (context) => down(context, job, flags));

@@ -16,7 +16,7 @@ import { nameSchema } from "../../state/schemas/services/service.ts";
 import { volumeRecordSchema } from "../../state/schemas/data/volume.ts";
 import { count, faultSchema, problemSchema, shape, time, writeSchema } from "../common.ts";
 import { imageAdviceSchema, imageQuestionSchema } from "./image-advice.ts";
-import { backupKeySchema, jobParams, NAME_SCHEMA, QUERY, WRITE_QUERY } from "../input.ts";
+import { backupKeySchema, flag, jobParams, NAME_SCHEMA, QUERY, WRITE_QUERY } from "../input.ts";
 import { listOf, one, read, write } from "../route.ts";
 import { specInputSchema, submissionParams, submissionSchema } from "./submission.ts";
 import {
@@ -309,7 +309,12 @@ export const JOB_ROUTES = {
     path: "/v1/jobs/{name}",
     summary: "Removes a stopped job with its tasks; with force, also a job that runs",
     params: jobParams,
-    query: WRITE_QUERY.extend({ force: QUERY.force }),
+    query: WRITE_QUERY.extend({
+      force: QUERY.force,
+      ignoreCompose: flag
+        .optional()
+        .describe("Even if Compose would then find files from before the mirror"),
+    }),
     faults: ["not-found", "conflict"],
   }),
   restoreJob: write({

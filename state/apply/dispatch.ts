@@ -27,7 +27,7 @@ import {
   applyConfigRestore,
 } from "./configs/configs.ts";
 import { withFoundPaths } from "./data/found-paths.ts";
-import { applyJobRemove } from "./jobs/removal.ts";
+import { applyAskedRemoval } from "./jobs/removal.ts";
 import { applyJobVerb, applyTaskRestart } from "./jobs/verbs.ts";
 import { applyJobPut, applyJobStart, applyJobStop, applyTaskStop } from "./jobs/jobs.ts";
 import {
@@ -184,7 +184,7 @@ function applyKind(tables: Tables, command: Command, change: Change): Outcome {
     case "job-start":
       return applyJobStart(tables, command, change);
     case "job-remove":
-      return applyJobRemove(tables, command, change);
+      return applyAskedRemoval(tables, command, change);
     case "job-restore":
       return applyIsolatedRestore(tables, withRestoredRights(tables, command), change);
     case "job-scale":

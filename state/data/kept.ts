@@ -1,7 +1,8 @@
 import type { NodeId } from "../ids.ts";
 import { nodeOfVolume } from "../indexes.ts";
 import { mayFindDataOf } from "./heir.ts";
-import { lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
+import { STACK_LABEL } from "../swarm/names.ts";
+import { isInHome, lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
 import {
   type DataState,
   IN_PLACE,
@@ -115,4 +116,18 @@ export function hasOutdated(state: DataState, volume: VolumeId, node: NodeId): b
   return state.keptData
     .where(nameOfKept, volume.name)
     .some((row) => member !== undefined && isLeft(row) && mayFindDataOf(state, member, row));
+}
+
+/** Whether the data is in a folder or a storage of the user, which orch never empties. */
+export function isUsersFolder(
+  row: Pick<KeptData, "job" | "name"> & Partial<Pick<KeptData, "parts" | "staysOnDisk">>,
+): boolean {
+  if (row.staysOnDisk) return true;
+  if (pathOf(row) !== null) return !isInHome(row.job, row.name);
+  const [part] = row.parts ?? [];
+  if (part?.kind !== "volume") return false;
+  // No job has created an external volume, so it has no such label.
+  if (!(STACK_LABEL in part.labels)) return true;
+  if (part.driver === null) return false;
+  return !isInHome(row.job, `${row.job}:${part.driver.options["device"]}`);
 }

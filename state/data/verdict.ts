@@ -244,6 +244,10 @@ export function obstacleOf(state: DataState, operation: DataOperation): Fault | 
     dataset.some((each) => !records.includes(each))
   )
     return fault("conflict", "The services have got other volumes meanwhile", "Try again.");
+  // Compose may use the plain files next, so they must stay the current ones.
+  const isEntering = request.kind === "move" && request.isMirrored === true;
+  if (isEntering && records.every((each) => usesOf(state, each).every(({ job }) => job.removing)))
+    return fault("conflict", "The job was removed", "");
   const needed = [
     ...(source === null || isRescue(operation) ? [] : [source]),
     ...(request.kind === "copy" ? [] : targets),

@@ -238,9 +238,15 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("job-start"), job: text, service: text.nullable(), stamp }),
   /**
    * Removes a job with its tasks and their containers. If the job was not stopped, the command is
-   * refused unless `force` is set, which stops the job first.
+   * refused unless `force` is set, which stops the job first. `ignoresCompose` removes it even if
+   * Compose would then find files from before its mirror.
    */
-  z.object({ kind: z.literal("job-remove"), job: text, force: z.boolean() }),
+  z.object({
+    kind: z.literal("job-remove"),
+    job: text,
+    force: z.boolean(),
+    ignoresCompose: since(5, z.literal(true).optional()),
+  }),
   /**
    * Creates a job from a backup, with its version and its stopped services. Refused if a job with
    * this name exists, unless it is the same job and was stopped.

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
 import { SLOW, SOON } from "../fixtures/databases/drill.ts";
 import { mirrored } from "../fixtures/databases/mirrors.ts";
 import { installS3, REPOSITORY, SECRETS, startS3 } from "../fixtures/shop/s3.ts";
@@ -125,4 +126,60 @@ test("a clone has its own files, and a renamed job its own mirror", SLOW, async 
   await mirrored(lab, "journal_data");
   await sh("orch down -v -y notes");
   await expect.poll(() => files("journal").catch(String), SOON).toBe("first logo plain");
+});
+
+const PROJECT = `services:
+  app:
+    image: debian:13-slim
+    command: sleep infinity
+    init: true
+    volumes: [data:/data, ./uploads:/uploads]
+volumes: { data: }`;
+
+function write(word: string): string {
+  return `sh -c 'echo ${word} | tee /data/a /uploads/b; sync'`;
+}
+
+test("Compose gets its project back only with the writes since the mirror", SLOW, async () => {
+  const one = lab.server(1);
+  const there = (script: string): Promise<string> => one.sh(`exec 2>&1; cd /root/diary; ${script}`);
+  const setMirror = (isOn: boolean): Promise<string> =>
+    there(`sed -i /^x-orch/d compose.yaml
+      echo 'x-orch: { data: { mirror: ${isOn} } }' >>compose.yaml; orch run`);
+  await laptop.sh("docker save debian:13-slim | ssh root@s1 docker load");
+  await one.sh(
+    'mkdir -p /root/diary/uploads; cd /root/diary; echo "$(cat)" >compose.yaml',
+    PROJECT,
+  );
+  await there(`docker compose up -d; docker compose exec -T app ${write("old")}`);
+  await there("orch run --take-over");
+  await setMirror(true);
+  const { mirror } = await mirrored(lab, "diary_data");
+  await there(`orch exec diary.app ${write("new")}`);
+  for (const command of ["orch down", "orch down -v -y", "orch job rm --force diary"])
+    expect(await there(`! ${command}`)).toContain("first run the job without `mirror`");
+  expect(await there("! docker compose up -d")).toContain("Conflict");
+
+  await there(`orch volume move diary_data ${mirror.name}`);
+  await mirrored(lab, "diary_data");
+  const [, move] = /run `(orch volume move .*? s1)`/.exec(await there("! orch down")) ?? [];
+  await there(present(move, "the refusal names the move"));
+  await setMirror(false);
+  await there("orch down; docker compose up -d");
+  expect(await there("docker compose exec -T app cat /data/a /uploads/b")).toBe("new\nnew");
+});
+
+test("a deletion needs no way back to Compose if it also takes the old files", SLOW, async () => {
+  const one = lab.server(1);
+  const there = (script: string): Promise<string> => one.sh(`exec 2>&1; cd /root/memo; ${script}`);
+  const file = PROJECT.replace(", ./uploads:/uploads", "");
+  await one.sh('mkdir /root/memo; cd /root/memo; echo "$(cat)" >compose.yaml', file);
+  await there(`docker compose up -d; orch run --take-over
+    echo 'x-orch: { data: { mirror: true } }' >>compose.yaml; orch run`);
+  const { mirror } = await mirrored(lab, "memo_data");
+  await there(`orch volume move memo_data ${mirror.name}`);
+  expect(await there("! orch down -v -y")).toContain("orch volume move memo_data s1");
+  await mirrored(lab, "memo_data");
+  await there("orch volume move memo_data s1; orch down -v -y");
+  await expect.poll(() => one.sh("docker volume ls -q"), SOON).not.toMatch(/^memo_data$/m);
 });

@@ -9,7 +9,7 @@ import { convergence } from "./convergence.ts";
 import { placeOf } from "./data-content.ts";
 import { FAULTS, LOSSES, MirrorFaults, RUINS } from "./mirror-faults.ts";
 import { STEP_MS } from "./mirror-keeper.ts";
-import { liveKey, MirrorLedger } from "./mirror-ledger.ts";
+import { liveKey, MirrorLedger, type Write } from "./mirror-ledger.ts";
 import { MirrorMachine, type MirrorWorld, SHOP } from "./mirror-machine.ts";
 import { MirrorUser, ORDERS } from "./mirror-user.ts";
 import { Violation } from "./violation.ts";
@@ -37,6 +37,8 @@ export class MirrorDrill {
   /** The states of sets and operations that the drill has seen. */
   readonly #seen: Set<string> = new Set();
   #seenIndex = 0;
+  /** What the data has left in its usual place when it first moved into the mirror. */
+  readonly #originals: Map<MirrorMachine, Write> = new Map();
   readonly #around: MirrorWorld;
   #newest: ClusterState | null = null;
 
@@ -58,6 +60,10 @@ export class MirrorDrill {
     this.#settle();
     this.#user.wantsMirror = true;
     this.#settle();
+    for (const machine of this.#machines.values()) {
+      const write = machine.filesOf(undefined)?.get(liveKey(ORDERS));
+      if (write !== undefined) this.#originals.set(machine, write);
+    }
     for (const episode of prng.shuffle(["loss", "loss", "ruin", "manager", "forget"]).slice(0, 2)) {
       if (episode === "manager") this.#loseManager();
       else if (episode === "forget") this.#forget();
@@ -66,6 +72,7 @@ export class MirrorDrill {
     }
     this.#storm();
     this.#settle();
+    this.#goBackToCompose();
     this.#deleteAll();
     return true;
   }
@@ -221,6 +228,7 @@ export class MirrorDrill {
     });
     if (missing !== null) throw new Violation("liveness", missing);
     this.#ledger.giveUp((key) => key === liveKey(ORDERS));
+    this.#originals.clear();
   }
 
   #storm(): void {
@@ -267,12 +275,22 @@ export class MirrorDrill {
     this.#faults.begin(prng.pick(FAULTS), this.#on(victim), set, forMs);
   }
 
+  #goBackToCompose(): void {
+    this.#user.send({ kind: "job-remove", job: SHOP, force: true });
+    this.#pass(2_000);
+    if (this.#state.jobs.get(SHOP)?.removing === false) return;
+    for (const [machine, write] of this.#originals)
+      if (machine.filesOf(undefined)?.get(liveKey(ORDERS)) === write)
+        throw new Violation("the way back", `Compose would find outdated files on ${machine.id}`);
+  }
+
   /** A user who deletes all data of the job gets all disks back. */
   #deleteAll(): void {
     const missing = this.#await(() => {
       const [state, user] = [this.#state, this.#user];
       const records = [...state.volumes.values()].filter(({ job }) => job === SHOP);
-      if (state.jobs.has(SHOP)) user.send({ kind: "job-remove", job: SHOP, force: true });
+      if (state.jobs.has(SHOP))
+        user.send({ kind: "job-remove", job: SHOP, force: true, ignoresCompose: true });
       else if (openOperations(state).length === 0) {
         this.#ledger.giveUp(() => true);
         for (const { node, name, anonymous } of records)

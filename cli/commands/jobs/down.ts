@@ -15,6 +15,7 @@ import { confirmsStop } from "./stop.ts";
 export interface DownFlags {
   readonly volumes?: boolean;
   readonly yes?: boolean;
+  readonly ignoreCompose?: boolean;
 }
 
 /** `orch down [JOB] [-v]`: removes a job with its one-off commands, and with -v its volumes. */
@@ -55,8 +56,9 @@ export async function down(
   if (!isSure) return note("Nothing was removed.");
   const isTold = !context.json && !context.quiet;
   if (isTold && job === undefined) note(`There is no job ${name}.`);
-  if (survey === null) return jobRm(context, jobs, true);
-  await removeJobs(context, jobs);
+  if (survey === null) return jobRm(context, jobs, true, flags.ignoreCompose);
+  const keepsVolumes = kept.length + silent.length > 0;
+  await removeJobs(context, jobs, { ignoreCompose: flags.ignoreCompose === true, keepsVolumes });
   if (isTold)
     for (const line of [...jobs.map((each) => `Job ${each} was removed.`), ...kept]) note(line);
   if (isTold) await noteFolders(client, name);

@@ -20,12 +20,13 @@ export async function jobRm(
   context: CommandContext,
   names: readonly string[],
   force: boolean,
+  ignoreCompose = false,
 ): Promise<void> {
   const { client, json, quiet } = context;
   const refusals: Fault[] = [];
   const removing: string[] = [];
   for (const name of new Set(names)) {
-    const refusal = await begin(client, name, force);
+    const refusal = await begin(client, name, force, ignoreCompose);
     if (refusal === null) removing.push(name);
     else refusals.push(refusal);
   }
@@ -46,9 +47,18 @@ export async function jobRm(
 }
 
 /** Asks the cluster to remove a job. Returns the fault if the cluster refuses this job. */
-async function begin(client: Client, name: string, force: boolean): Promise<Fault | null> {
+async function begin(
+  client: Client,
+  name: string,
+  force: boolean,
+  ignoreCompose: boolean,
+): Promise<Fault | null> {
   try {
-    await client.remove("/v1/jobs/{name}", { name, force: force || undefined });
+    await client.remove("/v1/jobs/{name}", {
+      name,
+      force: force || undefined,
+      ignoreCompose: ignoreCompose || undefined,
+    });
     return null;
   } catch (error) {
     const reason = faultOf(error);
@@ -105,16 +115,28 @@ function noteVolumes(volumes: readonly VolumeView[]): void {
   );
   if (volumes.some(({ mirrorSet }) => mirrorSet !== undefined))
     note(
-      "Warning: Docker Compose would not find the mirrored data, only files from before the mirror. To give the project back, first run the job without `mirror`.",
+      "Docker Compose would not find the mirrored data. To use it there, first run the job without `mirror`.",
     );
 }
 
-/** Stops and removes jobs, and waits until they are gone. A missing job is no error. */
+/**
+ * Stops and removes jobs whose volumes are deleted next, and waits until they are gone. A missing
+ * job is no error. Throws OrchError `conflict` if files from before a mirror may outlast that.
+ */
 export async function removeJobs(
   { client, timeoutMs }: CommandContext,
   names: readonly string[],
+  {
+    ignoreCompose,
+    keepsVolumes,
+  }: { readonly ignoreCompose: boolean; readonly keepsVolumes: boolean },
 ): Promise<void> {
   const deadlineMs = performance.now() + (timeoutMs ?? WAIT_MS);
-  for (const name of names) await begin(client, name, true);
+  for (const name of names) {
+    const refusal = await begin(client, name, true, ignoreCompose);
+    if (refusal === null || !("outdatedOn" in refusal.details)) continue;
+    if (keepsVolumes || refusal.details["hasFolders"] === true) throw new OrchError(refusal);
+    await begin(client, name, true, true);
+  }
   for (const name of names) await untilGone(client, name, deadlineMs);
 }

@@ -3,8 +3,7 @@ import { nameOfVolume, nodeOfVolume } from "../../indexes.ts";
 import { hasStalled, inProgress } from "../../data/verdict.ts";
 import type { CommandOf } from "../../command.ts";
 import { partsOf } from "../../data/dataset.ts";
-import { liveAround, nameOfKept, nodeOfKept } from "../../data/kept.ts";
-import { pathOf } from "../../data/protection.ts";
+import { isUsersFolder, liveAround, nameOfKept, nodeOfKept } from "../../data/kept.ts";
 import {
   abandonedSince,
   type DataOperation,
@@ -23,9 +22,8 @@ import {
 import type { NodeId } from "../../ids.ts";
 import type { NodeRecord } from "../../nodes/node-record.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
-import { STACK_LABEL } from "../../swarm/names.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
-import { isInHome, type VolumeRecord } from "../../tasks/volume.ts";
+import type { VolumeRecord } from "../../tasks/volume.ts";
 import { predates } from "../../replay-rules.ts";
 import { placedIn, setsOfParts } from "../../data/mirror-sets.ts";
 
@@ -60,20 +58,6 @@ export function keptRow(
         generation: abandonedSince(record?.anonymous?.sinceMs ?? content.atMs),
       }),
   };
-}
-
-/** Whether the data is in a folder or a storage of the user, which orch never empties. */
-export function isUsersFolder(
-  row: Pick<KeptData, "job" | "name"> & Partial<Pick<KeptData, "parts" | "staysOnDisk">>,
-): boolean {
-  if (row.staysOnDisk) return true;
-  if (pathOf(row) !== null) return !isInHome(row.job, row.name);
-  const [part] = row.parts ?? [];
-  if (part?.kind !== "volume") return false;
-  // No job has created an external volume, so it has no such label.
-  if (!(STACK_LABEL in part.labels)) return true;
-  if (part.driver === null) return false;
-  return !isInHome(row.job, `${row.job}:${part.driver.options["device"]}`);
 }
 
 /** Has the node delete the data. A folder that the user has made is only forgotten. */
@@ -238,6 +222,8 @@ export function inheritKept(
   for (const row of tables.keptData.rows.where(nodeOfKept, removed)) {
     if (row.engineId !== engineId) continue;
     tables.keptData.remove(keptKey(row));
+    const record = tables.volumes.rows.get(keyOf(row));
+    if (record?.beforeMirror === removed) tables.volumes.put({ ...record, beforeMirror: id });
     const own = { ...row, node: id, nodeName: name };
     if (!tables.keptData.rows.has(keptKey(own)) && !liveAround(tables.data, own))
       tables.keptData.put(own);

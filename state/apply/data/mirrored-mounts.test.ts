@@ -180,7 +180,7 @@ test("a project that has moved on its node keeps its mirrored path", () => {
 
 test("a take-over is refused while the mirror has other data than Compose", () => {
   const cluster = mirrored(db());
-  cluster.apply({ kind: "job-remove", job: "j", force: true });
+  cluster.apply({ kind: "job-remove", job: "j", force: true, ignoresCompose: true });
   cluster.run();
   const mount = {
     kind: "named",

@@ -1,6 +1,7 @@
 import { sum } from "../../../lib/collections.ts";
 import type { Fault } from "../../../lib/errors.ts";
 import type { CommandOf } from "../../command.ts";
+import { outdatedOn } from "../../data/before-mirror.ts";
 import { copiesOf, keptInPlace, nodeOfDropped } from "../../data/kept.ts";
 import { awaited, dropOrder, orderId, recordsOf } from "../../data/orders.ts";
 import { protectionOf } from "../../data/protection.ts";
@@ -238,6 +239,9 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
   for (const [volume, record] of withRecords(tables, operation)) {
     if (record.node === target.id && !volume.isCovered) continue;
     const isSamePlace = record.node === target.id && record.mirrorSet === volume.into;
+    const origin = record.mirrorSet === undefined && {
+      beforeMirror: outdatedOn(tables.data, record)?.id ?? record.node,
+    };
     const copies = copiesOf(tables.data, record);
     // The date of a backup comes from another clock, so any copy may be newer.
     const newestMs = operation.request.kind === "restore" ? -Infinity : operation.dataAtMs;
@@ -282,7 +286,7 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
       lineage: installedLineage(tables, latest, operation, change),
     };
     const { mirrorSet: _mirrorSet, ...rest } = forgetLoss(tables, latest, isRescue(operation));
-    const place = volume.into !== undefined && { mirrorSet: volume.into };
+    const place = volume.into !== undefined && { mirrorSet: volume.into, ...origin };
     tables.putVolume({ ...rest, ...owner, ...place, ...content, ...lineage }, change, null);
   }
 }

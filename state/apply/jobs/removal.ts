@@ -5,8 +5,19 @@ import { CHANGED, type Outcome, refused, UNCHANGED } from "../../outcome.ts";
 import type { Change, Tables } from "../../tables/tables.ts";
 import { applyJobStop } from "./jobs.ts";
 import { dropCapture, noteAbandoned } from "../data/kept-data.ts";
+import { wayBackFault } from "../../data/before-mirror.ts";
 import { missingJob } from "../../jobs/missing-job.ts";
 import { pauseRepository } from "../git/runs.ts";
+
+/** A user may go back to Compose next, which the cluster's own removals never lead to. */
+export function applyAskedRemoval(
+  tables: Tables,
+  command: CommandOf<"job-remove">,
+  change: Change,
+): Outcome {
+  const refusal = command.ignoresCompose ? null : wayBackFault(tables.data, command.job);
+  return refusal === null ? applyJobRemove(tables, command, change) : refused(refusal);
+}
 
 /**
  * Begins to remove a job. The scheduler forgets its tasks as they end, and the job disappears with

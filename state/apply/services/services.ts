@@ -17,7 +17,7 @@ import type { Change, Tables } from "../../tables/tables.ts";
 import { applyConfigPut, checkSpace } from "../configs/configs.ts";
 import { checkImages, pinImages } from "../jobs/images.ts";
 import { joinOverlay } from "../overlay/job-overlay.ts";
-import { applyJobRemove } from "../jobs/removal.ts";
+import { applyAskedRemoval } from "../jobs/removal.ts";
 import { checkScale, replicasOfStep } from "../jobs/verbs.ts";
 import { stopTask } from "../stop-task.ts";
 import { checkExternal, missingNetwork } from "../overlay/networks.ts";
@@ -118,7 +118,8 @@ export function applyServiceRemove(
   if (!old || !service || tables.serviceRecords.of(job, name)?.createdVersion !== createdVersion)
     return refused(noSuchService(job, name));
   if (old.spec.services.length === 1) {
-    applyJobRemove(tables, { kind: "job-remove", job, force: true }, change);
+    const outcome = applyAskedRemoval(tables, { kind: "job-remove", job, force: true }, change);
+    if (outcome.kind === "refused") return outcome;
     return { kind: "done", changed: true, version: old.version };
   }
   const part = partOf(tables, old, service);

@@ -49,6 +49,8 @@ export const volumeRecordSchema = z.object({
     .optional(),
   /** Set if the data is in this set's file system. `node` is then the set's owner. */
   mirrorSet: since(5, mirrorSetIdSchema).optional(),
+  /** The node on which the data lay before it moved into a mirror. Its old files may stay there. */
+  beforeMirror: since(5, nodeIdSchema).optional(),
   /** Set from a change of owner until the node has put the data in place. */
   isPartial: z.literal(true).optional(),
   /** Set from a report that the node lacks the data, until a task or a capture finds some. */

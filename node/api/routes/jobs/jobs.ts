@@ -58,10 +58,11 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
     await requireFreePorts(params.name, runs, cluster);
     return { kind: "job-start", job: params.name, service, ...stamped };
   }),
-  removeJob: writes(({ params, query }) => ({
+  removeJob: writes(({ params, query }, { backend }) => ({
     kind: "job-remove",
     job: params.name,
     force: query.force ?? false,
+    ...(query.ignoreCompose === true && backend.featureLevel >= 5 && { ignoresCompose: true }),
   })),
   restoreJob: writes(async ({ cluster, params, body, stamped }) => {
     const { origin = null, contents, key, ...job } = body;

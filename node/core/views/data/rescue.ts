@@ -8,10 +8,9 @@ import {
   automaticStart,
   type RecoveryPoint,
 } from "../../../../scheduler/data/recovery.ts";
-import { isUsersFolder } from "../../../../state/apply/data/kept-data.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { type Dataset, datasetOf } from "../../../../state/data/dataset.ts";
-import { isKept, keptInPlace, keptOf } from "../../../../state/data/kept.ts";
+import { isUsersFolder, isKept, keptInPlace, keptOf } from "../../../../state/data/kept.ts";
 import { BREAK_WORDS } from "../../../../state/data/lineage.ts";
 import { awaited } from "../../../../state/data/orders.ts";
 import { protectionOf, wantsBackup } from "../../../../state/data/protection.ts";

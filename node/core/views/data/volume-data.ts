@@ -1,7 +1,12 @@
 import type { KeptView, VolumeDetails } from "../../../../contract/data/volume-data.ts";
-import { isUsersFolder } from "../../../../state/apply/data/kept-data.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
-import { liveAround, copiesOf, isKept, nameOfKept } from "../../../../state/data/kept.ts";
+import {
+  isUsersFolder,
+  liveAround,
+  copiesOf,
+  isKept,
+  nameOfKept,
+} from "../../../../state/data/kept.ts";
 import { dropOrder } from "../../../../state/data/orders.ts";
 import { partsOf } from "../../../../state/data/dataset.ts";
 import {
