@@ -73,3 +73,11 @@ test("an abort ends a program and its children, and no program of another caller
   await sh(`touch ${folder}/go`);
   expect((await other).end).toBe(0);
 });
+
+test("a child that writes on after its program's success holds no caller up", async () => {
+  for (let round = 0; round < 10; round++) {
+    const { stdout } = await sh("yes '' &");
+    expect(stdout.trim()).toBe("");
+    await expect.poll(async () => (await sh("echo next")).stdout).toBe("next\n");
+  }
+});

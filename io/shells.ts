@@ -22,7 +22,8 @@ const idle = new Map<Shell, NodeJS.Timeout>();
 /**
  * Runs a program in `/`, without input, and with no other variables than `env`. It ends with this
  * process, as after `spawnTied`. If it fails or `signal` aborts, its children have ended on return.
- * A program that a signal has killed ends with 128 plus that signal's number. Never throws.
+ * If it succeeds, it must leave no child, whose output the next caller might get. A program that a
+ * signal has killed ends with 128 plus that signal's number. Never throws.
  */
 export async function runByShell(
   command: readonly string[],
@@ -80,10 +81,13 @@ class Shell {
       const pipe = this.#child[name].removeAllListeners("data").setEncoding("utf8");
       pipe.on("data", (text: string) => {
         seen[name] += text;
-        tail = (tail + text).slice(-mark.length);
         if (seen[name].length > MAX_OUTPUT_CHARACTERS) this.kill();
-        if (tail !== mark) return;
-        seen[name] = seen[name].slice(0, -mark.length);
+        tail = tail.slice(-mark.length) + text;
+        if (!tail.includes(mark)) return;
+        seen[name] = seen[name].slice(0, seen[name].lastIndexOf(mark));
+        // Only a child that has outlived its program writes after the mark.
+        pipe.removeAllListeners("data").on("data", () => this.kill());
+        if (!tail.endsWith(mark)) this.kill();
         resolve();
       });
       return promise;

@@ -54,7 +54,10 @@ export async function placeOf(host: DataHost, part: Part, asked: Asked = {}): Pr
   if (part.kind === "path") return pathPlace(part, part.path);
   const engine = await engineOf(host);
   const [folder, found] = await Promise.all([
-    (asked.folder ??= engine.folder()),
+    (asked.folder ??= engine.folder()).catch((error: unknown) => {
+      delete asked.folder;
+      throw error;
+    }),
     engine.volume(name),
   ]);
   if (folder === null || (await statOrNull(folder)) === null) {

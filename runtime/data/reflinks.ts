@@ -14,7 +14,9 @@ export async function hasReflinks({ live, store }: Place): Promise<boolean> {
   const files = [probe, `${probe}-clone`] as const;
   try {
     await writeFile(files[0], "probe");
-    const [{ status }] = await Promise.allSettled([copyFile(...files, constants.COPYFILE_FICLONE_FORCE)]);
+    const [{ status }] = await Promise.allSettled([
+      copyFile(...files, constants.COPYFILE_FICLONE_FORCE),
+    ]);
     return status === "fulfilled";
   } finally {
     for (const file of files) await rm(file, { force: true });
