@@ -5,6 +5,7 @@ import type { NodeRecord } from "../nodes/node-record.ts";
 import { isInHome, type VolumeRecord } from "../tasks/volume.ts";
 import { partsOf } from "./dataset.ts";
 import { isUsersFolder, keptInPlace } from "./kept.ts";
+import { usesOf } from "./protection.ts";
 import type { DataState } from "./records.ts";
 
 /*
@@ -39,7 +40,9 @@ export function wayBackFault(state: DataState, job: string): Fault | null {
   if (node === undefined || state.jobs.get(job)?.removing !== false) return null;
   const records = outdated.map(({ record }) => record);
   const away = outdated.find((each) => each.record.node !== each.node.id);
+  const unused = records.find((record) => usesOf(state, record).length === 0)?.name;
   const steps = [
+    ...(unused ? [`mount ${unused} again or run \`orch volume rm ${unused}\``] : []),
     ...(away ? [`run \`orch volume move ${away.record.name} ${away.node.name}\``] : []),
     ...(!away || records.some(({ mirrorSet }) => mirrorSet)
       ? ["run the job without `mirror`"]

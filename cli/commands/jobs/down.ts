@@ -36,7 +36,9 @@ export async function down(
     const { downClone } = await import("./job-clone.ts");
     if (await downClone(context, name, flags)) return;
   }
-  const jobs = all.flatMap((each) => (each === job || each.oneOff?.job === name ? each.name : []));
+  // The job comes first, because its one-off commands go on if its removal is refused.
+  const oneOffs = all.flatMap((each) => (each.oneOff?.job === name ? each.name : []));
+  const jobs = job === undefined ? oneOffs : [name, ...oneOffs];
   const survey =
     flags.volumes === true ? await client.get("/v1/engine-volumes").catch(needsAdmin) : null;
   const external =
@@ -56,7 +58,7 @@ export async function down(
   if (!isSure) return note("Nothing was removed.");
   const isTold = !context.json && !context.quiet;
   if (isTold && job === undefined) note(`There is no job ${name}.`);
-  if (survey === null) return jobRm(context, jobs, true, flags.ignoreCompose);
+  if (survey === null) return jobRm(context, jobs, true, flags);
   const keepsVolumes = kept.length + silent.length > 0;
   await removeJobs(context, jobs, { ignoreCompose: flags.ignoreCompose === true, keepsVolumes });
   if (isTold)

@@ -14,19 +14,20 @@ const GATHER_MS = 50;
 
 /**
  * `orch job rm JOB… [--force]`. Waits until the jobs are gone. If a job is refused, the others are
- * removed anyway.
+ * removed anyway, except for `orch down`, which passes its flags.
  */
 export async function jobRm(
   context: CommandContext,
   names: readonly string[],
   force: boolean,
-  ignoreCompose = false,
+  down?: { readonly ignoreCompose?: boolean },
 ): Promise<void> {
   const { client, json, quiet } = context;
   const refusals: Fault[] = [];
   const removing: string[] = [];
   for (const name of new Set(names)) {
-    const refusal = await begin(client, name, force, ignoreCompose);
+    const refusal = await begin(client, name, force, down?.ignoreCompose === true);
+    if (down && refusal?.code === "conflict") throw new OrchError(refusal);
     if (refusal === null) removing.push(name);
     else refusals.push(refusal);
   }

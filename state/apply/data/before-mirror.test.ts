@@ -106,6 +106,23 @@ describe("a volume that has moved into a mirror", () => {
     expect(down(cluster).kind).toBe("done");
   });
 
+  test("is like any other once it has returned to its node", () => {
+    const cluster = deploy(plain(), db());
+    cluster.move("b");
+    settle(cluster);
+    expect([cluster.state.volumes.get("j_db.1")?.nodeName, down(cluster).kind]).toEqual([
+      "b",
+      "done",
+    ]);
+  });
+
+  test("gets another hint when the job no longer mounts it", () => {
+    const cluster = deploy(plain(), serviceSpec("db"));
+    expect(down(cluster)).toMatchObject({
+      fault: { hint: expect.stringContaining("mount j_db again or run `orch volume rm j_db`") },
+    });
+  });
+
   test("lets its job go when the old files are pruned", () => {
     const cluster = plain();
     prune(cluster);

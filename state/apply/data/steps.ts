@@ -343,8 +343,11 @@ function finish(tables: Tables, operation: DataOperation, change: Change): Fault
       if (bytes !== null) tables.keptData.put({ ...row, bytes });
       else if (volume.parts.length > 0) tables.keptData.remove(keptKey(row));
       else if (stored?.isUnconfirmed) tables.keptData.put(row);
-      tables.putVolume(record, change, null);
-      if (result?.sights) followSights(tables, record, result, change);
+      const { beforeMirror, ...returned } = record;
+      const isBack = record.mirrorSet === undefined && record.node === beforeMirror;
+      const installed = isBack ? returned : record;
+      tables.putVolume(installed, change, null);
+      if (result?.sights) followSights(tables, installed, result, change);
     }
   }
   if (request.kind === "move" && request.isMirrored !== undefined)
