@@ -39,14 +39,16 @@ test("programs in a row share a shell, but no variable, input or output", async 
 
 test("programs at the same time get their own whole output and exit code", async () => {
   const codes = Array.from({ length: 12 }, (_, at) => at % 3);
-  const run = (code: number, at: number) =>
-    sh(`yes ${at} | head -n 50000; echo ${at} >&2; exit ${code}`);
+  const scripts = codes.map(
+    (code, at) => `yes ${at} | head -n 50000; echo ${at} >&2; exit ${code}`,
+  );
   const wanted = codes.map((end, at) => ({
     stdout: `${at}\n`.repeat(50_000),
     stderr: `${at}\n`,
     end,
   }));
-  for (let round = 0; round < 3; round++) expect(await Promise.all(codes.map(run))).toEqual(wanted);
+  for (let round = 0; round < 3; round++)
+    expect(await Promise.all(scripts.map((script) => sh(script)))).toEqual(wanted);
 });
 
 test("a missing program ends with 127, and a killed one with 137", async () => {

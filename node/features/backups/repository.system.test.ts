@@ -185,7 +185,9 @@ describe.each(RESTICS)("with %s", (_name, find) => {
 
   test("a sparse file returns to a disk that is shorter, or the failure names restic", async () => {
     await sh(folder, "mkdir small; mount -t tmpfs -o size=8M tmpfs small");
-    onTestFinished(async () => void (await sh(folder, "umount small")));
+    onTestFinished(async () => {
+      await sh(folder, "umount small");
+    });
     // The reserve of a real disk lasts until the node has noticed it.
     wrapRestic(scriptWith('"$@" || exit; [ $(stat -f -c %a small) -gt 0 ] || exec sleep 60'));
     const outcome = await download(placeOn("small")).then(

@@ -9,7 +9,7 @@ import { pinnedTo } from "../../../test/fixtures/node-names.ts";
 import { NEVER } from "../../../test/fixtures/scenes.ts";
 import { ON_NETWORK } from "../../data/lineage.ts";
 import { isLastResort } from "../../data/risk.ts";
-import { SNAPSHOT_MS, verdictOn } from "../../data/verdict.ts";
+import { JOB_REMOVED, SNAPSHOT_MS, verdictOn } from "../../data/verdict.ts";
 import { restoreScope } from "../../job-snapshots/restore-scope.ts";
 import { AUTOMATIC, releasesSince, rollbackSnapshot } from "../../job-snapshots/snapshots.ts";
 import type { ServiceSpec } from "../../spec.ts";
@@ -508,11 +508,11 @@ test.each([
   cluster.pass();
   const operation = present(cluster.open[0], "the snapshot is still open");
   const verdict = verdictOn(cluster.state, operation, cluster.now);
-  expect(verdict).toMatchObject({ failure: { message: "The job was removed" } });
+  expect(verdict).toMatchObject({ failure: JOB_REMOVED });
   // The manager has proposed that failure, but the new job is logged first.
   cluster.apply({ ...jobPut("j", v(image)), caller: idOf("a") });
   const { id, phase, targets } = operation;
-  cluster.apply({ kind: "data-step", operation: id, phase, targets, failure: verdict.failure });
+  cluster.apply({ kind: "data-step", operation: id, phase, targets, failure: JOB_REMOVED });
   cluster.answers.clear();
   expect(cluster.run().state.deploymentOf("j")?.end).toBeNull();
   expect([cluster.images, cluster.data()]).toEqual([image, data]);
