@@ -56,8 +56,8 @@ function startCollection(): void {
 }
 
 /**
- * By itself, the C library gives back only the end of its heap. The gaps that V8's compilers and
- * small buffers leave would stay for ever.
+ * Returns the free gaps in the C library's heap to the kernel. V8's compilers and small buffers
+ * leave such gaps, and they stay resident because the library returns only the end of its heap.
  */
 function trimAllocator(): void {
   // Only glibc has this function.
