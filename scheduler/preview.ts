@@ -2,6 +2,7 @@ import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { Command, CommandOf } from "../state/command.ts";
 import { judgedUpdate } from "./rollout/answers.ts";
+import { backendUpdate } from "./rollout/backends.ts";
 import type { Job } from "../state/jobs/job.ts";
 import type { Outcome, StateEvent } from "../state/outcome.ts";
 import type { TaskMessage } from "../state/tasks/reason.ts";
@@ -68,7 +69,7 @@ export function preview(
   // No task answers either.
   const which = { kind: "rollout", job: job.name, version: job.version, slots: 0 } as const;
   for (const service of job.spec.services)
-    if (judgedUpdate(state, job, service) !== null)
+    if ((judgedUpdate(state, job, service) ?? backendUpdate(state, job, service)) !== null)
       apply({ kind: "plan", actions: [{ ...which, service: service.name, step: { old: [] } }] });
   const replicas = job.spec.services.reduce((sum, service) => sum + service.replicas, 0);
   const passes = Math.min(

@@ -36,6 +36,7 @@ import { firstWait, type IsSeenRunning, isWaiting, mayRollOut, releasedAt } from
 import { openRollout, updatesAhead, versionAfter } from "../state/jobs/rollout.ts";
 import type { Answers } from "../state/ingress/answers.ts";
 import { judgedParts } from "./rollout/answers.ts";
+import { backendUpdate } from "./rollout/backends.ts";
 import type { Tallies } from "../state/jobs/canary.ts";
 import { databasesOf } from "./databases.ts";
 import { isLeaving } from "./rollout/canary.ts";
@@ -469,6 +470,7 @@ class Pass {
       tallies: this.#tallies,
       answers: this.#answers,
       judged: judgedParts(state, job, service),
+      backend: backendUpdate(state, job, service),
       addLast: (action) => (this.#last ??= action),
       add: (action) => this.#add(action),
       wakeAt: (atMs) => this.#wakeAt(atMs),

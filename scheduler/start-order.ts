@@ -83,7 +83,7 @@ function isServed(
   );
 }
 
-function tasksOf(state: ClusterState, job: Job, { name }: ServiceSpec): readonly Task[] {
+export function tasksOf(state: ClusterState, job: Job, { name }: ServiceSpec): readonly Task[] {
   return [...(state.slotsOfJob(job.name).get(name)?.values() ?? [])].flat();
 }
 

@@ -37,7 +37,7 @@ import { startOf } from "./trial.ts";
 /** How long a new task may give a 500, and another failure. */
 export const FAILING_MS = { broken: 20_000, starting: 60_000 } as const;
 /** How long the old version has for its probe before one of its tasks may stop. */
-const BASELINE_MS = 5_000;
+export const BASELINE_MS = 5_000;
 /** An old version that fails for less than this has worked. */
 const HICCUP_MS = 10_000;
 /** When a new task that is sick fails, and how long a doubt about it may hold the update. */
@@ -69,16 +69,20 @@ export type Standing =
   | { readonly kind: "fails"; readonly detail: string };
 
 const PASSES: Standing = { kind: "passes" };
-const UNPROBED: Probed = { status: NO_ANSWER, forMs: 0, brokenMs: 0, isPending: true };
+export const UNPROBED: Probed = { status: NO_ANSWER, forMs: 0, brokenMs: 0, isPending: true };
 
 /** The running update of a service, if its answers are compared with those of the old version. */
 export function judgedUpdate(state: ClusterState, job: Job, service: ServiceSpec): Rollout | null {
-  if (service.routes === undefined) return null;
+  const update = probedRoutes(service).length > 0 ? comparedUpdate(job, service) : null;
+  return update !== null && hasIngress(state) ? update : null;
+}
+
+/** The running update of a service, unless no old version has worked, or none has answered. */
+export function comparedUpdate(job: Job, service: ServiceSpec): Rollout | null {
   const rollout = openRollout(job, service.name);
   if (rollout?.state !== "running" || rollout.kind !== "update" || rollout.from === null)
     return null;
-  if (rollout.answers?.old.length === 0) return null;
-  return hasIngress(state) && probedRoutes(service).length > 0 ? rollout : null;
+  return rollout.answers?.old.length === 0 ? null : rollout;
 }
 
 export function judgedParts(
@@ -105,7 +109,11 @@ export function hasIngress(state: ClusterState): boolean {
 }
 
 /** The step that has last completed during an update. It may have broken the old version. */
-function lastStepOf(state: ClusterState, job: Job, update: Rollout | null): Task | undefined {
+export function lastStepOf(
+  state: ClusterState,
+  job: Job,
+  update: Rollout | null,
+): Task | undefined {
   if (update === null || state.featureLevel < 5) return undefined;
   return [...stepsIn(job.spec)]
     .flatMap((name) => [...(state.slotsOfJob(job.name).get(name)?.values() ?? [])].flat())

@@ -8,6 +8,7 @@ import { isSickMove } from "../../state/tasks/maintenance.ts";
 import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
 import { databasesOf, lacksDatabase } from "../databases.ts";
 import { isBrokenByStep, judgedParts, oldTasksOf, PROBED_TASKS } from "./answers.ts";
+import { backendUpdate } from "./backends.ts";
 import { hasRecentData, routeChecks } from "./route-checks.ts";
 
 /* Decides which tasks the manager probes, for updates and for the last check of a command. */
@@ -33,12 +34,20 @@ export function* awaitedProbes(state: ClusterState, doubts: Doubts): Iterable<Aw
   for (const job of state.jobs.values()) {
     for (const service of job.spec.services)
       if (service.routes !== undefined) yield* ofRelease(state, job, service, doubts);
+    if (job.spec.services.some(({ routes }) => routes)) yield* ofBackends(state, job);
     for (const { route, probes } of routeChecks(state, job, isAfterData))
       for (const { id, task } of probes) {
         yield { id, task, route, isRepeated: false };
         // One task that answers is enough.
         if (!doubts.failsProbe(id)) break;
       }
+  }
+}
+
+function* ofBackends(state: ClusterState, job: Job): Iterable<AwaitedProbe> {
+  for (const service of job.spec.services) {
+    const { probes = [], isExcused = false } = backendUpdate(state, job, service) ?? {};
+    for (const probe of probes) yield { ...probe, isRepeated: false, isExcused };
   }
 }
 

@@ -35,6 +35,8 @@ import {
   standingOf,
   visitorsVerdict,
 } from "./answers.ts";
+import { awaitsBackendBaseline, backendHistory, backendStanding } from "./backend-verdict.ts";
+import type { BackendUpdate } from "./backends.ts";
 import { same } from "../../state/equal.ts";
 import { type CanaryFacts, canaryStep } from "./canary.ts";
 import { lacksDatabase } from "../databases.ts";
@@ -79,6 +81,7 @@ export interface StepContext {
   readonly tallies: Tallies | null;
   readonly answers: AnswerFacts["answers"];
   readonly judged: Pick<AnswerFacts, "update" | "step" | "isHeir">;
+  readonly backend: BackendUpdate | null;
   /** Adds a step to the plan. Returns false if the plan is full. */
   readonly add: (action: PlanAction) => boolean;
   /** Adds a step after all other steps of the job. */
@@ -206,7 +209,9 @@ class Replacements {
   /** Records what the answers of the tasks show. Returns whether the update must stand still. */
   #stepsAnswers(): boolean {
     const facts = this.#answers;
-    const { update } = facts;
+    const [{ update }, { backend }] = [facts, this.#context];
+    const news = backend && backendHistory(backend, facts);
+    if (news && !same(news, backend.update.answers)) this.#record(news);
     if (update === null) return false;
     const fresh = this.#slots.flatMap((slot) => {
       const task = this.#newTaskOf(slot);
@@ -423,10 +428,31 @@ class Replacements {
     // Idle slots get the new version when the rollout is over, so one slot must have tried it.
     if (this.#promotedAtMs === null && this.#slots.some((slot) => this.#needsUpdate(slot)))
       return false;
-    if (!this.#isDue(watchedMs) || this.#awaitsTrial()) return false;
+    if (this.#stepsFrontends() || !this.#isDue(watchedMs) || this.#awaitsTrial()) return false;
     const isLeft = (slot: Slot): boolean => this.#hasFailed(slot) && isOutdated(job, slot.current);
     this.#record(this.#slots.some(isLeft) ? "pause" : "done");
     return true;
+  }
+
+  /** Records what the frontends of a backend answer. Returns whether its update must not end. */
+  #stepsFrontends(): boolean {
+    const { job, backend } = this.#context;
+    const task = this.#slots.map(({ current }) => current).findLast(counts);
+    const { answers } = backend?.update ?? {};
+    if (!backend || !answers || task === undefined || isOutdated(job, task)) return false;
+    const standing = backendStanding(backend, this.#answers, task);
+    if (standing.kind === "fails")
+      this.#record({ slot: task.slot, cause: "answers", detail: standing.detail });
+    else if (standing.kind === "waits" && standing.awaited) {
+      const next = { ...answers, awaited: standing.awaited };
+      if (!same(next, answers)) this.#record(next);
+    }
+    return standing.kind !== "passes";
+  }
+
+  #awaitsBaseline(): boolean {
+    const { backend } = this.#context;
+    return backend ? awaitsBackendBaseline(backend, this.#answers) : awaitsBaseline(this.#answers);
   }
 
   /** Whether the first trial of an update may go on when its node returns. It may yet fail. */
@@ -586,7 +612,7 @@ class Replacements {
     if (aheadOf !== null && (!isStartFirst || room.isCrowded(current, spec, aheadOf)))
       return "cannot";
     if (isCanary && !isStartFirst) return { slot: current.slot, cause: "not-beside", detail: "" };
-    if (!isStartFirst && (isHealing || awaitsBaseline(this.#answers))) return "cannot";
+    if (!isStartFirst && (isHealing || this.#awaitsBaseline())) return "cannot";
     if (!isStartFirst && !mayStop) return "held";
     const place = room.place(current, spec);
     const rejections = isRetry ? successor.rejections + 1 : 0;

@@ -8,7 +8,7 @@ import { DOMAIN, isConfirmed, Visitors } from "../fixtures/shop/visitors.ts";
 // Covers: node/core/ingress/ conditions/sick-tasks node/features/ingress/health/
 // Covers: node/features/ingress/pools node/features/ingress/probes/ scheduler/maintenance/sick
 // Covers: scheduler/rollout/route-checks conditions/route-checks state/ingress/heirs
-// Covers: scheduler/rollout/awaited-probes scheduler/rollout/answers
+// Covers: scheduler/rollout/awaited-probes scheduler/rollout/answers scheduler/rollout/backend
 // Covers: state/ingress/answers state/schemas/ingress/answers
 
 /* A site without a health check gets bad releases and sick tasks. The tests run in order. */
@@ -22,6 +22,17 @@ const PROGRAM = `mkdir -p /www/cgi-bin; cd /www; echo $$STATUS >status
         printf '#!/bin/sh\\necho "HTTP/1.1 $$(cat /www/status) X"; echo; echo page\\n' >cgi-bin/index.cgi
         chmod +x cgi-bin/index.cgi; echo serves $$STATUS; exec busybox httpd -f -p 80`;
 
+function serverOf(status: number): string {
+  return `image: debian:13-slim
+    command:
+      - sh
+      - -c
+      - |
+        ${PROGRAM}
+    init: true
+    environment: { STATUS: ${status} }`;
+}
+
 /** Returns what `orch run` prints, which must end with this exit code. */
 async function release(
   status: number,
@@ -32,14 +43,7 @@ async function release(
   const file = `name: site
 services:
   ${service}:
-    image: debian:13-slim
-    command:
-      - sh
-      - -c
-      - |
-        ${PROGRAM}
-    init: true
-    environment: { STATUS: ${status} }
+    ${serverOf(status)}
     ${keys}
     x-orch: { domain: ${DOMAIN} }`;
   return ending("cat >compose.yaml; orch run", exit, file);
@@ -86,6 +90,29 @@ test("a renamed service fails no visit, and one that answers 500 gets none", LON
     await release(200, 0, "", "web");
   });
   expect(failures).toEqual([]);
+});
+
+test("a release that answers 500 behind the project's own proxy goes back", LONG, async () => {
+  const releaseApp = (status: number, exit: number): Promise<string> => {
+    const file = `name: proxied
+services:
+  proxy:
+    image: debian:13-slim
+    command: [sh, -c, "echo P:/:app:80/ >/proxy.conf; exec busybox httpd -f -c /proxy.conf"]
+    init: true
+    x-orch: { domain: proxied.example.com }
+  app:
+    ${serverOf(status)}`;
+    return ending("cat >proxied.yaml; orch run -f proxied.yaml", exit, file);
+  };
+  await releaseApp(200, 0);
+  expect(await releaseApp(500, 1)).toMatch(
+    /rolled back[^]*status 500 for \d+ s, and gave 200 before[^]*serves 500/,
+  );
+  const visit = `curl -fsS --cacert root.crt --connect-to ::${servers[0]?.host} https://proxied.example.com`;
+  expect(await laptop.sh(visit)).toContain("page");
+  await releaseApp(202, 0);
+  await laptop.sh("orch down proxied");
 });
 
 const tasks = (): Promise<string> => laptop.sh("orch ps site --quiet");

@@ -94,7 +94,9 @@ function answersOf(
   { isOfSwarm }: Intent,
   earlier: Rollout | null,
 ): Pick<Rollout, "answers"> {
-  if (routes === undefined || predates(cluster.featureLevel, "release-answers")) return {};
+  if (predates(cluster.featureLevel, "release-answers")) return {};
+  // From level 5 on, a service without routes may be judged as a backend.
+  if (routes === undefined && cluster.featureLevel < 5) return {};
   if (isOfSwarm === true) return { answers: { old: [] } };
   const { old = [] } = earlier?.answers ?? {};
   return old.length === 0 ? {} : { answers: { old } };

@@ -1,0 +1,88 @@
+import { answerText, isFailure, type Probed } from "../../state/ingress/answers.ts";
+import { routeName } from "../../state/ingress/routes.ts";
+import { patienceMs } from "../../state/jobs/first-start.ts";
+import type { Rollout } from "../../state/jobs/rollout.ts";
+import type { Task } from "../../state/tasks/task.ts";
+import {
+  type AnswerFacts,
+  BASELINE_MS,
+  failsSteadily,
+  type Standing,
+  UNPROBED,
+} from "./answers.ts";
+import type { BackendUpdate } from "./backends.ts";
+import { hasWaitedOut } from "./ports.ts";
+import { startOf } from "./trial.ts";
+
+/* Judges the update of a backend by what its frontends answer. */
+
+type Facts = Pick<AnswerFacts, "service" | "slots" | "answers" | "isDue">;
+
+function resultsOf({ probes }: BackendUpdate, { answers }: Facts, route: string): Probed[] {
+  return probes
+    .filter((probe) => routeName(probe.route) === route)
+    .map(({ id }) => answers?.probes.get(id) ?? UNPROBED);
+}
+
+function isPending(probed: Probed): boolean {
+  return probed.isPending;
+}
+
+/** One task that answers is enough, and a node that tells nothing blames nobody. */
+function allFail(results: readonly Probed[]): boolean {
+  return results.length > 0 && results.every(({ status }) => status !== null && isFailure(status));
+}
+
+/** What the log is to have about the old version. Undefined while there is no news. */
+export function backendHistory(backend: BackendUpdate, facts: Facts): Rollout["answers"] {
+  const { update, probes, step, isExcused } = backend;
+  if (update.answers !== undefined && step === undefined) return undefined;
+  const routes = [...new Set(probes.map(({ route }) => routeName(route)))];
+  const results = new Map(routes.map((route) => [route, resultsOf(backend, facts, route)]));
+  if (results.values().some((each) => allFail(each) && each.some(isPending))) return undefined;
+  if (update.answers === undefined || step === undefined) {
+    const old = [...results].flatMap(([route, each]) => {
+      const status = each.map((it) => it.status).find((it) => it !== null && !isFailure(it));
+      return status ? [[route, status] as const] : [];
+    });
+    return { old };
+  }
+  const { old } = update.answers;
+  const hasAnswered = !old.some(([route]) => allFail(results.get(route) ?? []));
+  if (!hasAnswered && isExcused) return undefined;
+  return { old, afterStep: { step: step.service, hasAnswered } };
+}
+
+/** Whether an old task must not stop yet, because nobody would know what it has answered. */
+export function awaitsBackendBaseline({ update, step }: BackendUpdate, { isDue }: Facts): boolean {
+  if (update.answers === undefined) return !isDue(update.startedAtMs + BASELINE_MS);
+  if (step === undefined || update.answers.afterStep?.step === step.service) return false;
+  return !isDue((step.finishedAtMs ?? 0) + BASELINE_MS);
+}
+
+/** Judges an update that has replaced all its tasks. `task` is one of the new ones. */
+export function backendStanding(backend: BackendUpdate, facts: Facts, task: Task): Standing {
+  const { update, isExcused } = backend;
+  // The probes begin when the last old task has ended.
+  const sinceMs = facts.slots
+    .flat()
+    .reduce((last, { finishedAtMs }) => Math.max(last, finishedAtMs ?? 0), startOf(task));
+  const isOverdue = facts.isDue(sinceMs + patienceMs(facts.service));
+  // A task that has passed without opening its port may still migrate its data.
+  const mayBeStarting = !isOverdue && task.healthy === null && hasWaitedOut(task);
+  const isSteady = (probed: Probed): boolean =>
+    (probed.status === 500 || !mayBeStarting) &&
+    failsSteadily(probed, task, facts.service, isOverdue);
+  for (const [route, before] of update.answers?.old ?? []) {
+    const results = resultsOf(backend, facts, route);
+    const { status, forMs } = results[0] ?? UNPROBED;
+    const isOpen = results.some(isPending);
+    if (status === null || !allFail(results) || (isOverdue && (isExcused || isOpen))) continue;
+    if (isOpen) return { kind: "waits" };
+    if (isExcused || !results.every(isSteady))
+      return { kind: "waits", awaited: { slot: task.slot, route, status, isOutage: isExcused } };
+    const given = `${answerText(status)} for ${Math.round(forMs / 1_000)} s`;
+    return { kind: "fails", detail: `${route} has given ${given}, and gave ${before} before` };
+  }
+  return { kind: "passes" };
+}

@@ -1,0 +1,288 @@
+import { describe, expect, test } from "vitest";
+import { rolloutField } from "../../node/core/views/jobs/rollout.ts";
+import { present } from "../../lib/assert.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { isUp } from "../../state/tasks/task.ts";
+import { serviceSpec } from "../../test/fixtures/cluster.ts";
+import { VOLUME } from "../../test/fixtures/maintenance.ts";
+import { VisitedCluster } from "../../test/fixtures/visited-cluster.ts";
+
+type Changes = Partial<ServiceSpec>;
+
+function needs(...names: string[]): Changes {
+  const terms = { condition: "started", isRequired: true, restarts: false } as const;
+  return { dependsOn: names.map((service) => ({ ...terms, service })) };
+}
+
+/** `web` has the route, and passes its requests on to `app`, whose image may name a status. */
+class Site extends VisitedCluster {
+  web = { image: "v1", changes: needs("app") };
+  #listensAfterS: Record<string, number> = {};
+  readonly #services: Record<string, Changes>;
+
+  constructor(services: Record<string, Changes>) {
+    super();
+    this.#services = services;
+    this.statusOf = () => this.statusOfApp();
+  }
+
+  statusOfApp(): number {
+    const app = this.live("j").find(
+      (task) => task.service === "app" && isUp(task) && task.trial !== "beside",
+    );
+    return app ? Number(app.spec.image) || 200 : 502;
+  }
+
+  deploy(images: Record<string, string> = {}): void {
+    const others = Object.entries(this.#services).map(([name, changes]) =>
+      serviceSpec(name, { ...changes, image: images[name] ?? "v1" }),
+    );
+    this.update(this.web.image, this.web.changes, ...others);
+  }
+
+  async settle(): Promise<number> {
+    const runs = () => this.state.jobs.get("j")?.rollouts?.some((it) => it.state === "running");
+    let seconds = 0;
+    for (; seconds < 1_500 && runs() === true; seconds++) await this.serve(1);
+    return seconds;
+  }
+
+  /** Lets the tasks of these services open a port, so many seconds after their start. */
+  listen(afterS: Record<string, number>): void {
+    this.#listensAfterS = afterS;
+  }
+
+  override run(seconds: number): void {
+    // The constructor of the base class runs too.
+    for (const task of #services in this ? this.live("j").filter(isUp) : []) {
+      const atMs =
+        (task.startedAtMs ?? 0) + 1_000 * (this.#listensAfterS[task.service] ?? Infinity);
+      const listens = this.now >= atMs ? [80] : [];
+      if (task.service in this.#listensAfterS && !task.listens?.length)
+        this.report(task, "running", { listens, startedAtMs: task.startedAtMs });
+    }
+    super.run(seconds);
+  }
+
+  imagesOf(name: string): string[] {
+    const tasks = this.live("j").filter(({ service }) => service === name);
+    return [...new Set(tasks.map(({ spec }) => spec.image ?? ""))];
+  }
+
+  get shown() {
+    const job = present(this.state.jobs.get("j"), "the job exists");
+    const app = job.spec.services.find(({ name }) => name === "app");
+    return rolloutField(this.state, job, present(app, "it has the service")).rollout;
+  }
+}
+
+async function running(services: Record<string, Changes> = { app: {} }, web = needs("app")) {
+  const site = new Site(services);
+  site.web.changes = web;
+  site.deploy();
+  await site.serve(40);
+  return site;
+}
+
+describe.for([
+  { replicas: 1 },
+  { replicas: 3 },
+  { replicas: 1, update: { order: "stop-first" } },
+] as const)("a backend with %j", (app) => {
+  test.for([
+    ["500", 60],
+    ["503", 100],
+  ] as const)("goes back if the site then gives %s", async ([image, mostS]) => {
+    const site = await running({ app });
+    site.deploy({ app: image });
+    expect(await site.settle()).toBeLessThan(mostS);
+    expect(site.imagesOf("app")).toEqual(["v1"]);
+    expect(site.shown?.failure).toMatch(
+      new RegExp(`shop.test has given the status ${image} for \\d+ s, and gave 200 before`),
+    );
+  });
+
+  test("goes back under the next manager too, and shows what it waits for", async () => {
+    const site = await running({ app });
+    site.deploy({ app: "500" });
+    await site.serve(18);
+    expect(site.shown?.message).toMatch(/still gives the status 500 for shop.test/);
+    site.failOver();
+    await site.settle();
+    expect(site.imagesOf("app")).toEqual(["v1"]);
+  });
+
+  test("passes at most two seconds later than one that is not judged", async () => {
+    const seconds = [];
+    for (const site of [await running({ app }), await running({ app }, {})]) {
+      site.deploy({ app: "v2" });
+      seconds.push(await site.settle());
+      expect(site.imagesOf("app")).toEqual(["v2"]);
+    }
+    expect(seconds[0]).toBeLessThanOrEqual(present(seconds[1], "both have run") + 2);
+  });
+});
+
+test("a backend that listens needs no depends_on", async () => {
+  const site = await running({ app: {} }, {});
+  site.listen({ app: 0 });
+  await site.serve(1);
+  site.deploy({ app: "500" });
+  await site.settle();
+  expect(site.shown?.failure).toMatch(/status 500/);
+});
+
+test.for([
+  [{ progressDeadlineMs: 30_000 }, 30_000],
+  [{ update: { monitorMs: 300_000 } }, 0],
+] as const)("a backend with %j goes back after 20 s", async ([app, drainMs]) => {
+  const site = await running({ app });
+  site.drainMs = drainMs;
+  site.deploy({ app: "500" });
+  await site.settle();
+  expect(site.shown?.failure).toMatch(/status 500 for 2\d s/);
+});
+
+test("a backend goes back although it makes its frontend unhealthy", async () => {
+  const site = await running({ app: {} }, { ...needs("app"), volumes: [VOLUME], replicas: 1 });
+  site.deploy({ app: "502" });
+  await site.serve(30);
+  for (const task of site.live("j").filter(({ service }) => service === "web"))
+    site.report(task, "running", { healthy: false });
+  await site.settle();
+  expect(site.imagesOf("app")).toEqual(["v1"]);
+});
+
+describe.for(["start-first", "stop-first"] as const)("after a migration, with %s", (order) => {
+  test.for([
+    ["breaks the old version too", 500, { state: "paused", conversion: expect.any(String) }],
+    ["spares the old version", 200, { state: "done", kind: "rollback" }],
+  ] as const)("that %s", async ([, status, outcome]) => {
+    const migrate = { restart: { ...serviceSpec("a").restart, condition: "none" } } as const;
+    const on = { service: "migrate", condition: "completed", isRequired: true, restarts: false };
+    const app = { dependsOn: [on], update: { order } } as Changes;
+    const site = new Site({ app, migrate });
+    site.deploy({ migrate: "ends" });
+    await site.serve(40);
+    const isMigrated = () =>
+      site.state
+        .tasksOfSlot("j", "migrate", 1)
+        .some((task) => task.state === "complete" && task.spec.image === "ends-2");
+    site.statusOf = () => Math.max(site.statusOfApp(), isMigrated() ? status : 200);
+    site.deploy({ app: "500", migrate: "ends-2" });
+    await site.settle();
+    expect(site.shown).toMatchObject(outcome);
+  });
+});
+
+test("a backend with uploads and a database goes back", async () => {
+  const app = { ...needs("db"), volumes: [VOLUME] };
+  const site = await running({ app, db: {} });
+  site.deploy({ app: "500" });
+  await site.settle();
+  await site.serve(10);
+  expect(site.imagesOf("app")).toEqual(["v1"]);
+});
+
+test("a worker goes back with the backend whose image it has", async () => {
+  const site = await running({ app: {}, worker: needs("app") });
+  site.deploy({ app: "500", worker: "500" });
+  await site.settle();
+  expect([site.imagesOf("app"), site.imagesOf("worker")]).toEqual([["v1"], ["v1"]]);
+});
+
+test("the site recovers if one of two new backends is bad", async () => {
+  const site = await running({ app: {}, api: {} }, needs("app", "api"));
+  site.deploy({ app: "500", api: "v2" });
+  await site.settle();
+  expect(site.imagesOf("app")).toEqual(["v1"]);
+});
+
+describe("an update is not blamed", () => {
+  test("if the site was broken before", async () => {
+    const site = await running();
+    site.statusOf = () => 500;
+    site.deploy({ app: "v2" });
+    expect(await site.settle()).toBeLessThan(10);
+    expect(site.imagesOf("app")).toEqual(["v2"]);
+  });
+
+  test.for([
+    ["a worker that no frontend needs", "worker"],
+    ["a database that starts slowly", "db"],
+    ["a database that needs another service", "queue"],
+  ] as const)("if it is of %s", async ([, name]) => {
+    const db = { volumes: [VOLUME] };
+    const queue = { volumes: [{ ...VOLUME, name: "queue" }], ...needs("db") };
+    const site = await running({ app: needs("db", "queue"), db, queue, worker: {} });
+    site.statusOf = () => (site.imagesOf(name).includes("v2") ? 500 : 200);
+    site.deploy({ [name]: "v2" });
+    await site.settle();
+    expect(site.imagesOf(name)).toEqual(["v2"]);
+  });
+
+  test("if the old frontend does not fit it, and the new one does", async () => {
+    const site = await running();
+    site.statusOf = ({ spec }) => (site.imagesOf("app").includes(spec.image ?? "") ? 200 : 502);
+    site.web.image = "v2";
+    site.deploy({ app: "v2" });
+    await site.settle();
+    expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v2"], ["v2"]]);
+  });
+
+  test("if it takes four minutes to open its port", async () => {
+    const site = await running();
+    site.listen({ app: 0 });
+    await site.serve(1);
+    site.listen({ app: 240 });
+    const serves = () => site.live("j").some((it) => it.service === "app" && it.listens?.length);
+    site.statusOf = () => (serves() ? 200 : 502);
+    site.deploy({ app: "v2" });
+    expect(await site.settle()).toBeGreaterThan(230);
+    expect(site.imagesOf("app")).toEqual(["v2"]);
+  });
+
+  test.for([
+    ["depends on it", needs("api"), undefined],
+    ["takes long to pull", {}, "pulling"],
+  ] as const)("if it must change with a backend that %s", async ([, app, trouble]) => {
+    const site = await running({ app, api: {} }, {});
+    site.listen({ app: 0, api: 0 });
+    await site.serve(1);
+    site.statusOf = () => (site.imagesOf("app").join() === site.imagesOf("api").join() ? 200 : 500);
+    site.deploy({ app: "v2", api: "v2" });
+    for (const { id } of trouble ? site.state.nodes.values() : [])
+      site.troubles.set(`${id} app`, trouble);
+    await site.serve(60);
+    site.troubles.clear();
+    await site.settle();
+    expect([site.imagesOf("app"), site.imagesOf("api")]).toEqual([["v2"], ["v2"]]);
+  });
+
+  test("while the database is down", async () => {
+    const site = await running({ app: {}, db: { volumes: [VOLUME] } });
+    site.deploy({ app: "v2" });
+    await site.serve(2);
+    const db = present(
+      site.live("j").find(({ service }) => service === "db"),
+      "it runs",
+    );
+    site.report(db, "running", { healthy: false });
+    site.statusOf = () => 500;
+    await site.serve(100);
+    expect(site.shown?.message).toMatch(/waits for the end of an outage/);
+    site.report(db, "running", { healthy: true });
+    site.statusOf = () => 200;
+    await site.settle();
+    expect(site.imagesOf("app")).toEqual(["v2"]);
+  });
+
+  test("if it has come through the Docker API", async () => {
+    const site = await running();
+    const ifIndex = site.state.serviceRecord("j", "app")?.modifiedIndex ?? 0;
+    const service = serviceSpec("app", { image: "500" });
+    site.apply({ kind: "service-put", job: "j", service, ifIndex });
+    await site.settle();
+    expect(site.imagesOf("app")).toEqual(["500"]);
+  });
+});
