@@ -193,7 +193,7 @@ function wayBack(facts: JobFacts, cause: string): Pick<Draft, "cause" | "remedy"
   const { job, delicate = [] } = facts;
   if (delicate === null) return { cause };
   if (delicate.length === 0) return { cause, remedy: advice("Go back", "rollback", job.name) };
-  const risk = `\`orch rollback\` would run the old ${listInWords(delicate)} on the present data`;
+  const risk = `\`orch rollback ${job.name}\` would run the old ${listInWords(delicate)} on the present data`;
   return withData(facts, sentences(cause, risk));
 }
 

@@ -141,7 +141,7 @@ export function requireInputs(build: Build): void {
     throw failure(
       build,
       `its context ${build.context} does not exist`,
-      "Correct `build.context`. Its path begins at the folder of the Compose file.",
+      "Copy the sources there, or correct `build.context`. Its path begins at the folder of the Compose file.",
     );
   if (build.missingSecret !== null)
     throw failure(

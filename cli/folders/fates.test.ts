@@ -120,6 +120,8 @@ test("a folder whose data has moved into a mirror is never sent, unless it is re
   for (const from of [LAPTOP, NODE, { ...NODE, elsewhere: old.mirrored }]) {
     expect(fates("./data:/d", { ...old, ...from })).toBe("/shop/data (unsent)");
     expect(fates("./data:/d:ro", { ...old, ...from })).toBe("copy");
+    const missing = { list: () => ({ kind: "obstacle", reason: "no", isMissing: true }) as const };
+    expect(fates("./data:/d:ro", { ...old, ...from, ...missing })).toBe("/shop/data");
   }
   const shared = { ...old, ...NODE, recorded: [...old.mirrored, "writer:/shop"] };
   expect(fates("./data:/d:ro", shared)).toBe("/shop/data (unsent)");

@@ -132,7 +132,9 @@ function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situat
   if (isHere) return { kind: "here", reason: listing?.reason ?? null };
   const source = known ?? homeOf(mount, situation);
   const isNew = known === undefined && !recorded.includes(pathName(job, source));
-  return { kind: "away", source, isNew, ...(hasLeft && mount.copy === null && { hasLeft }) };
+  // A read-only path that is only missing here travels once it exists.
+  const isUnsent = hasLeft && mount.copy === null && listing?.isMissing !== true;
+  return { kind: "away", source, isNew, ...(isUnsent && { hasLeft: true }) };
 }
 
 /** A checkout that lacks a generated folder must not empty it for a service that runs. */

@@ -40,5 +40,6 @@ export async function jobFetch(
     from === undefined ? "" : ` --from ${from}`,
   ];
   note(`Fetched ${listInWords(paths)} from ${nodeName}.`);
+  note(`If a service has a \`build\`, copy its sources from ${nodeName} too.`);
   note(`Go on in that folder with \`orch plan --take-over${flags.join("")}\`.`);
 }
