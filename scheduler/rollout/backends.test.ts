@@ -40,7 +40,7 @@ class Site extends VisitedCluster {
     this.update(this.web.image, this.web.changes, ...others);
   }
 
-  async settle(): Promise<number> {
+  async untilQuiet(): Promise<number> {
     const runs = () => this.state.jobs.get("j")?.rollouts?.some((it) => it.state === "running");
     let seconds = 0;
     for (; seconds < 1_500 && runs() === true; seconds++) await this.serve(1);
@@ -95,7 +95,7 @@ describe.for([
   ] as const)("goes back if the site then gives %s", async ([image, mostS]) => {
     const site = await running({ app });
     site.deploy({ app: image });
-    expect(await site.settle()).toBeLessThan(mostS);
+    expect(await site.untilQuiet()).toBeLessThan(mostS);
     expect(site.imagesOf("app")).toEqual(["v1"]);
     expect(site.shown?.failure).toMatch(
       new RegExp(`shop.test has given the status ${image} for \\d+ s, and gave 200 before`),
@@ -108,7 +108,7 @@ describe.for([
     await site.serve(18);
     expect(site.shown?.message).toMatch(/still gives the status 500 for shop.test/);
     site.failOver();
-    await site.settle();
+    await site.untilQuiet();
     expect(site.imagesOf("app")).toEqual(["v1"]);
   });
 
@@ -116,7 +116,7 @@ describe.for([
     const seconds = [];
     for (const site of [await running({ app }), await running({ app }, {})]) {
       site.deploy({ app: "v2" });
-      seconds.push(await site.settle());
+      seconds.push(await site.untilQuiet());
       expect(site.imagesOf("app")).toEqual(["v2"]);
     }
     expect(seconds[0]).toBeLessThanOrEqual(present(seconds[1], "both have run") + 2);
@@ -128,7 +128,7 @@ test("a backend that listens needs no depends_on", async () => {
   site.listen({ app: 0 });
   await site.serve(1);
   site.deploy({ app: "500" });
-  await site.settle();
+  await site.untilQuiet();
   expect(site.shown?.failure).toMatch(/status 500/);
 });
 
@@ -139,7 +139,7 @@ test.for([
   const site = await running({ app });
   site.drainMs = drainMs;
   site.deploy({ app: "500" });
-  await site.settle();
+  await site.untilQuiet();
   expect(site.shown?.failure).toMatch(/status 500 for 2\d s/);
 });
 
@@ -149,7 +149,7 @@ test("a backend goes back although it makes its frontend unhealthy", async () =>
   await site.serve(30);
   for (const task of site.live("j").filter(({ service }) => service === "web"))
     site.report(task, "running", { healthy: false });
-  await site.settle();
+  await site.untilQuiet();
   expect(site.imagesOf("app")).toEqual(["v1"]);
 });
 
@@ -159,8 +159,8 @@ describe.for(["start-first", "stop-first"] as const)("after a migration, with %s
     ["spares the old version", 200, { state: "done", kind: "rollback" }],
   ] as const)("that %s", async ([, status, outcome]) => {
     const migrate = { restart: { ...serviceSpec("a").restart, condition: "none" } } as const;
-    const on = { service: "migrate", condition: "completed", isRequired: true, restarts: false };
-    const app = { dependsOn: [on], update: { order } } as Changes;
+    const terms = { condition: "completed", isRequired: true, restarts: false } as const;
+    const app = { dependsOn: [{ ...terms, service: "migrate" }], update: { order } };
     const site = new Site({ app, migrate });
     site.deploy({ migrate: "ends" });
     await site.serve(40);
@@ -170,7 +170,7 @@ describe.for(["start-first", "stop-first"] as const)("after a migration, with %s
         .some((task) => task.state === "complete" && task.spec.image === "ends-2");
     site.statusOf = () => Math.max(site.statusOfApp(), isMigrated() ? status : 200);
     site.deploy({ app: "500", migrate: "ends-2" });
-    await site.settle();
+    await site.untilQuiet();
     expect(site.shown).toMatchObject(outcome);
   });
 });
@@ -179,7 +179,7 @@ test("a backend with uploads and a database goes back", async () => {
   const app = { ...needs("db"), volumes: [VOLUME] };
   const site = await running({ app, db: {} });
   site.deploy({ app: "500" });
-  await site.settle();
+  await site.untilQuiet();
   await site.serve(10);
   expect(site.imagesOf("app")).toEqual(["v1"]);
 });
@@ -187,14 +187,14 @@ test("a backend with uploads and a database goes back", async () => {
 test("a worker goes back with the backend whose image it has", async () => {
   const site = await running({ app: {}, worker: needs("app") });
   site.deploy({ app: "500", worker: "500" });
-  await site.settle();
+  await site.untilQuiet();
   expect([site.imagesOf("app"), site.imagesOf("worker")]).toEqual([["v1"], ["v1"]]);
 });
 
 test("the site recovers if one of two new backends is bad", async () => {
   const site = await running({ app: {}, api: {} }, needs("app", "api"));
   site.deploy({ app: "500", api: "v2" });
-  await site.settle();
+  await site.untilQuiet();
   expect(site.imagesOf("app")).toEqual(["v1"]);
 });
 
@@ -203,7 +203,7 @@ describe("an update is not blamed", () => {
     const site = await running();
     site.statusOf = () => 500;
     site.deploy({ app: "v2" });
-    expect(await site.settle()).toBeLessThan(10);
+    expect(await site.untilQuiet()).toBeLessThan(10);
     expect(site.imagesOf("app")).toEqual(["v2"]);
   });
 
@@ -217,7 +217,7 @@ describe("an update is not blamed", () => {
     const site = await running({ app: needs("db", "queue"), db, queue, worker: {} });
     site.statusOf = () => (site.imagesOf(name).includes("v2") ? 500 : 200);
     site.deploy({ [name]: "v2" });
-    await site.settle();
+    await site.untilQuiet();
     expect(site.imagesOf(name)).toEqual(["v2"]);
   });
 
@@ -226,7 +226,7 @@ describe("an update is not blamed", () => {
     site.statusOf = ({ spec }) => (site.imagesOf("app").includes(spec.image ?? "") ? 200 : 502);
     site.web.image = "v2";
     site.deploy({ app: "v2" });
-    await site.settle();
+    await site.untilQuiet();
     expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v2"], ["v2"]]);
   });
 
@@ -238,7 +238,7 @@ describe("an update is not blamed", () => {
     const serves = () => site.live("j").some((it) => it.service === "app" && it.listens?.length);
     site.statusOf = () => (serves() ? 200 : 502);
     site.deploy({ app: "v2" });
-    expect(await site.settle()).toBeGreaterThan(230);
+    expect(await site.untilQuiet()).toBeGreaterThan(230);
     expect(site.imagesOf("app")).toEqual(["v2"]);
   });
 
@@ -251,11 +251,11 @@ describe("an update is not blamed", () => {
     await site.serve(1);
     site.statusOf = () => (site.imagesOf("app").join() === site.imagesOf("api").join() ? 200 : 500);
     site.deploy({ app: "v2", api: "v2" });
-    for (const { id } of trouble ? site.state.nodes.values() : [])
-      site.troubles.set(`${id} app`, trouble);
+    if (trouble !== undefined)
+      for (const { id } of site.state.nodes.values()) site.troubles.set(`${id} app`, trouble);
     await site.serve(60);
     site.troubles.clear();
-    await site.settle();
+    await site.untilQuiet();
     expect([site.imagesOf("app"), site.imagesOf("api")]).toEqual([["v2"], ["v2"]]);
   });
 
@@ -273,7 +273,7 @@ describe("an update is not blamed", () => {
     expect(site.shown?.message).toMatch(/waits for the end of an outage/);
     site.report(db, "running", { healthy: true });
     site.statusOf = () => 200;
-    await site.settle();
+    await site.untilQuiet();
     expect(site.imagesOf("app")).toEqual(["v2"]);
   });
 
@@ -282,7 +282,7 @@ describe("an update is not blamed", () => {
     const ifIndex = site.state.serviceRecord("j", "app")?.modifiedIndex ?? 0;
     const service = serviceSpec("app", { image: "500" });
     site.apply({ kind: "service-put", job: "j", service, ifIndex });
-    await site.settle();
+    await site.untilQuiet();
     expect(site.imagesOf("app")).toEqual(["500"]);
   });
 });

@@ -92,9 +92,8 @@ test("a renamed service fails no visit, and one that answers 500 gets none", LON
   expect(failures).toEqual([]);
 });
 
-test("a release that answers 500 behind the project's own proxy goes back", LONG, async () => {
-  const releaseApp = (status: number, exit: number): Promise<string> => {
-    const file = `name: proxied
+function releaseApp(status: number, exit: number): Promise<string> {
+  const file = `name: proxied
 services:
   proxy:
     image: debian:13-slim
@@ -103,8 +102,10 @@ services:
     x-orch: { domain: proxied.example.com }
   app:
     ${serverOf(status)}`;
-    return ending("cat >proxied.yaml; orch run -f proxied.yaml", exit, file);
-  };
+  return ending("cat >proxied.yaml; orch run -f proxied.yaml", exit, file);
+}
+
+test("a release that answers 500 behind the project's own proxy goes back", LONG, async () => {
   await releaseApp(200, 0);
   expect(await releaseApp(500, 1)).toMatch(
     /rolled back[^]*status 500 for \d+ s, and gave 200 before[^]*serves 500/,
