@@ -97,7 +97,7 @@ function releaseApp(status: number, exit: number): Promise<string> {
 services:
   proxy:
     image: debian:13-slim
-    command: [sh, -c, "echo P:/:app:80/ >/proxy.conf; exec busybox httpd -f -c /proxy.conf"]
+    command: [busybox, nc, -ll, -p, "80", -e, busybox, nc, app, "80"]
     init: true
     x-orch: { domain: proxied.example.com }
   app:
