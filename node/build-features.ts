@@ -129,6 +129,9 @@ export function buildFeatures(parts: FeatureParts): Features {
     get featureLevel() {
       return loop.node.featureLevel;
     },
+    get knowsFeatureLevel() {
+      return loop.node.knowsFeatureLevel;
+    },
     request: requestsThrough(loop),
     seal: (name, content) => vault.seal(name, content),
     events: (since, signal, isSwarmPast) => events.follow(since, signal, isSwarmPast),
@@ -137,17 +140,13 @@ export function buildFeatures(parts: FeatureParts): Features {
     backup: (secrets, timeoutMs, signal) => backups.take(secrets, timeoutMs, signal),
     inspector: {
       ...overlayInspector(peers, loop, overlay),
+      ...machineInspector(parts),
       checkMachines: (isQuick, leftMs) => doctor.check(isQuick, leftMs),
-      lookAtPaths: pathLooks(peers),
       askEdits: images.askEdits,
-      lookForCompose: composeLooks(peers, engines),
       listenersOf,
-      volumes: nodeVolumes(peers, engines),
       withSizes,
       forecastSnapshot,
       usageHistory: usage.history,
-      heldKeys: heldKeys(peers, parts.keys),
-      askProgram: nodePrograms(peers),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
     ...tls,
@@ -155,6 +154,24 @@ export function buildFeatures(parts: FeatureParts): Features {
     ingress,
     usageRecorder: usage.recorder,
     ...ownFigures(parts),
+  };
+}
+
+/** The questions about other nodes that need no other feature. */
+function machineInspector({
+  peers,
+  engines,
+  keys,
+}: FeatureParts): Pick<
+  Features["inspector"],
+  "lookAtPaths" | "lookForCompose" | "volumes" | "heldKeys" | "askProgram"
+> {
+  return {
+    lookAtPaths: pathLooks(peers),
+    lookForCompose: composeLooks(peers, engines),
+    volumes: nodeVolumes(peers, engines),
+    heldKeys: heldKeys(peers, keys),
+    askProgram: nodePrograms(peers),
   };
 }
 

@@ -40,6 +40,8 @@ import type { Credentials } from "../features/git/remote.ts";
 export interface Backend {
   /** The cluster's feature level is at least this. */
   readonly featureLevel: number;
+  /** False from the node's start until it has learned the level. */
+  readonly knowsFeatureLevel: boolean;
   /** Whether any member is a worker. */
   hasWorkers?(): boolean;
   /** Null if this node does not carry the overlay. */

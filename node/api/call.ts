@@ -15,7 +15,7 @@ import { boundMessage } from "../../state/schemas/data-of.ts";
 import type { Query, UserCommand } from "../core/request.ts";
 import { METRICS_TYPE } from "../features/metrics/cluster-metrics.ts";
 import type { Backend } from "./backend.ts";
-import { within } from "../../io/waits.ts";
+import { pollUntil, within } from "../../io/waits.ts";
 import { tooEarlyFault } from "../../state/feature-level.ts";
 
 /**
@@ -201,10 +201,7 @@ function withHandler<D extends RouteDefinition>(
     ...route,
     id,
     run: async (raw, context, token) => {
-      const known = route.headers.filter(
-        (name) => name !== "orch-release" || context.backend.featureLevel >= 5,
-      );
-      const { stamp, ...headers } = headersOf(known, raw.headers);
+      const { stamp: given, ...headers } = headersOf(route.headers, raw.headers);
       const params = parse<D["params"]>("path", route.params, raw.params);
       const query = parse<D["query"]>("query", route.query, raw.query);
       const body = parse<D["body"]>("body", route.body, raw.body);
@@ -213,11 +210,23 @@ function withHandler<D extends RouteDefinition>(
       const timeoutMs = common.timeout ?? headers.timeoutMs ?? DEFAULT_TIMEOUT_MS;
       const stale = common.consistency === "stale";
       const cluster = clusterOf(context.backend, timeoutMs, stale, token);
+      if (route.headers.includes("idempotency-key")) await awaitLevel(context.backend, cluster);
       const parts = { route, params, query, body, bytes, ...headers };
-      const stamped = stamp === null ? {} : { stamp };
+      const { release: _release, ...ofLevel4 } = given;
+      const stamp = context.backend.featureLevel >= 5 ? given : ofLevel4;
+      const stamped = Object.keys(stamp).length === 0 ? {} : { stamp };
       return handler({ ...parts, stamped, cluster }, context);
     },
   };
+}
+
+const LEVEL_POLL_MS = 20;
+
+/** The meaning of a write depends on the level, and a guess would give a job older defaults. */
+async function awaitLevel(backend: Backend, cluster: Cluster): Promise<void> {
+  if (await pollUntil(() => backend.knowsFeatureLevel, cluster.left(), LEVEL_POLL_MS)) return;
+  const message = "This node has not reached a manager since it started, so nothing was changed";
+  throw new OrchError(fault("no-manager", message, "Try again, or ask another node."));
 }
 
 const NO_BYTES = new Uint8Array();
@@ -253,7 +262,7 @@ function headersOf(
   key: string;
   ifVersion: number | null;
   lastEventId: EventPosition | null;
-  stamp: Stamp | null;
+  stamp: Stamp;
 } {
   const known = Object.fromEntries(names.map((name) => [name, raw[name]]));
   const parsed = parse("header", headersSchema, known);
@@ -275,7 +284,7 @@ function headersOf(
     ...(parsed["orch-release"] && { release: parsed["orch-release"] }),
   };
   return {
-    stamp: Object.keys(stamp).length === 0 ? null : stamp,
+    stamp,
     timeoutMs: parsed["orch-timeout"] ?? null,
     key: parsed["idempotency-key"] ?? crypto.randomUUID(),
     ifVersion: mustBeNew ? 0 : (parsed["if-match"] ?? null),

@@ -2,7 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import type { Prng } from "../../lib/prng.ts";
 import { Worker, type WorkerOutput } from "../../runtime/worker/worker.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import { OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
+import { FEATURE_LEVEL, OLDEST_SHARED_LEVEL } from "../../state/feature-level.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
 import type { StateEvent } from "../../state/outcome.ts";
 import { Leftovers } from "./leftovers.ts";
@@ -252,6 +252,11 @@ export class Node {
   /** The level of what this node may send. It is never below `OLDEST_SHARED_LEVEL`. */
   get featureLevel(): number {
     return Math.max(this.#replica.state.featureLevel, this.#session.featureLevel);
+  }
+
+  /** False after a start, while `featureLevel` may be lower than the cluster's. */
+  get knowsFeatureLevel(): boolean {
+    return this.#session.knowsFeatureLevel || this.featureLevel === FEATURE_LEVEL;
   }
 
   /** Whether the cluster is known to work at a shared level. A session at a lower one is fatal. */

@@ -281,6 +281,13 @@ describe("finding the manager", () => {
 });
 
 describe("a session", () => {
+  it("tells the cluster's feature level, which is only a guess until then", () => {
+    const worker = new Worker();
+    expect(worker.client.knowsFeatureLevel).toBe(false);
+    worker.open();
+    expect(worker.client).toMatchObject({ knowsFeatureLevel: true, featureLevel: FEATURE_LEVEL });
+  });
+
   it("sends a beat every second with the usage and the last update, and at once after an update", () => {
     const worker = new Worker();
     const session = worker.open();

@@ -60,6 +60,7 @@ export class SessionClient {
   readonly #context: SessionClientContext;
   #facts: NodeFacts;
   #featureLevel: number = OLDEST_SHARED_LEVEL;
+  #knowsFeatureLevel = false;
   #keyOrders: KeyOrders | null = null;
   #session = 0;
   #state: "closed" | "opening" | "open" = "closed";
@@ -108,6 +109,10 @@ export class SessionClient {
   /** The cluster's feature level as a manager has told it. Until then, the lowest that works. */
   get featureLevel(): number {
     return this.#featureLevel;
+  }
+
+  get knowsFeatureLevel(): boolean {
+    return this.#knowsFeatureLevel;
   }
 
   get keyOrders(): KeyOrders | null {
@@ -314,6 +319,7 @@ export class SessionClient {
     // The manager ignores reports about lost tasks, and may have reinstated them only now.
     for (const report of update.full ? this.#context.reports() : [])
       if (report.isActive || report.healthy !== null) this.#unsent.set(report.task, report);
+    this.#knowsFeatureLevel = true;
     if (update.featureLevel > this.#featureLevel) {
       // The next tick opens another session, with the facts that the lower level has left out.
       if (newerPart(nodeFactsSchema, this.#facts, this.#featureLevel) !== null)
